@@ -63,3 +63,14 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations: { summary: "At this rate a has no space left in six hours." }
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_state_repairs_total{instance="a"}', values: "0x4 1x4" }
+      - { series: 'holdfast_state_repairs_total{instance="b"}', values: "3x9" }
+    alert_rule_test:
+      - { eval_time: 3m, alertname: HoldfastStateRepaired, exp_alerts: [] }
+      - eval_time: 8m
+        alertname: HoldfastStateRepaired
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a }
+            exp_annotations: { summary: "a has repaired a damaged state: check its disk and memory." }

@@ -61,6 +61,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within three weeks."
+      - alert: HoldfastStateRepaired
+        expr: increase(holdfast_state_repairs_total[1d]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has repaired a damaged state: check its disk and memory."
       - alert: HoldfastAlarm
         expr: holdfast_alarm{alarm!~"network_slow|clock_wrong"} == 1
         labels: { severity: critical }

@@ -41,6 +41,7 @@ struct node_config {
     uint32_t linger_ms;         /* batching delay for followers that a commit does not need */
     uint32_t degraded_after_ms; /* symptoms lasting this long mean degraded; 0: never */
     uint32_t flush_ms;          /* longest time that applied state waits for the state store */
+    uint64_t scrub_ms;          /* time between verifications of the state; 0: none */
     uint64_t log_keep;          /* applied and flushed entries kept for lagging followers */
     uint64_t log_keep_bytes;    /* approximate size limit of those entries */
     uint64_t snapshot_rate;     /* snapshot bytes sent per second; 0: unlimited */
@@ -68,7 +69,8 @@ struct node_host {
     /* This node was removed from the cluster and has recorded that (log meta row `removed`): shut
      * down cleanly.  Called once.  NULL: `refused` is called instead. */
     void (*removed)(void *arg, const char *why);
-    /* Stored data is unreadable (ERR_CORRUPT, ERR_IO): stop serving.  May be NULL. */
+    /* Stored data is unreadable (ERR_CORRUPT, ERR_IO): stop serving, and check the stores before
+     * the next node_new.  May be NULL. */
     void (*damaged)(void *arg, enum err err);
     /* Whether this CREDENTIAL_ROOT's token is still valid.  NULL: root tokens stay valid. */
     bool (*is_root)(void *arg, const struct credential *credential);
@@ -81,7 +83,8 @@ struct node;
 
 /* Reads the stores and starts as a follower; does not block.  ERR_CORRUPT, ERR_IO, ERR_NOT_FOUND
  * (neither the stores nor config list the members), ERR_FOREIGN with details in `message`
- * (STORAGE_MESSAGE_MAX). The stores and the network are borrowed and outlive the node. */
+ * (STORAGE_MESSAGE_MAX). The stores and the network are borrowed and outlive the node.  If `state`
+ * is damaged, the node repairs it from another member; ERR_CORRUPT if it knows none. */
 MUST_CHECK enum err node_new(const struct node_config *config, const struct node_host *host,
                              struct log_store *log, struct state_store *state,
                              struct snapshot_store *snapshots /* NULL: none are sent or fetched */,
@@ -96,8 +99,8 @@ struct network_events node_network_events(struct node *node);
 /* Called by readers of the state machine that got ERR_CORRUPT or ERR_IO. */
 void node_damaged(struct node *node, enum err err);
 
-/* Updates only degraded_after_ms, linger_ms, flush_ms, log_keep, quota, snapshot_rate, cache_bytes
- * and the history limits. */
+/* Updates only degraded_after_ms, linger_ms, flush_ms, log_keep, quota, snapshot_rate, cache_bytes,
+ * scrub_ms and the history limits. */
 void node_reconfigure(struct node *node, const struct node_config *config);
 
 void node_run(struct node *node);
@@ -139,6 +142,11 @@ struct node_status {
     uint64_t compacted; /* statemachine_compacted */
     uint64_t digest; /* of the state after the applied entry */
     enum state_divergence divergence;
+    bool repairing;             /* its state was damaged; it serves no clients until it has a new
+                                 * one and has caught up */
+    uint64_t repairs;           /* completed, in the life of the data directory */
+    bool scrubbing;
+    uint64_t scrubbed_ms;       /* wall clock at the end of the last scrub; 0: none since startup */
     bool has_identities;        /* roles or tokens */
     bool auth_enabled;
     uint64_t wall_ms;           /* this node's wall clock */
@@ -175,6 +183,7 @@ struct node_stats {
     uint64_t snapshots_installed, snapshots_resumed, snapshots_damaged;
     uint64_t snapshot_chunks_in, snapshot_chunks_repeated, snapshot_bytes_in;
     uint64_t snapshot_ms;        /* total time from requesting snapshots to having installed them */
+    uint64_t scrubs;
     uint64_t backups, backup_bytes; /* snapshots made for clients, and bytes read */
     /* Write latency on the leader, in microseconds: until proposed, then until committed, then
      * until answered. */

@@ -55,7 +55,7 @@ struct options {
     uint64_t heartbeat_ms;
     uint64_t batch_entries;
     uint64_t linger_ms;
-    uint64_t flush_ms;
+    uint64_t flush_ms, scrub_ms;
     uint64_t history_bytes, history_age_ms; /* of past changes */
     uint64_t cache_bytes;                /* for changes not yet in the state file; 0: by memory */
     uint64_t log_keep;                   /* entries */

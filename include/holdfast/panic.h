@@ -27,6 +27,9 @@ _Noreturn void assert_failed(const char *file, int line, const char *what);
 _Noreturn void panic(enum exit_status status, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
+/* `hook` runs in panic and assert_failed, after the message, on the failing thread. */
+void panic_set_hook(void (*hook)(enum exit_status status));
+
 #define ASSERT(condition) \
     ((condition) ? (void)0 : assert_failed(__FILE__, __LINE__, #condition))
 

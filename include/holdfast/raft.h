@@ -294,6 +294,8 @@ struct raft_boot {
     raft_index last_index; /* base_index if the log is empty */
     raft_index commit;     /* known committed and durable here: the applied index; >=
                             * base_index */
+    bool stateless;        /* the state is lost, and with it `members`.  Until RAFT_INSTALLED the
+                            * server ignores all messages and never campaigns */
     raft_msec promised_ms; /* the longest promise that may have been made before the restart */
     struct raft_members members;  /* as of `commit` (or base); this server need not be among them */
     const struct raft_config_at { /* the configurations after it in the log, in order */

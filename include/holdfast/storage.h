@@ -176,7 +176,8 @@ struct state_store_ops {
     void (*cursor_close)(struct state_cursor *);
     /* Places the cursor on the first key >= `key` (forward) or the last key <= `key` (backward);
      * `key` of size 0: the first, or the last, of all.  ERR_NOT_FOUND: no such key. `value` NULL:
-     * only the key is read, and no checksum is verified; the same for `step`. */
+     * only the key is returned, and the checksum of a value above 2 KiB is not verified; the same
+     * for `step`. */
     enum err (*seek)(struct state_cursor *, struct slice key, bool backward,
                      struct slice *found_key, struct slice *value);
     enum err (*step)(struct state_cursor *, bool backward, struct slice *found_key,
@@ -195,6 +196,7 @@ struct state_store_ops {
 struct state_store {
     const struct state_store_ops *ops;
     bool estimating; /* set by the reader: only sizes matter, so checksums may be skipped */
+    bool damaged;    /* when it was opened.  It reads as empty until a snapshot is installed */
 };
 
 /* ---- snapshots: the state as a file, created and verified by the snapshot thread
@@ -216,7 +218,8 @@ enum {
 #define META_CLUSTER_VERSION "cluster_version"
 
 enum snapshot_job_type {
-    SNAPSHOT_COPY,   /* -> info, file (a number that names it until SNAPSHOT_DROP) */
+    SNAPSHOT_COPY,   /* -> info, file (a number that names it until SNAPSHOT_DROP).  Verifies the
+                      * state and the copy.  ERR_CORRUPT: the state is damaged */
     SNAPSHOT_READ,   /* file, offset, size -> bytes */
     SNAPSHOT_DROP,   /* file */
     SNAPSHOT_BEGIN,  /* info -> offset: bytes of this snapshot already received (all, if it was
@@ -226,6 +229,8 @@ enum snapshot_job_type {
                       * ERR_NO_SPACE, ERR_IO: dropped */
     SNAPSHOT_VERIFY, /* verifies it against info and adopts it.  ERR_CORRUPT: dropped */
     SNAPSHOT_ABORT,  /* drops the incoming one */
+    SNAPSHOT_SCRUB,  /* verifies the state, slowly.  ERR_CORRUPT: it is damaged; ERR_OVERLOADED:
+                      * gave way to another job */
 };
 
 struct snapshot_job {
@@ -239,7 +244,7 @@ struct snapshot_job {
                                 * file), ERR_FOREIGN (VERIFY: of another cluster; dropped),
                                 * ERR_OVERLOADED (SNAPSHOT_FILES_MAX): none of them ends the
                                 * process */
-    const struct state_checks *checks; /* VERIFY: see verifier_init */
+    const struct state_checks *checks; /* COPY, VERIFY: see verifier_init */
     void *user;                /* the submitter's */
 };
 
@@ -273,21 +278,38 @@ struct identity {
                               * none */
 };
 
+enum { STORAGE_MESSAGE_MAX = 512 };
+
 /* A data directory, created atomically and locked while open.  Holds `log/` and `state/`. */
 struct data_directory {
     char *path;
     int lock_fd;
     bool created; /* by this call: it was absent or empty before */
     struct identity identity;
+    char damage[STORAGE_MESSAGE_MAX]; /* of the state: "has 1 damaged row"; "": none was found */
 };
-
-enum { STORAGE_MESSAGE_MAX = 512 };
 
 /* Opens or creates.  `identity` describes this node; its incarnation is filled in.  On failure
  * (ERR_LOCKED, ERR_FOREIGN, ERR_IO, ERR_NO_SPACE, ERR_CORRUPT) `message` (STORAGE_MESSAGE_MAX)
  * holds a message for the operator that names the directory and what to do. */
 MUST_CHECK enum err data_directory_open(const char *path, struct identity *identity,
                                         struct data_directory **out, char *message);
+
+/* Verifying a directory at startup, before LMDB trusts its pages. */
+enum startup_check {
+    CHECK_NONE,      /* it is too large for a check at every start */
+    CHECK_ROUTINE,   /* the state, and the pages of the log */
+    CHECK_REQUESTED, /* also every entry of the log */
+};
+enum startup_check data_directory_check_due(const char *path);
+/* Requests a check, which each start repeats until the directory is sound.  Safe in a signal
+ * handler.  False: the request could not be stored. */
+bool data_directory_request_check(const char *path);
+/* Like data_directory_open.  A damaged log is ERR_CORRUPT.  A damaged state is not an error: see
+ * `damage`, and state_store.damaged. */
+MUST_CHECK enum err data_directory_open_checked(const char *path, struct identity *identity,
+                                                enum startup_check check,
+                                                struct data_directory **out, char *message);
 void data_directory_close(struct data_directory *dir);
 /* Reads a directory's identity without opening it for use.  ERR_NOT_FOUND: not initialised yet;
  * ERR_IO, ERR_CORRUPT or ERR_FOREIGN with a message. */

@@ -17,9 +17,10 @@ struct state_checks {
 
 struct verifier {
     /* Options, to be set after verifier_init. */
-    bool meta_only; /* only describes the state: reads no other table */
     /* Called for each row.  `damage` is NULL, or what is wrong with it: "is malformed". */
     void (*on_row)(void *arg, enum state_table table, struct slice key, const char *damage);
+    /* Called for each page; may pause.  False ends the verification with ERR_SHUTTING_DOWN. */
+    bool (*proceed)(void *arg);
     void *arg;
 
     /* What the state records about itself.  Size and checksum: only from verify_snapshot. */

@@ -544,6 +544,8 @@ void call_fail_op(struct call *call)
     problem_set(&problem, op->err, "", "%s", err_text(public_err(op->err)));
     if (op->err == ERR_CORRUPT || op->err == ERR_IO)
         problem_set(&problem, op->err, "", "the stored data could not be read");
+    if (op->err == ERR_SHUTTING_DOWN && call->node.repairing)
+        problem_set(&problem, op->err, "", "this node is repairing its damaged state");
     if (op->err == ERR_NO_SPACE)
         explain_no_space(call, &problem);
     const struct api_config *config = &call->worker->api->config;

@@ -7,9 +7,24 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+static void (*_Atomic exit_hook)(enum exit_status status);
+
+void panic_set_hook(void (*hook)(enum exit_status status))
+{
+    exit_hook = hook;
+}
+
+static void run_hook(enum exit_status status)
+{
+    void (*hook)(enum exit_status) = exit_hook;
+    if (hook != NULL)
+        hook(status);
+}
+
 _Noreturn void assert_failed(const char *file, int line, const char *what)
 {
     log_error("assertion failed, this is a bug", "file=%s line=%d what=\"%s\"", file, line, what);
+    run_hook(EXIT_STATUS_BUG);
     log_flush();
 #ifdef HOLDFAST_ABORT_ON_BUG
     abort();
@@ -26,6 +41,7 @@ _Noreturn void panic(enum exit_status status, const char *format, ...)
     vsnprintf(sentence, sizeof sentence, format, args);
     va_end(args);
     log_error(sentence, "exit=%d", (int)status);
+    run_hook(status);
     log_flush();
     _exit((int)status);
 }

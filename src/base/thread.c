@@ -7,6 +7,10 @@ bool thread_start(pthread_t *thread, const char *name, void *(*run)(void *arg), 
 {
     sigset_t all, before;
     sigfillset(&all);
+    /* A fault that is blocked ends the process without running its handler. */
+    sigdelset(&all, SIGBUS);
+    sigdelset(&all, SIGSEGV);
+    sigdelset(&all, SIGFPE);
     pthread_sigmask(SIG_SETMASK, &all, &before);
     int code = pthread_create(thread, NULL, run, arg);
     pthread_sigmask(SIG_SETMASK, &before, NULL);

@@ -20,6 +20,8 @@
 #include "replication/entry_timestamp.h"
 #include "snapshot/snapshots.h"
 #include "health/disk_full.h"
+#include "health/repair.h"
+#include "health/scrub_schedule.h"
 #include "status.h"
 #include "requests/watches.h"
 
@@ -212,7 +214,8 @@ static void start_raft(struct node *node, const struct log_boot *log)
         .base_index = log->base,
         .base_term = log->base_term,
         .last_index = log->last,
-        .commit = statemachine_applied(node->sm),
+        .commit = node->stateless ? log->base : statemachine_applied(node->sm),
+        .stateless = node->stateless,
         .promised_ms = promise_longest_ms(node),
         .runs = log->runs,
         .n_runs = log->n_runs,
@@ -246,6 +249,8 @@ static void start_modules(struct node *node, const struct log_boot *log)
     reads_start(node);
     leases_start(node);
     watches_start(node);
+    scrub_start(node);
+    repair_start(node);
     TAILQ_INIT(&node->infos);
     TAILQ_INIT(&node->changes);
 }
@@ -267,7 +272,7 @@ static enum err boot_stores(struct node *node, char *message)
                  "the state is newer (entry %" PRIu64 ") than the log (entry %" PRIu64
                  "): the log directory was lost or replaced",
                  statemachine_applied(node->sm), log.last);
-    } else if (statemachine_applied(node->sm) < log.base) { /* B53 */
+    } else if (statemachine_applied(node->sm) < log.base && !node->stateless) { /* B53 */
         err = ERR_CORRUPT;
         snprintf(message, STORAGE_MESSAGE_MAX,
                  "the log begins after entry %" PRIu64 ", the state ends at entry %" PRIu64 ": "
@@ -275,6 +280,8 @@ static enum err boot_stores(struct node *node, char *message)
                  log.base, statemachine_applied(node->sm));
     } else {
         err = configs_boot(node, log.first, log.last, message);
+        if (err == OK)
+            err = repair_boot(node, message);
         if (err == OK)
             start_modules(node, &log);
     }
@@ -293,6 +300,7 @@ enum err node_new(const struct node_config *config, const struct node_host *host
     node->host = *host;
     node->log = log;
     node->state = state;
+    node->stateless = state->damaged;
     node->snapshots = snapshots;
     node->network = network;
     node->on_step = on_step;
@@ -306,6 +314,7 @@ enum err node_new(const struct node_config *config, const struct node_host *host
     if (err != OK) {
         statemachine_free(node->sm);
         configs_fini(node);
+        free(node->repair);
         free(node->peers);
         free(node);
         return err;
@@ -334,6 +343,11 @@ void node_submit(struct node *node, struct op *op)
         leases_encode_keepalive(op);
     if (op->read.consistency == CONSISTENCY_SERIALIZABLE)
         op->read.consistency = catching_up ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE;
+    if (repair_refuses(node, op)) {
+        op->err = ERR_SHUTTING_DOWN;
+        status_complete(node, op);
+        return;
+    }
     if (op->at_leader && status_redirect_to_leader(node, op))
         return;
     if (op_is_write(op) && op->write.command == NULL) {
@@ -477,6 +491,7 @@ static void sweep(struct node *node, uint64_t now_ms)
     end_requests(node, now_ms);
     peers_sweep(node, now_ms);
     promise_sweep(node, now_ms);
+    repair_sweep(node);
 }
 
 static void stop(struct node *node, uint64_t now_ms)
@@ -499,6 +514,7 @@ void node_reconfigure(struct node *node, const struct node_config *config)
     node->config.linger_ms = config->linger_ms;
     node->config.degraded_after_ms = config->degraded_after_ms;
     node->config.flush_ms = config->flush_ms;
+    node->config.scrub_ms = config->scrub_ms;
     node->config.log_keep = config->log_keep;
     node->config.quota = config->quota;
     node->config.snapshot_rate = config->snapshot_rate;
@@ -538,6 +554,8 @@ void node_run(struct node *node)
         node->state->ops->install(node->state, on_installed, node);
     fetch_run(node);
     sender_run(node);
+    scrub_run(node, now_ms);
+    repair_run(node);
     find_leader(node, now_ms);
     change_run(node, now_ms);
     promotion_run(node, now_ms);
@@ -563,6 +581,7 @@ uint64_t node_deadline(const struct node *node)
     due = min_u64(due, min_u64(space_deadline(node), clock_deadline(node)));
     due = min_u64(due, min_u64(watches_deadline(node), leases_deadline(node)));
     due = min_u64(due, min_u64(probes_deadline(node), writes_deadline(node)));
+    due = min_u64(due, min_u64(scrub_deadline(node), repair_deadline(node)));
     if (has_requests(node))
         due = min_u64(due, node->timers->sweep_ms);
     if (node->stopping) /* it does not announce itself any more */
@@ -586,6 +605,7 @@ static void log_done(void *arg, struct log_job *job)
     lost_saved(node, job);
     promise_saved(node, job);
     receipt_saved(node, job);
+    repair_saved(node, job);
     if (removed != NULL)
         shut_down(node->host.arg, removed);
     log_job_free(job);
@@ -600,6 +620,8 @@ static void snapshot_done(void *arg, struct snapshot_job *job)
 {
     if (job->type <= SNAPSHOT_DROP)
         sender_job_done(arg, job);
+    else if (job->type == SNAPSHOT_SCRUB)
+        scrub_done(arg, job);
     else
         fetch_done(arg, job);
 }
@@ -647,6 +669,8 @@ void node_free(struct node *node)
     log_writer_stop(node);
     configs_fini(node);
     statemachine_free(node->sm);
+    free(node->repair);
+    free(node->scrub);
     void *rest[] = { node->peers,   node->raft,       node->core,     node->outbox,  node->space,
                      node->probes,  node->compaction, node->applying, node->digests, node->writes,
                      node->reads,   node->leases,     node->stamp,    node->promise, node->receipts,

@@ -8,7 +8,7 @@
  *   requests/     client requests: authorization, writes, reads, leases, watches
  *   membership/   configurations, learner promotion, peer identity
  *   snapshot/     sends and fetches snapshots; backups
- *   health/       full disks, diverged data, degraded nodes, measured latencies
+ *   health/       full disks, diverged data, degraded nodes, measured latencies, scrubs, repairs
  *   replication/  steps the Raft core; writes, applies and compacts the log
  *   peers.c       the table of other nodes
  *
@@ -66,6 +66,7 @@ struct node {
     bool stopping;         /* no new requests; pending ones may finish */
     bool removed;          /* from the cluster; also no new requests */
     bool installing;       /* a snapshot: nothing is applied or flushed meanwhile */
+    bool stateless;        /* the state is damaged, and `sm` is empty; implies `installing` */
     bool lost;             /* it has lost acknowledged writes, and will stop */
     uint64_t next_request; /* next request id; unique within this process */
 
@@ -94,6 +95,8 @@ struct node {
     struct digests *digests;
     struct probes *probes;
     struct latency *latency;
+    struct repair *repair;
+    struct scrub *scrub;
     struct snapshot_sender *sender;
     struct fetch *fetch;
     struct writes *writes;

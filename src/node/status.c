@@ -3,6 +3,8 @@
 
 #include "health/disk_full.h"
 #include "health/health_probes.h"
+#include "health/repair.h"
+#include "health/scrub_schedule.h"
 #include "membership/configs.h"
 #include "peers.h"
 #include "replication/log_writer.h"
@@ -53,7 +55,7 @@ void node_status(const struct node *node, struct node_status *out)
         .catching_up = node_is_catching_up(node),
         .digest = statemachine_digest(node->sm),
         .divergence = statemachine_divergence(node->sm),
-        .auth_enabled = statemachine_auth_enabled(node->sm),
+        .auth_enabled = node->auth_enabled,
         .has_identities = statemachine_has_identities(node->sm),
         .heartbeat_ms = node->config.heartbeat_ms,
         .wall_ms = node->host.wall_ms(node->host.arg),
@@ -68,6 +70,8 @@ void node_status(const struct node *node, struct node_status *out)
     space_status(node, out);
     fetch_status(node, out);
     probes_status(node, out);
+    repair_status(node, out);
+    scrub_status(node, out);
     if (node->role != RAFT_LEADER)
         out->leader_silence_ms =
             node->leader_contact_ms == 0 ? UINT64_MAX : now_ms - node->leader_contact_ms;
@@ -165,7 +169,10 @@ void status_complete(struct node *node, struct op *op)
     }
     if (op->stats != NULL)
         node_stats(node, op->stats);
+    enum err err = op->err;
     op->done(op);
+    if (err == ERR_CORRUPT) /* whichever kind of op has met the damage */
+        node_damaged(node, err);
 }
 
 bool status_redirect_to_leader(struct node *node, struct op *op)

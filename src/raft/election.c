@@ -9,6 +9,8 @@
  * 4.6). */
 bool may_campaign(const struct raft *r)
 {
+    if (r->stateless) /* it does not know the voters */
+        return false;
     bool may = slot_is_voter(r, r->self) || members_leaving(r);
     return may && !members_have_other_incarnation(r, r->config.self, r->config.incarnation) &&
            !r->stalled && r->term < RAFT_NUMBER_MAX && r->log.last < RAFT_NUMBER_MAX;

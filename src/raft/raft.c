@@ -44,6 +44,7 @@ void raft_init(struct raft *r, const struct raft_config *config, const struct ra
     r->term = boot->term;
     r->vote = boot->vote;
     r->commit = boot->commit;
+    r->stateless = boot->stateless;
     if (forgot)
         raft_emit(r, RAFT_TRACE_TERMS_DROPPED, r->log.base, 0, 0, 0);
     r->role = RAFT_FOLLOWER;
@@ -291,7 +292,7 @@ uint64_t raft_majority_bound(const struct raft *r, const uint64_t *values)
     uint64_t inverted[RAFT_MEMBERS_MAX];
     for (uint32_t i = 0; i < r->members.n; i++)
         inverted[i] = ~values[i];
-    return ~members_reached(r, inverted);
+    return r->members.n > 0 ? ~members_reached(r, inverted) : 0; /* none: it is stateless */
 }
 
 raft_index raft_last_index(const struct raft *r)

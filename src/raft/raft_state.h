@@ -80,6 +80,7 @@ struct raft {
     raft_index leader_commit;     /* the last entry that a leader's heartbeat called committed, */
     raft_term leader_commit_term; /* and its term.  It stays valid even if this log does not reach
                                    * it yet */
+    bool stateless;               /* see raft_boot */
     bool stalled;                 /* this server's disk */
 
     raft_msec now;

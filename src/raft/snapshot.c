@@ -88,9 +88,15 @@ void on_snapshot(struct raft *r, const struct raft_msg *msg)
 /* A leader has every committed entry.  A snapshot up to the commit index or less brings nothing
  * new, and installing it would undo committed entries (B51).  A snapshot of a later term was not
  * offered by any leader known here.  A log whose terms at `last` are forgotten cannot be compared:
- * it may hold entries after `last` that this server has acknowledged. */
+ * it may hold entries after `last` that this server has acknowledged.
+ *
+ * A server without a state needs any snapshot that its log continues from, or that is beyond its
+ * log.  It has followed no leader, so its term may be behind. */
 static bool is_installable(const struct raft *r, raft_index last, raft_term last_term)
 {
+    if (r->stateless)
+        return last <= RAFT_NUMBER_MAX && last_term > 0 && last_term <= RAFT_NUMBER_MAX &&
+               (last > r->log.base || (last == r->log.base && last_term == r->log.base_term));
     return r->role != RAFT_LEADER && last > r->commit && last <= RAFT_NUMBER_MAX && last_term > 0 &&
            last_term <= r->term && last >= r->log.base;
 }
@@ -100,7 +106,7 @@ static bool is_installable(const struct raft *r, raft_index last, raft_term last
  * the entire log".  The discarded entries were never committed: they followed an entry at whose
  * index another one is committed.
  *
- * Term and vote are not touched (B3, B4); nor, as a rule, is the role: a candidate's request named
+ * Term and vote never go back (B3, B4).  As a rule the role stays: a candidate's request named
  * a log that has been replaced, but if that elects it, then no snapshot of an entry committed in an
  * earlier term can have been new to it. */
 enum raft_status on_installed(struct raft *r, raft_index last, raft_term last_term,
@@ -109,6 +115,9 @@ enum raft_status on_installed(struct raft *r, raft_index last, raft_term last_te
     ASSERT(members != NULL && members_are_valid(members));
     if (!is_installable(r, last, last_term))
         return RAFT_INVALID;
+    if (last_term > r->term)
+        become_follower(r, last_term, 0);
+    r->stateless = false;
     bool keep = last <= r->log.last && terms_at(&r->log, last) == last_term;
     raft_emit(r, RAFT_TRACE_INSTALLED, last, last_term, keep, 0);
     if (keep)

@@ -53,6 +53,7 @@ static void on_stop_timer(int fd, short what, void *arg)
 static void begin_stop(struct process *process, uint64_t timeout_ms)
 {
     process->stop_deadline_ms = clock_monotonic_ms() + timeout_ms + STOP_GRACE_MS;
+    server_forbid_restart();
     systemd_notify("STOPPING=1");
     api_stop(process->api);
     node_stop(process->node, (uint32_t)timeout_ms);
@@ -121,9 +122,14 @@ static int open_lmdb(struct process *process, struct storage_options *options)
 
     options->log_map_bytes = asked->log_map_bytes;
     options->state_map_bytes = asked->state_map_bytes;
+    process->check = server_watch_damage(process, path);
     enum err err = storage_check_maps(options, message);
     if (err == OK)
-        err = data_directory_open(path, &process->config.identity, &process->directory, message);
+        err = data_directory_open_checked(path, &process->config.identity, process->check,
+                                          &process->directory, message);
+    if (err == OK && process->directory->damage[0] != '\0')
+        log_error("the state is damaged", "path=%s/state why=\"it %s\"", path,
+                  process->directory->damage);
     if (err == OK)
         err = log_lmdb_open(process->directory, options, &process->log, message);
     if (err == OK)
@@ -269,8 +275,8 @@ static void damaged(void *arg, enum err err)
 {
     (void)arg;
     panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
-          "the state cannot be read: %s; stopping and leaving the data untouched; replace this "
-          "member with a new one on an empty --data-dir",
+          "the state cannot be read: %s; the next start checks it, and repairs it from another "
+          "member; if that fails, replace this member with a new one on an empty --data-dir",
           err_text(err));
 }
 
@@ -458,6 +464,7 @@ static void run(struct process *process)
     server_warn_if_alone(process);
     warn_of_insecure_settings(process);
     watch_signals(process);
+    server_allow_restart(process);
     server_watch_tls(process);
     struct network_events events = server_watch_events(process);
     transport_start(process->transport, &events);
@@ -537,6 +544,8 @@ int server_command(int argc, char **argv)
         if (status == EXIT_STATUS_OK && !process->stopped_early)
             run(process);
         close_all(process);
+        if (status == EXIT_STATUS_CORRUPT)
+            server_damage_at_start();
         if (status == EXIT_STATUS_OK)
             log_info("stopped", "");
         log_stop_thread();

@@ -20,6 +20,7 @@ struct process {
     struct loop loop;
 
     struct data_directory *directory; /* NULL with --storage=memory */
+    enum startup_check check;         /* that the directory was opened with */
     struct memory_disk *disk;         /* NULL with --storage=lmdb */
     struct log_store *log;
     struct state_store *state;
@@ -91,6 +92,15 @@ _Noreturn void server_refused(const struct process *process, const char *why);
 char *server_rejoin_command(const struct process *process, const char *join, const char *replace);
 /* Warns if this node has a cluster of its own, although its flags name other nodes. */
 void server_warn_if_alone(const struct process *process);
+
+/* From now on damage or a crash makes the next start check the data directory `path`.  Returns the
+ * check that is due now. */
+enum startup_check server_watch_damage(const struct process *process, const char *path);
+/* The start has failed with EXIT_STATUS_CORRUPT.  Restarts with a check, unless it had one. */
+void server_damage_at_start(void);
+/* Whether damage restarts the process, instead of ending it. */
+void server_allow_restart(const struct process *process);
+void server_forbid_restart(void);
 
 /* Reads certificates and keys.  False with a message in `why`, also if the raft port would be
  * unprotected without --insecure. */

@@ -4,9 +4,12 @@
 
 #include <holdfast/panic.h>
 
+#include <inttypes.h>
+#include <stdio.h>
+
 size_t value_overhead(enum state_table table)
 {
-    return table == TABLE_META ? 0 : VALUE_CHECKSUM_SIZE;
+    return table == TABLE_META ? META_CHECKSUM_SIZE : VALUE_CHECKSUM_SIZE;
 }
 
 static uint64_t value_checksum(enum state_table table, struct slice key, struct slice content)
@@ -14,23 +17,48 @@ static uint64_t value_checksum(enum state_table table, struct slice key, struct 
     return checksum(checksum((uint64_t)table, key), content);
 }
 
+static void meta_checksum(struct slice key, struct slice content, unsigned char *out)
+{
+    char text[META_CHECKSUM_SIZE + 1];
+    snprintf(text, sizeof text, " #%016" PRIx64, value_checksum(TABLE_META, key, content));
+    memcpy(out, text, META_CHECKSUM_SIZE);
+}
+
 void value_store(enum state_table table, struct slice key, struct slice content,
                  unsigned char *out)
 {
     slice_copy(out, content);
     if (table == TABLE_META)
-        return;
-    little_endian_put(out + content.size, value_checksum(table, key, content), VALUE_CHECKSUM_SIZE);
+        meta_checksum(key, content, out + content.size);
+    else
+        little_endian_put(out + content.size, value_checksum(table, key, content),
+                          VALUE_CHECKSUM_SIZE);
+}
+
+static enum err load_meta(struct slice key, struct slice stored, struct slice *content)
+{
+    unsigned char expected[META_CHECKSUM_SIZE];
+    /* Another format may have no checksum here.  It must be refused by name, not as damaged. */
+    if (slice_equal(key, slice_text("format")) && stored.size <= META_CHECKSUM_SIZE + 2) {
+        *content = stored;
+        return OK;
+    }
+    if (stored.size < META_CHECKSUM_SIZE)
+        return ERR_CORRUPT;
+    struct slice text = slice_of(stored.data, stored.size - META_CHECKSUM_SIZE);
+    meta_checksum(key, text, expected);
+    if (memcmp((const char *)text.data + text.size, expected, sizeof expected) != 0)
+        return ERR_CORRUPT;
+    *content = text;
+    return OK;
 }
 
 enum err value_load_sum(enum state_table table, struct slice key, struct slice stored,
                         struct slice *content, uint64_t *sum)
 {
     *sum = 0;
-    if (table == TABLE_META) {
-        *content = stored;
-        return OK;
-    }
+    if (table == TABLE_META)
+        return load_meta(key, stored, content);
     if (stored.size < VALUE_CHECKSUM_SIZE)
         return ERR_CORRUPT;
     struct slice bytes = slice_of(stored.data, stored.size - VALUE_CHECKSUM_SIZE);

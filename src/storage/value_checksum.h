@@ -4,9 +4,10 @@
 
 #include <holdfast/storage.h>
 
-enum { VALUE_CHECKSUM_SIZE = 8 };
+/* In `meta`, which is for people to read, it is text: " #" and 16 hexadecimal digits. */
+enum { VALUE_CHECKSUM_SIZE = 8, META_CHECKSUM_SIZE = 18 };
 
-/* Bytes that follow the content: 0 in `meta`, which is for people to read. */
+/* Bytes that follow the content. */
 size_t value_overhead(enum state_table table);
 
 /* Writes content and checksum to `out`: content.size + value_overhead(table) bytes. */
@@ -17,7 +18,7 @@ void value_store(enum state_table table, struct slice key, struct slice content,
 MUST_CHECK enum err value_load(enum state_table table, struct slice key, struct slice stored,
                                struct slice *content);
 
-/* The same, and the checksum itself (0 for `meta`). */
+/* The same, and the checksum itself (0 for `meta`, which is not part of the digest). */
 MUST_CHECK enum err value_load_sum(enum state_table table, struct slice key, struct slice stored,
                                    struct slice *content, uint64_t *sum);
 

@@ -123,6 +123,7 @@ const char *const sim_real_counters[] = {
     [REAL_STALLS] = "disk-stalls",
     [REAL_CORRUPTED_LOG] = "log-records-corrupted",
     [REAL_CORRUPTED_STATE] = "state-rows-corrupted",
+    [REAL_REPAIRS] = "states-repaired",
     [REAL_CORRUPT_EXITS] = "exits-for-corruption",
     [REAL_WIPES] = "disks-replaced",
     [REAL_REFUSED] = "nodes-refused",

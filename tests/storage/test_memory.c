@@ -145,11 +145,12 @@ static void transfer(void)
                                    set_text(TABLE_META, "keys", "1"),
                                    set_text(TABLE_KV, "k", "nine") };
     struct state_change four[] = { set_text(TABLE_META, "applied_index", "4"),
+                                   set_text(TABLE_META, "keys", "1"),
                                    set_text(TABLE_KV, "k", "four") };
     harness_init(&source, KIND_MEMORY);
     harness_init(&h, KIND_MEMORY);
     flush(&source, nine, 3);
-    flush(&h, four, 2);
+    flush(&h, four, 3);
     snapshot_transfer(&source, &h, 100, &info);
 }
 

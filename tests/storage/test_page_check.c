@@ -47,10 +47,9 @@ static void put(unsigned i, size_t size)
 
 static uint64_t rows_sum; /* over all rows that the last check visited */
 
-static bool on_database(void *arg, struct slice name)
+static void on_database(void *arg, struct slice name)
 {
     (void)arg, (void)name;
-    return true;
 }
 
 static void on_row(void *arg, struct slice key, struct slice value)
@@ -64,7 +63,7 @@ static enum err check_file(const char *name)
     int fd = open(name, O_RDONLY | O_CLOEXEC);
     ck_assert_int_ge(fd, 0);
     rows_sum = 0;
-    enum err err = pages_check(fd, &(struct page_visitor) { on_database, on_row, &rows_sum });
+    enum err err = pages_check(fd, &(struct page_visitor) { on_database, on_row, NULL, &rows_sum, false });
     close(fd);
     return err;
 }

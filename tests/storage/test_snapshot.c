@@ -121,7 +121,7 @@ START_TEST(a_snapshot_is_unaffected_by_later_writes)
     ck_assert_uint_eq(second.info.index, 27);
     ck_assert(second.info.checksum != copy.info.checksum);
     drop(&a, second.file, OK);
-    fill(&a, 28, 10, 50);
+    fill(&a, 28, 200, 10);
     snapshot_transfer(&a, &b, 5000, &info); /* the third is of 28 */
     ck_assert_uint_eq(info.index, 28);
     struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file,
@@ -452,21 +452,26 @@ START_TEST(the_state_machine_checks_can_refuse_a_snapshot)
 }
 END_TEST
 
+static void expect_copy_and_scrub(enum err expected)
+{
+    struct snapshot_job scrub = { .type = SNAPSHOT_SCRUB }, copy = { .type = SNAPSHOT_COPY };
+    ck_assert_int_eq(snapshot_do(&a, &scrub), expected);
+    ck_assert_int_eq(snapshot_do(&a, &copy), expected);
+}
+
 START_TEST(a_count_or_state_digest_that_does_not_match_is_refused)
 {
     setup(_i);
-    struct snapshot_info info;
     fill(&a, 26, 40, 700);
+    expect_copy_and_scrub(OK);
     struct state_change wrong = set_text(TABLE_META, "keys", "41");
     flush(&a, &wrong, 1);
-    snapshot_transfer(&a, &b, SNAPSHOT_CHUNK_MAX, &info);
-    ck_assert_int_eq(snapshot_verify(&b), ERR_CORRUPT);
+    expect_copy_and_scrub(ERR_CORRUPT);
     fill(&a, 27, 40, 700);
+    expect_copy_and_scrub(OK);
     wrong = set_text(TABLE_META, "digest", "0123456789abcdef");
     flush(&a, &wrong, 1);
-    snapshot_transfer(&a, &b, SNAPSHOT_CHUNK_MAX, &info);
-    ck_assert(info.digest == 0x0123456789abcdef);
-    ck_assert_int_eq(snapshot_verify(&b), ERR_CORRUPT);
+    expect_copy_and_scrub(ERR_CORRUPT);
     teardown();
 }
 END_TEST

@@ -84,6 +84,16 @@ bool memory_disk_corrupt_state(struct memory_disk *disk, enum state_table table,
     return row != NULL && slice_equal(row->key, key) && flip(row->stored, row->stored_size, bit);
 }
 
+bool memory_disk_check(struct memory_disk *disk)
+{
+    if (memory_verify_state(disk) != OK) {
+        memory_tables_free(disk->tables);
+        disk->state_bytes = 0;
+        disk->damaged = true;
+    }
+    return disk->damaged;
+}
+
 bool memory_disk_corrupt_snapshot(struct memory_disk *disk, bool incoming, size_t bit)
 {
     struct slice newest = { NULL, 0 };

@@ -23,6 +23,8 @@ size_t memory_disk_unwritten(const struct memory_disk *disk, bool state);
 bool memory_disk_corrupt_log(struct memory_disk *disk, raft_index index, size_t bit);
 bool memory_disk_corrupt_state(struct memory_disk *disk, enum state_table table, struct slice key,
                                size_t bit);
+/* The check of a start, while no store is open.  True: the state is damaged, and reads as empty. */
+bool memory_disk_check(struct memory_disk *disk);
 
 /* Flips one bit of the unverified incoming snapshot, or of the newest outgoing one. */
 bool memory_disk_corrupt_snapshot(struct memory_disk *disk, bool incoming, size_t bit);

@@ -197,6 +197,7 @@ const ADVICE = {
   no_space: "Delete keys, or free space on its disk: df -h",
   no_snapshot_space: "Free space on its disk: df -h",
   quota: "Delete keys, or raise quota in the configuration, then: holdfast reload",
+  state_damaged: "It repairs itself from another member. Check its disk and memory.",
   certificate_expires: "Replace the certificate, then: holdfast reload",
   auth_open: "Restart it with --auth.",
 };

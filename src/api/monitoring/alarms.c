@@ -19,6 +19,7 @@ const char *alarm_name(enum alarm alarm)
         [ALARM_NO_SPACE] = "no_space",
         [ALARM_QUOTA] = "quota",
         [ALARM_NO_SNAPSHOT_SPACE] = "no_snapshot_space",
+        [ALARM_STATE_DAMAGED] = "state_damaged",
         [ALARM_STATE_DIFFERS] = "state_differs",
         [ALARM_STATE_UNDECIDED] = "state_undecided",
         [ALARM_CERTIFICATE_EXPIRES] = "certificate_expires",
@@ -38,6 +39,7 @@ void alarms_of(const struct api *api, const struct node_status *status, bool rai
     raised[ALARM_NO_SPACE] = status->no_space;
     raised[ALARM_QUOTA] = status->at_quota;
     raised[ALARM_NO_SNAPSHOT_SPACE] = status->no_snapshot_space;
+    raised[ALARM_STATE_DAMAGED] = status->repairing;
     raised[ALARM_STATE_DIFFERS] = status->divergence == DIVERGENCE_CONFIRMED;
     raised[ALARM_STATE_UNDECIDED] = status->divergence == DIVERGENCE_UNDECIDED;
     raised[ALARM_CERTIFICATE_EXPIRES] =

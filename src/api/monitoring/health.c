@@ -10,6 +10,8 @@ static const char *local_fault_text(const struct node_status *status)
 {
     if (status->stopping)
         return "this node is stopping";
+    if (status->repairing)
+        return "this node is repairing its damaged state";
     if (status->disk_stalled)
         return "the disk of this node has stalled";
     if (status->divergence != DIVERGENCE_NONE)
@@ -24,6 +26,7 @@ static const char *local_fault_text(const struct node_status *status)
 static const char *local_fault_code(const struct node_status *status)
 {
     return status->stopping              ? "shutting_down"
+           : status->repairing           ? "state_damaged"
            : status->disk_stalled        ? "disk_stalled"
            : status->divergence != DIVERGENCE_NONE ? "state_differs"
                                          : "no_space";
@@ -35,6 +38,8 @@ static void health_done(struct call *call)
     struct json out;
     const char *why = NULL;
 
+    if (status->repairing) /* says more than the read's error */
+        call->op.err = OK;
     if (call->op.err == ERR_TIMEOUT)
         why = "a linearizable read did not finish in time";
     else if (call->op.err != OK)

@@ -125,6 +125,13 @@ static void write_fetch(struct json *out, const struct node_status *status)
     json_close(out, '}');
 }
 
+static void write_integrity(struct json *out, const struct node_status *status)
+{
+    json_bool(out, "scrubbing", status->scrubbing);
+    json_u64_or_null(out, "scrubbed_at_ms", status->scrubbed_ms != 0, status->scrubbed_ms);
+    json_u64(out, "repairs", status->repairs);
+}
+
 static void status_done(struct call *call)
 {
     const struct api *api = call->worker->api;
@@ -172,6 +179,7 @@ static void status_done(struct call *call)
         write_waiting(&out, call->op.cluster);
     write_links(&out, call->op.cluster);
     write_fetch(&out, status);
+    write_integrity(&out, status);
     tls_status_write(&out, api, status->wall_ms);
     info_write_alarms(&out, api, status);
     write_limits_reached(&out);

@@ -89,7 +89,7 @@ enum err access_check(struct node *node, struct op *op)
     if (credential->kind == CREDENTIAL_NODE)
         return OK;
     if (credential->kind == CREDENTIAL_UNCHECKED)
-        return statemachine_auth_enabled(node->sm) && needs_identity(op) ? ERR_UNAUTHENTICATED : OK;
+        return node->auth_enabled && needs_identity(op) ? ERR_UNAUTHENTICATED : OK;
     if (credential->kind == CREDENTIAL_ROOT)
         return node->host.is_root == NULL || node->host.is_root(node->host.arg, credential)
                    ? OK

@@ -9,7 +9,9 @@
  * erases what the snapshot covers and says that it is to be installed; when that is durable the
  * state store swaps; then the state machine is reopened.  From the first of these on nothing is
  * applied or flushed (node->installing): what would be applied next is inside the snapshot.  The
- * old state is read until the swap. */
+ * old state is read until the swap.
+ *
+ * A stateless node (health/repair.h) follows no leader.  It asks its peers in turn. */
 #include "snapshots.h"
 
 #include "../membership/configs.h"
@@ -101,6 +103,7 @@ static void back_off(struct node *node)
 {
     struct fetch *fetch = node->fetch;
     reset(node);
+    fetch->source_index += node->stateless;
     fetch->backoff_ms =
         min_u64(2 * fetch->backoff_ms + BACKOFF_MIN_MS, timeouts(node, BACKOFF_MAX_TIMEOUTS));
     fetch->next_ms = node_now(node) + fetch->backoff_ms;
@@ -110,10 +113,19 @@ static void back_off(struct node *node)
  * its own, because this node's configuration may be too old to list it. */
 static raft_id choose_sender(const struct node *node)
 {
+    if (node->stateless)
+        return node->peers[node->fetch->source_index % node->n_peers].id;
     const struct raft_members *members = &configs_current(node)->members;
     uint32_t source_index = node->fetch->source_index % (members->n + 1);
     raft_id id = source_index > 0 ? members->at[source_index - 1].id : node->leader;
     return id != node->config.identity.id ? id : node->leader;
+}
+
+/* Only a snapshot after this index is of use. */
+static raft_index useless_up_to(const struct node *node)
+{
+    raft_index base = raft_first_index(node->raft) - 1;
+    return !node->stateless ? statemachine_applied(node->sm) : base > 0 ? base - 1 : 0;
 }
 
 static void send_open(struct node *node)
@@ -125,7 +137,7 @@ static void send_open(struct node *node)
     fetch->request = ++node->next_request;
     fetch->asked_ms = node_now(node);
     struct frame frame = { .type = FRAME_SNAPSHOT_OPEN, .request = fetch->request };
-    frame.snapshot_open.applied = statemachine_applied(node->sm);
+    frame.snapshot_open.applied = useless_up_to(node);
     frame.snapshot_open.damaged_checksum = fetch->damaged;
     peers_send(node, fetch->from, LANE_CONTROL, false, &frame);
 }
@@ -236,16 +248,18 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
         /* Adjust asked_ms so that the retry is due after `wait`. */
         uint64_t late = timeouts(node, RETRY_TIMEOUTS);
         uint64_t wait = min_u64(frame->snapshot_open_reply.wait_ms, late);
-        fetch->source_index += frame->snapshot_open_reply.wait_ms >= SNAPSHOT_NO_SPACE_MS;
+        fetch->source_index += frame->snapshot_open_reply.wait_ms >=
+                               (node->stateless ? SNAPSHOT_RETRY_MS : SNAPSHOT_NO_SPACE_MS);
         fetch->progress_ms = now + wait; /* the next sender gets a full timeout */
         fetch->asked_ms = now - (late - wait);
         return;
     }
-    if (frame->snapshot_open_reply.info.index <= statemachine_applied(node->sm)) {
+    struct slice bytes = frame->snapshot_open_reply.configuration;
+    if (frame->snapshot_open_reply.info.index <= useless_up_to(node) ||
+        (node->stateless && bytes.size == 0)) {
         back_off(node);
         return;
     }
-    struct slice bytes = frame->snapshot_open_reply.configuration;
     fetch->has_configuration = bytes.size > 0;
     if (fetch->has_configuration && configuration_decode(bytes, &fetch->configuration) != OK) {
         back_off(node);
@@ -390,6 +404,8 @@ static void send_keepalive(struct node *node, uint64_t now)
 static bool is_obsolete(const struct node *node, uint64_t now)
 {
     const struct fetch *fetch = node->fetch;
+    if (node->stateless)
+        return false;
     return node->role == RAFT_LEADER ||
            (fetch->phase == READING && fetch->info.index <= node->commit) ||
            (fetch->phase == OPENING &&
@@ -402,10 +418,22 @@ static uint64_t progress_timeout_ms(const struct node *node)
     return timeouts(node, left ? LEFT_TIMEOUTS : LOST_TIMEOUTS);
 }
 
+/* When a stateless node begins its next attempt. */
+static uint64_t next_attempt_ms(const struct node *node)
+{
+    const struct fetch *fetch = node->fetch;
+    bool idle = fetch->phase == IDLE && !fetch->job_in_flight && !node->stopping;
+    return node->stateless && idle ? fetch->next_ms : UINT64_MAX;
+}
+
 void fetch_run(struct node *node)
 {
     struct fetch *fetch = node->fetch;
     uint64_t now = node_now(node);
+    if (now >= next_attempt_ms(node)) {
+        fetch->begun_ms = now;
+        reopen(node);
+    }
     if (fetch->phase == VERIFYING || fetch->phase >= SAVING) {
         send_keepalive(node, now);
         return;
@@ -421,7 +449,8 @@ void fetch_run(struct node *node)
         log_info("no longer needs a snapshot", "applied=%" PRIu64, statemachine_applied(node->sm));
         reset(node);
     } else if (now >= fetch->progress_ms + progress_timeout_ms(node)) {
-        fetch->source_index += fetch->phase == OPENING && fetch->source_index > 0;
+        fetch->source_index +=
+            fetch->phase == OPENING && (fetch->source_index > 0 || node->stateless);
         reopen(node);
     } else if (fetch->phase == READING) {
         request_chunks(node);
@@ -435,7 +464,7 @@ uint64_t fetch_deadline(const struct node *node)
     const struct fetch *fetch = node->fetch;
     uint64_t late = timeouts(node, RETRY_TIMEOUTS);
     if (fetch->phase == IDLE || fetch->phase == BEGINNING || node->stopping)
-        return UINT64_MAX;
+        return next_attempt_ms(node);
     if (fetch->phase != READING)
         return fetch->asked_ms + late;
     uint64_t due = fetch->progress_ms + progress_timeout_ms(node);
@@ -475,7 +504,7 @@ void fetch_installed(struct node *node)
     log_info("installed a snapshot", "from=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64
              " ms=%" PRIu64 " revision=%" PRIu64, fetch->from, fetch->info.index, fetch->info.size,
              ms, statemachine_revision(node->sm));
-    node->installing = false;
+    node->installing = node->stateless = false;
     fetch->backoff_ms = fetch->next_ms = 0;
     reset(node);
 }

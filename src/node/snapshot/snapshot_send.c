@@ -44,6 +44,7 @@ struct receiver {
     bool opening;              /* waits for its snapshot */
     raft_index applied;        /* by the follower; or that must be in the backup */
     uint64_t request, last_contact_ms, begun_ms;
+    bool has_entries; /* that the snapshot covers, from the start: it is repairing its state */
     bool complete; /* the last chunk was sent */
     uint64_t read; /* by the backup's client, in bytes */
 };
@@ -178,12 +179,20 @@ static void end_backup(struct node *node, struct receiver *receiver, enum err er
         complete(node, op, err);
 }
 
+static bool has_entries(const struct node *node, const struct receiver *receiver)
+{
+    struct raft_progress progress;
+    return core_progress(node, receiver->follower, &progress) &&
+           progress.match >= receiver->snapshot->info.index;
+}
+
 /* Its snapshot is ready. */
 static void open_snapshot(struct node *node, struct receiver *receiver)
 {
     receiver->opening = false;
     receiver->snapshot->used_ms = receiver->last_contact_ms = receiver->begun_ms = node_now(node);
     if (receiver->follower != 0) {
+        receiver->has_entries = has_entries(node, receiver);
         reply_opened(node, receiver);
         return;
     }
@@ -198,7 +207,9 @@ static void create_snapshot(struct node *node, struct snapshot *snapshot)
     *snapshot = (struct snapshot) { .state = FILE_CREATING,
                                     .info.index = statemachine_durable(node->sm),
                                     .used_ms = node_now(node) };
-    snapshot->job = (struct snapshot_job){ .type = SNAPSHOT_COPY, .user = snapshot };
+    snapshot->job = (struct snapshot_job){
+        .type = SNAPSHOT_COPY, .checks = &node_state_checks, .user = snapshot
+    };
     node->snapshots->ops->submit(node->snapshots, &snapshot->job);
 }
 
@@ -260,6 +271,7 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
     struct receiver *receiver = find_follower(s, from);
     if (receiver != NULL && receiver->opening) { /* asks again while its snapshot is being made */
         receiver->request = frame->request;
+        reply_retry_later(node, from, frame->request, SNAPSHOT_CREATING_MS);
         return;
     }
     for (int i = 0; i < SNAPSHOT_FILES_MAX; i++)
@@ -530,6 +542,8 @@ void sender_job_done(struct node *node, struct snapshot_job *job)
         on_read(node, job->user);
     } else if (job->type == SNAPSHOT_COPY) {
         on_created(node, snapshot);
+        if (job->err == ERR_CORRUPT)
+            node_damaged(node, job->err);
     } else {
         blob_unref(snapshot->configuration);
         *snapshot = (struct snapshot){ 0 };
@@ -543,10 +557,8 @@ void sender_job_done(struct node *node, struct snapshot_job *job)
  * silent. */
 static bool is_gone(const struct node *node, const struct receiver *receiver, uint64_t now)
 {
-    struct raft_progress progress;
     return now >= receiver->last_contact_ms + idle_ms(node) ||
-           (core_progress(node, receiver->follower, &progress) &&
-            progress.match >= receiver->snapshot->info.index) ||
+           (!receiver->has_entries && has_entries(node, receiver)) ||
            configuration_slot(configs_current(node), receiver->follower) < 0;
 }
 

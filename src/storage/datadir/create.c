@@ -64,7 +64,8 @@ static void write_state(struct lmdb_txn *txn, const struct creation *creation)
     meta_put_text(&rows[1], "incarnation", incarnation); /* pairs it with its log */
     meta_of_cluster(creation->identity->cluster, &rows[2]);
     MDB_dbi meta = lmdb_txn_database(txn, "meta", MDB_CREATE);
-    put_rows(txn, meta, rows, 3);
+    for (unsigned i = 0; i < 3; i++)
+        lmdb_txn_put_state_meta(txn, meta, &rows[i]);
     for (unsigned i = 0; creation->adopt && i < sizeof membership_rows / sizeof *membership_rows;
          i++)
         lmdb_txn_delete(txn, meta, slice_text(membership_rows[i]));
@@ -152,6 +153,17 @@ enum err create_environments(const char *path, const struct creation *creation, 
     files_remove_directory(&code, path, CREATING_DIRECTORY);
     files_sync(&code, path, ".");
     return code == 0 ? OK : storage_fail_code(message, code, "create a node in", path);
+}
+
+enum err create_empty_state(const char *path, const struct identity *identity, char *message)
+{
+    char state[ENV_PATH_MAX];
+    int code = files_join(state, path, EMPTY_STATE_DIRECTORY);
+    files_remove_environment(&code, path, EMPTY_STATE_DIRECTORY);
+    files_make_directory(&code, path, EMPTY_STATE_DIRECTORY);
+    if (code != 0)
+        return storage_fail_code(message, code, "create " EMPTY_STATE_DIRECTORY " in", path);
+    return create_one(state, write_state, &(struct creation) { .identity = identity }, message);
 }
 
 /* ---- cleaning up */

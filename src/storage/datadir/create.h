@@ -17,6 +17,10 @@ struct creation {
 MUST_CHECK enum err create_environments(const char *path, const struct creation *creation,
                                         char *message);
 
+/* Creates the empty state that stands in for a damaged one, which stays as it is. */
+MUST_CHECK enum err create_empty_state(const char *path, const struct identity *identity,
+                                       char *message);
+
 /* Removes the leftovers of an interrupted creation.  `committed`: `log` exists, so only `creating/`
  * remains. */
 MUST_CHECK enum err create_clean_up(const char *path, bool committed, char *message);

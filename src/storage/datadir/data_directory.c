@@ -7,6 +7,7 @@
 #include "../lmdb/lmdb_env.h"
 #include "../meta_rows.h"
 #include "identity_check.h"
+#include "startup_check.h"
 #include "../lmdb/meta_read.h"
 #include "../crash_point.h"
 #include "../snapshot/snapshot_swap.h"
@@ -112,6 +113,7 @@ static int list_contents(const char *path, struct contents *out)
         else if (strcmp(name, INCOMING_DIRECTORY) == 0)
             out->incoming = true;
         else if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 &&
+                 strcmp(name, CHECK_FILE) != 0 &&
                  strcmp(name, "lost+found") != 0) /* the root of a file system has one */
             snprintf(out->other, sizeof out->other, "%s", name);
     }
@@ -196,22 +198,35 @@ static enum err check_access(const char *path, char *message)
 
 /* ---- opening */
 
-/* The caller holds the lock. */
-static enum err recover_or_create(const char *path, struct identity *identity, bool *created,
-                                  char *message)
+/* A damaged state cannot say whether the log waits for a snapshot.  The repair installs one. */
+static enum err recover(struct data_directory *dir, struct identity *identity, bool has_state,
+                        enum startup_check check, char *message)
 {
+    enum err err = startup_check_log(dir->path, check, message);
+    if (err == OK)
+        err = identity_check_log(dir->path, identity, message);
+    if (err != OK)
+        return err;
+    if (has_state && startup_check_state(dir->path, check, dir->damage))
+        return create_empty_state(dir->path, identity, message);
+    return swap_recover(dir->path, has_state, identity, message);
+}
+
+/* The caller holds the lock. */
+static enum err recover_or_create(struct data_directory *dir, struct identity *identity,
+                                  enum startup_check check, char *message)
+{
+    const char *path = dir->path;
     struct contents found;
     enum err err = read_contents(path, &found, message);
     if (err == OK && found.creating)
         err = create_clean_up(path, found.log, message);
     if (err != OK)
         return err;
-    if (found.log) {
-        err = identity_check_log(path, identity, message);
-        return err == OK ? swap_recover(path, found.state, identity, message) : err;
-    }
+    if (found.log)
+        return recover(dir, identity, found.state, check, message);
     random_bytes(identity->incarnation, INCARNATION_SIZE);
-    *created = true;
+    dir->created = true;
     return create_environments(path, &(struct creation) { .identity = identity }, message);
 }
 
@@ -233,6 +248,13 @@ static enum err ensure_directory(const char *path, struct contents *found, char 
 enum err data_directory_open(const char *path, struct identity *identity,
                              struct data_directory **out, char *message)
 {
+    return data_directory_open_checked(path, identity, CHECK_NONE, out, message);
+}
+
+enum err data_directory_open_checked(const char *path, struct identity *identity,
+                                     enum startup_check check, struct data_directory **out,
+                                     char *message)
+{
     struct contents found;
     enum err err = ensure_directory(path, &found, message);
     if (err != OK)
@@ -245,10 +267,10 @@ enum err data_directory_open(const char *path, struct identity *identity,
     if (err == OK)
         err = directory_lock(path, &dir->lock_fd, message);
     if (err == OK)
-        err = recover_or_create(path, identity, &dir->created, message);
+        err = recover_or_create(dir, identity, check, message);
     if (err == OK)
         err = identity_check_log(path, identity, message);
-    if (err == OK)
+    if (err == OK && dir->damage[0] == '\0')
         err = identity_check_state(path, identity, message);
     if (err != OK) {
         data_directory_close(dir);

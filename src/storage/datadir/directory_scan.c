@@ -46,7 +46,8 @@ static void classify_entry(struct directory_scan *out, const char *path, const c
         out->incoming = true;
     else if (strcmp(name, OUTGOING_DIRECTORY) == 0)
         out->copies = has_files(path, name);
-    else if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && strcmp(name, "lost+found") != 0)
+    else if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && strcmp(name, "lost+found") != 0 &&
+             strcmp(name, CHECK_FILE) != 0 && strcmp(name, EMPTY_STATE_DIRECTORY) != 0)
         snprintf(out->other, sizeof out->other, "%s", name);
 }
 

@@ -133,7 +133,12 @@ enum err data_directory_recover(const char *path, bool write, struct recovery *o
         return storage_fail(message, err, "there is no node in %.300s; use the --data-dir and "
                                           "--id that it was started with", path);
     if (err == OK)
-        err = data_directory_open(path, &out->identity, &dir, message);
+        err = data_directory_open_checked(path, &out->identity, CHECK_REQUESTED, &dir, message);
+    if (err == OK && dir->damage[0] != '\0') /* alone, it could never be repaired */
+        err = storage_fail(message, ERR_CORRUPT,
+                           "the state in %.200s is damaged: it %.200s; recover another node, or "
+                           "restore a backup",
+                           path, dir->damage);
     if (err == OK)
         err = log_lmdb_open(dir, &options, &log, message);
     if (err == OK)

@@ -63,6 +63,7 @@ enum err lmdb_err(int code)
     case MDB_TXN_FULL:
         return ERR_NO_SPACE;
     case LMDB_TRUNCATED:
+    case LMDB_BAD_CHECKSUM:
     case MDB_CORRUPTED:
     case MDB_PAGE_NOTFOUND:
     case MDB_INVALID:
@@ -97,6 +98,7 @@ static const char *advice(int code)
     case ENOTDIR:
         return "; a part of the path is a file, choose another --data-dir";
     case LMDB_TRUNCATED:
+    case LMDB_BAD_CHECKSUM:
     case MDB_INVALID:
     case MDB_CORRUPTED:
     case MDB_PAGE_NOTFOUND:
@@ -115,7 +117,9 @@ enum err storage_fail_code(char *message, int code, const char *what, const char
     if (err == ERR_NOT_FOUND)
         err = ERR_CORRUPT; /* a required item is missing */
     return storage_fail(message, err, "cannot %s %.300s: %s%s", what, path,
-                        code == LMDB_TRUNCATED ? "data.mdb is truncated" : mdb_strerror(code),
+                        code == LMDB_TRUNCATED      ? "data.mdb is truncated"
+                        : code == LMDB_BAD_CHECKSUM ? "a row does not match its checksum"
+                                                    : mdb_strerror(code),
                         advice(code));
 }
 
@@ -177,6 +181,14 @@ static int allocate_lock_file(const char *path)
     return is_full ? ENOSPC : 0;
 }
 
+/* LMDB asserts that its pages make sense, and would abort. */
+static void on_assertion(MDB_env *env, const char *what)
+{
+    const char *path = "?";
+    mdb_env_get_path(env, &path);
+    panic(EXIT_STATUS_CORRUPT, "a page in %s is damaged (%s)%s", path, what, advice(MDB_CORRUPTED));
+}
+
 static int try_open(const char *path, uint64_t map_bytes, MDB_env **out)
 {
     MDB_env *env;
@@ -188,6 +200,8 @@ static int try_open(const char *path, uint64_t map_bytes, MDB_env **out)
         code = mdb_env_set_maxdbs(env, ENV_DBS_MAX);
     if (code == 0)
         code = mdb_env_set_maxreaders(env, ENV_READERS_MAX);
+    if (code == 0)
+        code = mdb_env_set_assert(env, on_assertion);
     if (code == 0)
         code = allocate_lock_file(path);
     if (code == 0)

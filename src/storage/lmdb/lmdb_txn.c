@@ -2,6 +2,7 @@
  * and turns later calls into no-ops.  This file also decides whether a failed commit can be retried
  * or must end the process. */
 #include "lmdb_txn.h"
+#include "../value_checksum.h"
 
 #include <holdfast/panic.h>
 
@@ -104,6 +105,14 @@ void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi)
 void lmdb_txn_put_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row)
 {
     lmdb_txn_put(txn, dbi, slice_text(row->key), slice_text(row->text), 0);
+}
+
+void lmdb_txn_put_state_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row)
+{
+    struct slice key = slice_text(row->key), text = slice_text(row->text);
+    unsigned char *buf = lmdb_txn_reserve(txn, dbi, key, text.size + META_CHECKSUM_SIZE, false);
+    if (buf != NULL)
+        value_store(TABLE_META, key, text, buf);
 }
 
 uint64_t lmdb_txn_used_bytes(struct lmdb_txn *txn, const MDB_dbi *dbis, size_t n)

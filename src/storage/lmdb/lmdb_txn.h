@@ -33,6 +33,8 @@ bool lmdb_txn_has_prefix(struct lmdb_txn *txn, MDB_dbi dbi, struct slice prefix)
 size_t lmdb_txn_trim(struct lmdb_txn *txn, MDB_dbi dbi, struct slice below, size_t max_rows);
 void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi); /* deletes all its keys */
 void lmdb_txn_put_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row);
+/* The same for the state, whose rows have a checksum. */
+void lmdb_txn_put_state_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row);
 uint64_t lmdb_txn_used_bytes(struct lmdb_txn *txn, const MDB_dbi *dbis, size_t n);
 /* Reserves disk blocks for a commit of about `bytes`; see free_space_preallocate. */
 void lmdb_txn_preallocate(struct lmdb_txn *txn, const struct free_space *space, uint64_t used,

@@ -2,6 +2,7 @@
  * this before the stores are open. */
 #include "meta_read.h"
 #include "lmdb_env.h"
+#include "../value_checksum.h"
 
 #include <stdio.h>
 
@@ -34,11 +35,15 @@ enum err meta_read(const char *path, const char *name, struct meta_put *rows, si
             code = 0;
             continue;
         }
-        if (code == 0 && value.mv_size >= META_TEXT_MAX)
+        struct slice text = code == 0 ? slice_of_val(value) : slice_of(NULL, 0);
+        if (code == 0 && strcmp(name, "log") != 0 &&
+            value_load(TABLE_META, slice_of_val(key), text, &text) != OK)
+            code = LMDB_BAD_CHECKSUM;
+        if (code == 0 && text.size >= META_TEXT_MAX)
             code = MDB_CORRUPTED;
         if (code == 0) {
             memset(rows[i].text, 0, META_TEXT_MAX);
-            memcpy(rows[i].text, value.mv_data, value.mv_size);
+            slice_copy(rows[i].text, text);
         }
     }
     if (txn != NULL)

@@ -172,7 +172,18 @@ static enum err visit_all(struct readonly *readonly, MDB_dbi dbi, struct slice f
 
 /* ---- meta */
 
+/* Without its checksum.  A damaged row is shown as stored; the verifier reports it. */
+static struct slice text_of(const struct readonly *readonly, MDB_val key, MDB_val value)
+{
+    struct slice stored = slice_of_val(value), text;
+    return readonly->which == READONLY_STATE &&
+                   value_load(TABLE_META, slice_of_val(key), stored, &text) == OK
+               ? text
+               : stored;
+}
+
 struct rows_visit {
+    const struct readonly *readonly;
     readonly_row_fn *fn;
     void *arg;
 };
@@ -180,22 +191,25 @@ struct rows_visit {
 static bool visit_row(void *arg, MDB_val key, MDB_val value)
 {
     struct rows_visit *visit = arg;
-    return visit->fn(visit->arg, slice_of_val(key), slice_of_val(value));
+    return visit->fn(visit->arg, slice_of_val(key), text_of(visit->readonly, key, value));
 }
 
 enum err readonly_rows(struct readonly *readonly, readonly_row_fn *fn, void *arg)
 {
-    struct rows_visit visit = { fn, arg };
+    struct rows_visit visit = { readonly, fn, arg };
     return visit_all(readonly, readonly->dbis[TABLE_META], slice_of(NULL, 0), visit_row, &visit);
 }
 
 bool readonly_row(struct readonly *readonly, const char *key, char *out, size_t size)
 {
     MDB_val k = val_of(slice_text(key)), v;
-    if (mdb_get(readonly->txn, readonly->dbis[TABLE_META], &k, &v) != 0 || v.mv_size >= size)
+    if (mdb_get(readonly->txn, readonly->dbis[TABLE_META], &k, &v) != 0)
         return false;
-    memcpy(out, v.mv_data, v.mv_size);
-    out[v.mv_size] = '\0';
+    struct slice text = text_of(readonly, k, v);
+    if (text.size >= size)
+        return false;
+    slice_copy(out, text);
+    out[text.size] = '\0';
     return true;
 }
 

@@ -18,7 +18,7 @@ static void put_cluster(struct lmdb_txn *txn, MDB_dbi meta, uint64_t cluster)
     MDB_val key = val_of(slice_text("cluster")), value;
     meta_of_cluster(cluster, &row);
     if (txn->code == 0 && mdb_get(txn->txn, meta, &key, &value) == MDB_NOTFOUND)
-        lmdb_txn_put_meta(txn, meta, &row);
+        lmdb_txn_put_state_meta(txn, meta, &row);
 }
 
 enum err state_env_open(const char *path, uint64_t map_bytes, uint64_t cluster,

@@ -2,7 +2,7 @@
  * `auth` and `history`.
  *
  * A batch is one transaction that includes the applied index, so the index always matches the data.
- * All values except those of `meta` carry a checksum (value_checksum.h).  Installing a snapshot
+ * All values carry a checksum (value_checksum.h), which also covers the key.  Installing a snapshot
  * replaces the whole environment; the loop reads the old one until it receives the completion. */
 #include "commit_stats.h"
 #include "paced_flush.h"
@@ -265,6 +265,36 @@ static enum err load(struct state_lmdb *state, enum state_table table, struct sl
     return err;
 }
 
+/* `side`: 1 if the row must follow `key`, -1 if it must precede it. */
+static enum err check_neighbour(struct state_lmdb *state, enum state_table table,
+                                const struct table_cursor *row, struct slice key, int side)
+{
+    struct slice unused;
+    enum err err = load(state, table, row->key, row->stored, &unused);
+    return err == OK && side * slice_compare(row->key, key) <= 0 ? ERR_CORRUPT : err;
+}
+
+/* A search that a damaged key has misled ends next to that key, or in the wrong place.  So a key is
+ * certainly absent only if the rows before and after it are sound and in order. */
+static enum err check_absent(struct state_lmdb *state, enum state_table table, struct slice key)
+{
+    struct table_cursor cursor;
+    const MDB_dbi *dbis = state->env->dbis;
+    int code = table_cursor_open(&cursor, state->reader.txn, dbis[table], dbis[DATABASE_LONG_KEYS]);
+    if (code != 0)
+        return lmdb_err(code);
+    code = table_cursor_seek(&cursor, key, false);
+    enum err err = code == 0 ? check_neighbour(state, table, &cursor, key, 1) : OK;
+    if (code == 0)
+        code = table_cursor_step(&cursor, true);
+    else if (code == MDB_NOTFOUND)
+        code = table_cursor_seek(&cursor, slice_of(NULL, 0), true);
+    if (err == OK && code == 0)
+        err = check_neighbour(state, table, &cursor, key, -1);
+    table_cursor_close(&cursor);
+    return err != OK || code == MDB_NOTFOUND ? err : lmdb_err(code);
+}
+
 static enum err state_get(struct state_store *store, enum state_table table, struct slice key,
                           struct slice *value)
 {
@@ -274,8 +304,9 @@ static enum err state_get(struct state_store *store, enum state_table table, str
         return ERR_NOT_FOUND;
     struct slice stored;
     int code = table_get(state->reader.txn, state->env->dbis, table, key, &stored);
+    enum err err = code == MDB_NOTFOUND ? check_absent(state, table, key) : OK;
     if (code != 0)
-        return lmdb_err(code);
+        return err != OK ? err : lmdb_err(code);
     return load(state, table, key, stored, value);
 }
 
@@ -311,15 +342,20 @@ static enum err finish(struct state_cursor *cursor, int code, struct slice *foun
     if (code != 0)
         return lmdb_err(code);
     *found_key = cursor->at.key;
-    if (value == NULL)
+    if (value == NULL && cursor->at.stored.size > PAGE_BYTES / 2) /* it has pages of its own */
         return OK;
-    return load(cursor->store, cursor->table, *found_key, cursor->at.stored, value);
+    struct slice unused;
+    return load(cursor->store, cursor->table, *found_key, cursor->at.stored,
+                value != NULL ? value : &unused);
 }
 
 static enum err state_seek(struct state_cursor *cursor, struct slice key, bool backward,
                            struct slice *found_key, struct slice *value)
 {
-    return finish(cursor, table_cursor_seek(&cursor->at, key, backward), found_key, value);
+    int code = table_cursor_seek(&cursor->at, key, backward);
+    bool absent = code == MDB_NOTFOUND || (code == 0 && !slice_equal(cursor->at.key, key));
+    enum err err = absent && key.size > 0 ? check_absent(cursor->store, cursor->table, key) : OK;
+    return finish(cursor, err == OK ? code : MDB_CORRUPTED, found_key, value);
 }
 
 static enum err state_step(struct state_cursor *cursor, bool backward, struct slice *found_key,
@@ -389,8 +425,11 @@ enum err state_lmdb_open(struct data_directory *dir, const struct storage_option
     state->cluster = dir->identity.cluster;
     snprintf(state->directory, sizeof state->directory, "%s", dir->path);
     snprintf(state->path, sizeof state->path, "%s/" STATE_DIRECTORY, dir->path);
-    enum err err = state_env_open(state->path, state->map_bytes, state->cluster, &state->env,
-                                  message);
+    char empty[ENV_PATH_MAX];
+    snprintf(empty, sizeof empty, "%s/" EMPTY_STATE_DIRECTORY, dir->path);
+    state->base.damaged = dir->damage[0] != '\0';
+    enum err err = state_env_open(state->base.damaged ? empty : state->path, state->map_bytes,
+                                  state->cluster, &state->env, message);
     if (err == OK) {
         state->writing = state->env;
         state->reader.env = state->env->env;

@@ -41,6 +41,7 @@ struct snapshot_memory;
 struct memory_disk {
     struct identity identity;
     bool held, full;
+    bool damaged; /* the state was; its tables are empty until a snapshot is installed */
 
     struct memory_log log;
     raft_term term;
@@ -74,6 +75,7 @@ struct slice snapshot_memory_newest(struct snapshot_memory *store); /* size 0: t
 void memory_install(struct memory_disk *disk, struct memory_table old[STATE_TABLES]);
 /* At opening: finishes the installation that the log's row `install` requests. */
 void memory_finish_install(struct memory_disk *disk);
+MUST_CHECK enum err memory_verify_state(struct memory_disk *disk); /* ERR_CORRUPT */
 void memory_incoming_drop(struct memory_disk *disk);
 
 /* The stored data. */

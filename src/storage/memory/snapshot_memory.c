@@ -98,6 +98,15 @@ static struct snapshot_info describe(struct memory_disk *disk)
     return verifier.info;
 }
 
+enum err memory_verify_state(struct memory_disk *disk)
+{
+    struct verifier verifier;
+    verifier_init(&verifier, NULL);
+    for (enum state_table table = 0; table < STATE_TABLES; table++)
+        add_rows(&verifier, disk->tables, table);
+    return verifier_compare(&verifier);
+}
+
 /* ---- outgoing */
 
 static struct memory_outgoing *find_outgoing(struct snapshot_memory *store, uint64_t number)
@@ -126,6 +135,8 @@ static enum err create_snapshot(struct snapshot_memory *store, struct snapshot_j
         return ERR_OVERLOADED;
     if (store->disk->full)
         return ERR_NO_SPACE;
+    if (memory_verify_state(store->disk) != OK)
+        return ERR_CORRUPT;
     file->number = ++store->last_number;
     file->bytes = encode(store->disk->tables);
     job->info = describe(store->disk);
@@ -238,6 +249,7 @@ void memory_install(struct memory_disk *disk, struct memory_table old[STATE_TABL
     memcpy(old, disk->tables, sizeof disk->tables);
     bool whole = decode(slice_of(in->bytes, in->size), disk->tables);
     ASSERT(whole);
+    disk->damaged = false;
     disk->state_bytes = 0;
     for (unsigned i = 0; i < STATE_TABLES; i++)
         for (struct memory_row *row = memory_table_first(&disk->tables[i]); row != NULL;
@@ -252,6 +264,8 @@ void memory_install(struct memory_disk *disk, struct memory_table old[STATE_TABL
 
 void memory_finish_install(struct memory_disk *disk)
 {
+    if (disk->damaged)
+        return;
     const struct meta_put *row = memory_meta_get(disk, "install");
     raft_index install = row != NULL ? strtoull(row->text, NULL, 10) : 0;
     if (install > describe(disk).index) {
@@ -284,6 +298,8 @@ static enum err work(struct snapshot_memory *store, struct snapshot_job *job)
     case SNAPSHOT_ABORT:
         memory_incoming_drop(store->disk);
         return OK;
+    case SNAPSHOT_SCRUB:
+        return memory_verify_state(store->disk);
     }
     return ERR_INTERNAL;
 }

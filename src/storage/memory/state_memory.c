@@ -297,6 +297,7 @@ struct state_store *state_memory_open(struct memory_disk *disk,
     memory_finish_install(disk);
     struct state_memory *state = memory_new(sizeof *state);
     state->base.ops = &ops;
+    state->base.damaged = disk->damaged;
     state->disk = disk;
     if (options != NULL)
         state->options = *options;

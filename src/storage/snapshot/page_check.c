@@ -69,7 +69,7 @@ struct key {
 struct check {
     int fd;
     const struct page_visitor *visitor;
-    bool io_failed;
+    bool io_failed, cancelled;
     size_t page_size;
     uint64_t file_pages;
     struct meta meta;
@@ -178,7 +178,7 @@ static bool nodes_fit(const struct check *check, const struct page *page, uint32
 static int compare(const struct walk *walk, const struct key *a, const unsigned char *b,
                    size_t size)
 {
-    if (walk->is_free) { /* a number */
+    if (walk->recorded.flags & MDB_INTEGERKEY) {
         uint64_t left, right;
         memcpy(&left, a->bytes, sizeof left);
         memcpy(&right, b, sizeof right);
@@ -190,7 +190,7 @@ static int compare(const struct walk *walk, const struct key *a, const unsigned 
 
 static bool next_key(struct walk *walk, const unsigned char *key, size_t size, bool branch)
 {
-    if (size == 0 || (walk->is_free && size != sizeof(uint64_t)))
+    if (size == 0 || ((walk->recorded.flags & MDB_INTEGERKEY) && size != sizeof(uint64_t)))
         return false;
     int order = walk->last.size > 0 ? compare(walk, &walk->last, key, size) : -1;
     if (order > 0 || (order == 0 && !walk->branched))
@@ -257,8 +257,10 @@ static bool check_row(struct walk *walk, const struct node *node, struct slice k
         if (node->flags != NODE_TREE || value.size != sizeof tree)
             return false;
         memcpy(&tree, value.data, sizeof tree);
-        return tree.flags == 0 && (!visitor->database(visitor->arg, key) ||
-                                   check_tree(walk->check, &tree, false, false));
+        if (tree.flags != 0 && (tree.flags != MDB_INTEGERKEY || !visitor->integer_keys))
+            return false;
+        visitor->database(visitor->arg, key);
+        return check_tree(walk->check, &tree, false, false);
     }
     if (node->flags == NODE_BIG)
         value.data = big = read_overflow_value(walk, number_at(value.data, 0), value.size);
@@ -298,7 +300,9 @@ static bool check_nodes(struct walk *walk, const struct page *page, uint32_t n, 
 static bool check_page(struct walk *walk, uint64_t number, uint32_t depth)
 {
     struct check *check = walk->check;
-    if (depth > walk->recorded.depth || !claim_page(check, number))
+    const struct page_visitor *visitor = check->visitor;
+    check->cancelled = visitor->proceed != NULL && !visitor->proceed(visitor->arg);
+    if (check->cancelled || depth > walk->recorded.depth || !claim_page(check, number))
         return false;
     struct page *page = memory_new(sizeof *page);
     bool leaf = depth == walk->recorded.depth;
@@ -378,5 +382,5 @@ enum err pages_check(int fd, const struct page_visitor *visitor)
     good = good && check_tree(&check, &check.meta.names, false, true) &&
            check_tree(&check, &check.meta.free, true, false) && is_complete(&check);
     free(check.seen);
-    return good ? OK : check.io_failed ? ERR_IO : ERR_CORRUPT;
+    return good ? OK : check.cancelled ? ERR_SHUTTING_DOWN : check.io_failed ? ERR_IO : ERR_CORRUPT;
 }

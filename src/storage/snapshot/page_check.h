@@ -10,9 +10,11 @@
 
 /* Slices are valid during the call. */
 struct page_visitor {
-    bool (*database)(void *arg, struct slice name); /* its rows follow; false skips its pages */
+    void (*database)(void *arg, struct slice name); /* its rows follow */
     void (*row)(void *arg, struct slice key, struct slice value);
+    bool (*proceed)(void *arg); /* before each page, or NULL; false: ERR_SHUTTING_DOWN */
     void *arg;
+    bool integer_keys; /* a database may have MDB_INTEGERKEY, as the log's does */
 };
 
 /* Checks every page of the latest transaction and visits the rows.  Another process may write the

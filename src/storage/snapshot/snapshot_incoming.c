@@ -199,8 +199,8 @@ static enum err write_identity(const struct incoming *in, MDB_env *env)
     meta_of_cluster(in->directory->identity.cluster, &rows[1]);
     lmdb_txn_begin(&txn, env);
     MDB_dbi meta = lmdb_txn_database(&txn, "meta", 0);
-    lmdb_txn_put_meta(&txn, meta, &rows[0]);
-    lmdb_txn_put_meta(&txn, meta, &rows[1]);
+    lmdb_txn_put_state_meta(&txn, meta, &rows[0]);
+    lmdb_txn_put_state_meta(&txn, meta, &rows[1]);
     int code = lmdb_txn_commit(&txn);
     crash_point("snapshot: identity written");
     return lmdb_err(code);

@@ -1,10 +1,11 @@
 /* snapshot_lmdb.c - the snapshot store on LMDB.  The snapshot thread creates and reads outgoing
- * snapshot files, and runs the jobs of the incoming snapshot (snapshot_incoming.c).
+ * snapshot files, runs the jobs of the incoming snapshot (snapshot_incoming.c), and scrubs.
  *
  * It reads the state only in its own LMDB read transaction, in an environment to which it holds a
  * reference.  It shares nothing else with the other threads. */
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
+#include "scrub.h"
 #include "snapshot_incoming.h"
 #include "../lmdb/state_env.h"
 #include "../crash_point.h"
@@ -34,7 +35,7 @@ struct outgoing {
 struct task {
     struct storage_link link;
     struct snapshot_job *job;
-    struct state_env *state; /* SNAPSHOT_COPY: a reference */
+    struct state_env *state; /* SNAPSHOT_COPY, SNAPSHOT_SCRUB: a reference */
 };
 
 struct snapshot_lmdb {
@@ -43,6 +44,7 @@ struct snapshot_lmdb {
     char path[ENV_PATH_MAX];   /* of the outgoing files */
     struct writer *writer;
     atomic_bool closing; /* queued jobs are no longer started */
+    atomic_uint waiting; /* queued jobs, and the closing: a scrub gives way to them */
 
     uint64_t last_number; /* the snapshot thread's, like all below */
     struct outgoing files[SNAPSHOT_FILES_MAX];
@@ -83,14 +85,16 @@ static enum err drop_file(struct snapshot_lmdb *store, uint64_t number)
     return lmdb_err(code);
 }
 
-/* Reads the description from the file, because the state has moved on. */
-static enum err describe(const char *path, struct snapshot_info *out)
+/* Also reads the description from the file, because the state has moved on. */
+static enum err verify_copy(const char *path, struct snapshot_job *job)
 {
     struct verifier verifier;
-    verifier_init(&verifier, NULL);
-    verifier.meta_only = true;
+    verifier_init(&verifier, job->checks);
     enum err err = verify_snapshot(&verifier, path);
-    *out = verifier.info;
+    job->info = verifier.info;
+    if (err != OK)
+        log_error("a copy of the state failed verification", "path=%s why=\"it %s\"", path,
+                  verifier.fault);
     return err;
 }
 
@@ -106,11 +110,14 @@ static uint64_t snapshot_bytes(struct state_env *state)
 }
 
 static enum err copy_into(struct snapshot_lmdb *store, struct state_env *state,
-                          struct outgoing *file, struct snapshot_info *out)
+                          struct outgoing *file, struct snapshot_job *job)
 {
     char path[ENV_PATH_MAX], name[64];
     if (snapshot_bytes(state) > files_free_bytes(store->path))
         return ERR_NO_SPACE; /* the log needs the disk, too */
+    enum err err = scrub_state(state, NULL); /* LMDB's copy would crash on a damaged page */
+    if (err != OK)
+        return err;
     file_name(name, file->number);
     int code = files_join(path, store->path, name);
     if (code == 0) {
@@ -119,12 +126,12 @@ static enum err copy_into(struct snapshot_lmdb *store, struct state_env *state,
     }
     if (code != 0)
         return lmdb_err(code);
-    enum err err = lmdb_err(lmdb_copy(state->env, file->fd));
+    err = lmdb_err(lmdb_copy(state->env, file->fd));
     crash_point("snapshot: copied");
     if (err == OK)
-        err = describe(path, out);
-    file->size = out->size;
-    return err;
+        err = verify_copy(path, job);
+    file->size = job->info.size;
+    return err == ERR_CORRUPT ? ERR_IO : err; /* the state was sound a moment ago */
 }
 
 static enum err create_snapshot(struct snapshot_lmdb *store, struct task *task)
@@ -133,9 +140,8 @@ static enum err create_snapshot(struct snapshot_lmdb *store, struct task *task)
     if (file == NULL)
         return ERR_OVERLOADED;
     uint64_t began_us = clock_monotonic_us();
-    struct snapshot_info info = { 0 };
     file->number = ++store->last_number;
-    enum err err = copy_into(store, task->state, file, &info);
+    enum err err = copy_into(store, task->state, file, task->job);
     if (err != OK) {
         log_warn("the state could not be copied", "path=%s err=%s", store->path, err_name(err));
         if (file->fd >= 0 && drop_file(store, file->number) != OK)
@@ -144,9 +150,8 @@ static enum err create_snapshot(struct snapshot_lmdb *store, struct task *task)
         return err;
     }
     task->job->file = file->number;
-    task->job->info = info;
-    log_info("copied the state", "index=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64, info.index,
-             info.size, (clock_monotonic_us() - began_us) / 1000);
+    log_info("copied the state", "index=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64,
+             task->job->info.index, file->size, (clock_monotonic_us() - began_us) / 1000);
     return OK;
 }
 
@@ -191,6 +196,8 @@ static enum err work(struct snapshot_lmdb *store, struct task *task)
         return incoming_verify(&store->incoming, job->checks);
     case SNAPSHOT_ABORT:
         return incoming_abort(&store->incoming);
+    case SNAPSHOT_SCRUB:
+        return scrub_state(task->state, &store->waiting);
     }
     return ERR_INTERNAL;
 }
@@ -199,7 +206,9 @@ static void work_jobs(void *arg, struct storage_queue *jobs, struct storage_queu
 {
     struct storage_link *link = queue_pop(jobs);
     struct task *task = (struct task *)link;
-    task->job->err = work(arg, task);
+    struct snapshot_lmdb *store = arg;
+    atomic_fetch_sub(&store->waiting, 1);
+    task->job->err = work(store, task);
     state_env_unref(task->state);
     task->state = NULL;
     STAILQ_INSERT_TAIL(done, link, next);
@@ -212,8 +221,9 @@ static void snapshot_submit(struct snapshot_store *base, struct snapshot_job *jo
     ASSERT(job->type != SNAPSHOT_READ || (job->size <= SNAPSHOT_CHUNK_MAX && job->bytes == NULL));
     ASSERT(job->type != SNAPSHOT_WRITE || job->bytes != NULL);
     task->job = job;
-    if (job->type == SNAPSHOT_COPY)
+    if (job->type == SNAPSHOT_COPY || job->type == SNAPSHOT_SCRUB)
         task->state = state_lmdb_env(store->state);
+    atomic_fetch_add(&store->waiting, 1);
     writer_submit(store->writer, &task->link);
 }
 
@@ -274,6 +284,7 @@ static void snapshot_close(struct snapshot_store *base)
 {
     struct snapshot_lmdb *store = self(base);
     atomic_store(&store->closing, true);
+    atomic_fetch_add(&store->waiting, 1);
     if (store->writer != NULL)
         writer_close(store->writer, free_task, NULL);
     for (unsigned i = 0; i < SNAPSHOT_FILES_MAX; i++)

@@ -44,6 +44,8 @@ int swap_clear(const char *path)
     int code = 0;
     files_remove(&code, path, STATE_DIRECTORY "/info");
     files_remove_environment(&code, path, OLD_STATE_DIRECTORY);
+    files_remove_environment(&code, path, EMPTY_STATE_DIRECTORY);
+    files_remove(&code, path, CHECK_FILE);
     return code;
 }
 

@@ -6,13 +6,15 @@
 
 #define STATE_DIRECTORY "state"
 #define OLD_STATE_DIRECTORY "state.old"
+#define EMPTY_STATE_DIRECTORY "state.empty" /* stands in for a damaged state */
+#define CHECK_FILE "CHECK"                  /* requests a check at the next start */
 #define INCOMING_DIRECTORY "snapshot.incoming"
 #define OUTGOING_DIRECTORY "snapshot" /* outgoing snapshots */
 
 /* In the data directory `path`: `state` becomes `state.old`, then the incoming one `state`; both
  * flushed.  Resumes an interrupted swap.  0 or errno. */
 int swap_in(const char *path);
-/* Removes what the swap has left. */
+/* Removes what the swap has left, and the traces of a repair.  The state must be sound. */
 int swap_clear(const char *path);
 
 /* At startup, under the lock: finishes a swap that was interrupted or that the log's row `install`

@@ -87,8 +87,6 @@ enum err verifier_compare(struct verifier *verifier)
     if (verifier->damaged_rows > 0)
         return FAULT(verifier, ERR_CORRUPT, "has %" PRIu64 " damaged row%s", verifier->damaged_rows,
                      verifier->damaged_rows > 1 ? "s" : "");
-    if (verifier->meta_only)
-        return OK;
     if (verifier->keys != recorded->keys)
         return FAULT(verifier, ERR_CORRUPT,
                      "holds %" PRIu64 " keys, but the recorded count is %" PRIu64, verifier->keys,
@@ -121,14 +119,19 @@ struct scan {
     struct long_keys_check long_keys;
 };
 
-static bool on_database(void *arg, struct slice name)
+static void on_database(void *arg, struct slice name)
 {
     struct scan *scan = arg;
     scan->table = 0;
     while (scan->table < STATE_DATABASES && !is(name, state_table_names[scan->table]))
         scan->table++;
     scan->n_tables += scan->table < STATE_DATABASES;
-    return scan->table == TABLE_META || !scan->verifier->meta_only;
+}
+
+static bool proceed(void *arg)
+{
+    const struct verifier *verifier = ((struct scan *)arg)->verifier;
+    return verifier->proceed == NULL || verifier->proceed(verifier->arg);
 }
 
 static void on_row(void *arg, struct slice key, struct slice stored)
@@ -144,11 +147,17 @@ enum err verify_pages(struct verifier *verifier, int fd)
 {
     char refusal[STORAGE_MESSAGE_MAX];
     struct scan scan = { .verifier = verifier };
-    enum err err = pages_check(fd, &(struct page_visitor) { on_database, on_row, &scan });
+    const struct page_visitor visitor = {
+        .database = on_database, .row = on_row, .proceed = proceed, .arg = &scan
+    };
+    enum err err = pages_check(fd, &visitor);
     if (err != OK)
         return FAULT(verifier, err, "cannot be read after its first %" PRIu64 " keys: %s",
                      verifier->keys,
                      err == ERR_CORRUPT ? "a page is damaged or missing" : err_text(err));
+    if (verifier->format[0] == '\0' && verifier->damaged_rows > 0 &&
+        scan.n_tables == STATE_DATABASES)
+        return verifier_compare(verifier);
     if (verifier->format[0] == '\0')
         return FAULT(verifier, ERR_CORRUPT, "is an LMDB environment, but not Holdfast's");
     verifier->unsupported = format_check("it", STATE_FORMAT, verifier->format,
@@ -157,7 +166,7 @@ enum err verify_pages(struct verifier *verifier, int fd)
         return FAULT(verifier, ERR_CORRUPT, "%s", refusal + strlen("it "));
     if (scan.n_tables != STATE_DATABASES)
         return FAULT(verifier, ERR_CORRUPT, "lacks one of its databases");
-    if (!verifier->meta_only && !long_keys_are_intact(&scan.long_keys))
+    if (!long_keys_are_intact(&scan.long_keys))
         return FAULT(verifier, ERR_CORRUPT, "has a long key whose rows are damaged or missing");
     return verifier_compare(verifier);
 }

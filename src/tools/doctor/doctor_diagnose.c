@@ -500,6 +500,9 @@ static void check_alarms(struct report *report, const struct observed_node *node
           "larger one" },
         { "quota", "its data is at the quota: writes are refused, deletes still work",
           "delete keys, or start the nodes with a larger --quota" },
+        { "state_damaged", "its state is damaged: it serves no clients until it has repaired it",
+          "keep the other members running, and check its disk; if all members are damaged, "
+          "restore a backup" },
         { "state_differs", "its data differs from the majority's: it serves no clients",
           doctor_replace },
         { "state_undecided", "the members hold different data and none has a majority",

@@ -9,6 +9,9 @@
 
 enum { DAMAGE_SHOWN_MAX = 10, KEY_SHOWN_MAX = 128 };
 
+static const char advice[] = "create the file CHECK in this directory and restart the node: it "
+                             "repairs itself from another member; a single node needs a backup";
+
 struct state_check {
     struct report *report;
     struct verifier verifier;
@@ -34,8 +37,7 @@ static void on_row(void *arg, enum state_table table, struct slice key, const ch
     FILE *text = open_memstream(&quoted, &size);
     text_quote(text, key, KEY_SHOWN_MAX);
     fclose(text);
-    problem(check->report, "state", doctor_replace, "the %s %s %s", row_names[table], quoted,
-            damage);
+    problem(check->report, "state", advice, "the %s %s %s", row_names[table], quoted, damage);
     free(quoted);
 }
 
@@ -53,7 +55,7 @@ void doctor_check_state(struct directory_check *directory)
     verifier->on_row = on_row;
     verifier->arg = &check;
     if (readonly_verify(directory->state, verifier) != OK)
-        problem(check.report, "state", doctor_replace, "%s", verifier->fault);
+        problem(check.report, "state", advice, "%s", verifier->fault);
     else
         passed(check.report, "state",
                "%" PRIu64 " keys at entry %" PRIu64 ", all match their checksums; %s %016" PRIx64,

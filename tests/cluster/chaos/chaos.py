@@ -23,6 +23,7 @@ import sys
 import time
 import http.client
 
+import chaos_damage
 import chaos_faults
 import chaos_members
 import chaos_options
@@ -41,7 +42,7 @@ ROUNDS_MIN = 8 # in half a minute; slow machines and instrumented nodes get up t
 HEAL_S, HEAL_SAMPLES = 4.0, 5
 SLOW_FLUSH_MS = 30 # with queueing and hiccups, a write may take the 250 ms that raise an alarm
 LEASED = "leased/"
-ALL = chaos_faults.ALL + chaos_members.MEMBERS + chaos_wipes.WIPES + chaos_members.SNAPSHOTS
+ALL = chaos_faults.ALL + chaos_members.MEMBERS + chaos_wipes.WIPES + chaos_members.SNAPSHOTS + chaos_damage.DAMAGE
 
 
 class Run:
@@ -437,7 +438,8 @@ def execute(nodes, seconds, seed, kinds=ALL, lying=False, keep=True, network=Pro
 
 def cluster_for(nodes, slots, log_keep, network=Proxy, machine=None):
     flags = (f"--log-keep={log_keep}", *chaos_members.SNAPSHOT_FLAGS) if log_keep else ()
-    return ChaosCluster(nodes, "--log-level=info", *flags, network=network, slots=slots, machine=machine)
+    return ChaosCluster(nodes, "--log-level=info", *flags, *chaos_damage.FLAGS, network=network, slots=slots,
+                        machine=machine)
 
 
 def execute_on(cluster, new_run, keep=True):

@@ -11,6 +11,7 @@ import unittest
 
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Node, main, wait_for
 from support.disk_faults import flip
+from support.peer_protocol import xxhash
 
 ROWS = "VERSION=3\nformat=print\ntype=btree\nHEADER=END\n {}\n {}\nDATA=END\n"
 
@@ -62,6 +63,9 @@ class Directory(unittest.TestCase):
         return found
 
     def set_row(self, environment, key, value):
+        if environment == "state": # with its checksum
+            seed = xxhash.XXH3_64bits_withSeed(key.encode(), len(key), 0)
+            value += f" #{xxhash.XXH3_64bits_withSeed(value.encode(), len(value), seed):016x}"
         subprocess.run(["mdb_load", "-f", "/dev/stdin", "-s", "meta", os.path.join(self.path, environment)],
                        input=ROWS.format(key, value), text=True, check=True, timeout=30)
 
@@ -84,6 +88,10 @@ class Directory(unittest.TestCase):
     def test_a_corrupt_value_is_reported(self):
         flip(os.path.join(self.path, "state", "data.mdb"), b"value-0007")
         self.expect_problem("state", 'key "key7" does not match its checksum')
+
+    def test_a_corrupt_metadata_row_is_reported(self):
+        flip(os.path.join(self.path, "state", "data.mdb"), b" voter,incarnation=")
+        self.expect_problem("state", 'row "configuration" does not match its checksum', "repairs itself")
 
     @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
     def test_inconsistent_metadata_is_reported(self):

@@ -76,7 +76,7 @@ class FailingWrites(unittest.TestCase):
 
 
 class Corruption(unittest.TestCase):
-    """A bit flips in a stopped node's files."""
+    """Damage that cannot be repaired: in a log, or on a single node.  See also test_repair.py."""
 
     def flip(self, node, name, text):
         """Flips a bit in every occurrence of the text, because LMDB keeps old copies of pages."""
@@ -145,33 +145,11 @@ class Corruption(unittest.TestCase):
             intact.start()
             self.expect_others_serve(cluster, damaged)
 
-    def test_a_corrupt_value_is_never_served(self):
-        """The corrupt value is never returned."""
-        for consistency in ("stale", "linearizable"):
-            with self.subTest(consistency=consistency), \
-                 ChaosCluster(3, "--flush-interval=100ms") as cluster:
-                self.fill(cluster.wait_ready())
-                cluster.wait_applied()
-                node = cluster.followers()[0]
-                self.assertEqual(node.stop(), 0)
-                self.flip(node, "state", b"value-0011")
-                node.start()
-                cluster.wait_ready()
-                self.assertEqual(node.get("key3", f"?raw&consistency={consistency}").body, b"value-0003")
-                try:
-                    response = node.get("key11", f"?raw&consistency={consistency}")
-                    self.assertEqual((response.status, response.code()), (500, "internal"))
-                except OSError:
-                    pass # it ended before it could answer
-                self.expect_corruption_exit(node, "key11")
-                self.expect_others_serve(cluster, node)
-
-    def test_a_truncated_file_stops_the_node_with_a_message(self):
+    def test_a_truncated_file_stops_a_single_node_with_a_message(self):
         """While the node runs, and when it starts again: a sentence, not a SIGBUS."""
-        with ChaosCluster(3, "--flush-interval=100ms") as cluster:
-            self.fill(cluster.wait_ready())
-            cluster.wait_applied()
-            node = cluster.followers()[0]
+        with ChaosCluster(1, "--flush-interval=100ms") as cluster:
+            node = cluster.wait_ready()
+            self.fill(node)
             path = os.path.join(node.data, "state", "data.mdb")
             wait_for("all is in the state", lambda: node.status()["durable_index"] >= self.first + 19)
             os.truncate(path, 2 * 4096)
@@ -179,26 +157,23 @@ class Corruption(unittest.TestCase):
                 node.get("key3", "?raw&consistency=stale")
             except OSError:
                 pass
-            self.expect_corruption_exit(node, path, "it ends at byte 8192")
+            self.expect_corruption_exit(node, "a page is damaged or missing", "restore it from a backup")
+            self.assertIn(f"{path} is damaged: it ends at byte 8192", node.log())
             node.start()
-            self.assertEqual(ended(node), CORRUPT)
-            self.assertIn("is truncated", node.log())
-            self.expect_others_serve(cluster, node)
+            self.expect_corruption_exit(node, "a page is damaged or missing", "restore it from a backup")
 
     def test_a_list_with_a_corrupt_value_fails(self):
         with ChaosCluster(1, "--flush-interval=100ms") as cluster:
             self.fill(cluster.wait_ready())
             node = cluster.nodes[0]
-            self.assertEqual(node.stop(), 0)
+            wait_for("all is in the state", lambda: node.status()["durable_index"] >= self.first + 19)
             self.flip(node, "state", b"value-0011")
-            node.start()
-            cluster.wait_ready()
             try:
                 response = node.request("GET", "/kv?prefix=key")
                 self.assertEqual((response.status, response.code()), (500, "internal"))
             except OSError:
                 pass
-            self.expect_corruption_exit(node, "key11")
+            self.expect_corruption_exit(node, "damaged row", "restore it from a backup")
 
 
 class DiskFull(unittest.TestCase):

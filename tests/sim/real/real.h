@@ -56,6 +56,9 @@ struct real_node {
     bool woken, storage_woken, paused, refused, removed;
     bool gone;              /* its disk is corrupt, or it was refused for an empty one: it does not come back */
     bool corrupted;              /* it has injected corruption */
+    bool repairable;        /* only of its state, so `corrupted` ends with a repair */
+    bool must_check;        /* it has met that damage */
+    struct raft_members members; /* the last that it knew while it was repairable */
     bool replaced;          /* it has another disk than it began with */
     bool dying;             /* crashing: results no longer reach clients */
     uint32_t boot_id;
@@ -106,7 +109,7 @@ enum real_counter {
     REAL_CRASHES, REAL_CRASHES_LOST_LOG, REAL_CRASHES_LOST_STATE, REAL_CRASHES_KEPT,
     REAL_CRASHES_OF_ALL, REAL_REPLAYS, REAL_PAUSES, REAL_PARTITIONS, REAL_ONE_WAY, REAL_LINK_CUTS,
     REAL_LINK_DELAYS, REAL_LOST, REAL_UNSENT, REAL_DUPLICATED, REAL_OLD_FORWARDS, REAL_LATE, REAL_STALLS, REAL_CORRUPTED_LOG,
-    REAL_CORRUPTED_STATE, REAL_CORRUPT_EXITS, REAL_WIPES, REAL_REFUSED, REAL_SINGLE,
+    REAL_CORRUPTED_STATE, REAL_CORRUPT_EXITS, REAL_REPAIRS, REAL_WIPES, REAL_REFUSED, REAL_SINGLE,
     REAL_SKEWED_CLOCKS, REAL_NO_PRE_VOTE, REAL_NO_CHECK_QUORUM, REAL_MINORITY_DOWN,
     REAL_DIGESTS_AGREED,
     REAL_COMPACTIONS, REAL_FREQUENT_SNAPSHOTS, REAL_COPIES, REAL_PARTS, REAL_PARTS_REPEATED, REAL_FETCHES_RESUMED,
@@ -243,6 +246,12 @@ void real_snapshot_heal(struct real_world *w);
 void real_snapshot_start(struct real_world *w, uint32_t i); /* before the stores are opened */
 void real_snapshot_count(struct real_world *w, const struct node_stats *stats);
 void real_check_base(struct real_world *w, uint32_t i);
+
+/* ---- real_repair.c */
+void real_repair_start(struct real_world *w, uint32_t i); /* before the stores are opened */
+/* The node has ended for damage.  True: it starts again. */
+bool real_repair_restarts(struct real_world *w, uint32_t i);
+void real_check_repair(struct real_world *w, struct real_node *m);
 
 /* ---- real_membership.c */
 void real_members_options(struct real_world *w);

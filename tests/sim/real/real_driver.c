@@ -79,8 +79,8 @@ static void died(struct real_world *w, uint32_t i, const struct sim_catch *end)
     MUST(end->status == EXIT_STATUS_CORRUPT && m->corrupted, "n%u panics without need, status %d: %s", i + 1,
          end->status, end->sentence);
     w->coverage[REAL_CORRUPT_EXITS]++;
-    m->gone = true;
     real_crash(w, i, 0, 0);
+    m->gone = !real_repair_restarts(w, i);
 }
 
 struct call {
@@ -343,6 +343,7 @@ void real_restart(struct real_world *w, uint32_t i)
     struct storage_options storage = { .wake = storage_wake, .wake_arg = m,
                                        .log_map_bytes = w->machine.disk_bytes / 2,
                                        .state_map_bytes = w->machine.disk_bytes / 2 };
+    real_repair_start(w, i);
     real_snapshot_start(w, i);
     m->log = log_memory_open(m->disk, &storage);
     m->state = state_memory_open(m->disk, &storage);
@@ -359,8 +360,8 @@ void real_restart(struct real_world *w, uint32_t i)
         TRACE("%10" PRIu64 "  n%u cannot start: %s", w->now_us, i + 1, startup.message);
         MUST(startup.err == ERR_CORRUPT && m->corrupted, "n%u cannot start: %s", i + 1, startup.message);
         w->coverage[REAL_CORRUPT_EXITS]++;
-        m->gone = true;
         memory_disk_crash(m->disk, 0, 0);
+        m->gone = m->disk->damaged || !real_repair_restarts(w, i); /* damaged: it knows no peer */
         return;
     }
     m->events = node_network_events(m->node);

@@ -199,6 +199,7 @@ void real_check_turn(struct real_world *w, uint32_t i)
     check_lease(w, m);
     real_check_commit(w, m);
     check_state(w, m);
+    real_check_repair(w, m);
 }
 
 /* I16: what a node begins with is no less than what it had durably. */

@@ -155,6 +155,9 @@ bool real_can_do_without(const struct real_world *w)
         has[i] = !w->node[i].gone;
     for (uint32_t i = 0; w->options.churn > 0 && i < w->options.n; i++) {
         const struct node *node = w->node[i].node;
+        const struct raft_members *last = &w->node[i].members; /* no other node may know them */
+        if (w->node[i].repairable && (!majority(w, last, false, has) || !majority(w, last, true, has)))
+            return false;
         for (uint32_t k = 0; node != NULL && k < node->configs->n; k++) {
             const struct raft_members *members = &node->configs->at[k].configuration.members;
             if (!majority(w, members, false, has) || !majority(w, members, true, has))

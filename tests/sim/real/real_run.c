@@ -115,7 +115,7 @@ static void draw_options(struct real_world *w)
     o->watches = w->seed % 5 == 3; /* the same */
     o->linger_ms = w->seed % 3 == 0 ? 0 : 1 + (uint32_t)(w->seed / 3 % 20);
     if (o->churn > 0) /* a member that is lost for good would have to be removed for good */
-        o->weight[FAULT_CORRUPT_LOG] = o->weight[FAULT_CORRUPT_STATE] = 0;
+        o->weight[FAULT_CORRUPT_LOG] = 0;
     if (o->skewed_clocks || !o->check_quorum)
         o->mix[REAL_GET_LEASE] = 0; /* a lease is promised for clocks within a tenth of each other */
 }
@@ -225,7 +225,7 @@ static bool may_corrupt(const struct real_world *w, uint32_t i)
     uint32_t corrupted = 1;
     for (uint32_t k = 0; k < w->options.n; k++)
         corrupted += k != i && w->node[k].corrupted;
-    return corrupted <= (w->options.n - 1) / 2;
+    return w->options.churn > 0 ? corrupted == 1 : corrupted <= (w->options.n - 1) / 2;
 }
 
 static void corrupt(struct real_world *w, uint32_t i, bool state)
@@ -235,6 +235,8 @@ static void corrupt(struct real_world *w, uint32_t i, bool state)
     bool done;
     /* All first members bootstrap a cluster: until then each of them is needed. */
     if (m->corrupted || !may_corrupt(w, i) || w->committed == 0 || m->disk->log.last == 0)
+        return;
+    if (w->options.churn > 0 && m->node == NULL) /* `members` would be unknown */
         return;
     if (state) {
         uint32_t key = sim_below(&w->random, w->options.keys);
@@ -247,6 +249,9 @@ static void corrupt(struct real_world *w, uint32_t i, bool state)
         return;
     TRACE("%10" PRIu64 "  a bit of the %s of n%u flips", w->now_us, state ? "state" : "log", i + 1);
     m->corrupted = true;
+    m->repairable = state;
+    if (m->node != NULL)
+        m->members = configs_current(m->node)->members;
     w->coverage[state ? REAL_CORRUPTED_STATE : REAL_CORRUPTED_LOG]++;
 }
 
@@ -456,8 +461,10 @@ static void take_minority_down(struct real_world *w)
             m->corrupted = m->gone = false; /* nothing had recorded the disk that it lost */
         if (!m->corrupted)
             continue;
-        spare--; /* whose disk is damaged is replaced, some day */
-        m->gone = true;
+        spare -= spare > 0; /* whose disk is damaged is replaced, some day */
+        /* While members change, those that it knows may all have left. */
+        m->gone = m->gone || !m->repairable || w->options.churn > 0;
+        m->must_check = m->repairable; /* as after a scrub */
         real_crash(w, i, 0, 0);
     }
     /* Before the first commit each of the first members may be needed. */
@@ -466,7 +473,7 @@ static void take_minority_down(struct real_world *w)
     w->coverage[REAL_MINORITY_DOWN]++;
     while (spare-- > 0) {
         uint32_t i = sim_below(&w->random, n);
-        if (w->node[i].gone)
+        if (w->node[i].gone || w->node[i].repairable)
             continue;
         w->minority |= 1u << i;
         real_crash(w, i, 0, 0);
@@ -520,6 +527,9 @@ static bool converged(const struct real_world *w)
 {
     for (uint32_t i = 0; i < w->options.n; i++)
         if (is_healthy(w, i) && real_is_member(w, i) && w->node[i].applied != w->committed)
+            return false;
+    for (uint32_t i = 0; i < w->options.n; i++)
+        if (w->node[i].repairable && !w->node[i].gone)
             return false;
     if (!real_members_settled(w))
         return false;
@@ -580,6 +590,9 @@ static void must_converge(struct real_world *w, const char *when)
                    (10000 + machine_commit_us(&w->machine)) * (w->committed - least);
     if (w->options.log_keep != UINT64_MAX) /* and a snapshot may have to be fetched anew */
         end += 2 * deadline_us(w);
+    for (uint32_t i = 0; i < w->options.n; i++)
+        if (w->node[i].repairable) /* it may first ask the members that are down */
+            end += w->options.n * deadline_us(w) + 10000 * w->committed;
     while (!converged(w)) {
         MUST(is_in_time(w, end), "I13: not converged %s", when);
         run_next_event(w);
@@ -679,7 +692,8 @@ void real_run_seed(uint64_t seed, uint64_t *coverage)
         real_check_converged(w);
         read_all(w);
     } else { /* a change that needs the lost disk is under way: nobody leads, nothing is lost */
-        for (uint64_t end = w->now_us + 5 * deadline_us(w) + 2500 * (uint64_t)w->options.timeout_ms; w->now_us < end;)
+        for (uint64_t end = w->now_us + 5 * deadline_us(w) + 2500 * (uint64_t)w->options.timeout_ms;
+             w->now_us < end && w->heap.n > 0;) /* all members may be lost */
             run_next_event(w);
     }
     real_clients_check(w);

@@ -119,7 +119,7 @@ void real_check_base(struct real_world *w, uint32_t i)
     const struct real_node *m = &w->node[i];
     const struct memory_disk *disk = m->disk;
     raft_index applied = meta_number(disk, "applied_index"), pending = pending_install(disk);
-    MUST(disk->log.base <= applied || (pending >= disk->log.base && disk->incoming.verified),
+    MUST(disk->log.base <= applied || disk->damaged || (pending >= disk->log.base && disk->incoming.verified),
          "the log of n%u begins behind entry %" PRIu64 ", its state on disk ends at entry %" PRIu64, i + 1,
          disk->log.base, applied);
     MUST(disk->log.base <= w->committed, "n%u has dropped entries that nobody committed", i + 1);

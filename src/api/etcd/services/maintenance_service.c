@@ -10,7 +10,8 @@
 static bool is_raised(const struct node_status *node, Etcd__AlarmType type)
 {
     return type == ETCD__ALARM_TYPE__NOSPACE ? node->no_space || node->at_quota
-                                             : node->divergence != DIVERGENCE_NONE;
+                                             : node->divergence != DIVERGENCE_NONE ||
+                                                   node->repairing;
 }
 
 static void reply_status(struct call *call)

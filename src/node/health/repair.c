@@ -1,0 +1,192 @@
+/* repair.c - the progress of a repair, and what it needs outside the state.
+ *
+ * After log compaction only the state knows the members.  Falling back to the first configuration
+ * could elect a second leader, so a stateless node has no configuration at all.  It only has
+ * addresses to ask for a snapshot (snapshot_fetch.c), from rows of the log's `meta`:
+ *
+ *   peer.0, peer.1, ...   id and raft address of another member; an empty row ends the list
+ *   auth                  "enabled" if the state demands credentials, which /status still does
+ *   repairs               "2", or "2 and one in progress"
+ *
+ * The new state may be older than the damaged one, and may lack a revocation that clients have
+ * seen.  So the repair stays in progress, across restarts, until the node has caught up. */
+#include "repair.h"
+
+#include "../membership/configs.h"
+#include "../peers.h"
+#include "../replication/log_writer.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+static const char REPAIRS_ROW[] = "repairs", IN_PROGRESS[] = " and one in progress",
+                  AUTH_ROW[] = "auth", ENABLED[] = "enabled";
+
+struct repair {
+    bool in_progress;
+    bool ending; /* the row that says so is being written */
+    uint64_t completed;
+    uint64_t saved_peers; /* the sum of peer_hash over the rows */
+    bool saved_auth;
+};
+
+static bool get_row(const struct node *node, const char *key, char text[META_TEXT_MAX])
+{
+    return node->log->ops->meta_get(node->log, key, text) == OK && text[0] != '\0';
+}
+
+/* ---- the peers' addresses */
+
+static uint64_t peer_hash(raft_id id, const char *raft_addr)
+{
+    return checksum(id, slice_text(raft_addr));
+}
+
+static void peer_key(char key[META_KEY_MAX], uint32_t i)
+{
+    snprintf(key, META_KEY_MAX, "peer.%u", i);
+}
+
+/* Returns their number.  Only a stateless node uses them. */
+static uint32_t load_peers(struct node *node)
+{
+    char key[META_KEY_MAX], text[META_TEXT_MAX], *rest;
+    uint32_t n = 0;
+    for (; n < PEERS_MAX; n++) {
+        peer_key(key, n);
+        raft_id id = get_row(node, key, text) ? strtoull(text, &rest, 16) : 0;
+        if (id == 0 || id == node->config.identity.id || *rest++ != ' ' ||
+            !address_valid(slice_text(rest)))
+            break;
+        node->repair->saved_peers += peer_hash(id, rest);
+        struct peer *peer = peers_find(node, id);
+        if (!node->stateless || (peer == NULL && (peer = peers_add(node, id, rest)) == NULL))
+            continue;
+        peers_set_address(node, peer, rest);
+        peer->member = true;
+    }
+    return n;
+}
+
+static void save_peers(struct node *node, uint32_t n_members)
+{
+    struct log_job *job = log_job_new(0, n_members + 1);
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < node->n_peers; i++) {
+        const struct peer *peer = &node->peers[i];
+        if (!peer->member)
+            continue;
+        peer_key(job->meta[n].key, n);
+        snprintf(job->meta[n++].text, META_TEXT_MAX, "%016" PRIx64 " %s", peer->id,
+                 peer->raft_addr);
+    }
+    peer_key(job->meta[n].key, n);
+    job->meta[n].text[0] = '\0';
+    log_writer_submit(node, job);
+}
+
+void repair_sweep(struct node *node)
+{
+    struct repair *repair = node->repair;
+    uint64_t hash = 0;
+    uint32_t n = 0;
+    if (node->stateless || configs_bootstrapping(node))
+        return;
+    for (uint32_t i = 0; i < node->n_peers; i++) {
+        const struct peer *peer = &node->peers[i];
+        hash += peer->member ? peer_hash(peer->id, peer->raft_addr) : 0;
+        n += peer->member;
+    }
+    if (hash != repair->saved_peers)
+        save_peers(node, n);
+    repair->saved_peers = hash;
+    if (node->auth_enabled != repair->saved_auth)
+        log_writer_save_row(node, AUTH_ROW, node->auth_enabled ? ENABLED : "disabled");
+    repair->saved_auth = node->auth_enabled;
+}
+
+/* ---- progress */
+
+enum err repair_boot(struct node *node, char *message)
+{
+    char text[META_TEXT_MAX], *rest;
+    struct repair *repair = node->repair = memory_new(sizeof *node->repair);
+    if (get_row(node, REPAIRS_ROW, text)) {
+        repair->completed = strtoull(text, &rest, 10);
+        repair->in_progress = strcmp(rest, IN_PROGRESS) == 0;
+    }
+    repair->saved_auth = get_row(node, AUTH_ROW, text) && strcmp(text, ENABLED) == 0;
+    /* After `holdfast recover` the log knows better than the rows. */
+    bool alone = load_peers(node) == 0 ||
+                 (configs_current(node)->members.n == 1 && configs_single(node));
+    if (!node->stateless || !alone)
+        return OK;
+    snprintf(message, STORAGE_MESSAGE_MAX,
+             "the state is damaged, and this node knows no other member to repair it from; "
+             "stopping and leaving the data untouched; restore it from a backup, or replace this "
+             "member with a new one on an empty --data-dir");
+    return ERR_CORRUPT;
+}
+
+static void save_progress(struct node *node, uint64_t completed, const char *suffix)
+{
+    char text[META_TEXT_MAX];
+    snprintf(text, sizeof text, "%" PRIu64 "%s", completed, suffix);
+    log_writer_save_row(node, REPAIRS_ROW, text);
+}
+
+void repair_start(struct node *node)
+{
+    if (!node->stateless)
+        return;
+    node->installing = true;
+    node->auth_enabled = node->repair->saved_auth;
+    node->repair->in_progress = true;
+    /* The log writes in order, so this is durable before any installation. */
+    save_progress(node, node->repair->completed, IN_PROGRESS);
+    log_warn("repairing the state from another member; until then this node serves no clients",
+             "peers=%u log_first_index=%" PRIu64, node->n_peers, raft_first_index(node->raft));
+}
+
+static bool has_caught_up(const struct node *node)
+{
+    return node->repair->in_progress && !node->repair->ending && !node_is_catching_up(node);
+}
+
+uint64_t repair_deadline(const struct node *node)
+{
+    return has_caught_up(node) ? 0 : UINT64_MAX;
+}
+
+void repair_run(struct node *node)
+{
+    if (!has_caught_up(node))
+        return;
+    node->repair->ending = true;
+    save_progress(node, node->repair->completed + 1, "");
+}
+
+void repair_saved(struct node *node, const struct log_job *job)
+{
+    const char *text = log_writer_saved_row(job, REPAIRS_ROW);
+    if (text == NULL || strstr(text, IN_PROGRESS) != NULL)
+        return;
+    node->repair->in_progress = false;
+    node->repair->completed++;
+    log_warn("repaired the state and serving again; check this node's disk and memory",
+             "applied=%" PRIu64 " repairs=%" PRIu64, statemachine_applied(node->sm),
+             node->repair->completed);
+}
+
+bool repair_refuses(const struct node *node, const struct op *op)
+{
+    return node->repair->in_progress && op->type != OP_STATUS && op->type != OP_INFO &&
+           op->type != OP_SWEEP_WATCHES;
+}
+
+void repair_status(const struct node *node, struct node_status *out)
+{
+    out->repairing = node->repair->in_progress;
+    out->repairs = node->repair->completed;
+}

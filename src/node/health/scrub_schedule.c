@@ -1,0 +1,68 @@
+/* scrub_schedule.c - decides when the state is scrubbed.  The first scrub comes soon after the
+ * start, so that a node that restarts every day is scrubbed too, and at a random time, so that the
+ * members take turns. */
+#include "scrub_schedule.h"
+
+#include <inttypes.h>
+
+enum {
+    FIRST_AFTER_MS = 10 * 60 * 1000, /* up to twice as long */
+    RETRY_MS = 60 * 1000,            /* after it gave way to a snapshot */
+};
+
+struct scrub {
+    struct snapshot_job job;
+    bool running;
+    uint64_t since_ms;    /* the start of the node, or the start or end of the last attempt */
+    uint64_t wait_max_ms; /* from then, if the interval is longer */
+    uint64_t ended_wall_ms;
+};
+
+void scrub_start(struct node *node)
+{
+    node->scrub = memory_new(sizeof *node->scrub);
+    node->scrub->since_ms = node_now(node);
+    node->scrub->wait_max_ms = FIRST_AFTER_MS + node->config.seed % FIRST_AFTER_MS;
+}
+
+uint64_t scrub_deadline(const struct node *node)
+{
+    const struct scrub *scrub = node->scrub;
+    if (node->config.scrub_ms == 0 || node->snapshots == NULL || scrub->running ||
+        node->installing || node->stopping)
+        return UINT64_MAX;
+    return scrub->since_ms + min_u64(node->config.scrub_ms, scrub->wait_max_ms);
+}
+
+void scrub_run(struct node *node, uint64_t now_ms)
+{
+    struct scrub *scrub = node->scrub;
+    if (now_ms < scrub_deadline(node))
+        return;
+    scrub->running = true;
+    scrub->since_ms = now_ms;
+    scrub->job = (struct snapshot_job){ .type = SNAPSHOT_SCRUB };
+    node->snapshots->ops->submit(node->snapshots, &scrub->job);
+}
+
+void scrub_done(struct node *node, const struct snapshot_job *job)
+{
+    struct scrub *scrub = node->scrub;
+    uint64_t ms = node_now(node) - scrub->since_ms;
+    scrub->running = false;
+    scrub->since_ms = node_now(node);
+    scrub->wait_max_ms = job->err == OK ? UINT64_MAX : RETRY_MS;
+    if (job->err != OK) {
+        node_damaged(node, job->err);
+        return;
+    }
+    scrub->ended_wall_ms = node->host.wall_ms(node->host.arg);
+    node->stats.scrubs++;
+    log_debug("scrubbed the state and found no damage", "ms=%" PRIu64, ms);
+}
+
+void scrub_status(const struct node *node, struct node_status *out)
+{
+    out->scrubbing = node->scrub->running;
+    out->scrubbed_ms = node->scrub->ended_wall_ms;
+}

@@ -1,0 +1,105 @@
+/* damage.c - turns damage that a running node meets into damage that a start finds.
+ *
+ * Any thread may meet it, in the middle of any work, and nothing that was read from the file can be
+ * trusted.  So the process does not unwind: it requests a check of its data directory and executes
+ * itself again, which to its peers and clients is a crash and a restart.  The check alone decides
+ * what follows: a repair (src/node/health/repair.h), an exit, or a normal start.
+ *
+ * LMDB may also just crash on a damaged page.  That only requests the check, and ends the process
+ * as usual: it may be a bug, whose core dump matters. */
+#include "process.h"
+
+#include <holdfast/clock.h>
+#include <holdfast/log.h>
+#include <holdfast/panic.h>
+
+#include <errno.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+/* Damage this soon after a requested check that found none is beyond that check: no restart. */
+enum { FALSE_ALARM_MS = 10 * 1000 };
+
+static const int crash_signals[] = { SIGSEGV, SIGABRT, SIGFPE };
+
+/* For signal handlers and any thread. */
+static struct {
+    char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2];
+    char **argv;
+    _Atomic uint64_t restart_from_ms;
+    struct sigaction before[NSIG];
+} watch;
+
+static void on_crash(int number, siginfo_t *info, void *context)
+{
+    (void)context;
+    data_directory_request_check(watch.path);
+    sigaction(number, &watch.before[number], NULL);
+    if (info->si_code <= 0) /* it was sent; a fault repeats by itself */
+        raise(number);
+}
+
+static bool may_restart(void)
+{
+    return clock_monotonic_ms() >= watch.restart_from_ms;
+}
+
+static void restart(void)
+{
+    sigset_t none;
+    log_error("restarting to check the data directory", "path=%s", watch.path);
+    log_flush();
+    sigemptyset(&none);
+    pthread_sigmask(SIG_SETMASK, &none, NULL);
+    execv("/proc/self/exe", watch.argv);
+    log_error("cannot restart; start this node again", "why=\"%s\"", strerror(errno));
+}
+
+static void on_panic(enum exit_status status)
+{
+    if (status != EXIT_STATUS_REFUSED && data_directory_request_check(watch.path) &&
+        status == EXIT_STATUS_CORRUPT && may_restart())
+        restart();
+}
+
+enum startup_check server_watch_damage(const struct process *process, const char *path)
+{
+    static char server[] = "server";
+    struct sigaction action = { .sa_sigaction = on_crash, .sa_flags = SA_SIGINFO | SA_ONSTACK };
+    enum startup_check check = data_directory_check_due(path);
+    snprintf(watch.path, sizeof watch.path, "%s", path);
+    watch.argv = memory_new_array((size_t)process->argc + 2, sizeof *watch.argv);
+    memcpy(watch.argv + 1, process->argv, (size_t)process->argc * sizeof *watch.argv);
+    watch.argv[0] = program_invocation_name;
+    watch.argv[1] = server;
+    watch.restart_from_ms = check == CHECK_NONE ? 0 : UINT64_MAX;
+    panic_set_hook(on_panic);
+    for (size_t i = 0; i < sizeof crash_signals / sizeof crash_signals[0]; i++)
+        sigaction(crash_signals[i], &action, &watch.before[crash_signals[i]]);
+    if (check == CHECK_REQUESTED) {
+        prctl(PR_SET_NAME, program_invocation_short_name); /* a restart has named it "exe" */
+        log_warn("checking the data directory, because this node has met damage or crashed",
+                 "path=%s", path);
+    }
+    return check;
+}
+
+void server_damage_at_start(void)
+{
+    if (may_restart() && watch.argv != NULL)
+        on_panic(EXIT_STATUS_CORRUPT);
+}
+
+void server_allow_restart(const struct process *process)
+{
+    bool false_alarm = process->check == CHECK_REQUESTED && !process->state->damaged;
+    watch.restart_from_ms = false_alarm ? clock_monotonic_ms() + FALSE_ALARM_MS : 0;
+}
+
+void server_forbid_restart(void)
+{
+    watch.restart_from_ms = UINT64_MAX;
+}

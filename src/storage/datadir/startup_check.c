@@ -1,0 +1,124 @@
+/* startup_check.c - decides whether a start verifies the data directory, and does so.
+ *
+ * A small state is verified at every start, which takes milliseconds.  A large one only if the
+ * process before has left the file CHECK: it met damage, or crashed.  Errors that are not damage,
+ * such as missing permissions or another format, are left to the code that opens the files. */
+#include "startup_check.h"
+#include "../files.h"
+#include "../snapshot/page_check.h"
+#include "../snapshot/snapshot_swap.h"
+#include "../snapshot/verify_lmdb.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { ROUTINE_BYTES_MAX = 16 * 1024 * 1024 };
+
+#define STATE_FILE STATE_DIRECTORY "/data.mdb"
+#define LOG_FILE "log/data.mdb"
+
+static bool stat_in(const char *path, const char *name, struct stat *out)
+{
+    char file[ENV_PATH_MAX];
+    return files_join(file, path, name) == 0 && stat(file, out) == 0;
+}
+
+static bool is_small(const char *path, const char *name)
+{
+    struct stat file;
+    return !stat_in(path, name, &file) || file.st_size <= ROUTINE_BYTES_MAX;
+}
+
+enum startup_check data_directory_check_due(const char *path)
+{
+    struct stat file;
+    if (stat_in(path, CHECK_FILE, &file))
+        return CHECK_REQUESTED;
+    return is_small(path, STATE_FILE) ? CHECK_ROUTINE : CHECK_NONE;
+}
+
+bool data_directory_request_check(const char *path)
+{
+    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0)
+        return false;
+    /* Not flushed: the disk may hang, and damage is found again if a power loss drops the file. */
+    int fd = openat(directory, CHECK_FILE, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW,
+                    files_mode(0600));
+    close(directory);
+    return fd >= 0 && close(fd) == 0;
+}
+
+static int open_in(const char *path, const char *name)
+{
+    char file[ENV_PATH_MAX];
+    errno = files_join(file, path, name);
+    return errno == 0 ? open(file, O_RDONLY | O_CLOEXEC) : -1;
+}
+
+/* ---- the log */
+
+struct log_scan {
+    bool wants_entries, in_entries;
+    raft_index damaged; /* the first such entry; 0: none */
+};
+
+static void on_database(void *arg, struct slice name)
+{
+    struct log_scan *scan = arg;
+    scan->in_entries = scan->wants_entries && slice_equal(name, slice_text("log"));
+}
+
+static void on_row(void *arg, struct slice key, struct slice stored)
+{
+    struct log_scan *scan = arg;
+    struct record record;
+    raft_index index = index_of_key(val_of(key));
+    if (scan->in_entries && scan->damaged == 0 && record_decode(index, stored, &record) != OK)
+        scan->damaged = index;
+}
+
+enum err startup_check_log(const char *path, enum startup_check check, char *message)
+{
+    static const char advice[] = "stopping and leaving the log untouched; replace this member with "
+                                 "a new one on an empty --data-dir";
+    struct log_scan scan = { .wants_entries = check == CHECK_REQUESTED };
+    const struct page_visitor visitor = {
+        .database = on_database, .row = on_row, .arg = &scan, .integer_keys = true
+    };
+    bool due = check == CHECK_REQUESTED || (check == CHECK_ROUTINE && is_small(path, LOG_FILE));
+    int fd = due ? open_in(path, LOG_FILE) : -1;
+    if (fd < 0)
+        return OK;
+    enum err err = pages_check(fd, &visitor);
+    close(fd);
+    if (err != OK)
+        return storage_fail(message, ERR_CORRUPT, "a page of %.250s/" LOG_FILE " is %s; %s", path,
+                            err == ERR_IO ? "unreadable" : "damaged or missing", advice);
+    if (scan.damaged != 0)
+        return storage_fail(message, ERR_CORRUPT,
+                            "the log entry %" PRIu64 " in %.250s does not match its checksum; %s",
+                            scan.damaged, path, advice);
+    return OK;
+}
+
+/* ---- the state */
+
+bool startup_check_state(const char *path, enum startup_check check, char *damage)
+{
+    struct verifier verifier;
+    if (check == CHECK_NONE)
+        return false;
+    int fd = open_in(path, STATE_FILE);
+    if (fd < 0)
+        return errno == ENOENT && storage_fail(damage, ERR_CORRUPT, "has lost its data.mdb") != OK;
+    verifier_init(&verifier, NULL);
+    bool damaged = verify_pages(&verifier, fd) != OK && !verifier.unsupported;
+    close(fd);
+    if (damaged)
+        memcpy(damage, verifier.fault, sizeof verifier.fault);
+    return damaged;
+}

@@ -1,0 +1,11 @@
+/* scrub.h - verifies the state of a running node.  Snapshot thread. */
+#ifndef STORAGE_SNAPSHOT_SCRUB_H
+#define STORAGE_SNAPSHOT_SCRUB_H
+
+#include "../lmdb/state_env.h"
+
+/* ERR_CORRUPT: the state is damaged or unreadable, which is logged.  `waiting` NULL: at full speed.
+ * Otherwise slowly, and it ends with ERR_OVERLOADED as soon as *waiting is not 0. */
+MUST_CHECK enum err scrub_state(struct state_env *state, const atomic_uint *waiting);
+
+#endif
