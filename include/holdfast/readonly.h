@@ -75,6 +75,9 @@ typedef bool readonly_item_fn(void *arg, const struct readonly_item *item);
 MUST_CHECK enum err readonly_items(struct readonly *readonly, enum state_table table,
                                    struct slice first, bool exclusive, readonly_item_fn *fn,
                                    void *arg);
+/* Checks the structure of the log's pages, also those that no read touches, in one read of its
+ * own. */
+MUST_CHECK enum err readonly_check_pages(struct readonly *readonly);
 /* Runs the verifier on the state, in one read of its own. */
 MUST_CHECK enum err readonly_verify(struct readonly *readonly, struct verifier *verifier);
 

@@ -7,6 +7,7 @@
 #include "../meta_rows.h"
 #include "state_env.h"
 #include "../value_checksum.h"
+#include "../snapshot/page_check.h"
 #include "../snapshot/verify_lmdb.h"
 
 #include <holdfast/readonly.h>
@@ -294,6 +295,18 @@ enum err readonly_items(struct readonly *readonly, enum state_table table, struc
 {
     struct items_visit visit = { table, exclusive ? first : slice_of(NULL, 0), fn, arg };
     return visit_all(readonly, readonly->dbis[table], first, visit_item, &visit);
+}
+
+enum err readonly_check_pages(struct readonly *readonly)
+{
+    int fd;
+    enum err err = lmdb_err(mdb_env_get_fd(readonly->env, &fd));
+    if (err == OK)
+        err = readonly_begin(readonly);
+    if (err == OK)
+        err = pages_check(fd, &(struct page_visitor) { .integer_keys = true });
+    readonly_end(readonly);
+    return err;
 }
 
 enum err readonly_verify(struct readonly *readonly, struct verifier *verifier)

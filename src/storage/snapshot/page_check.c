@@ -259,7 +259,8 @@ static bool check_row(struct walk *walk, const struct node *node, struct slice k
         memcpy(&tree, value.data, sizeof tree);
         if (tree.flags != 0 && (tree.flags != MDB_INTEGERKEY || !visitor->integer_keys))
             return false;
-        visitor->database(visitor->arg, key);
+        if (visitor->database != NULL)
+            visitor->database(visitor->arg, key);
         return check_tree(walk->check, &tree, false, false);
     }
     if (node->flags == NODE_BIG)
@@ -267,7 +268,7 @@ static bool check_row(struct walk *walk, const struct node *node, struct slice k
     bool good = node->flags == 0 || big != NULL;
     if (good && walk->is_free)
         good = check_free(walk->check, value);
-    else if (good)
+    else if (good && visitor->row != NULL)
         visitor->row(visitor->arg, key, value);
     free(big);
     return good;

@@ -8,11 +8,11 @@
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 
-/* Slices are valid during the call. */
+/* Slices are valid during the call.  Each function may be NULL. */
 struct page_visitor {
     void (*database)(void *arg, struct slice name); /* its rows follow */
     void (*row)(void *arg, struct slice key, struct slice value);
-    bool (*proceed)(void *arg); /* before each page, or NULL; false: ERR_SHUTTING_DOWN */
+    bool (*proceed)(void *arg); /* before each page; false: ERR_SHUTTING_DOWN */
     void *arg;
     bool integer_keys; /* a database may have MDB_INTEGERKEY, as the log's does */
 };

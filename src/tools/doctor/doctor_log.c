@@ -105,6 +105,9 @@ void doctor_check_log(struct directory_check *directory)
     if (err != OK)
         problem(directory->report, "log", whole_log_todo,
                 "cannot be read after entry %" PRIu64 ": %s", check.last, err_text(err));
+    else if ((err = readonly_check_pages(directory->log)) != OK)
+        problem(directory->report, "log", whole_log_todo, "cannot be written: %s",
+                err == ERR_CORRUPT ? "a page is damaged or missing" : err_text(err));
     else
         conclude(&check);
     free(check.ops);

@@ -134,12 +134,19 @@ class Directory(unittest.TestCase):
         self.assertIn(words, ran.stderr)
         self.assertFalse(os.path.exists(new))
 
-    def test_doctor_and_restore_find_a_corrupt_lmdb_free_list(self):
-        """No read of a key touches it, but the next write would."""
-        with open(os.path.join(self.path, "state", "data.mdb"), "r+b") as file:
+    def zero_free_list(self, environment):
+        """No read touches it, but the next write would."""
+        with open(os.path.join(self.path, environment, "data.mdb"), "r+b") as file:
             metas = [struct.unpack_from("80xQ56xQ", file.read(4096)) for _ in range(2)]
             root, _ = max(metas, key=lambda meta: meta[1])
             os.pwrite(file.fileno(), bytes(4096), root * 4096)
+
+    def test_a_corrupt_lmdb_free_list_of_the_log_is_reported(self):
+        self.zero_free_list("log")
+        self.expect_problem("log", "a page is damaged")
+
+    def test_doctor_and_restore_find_a_corrupt_lmdb_free_list(self):
+        self.zero_free_list("state")
         self.expect_refused_by_both("a page is damaged")
 
     @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils are not installed")
