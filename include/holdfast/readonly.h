@@ -78,6 +78,9 @@ MUST_CHECK enum err readonly_items(struct readonly *readonly, enum state_table t
 /* The state as a store for a state machine that only reads.  Call it after each readonly_begin; it
  * is the same store every time, and has the same contents if *transaction is the same. */
 struct state_store *readonly_store(struct readonly *readonly, uint64_t *transaction);
+/* Checks the structure of the log's pages, also those that no read touches, in one read of its
+ * own. */
+MUST_CHECK enum err readonly_check_pages(struct readonly *readonly);
 /* Runs the verifier on the state, in one read of its own. */
 MUST_CHECK enum err readonly_verify(struct readonly *readonly, struct verifier *verifier);
 

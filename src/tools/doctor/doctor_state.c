@@ -11,6 +11,9 @@
 
 enum { DAMAGE_SHOWN_MAX = 10, KEY_SHOWN_MAX = 128, VIEW_US = 50 * 1000 };
 
+static const char advice[] = "create the file CHECK in this directory and restart the node: it "
+                             "repairs itself from another member; a single node needs a backup";
+
 struct state_check {
     struct report *report;
     struct verifier verifier;
@@ -26,7 +29,7 @@ static void report_row(struct state_check *check, const char *what, struct slice
     FILE *text = open_memstream(&quoted, &size);
     text_quote(text, key, KEY_SHOWN_MAX);
     fclose(text);
-    problem(check->report, "state", doctor_replace, "the %s %s %s", what, quoted, damage);
+    problem(check->report, "state", advice, "the %s %s %s", what, quoted, damage);
     free(quoted);
 }
 
@@ -66,7 +69,7 @@ static void report_damaged_changes(struct state_check *check, struct readonly *s
     struct walk walk = { .readonly = state, .view_us = VIEW_US, .arg = check };
     if (walk_keys(&walk, slice_of(NULL, 0), on_key) == OK &&
         check->damaged_values < check->damaged_changes)
-        problem(check->report, "state", doctor_replace,
+        problem(check->report, "state", advice,
                 "the history is damaged in %" PRIu64 " of its changes",
                 check->damaged_changes - check->damaged_values);
 }
@@ -88,7 +91,7 @@ void doctor_check_state(struct directory_check *directory)
     if (check.damaged_changes > 0)
         report_damaged_changes(&check, directory->state);
     if (err != OK)
-        problem(check.report, "state", doctor_replace, "%s", verifier->fault);
+        problem(check.report, "state", advice, "%s", verifier->fault);
     else
         passed(check.report, "state",
                "%" PRIu64 " keys at entry %" PRIu64 ", all match their checksums; %s %016" PRIx64,
