@@ -16,6 +16,7 @@ import collections
 import contextlib
 import itertools
 import json
+import math
 import os
 import re
 import subprocess
@@ -51,7 +52,7 @@ class Run:
         self.seed, self.short_log, self.lying = seed, short_log, lying
         self.rng = seeded(seed, "faults")
         # On a slow machine, rounds of faults take this many times as long, and so do requests.
-        self.round_scale, self.request_scale = 1 + cluster.commit_s / 0.2, 1 + cluster.commit_s / 0.01
+        self.round_scale, self.request_scale = 1 + cluster.commit_s / 0.2, cluster.machine.request_scale
         self.counts = collections.Counter()
         self.problems = []
         self.rounds, self.upcoming = 0, self.initial_order()
@@ -164,7 +165,8 @@ class Run:
 
     def inject_faults(self):
         """Injects rounds of faults while the clients run."""
-        begun, min_rounds = time.monotonic(), min(ROUNDS_MIN, self.seconds / 4) / self.round_scale
+        begun = time.monotonic()
+        min_rounds = max(min(ROUNDS_MIN, self.seconds / 4), self.seconds / 8 / PATIENCE) / self.round_scale
         while not self.problems and not self.pool.shared.problems:
             passed = time.monotonic() - begun
             if passed > self.seconds and (self.rounds >= min_rounds or passed > 4 * self.seconds):
@@ -427,8 +429,9 @@ def execute(nodes, seconds, seed, kinds=ALL, lying=False, keep=True, network=Pro
         kinds = tuple(kind for kind in kinds if kind not in chaos_members.SNAPSHOTS)
     slots = nodes + 2 if any(kind in chaos_members.MEMBERS + chaos_wipes.WIPES for kind in kinds) else nodes
     options = chaos_options.draw(seed) if options is None else options
-    # Half a minute allows commits of 30 ms, five minutes of a second, and ten minutes the slowest machine.
-    machine = machine or machines.draw(seeded(seed, "machine"), (seconds / 300) ** 1.5)
+    # Half a minute allows commits of 10 ms, five minutes of a second, and ten minutes the slowest machine.
+    machine = machine or machines.draw(seeded(seed, "machine"), (seconds / 300) ** 2)
+    log_keep = math.ceil(log_keep / machine.request_scale)
     print(f"chaos: {nodes} nodes, {seconds} s, seed {seed}, network: {network.kind}, log-keep: {log_keep}, "
           f"options: {','.join(options) or 'none'}, {machine}", flush=True)
     cluster = cluster_for(nodes, slots, log_keep, network, machine)

@@ -21,6 +21,11 @@ class Machine:
         """A write of two flushes, and a round trip."""
         return (2 * self.flush_ms + self.round_trip_ms) / 1000
 
+    @property
+    def request_scale(self):
+        """About how many times as long a client takes per request as on a fast machine."""
+        return 1 + self.commit_s / 0.01
+
     def flags(self):
         return [f"--{name}-map-size={self.disk_mib // 2}MiB" for name in ("log", "state") if self.disk_mib]
 
