@@ -86,6 +86,11 @@ spec:
           ports:
             - { name: http, containerPort: 8001 }
             - { name: raft, containerPort: 9001 }
+          # After a crash, a node verifies its files before it opens its port.
+          startupProbe:
+            httpGet: { path: /livez, port: http }
+            periodSeconds: 2
+            failureThreshold: 1800
           livenessProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 10

@@ -20,7 +20,7 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
-/* Damage this soon after a requested check that found none is beyond that check: no restart. */
+/* If damage recurs this soon after a clean check, exit instead of restarting. */
 enum { FALSE_ALARM_MS = 10 * 1000 };
 
 static const int crash_signals[] = { SIGSEGV, SIGABRT, SIGFPE };

@@ -107,8 +107,8 @@ START_TEST(a_hung_disk_is_compared_with_the_slow_ones)
 }
 END_TEST
 
-/* The only voter; or one whose successor would lack a majority. */
-START_TEST(a_leader_that_cannot_be_replaced_stays_and_raises_the_alarm)
+/* Its write cannot commit: it is the only voter, or it has only one sound follower. */
+START_TEST(a_hung_leader_raises_the_alarm_and_stays_only_if_it_is_alone)
 {
     uint32_t n = _i == 0 ? 1 : 3;
     struct cluster *cluster = start(n, 1, 1);
@@ -117,9 +117,10 @@ START_TEST(a_leader_that_cannot_be_replaced_stays_and_raises_the_alarm)
     cluster_hold_disk(cluster, (leader + 1) % n, true);
     hang(cluster, leader, &op, HUNG_MS - 100);
     ck_assert(!status_of(cluster, leader).disk_stalled);
+    ck_assert_int_eq(status_of(cluster, leader).role, RAFT_LEADER);
     cluster_run(cluster, 200);
     ck_assert(status_of(cluster, leader).disk_stalled);
-    ck_assert_int_eq(status_of(cluster, leader).role, RAFT_LEADER);
+    ck_assert_int_eq(status_of(cluster, leader).role, n == 1 ? RAFT_LEADER : RAFT_FOLLOWER);
     release_and_free(cluster, n, &op);
 }
 END_TEST
@@ -145,7 +146,7 @@ int main(void)
                         sizeof machines / sizeof machines[0]);
     tcase_add_test(one, a_hiccup_is_tolerated_and_a_hung_disk_is_not);
     tcase_add_test(one, a_hung_disk_is_compared_with_the_slow_ones);
-    tcase_add_loop_test(one, a_leader_that_cannot_be_replaced_stays_and_raises_the_alarm, 0, 2);
+    tcase_add_loop_test(one, a_hung_leader_raises_the_alarm_and_stays_only_if_it_is_alone, 0, 2);
     tcase_add_test(one, one_hung_follower_stretches_no_deadline);
     suite_add_tcase(suite, one);
     SRunner *runner = srunner_create(suite);

@@ -2,10 +2,12 @@
  * disk with them.
  *
  * A slow disk is not a fault by itself: all disks may be like it, or all may be saturated.  A node
- * gives up leadership only for a write that a majority has finished without it, long ago by that
- * majority's own standard. */
+ * gives up leadership for a write that a majority has finished without it, and that has taken over
+ * four times the majority's write time.  Or for one that hangs: the others may form a majority that
+ * this leader cannot, for example because one of them waits for its snapshot. */
 #include "latency.h"
 
+#include "../membership/configs.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
 #include "../replication/raft_core.h"
@@ -86,7 +88,8 @@ static void check_disk(struct node *node, uint64_t now_ms)
     uint64_t tolerated_ms = max_u64(STALL_MIN_TIMEOUTS * (uint64_t)node->config.election_max_ms,
                                     STALL_TIMES * node->latency->peak_write_ms);
     bool hung = oldest.age_ms >= HUNG_MS;
-    node->disk_outpaced = committed && (hung || oldest.age_ms >= tolerated_ms);
+    node->disk_outpaced =
+        (hung && !configs_single(node)) || (committed && oldest.age_ms >= tolerated_ms);
     bool stalled = hung || node->disk_outpaced;
     if (stalled && !node->disk_stalled)
         log_warn("the disk is not responding", "oldest_write_ms=%" PRIu64, oldest.age_ms);

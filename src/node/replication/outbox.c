@@ -11,7 +11,7 @@
 enum {
     HELD_MAX = 1024, /* messages that wait for their ticket; beyond, the oldest is dropped */
     FRAME_BYTES_MAX = 1024 * 1024, /* of one append frame, but at least one entry */
-    PROBE_BYTES = 64 * 1024,       /* a probe that has as many gets no further frame */
+    PROBE_BYTES = 64 * 1024,       /* a probe stops adding frames at this size */
 };
 
 struct outbox {

@@ -15,7 +15,7 @@
 enum {
     SWEEP_MS = 200,            /* deadline resolution; a sweep scans all watches */
     SWEPT_PER_MS = 1000,       /* a sweep that is asked for waits 1 ms for this many watches */
-    CUT_OFF_MS = 3000,         /* without a leader: longer than an election takes */
+    CUT_OFF_RETRIES = 3,       /* without a leader: longer than an election takes */
     WORK_PER_ITERATION = 4 * WORK_SLICE,
     WORK_COMPLETE = 256,       /* to complete a watch, */
     SENT_PER_WORK = 8,         /* and bytes that it takes one unit to format and send */
@@ -295,8 +295,9 @@ void watches_sweep(struct node *node, uint64_t now_ms)
     if (now_ms < all->sweep_ms && !reauthorize && !node->stopping)
         return;
     /* After a gap between sweeps, it is not known since when there is no leader. */
-    if (node->leader != 0 || all->cut_off_ms == 0 || now_ms > all->sweep_ms + CUT_OFF_MS)
-        all->cut_off_ms = now_ms + CUT_OFF_MS;
+    uint64_t patience_ms = CUT_OFF_RETRIES * node_retry_ms(node);
+    if (node->leader != 0 || all->cut_off_ms == 0 || now_ms > all->sweep_ms + patience_ms)
+        all->cut_off_ms = now_ms + patience_ms;
     all->sweep_ms = now_ms == UINT64_MAX ? 0 : now_ms + SWEEP_MS;
     all->auth_version = version;
     TAILQ_FOREACH_SAFE (op, &all->ops, link, next)

@@ -72,7 +72,7 @@ void fetch_start(struct node *node)
     node->fetch = memory_new(sizeof *node->fetch);
 }
 
-/* One of them allows for the disks: the sender reads behind its own writes. */
+/* Includes one commit timeout, because the sender's reads queue behind its writes. */
 static uint64_t timeouts(const struct node *node, uint32_t n)
 {
     return (n - 1) * raft_network_timeout(node->raft) + raft_commit_timeout(node->raft);
