@@ -260,7 +260,7 @@ size_t statemachine_unsaved_bytes(const struct statemachine *sm)
     return sm->mvcc.tables.open.bytes + sm->mvcc.tables.sealed.bytes;
 }
 
-/* A key's row in TABLE_DELETED takes the place of its row in the index, but its tombstone is new. */
+/* A key's row in TABLE_DELETED replaces its row in the index, but its tombstone is new. */
 uint64_t statemachine_tombstone_bytes(const struct statemachine *sm)
 {
     return sm->mvcc.keys * change_row_weight(&(struct change_row){ 0 }) + sm->mvcc.key_bytes;

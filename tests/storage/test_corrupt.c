@@ -177,7 +177,7 @@ START_TEST(a_value_under_another_key_is_corruption)
     struct state_change changes[] = { set_text(TABLE_KEYS, "a", "1"), set_text(TABLE_KEYS, "b", "2") };
     flush(&h, changes, 2);
     harness_close(&h);
-    edit("state", "kv", move_value);
+    edit("state", "keys", move_value);
     harness_open(&h);
     ck_assert_int_eq(h.state->ops->read_begin(h.state), OK);
     ck_assert_int_eq(h.state->ops->get(h.state, TABLE_KEYS, slice_text("a"), &value), OK);

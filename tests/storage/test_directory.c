@@ -372,8 +372,8 @@ static void put_raw(const char *environment, const char *key, const char *text)
 START_TEST(an_unknown_format_is_refused)
 {
     must_open();
-    put_raw("state", "format", "holdfast-state 5");
-    expect_refused(ERR_FOREIGN, "\"holdfast-state 5\"");
+    put_raw("state", "format", "holdfast-state 99");
+    expect_refused(ERR_FOREIGN, "\"holdfast-state 99\"");
     put_raw("log", "format", "holdfast-log 2");
     expect_refused(ERR_FOREIGN, "\"holdfast-log 2\"");
 }
