@@ -217,6 +217,7 @@ struct watch_op {
 
     /* private */
     struct topic *topic;
+    bool is_new; /* it has not had a turn yet */
     TAILQ_ENTRY(op) link;
 };
 

@@ -676,7 +676,7 @@ void node_free(struct node *node)
                      node->probes,  node->compaction, node->applying, node->digests, node->writes,
                      node->reads,   node->leases,     node->stamp,    node->promise, node->receipts,
                      node->promotion, node->retention, node->lease_clock, node->timers,
-                     node->latency };
+                     node->latency, node->expiry };
     for (size_t i = 0; i < sizeof rest / sizeof rest[0]; i++)
         free(rest[i]);
     free(node);

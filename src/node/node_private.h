@@ -104,6 +104,7 @@ struct node {
     struct watches *watches;
     struct lease_times *leases;
     struct lease_clock *lease_clock;
+    struct expiry *expiry;
     struct retention *retention;
     struct stamp *stamp;
     struct promise *promise;

@@ -17,7 +17,7 @@ enum {
     CHECK_MS = 100,
     WARN_MS = 60 * 1000,
     SWEEP_DELAY_MIN_MS = 1000, /* reads that have just begun get to hold their revision */
-    SWEEP_DELAY_MS = 5000,     /* for each GiB of the state, begun */
+    SWEEP_DELAY_MS = 5000,     /* per GiB of state, rounded up */
     HOLD_MS = 30 * 1000,       /* a hold lasts one to two of these periods, */
     HOLD_MAX_MS = 5 * 60 * 1000, /* and holds delay a sweep by no more than this */
 };

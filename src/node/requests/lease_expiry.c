@@ -4,7 +4,34 @@
 enum {
     EXPIRED_PER_ITERATION = 256,
     CHECKED_PER_ITERATION = 4096,
+    LONG_ENTRY_MS = 100,
+    GRACE_MAX_MS = 1000,
 };
+
+struct expiry {
+    raft_index entry;  /* the one that is being applied in parts, */
+    uint64_t since_ms; /* since then */
+    uint64_t resume_ms; /* no lease expires before this */
+};
+
+void lease_expiry_start(struct node *node)
+{
+    node->expiry = memory_new(sizeof *node->expiry);
+}
+
+/* Keepalives are not answered while a long entry is applied, and a client sends the next only after
+ * an answer.  It must not lose its lease for that. */
+static bool is_suspended(struct node *node, uint64_t now_ms)
+{
+    struct expiry *expiry = node->expiry;
+    raft_index entry = statemachine_applied(node->sm) + 1;
+    if (expiry->entry != 0 && now_ms - expiry->since_ms >= LONG_ENTRY_MS)
+        expiry->resume_ms = now_ms + min_u64(now_ms - expiry->since_ms, GRACE_MAX_MS);
+    if (expiry->entry != entry)
+        expiry->since_ms = now_ms;
+    expiry->entry = statemachine_is_applying(node->sm) ? entry : 0;
+    return now_ms < expiry->resume_ms;
+}
 
 static void propose_expiry(struct node *node, struct lease *lease, uint64_t now_ms)
 {
@@ -18,8 +45,9 @@ static void propose_expiry(struct node *node, struct lease *lease, uint64_t now_
 void leases_run(struct node *node, uint64_t now_ms)
 {
     struct lease *lease = statemachine_first_due(node->sm);
+    bool suspended = is_suspended(node, now_ms);
     if (node->role != RAFT_LEADER || node->stopping ||
-        !lease_clock_run(node, leases_on_leadership(node, now_ms), now_ms))
+        !lease_clock_run(node, leases_on_leadership(node, now_ms), now_ms) || suspended)
         return;
     for (int checked = 0, expired = 0; lease != NULL && lease->due_ms <= now_ms;
          lease = statemachine_first_due(node->sm)) {
@@ -44,5 +72,5 @@ uint64_t leases_deadline(const struct node *node)
     if (first == NULL || node->role != RAFT_LEADER || node->stopping ||
         statemachine_applied_term(node->sm) != node->term)
         return UINT64_MAX;
-    return min_u64(first->due_ms, lease_clock_deadline(node));
+    return min_u64(max_u64(first->due_ms, node->expiry->resume_ms), lease_clock_deadline(node));
 }

@@ -27,6 +27,7 @@ void leases_start(struct node *node)
 {
     node->leases = memory_new(sizeof *node->leases);
     lease_clock_start(node);
+    lease_expiry_start(node);
 }
 
 static uint64_t full_ms(const struct lease *lease)
@@ -78,13 +79,6 @@ bool leases_is_keepalive(const struct op *op)
     return command.size > 0 && *(const unsigned char *)command.data == COMMAND_KEEP_LEASE;
 }
 
-void leases_submit_keepalive(struct node *node, struct op *op)
-{
-    op->write.confirming_term = node->term;
-    op->outcome = OUTCOME_NOT_APPLIED;
-    reads_submit_admission(node, op);
-}
-
 static enum err renew(struct node *node, const struct command *command, struct kv_result *result)
 {
     uint64_t now_ms = node_now(node);
@@ -108,6 +102,19 @@ static enum err renew(struct node *node, const struct command *command, struct k
     result->version = lease->info.ttl_ms;
     result->revision = due > now_ms && !ends ? min_u64(due - now_ms, lease->info.ttl_ms) : 0;
     return OK;
+}
+
+/* Extending a lease is always safe, so that happens at once: the confirmation may take a while.
+ * Only the answer has to wait for it. */
+void leases_submit_keepalive(struct node *node, struct op *op)
+{
+    struct command command;
+    if (command_decode(blob_slice(op->write.command), NULL, &command) == OK &&
+        command.type == COMMAND_KEEP_LEASE)
+        renew(node, &command, &(struct kv_result){ 0 });
+    op->write.confirming_term = node->term;
+    op->outcome = OUTCOME_NOT_APPLIED;
+    reads_submit_admission(node, op);
 }
 
 /* A keepalive that waits for its COMMAND_RENEW_LEASE. */

@@ -66,6 +66,7 @@ uint64_t lease_clock_silence_ms(const struct node *node, const struct lease *lea
 
 /* ---- lease_expiry.c */
 
+void lease_expiry_start(struct node *node);
 void leases_run(struct node *node, uint64_t now_ms); /* proposes the end of expired leases */
 uint64_t leases_deadline(const struct node *node);
 

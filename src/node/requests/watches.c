@@ -17,6 +17,7 @@ enum {
     SWEPT_PER_MS = 1000,       /* a sweep that is asked for waits 1 ms for this many watches */
     CUT_OFF_RETRIES = 3,       /* without a leader: longer than an election takes */
     WORK_PER_ITERATION = 4 * WORK_SLICE,
+    WORK_FIRST_TURN = WORK_SLICE / 8,
     WORK_COMPLETE = 256,       /* to complete a watch, */
     SENT_PER_WORK = 8,         /* and bytes that it takes one unit to format and send */
     FIRST_CHANGE = 2,          /* revision 1 is the empty store */
@@ -34,10 +35,11 @@ struct topic {
 struct watches {
     struct ranges idle;                   /* topics without new changes */
     TAILQ_HEAD(topic_list, topic) topics; /* with new changes */
-    struct op_list behind;                /* watches catching up, in no topic */
+    struct op_list submitted;             /* watches before their first turn, in no topic */
+    struct op_list behind;                /* the same for those that need more turns */
     struct op_list ops;                   /* of all watches */
     uint32_t n;
-    struct kv_position dispatched; /* no idle topic has a change before this that is news to it */
+    struct kv_position dispatched; /* idle topics have seen every change before this */
     uint64_t sweep_ms;
     uint64_t cut_off_ms; /* when watches end, unless there is a leader by then */
     uint64_t auth_version; /* at the last permission check of all watches */
@@ -47,6 +49,7 @@ void watches_start(struct node *node)
 {
     struct watches *all = node->watches = memory_new(sizeof *node->watches);
     TAILQ_INIT(&all->topics);
+    TAILQ_INIT(&all->submitted);
     TAILQ_INIT(&all->behind);
     TAILQ_INIT(&all->ops);
     all->dispatched = kv_view_at(statemachine_applied_revision(node->sm));
@@ -90,7 +93,8 @@ static void leave(struct watches *all, struct op *op)
     struct topic *topic = op->watch.topic;
     op->watch.topic = NULL;
     if (topic == NULL) {
-        TAILQ_REMOVE(&all->behind, op, watch.link);
+        TAILQ_REMOVE(op->watch.is_new ? &all->submitted : &all->behind, op, watch.link);
+        op->watch.is_new = false;
         return;
     }
     TAILQ_REMOVE(&topic->watches, op, watch.link);
@@ -162,8 +166,8 @@ static bool is_at_end(const struct node *node, const struct watch_cursor *cursor
     return cursor->no_wait && cursor->next.revision > statemachine_revision(node->sm);
 }
 
-/* It is in no list. */
-static void catch_up(struct node *node, struct op *op, uint64_t *work)
+/* Returns the work that it has taken. */
+static uint64_t take_turn(struct node *node, struct op *op, uint64_t budget)
 {
     struct watch_cursor *cursor = op->watch.cursor;
     const struct changes_query query = {
@@ -171,9 +175,11 @@ static void catch_up(struct node *node, struct op *op, uint64_t *work)
         .previous_from = cursor->previous ? cursor->previous_from : 0,
         .bytes_max = WATCH_BYTES, .revision_bytes_max = WATCH_REVISION_BYTES,
     };
-    enum err err = statemachine_changes(node->sm, &query, &cursor->next, &op->watch.changes, work);
+    uint64_t work = budget;
+    leave(node->watches, op);
+    enum err err = statemachine_changes(node->sm, &query, &cursor->next, &op->watch.changes, &work);
     bool is_behind = cursor->next.revision <= statemachine_applied_revision(node->sm);
-    *work -= min_u64(*work, WORK_COMPLETE + op->watch.changes.size / SENT_PER_WORK);
+    uint64_t spent = budget - work + WORK_COMPLETE + op->watch.changes.size / SENT_PER_WORK;
     if (err == OK && is_behind)
         retention_hold(node, cursor->next.revision - 1);
     if (err != OK || op->watch.changes.size > 0 || is_at_end(node, cursor))
@@ -182,6 +188,7 @@ static void catch_up(struct node *node, struct op *op, uint64_t *work)
         TAILQ_INSERT_TAIL(&node->watches->behind, op, watch.link);
     else
         park(node, op);
+    return spent;
 }
 
 static void skip_to(struct watch_cursor *cursor, uint64_t revision)
@@ -194,7 +201,7 @@ static struct op *next_ready(struct watches *all)
 {
     struct topic *topic = TAILQ_FIRST(&all->topics);
     if (topic == NULL)
-        return NULL;
+        return TAILQ_FIRST(&all->submitted);
     struct op *op = TAILQ_FIRST(&topic->watches);
     skip_to(op->watch.cursor, topic->first_change);
     return op;
@@ -209,13 +216,15 @@ void watches_run(struct node *node)
         return; /* reads show a revision whose changes are not all there yet */
     while (work > 0 && has_undispatched(node))
         dispatch(node, &work);
+    /* Most watches need little.  They must not wait for those that search a long history. */
     work = WORK_PER_ITERATION;
-    while (work > 0 &&
-           ((op = next_ready(all)) != NULL || (op = TAILQ_FIRST(&all->behind)) != NULL)) {
-        leave(all, op);
-        catch_up(node, op, &work);
-    }
-    if (has_undispatched(node) || !TAILQ_EMPTY(&all->topics) || !TAILQ_EMPTY(&all->behind))
+    while (work > 0 && (op = next_ready(all)) != NULL)
+        work -= min_u64(work, take_turn(node, op, WORK_FIRST_TURN));
+    work = WORK_SLICE;
+    while (work > 0 && (op = TAILQ_FIRST(&all->behind)) != NULL)
+        work -= min_u64(work, take_turn(node, op, work));
+    if (has_undispatched(node) || !TAILQ_EMPTY(&all->topics) || !TAILQ_EMPTY(&all->submitted) ||
+        !TAILQ_EMPTY(&all->behind))
         node_wake(node);
 }
 
@@ -242,7 +251,8 @@ void watches_submit(struct node *node, struct op *op)
     } else if (cursor->next.revision > statemachine_revision(node->sm)) {
         park(node, op);
     } else {
-        TAILQ_INSERT_TAIL(&all->behind, op, watch.link);
+        op->watch.is_new = true;
+        TAILQ_INSERT_TAIL(&all->submitted, op, watch.link);
         node_wake(node);
     }
 }

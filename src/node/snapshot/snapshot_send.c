@@ -374,7 +374,7 @@ static void begin_backup(struct node *node, struct op *op)
         *slot = (struct receiver){ .number = ++node->next_request,
                                     .op = op,
                                     .opening = true,
-                                    .applied = statemachine_applied(node->sm) };
+                                    .applied = statemachine_readable(node->sm) };
         node_wake(node);
     }
 }

@@ -112,8 +112,8 @@ void mvcc_delete(struct mvcc *mvcc, struct slice key, const struct index_row *be
 /* Takes back its last change.  `fn` learns which lease the key had, and which it has again. */
 typedef void lease_undo_fn(void *arg, struct slice key, uint64_t had, uint64_t has);
 MUST_CHECK enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, uint64_t *work);
-/* Promises that all that is left of it is to delete this range.  From now on the revision can be
- * read, by leaving the range out. */
+/* Promises that the unfinished revision will only go on to delete this range.  From now on it can
+ * be read, by leaving the range out. */
 void mvcc_doom(struct mvcc *mvcc, struct slice lower, struct slice upper);
 void mvcc_commit(struct mvcc *mvcc); /* without a change, there is no new revision */
 void mvcc_fini(struct mvcc *mvcc);
