@@ -299,6 +299,62 @@ START_TEST(no_read_sees_a_long_delete_that_fails_in_the_end)
 }
 END_TEST
 
+static void hold_disks(bool held)
+{
+    for (uint32_t i = 0; i < NODES; i++)
+        cluster_hold_disk(cluster, i, held);
+}
+
+/* The client sends its next keepalive only when the last one has been answered. */
+START_TEST(a_lease_does_not_expire_while_a_long_entry_delays_its_keepalives)
+{
+    const struct lease_info lease = { .id = 7, .ttl_ms = LEASE_TTL_MIN_MS };
+    struct op delete, keepalive = { .type = OP_KEEPALIVE, .keepalive.lease = lease.id };
+    start_with_many_keys();
+    must_apply(command_encode_lease(&lease));
+    begin_delete(&delete, true);
+    hold_disks(true);
+    submit(leader, &keepalive);
+    cluster_run(cluster, 3 * lease.ttl_ms);
+    ck_assert(!is_done(cluster, &keepalive));
+    hold_disks(false);
+    ck_assert_int_eq(finish(&keepalive), OK);
+    ck_assert_int_eq(finish(&delete), ERR_CONDITION_FAILED);
+    cluster_run(cluster, 3 * lease.ttl_ms);
+    ck_assert_ptr_null(statemachine_lease(state_of(leader), lease.id));
+    cluster_free(cluster);
+}
+END_TEST
+
+enum { SEARCHES = 50 };
+static struct watch_cursor cursors[SEARCHES + 1];
+
+static void check_searches_have_only_begun(struct op *op)
+{
+    for (int i = 0; i < SEARCHES; i++)
+        ck_assert_uint_lt(cursors[i].next.revision, op->watch.cursor->next.revision / 2);
+    on_done(op);
+}
+
+START_TEST(a_recent_change_is_delivered_before_long_searches_of_the_history_end)
+{
+    static struct op ops[SEARCHES + 1];
+    start_with_many_keys();
+    uint64_t latest = overwrite(1);
+    for (int i = 0; i <= SEARCHES; i++) {
+        cursors[i] = (struct watch_cursor){ .lower = slice_text("x"), .no_wait = true };
+        if (i == SEARCHES)
+            cursors[i] = (struct watch_cursor){ .lower = slice_text("k"), .next.revision = latest };
+        ops[i] = (struct op){ .type = OP_WATCH, .watch.cursor = &cursors[i] };
+        submit(leader, &ops[i]);
+    }
+    ops[SEARCHES].done = check_searches_have_only_begun;
+    for (int i = 0; i <= SEARCHES; i++)
+        ck_assert_int_eq(finish(&ops[i]), OK);
+    cluster_free(cluster);
+}
+END_TEST
+
 static size_t largest_buffer;
 
 /* Runs the cluster, and watches its write buffers. */
@@ -354,6 +410,8 @@ int main(void)
     tcase_add_test(all, a_read_that_has_stopped_loses_its_hold_within_a_minute);
     tcase_add_test(all, linearizable_reads_continue_during_a_long_delete);
     tcase_add_test(all, no_read_sees_a_long_delete_that_fails_in_the_end);
+    tcase_add_test(all, a_lease_does_not_expire_while_a_long_entry_delays_its_keepalives);
+    tcase_add_test(all, a_recent_change_is_delivered_before_long_searches_of_the_history_end);
     tcase_add_test(all, the_write_buffer_stays_within_the_cache_size);
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);

@@ -95,6 +95,48 @@ static void run_op(struct cluster *cluster, uint32_t node, struct op *op)
     ck_assert_int_eq(op->err, OK);
 }
 
+/* Lets the leader lead for this long, and replaces it. */
+static uint32_t lead_for(struct cluster *cluster, uint64_t ms)
+{
+    uint32_t leader = (uint32_t)cluster_await_leader(cluster);
+    cluster_run(cluster, ms);
+    cluster_crash(cluster, leader, 0);
+    cluster_restart(cluster, leader);
+    return (uint32_t)cluster_await_leader(cluster);
+}
+
+static bool has_lease(struct cluster *cluster, uint32_t node)
+{
+    run_op(cluster, node, &(struct op){ .type = OP_BARRIER });
+    return statemachine_lease(node_statemachine(cluster_node(cluster, node)), LEASE) != NULL;
+}
+
+/* It is renewed when most of its time has been counted, and abandoned after that. */
+START_TEST(a_lease_ends_neither_early_nor_late_if_no_leader_lasts_its_time_to_live)
+{
+    uint64_t tenure_ms = TTL_MS / (uint64_t)_i, led_ms = 0;
+    struct cluster *cluster = cluster_new(&(struct cluster_options){
+        .n = 3, .seed = (uint64_t)_i, .delay_min_ms = 1, .delay_max_ms = 2 });
+    struct op grant = { .type = OP_WRITE, .write.command = command_encode_lease(
+                            &(struct lease_info){ .id = LEASE, .ttl_ms = TTL_MS }) };
+    struct op keepalive = { .type = OP_KEEPALIVE, .keepalive.lease = LEASE };
+    cluster_run(cluster, 2000);
+    run_op(cluster, 0, &grant);
+    uint32_t leader = 0;
+    for (int i = 0; i < _i; i++)
+        leader = lead_for(cluster, tenure_ms);
+    run_op(cluster, leader, &keepalive);
+    for (leader = lead_for(cluster, 0); has_lease(cluster, leader); led_ms += tenure_ms) {
+        ck_assert_uint_lt(led_ms, 2 * TTL_MS);
+        leader = lead_for(cluster, tenure_ms);
+    }
+    ck_assert_uint_ge(led_ms, TTL_MS - tenure_ms / 2);
+    op_clear(&grant);
+    op_clear(&keepalive);
+    cluster_free(cluster);
+}
+END_TEST
+
 /* Once at each node, so that results come both from the local state and from the leader. */
 START_TEST(results_stay_valid_after_later_requests_and_node_shutdown)
 {
@@ -148,6 +190,8 @@ int main(void)
     tcase_add_loop_test(all, an_unproposed_lease_expiry_is_dropped_when_the_term_changes, 1, 6);
     tcase_add_test(all, a_repeated_expiry_spares_a_new_lease_with_the_same_id);
     tcase_add_loop_test(all, results_stay_valid_after_later_requests_and_node_shutdown, 0, 3);
+    tcase_add_loop_test(all, a_lease_ends_neither_early_nor_late_if_no_leader_lasts_its_time_to_live,
+                        2, 9);
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);
