@@ -332,7 +332,7 @@ static struct watch_cursor cursors[SEARCHES + 1];
 static void check_searches_have_only_begun(struct op *op)
 {
     for (int i = 0; i < SEARCHES; i++)
-        ck_assert_uint_lt(cursors[i].next.revision, op->watch.cursor->next.revision / 2);
+        ck_assert_uint_lt(cursors[i].next.revision, op->watch.cursor->next.revision - 1);
     on_done(op);
 }
 

@@ -71,6 +71,7 @@ START_TEST(a_slow_machine_serves_in_one_term_and_fails_over)
     if (n > 1) {
         uint32_t leader = (uint32_t)cluster_leader(cluster), other = (leader + 1) % n;
         cluster_crash(cluster, leader, 0);
+        cluster_await_leader(cluster); /* a write to the dead one would end as unknown */
         cluster_run(cluster, 1000);
         must_put(cluster, other, LONG_MS);
         ck_assert_uint_le(status_of(cluster, other).term, term + 2);
@@ -98,6 +99,8 @@ START_TEST(a_hung_disk_is_compared_with_the_slow_ones)
     struct cluster *cluster = start(3, 1000, 1);
     uint32_t leader = (uint32_t)cluster_leader(cluster);
     struct client_op op;
+    must_put(cluster, leader, LONG_MS); /* the writes of the start have waited for each other */
+    cluster_run(cluster, 10000);
     hang(cluster, leader, &op, 3800);
     ck_assert_int_eq(status_of(cluster, leader).role, RAFT_LEADER);
     cluster_run(cluster, 1000);
