@@ -10,7 +10,7 @@
  * small key, the state machine only names a view, and the response is read from there. */
 #include "txn_compiler.h"
 
-#include "kv_response.h"
+#include "response_tree.h"
 
 #define RETURN_ON_ERROR(expression)                                                                \
     do {                                                                                           \

@@ -1,6 +1,6 @@
 /* kv_service.c - etcd's KV service.  Range is a read (range_read.c); Put, DeleteRange and Txn
  * are compiled to one command (txn_compiler.c); Compact is a command of its own. */
-#include "../kv_response.h"
+#include "../response_tree.h"
 #include "../txn_compiler.h"
 #include "services.h"
 

@@ -1,6 +1,6 @@
-/* kv_response.c - measures the ranges of a response, then sends it in pieces.  A piece reaches from
- * where the previous one ended to the first item that is not in memory. */
-#include "kv_response.h"
+/* response_tree.c - measures the ranges of a response, then sends it in pieces.  A piece reaches
+ * from where the previous one ended to the first item that is not in memory. */
+#include "response_tree.h"
 
 #include "../security/audit_line.h"
 #include "rpc_stream.h"

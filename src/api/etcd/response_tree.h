@@ -1,4 +1,4 @@
-/* kv_response.h - the response to Range, Put, DeleteRange and Txn, of any size.
+/* response_tree.h - the response to Range, Put, DeleteRange and Txn, of any size.
  *
  * It is a tree of small messages, some of which get the items of a range.  For a Txn with a Put and
  * a Range:
@@ -12,8 +12,8 @@
  * All ranges are measured first.  If their items are in memory by then, the call is answered at
  * once.  Otherwise it becomes a stream, and each page is fetched when the client has read the
  * previous one. */
-#ifndef API_ETCD_KV_RESPONSE_H
-#define API_ETCD_KV_RESPONSE_H
+#ifndef API_ETCD_RESPONSE_TREE_H
+#define API_ETCD_RESPONSE_TREE_H
 
 #include "range_read.h"
 
