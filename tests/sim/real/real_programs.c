@@ -290,7 +290,7 @@ static void plan_next(struct real_world *w, uint32_t client)
 void real_programs_begin(struct real_world *w)
 {
     for (uint32_t i = 0; i < CLIENTS; i++) {
-        if (clients[i].request != NULL && !clients[i].request->submitted)
+        if (clients[i].request != NULL)
             end_request(clients[i].request);
         clients[i] = (struct client){ .watch = { .next.revision = 2, .previous = i == 0 } };
         if (i > 0) {
@@ -305,7 +305,7 @@ void real_programs_begin(struct real_world *w)
 void real_programs_next(struct real_world *w, uint32_t client)
 {
     struct request *request = clients[client].request;
-    if (request != NULL && !request->submitted && request->boot_id != w->node[request->node].boot_id) {
+    if (request != NULL && request->boot_id != w->node[request->node].boot_id) {
         end_request(request);
         request = NULL;
     }
