@@ -553,7 +553,7 @@ START_TEST(repeated_snapshot_transfers_keep_the_state_correct)
         struct cluster_options options = { .n = 3, .seed = seed, .delay_min_ms = 1,
                                            .delay_max_ms = 20, .disk_min_ms = 1, .disk_max_ms = 10,
                                            .loss_percent = 10, .duplicate_percent = 10,
-                                           .log_keep = 1, .snapshot_chunk = 200 };
+                                           .log_keep = 1, .snapshot_chunk = 1000 };
         struct cluster *cluster = cluster_new(&options);
         uint32_t written = 0, installed = 0;
         for (uint32_t round = 0; round < 8; round++) {

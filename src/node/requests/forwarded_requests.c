@@ -109,7 +109,8 @@ static void on_change_done(struct op *op)
     frame.change_reply.outcome = op->outcome;
     if (op->why != NULL)
         frame.change_reply.why = slice_text(op->why);
-    if (op->change.configuration != NULL) {
+    /* Only a faulty peer can leave a leader without its first entry; that has no encoding. */
+    if (op->change.configuration != NULL && !op->change.configuration->members.bootstrapping) {
         configuration = configuration_encode(op->change.configuration);
         frame.change_reply.configuration = blob_slice(configuration);
     }
