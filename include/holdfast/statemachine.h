@@ -53,7 +53,8 @@ raft_index statemachine_applied(const struct statemachine *sm);
 raft_term statemachine_applied_term(const struct statemachine *sm);
 bool statemachine_is_applying(const struct statemachine *sm); /* an entry is unfinished */
 /* Reads of keys show all entries up to this one.  That is the applied index, or the next one if all
- * that is left of it is to delete a range: then reads leave that range out, and need not wait. */
+ * that is left of it is to delete a range or a lease's keys: then reads leave those out, and need
+ * not wait. */
 raft_index statemachine_readable(const struct statemachine *sm);
 uint64_t statemachine_revision(const struct statemachine *sm); /* at that index; 1 when empty */
 /* The revision at the applied index: statemachine_changes reaches up to here. */

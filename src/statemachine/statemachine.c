@@ -228,7 +228,7 @@ raft_term statemachine_applied_term(const struct statemachine *sm)
 
 raft_index statemachine_readable(const struct statemachine *sm)
 {
-    return sm->applied + (sm->mvcc.doomed_lower != NULL);
+    return sm->applied + (mvcc_readable_revision(&sm->mvcc) > sm->mvcc.revision);
 }
 
 uint64_t statemachine_applied_revision(const struct statemachine *sm)

@@ -114,11 +114,12 @@ static void read_later(struct node *node)
         node_wake(node);
 }
 
-/* Of the entries that a read has to see, the last may still be deleting a range.  Only the keys of
- * a lease, the digest and backups have to wait for that. */
+/* Of the entries that a read has to see, the last may still be deleting many keys.  Only reads of
+ * leases, the digest and backups have to wait for that. */
 static raft_index visible_index(const struct node *node, const struct op *op)
 {
-    bool needs_all = op->type == OP_LEASE_GET || (op->need.areas & AREA_BACKUP) != 0;
+    bool needs_all = op->type == OP_LEASE_GET || op->type == OP_LEASE_LIST ||
+                     (op->need.areas & AREA_BACKUP) != 0;
     return needs_all ? statemachine_applied(node->sm) : statemachine_readable(node->sm);
 }
 

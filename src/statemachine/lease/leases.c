@@ -375,10 +375,11 @@ enum lease_inheritance statemachine_inherited_leases(const struct statemachine *
 
 /* ---- for the node */
 
+/* Once reads show that its keys are gone, a lease must not be renewed. */
 struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id)
 {
     struct entry *entry = find(sm, id);
-    return entry != NULL ? &entry->lease : NULL;
+    return entry != NULL && id != sm->mvcc.doomed_lease ? &entry->lease : NULL;
 }
 
 uint64_t statemachine_count_leases(const struct statemachine *sm, uint64_t *keys)

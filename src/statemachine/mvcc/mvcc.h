@@ -35,6 +35,7 @@ struct mvcc {
     /* Local: no answer depends on these. */
     struct kv_position last_delete; /* later views need not look at TABLE_DELETED */
     struct blob *doomed_lower, *doomed_upper; /* see mvcc_doom; or NULL */
+    uint64_t doomed_lease;                    /* see mvcc_doom_lease; or 0 */
     uint64_t horizon, swept;     /* targets of the latest sweep, and of the last one to finish */
     struct kv_position sweep_at; /* the next change that it looks at */
     uint64_t unswept_bytes;
@@ -58,7 +59,7 @@ static inline struct kv_position mvcc_end(const struct mvcc *mvcc)
 
 static inline uint64_t mvcc_readable_revision(const struct mvcc *mvcc)
 {
-    return mvcc->revision + (mvcc->doomed_lower != NULL);
+    return mvcc->revision + (mvcc->doomed_lower != NULL || mvcc->doomed_lease != 0);
 }
 
 /* ---- versions.c: one key */
@@ -84,6 +85,8 @@ struct version version_of(const struct change_row *change);
 struct kv_item version_item(struct slice key, const struct version *version, bool with_value);
 
 bool mvcc_is_doomed(const struct mvcc *mvcc, struct kv_position view, struct slice key);
+bool mvcc_has_doomed_lease(const struct mvcc *mvcc, struct kv_position view,
+                           const struct index_row *row);
 /* ERR_COMPACTED if the view is before the horizon. */
 MUST_CHECK enum err mvcc_check_view(const struct mvcc *mvcc, struct kv_position view);
 
@@ -115,6 +118,7 @@ MUST_CHECK enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, u
 /* Promises that the unfinished revision will only go on to delete this range.  From now on it can
  * be read, by leaving the range out. */
 void mvcc_doom(struct mvcc *mvcc, struct slice lower, struct slice upper);
+void mvcc_doom_lease(struct mvcc *mvcc, uint64_t lease); /* the same for the keys of a lease */
 void mvcc_commit(struct mvcc *mvcc); /* without a change, there is no new revision */
 void mvcc_fini(struct mvcc *mvcc);
 

@@ -112,6 +112,8 @@ static enum err visit(struct listing *listing, const struct walk *walk)
     if (walk->key.size > KEY_SIZE_MAX || !(is_live ? index_row_decode(walk->row, &version.row)
                                                    : position_decode(walk->row, &version.row.at)))
         return ERR_CORRUPT;
+    if (mvcc_has_doomed_lease(listing->mvcc, listing->view, &version.row))
+        return OK;
     if (!kv_position_before(version.row.at, listing->view))
         err = mvcc_find_before(listing->mvcc, listing->view, walk->key, version.row.at, &version,
                                listing->work);
@@ -172,7 +174,7 @@ enum err mvcc_list(struct mvcc *mvcc, struct kv_position view, const struct list
     struct walk_range range = {
         .after = result->last != NULL ? blob_slice(result->last) : query->after,
         .backward = query->descending,
-        .keys_only = query->count_only && is_latest,
+        .keys_only = query->count_only && is_latest && mvcc->doomed_lease == 0,
     };
     enum err err = mvcc_check_view(mvcc, view);
     if (err != OK)

@@ -122,7 +122,7 @@ enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, uint64_t *wo
     unsigned char buf[VERSION_KEY_MAX];
     struct write_buffer *open = &mvcc->tables.open;
     struct change_row change, previous = { 0 };
-    ASSERT(mvcc->sub > 0 && mvcc->doomed_lower == NULL);
+    ASSERT(mvcc->sub > 0 && mvcc_readable_revision(mvcc) == mvcc->revision);
     mvcc->sub--;
     enum err err = mvcc_read_change(mvcc, mvcc_end(mvcc), NO_ROW, &change, work);
     if (err == OK && change.replaces)
@@ -164,10 +164,17 @@ void mvcc_doom(struct mvcc *mvcc, struct slice lower, struct slice upper)
     mvcc->doomed_upper = blob_copy(upper);
 }
 
+void mvcc_doom_lease(struct mvcc *mvcc, uint64_t lease)
+{
+    ASSERT(mvcc->sub > 0);
+    mvcc->doomed_lease = lease;
+}
+
 void mvcc_commit(struct mvcc *mvcc)
 {
     mvcc->revision += mvcc->sub > 0;
     mvcc->sub = 0;
+    mvcc->doomed_lease = 0;
     if (mvcc->doomed_lower != NULL)
         forget_doomed(mvcc);
 }

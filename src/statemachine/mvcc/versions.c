@@ -35,8 +35,15 @@ enum err mvcc_check_view(const struct mvcc *mvcc, struct kv_position view)
 
 bool mvcc_is_doomed(const struct mvcc *mvcc, struct kv_position view, struct slice key)
 {
-    return view.revision > mvcc->revision + 1 &&
+    return view.revision > mvcc->revision + 1 && mvcc->doomed_lower != NULL &&
            kv_range_contains(blob_slice(mvcc->doomed_lower), blob_slice(mvcc->doomed_upper), key);
+}
+
+bool mvcc_has_doomed_lease(const struct mvcc *mvcc, struct kv_position view,
+                           const struct index_row *row)
+{
+    return view.revision > mvcc->revision + 1 && row->lease != 0 &&
+           row->lease == mvcc->doomed_lease;
 }
 
 enum err mvcc_read_change(struct mvcc *mvcc, struct kv_position at, struct slice key,
@@ -134,6 +141,8 @@ enum err mvcc_find(struct mvcc *mvcc, struct kv_position view, struct slice key,
         return err == ERR_NOT_FOUND ? find_deleted(mvcc, view, key, out, work) : err;
     if (!index_row_decode(row, &out->row))
         return ERR_CORRUPT;
+    if (mvcc_has_doomed_lease(mvcc, view, &out->row))
+        return ERR_KEY_NOT_FOUND;
     out->value = NO_ROW;
     return kv_position_before(out->row.at, view)
                ? OK

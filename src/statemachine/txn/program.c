@@ -92,6 +92,8 @@ static void show_early(struct statemachine *sm, const struct program_run *run,
 {
     unsigned char buf[KEY_SIZE_MAX];
     struct slice lower, upper;
+    if (command->type == COMMAND_END_LEASE && run->changes > 0)
+        mvcc_doom_lease(&sm->mvcc, command->lease.id);
     if (command->type != COMMAND_PROGRAM || !run->in_range || run->changes == 0 ||
         command->ops[run->next].type != KV_DELETE)
         return;
