@@ -26,6 +26,7 @@ struct storage_link {
 struct store_space {
     uint64_t bytes;        /* excludes a reserve for essential writes: votes, deletes... */
     uint64_t emergency_bytes;   /* includes half of that reserve */
+    uint64_t snapshot_bytes; /* the largest snapshot that could replace this store */
     uint64_t pinned_bytes; /* freed pages that an open reader still pins */
     long pinned_by;        /* pid of the oldest reader; 0: none, ours, or in another container */
 };
@@ -252,6 +253,9 @@ struct snapshot_job {
                                 * file), ERR_FOREIGN (VERIFY: of another cluster; dropped),
                                 * ERR_OVERLOADED (SNAPSHOT_FILES_MAX): none of them ends the
                                 * process */
+    /* BEGIN: if it fits only in place of the state, removes that and ends the process as if the
+     * state were damaged, so that the next start repairs it. */
+    bool may_discard_state;
     const struct state_checks *checks; /* COPY, VERIFY: see verifier_init */
     void *user;                /* the submitter's */
 };

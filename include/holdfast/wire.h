@@ -526,6 +526,7 @@ struct frame {
         struct {
             raft_index applied; /* the sender's; it cannot use an older snapshot */
             uint64_t damaged_checksum; /* of a snapshot that arrived damaged; 0: none */
+            uint64_t max_size;         /* of a snapshot that the sender can store; 0: any */
         } snapshot_open;
         struct {
             uint64_t file;     /* the sender's number for it; 0: retry later, see wait_ms */

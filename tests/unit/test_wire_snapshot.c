@@ -14,6 +14,7 @@ static void fill(struct frame frames[FRAMES])
     frames[0].type = FRAME_SNAPSHOT_OPEN;
     frames[0].snapshot_open.applied = 41;
     frames[0].snapshot_open.damaged_checksum = 42;
+    frames[0].snapshot_open.max_size = 43;
     frames[1].type = FRAME_SNAPSHOT_OPEN_REPLY;
     frames[1].snapshot_open_reply.file = 3;
     frames[1].snapshot_open_reply.info.index = 100;
@@ -69,6 +70,7 @@ START_TEST(the_frames_of_snapshots_keep_their_fields)
     }
     ck_assert_uint_eq(back[0].snapshot_open.applied, 41);
     ck_assert_uint_eq(back[0].snapshot_open.damaged_checksum, 42);
+    ck_assert_uint_eq(back[0].snapshot_open.max_size, 43);
     ck_assert_uint_eq(back[1].snapshot_open_reply.file, 3);
     ck_assert_uint_eq(back[1].snapshot_open_reply.info.index, 100);
     ck_assert_uint_eq(back[1].snapshot_open_reply.info.term, 7);

@@ -2,13 +2,15 @@
  *
  * There are two thresholds.  At the first, client writes are refused; deletes, votes and writes in
  * flight continue.  At the second, no more data enters the log, or its writer would block and no
- * vote could be stored. */
+ * vote could be stored.  A follower in that state cannot reach the deletes that would free its
+ * space, because puts precede them in the log.  It skips both with a snapshot, once one fits. */
 #include "disk_full.h"
 
 #include "../membership/configs.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
 #include "../replication/raft_core.h"
+#include "../snapshot/snapshots.h"
 
 #include <inttypes.h>
 
@@ -16,6 +18,7 @@ enum {
     CHECK_MS = 1000,
     CHECK_BYTES = 256 * 1024,
     ALARM_HOLD_MS = 5000, /* the alarm clears after this long with enough space */
+    STUCK_MS = 3000,      /* entries are refused this long before a snapshot is requested */
     PAGE_BYTES = 4096,
     FLUSH_BYTES_MIN = 4 * 1024 * 1024,
     APPENDED_FLUSH_BYTES = 8 * 1024 * 1024,
@@ -37,6 +40,8 @@ struct space {
     bool pinned;              /* a process reads a state whose pages would be free otherwise */
     long pinned_by;           /* ...and was the reason when it was full last */
     long logged;              /* the pinned_by that was last logged */
+    raft_index stuck_at;      /* the end of the log when entries were last refused, */
+    uint64_t stuck_ms;        /* and since when nothing has been able to free space */
     uint64_t unchecked_bytes; /* accepted since the last check */
     uint64_t index_bytes, revisions_bytes; /* pages in use in the state store */
     uint64_t flush_bytes;     /* the state is flushed before its pages take more */
@@ -213,6 +218,7 @@ static void check(struct node *node)
         .free_bytes = free_bytes,
         .spare_bytes = min_u64(free_bytes, subtract_or_zero(quota, state.used_bytes + need)),
         .state_used_bytes = state.used_bytes,
+        .snapshot_bytes = state.space.snapshot_bytes,
         .last = raft_last_index(node->raft),
         .changes = space->sample.changes + changed,
     };
@@ -238,6 +244,21 @@ enum space_for space_for_write(struct node *node, uint64_t bytes)
     return lack ? SPACE_FOR_DELETES : SPACE_FOR_ALL;
 }
 
+/* Flushes and sweeps may still free space.  A snapshot does not help against another process that
+ * pins pages. */
+static void on_entries_refused(struct node *node)
+{
+    struct space *space = node->space;
+    raft_index last = raft_last_index(node->raft);
+    if (last != space->stuck_at || space->pinned || statemachine_unsaved(node->sm) ||
+        statemachine_is_sweeping(node->sm)) {
+        space->stuck_at = last;
+        space->stuck_ms = node_now(node);
+    } else if (node_now(node) >= space->stuck_ms + STUCK_MS) {
+        fetch_wanted(node);
+    }
+}
+
 /* As for a follower that is far behind: what does not fit is sent again later.  A new leader's
  * first entry, changes of the members and compactions are small, and needed for all else. */
 bool space_accepts_entries(struct node *node, const struct record *records,
@@ -253,7 +274,10 @@ bool space_accepts_entries(struct node *node, const struct record *records,
     }
     if (n > 0)
         account(node, size);
-    return !data || !node->space->sample.exhausted;
+    if (!data || !node->space->sample.exhausted)
+        return true;
+    on_entries_refused(node);
+    return false;
 }
 
 void space_on_report(struct node *node, raft_id from, const struct frame *frame)
@@ -333,7 +357,10 @@ bool space_wants_flush(const struct node *node)
     uint64_t dirty = dirty_bytes(space, &open), cache = node->config.cache_bytes;
     /* Differs between nodes, so that a majority is rarely flushing concurrently. */
     uint64_t jitter = node->config.identity.id % APPENDED_FLUSH_BYTES;
-    return dirty >= space->flush_bytes || open.bytes + dirty >= cache / 8 * 5 ||
+    /* Only a flush frees what a sweep has deleted. */
+    bool frees = open.swept_pages > 0 && !statemachine_is_sweeping(node->sm) &&
+                 space->sample.spare_bytes <= 4 * statemachine_history_bytes(node->sm);
+    return frees || dirty >= space->flush_bytes || open.bytes + dirty >= cache / 8 * 5 ||
            (open.appended_bytes >= APPENDED_FLUSH_BYTES + jitter &&
             open.appended_bytes >= rewritten_bytes(space, &open) + jitter);
 }

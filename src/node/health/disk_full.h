@@ -14,6 +14,7 @@ struct space_sample {
     uint64_t free_bytes;   /* for client writes; 0: they are refused */
     uint64_t spare_bytes;  /* the same within the quota */
     uint64_t state_used_bytes;
+    uint64_t snapshot_bytes; /* the largest snapshot that this node could receive */
     raft_index last;       /* of the log */
     uint32_t changes;      /* counts the checks whose result the leader needs immediately */
 };
@@ -25,7 +26,7 @@ uint64_t space_deadline(const struct node *node);
 /* Accounts for a client write of `bytes` and returns which kinds of write still fit. */
 enum space_for { SPACE_FOR_ALL, SPACE_FOR_DELETES, SPACE_FOR_NONE };
 enum space_for space_for_write(struct node *node, uint64_t bytes);
-/* False: these entries of a leader must not enter the log. */
+/* False: these entries of a leader must not enter the log.  If that lasts, asks for a snapshot. */
 bool space_accepts_entries(struct node *node, const struct record *records,
                            const struct slice *bytes, uint32_t n);
 void space_on_report(struct node *node, raft_id from, const struct frame *frame);

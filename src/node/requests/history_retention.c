@@ -14,7 +14,7 @@
 
 enum {
     STEPS = 8, /* a compaction drops about 1/STEPS of the history, a sweep 1/STEPS of the state */
-    CHECK_MS = 100,
+    CHECK_MS = 20,
     WARN_MS = 60 * 1000,
     SWEEP_DELAY_MIN_MS = 1000, /* reads that have just begun get to hold their revision */
     SWEEP_DELAY_MS = 5000,     /* per GiB of state, rounded up */
@@ -118,9 +118,11 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
     }
     uint64_t waited_ms = now_ms - retention->target_ms;
     uint64_t held = min_u64(retention->held[0], retention->held[1]);
-    bool is_worthwhile = unswept >= min_u64(space->state_used_bytes / STEPS, space->spare_bytes);
-    if (space->spare_bytes == 0)
+    bool is_worthwhile = unswept >= space->state_used_bytes / STEPS;
+    if (space->spare_bytes <= unswept / 2) /* soon writes would be refused */
         statemachine_begin_sweep(node->sm, UINT64_MAX);
+    else if (space->spare_bytes / 2 <= unswept)
+        statemachine_begin_sweep(node->sm, held);
     else if (waited_ms >= HOLD_MAX_MS)
         statemachine_begin_sweep(node->sm, retention->target);
     else if (waited_ms >= (is_worthwhile ? SWEEP_DELAY_MIN_MS

@@ -14,6 +14,7 @@
  * A stateless node (health/repair.h) follows no leader.  It asks its peers in turn. */
 #include "snapshots.h"
 
+#include "../health/disk_full.h"
 #include "../membership/configs.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
@@ -58,6 +59,7 @@ struct fetch {
     struct configuration configuration;
     uint64_t stored;        /* bytes of the file written so far */
     uint64_t damaged;       /* checksum of the last that was found damaged; 0: none */
+    bool lacks_space;       /* for the last one: only one that fits is requested */
     struct window_slot {    /* the chunks that follow */
         uint64_t asked_ms;  /* 0: not yet */
         struct blob *bytes; /* NULL: not here yet */
@@ -139,6 +141,8 @@ static void send_open(struct node *node)
     struct frame frame = { .type = FRAME_SNAPSHOT_OPEN, .request = fetch->request };
     frame.snapshot_open.applied = useless_up_to(node);
     frame.snapshot_open.damaged_checksum = fetch->damaged;
+    if (fetch->lacks_space)
+        frame.snapshot_open.max_size = space_last_sample(node)->snapshot_bytes | 1; /* not 0 */
     peers_send(node, fetch->from, LANE_CONTROL, false, &frame);
 }
 
@@ -269,7 +273,11 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
     fetch->info = frame->snapshot_open_reply.info;
     fetch->phase = BEGINNING;
     fetch->progress_ms = now;
-    submit(node, (struct snapshot_job){ .type = SNAPSHOT_BEGIN, .info = fetch->info });
+    /* Then a majority without this node has committed more than it holds. */
+    bool is_dispensable = !node->stateless && fetch->info.index > raft_last_index(node->raft);
+    submit(node, (struct snapshot_job){ .type = SNAPSHOT_BEGIN,
+                                        .info = fetch->info,
+                                        .may_discard_state = is_dispensable });
 }
 
 void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame)
@@ -301,8 +309,10 @@ void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame)
 static void on_begun(struct node *node, const struct snapshot_job *job)
 {
     struct fetch *fetch = node->fetch;
+    fetch->lacks_space = job->err == ERR_NO_SPACE;
     if (job->err != OK || job->offset > fetch->info.size) {
-        log_warn("a snapshot cannot be stored", "err=%s", err_name(job->err));
+        log_warn("a snapshot cannot be stored", "err=%s bytes=%" PRIu64 " space=%" PRIu64,
+                 err_name(job->err), fetch->info.size, space_last_sample(node)->snapshot_bytes);
         back_off(node);
         return;
     }

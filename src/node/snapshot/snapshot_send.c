@@ -7,6 +7,7 @@
  * slot. */
 #include "snapshots.h"
 
+#include "../health/disk_full.h"
 #include "../membership/configs.h"
 #include "../peers.h"
 #include "../replication/raft_core.h"
@@ -43,6 +44,7 @@ struct receiver {
     struct snapshot *snapshot; /* NULL: a backup waiting for a flush or a snapshot slot */
     bool opening;              /* waits for its snapshot */
     raft_index applied;        /* by the follower; or that must be in the backup */
+    uint64_t max_size;         /* that the follower can store; 0: any */
     uint64_t request, last_contact_ms, begun_ms;
     bool has_entries; /* that the snapshot covers, from the start: it is repairing its state */
     bool complete; /* the last chunk was sent */
@@ -213,6 +215,11 @@ static void create_snapshot(struct node *node, struct snapshot *snapshot)
     node->snapshots->ops->submit(node->snapshots, &snapshot->job);
 }
 
+static bool fits(const struct receiver *receiver, uint64_t size)
+{
+    return receiver->max_size == 0 || size <= receiver->max_size;
+}
+
 /* A follower can use a snapshot as long as the log continues from its index. */
 static bool is_usable_by(const struct node *node, const struct snapshot *snapshot,
                          const struct receiver *receiver)
@@ -223,7 +230,8 @@ static bool is_usable_by(const struct node *node, const struct snapshot *snapsho
     if (receiver->follower == 0)
         return snapshot->info.index >= receiver->applied;
     return !ready || (snapshot->info.index + 1 >= raft_first_index(node->raft) &&
-                      snapshot->info.index > receiver->applied);
+                      snapshot->info.index > receiver->applied &&
+                      fits(receiver, snapshot->info.size));
 }
 
 /* The state store holds what the receiver needs. */
@@ -250,7 +258,8 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
         for (int i = 0; i < SNAPSHOT_FILES_MAX; i++)
             drop_if_unused(node, &files[i]); /* frees a slot for the next request */
         bool paused = receiver->follower != 0 && node_now(node) < node->sender->next_snapshot_ms;
-        if (slot == NULL || paused || !is_flushed_for(node, receiver) || node->installing)
+        if (slot == NULL || paused || !is_flushed_for(node, receiver) || node->installing ||
+            !fits(receiver, space_last_sample(node)->state_used_bytes))
             return false;
         create_snapshot(node, slot);
         chosen = slot;
@@ -285,7 +294,8 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
                                        .follower = from,
                                        .opening = true,
                                        .request = frame->request,
-                                       .applied = frame->snapshot_open.applied };
+                                       .applied = frame->snapshot_open.applied,
+                                       .max_size = frame->snapshot_open.max_size };
         if (choose_snapshot(node, receiver))
             return;
         *receiver = (struct receiver){ 0 };

@@ -28,7 +28,7 @@ raft_index sender_oldest_index(const struct node *node, uint64_t *size);
 
 void fetch_start(struct node *node);
 void fetch_fini(struct node *node);
-void fetch_wanted(struct node *node); /* on RAFT_FETCH from the core */
+void fetch_wanted(struct node *node); /* on RAFT_FETCH, or if entries do not fit */
 void fetch_run(struct node *node);
 uint64_t fetch_deadline(const struct node *node);
 void fetch_done(struct node *node, struct snapshot_job *job); /* BEGIN, WRITE, VERIFY, ABORT */

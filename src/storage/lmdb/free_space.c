@@ -14,9 +14,9 @@
 
 enum { GROW_BYTES = 1024 * 1024 }; /* a growing file gets its blocks in steps */
 
-void free_space_init(struct free_space *space, MDB_env *env)
+void free_space_init(struct free_space *space, MDB_env *env, uint64_t reserve_bytes)
 {
-    *space = (struct free_space) { .reader.env = env };
+    *space = (struct free_space) { .reader.env = env, .reserve_bytes = reserve_bytes };
 }
 
 void free_space_fini(struct free_space *space)
@@ -115,6 +115,28 @@ static uint64_t disk_bytes(MDB_env *env, uint64_t used)
     return (uint64_t)disk.f_bavail * disk.f_frsize + remaining((uint64_t)file.st_size, used);
 }
 
+/* Beside the old state it may take most of the reserve, because that state is removed next. */
+uint64_t free_space_for_snapshot(const char *path, uint64_t map_bytes, uint64_t removed_bytes)
+{
+    struct statvfs disk;
+    if (statvfs(path, &disk) != 0)
+        return map_bytes / 10 * 9; /* unknown: let the write fail */
+    uint64_t free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
+    uint64_t beside = remaining(free_bytes, LOG_RESERVE_BYTES / 2);
+    uint64_t instead = remaining(free_bytes + removed_bytes, DISK_RESERVE_BYTES);
+    return smaller(map_bytes / 10 * 9, beside > instead ? beside : instead);
+}
+
+static uint64_t snapshot_bytes(MDB_env *env, uint64_t map_bytes)
+{
+    const char *path = "";
+    struct stat file;
+    int fd;
+    mdb_env_get_path(env, &path);
+    bool known = mdb_env_get_fd(env, &fd) == 0 && fstat(fd, &file) == 0;
+    return free_space_for_snapshot(path, map_bytes, known ? (uint64_t)file.st_size : 0);
+}
+
 /* The node can only name a process that has a pid in its namespace. */
 static void name_pinning_process(struct free_space *space, long id, struct store_space *out)
 {
@@ -154,9 +176,10 @@ void free_space_measure(struct free_space *space, uint64_t used, struct store_sp
     used += pinned;
     uint64_t map = info.me_mapsize, disk = disk_bytes(env, used);
     *out = (struct store_space) {
-        .bytes = smaller(remaining(map / 10 * 9, used), remaining(disk, DISK_RESERVE_BYTES)),
+        .bytes = smaller(remaining(map / 10 * 9, used), remaining(disk, space->reserve_bytes)),
         .emergency_bytes =
-            smaller(remaining(map / 20 * 19, used), remaining(disk, DISK_RESERVE_BYTES / 2)),
+            smaller(remaining(map / 20 * 19, used), remaining(disk, space->reserve_bytes / 2)),
+        .snapshot_bytes = snapshot_bytes(env, map),
         .pinned_bytes = pinned,
     };
     if (pinned > 0 && readers.oldest_id != reader_own_id())

@@ -17,6 +17,7 @@
 
 struct free_space {
     struct lmdb_reader reader;
+    uint64_t reserve_bytes; /* of the disk */
     size_t oldest;         /* the oldest transaction with a reader; 0: no readers */
     size_t counted;        /* the last transaction included in `pinned_pages` */
     uint64_t pinned_pages;
@@ -25,7 +26,15 @@ struct free_space {
     atomic_uint_fast64_t pinned_bytes; /* the same, for the writer's thread */
 };
 
-void free_space_init(struct free_space *space, MDB_env *env);
+/* The log may go further into the disk's reserve.  The state's file can take part of that reserve
+ * for deletes and never returns it, which must not leave the log full for ever. */
+enum { LOG_RESERVE_BYTES = DISK_RESERVE_BYTES / 4 };
+
+/* The largest snapshot that can be received on the file system of `path`, if a file of
+ * `removed_bytes` may be removed for it. */
+uint64_t free_space_for_snapshot(const char *path, uint64_t map_bytes, uint64_t removed_bytes);
+
+void free_space_init(struct free_space *space, MDB_env *env, uint64_t reserve_bytes);
 void free_space_fini(struct free_space *space);
 
 /* Clears dead readers' slots and measures the space.  `used`: bytes of pages in use.  Loop

@@ -76,20 +76,6 @@ bool lmdb_txn_has_prefix(struct lmdb_txn *txn, MDB_dbi dbi, struct slice prefix)
     return code == 0 && slice_has_prefix(slice_of_val(key), prefix);
 }
 
-bool lmdb_txn_is_in_page(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, uintptr_t *page)
-{
-    enum { PAGE_BYTES = 4096 };
-    MDB_cursor *cursor;
-    MDB_val found = val_of(key);
-    uintptr_t before = *page;
-    if (txn->code != 0 || mdb_cursor_open(txn->txn, dbi, &cursor) != 0)
-        return false;
-    if (mdb_cursor_get(cursor, &found, NULL, MDB_SET_KEY) == 0)
-        *page = (uintptr_t)found.mv_data / PAGE_BYTES;
-    mdb_cursor_close(cursor);
-    return *page == before;
-}
-
 void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi)
 {
     if (txn->code == 0)

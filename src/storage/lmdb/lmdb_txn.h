@@ -29,9 +29,6 @@ unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice 
 void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key); /* need not exist */
 /* Whether a key starts with `prefix`; false after a failure. */
 bool lmdb_txn_has_prefix(struct lmdb_txn *txn, MDB_dbi dbi, struct slice prefix);
-/* True if the key is absent, or in the same page as the one before; *page (initially 0) remembers
- * that.  Only while the transaction has not changed this database. */
-bool lmdb_txn_is_in_page(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, uintptr_t *page);
 void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi); /* deletes all its keys */
 void lmdb_txn_put_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row);
 /* The same for the state, whose rows have a checksum. */

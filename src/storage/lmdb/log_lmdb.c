@@ -445,7 +445,7 @@ enum err log_lmdb_open(struct data_directory *dir, const struct storage_options 
     snprintf(log->path, sizeof log->path, "%s/log", dir->path);
     enum err err = lmdb_env_open(log->path, options->log_map_bytes, false, &log->env, message);
     log->reader.env = log->env;
-    free_space_init(&log->space, log->env);
+    free_space_init(&log->space, log->env, LOG_RESERVE_BYTES);
     if (err == OK)
         err = load(log, message);
     if (err == OK) {

@@ -79,32 +79,52 @@ static void write_change(struct state_lmdb *state, struct lmdb_txn *txn,
         value_store(change->table, change->key, change->value, buf);
 }
 
-/* The pages of TABLE_REVISIONS from which the job deletes.  A sweep deletes too many rows to assume
- * a page for each. */
-static uint64_t swept_pages(struct state_lmdb *state, struct lmdb_txn *txn,
-                            const struct state_job *job)
+/* Deletes and sweeps change too many adjacent rows to assume a page for each: on a full disk that
+ * much space is not there. */
+static bool is_counted(const struct state_change *change)
 {
+    return change->value.data == NULL || change->table == TABLE_DELETED;
+}
+
+/* The pages of a table in which such changes lie. */
+static uint64_t counted_pages(struct state_lmdb *state, struct lmdb_txn *txn,
+                              const struct state_job *job, enum state_table table)
+{
+    const MDB_dbi *dbis = state->writing->dbis;
+    struct table_cursor cursor;
     uint64_t pages = 0;
-    uintptr_t page = 0;
-    for (size_t i = 0; i < job->n; i++)
-        if (job->changes[i].table == TABLE_REVISIONS && job->changes[i].value.data == NULL)
-            pages += !lmdb_txn_is_in_page(txn, state->writing->dbis[TABLE_REVISIONS],
-                                          job->changes[i].key, &page);
-    return pages;
+    uintptr_t last = UINTPTR_MAX;
+    if (txn->code != 0 ||
+        table_cursor_open(&cursor, txn->txn, dbis[table], dbis[DATABASE_LONG_KEYS]) != 0)
+        return 0; /* let the write fail */
+    for (size_t i = 0; i < job->n; i++) {
+        const struct state_change *change = &job->changes[i];
+        if (change->table != table || !is_counted(change))
+            continue;
+        bool found = table_cursor_seek(&cursor, change->key, false) == 0;
+        uintptr_t page = found ? (uintptr_t)cursor.key.data / PAGE_BYTES : 0;
+        pages += page != last ? key_segments(change->key) : 0;
+        last = page;
+    }
+    table_cursor_close(&cursor);
+    return 2 * pages; /* each may be merged with a neighbour */
 }
 
 /* False: there is no space now, and nothing was written. */
 static bool write_job(struct state_lmdb *state, struct state_job *job)
 {
     const MDB_dbi *dbis = state->writing->dbis;
-    uint64_t index_rows = 0, bytes = 0, link_bytes = 0;
+    uint64_t index_pages = 0, bytes = 0, link_bytes = 0;
     struct lmdb_txn txn;
     lmdb_txn_begin(&txn, state->writing->env);
-    uint64_t swept = 2 * swept_pages(state, &txn, job); /* each may be merged with a neighbour */
+    uint64_t swept = counted_pages(state, &txn, job, TABLE_REVISIONS);
+    for (enum state_table table = 0; table < TABLE_REVISIONS; table++)
+        index_pages += counted_pages(state, &txn, job, table);
     for (size_t i = 0; i < job->n; i++) {
         const struct state_change *change = &job->changes[i];
         write_change(state, &txn, change);
-        index_rows += change->table != TABLE_REVISIONS ? key_segments(change->key) : 0;
+        if (change->table != TABLE_REVISIONS && !is_counted(change))
+            index_pages += key_segments(change->key);
         link_bytes += (key_segments(change->key) - 1) * KEY_SEGMENT_SIZE;
         bytes += change->key.size + change->value.size;
         crash_point("state: change put");
@@ -112,8 +132,8 @@ static bool write_job(struct state_lmdb *state, struct state_job *job)
     uint64_t used = lmdb_txn_used_bytes(&txn, dbis, STATE_DATABASES);
     uint64_t revisions =
         lmdb_txn_used_bytes(&txn, &dbis[TABLE_REVISIONS], 1) - lmdb_txn_used_bytes(&txn, NULL, 0);
-    /* A page for each row, or all that there are; and the new bytes, in pages that are half full. */
-    uint64_t rewritten = MIN(index_rows * PAGE_BYTES, used - revisions) +
+    /* Those pages, or all that there are; and the new bytes, in pages that are half full. */
+    uint64_t rewritten = MIN(index_pages * PAGE_BYTES, used - revisions) +
                          MIN(swept * PAGE_BYTES, revisions) + 2 * (bytes + link_bytes) +
                          COMMIT_BYTES;
     lmdb_txn_preallocate(&txn, &state->space, used, rewritten);
@@ -197,7 +217,7 @@ static void finish_install(struct state_lmdb *state)
     state->env = state->writing;
     state->reader.env = state->env->env;
     free_space_fini(&state->space);
-    free_space_init(&state->space, state->env->env);
+    free_space_init(&state->space, state->env->env, DISK_RESERVE_BYTES);
     state->installing = false;
     writer_submit(state->writer, &state->retire);
     state->install.done(state->install.arg);
@@ -441,7 +461,7 @@ enum err state_lmdb_open(struct data_directory *dir, const struct storage_option
     if (err == OK) {
         state->writing = state->env;
         state->reader.env = state->env->env;
-        free_space_init(&state->space, state->env->env);
+        free_space_init(&state->space, state->env->env, DISK_RESERVE_BYTES);
         atomic_store(&state->stats.used_bytes, state->env->used_bytes);
         state->writer = writer_new("state-writer", write_jobs, state, options);
         if (state->writer == NULL)

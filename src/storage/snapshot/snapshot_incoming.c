@@ -3,12 +3,14 @@
  * and cluster id into it, only after all of it has been verified. */
 #include "snapshot_incoming.h"
 #include "../files.h"
+#include "../lmdb/free_space.h"
 #include "../lmdb/lmdb_txn.h"
 #include "../meta_rows.h"
 #include "../crash_point.h"
 #include "snapshot_swap.h"
 
 #include <holdfast/log.h>
+#include <holdfast/panic.h>
 #include <holdfast/verify.h>
 
 #include <errno.h>
@@ -97,14 +99,26 @@ static enum err resume(struct incoming *in, const struct snapshot_info *info)
     return OK;
 }
 
-static enum err check_space(const struct incoming *in, const struct snapshot_info *info)
+/* An LMDB file never shrinks, so the state of a node that has filled its disk has to go first. */
+static enum err check_space(const struct incoming *in, const struct snapshot_info *info,
+                            bool may_discard_state)
 {
+    const char *path = in->directory->path;
     uint64_t map = in->map_bytes > 0 ? in->map_bytes : lmdb_map_default();
+    char file[ENV_PATH_MAX];
+    struct stat state;
     if (info->size == 0)
         return ERR_CORRUPT;
-    return info->size > map / 10 * 9 || info->size > files_free_bytes(in->directory->path)
-               ? ERR_NO_SPACE
-               : OK;
+    if (info->size <= free_space_for_snapshot(path, map, 0))
+        return OK;
+    if (!may_discard_state || files_join(file, path, STATE_DIRECTORY "/data.mdb") != 0 ||
+        stat(file, &state) != 0 ||
+        info->size > free_space_for_snapshot(path, map, (uint64_t)state.st_size) ||
+        unlink(file) != 0)
+        return ERR_NO_SPACE;
+    panic(EXIT_STATUS_CORRUPT,
+          "removed the outdated state in %s, because the disk has no space for both it and a "
+          "snapshot of %" PRIu64 " bytes; the next start fetches the snapshot", path, info->size);
 }
 
 static enum err start(struct incoming *in, const struct snapshot_info *info)
@@ -123,7 +137,8 @@ static enum err start(struct incoming *in, const struct snapshot_info *info)
     return err == OK ? lmdb_err(code) : err;
 }
 
-enum err incoming_begin(struct incoming *in, const struct snapshot_info *info, uint64_t *offset)
+enum err incoming_begin(struct incoming *in, const struct snapshot_info *info,
+                        bool may_discard_state, uint64_t *offset)
 {
     enum err err = OK;
     if (in->fd < 0 || !snapshot_info_equal(&in->progress.info, info)) {
@@ -132,7 +147,7 @@ enum err incoming_begin(struct incoming *in, const struct snapshot_info *info, u
         if (err != OK) {
             err = incoming_abort(in);
             if (err == OK)
-                err = check_space(in, info);
+                err = check_space(in, info, may_discard_state);
             if (err == OK && (err = start(in, info)) != OK)
                 err = discard(in, err, "it cannot be created");
         }

@@ -15,7 +15,7 @@ struct incoming {
 
 /* As SNAPSHOT_BEGIN, SNAPSHOT_WRITE, SNAPSHOT_VERIFY, SNAPSHOT_ABORT. */
 MUST_CHECK enum err incoming_begin(struct incoming *in, const struct snapshot_info *info,
-                                   uint64_t *offset);
+                                   bool may_discard_state, uint64_t *offset);
 MUST_CHECK enum err incoming_write(struct incoming *in, uint64_t offset, struct slice bytes);
 MUST_CHECK enum err incoming_verify(struct incoming *in, const struct state_checks *checks);
 MUST_CHECK enum err incoming_abort(struct incoming *in);

@@ -189,7 +189,7 @@ static enum err work(struct snapshot_lmdb *store, struct task *task)
     case SNAPSHOT_DROP:
         return drop_file(store, job->file);
     case SNAPSHOT_BEGIN:
-        return incoming_begin(&store->incoming, &job->info, &job->offset);
+        return incoming_begin(&store->incoming, &job->info, job->may_discard_state, &job->offset);
     case SNAPSHOT_WRITE:
         return incoming_write(&store->incoming, job->offset, blob_slice(job->bytes));
     case SNAPSHOT_VERIFY:

@@ -1,7 +1,7 @@
 /* frame_snapshot.c - the bodies of the frames with which a follower fetches a snapshot. */
 #include "frame.h"
 
-enum { OPEN_SIZE = 16, OPEN_REPLY_SIZE = 72, READ_SIZE = 24, CHUNK_HEADER_SIZE = 24 };
+enum { OPEN_SIZE = 24, OPEN_REPLY_SIZE = 72, READ_SIZE = 24, CHUNK_HEADER_SIZE = 24 };
 
 size_t frame_snapshot_size(const struct frame *frame)
 {
@@ -41,6 +41,7 @@ void frame_snapshot_write(struct writer *writer, const struct frame *frame)
     case FRAME_SNAPSHOT_OPEN:
         write_u64(writer, frame->snapshot_open.applied);
         write_u64(writer, frame->snapshot_open.damaged_checksum);
+        write_u64(writer, frame->snapshot_open.max_size);
         return;
     case FRAME_SNAPSHOT_OPEN_REPLY:
         write_open_reply(writer, frame);
@@ -111,6 +112,7 @@ bool frame_snapshot_read(struct reader *reader, struct frame *out)
     case FRAME_SNAPSHOT_OPEN:
         out->snapshot_open.applied = read_u64(reader);
         out->snapshot_open.damaged_checksum = read_u64(reader);
+        out->snapshot_open.max_size = read_u64(reader);
         return true;
     case FRAME_SNAPSHOT_OPEN_REPLY:
         return decode_open_reply(reader, out);
