@@ -47,7 +47,17 @@ def threads(_cluster, _cleanup):
     return ["--http-threads=2"]
 
 
-ALL = {option.__name__: option for option in (tls, auth, audit, tracing, threads)}
+def history(_cluster, _cleanup):
+    """Compactions and sweeps all the time."""
+    return ["--history-size=64KiB"]
+
+
+def cache(_cluster, _cleanup):
+    """The smallest write buffer: large entries are flushed in parts."""
+    return ["--cache-size=8MiB"]
+
+
+ALL = {option.__name__: option for option in (tls, auth, audit, tracing, threads, history, cache)}
 
 
 def draw(seed):

@@ -55,7 +55,7 @@ class Backups(unittest.TestCase):
             check = subprocess.run(["sha256sum", "-c", "backup.mdb.sha256"], cwd=cluster.directory,
                                    capture_output=True)
             self.assertEqual(check.returncode, 0, check.stderr)
-            shown = subprocess.run(["mdb_stat", "-n", "-s", "kv", file], capture_output=True, text=True)
+            shown = subprocess.run(["mdb_stat", "-n", "-s", "keys", file], capture_output=True, text=True)
             self.assertIn(f"Entries: {report['keys']}\n", shown.stdout)
 
             for node in cluster.nodes:

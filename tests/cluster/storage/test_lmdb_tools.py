@@ -19,7 +19,7 @@ class LmdbTools(SharedCluster):
     def test_mdb_stat_works_on_a_running_node(self):
         data = self.cluster.nodes[0].data
         self.assertIn("Status of log", self.tool("mdb_stat", "-a", data + "/log"))
-        self.assertIn("Status of kv", self.tool("mdb_stat", "-a", data + "/state"))
+        self.assertIn("Status of keys", self.tool("mdb_stat", "-a", data + "/state"))
 
     def test_term_and_vote_are_readable_text(self):
         node = self.cluster.nodes[0]

@@ -77,20 +77,20 @@ def deletes(node, n, keys):
     """Each connection writes a tenth of `keys` below a prefix, then deletes them by one request."""
     def write_and_delete(connection, number):
         prefix = f"{DOOMED}{number}/"
-        fill(connection, prefix, min(keys // 10, 100_000))
+        fill(connection, prefix, keys // 10)
         connection.request("DELETE", f"/kv?prefix={prefix}")
     return repeating(node, n, write_and_delete)
 
 
 def failing_deletes(node, n, _keys):
-    """A batch that deletes as many keys as is allowed, then fails."""
+    """A batch that deletes all the keys, then fails."""
     body = json.dumps({"operations": [{"type": "delete_prefix", "prefix": MANY},
                                       {"type": "delete", "key": MANY, "if_revision": 1}]})
     return repeating(node, n, lambda connection, _: connection.request("POST", "/batch", body))
 
 
 def repeated_deletes(node, n, _keys):
-    """A batch that deletes the same 100,000 keys as often as is allowed, then fails."""
+    """A batch that deletes the same 100,000 keys 16 times, then fails."""
     body = json.dumps({"operations": [{"type": "delete_prefix", "prefix": f"{MANY}00"}] * 16 +
                                      [{"type": "delete", "key": MANY, "if_revision": 1}]})
     return repeating(node, n, lambda connection, _: connection.request("POST", "/batch", body))

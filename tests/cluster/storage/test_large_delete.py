@@ -1,0 +1,206 @@
+"""Deleting very many keys, by prefix or with their lease, is one revision in bounded memory, also across crashes.
+
+HOLDFAST_DELETE_KEYS: how many (150,000, with the smallest write buffer; a million in check-long, with the one that
+128 MiB of memory imply)."""
+import contextlib
+import http.client
+import json
+import os
+import re
+import subprocess
+import threading
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+from support import disk_faults as disk
+from support.chaos_cluster import ChaosCluster
+from support.cluster import PROGRAM, STABLE_LEADER, Cluster, env_int, main, wait_for
+from support.commands import backup, restore
+from support.hostile import private_bytes
+from support.overload import put_leased
+
+KEYS = env_int("HOLDFAST_DELETE_KEYS", 150_000)
+SECONDS = 60 + KEYS // 2000
+MEMORY = 128 << 20
+FLAGS = (f"--memory={MEMORY}", "--max-timeout=1h", *(["--cache-size=8MiB"] if KEYS < 1_000_000 else []))
+LONG = f"timeout={SECONDS}s"
+with open(PROGRAM, "rb") as program:
+    SANITIZED = b"__asan_init" in program.read() or b"__tsan_init" in program.read()
+
+
+def count(node, query=""):
+    response = node.request("GET", f"/kv?count_only&prefix=many/&{LONG}{query}", timeout=SECONDS)
+    assert response.status == 200, response
+    return response.json()["count"], response.json()["revision"]
+
+
+def is_half_done(*path, most=KEYS):
+    """Whether this state holds part of an entry: at most so many of its changes."""
+    dump = subprocess.run(["mdb_dump", "-p", "-s", "meta", *path], capture_output=True, text=True, check=True)
+    changes = re.search(r"unfinished_changes\s+(\d+)", dump.stdout)
+    return changes is not None and int(changes[1]) <= most
+
+
+class LargeDelete(unittest.TestCase):
+    """The keys are written once.  Each test restores them from a backup."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.source = Cluster(1, environment=STABLE_LEADER).start()
+        cls.addClassCleanup(cls.source.close_and_check_logs)
+        node = cls.source.wait_ready()
+        cls.lease = node.request("POST", "/leases", json.dumps({"ttl": "10h"})).json()["lease"]
+        put_leased(node, [f"many/{i:07}" for i in range(KEYS)], cls.lease)
+        cls.file = os.path.join(cls.source.directory, "keys.mdb")
+        done = backup(node, cls.file, f"--{LONG}")
+        assert done.returncode == 0, done.stderr
+        node.stop()
+
+    @contextlib.contextmanager
+    def cluster(self):
+        with contextlib.ExitStack() as stack:
+            cluster = ChaosCluster(3, *FLAGS, "--election-timeout=" + STABLE_LEADER["HOLDFAST_ELECTION_TIMEOUT"])
+            stack.push(cluster)
+            restore(cluster, self.file)
+            leader = cluster.start().wait_ready()
+            cluster.wait_applied()
+            self.before = leader.status()["revision"]
+            for node in cluster.nodes:  # so that the middle lasts long enough to be met
+                node.faults.set(disk.SYNC_DELAY_MS, 2)
+            stack.enter_context(self.bounded_heap(cluster))
+            self.pool = stack.enter_context(ThreadPoolExecutor())
+            yield cluster
+
+    @contextlib.contextmanager
+    def bounded_heap(self, cluster):
+        ended, most = threading.Event(), 0
+
+        def measure():
+            nonlocal most
+            while not ended.wait(0.01):
+                for node in cluster.running():
+                    with contextlib.suppress(OSError):
+                        most = max(most, private_bytes(node.process.pid))
+        thread = threading.Thread(target=measure)
+        thread.start()
+        try:
+            yield
+        finally:
+            ended.set()
+            thread.join()
+        print(f"the largest heap had {most >> 20} MiB")
+        self.assertTrue(SANITIZED or most < MEMORY * 3 // 4, most)
+
+    def begin(self, node, target):
+        return self.pool.submit(node.request, "DELETE", target + LONG, timeout=SECONDS)
+
+    def by_prefix(self, node):
+        return self.begin(node, "/kv?prefix=many/&")
+
+    def by_lease(self, node):
+        return self.begin(node, f"/leases/{self.lease}?")
+
+    def wait_middle(self, node):
+        wait_for(f"{node.name} has flushed a part", lambda: is_half_done(node.data + "/state"), SECONDS, 0.005)
+
+    def kill_in_the_middle(self, nodes):
+        self.wait_middle(nodes[0])
+        for node in nodes:
+            node.kill()
+        self.assertTrue(is_half_done(nodes[0].data + "/state"))
+
+    def expect_deleted(self, cluster):
+        for node in cluster.nodes:
+            self.assertEqual(count(node)[0], 0)
+            self.assertEqual(count(node, f"&revision={self.before}")[0], KEYS)
+            self.assertEqual(count(node, f"&revision={self.before + 1}")[0], 0)
+            self.assertEqual(node.get(f"many/{KEYS - 1:07}", f"?raw&revision={self.before}").body, b"v")
+        cluster.wait_applied(SECONDS)
+        self.assertEqual(len({node.status()["digest"] for node in cluster.nodes}), 1)
+
+    def reads_continue(self, begin):
+        with self.cluster() as cluster:
+            leader = cluster.wait_leader()
+            term = leader.status()["term"]
+            deleting = begin(leader)
+
+            def read(node):
+                """Counts the reads that began and ended while the node's state held a part of the delete."""
+                self.wait_middle(node)
+                reads = 0
+                while True:
+                    self.assertEqual(node.get("ready", f"?{LONG}", SECONDS).status, 200)
+                    self.assertEqual(node.get(f"many/{KEYS - 1:07}", f"?{LONG}", SECONDS).status, 404)
+                    if not is_half_done(node.data + "/state", most=KEYS * 3 // 4):  # the rest is more than a buffer
+                        return reads
+                    reads += 1
+            reads = list(self.pool.map(read, cluster.nodes))
+            print("linearizable reads in the middle:", reads)
+            self.assertNotIn(0, reads)
+            done = deleting.result().json()
+            self.assertEqual((done["deleted"], done["revision"]), (KEYS, self.before + 1))
+            self.expect_deleted(cluster)
+            self.assertEqual({node.status()["term"] for node in cluster.nodes}, {term})
+
+    def test_reads_and_heartbeats_continue_during_a_delete(self):
+        self.reads_continue(self.by_prefix)
+
+    def test_reads_and_heartbeats_continue_during_a_revocation(self):
+        self.reads_continue(self.by_lease)
+
+    def survives_crashes(self, begin):
+        """First one node is killed, then all are, while that one applies the entry again."""
+        with self.cluster() as cluster:
+            leader = cluster.wait_leader()
+            first, second = cluster.followers()
+            deleting = begin(leader)
+            self.kill_in_the_middle([first])
+            first.start()
+            self.kill_in_the_middle([second, leader, first])
+            with contextlib.suppress(OSError, http.client.HTTPException):
+                deleting.result()
+            cluster.start()
+            cluster.wait_ready(SECONDS)
+            self.expect_deleted(cluster)
+
+    def test_a_delete_survives_crashes_in_the_middle(self):
+        self.survives_crashes(self.by_prefix)
+
+    def test_a_revocation_survives_crashes_in_the_middle(self):
+        self.survives_crashes(self.by_lease)
+
+    def expect_restored(self, file, keys):
+        with contextlib.ExitStack() as stack:
+            cluster = Cluster(1, *FLAGS, environment=STABLE_LEADER)
+            stack.push(cluster)
+            restore(cluster, file)
+            node = cluster.start().wait_ready(SECONDS)
+            self.assertEqual(count(node)[0], keys)
+            self.assertEqual(count(node, f"&revision={self.before}")[0], KEYS)
+            self.assertEqual(node.request("GET", f"/leases/{self.lease}").json().get("keys_count", 0), keys)
+
+    def backups_are_consistent(self, begin):
+        """A stale backup holds a part of the delete, which is undone.  A linearizable one has all of it."""
+        with self.cluster() as cluster:
+            def take(node, consistency):
+                file = os.path.join(cluster.directory, consistency)
+                self.wait_middle(node)
+                taken = backup(node, file, f"--{LONG}", f"--consistency={consistency}")
+                self.assertEqual(taken.returncode, 0, taken.stderr)
+                return file
+            followers = cluster.followers()
+            begin(cluster.wait_leader())
+            stale, linearizable = self.pool.map(take, followers, ("stale", "linearizable"))
+            self.assertTrue(is_half_done("-n", stale))
+            self.expect_restored(stale, KEYS)
+            self.expect_restored(linearizable, 0)
+
+    def test_backups_from_the_middle_of_a_delete_are_consistent(self):
+        self.backups_are_consistent(self.by_prefix)
+
+    def test_backups_from_the_middle_of_a_revocation_are_consistent(self):
+        self.backups_are_consistent(self.by_lease)
+
+
+if __name__ == "__main__":
+    main()

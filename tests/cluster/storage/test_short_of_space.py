@@ -1,0 +1,179 @@
+"""A quota or a full disk clears by itself after deletes, and the history is shortened only when space is short."""
+import contextlib
+import os
+import subprocess
+import unittest
+
+from support.cluster import STABLE_LEADER, Cluster, main, wait_for
+from support.overload import fill
+
+MIB = 1 << 20
+VALUE = b"v" * 500_000
+
+
+def stats(node):
+    return node.request("GET", "/stats").json()
+
+
+def count(node, query=""):
+    return node.request("GET", f"/kv?count_only&timeout=30s{query}", timeout=40)
+
+
+class SpaceTest(unittest.TestCase):
+    @contextlib.contextmanager
+    def cluster(self, n, *flags, small=0, disk="48m"):
+        """The last `small` nodes have a small disk, or the smallest map if `disk` is None.  The first node leads."""
+        with contextlib.ExitStack() as stack:
+            cluster = Cluster(n, *flags, environment=STABLE_LEADER)
+            stack.push(cluster)
+            for i, node in enumerate(cluster.nodes):
+                if i >= n - small and disk is not None:
+                    os.makedirs(node.data)
+                    if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={disk},mode=700", "none", node.data],
+                                      stderr=subprocess.DEVNULL, check=False).returncode != 0:
+                        self.skipTest("a small disk cannot be mounted: needs root")
+                    stack.callback(subprocess.run, ["umount", "-l", node.data], check=True)
+                node.start(*(["--state-map-size=64MiB"] if i >= n - small and disk is None else []))
+
+            def first_leads():
+                leader = cluster.wait_ready()
+                if leader is not cluster.nodes[0]:
+                    leader.request("POST", "/cluster/leader", '{"to": "node1"}')
+                return leader is cluster.nodes[0]
+            wait_for("the first node leads", first_leads, every=0.3)
+            yield cluster
+            self.assertEqual(len(cluster.running()), n, "no node ended")
+
+    def put(self, node, key, value=VALUE):
+        response = node.put(key, value, "?timeout=30s", timeout=40)
+        self.assertEqual(response.status, 200, response)
+        return response.json()["revision"]
+
+    def delete(self, node, prefix):
+        response = node.request("DELETE", f"/kv?prefix={prefix}&timeout=30s", timeout=40)
+        self.assertEqual(response.status, 200, response)
+
+    def fill_up(self, node, write):
+        """Writes until that is refused although nothing is left to flush or to compact."""
+        written = 0
+
+        def is_full():
+            nonlocal written
+            status = node.status()
+            settled = status["durable_index"] == status["applied_index"] and \
+                status["compacted_revision"] == status["revision"]
+            first = written
+            while write(written):
+                written += 1
+            return settled and written == first
+        wait_for("the storage is full", is_full, 60, 0.2)
+        self.assertIn("no_space", [alarm for each in node.cluster.nodes for alarm in each.status()["alarms"]])
+
+    def expect_recovery(self, cluster):
+        """Every node ends its alarm, and stores and serves a new write."""
+        for node in cluster.nodes:
+            wait_for(f"the alarm of {node.name} ends",
+                     lambda node=node: (node.status() or {}).get("alarms") == [], 40, 0.1)
+        self.put(cluster.nodes[0], "again")
+        cluster.wait_applied()
+        for node in cluster.nodes:
+            self.assertEqual(node.get("again").body, VALUE)
+        wait_for("the states are equal", lambda: len({node.status()["digest"] for node in cluster.nodes}) == 1)
+
+
+class Quota(SpaceTest):
+    def test_a_quota_that_is_far_away_does_not_shorten_the_history(self):
+        with self.cluster(1, "--quota=500MiB") as cluster:
+            node = cluster.nodes[0]
+            first = self.put(node, "key", b"first")
+            for i in range(40):
+                self.put(node, f"big/{i}")
+            wait_for("all is flushed", lambda: (status := node.status())["durable_index"] == status["applied_index"])
+            self.put(node, "key", b"second")
+            self.assertEqual(node.get("key", f"?raw&revision={first}").body, b"first")
+            self.assertEqual(node.status()["compacted_revision"], 0)
+
+    def test_overwriting_little_data_never_reaches_the_quota(self):
+        with self.cluster(1, "--quota=16MiB") as cluster:
+            for i in range(800):  # five times the quota
+                self.put(cluster.nodes[0], f"big/{i % 8}", VALUE[:100_000])
+
+    def test_a_quota_filled_by_small_keys_clears_after_their_delete(self):
+        with self.cluster(1, "--quota=4MiB") as cluster:
+            self.fill_up(cluster.nodes[0], lambda i: fills(cluster.nodes[0], f"small/{i}/"))
+            self.delete(cluster.nodes[0], "small/")
+            self.expect_recovery(cluster)
+
+
+def fills(node, prefix):
+    try:
+        fill(node, prefix, 1000)
+    except AssertionError as error:
+        if "no_space" not in str(error):
+            raise
+        return False
+    return True
+
+
+class FullDisks(SpaceTest):
+    def test_full_disks_clear_after_large_values_are_deleted(self):
+        with self.cluster(3, small=3) as cluster:
+            node = cluster.nodes[0]
+            self.fill_up(node, lambda i: node.put(f"big/{i}", VALUE).status == 200)
+            self.delete(node, "big/")
+            self.expect_recovery(cluster)
+
+    def test_a_full_disk_has_space_for_the_tombstones_of_all_keys(self):
+        """Short values and long keys: the delete writes as much as is stored."""
+        with self.cluster(1, small=1, disk="96m") as cluster:
+            node = cluster.nodes[0]
+            self.fill_up(node, lambda i: fills(node, f"small/{'k' * 300}/{i}/"))
+            self.delete(node, "small/")
+            self.expect_recovery(cluster)
+
+
+class SmallFollower(SpaceTest):
+    def test_it_keeps_up_with_overwrites_because_the_history_shrinks(self):
+        with self.cluster(3, small=1, disk="64m") as cluster:
+            leader, _, small = cluster.nodes
+            for i in range(600):  # twice its disk
+                revision = self.put(leader, f"big/{i % 8}", VALUE[:200_000])
+                if i % 10 == 0:  # on a busy machine it must not merely fall behind
+                    wait_for("it keeps up", lambda: small.status()["revision"] >= revision)
+            self.assertLess(stats(leader)["state"]["history_bytes"], 48 * MIB)
+            self.assertEqual(stats(small)["snapshots"]["installed"], 0)
+            self.expect_recovery(cluster)
+
+    def overfill(self, cluster, values):
+        leader, _, small = cluster.nodes
+        for i in range(values):
+            self.put(leader, f"big/{i:03}")
+        wait_for("it has no space for a snapshot either", lambda: "a snapshot cannot be stored" in small.log(), 40)
+        self.assertEqual(small.get("big/000", "?raw&consistency=stale").body, VALUE)
+        self.assertEqual(small.get(f"big/{values - 1}").code(), "no_space")
+
+    def test_with_a_full_disk_it_returns_after_deletes(self):
+        with self.cluster(3, small=1) as cluster:
+            self.overfill(cluster, 110)
+            self.delete(cluster.nodes[0], "big/")
+            self.expect_recovery(cluster)
+
+    def test_it_gives_up_its_state_if_the_snapshot_does_not_fit_beside_it(self):
+        with self.cluster(3, small=1, disk="80m") as cluster:
+            self.overfill(cluster, 140)
+            self.assertNotIn("removed the outdated state", cluster.nodes[2].log())
+            self.delete(cluster.nodes[0], "big/0")
+            self.expect_recovery(cluster)
+            self.assertIn("removed the outdated state", cluster.nodes[2].log())
+            self.assertEqual(count(cluster.nodes[2], "&prefix=big/").json()["count"], 40)
+
+    def test_with_a_full_map_it_returns_after_deletes(self):
+        with self.cluster(3, small=1, disk=None) as cluster:
+            self.overfill(cluster, 160)
+            self.delete(cluster.nodes[0], "big/0")
+            self.expect_recovery(cluster)
+            self.assertEqual(count(cluster.nodes[2], "&prefix=big/").json()["count"], 60)
+
+
+if __name__ == "__main__":
+    main()
