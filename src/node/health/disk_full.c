@@ -22,7 +22,7 @@ enum {
     PAGE_BYTES = 4096,
     FLUSH_BYTES_MIN = 4 * 1024 * 1024,
     APPENDED_FLUSH_BYTES = 8 * 1024 * 1024,
-    WORK_FLUSH_BYTES = 4 * WORK_BUFFER_BYTES, /* what a unit of work may add to a flush, with pages */
+    WORK_FLUSH_BYTES = 4 * WORK_BUFFER_BYTES, /* what a unit of work may add to a flush */
     /* LMDB writes a transaction of more pages in several pieces. */
     FLUSH_BYTES_MAX = 400 * 1024 * 1024,
     /* Pages that a small write takes while those that it replaces are kept. */

@@ -34,7 +34,7 @@ void space_on_report(struct node *node, raft_id from, const struct frame *frame)
 const struct space_sample *space_last_sample(const struct node *node);
 /* On the leader: the least of its own spare bytes and of those that other members have free. */
 uint64_t space_least_free(struct node *node);
-/* How much of this work, of applying or sweeping, fits into the write buffer; 0: wait for a flush. */
+/* How much of this work, applying or sweeping, fits into the write buffer; 0: wait for a flush. */
 uint64_t space_buffer_work(const struct node *node, uint64_t work);
 /* Whether to flush now, because a later flush would need too much memory or disk space. */
 bool space_wants_flush(const struct node *node);

@@ -26,7 +26,7 @@ struct retention {
     uint64_t check_ms, age_check_ms, warn_ms; /* not before these */
     uint64_t held[2];   /* the oldest revision read in this period and the last; UINT64_MAX: none */
     uint64_t period_ms; /* when this one ends */
-    uint64_t target, target_ms; /* the compaction revision to sweep to, and since when it is known */
+    uint64_t target, target_ms; /* the compaction revision to sweep to, and since when */
 };
 
 void retention_start(struct node *node)
