@@ -84,11 +84,12 @@ static void expect_value(struct holdfast_bytes key, struct holdfast_bytes value)
 
 START_TEST(values_round_trip_byte_for_byte)
 {
+    enum { LARGE = 1024 * 1024 }; /* within the default --max-request-size */
     unsigned char all[256];
-    char *large = malloc(HOLDFAST_VALUE_MAX);
+    char *large = malloc(LARGE);
     for (int i = 0; i < 256; i++)
         all[i] = (unsigned char)i;
-    for (size_t i = 0; i < HOLDFAST_VALUE_MAX; i++)
+    for (size_t i = 0; i < LARGE; i++)
         large[i] = (char)(i * 7 + i / 256);
     const struct holdfast_bytes values[] = {
         holdfast_bytes(NULL, 0),
@@ -99,7 +100,7 @@ START_TEST(values_round_trip_byte_for_byte)
         holdfast_bytes(all, 256),
         holdfast_bytes("\0", 1),
         holdfast_text("\x01\x02\n\"\\"),
-        holdfast_bytes(large, HOLDFAST_VALUE_MAX),
+        holdfast_bytes(large, LARGE),
     };
     for (size_t i = 0; i < sizeof values / sizeof values[0]; i++) {
         struct holdfast_result *r = holdfast_put(db, holdfast_text("key"), values[i], NULL);

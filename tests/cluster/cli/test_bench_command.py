@@ -229,7 +229,7 @@ class Loads(SharedCluster, ResultChecks):
                 self.assertEqual((ran.returncode, ran.stdout, ran.stderr.count("\n")), (2, "", 1))
                 self.assertIn(output, ran.stderr)
 
-    def test_cleanup_handles_more_keys_than_one_delete_allows(self):
+    def test_cleanup_handles_many_keys(self):
         result = self.run_json("--load=get", "--keys=150001", "--value-size=0", "--requests=1", "--timeout=30s")
         self.assertEqual((result["keys_made"], result["keys_deleted"]), (150001, 150001))
 
