@@ -60,7 +60,8 @@ REST = {
                                          {"type": "list", "prefix": "a", "limit": 1},
                                          {"type": "delete_prefix", "prefix_b64": "a"}])],
     "txn": [lambda f: repeatable(body(**{"if": [{"key": "a", "exists": False}], "then": [SET]})),
-            lambda f: body(**{"if": [{"prefix": "a", "version": {"gte": 1}}, {"prefix_b64": "a", "value": {"ne": ""}}],
+            lambda f: body(**{"if": [{"key": "none", "version": 0}, # repeated up to the limit, which prefixes cannot reach
+                                     {"prefix": "a", "version": {"gte": 1}}, {"prefix_b64": "a", "value": {"ne": ""}}],
                               "else": [{"type": "list", "prefix": "a", "limit": 1},
                                        {"type": "delete_prefix", "prefix_b64": "a"},
                                        {"type": "add", "key": fresh(), "by": 1}]}),
