@@ -199,6 +199,11 @@ class Audit(SharedCluster):
         expect_status(self.send(self.tokens["guest"], "POST", "/txn", {"then": [*gets, {"type": "get", "key": "k"}]}), 403)
         self.expect(operations=[{**get, "type": "read"} for get in gets], cut=True, needs='read on key "k"')
 
+    def test_a_transaction_that_reads_a_range_is_logged_once_with_the_branch_taken(self):
+        call(self.node, "Txn", ROOT, compare=[{"key": b"absent", "version": 0}], failure=[{"request_put": {"key": b"else"}}],
+             success=[{"request_put": {"key": b"then"}}, {"request_range": {"key": b"t", "range_end": b"u"}}])
+        self.expect(operations=[{"type": "set", "key": "then"}], status=200)
+
     def test_long_names_are_truncated(self):
         for token, limit in (None, 128), (ROOT, 8192):
             for size in limit, limit + 1:
