@@ -249,7 +249,7 @@ struct auth_list {
 void statemachine_list_auth(const struct statemachine *sm, uint64_t token, struct auth_list *list);
 void auth_list_clear(struct auth_list *list); /* drops its references */
 
-/* ---- leases (src/statemachine/lease/leases.c)
+/* ---- leases (src/statemachine/lease/lease_store.c)
  *
  * The state machine stores the leases and their keys.  The leader expires leases by its own clock
  * and keeps their deadlines here.  Deadlines are not replicated state: no command's result depends

@@ -67,8 +67,11 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
         if (node->n_log_writes >= LOG_WRITES_MAX - RESERVED_FROM_APPENDS)
             return; /* the disk is far behind; the leader will send it again */
         if (!space_accepts_entries(node, frame->raft.records, frame->raft.record_bytes,
-                                   msg->append.n))
+                                   msg->append.n)) {
+            if (space_needs_snapshot(node))
+                fetch_wanted(node);
             return;
+        }
         int n = take_entries(frame, entries);
         if (n < 0) {
             log_warn("a peer sent an invalid configuration", "peer=%016" PRIx64, from);

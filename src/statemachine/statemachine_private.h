@@ -88,7 +88,7 @@ enum err identities_authorize(const struct statemachine *sm, uint64_t time_ms,
 void identities_applied(struct statemachine *sm, const struct record *entry);
 void identities_save_clock(struct statemachine *sm); /* with the next batch */
 
-/* ---- lease/leases.c */
+/* ---- lease/lease_store.c */
 
 MUST_CHECK enum err leases_load(struct statemachine *sm);
 void leases_fini(struct statemachine *sm);

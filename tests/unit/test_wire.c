@@ -650,7 +650,6 @@ START_TEST(encodings_match_the_golden_bytes)
     blob_unref(blob);
 
     struct kv_op ops[SAMPLE_OPS];
-    unsigned char bytes[256];
     sample_ops(ops);
     blob = command_encode_program(ops, 1); /* a plain PUT: 12 bytes besides key and value */
     expect_hex(blob_slice(blob), "01010100" "0100010005000000" "61" "76616c7565");
@@ -682,10 +681,15 @@ START_TEST(encodings_match_the_golden_bytes)
                "02050e000e00000007000000000000006e6f6465316c6f63616c686f73743a393030316c6f63616c"
                "686f73743a38303031");
     blob_unref(blob);
+}
+END_TEST
 
+START_TEST(results_and_identities_match_the_golden_bytes)
+{
+    unsigned char bytes[256];
     struct kv_result results[SAMPLE_RESULTS];
     struct command_result result = sample_result(results);
-    blob = result_encode(&result);
+    struct blob *blob = result_encode(&result);
     expect_hex(blob_slice(blob),
                "00000000" "07000000" "3f00000000000000" "1204000000000000" "0700000000000000"
                "0102" "3f00000000000000" "3f00000000000000" "0100000000000000"
@@ -744,6 +748,7 @@ int main(void)
     tcase_add_test(tcase, addresses_are_host_and_port);
     tcase_add_test(tcase, ids_are_the_same_on_every_node);
     tcase_add_test(tcase, encodings_match_the_golden_bytes);
+    tcase_add_test(tcase, results_and_identities_match_the_golden_bytes);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

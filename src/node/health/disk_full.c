@@ -10,7 +10,6 @@
 #include "../peers.h"
 #include "../replication/log_writer.h"
 #include "../replication/raft_core.h"
-#include "../snapshot/snapshots.h"
 
 #include <inttypes.h>
 
@@ -244,21 +243,6 @@ enum space_for space_for_write(struct node *node, uint64_t bytes)
     return lack ? SPACE_FOR_DELETES : SPACE_FOR_ALL;
 }
 
-/* Flushes and sweeps may still free space.  A snapshot does not help against another process that
- * pins pages. */
-static void on_entries_refused(struct node *node)
-{
-    struct space *space = node->space;
-    raft_index last = raft_last_index(node->raft);
-    if (last != space->stuck_at || space->pinned || statemachine_unsaved(node->sm) ||
-        statemachine_is_sweeping(node->sm)) {
-        space->stuck_at = last;
-        space->stuck_ms = node_now(node);
-    } else if (node_now(node) >= space->stuck_ms + STUCK_MS) {
-        fetch_wanted(node);
-    }
-}
-
 /* As for a follower that is far behind: what does not fit is sent again later.  A new leader's
  * first entry, changes of the members and compactions are small, and needed for all else. */
 bool space_accepts_entries(struct node *node, const struct record *records,
@@ -274,10 +258,21 @@ bool space_accepts_entries(struct node *node, const struct record *records,
     }
     if (n > 0)
         account(node, size);
-    if (!data || !node->space->sample.exhausted)
-        return true;
-    on_entries_refused(node);
-    return false;
+    return !data || !node->space->sample.exhausted;
+}
+
+/* Flushes and sweeps may still free space.  A snapshot does not help against another process that
+ * pins pages. */
+bool space_needs_snapshot(struct node *node)
+{
+    struct space *space = node->space;
+    raft_index last = raft_last_index(node->raft);
+    if (last != space->stuck_at || space->pinned || statemachine_unsaved(node->sm) ||
+        statemachine_is_sweeping(node->sm)) {
+        space->stuck_at = last;
+        space->stuck_ms = node_now(node);
+    }
+    return node_now(node) >= space->stuck_ms + STUCK_MS;
 }
 
 void space_on_report(struct node *node, raft_id from, const struct frame *frame)

@@ -26,9 +26,11 @@ uint64_t space_deadline(const struct node *node);
 /* Accounts for a client write of `bytes` and returns which kinds of write still fit. */
 enum space_for { SPACE_FOR_ALL, SPACE_FOR_DELETES, SPACE_FOR_NONE };
 enum space_for space_for_write(struct node *node, uint64_t bytes);
-/* False: these entries of a leader must not enter the log.  If that lasts, asks for a snapshot. */
+/* False: these entries of a leader must not enter the log. */
 bool space_accepts_entries(struct node *node, const struct record *records,
                            const struct slice *bytes, uint32_t n);
+/* To be called after each such refusal.  True: they have lasted, and only a snapshot can help. */
+bool space_needs_snapshot(struct node *node);
 void space_on_report(struct node *node, raft_id from, const struct frame *frame);
 
 const struct space_sample *space_last_sample(const struct node *node);

@@ -44,8 +44,8 @@ uint64_t leases_on_leadership(struct node *node, uint64_t now_ms)
 
 uint64_t leases_due_ms(const struct node *node, const struct lease *lease, uint64_t now_ms)
 {
-    uint64_t left_ms = full_ms(lease) - min_u64(lease_clock_silence_ms(node, lease), full_ms(lease));
-    uint64_t again_ms = node->leases->since_ms + left_ms;
+    uint64_t silence_ms = min_u64(lease_clock_silence_ms(node, lease), full_ms(lease));
+    uint64_t again_ms = node->leases->since_ms + full_ms(lease) - silence_ms;
     bool is_inherited = lease->renewed_term != node->term && node->leases->term == node->term;
     if (lease->due_ms == 0 && !is_inherited)
         return now_ms + full_ms(lease);

@@ -17,8 +17,8 @@ static inline void internal_write_done(struct op *op)
 
 void writes_start(struct node *node);
 void writes_submit(struct node *node, struct op *op);
-/* A write of this node as the leader of this term, for which it vouches.  Takes the command.  `done`
- * NULL: the outcome does not matter; else it must end with internal_write_done. */
+/* A write of this node as the leader of this term, for which it vouches.  Takes the command.
+ * `done` NULL: the outcome does not matter; else it must end with internal_write_done. */
 void writes_submit_own(struct node *node, struct blob *command, uint64_t deadline_ms,
                        void (*done)(struct op *op), void *user);
 void writes_run(struct node *node); /* proposes what was gathered, or sends it to the leader */

@@ -77,7 +77,7 @@ static uint64_t in_flight(const struct node *node)
     return raft_last_index(node->raft) - statemachine_applied(node->sm);
 }
 
-/* Also true for revoking permissions and keeping leases, which must work when the storage is full. */
+/* Also true for revoking permissions and keeping leases, which must work on a full disk. */
 static bool only_deletes(const struct command *command)
 {
     struct auth_edit edit;

@@ -2,7 +2,7 @@
  * is used up, and rolling back after a failure. */
 #include "program.h"
 
-#include "operations.h"
+#include "steps.h"
 
 #include <stdlib.h>
 

@@ -8,6 +8,9 @@
 
 enum { PREVIEW_MAX = 64, KEY_SHOWN_MAX = 128 };
 
+const char *const inspect_table_names[] = { "kv",   "history",     "leases", "members",
+                                            "auth", "idempotency", "meta",   NULL };
+
 struct keys_walk {
     struct inspect *inspect;
     uint64_t shown;

@@ -6,9 +6,6 @@
 
 enum { KEY_SHOWN_MAX = 128 };
 
-const char *const inspect_table_names[] = { "kv",   "history",     "leases", "members",
-                                            "auth", "idempotency", "meta",   NULL };
-
 /* ---- one item */
 
 static bool is_clock(const struct readonly_item *item)

@@ -1,9 +1,9 @@
-/* operations.h - the single operations of a program.
+/* steps.h - the single operations of a program.
  *
  * Each returns OK, the reason why the program fails, or the store's error.  One that covers a range
  * does a part of it, and leaves run->in_range set if it has to be called again. */
-#ifndef STATEMACHINE_TXN_OPERATIONS_H
-#define STATEMACHINE_TXN_OPERATIONS_H
+#ifndef STATEMACHINE_TXN_STEPS_H
+#define STATEMACHINE_TXN_STEPS_H
 
 #include "program.h"
 

@@ -1,10 +1,10 @@
-/* operations.c - sets, adds, deletes, gets and guards, on one key or on a range.
+/* steps.c - sets, adds, deletes, gets and guards, on one key or on a range.
  *
  * Ranges are read from the range engine, a page at a time.  Limits count only what every node sees
  * alike: live keys and their values, not the work, which depends on flushes and sweeps. */
-#include "operations.h"
+#include "steps.h"
 
-#include "values.h"
+#include "evaluate.h"
 
 enum {
     PAGE_BYTES = 16 * 1024,       /* of the keys that are compared or deleted in one go */

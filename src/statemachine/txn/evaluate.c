@@ -1,5 +1,5 @@
-/* values.c - evaluates a comparison on one key, and adds to a decimal integer. */
-#include "values.h"
+/* evaluate.c - evaluates a comparison on one key, and adds to a decimal integer. */
+#include "evaluate.h"
 
 #include <inttypes.h>
 #include <stdio.h>

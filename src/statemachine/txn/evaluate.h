@@ -1,6 +1,6 @@
-/* values.h - comparisons and counters: what programs compute from the values of keys. */
-#ifndef STATEMACHINE_TXN_VALUES_H
-#define STATEMACHINE_TXN_VALUES_H
+/* evaluate.h - comparisons and counters: what programs compute from the values of keys. */
+#ifndef STATEMACHINE_TXN_EVALUATE_H
+#define STATEMACHINE_TXN_EVALUATE_H
 
 #include <holdfast/wire.h>
 

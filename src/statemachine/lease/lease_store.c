@@ -1,4 +1,4 @@
-/* leases.c - leases, and which keys are bound to them.
+/* lease_store.c - leases, and which keys are bound to them.
  *
  *     TABLE_LEASES        <id>         time to live, owner, grant, number of keys, last renewal
  *                         0            the lease clock

@@ -1,4 +1,4 @@
-/* reads.c - the public face of src/statemachine/mvcc.  Results are copies, so the read of the store
+/* key_reads.c - the public face of src/statemachine/mvcc.  Results are copies, so the read of the store
  * ends with each call. */
 #include "statemachine_private.h"
 
