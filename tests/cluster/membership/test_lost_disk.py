@@ -216,7 +216,9 @@ class LostDisk(unittest.TestCase):
             holder.start()
             wait_for("the one that has them all raises the alarm",
                      lambda: "state_undecided" in (holder.status() or {"alarms": []})["alarms"])
-            self.assertIn("a leader's log differs from what is committed here", holder.log())
+            # A comparison of digests may raise the alarm before the leader's entries arrive.
+            wait_for("it says why",
+                     lambda: "a leader's log differs from what is committed here" in holder.log())
             self.assertEqual(holder.get("W1", "?raw&consistency=stale").status, 503)
 
 
