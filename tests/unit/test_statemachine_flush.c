@@ -203,7 +203,7 @@ START_TEST(a_corrupt_or_missing_value_is_never_served)
         ck_assert_int_eq(try_get(m.sm, latest_view(&m), "a", &item), OK);
         ck_assert_int_eq(try_get(m.sm, latest_view(&m), "b", &item), ERR_CORRUPT);
         ck_assert_int_eq(list_error(m.sm, (struct list_query){ 0 }), ERR_CORRUPT);
-        ck_assert(missing || changes_error(m.sm) == ERR_CORRUPT);
+        ck_assert_int_eq(changes_error(m.sm), ERR_CORRUPT);
         machine_fini(&m);
     }
 }

@@ -34,11 +34,15 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
                             struct kv_position *at, struct kv_page *out, uint64_t *work)
 {
     uint64_t revision = 0, examined = 0; /* bytes of that revision */
+    uint64_t next_offset = 0;
     enum err err;
     while ((err = walk_skip_tombstones(walk)) == OK && !walk->ended) {
         struct change_row row;
         if (!change_row_decode(walk->key, walk->row, &row))
             return ERR_CORRUPT;
+        if (revision > mvcc->horizon && row.offset != next_offset)
+            return ERR_CORRUPT; /* a row is missing, and the sweep has not been here */
+        next_offset = row.offset + change_row_weight(&row);
         bool has_enough = row.at.revision == revision
                               ? examined >= query->revision_bytes_max
                               : revision != 0 && (*work == 0 || out->size >= query->bytes_max);
