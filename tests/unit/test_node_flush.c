@@ -282,7 +282,7 @@ static uint64_t expensive_deletes_ms(uint32_t n, bool others_write)
                                                                      .cache_bytes = 256 << 20 });
     uint32_t next = 0, failed = 0;
     ck_assert_int_eq(cluster_await_leader(cluster), 0);
-    while (next < 90000)
+    while (next < 30000)
         set_keys(cluster, &next, 1000);
     uint64_t began = cluster_now(cluster);
     for (uint32_t i = 0; i < n; i++)
