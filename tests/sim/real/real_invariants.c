@@ -362,7 +362,7 @@ static void check_staleness(struct real_world *w, const struct real_op *op, raft
 void real_check_read(struct real_world *w, const struct real_op *op)
 {
     struct statemachine *sm = w->node[op->node].node->sm;
-    raft_index applied = statemachine_applied(sm);
+    raft_index applied = statemachine_readable(sm); /* a delete may be shown early */
     if (op->kind == REAL_GET_STALE) {
         w->coverage[REAL_READS_STALE]++;
         MUST(op->op.read.staleness_ms <= op->op.read.max_stale_ms, "a read is staler than it may be");
