@@ -1,5 +1,5 @@
-/* key_reads.c - the public face of src/statemachine/mvcc.  Results are copies, so the read of the store
- * ends with each call. */
+/* key_reads.c - the public face of src/statemachine/mvcc.  Results are copies, so the read of the
+ * store ends with each call. */
 #include "statemachine_private.h"
 
 static enum err end_read(struct statemachine *sm, enum err err)

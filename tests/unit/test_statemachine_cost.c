@@ -170,6 +170,25 @@ START_TEST(counts_and_lists_of_keys_read_only_the_index)
 }
 END_TEST
 
+/* The store needs several searches for each segment of such a key. */
+START_TEST(a_slice_of_work_passes_few_long_keys)
+{
+    enum { KEYS = 100 };
+    static char key[KEY_SIZE_MAX + 1];
+    struct machine m;
+    machine_init(&m);
+    for (int i = 0; i < KEYS; i++) {
+        snprintf(key, sizeof key, "%-*d", KEY_SIZE_MAX, i);
+        set(&m, key, "1");
+    }
+    struct cost cost = list_cost(&m, statemachine_revision(m.sm),
+                                 (struct list_query){ .count_only = true });
+    ck_assert_uint_eq(cost.n, KEYS);
+    ck_assert_uint_gt(cost.work, 3 * WORK_SLICE);
+    machine_fini(&m);
+}
+END_TEST
+
 START_TEST(loading_a_state_reads_none_of_its_keys)
 {
     struct machine m;
@@ -278,6 +297,7 @@ int main(void)
         a_read_of_the_past_does_not_depend_on_changes_to_other_keys,
         the_head_of_a_queue_is_not_behind_its_deleted_keys,
         counts_and_lists_of_keys_read_only_the_index,
+        a_slice_of_work_passes_few_long_keys,
         loading_a_state_reads_none_of_its_keys,
         a_large_delete_and_its_sweep_need_a_bounded_write_buffer,
         rolling_back_a_large_delete_needs_a_bounded_write_buffer,

@@ -351,6 +351,26 @@ START_TEST(compared_keys_are_limited)
 }
 END_TEST
 
+START_TEST(a_long_key_counts_as_many_compared_keys)
+{
+    enum { GUARDS = 250, WEIGHT = 1 + 32 * 18, KEYS = PROGRAM_COMPARED_MAX / GUARDS / WEIGHT };
+    static char key[KEY_SIZE_MAX + 1];
+    struct machine m;
+    struct kv_op ops[GUARDS];
+    machine_init(&m);
+    for (int i = 0; i < GUARDS; i++)
+        ops[i] = each(compare("k", ASPECT_VERSION, RELATION_EQ, 1));
+    for (int i = 0; i <= KEYS; i++) {
+        if (i == KEYS)
+            ck_assert_int_eq(apply_txn(&m, ops, GUARDS, 0, 0)->err, OK);
+        snprintf(key, sizeof key, "k%0*d", KEY_SIZE_MAX - 1, i);
+        set(&m, key, "1");
+    }
+    ck_assert_int_eq(apply_txn(&m, ops, GUARDS, 0, 0)->err, ERR_TOO_LARGE);
+    machine_fini(&m);
+}
+END_TEST
+
 /* ---- permissions: whatever a transaction names, whichever branch is applied */
 
 static const struct command_result *txn_as(struct machine *m, uint64_t token, const struct kv_op *ops, uint32_t n_if,
@@ -431,6 +451,7 @@ int main(void)
         lists_are_bounded,
         ranges_in_a_transaction_are_limited,
         compared_keys_are_limited,
+        a_long_key_counts_as_many_compared_keys,
         comparisons_and_both_branches_are_authorized,
     };
     return run_tests("transactions", tests, sizeof tests / sizeof tests[0], 60);

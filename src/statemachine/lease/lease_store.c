@@ -251,7 +251,7 @@ static enum err list_walked(struct walk *walk, size_t bytes_max, struct list_res
             result->n++;
         }
         enum err err = walk_next(walk);
-        work_spend(work, 2 + item.key.size / WORK_READ_BYTES);
+        work_spend(work, 2 + key_extra_work(item.key) + item.key.size / WORK_READ_BYTES);
         if (err != OK || (*work == 0 && !walk->ended)) {
             list_result_set_last(result, item.key);
             return err;
@@ -271,7 +271,7 @@ enum err leases_list_keys(struct statemachine *sm, uint64_t id, struct slice aft
     };
     struct walk walk;
     range.upper = slice_prefix_end(range.lower, upper);
-    work_spend(work, WORK_LOOKUP);
+    work_spend(work, WORK_LOOKUP + key_extra_work(range.after));
     enum err err = walk_open(&walk, &sm->mvcc.tables, TABLE_LEASE_KEYS, &range);
     if (err == OK)
         err = list_walked(&walk, bytes_max, result, work);

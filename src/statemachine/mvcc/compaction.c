@@ -121,8 +121,8 @@ static enum err sweep_change(struct mvcc *mvcc, struct walk *walk, uint64_t *wor
     struct change_row change;
     if (!change_row_decode(walk->key, walk->row, &change))
         return ERR_CORRUPT;
-    work_spend(work, WORK_SWEEP + change.key.size / WORK_BUFFER_BYTES +
-                         change.value.size / WORK_READ_BYTES);
+    work_spend(work, WORK_SWEEP + key_extra_work(change.key) +
+                         change.key.size / WORK_BUFFER_BYTES + change.value.size / WORK_READ_BYTES);
     open->swept_bytes = walk->row.size; /* versions of a key are similar */
     if (change.replaces && change.previous.revision < mvcc->horizon)
         buffer_delete(open, TABLE_REVISIONS, position_encode(change.previous, buf));

@@ -44,7 +44,19 @@ struct mvcc {
 enum {
     WORK_LOOKUP = 16,      /* one search in a table */
     WORK_READ_BYTES = 256, /* verified and copied in one unit */
+    WORK_SEGMENT = 4 * WORK_LOOKUP, /* to enter one segment of a long key, and to leave it */
 };
+
+static inline uint64_t key_extra_segments(struct slice key)
+{
+    return key.size > KEY_SEGMENT_SIZE ? (key.size - 1) / KEY_SEGMENT_SIZE : 0;
+}
+
+/* What a search for this key, or a step over it, costs more than for a short one. */
+static inline uint64_t key_extra_work(struct slice key)
+{
+    return WORK_SEGMENT * key_extra_segments(key);
+}
 
 static inline void work_spend(uint64_t *work, uint64_t amount)
 {

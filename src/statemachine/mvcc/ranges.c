@@ -147,6 +147,7 @@ static enum err merge(struct listing *listing)
         struct walk *walk = order < 0 || (order == 0 && !live->is_tombstone) ? live : deleted;
         struct slice key = walk->key;
         enum err err = visit(listing, walk);
+        work_spend(listing->work, 1 + key_extra_work(key));
         if (err != OK || result->complete)
             return err;
         if (order <= 0)
@@ -155,7 +156,6 @@ static enum err merge(struct listing *listing)
             err = walk_next(deleted);
         if (err != OK)
             return err;
-        work_spend(listing->work, 1);
         if (*listing->work == 0 && (!live->ended || !deleted->ended)) {
             list_result_set_last(result, key);
             return OK;
@@ -180,7 +180,7 @@ enum err mvcc_list(struct mvcc *mvcc, struct kv_position view, const struct list
     if (err != OK)
         return err;
     list_query_range(query, buf, &range.lower, &range.upper);
-    work_spend(work, WORK_LOOKUP);
+    work_spend(work, WORK_LOOKUP + key_extra_work(range.after) + key_extra_work(range.lower));
     err = walk_open(&listing.live, &mvcc->tables, TABLE_KEYS, &range);
     if (err == OK && !is_latest && !kv_position_before(mvcc->last_delete, view))
         err = walk_open(&listing.deleted, &mvcc->tables, TABLE_DELETED, &range);

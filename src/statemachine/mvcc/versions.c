@@ -90,7 +90,7 @@ static enum err take_shortcut(struct mvcc *mvcc, struct kv_position view, struct
             err = ERR_CORRUPT;
     }
     walk_close(&walk);
-    work_spend(work, WORK_LOOKUP);
+    work_spend(work, WORK_LOOKUP + key_extra_work(key));
     return err;
 }
 
@@ -133,7 +133,7 @@ enum err mvcc_find(struct mvcc *mvcc, struct kv_position view, struct slice key,
                    struct version *out, uint64_t *work)
 {
     struct slice row;
-    work_spend(work, WORK_LOOKUP);
+    work_spend(work, WORK_LOOKUP + key_extra_work(key));
     if (mvcc_is_doomed(mvcc, view, key))
         return ERR_KEY_NOT_FOUND;
     enum err err = tables_get(&mvcc->tables, TABLE_KEYS, key, &row);

@@ -10,6 +10,7 @@ enum {
     PAGE_BYTES = 16 * 1024,       /* of the keys that are compared or deleted in one go */
     INLINE_BYTES_MAX = 64 * 1024, /* of results; further gets are deferred if they may be */
     COMPARED_BYTES = 4096,        /* of a value count as one more key */
+    COMPARED_PER_SEGMENT = 32,    /* keys that each further segment of a long key counts as */
 };
 
 static struct kv_position current_view(const struct program_run *run)
@@ -200,7 +201,8 @@ static enum err guard_range(const struct step *step)
     if (err != OK)
         return err;
     for (size_t at = 0; kv_page_next(&run->page.items, &at, &item); run->range_keys++) {
-        run->compared += 1 + item.value.size / COMPARED_BYTES;
+        run->compared += 1 + COMPARED_PER_SEGMENT * key_extra_segments(item.key) +
+                         item.value.size / COMPARED_BYTES;
         if (run->compared > PROGRAM_COMPARED_MAX)
             return ERR_TOO_LARGE;
         if (!guard_holds(step->op, &item)) {

@@ -10,7 +10,6 @@
 #include "lmdb_txn.h"
 
 enum {
-    KEY_SEGMENT_SIZE = 448, /* a key up to this size is an ordinary row of its table */
     KEY_SEGMENTS_MAX = (STATE_KEY_MAX + KEY_SEGMENT_SIZE - 1) / KEY_SEGMENT_SIZE,
     KEY_PREFIX_ID_SIZE = 32,
 };
