@@ -26,6 +26,7 @@ struct storage_link {
 struct store_space {
     uint64_t bytes;        /* excludes a reserve for essential writes: votes, deletes... */
     uint64_t emergency_bytes;   /* includes half of that reserve */
+    uint64_t spare_bytes;  /* as `bytes`, but also excludes the other store's reserve on the disk */
     uint64_t snapshot_bytes; /* the largest snapshot that could replace this store */
     uint64_t pinned_bytes; /* freed pages that an open reader still pins */
     long pinned_by;        /* pid of the oldest reader; 0: none, ours, or in another container */

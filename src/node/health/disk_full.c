@@ -212,7 +212,7 @@ static void check(struct node *node)
         .at_ms = node_now(node),
         .exhausted = log.space.emergency_bytes <= need || state.space.emergency_bytes <= flush,
         .log_used_bytes = log.used_bytes,
-        .log_free_bytes = log.space.bytes + log.space.pinned_bytes,
+        .log_free_bytes = log.space.spare_bytes + log.space.pinned_bytes,
         .needed_bytes = need,
         .free_bytes = free_bytes,
         .spare_bytes = min_u64(free_bytes, subtract_or_zero(quota, state.used_bytes + need)),

@@ -179,6 +179,7 @@ void free_space_measure(struct free_space *space, uint64_t used, struct store_sp
         .bytes = smaller(remaining(map / 10 * 9, used), remaining(disk, space->reserve_bytes)),
         .emergency_bytes =
             smaller(remaining(map / 20 * 19, used), remaining(disk, space->reserve_bytes / 2)),
+        .spare_bytes = smaller(remaining(map / 10 * 9, used), remaining(disk, DISK_RESERVE_BYTES)),
         .snapshot_bytes = snapshot_bytes(env, map),
         .pinned_bytes = pinned,
     };

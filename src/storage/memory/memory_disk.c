@@ -15,7 +15,9 @@
 struct store_space memory_space(uint64_t map_bytes, uint64_t used_bytes)
 {
     uint64_t usable = map_bytes / 10 * 9, last = map_bytes / 20 * 19;
-    return (struct store_space) { .bytes = usable > used_bytes ? usable - used_bytes : 0,
+    uint64_t bytes = usable > used_bytes ? usable - used_bytes : 0;
+    return (struct store_space) { .bytes = bytes,
+                                  .spare_bytes = bytes,
                                   .emergency_bytes = last > used_bytes ? last - used_bytes : 0,
                                   .snapshot_bytes = usable };
 }
