@@ -5,7 +5,8 @@
  * the number of all keys in the range, regardless of the limit and the filters.
  *
  * In any other order, one scan of the whole range finds each batch of items (sorter.h).  It reads
- * only the index, unless the order is by value; values are then fetched one by one. */
+ * only the index, unless the order is by value; values are then fetched one by one.  With a
+ * limit, measuring needs such scans too.  No client paces those, so they share one deadline. */
 #include "range_read.h"
 
 #include "encoder.h"
@@ -13,6 +14,12 @@
 #include <sys/param.h>
 
 enum { BATCH_BYTES = 4 * 1024 * 1024 }; /* RANGE_PAGE_BYTES while memory is short */
+
+/* Not a timeout, which etcd's clients would retry. */
+static const struct rpc_error SORT_TOO_SLOW = {
+    .code = GRPC_RESOURCE_EXHAUSTED,
+    .text = "sorting takes too long; use a smaller limit or range, or sort by key"
+};
 
 enum detail { COUNT, KEYS, VALUES };
 
@@ -366,6 +373,10 @@ static void on_page_scanned(struct call *call)
 {
     struct range_read *range = call->rpc->read;
     struct list_result found;
+    if (!range->measured && range->n_sent > 0 && call_now_ms(call) > call->rpc->measured_by_ms) {
+        rpc_fail(call, SORT_TOO_SLOW);
+        return;
+    }
     if (!take_page(call, &found))
         return;
     if (!range->measured && range->n_sent == 0) {
@@ -462,6 +473,8 @@ void range_measure(struct call *call, struct range_read *range, void (*done)(str
     call->rpc->read = range;
     call->op.need.identity = true;
     range->done = done;
+    if (call->rpc->measured_by_ms == 0)
+        call->rpc->measured_by_ms = call_now_ms(call) + call->parameters.timeout_ms;
     if (range->view.revision == 0 && range->request->revision > 0)
         call_submit(call, OP_BARRIER, check_revision);
     else

@@ -34,6 +34,7 @@ struct rpc {
     size_t reserved;          /* by rpc_reserve */
     void (*on_failure)(struct call *call, struct rpc_error error); /* replaces rpc_fail; or NULL */
     struct range_read *read;  /* range_read.c's */
+    uint64_t measured_by_ms;  /* deadline for measuring all sorted ranges; 0: not begun */
     struct rpc_stream *stream; /* rpc_stream.c's */
 };
 
