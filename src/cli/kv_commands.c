@@ -75,6 +75,9 @@ int client_delete(struct session *session, const struct client_flags *flags, int
 
 /* ---- list */
 
+static const char OVERTAKEN[] = "the list is incomplete: run it again; if this recurs, read its "
+                                "output faster, or let the nodes keep a longer history";
+
 static bool make_range(const struct client_flags *flags, int argc, char **argv,
                        struct holdfast_range *range)
 {
@@ -179,7 +182,9 @@ int client_list(struct session *session, const struct client_flags *flags, int a
         if (next->error != HOLDFAST_OK) {
             plain.json =
                 flags->json && !listing.begun; /* otherwise the document is closed, with `more` */
-            status = client_fail(session, &plain, next);
+            status = next->error == HOLDFAST_COMPACTED
+                         ? client_fail_with(session, &plain, next, OVERTAKEN)
+                         : client_fail(session, &plain, next);
             break;
         }
         holdfast_result_free(page); /* its cursor was needed until now */

@@ -66,6 +66,7 @@ enum command_status client_status_of(const struct holdfast_result *result)
     switch (result->error) {
     case HOLDFAST_NOT_FOUND:
     case HOLDFAST_CONDITION_FAILED:
+    case HOLDFAST_COMPACTED:
     case HOLDFAST_CONFLICT: /* a retry would fail the same way */
         return COMMAND_NOT_FOUND;
     case HOLDFAST_BAD_ARGUMENT:

@@ -71,9 +71,9 @@ int client_command_run(struct session *session, const struct client_command *com
         .exit_status =
             session->in_shell
                 ? NULL
-                : "0 done, 1 no such key, the condition does not hold, or some requests of a "
-                  "load failed,\n2 wrong usage, 3 no answer from the cluster, 4 unknown whether "
-                  "the write was applied",
+                : "0 done, 1 no such key, the condition does not hold, the revision is "
+                  "compacted,\nor some requests of a load failed, 2 wrong usage, 3 no answer from "
+                  "the cluster,\n4 unknown whether the write was applied",
         .flags = client_flags,
         .groups = command->flags & ~(session->in_shell ? (unsigned)FLAG_CONNECTION : 0u),
         .arguments_min = command->arguments_min,

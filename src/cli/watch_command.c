@@ -42,7 +42,7 @@ static bool on_change(void *arg, const struct holdfast_change *change)
 static bool is_outage(const struct holdfast_result *result)
 {
     return result->error != HOLDFAST_OK && client_status_of(result) == COMMAND_NO_CLUSTER &&
-           result->error != HOLDFAST_COMPACTED && result->error != HOLDFAST_NO_MEMORY;
+           result->error != HOLDFAST_NO_MEMORY;
 }
 
 static struct holdfast_result *watch_on(struct session *session, struct holdfast_watch *watch,
@@ -85,6 +85,10 @@ int client_watch(struct session *session, const struct client_flags *flags, int 
         !client_key(argv[0], flags->percent, flags->exact ? &watch.key : &watch.prefix))
         return COMMAND_USAGE;
     struct holdfast_result *result = watch_on(session, &watch, &session->call);
+    if (result->error == HOLDFAST_COMPACTED && !watch.initial)
+        return client_fail_with(session, flags, result,
+                                "start from the current keys with --initial, or from a retained "
+                                "revision with --from-revision");
     if (result->error != HOLDFAST_OK)
         return client_fail(session, flags, result);
     holdfast_result_free(result);

@@ -8,6 +8,7 @@
 #include "../session.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/limits.h>
 
 #include <cjson/cJSON.h>
 #include <errno.h>
@@ -237,8 +238,8 @@ int client_lock(struct session *session, const struct client_flags *flags, int a
     struct lock lock = { 0 };
     if (session->in_shell)
         return usage_error("lock is not available in the shell");
-    if (argv[0][0] == '\0' || strlen(argv[0]) > 256)
-        return usage_error("a lock name must be 1 to 256 bytes");
+    if (argv[0][0] == '\0' || strlen(argv[0]) > LOCK_NAME_MAX)
+        return usage_error("a lock name must be 1 to %d bytes", LOCK_NAME_MAX);
     sigemptyset(&lock.signals);
     for (size_t i = 0; i < sizeof passed / sizeof passed[0]; i++)
         sigaddset(&lock.signals, passed[i]);

@@ -139,6 +139,13 @@ class Locks(SharedCluster):
     def held(self, name):
         return self.cluster.nodes[0].request("GET", f"/locks/{name}").json()["held"]
 
+    def test_the_command_takes_the_longest_name(self):
+        done = self.run_command("lock", "é" * 4080, "--", "true")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        done = self.run_command("lock", "n" * 8161, "--", "true")
+        self.assertEqual(done.returncode, 2)
+        self.assertIn("1 to 8160 bytes", done.stderr)
+
     def test_a_command_runs_with_the_lock(self):
         done = self.run_command("lock", "run", "--value=me", "--", "sh", "-c", "echo $HOLDFAST_LOCK_TOKEN; exit 7")
         self.assertEqual(done.returncode, 7, done)
