@@ -25,7 +25,7 @@ bool value_duration_range(const char *text, uint64_t min_ms, uint64_t max_ms, ui
 
 bool value_count(const char *text, uint64_t min, uint64_t max, uint64_t *count, char *why);
 
-/* "4096", "64KiB", "512MiB", "16GiB"; KB, MB, GB mean the same. */
+/* "4096", "64KiB", "512MiB", "1.5GiB" (rounded down to bytes); M, Mi and MB mean MiB. */
 bool value_size(const char *text, uint64_t min, uint64_t max, uint64_t *bytes, char *why);
 
 /* "true", "false", "yes", "no", "on", "off", "1", "0". */

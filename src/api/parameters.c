@@ -13,7 +13,11 @@ bool parameters_parse_duration(struct slice text, uint64_t *ms)
     static const struct {
         const char *name;
         uint64_t ms;
-    } units[] = { { "ms", 1 }, { "s", 1000 }, { "m", 60 * 1000 }, { "h", 3600 * 1000 } };
+    } units[] = { { "ms", 1 },
+                  { "s", 1000 },
+                  { "m", 60 * 1000 },
+                  { "h", 3600 * 1000 },
+                  { "d", 24 * 3600 * 1000 } };
     const unsigned char *bytes = text.data;
     size_t digits = 0;
     uint64_t number;

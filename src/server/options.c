@@ -126,6 +126,9 @@ static bool check_together(struct options *out, char *why)
     if (out->quota > 0 && out->state_map_bytes > 0 && out->quota > out->state_map_bytes / 10 * 9)
         return reject(why, "a quota above nine tenths of state-map-size is never reached: make it "
                            "smaller, or the map larger");
+    if (out->memory_bytes > 0 && out->cache_bytes > out->memory_bytes)
+        return reject(why, "cache-size is above memory, of which it is a part: make it smaller, or "
+                           "leave it out");
     if (strcmp(out->http_addr, out->raft_addr) == 0)
         return reject(why, "http-addr and raft-addr are both %s: give each its own port",
                       out->http_addr);

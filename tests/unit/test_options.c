@@ -116,6 +116,11 @@ END_TEST
 START_TEST(errors_for_invalid_values_name_the_valid_ones)
 {
     ck_refused("did you mean --election-timeout?", "--election-timeot=1s", NULL);
+    ck_refused("did you mean --max-request-size?", "--max-request-bytes=1", NULL);
+    ck_refused("did you mean --quota?", "--quota-backend-bytes=1", NULL);
+    ck_refused("did you mean --history-age?", "--auto-compaction-retention=1", NULL);
+    ck_refused("cache-size is above memory", "--memory=64MiB", "--cache-size=65MiB", NULL);
+    ck_assert_msg(load("--memory=64MiB", "--cache-size=64MiB", NULL), "%s", why);
     ck_refused("server has no flag --colour", "--colour=red", NULL);
     ck_refused("--id needs a value", "--id", NULL);
     ck_refused("--election-timeout: \"150\" is not a range", "--election-timeout=150", NULL);
@@ -202,7 +207,7 @@ END_TEST
 START_TEST(units_of_sizes_mean_the_same_however_written)
 {
     static const char *const eight[] = { "8G", "8GB", "8GiB", "8g", "8192M", "8192MB", "8388608K",
-                                         "8388608KiB", "8589934592" };
+                                         "8388608KiB", "8589934592", "8Gi", "8192Mi", "8.0GiB" };
     for (size_t i = 0; i < sizeof eight / sizeof eight[0]; i++) {
         char flag[64];
         snprintf(flag, sizeof flag, "--quota=%s", eight[i]);
@@ -210,6 +215,13 @@ START_TEST(units_of_sizes_mean_the_same_however_written)
         ck_assert_uint_eq(options.quota, 8ULL << 30);
     }
     ck_refused("not a size", "--quota=8iB", NULL);
+    ck_assert_msg(load("--quota=1.5GiB", NULL), "%s", why);
+    ck_assert_uint_eq(options.quota, 3ULL << 29);
+    ck_assert_msg(load("--quota=0.2500000000000000000000001Ti", NULL), "%s", why);
+    ck_assert_uint_eq(options.quota, 1ULL << 38);
+    ck_refused("not a size", "--quota=1.5", NULL);
+    ck_refused("not a size", "--quota=1.GiB", NULL);
+    ck_refused("not a size", "--quota=.5GiB", NULL);
 }
 END_TEST
 

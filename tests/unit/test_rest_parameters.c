@@ -108,7 +108,8 @@ START_TEST(durations_have_a_unit)
         const char *text;
         uint64_t ms;
     } right[] = {
-        { "500ms", 500 }, { "30s", 30000 }, { "2m", 120000 }, { "1h", 3600000 }, { "0ms", 0 }
+        { "500ms", 500 }, { "30s", 30000 }, { "2m", 120000 }, { "1h", 3600000 }, { "0ms", 0 },
+        { "30d", 2592000000 }
     };
     static const char *const wrong[] = { "",
                                          "ms",

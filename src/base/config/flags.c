@@ -92,6 +92,25 @@ const struct flag *flags_find(const struct flag *flags, unsigned groups, const c
     return n == 1 ? found : NULL; /* shortened */
 }
 
+/* Our name for a flag of etcd, or `name` itself. */
+static const char *translate(const char *name)
+{
+    static const char *const names[][2] = {
+        { "max-request-bytes", "max-request-size" },
+        { "quota-backend-bytes", "quota" },
+        { "auto-compaction-retention", "history-age" },
+        { "initial-cluster", "peers" },
+        { "listen-client-urls", "http-listen" },
+        { "advertise-client-urls", "http-addr" },
+        { "listen-peer-urls", "raft-listen" },
+        { "initial-advertise-peer-urls", "raft-addr" },
+    };
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        if (strcmp(names[i][0], name) == 0)
+            return names[i][1];
+    return name;
+}
+
 const char *flags_nearest(const struct flag *flags, unsigned groups, const char *name)
 {
     const char *names[FLAGS_MAX];
@@ -101,7 +120,7 @@ const char *flags_nearest(const struct flag *flags, unsigned groups, const char 
         if (n < FLAGS_MAX)
             names[n++] = flag->name;
     }
-    return nearest_word(name, names, n);
+    return nearest_word(translate(name), names, n);
 }
 
 /* ---- a command line */

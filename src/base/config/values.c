@@ -21,6 +21,8 @@ bool reject(char *why, const char *format, ...)
     return false;
 }
 
+enum { MILLION = 1000 * 1000 };
+
 struct unit {
     const char *name;
     uint64_t factor;
@@ -40,6 +42,10 @@ static const struct unit size_units[] = { { "", 1 },
                                           { "M", 1ULL << 20 },
                                           { "G", 1ULL << 30 },
                                           { "T", 1ULL << 40 },
+                                          { "Ki", 1ULL << 10 },
+                                          { "Mi", 1ULL << 20 },
+                                          { "Gi", 1ULL << 30 },
+                                          { "Ti", 1ULL << 40 },
                                           { "KiB", 1ULL << 10 },
                                           { "MiB", 1ULL << 20 },
                                           { "GiB", 1ULL << 30 },
@@ -152,14 +158,29 @@ bool value_count(const char *text, uint64_t min, uint64_t max, uint64_t *count, 
     return number_within(text, *count, min, max, why);
 }
 
+/* Takes ".5" off the front of *text, if it is there.  Up to six digits count. */
+static uint64_t take_millionths(const char **text)
+{
+    uint64_t millionths = 0;
+    if (**text != '.' || !isdigit((unsigned char)(*text)[1]))
+        return 0;
+    for (uint64_t weight = MILLION / 10; isdigit((unsigned char)*++*text); weight /= 10)
+        millionths += weight * (uint64_t)(**text - '0');
+    return millionths;
+}
+
 bool value_size(const char *text, uint64_t min, uint64_t max, uint64_t *bytes, char *why)
 {
     const char *at = text;
-    if (!take_number(&at, bytes) || !apply_unit(bytes, at, strlen(at), size_units))
+    bool has_number = take_number(&at, bytes);
+    uint64_t millionths = take_millionths(&at), unit = 1;
+    if (!has_number || !apply_unit(&unit, at, strlen(at), size_units) ||
+        *bytes > UINT64_MAX / unit || (millionths > 0 && unit == 1))
         return reject(why,
                       "\"%.100s\" is not a size: write a whole number of bytes, or with a "
-                      "unit such as 64MiB or 16GiB",
+                      "unit such as 64MiB or 1.5GiB",
                       text);
+    *bytes = *bytes * unit + millionths * unit / MILLION;
     return number_within(text, *bytes, min, max, why);
 }
 
