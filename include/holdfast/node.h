@@ -140,11 +140,13 @@ struct node_status {
     bool catching_up;   /* since its start.  Its state may be older than one that it has shown, so
                          * clients see it only with CONSISTENCY_STALE */
     uint64_t compacted; /* statemachine_compacted */
+    bool compacted_early; /* recently, as leader, because a member was short of space */
     uint64_t digest; /* of the state after the applied entry */
     enum state_divergence divergence;
     bool repairing;             /* its state was damaged; it serves no clients until it has a new
                                  * one and has caught up */
     uint64_t repairs;           /* completed, in the life of the data directory */
+    bool repaired;              /* since this node was started */
     bool scrubbing;
     uint64_t scrubbed_ms;       /* wall clock at the end of the last scrub; 0: none since startup */
     bool has_identities;        /* roles or tokens */

@@ -18,6 +18,11 @@ enum exit_status {
     EXIT_STATUS_REFUSED = 77,  /* the cluster refuses this node's identity */
 };
 
+/* For damage that a node cannot repair, where it is not known whether it has peers. */
+#define DAMAGE_ADVICE                                                                              \
+    "move the data directory away and restore it from a backup (holdfast restore), or in a "       \
+    "cluster replace this member with an empty one"
+
 /* Prints the location and the condition, then exits with EXIT_STATUS_BUG (by abort() in builds that
  * want a core).  The only symbol besides mem* that src/raft may leave undefined. */
 _Noreturn void assert_failed(const char *file, int line, const char *what);

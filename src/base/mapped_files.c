@@ -56,8 +56,7 @@ static void on_bus_error(int number, siginfo_t *info, void *context)
     if (stat(path, &file) == 0 && offset >= (uint64_t)file.st_size)
         panic(EXIT_STATUS_CORRUPT,
               "%s is damaged: it ends at byte %" PRIu64 ", but a page at byte %" PRIu64 " is in "
-              "use; restore it from a backup, or replace this member with a new one that has an "
-              "empty --data-dir",
+              "use; " DAMAGE_ADVICE,
               path, (uint64_t)file.st_size, offset);
     panic(EXIT_STATUS_IO,
           "the disk cannot read %s at byte %" PRIu64 "; replace the disk, and this "

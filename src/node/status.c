@@ -8,6 +8,7 @@
 #include "membership/configs.h"
 #include "peers.h"
 #include "replication/log_writer.h"
+#include "requests/history_retention.h"
 #include "requests/requests.h"
 #include "requests/watches.h"
 #include "snapshot/snapshots.h"
@@ -77,6 +78,7 @@ void node_status(const struct node *node, struct node_status *out)
             node->leader_contact_ms == 0 ? UINT64_MAX : now_ms - node->leader_contact_ms;
     out->leader_commit = node->role == RAFT_LEADER ? node->commit : node->leader_commit;
     out->compacted = statemachine_compacted(node->sm);
+    out->compacted_early = retention_compacted_early(node);
     out->cluster_version = configs_current(node)->members.version;
     out->bootstrapping = configs_bootstrapping(node);
     out->voter = configs_is_voter(node, out->id);
@@ -141,6 +143,9 @@ uint32_t node_members(const struct node *node, struct node_member *out)
             copy_text(member->name, sizeof member->name, announced[j].name);
             copy_text(member->http_addr, sizeof member->http_addr, announced[j].http_addr);
         }
+        const struct peer *peer = peers_find(node, at->id);
+        if (peer != NULL && peer->moved) /* it cannot announce an address that nobody reaches */
+            memcpy(member->raft_addr, peer->raft_addr, sizeof member->raft_addr);
     }
     return current->members.n;
 }

@@ -117,6 +117,7 @@ static uint64_t heard_window_ms(const struct process *process)
 struct voter_count {
     uint32_t voters, seen, needed;
     bool bootstrapping;
+    bool stateless;   /* under repair: it knows no voters until it has a new state */
     char silent[600]; /* addresses of the others */
 };
 
@@ -137,6 +138,7 @@ static void count_voters(const struct process *process, struct voter_count *out)
     }
     node_status(process->node, &status);
     out->bootstrapping = status.bootstrapping;
+    out->stateless = status.repairing && out->voters == 0;
     out->needed = status.bootstrapping ? out->voters : out->voters / 2 + 1;
 }
 
@@ -160,8 +162,11 @@ static void log_waiting(struct process *process, uint64_t now)
          now - process->waiting_logged_ms < WAITING_AGAIN_MS))
         return;
     count_voters(process, &e);
-    process->quorum_lost = had_leader && e.seen < e.needed;
-    if (process->quorum_lost)
+    process->quorum_lost = had_leader && !e.stateless && e.seen < e.needed;
+    if (e.stateless && (!had_leader || process->waiting_logged_ms == 0))
+        log_warn("waiting for another member to repair the state from",
+                 "advice=\"start the other members; one is enough\"");
+    else if (process->quorum_lost)
         log_warn("the majority is lost: no writes are possible until it is back",
                  "seen=%u of=%u needed=%u silent=%s", e.seen, e.voters, e.needed, e.silent);
     else if (!had_leader || process->waiting_logged_ms == 0)

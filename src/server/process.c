@@ -276,7 +276,7 @@ static void damaged(void *arg, enum err err)
     (void)arg;
     panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
           "the state cannot be read: %s; the next start checks it, and repairs it from another "
-          "member; if that fails, replace this member with a new one on an empty --data-dir",
+          "member; if that fails, " DAMAGE_ADVICE,
           err_text(err));
 }
 
@@ -461,6 +461,9 @@ static void run(struct process *process)
              server_has_joined(identity) ? strchr(identity->members, ' ') + 1 : identity->members);
     log_info("resources", "memory=%" PRIu64 " cache_size=%" PRIu64 " max_connections=%u",
              process->memory_bytes, process->config.cache_bytes, process->descriptors.clients);
+    if (process->config.cache_bytes > process->memory_bytes)
+        log_warn("--cache-size is above the available memory: the node may be killed under load",
+                 "advice=\"make it smaller, or leave it out\"");
     server_warn_if_alone(process);
     warn_of_insecure_settings(process);
     watch_signals(process);

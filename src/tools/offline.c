@@ -13,8 +13,9 @@
 
 /* ---- directories */
 
-/* A Holdfast directory, even if damaged: it has the lock file or an environment. */
-static bool is_node(const char *path)
+/* A Holdfast directory, even if damaged: it has the lock file or an environment.  If it may
+ * not be searched, its name is copied to `denied`. */
+static bool is_node(const char *path, char denied[OPTION_PATH_MAX])
 {
     static const char *const signs[] = { "LOCK", "log/data.mdb", "state/data.mdb" };
     for (size_t i = 0; i < sizeof signs / sizeof signs[0]; i++) {
@@ -22,8 +23,16 @@ static bool is_node(const char *path)
         snprintf(file, sizeof file, "%s/%s", path, signs[i]);
         if (access(file, F_OK) == 0)
             return true;
+        if (errno == EACCES)
+            snprintf(denied, OPTION_PATH_MAX, "%s", path);
     }
     return false;
+}
+
+static void report_denied(const char *path)
+{
+    usage_error("cannot read the data directory %s: %s; run as the user who owns it", path,
+                strerror(EACCES));
 }
 
 static bool join(char out[OPTION_PATH_MAX], const char *path, const char *name)
@@ -33,17 +42,21 @@ static bool join(char out[OPTION_PATH_MAX], const char *path, const char *name)
 
 static bool find_only(const char *data_dir, char out[OPTION_PATH_MAX])
 {
-    char names[512] = "", path[OPTION_PATH_MAX];
+    char names[512] = "", path[OPTION_PATH_MAX], denied[OPTION_PATH_MAX] = "";
     unsigned n = 0;
     struct dirent *entry;
     DIR *dir = opendir(data_dir);
     if (dir == NULL) {
-        usage_error("cannot read the data directory %s: %s; name it with --data-dir", data_dir,
-                    strerror(errno));
+        if (errno == EACCES)
+            report_denied(data_dir);
+        else
+            usage_error("cannot read the data directory %s: %s; name it with --data-dir", data_dir,
+                        strerror(errno));
         return false;
     }
     while ((entry = readdir(dir)) != NULL) {
-        if (entry->d_name[0] == '.' || !join(path, data_dir, entry->d_name) || !is_node(path))
+        if (entry->d_name[0] == '.' || !join(path, data_dir, entry->d_name) ||
+            strcmp(entry->d_name, "lost+found") == 0 || !is_node(path, denied))
             continue;
         text_append(names, sizeof names, ", ", entry->d_name);
         memcpy(out, path, sizeof path);
@@ -53,6 +66,8 @@ static bool find_only(const char *data_dir, char out[OPTION_PATH_MAX])
     if (n > 1)
         usage_error("%s holds the data of more than one node; choose one with --id: %s", data_dir,
                     names);
+    else if (n == 0 && denied[0] != '\0')
+        report_denied(denied);
     else if (n == 0)
         usage_error(
             "%s contains no node data: no node has ever started there; name the directory "
@@ -63,8 +78,8 @@ static bool find_only(const char *data_dir, char out[OPTION_PATH_MAX])
 
 bool offline_find_directory(const char *data_dir, const char *id, char out[OPTION_PATH_MAX])
 {
-    char name[NODE_NAME_MAX + 1], why[WHY_MAX];
-    if (id == NULL && is_node(data_dir) && strlen(data_dir) < OPTION_PATH_MAX) {
+    char name[NODE_NAME_MAX + 1], why[WHY_MAX], denied[OPTION_PATH_MAX] = "";
+    if (id == NULL && is_node(data_dir, denied) && strlen(data_dir) < OPTION_PATH_MAX) {
         snprintf(out, OPTION_PATH_MAX, "%s", data_dir);
         return true;
     }
@@ -74,11 +89,14 @@ bool offline_find_directory(const char *data_dir, const char *id, char out[OPTIO
         usage_error("--id: %s", why);
         return false;
     }
-    if (join(out, data_dir, name) && is_node(out))
+    if (join(out, data_dir, name) && is_node(out, denied))
         return true;
-    usage_error("%s/%s contains no node data: name the directory with --data-dir, and the node "
-                "with --id",
-                data_dir, name);
+    if (denied[0] != '\0')
+        report_denied(out);
+    else
+        usage_error("%s/%s contains no node data: name the directory with --data-dir, and the "
+                    "node with --id",
+                    data_dir, name);
     return false;
 }
 

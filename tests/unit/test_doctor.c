@@ -112,10 +112,10 @@ static void fail_link(unsigned from, struct observed_link link)
 
 START_TEST(a_failed_link_between_followers_is_reported_with_its_step)
 {
-    fail_link(1, (struct observed_link){ "3", "resolve", "cannot resolve the name: no such host" });
+    fail_link(1, (struct observed_link){ "3", "resolve", "cannot resolve the name: no such host", "new:9003" });
     ck_assert(!doctor_views_agree(&cluster));
-    expect(1, 0, "problem  n3: answers here, but n2 cannot reach it at h:9003: cannot resolve the name: no such "
-                 "host; check the name");
+    expect(1, 0, "problem  n3: answers here, but n2 cannot reach it at new:9003: cannot resolve the name: no such "
+                 "host; check the name on that node's machine: getent hosts new\n");
 }
 END_TEST
 
@@ -130,7 +130,7 @@ END_TEST
 START_TEST(refused_connections_to_a_node_that_is_down_are_no_further_finding)
 {
     take_down(1);
-    fail_link(0, (struct observed_link){ "2", "connect", "cannot connect: Connection refused" });
+    fail_link(0, (struct observed_link){ "2", "connect", "cannot connect: Connection refused", "h:9002" });
     ck_assert(doctor_views_agree(&cluster));
     expect(1, 1, "problem  n2: does not answer at h:8002");
 }
@@ -286,10 +286,11 @@ END_TEST
 START_TEST(different_state_digests_and_alarms_are_reported)
 {
     strcpy(cluster.nodes[2].digest, "e");
-    strcpy(cluster.nodes[2].alarms, "state_differs,odd,quota");
+    strcpy(cluster.nodes[2].alarms, "state_differs,odd,no_space,quota");
     expect(5, 0, "problem  n3: has different data from n1 after entry 90");
     ck_assert_ptr_nonnull(strstr(text, "problem  n3: alarm state_differs: its data differs"));
     ck_assert_ptr_nonnull(strstr(text, "problem  n3: alarm quota: its data is at the quota"));
+    ck_assert_ptr_null(strstr(text, "no_space"));
     ck_assert_ptr_nonnull(strstr(text, "problem  n3: alarm odd: see holdfast-api(7)"));
     ck_assert_ptr_null(strstr(text, "have the same digest"));
 }

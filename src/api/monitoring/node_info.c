@@ -99,6 +99,7 @@ static void write_links(struct json *out, const struct node_cluster *cluster)
             continue;
         json_open(out, NULL, '{');
         json_id(out, "id", member->id);
+        json_text(out, "raft_addr", member->raft_addr);
         json_text(out, "step", member->link.step);
         json_text(out, "why", member->link.why);
         json_close(out, '}');
@@ -130,6 +131,7 @@ static void write_integrity(struct json *out, const struct node_status *status)
     json_bool(out, "scrubbing", status->scrubbing);
     json_u64_or_null(out, "scrubbed_at_ms", status->scrubbed_ms != 0, status->scrubbed_ms);
     json_u64(out, "repairs", status->repairs);
+    json_bool(out, "repaired_since_start", status->repaired);
 }
 
 static void status_done(struct call *call)
@@ -158,6 +160,7 @@ static void status_done(struct call *call)
     json_bool(&out, "catching_up", status->catching_up);
     json_u64_or_null(&out, "revision", !status->catching_up, status->revision);
     json_u64_or_null(&out, "compacted_revision", !status->catching_up, status->compacted);
+    json_bool(&out, "compacted_early", status->compacted_early);
     json_u64_or_null(&out, "keys", !status->catching_up, status->keys);
     if (call->op.err == OK)
         json_id(&out, "digest", status->digest);

@@ -26,7 +26,7 @@ static const char REPAIRS_ROW[] = "repairs", IN_PROGRESS[] = " and one in progre
 struct repair {
     bool in_progress;
     bool ending; /* the row that says so is being written */
-    uint64_t completed;
+    uint64_t completed, completed_at_start;
     uint64_t saved_peers; /* the sum of peer_hash over the rows */
     bool saved_auth;
 };
@@ -108,13 +108,26 @@ void repair_sweep(struct node *node)
 
 /* ---- progress */
 
+struct progress_row {
+    uint64_t completed;
+    bool in_progress;
+};
+
+static struct progress_row parse_progress(const char *text)
+{
+    char *rest;
+    uint64_t completed = strtoull(text, &rest, 10);
+    return (struct progress_row){ completed, strcmp(rest, IN_PROGRESS) == 0 };
+}
+
 enum err repair_boot(struct node *node, char *message)
 {
-    char text[META_TEXT_MAX], *rest;
+    char text[META_TEXT_MAX];
     struct repair *repair = node->repair = memory_new(sizeof *node->repair);
     if (get_row(node, REPAIRS_ROW, text)) {
-        repair->completed = strtoull(text, &rest, 10);
-        repair->in_progress = strcmp(rest, IN_PROGRESS) == 0;
+        struct progress_row row = parse_progress(text);
+        repair->completed = repair->completed_at_start = row.completed;
+        repair->in_progress = row.in_progress;
     }
     repair->saved_auth = get_row(node, AUTH_ROW, text) && strcmp(text, ENABLED) == 0;
     /* After `holdfast recover` the log knows better than the rows. */
@@ -124,8 +137,8 @@ enum err repair_boot(struct node *node, char *message)
         return OK;
     snprintf(message, STORAGE_MESSAGE_MAX,
              "the state is damaged, and this node knows no other member to repair it from; "
-             "stopping and leaving the data untouched; restore it from a backup, or replace this "
-             "member with a new one on an empty --data-dir");
+             "stopping and leaving the data untouched; move the data directory away, and restore "
+             "it from a backup: holdfast restore FILE, then this node's flags");
     return ERR_CORRUPT;
 }
 
@@ -170,7 +183,7 @@ void repair_run(struct node *node)
 void repair_saved(struct node *node, const struct log_job *job)
 {
     const char *text = log_writer_saved_row(job, REPAIRS_ROW);
-    if (text == NULL || strstr(text, IN_PROGRESS) != NULL)
+    if (text == NULL || parse_progress(text).in_progress)
         return;
     node->repair->in_progress = false;
     node->repair->completed++;
@@ -189,4 +202,5 @@ void repair_status(const struct node *node, struct node_status *out)
 {
     out->repairing = node->repair->in_progress;
     out->repairs = node->repair->completed;
+    out->repaired = node->repair->completed > node->repair->completed_at_start;
 }

@@ -291,7 +291,7 @@ void log_writer_read(struct node *node, raft_index first, log_read_fn *fn, void 
         if (err != OK)
             panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
                   "the log entry %llu cannot be read (%s): stopping and leaving the log "
-                  "untouched; replace this member with a new one on an empty --data-dir",
+                  "untouched; " DAMAGE_ADVICE,
                   (unsigned long long)from.next, err_name(err));
         if (from.stopped)
             return;

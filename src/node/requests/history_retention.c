@@ -16,6 +16,7 @@ enum {
     STEPS = 8, /* a compaction drops about 1/STEPS of the history, a sweep 1/STEPS of the state */
     CHECK_MS = 20,
     WARN_MS = 60 * 1000,
+    RECENT_MS = 10 * 60 * 1000, /* the status reports an early compaction this long */
     SWEEP_DELAY_MIN_MS = 1000, /* reads that have just begun get to hold their revision */
     SWEEP_DELAY_MS = 5000,     /* per GiB of state, rounded up */
     HOLD_MS = 30 * 1000,       /* a hold lasts one to two of these periods, */
@@ -24,6 +25,7 @@ enum {
 
 struct retention {
     uint64_t check_ms, age_check_ms, warn_ms; /* not before these */
+    uint64_t early_until_ms;                  /* an early compaction is recent until then */
     uint64_t held[2];   /* the oldest revision read in this period and the last; UINT64_MAX: none */
     uint64_t period_ms; /* when this one ends */
     uint64_t target, target_ms; /* the compaction revision to sweep to, and since when */
@@ -47,6 +49,7 @@ static void on_compacted(struct op *op)
 static void warn_of_shortage(struct node *node, uint64_t revision, uint64_t free_bytes,
                              uint64_t now_ms)
 {
+    node->retention->early_until_ms = now_ms + RECENT_MS;
     if (now_ms < node->retention->warn_ms)
         return;
     node->retention->warn_ms = now_ms + WARN_MS;
@@ -88,6 +91,11 @@ static void compact(struct node *node, uint64_t now_ms)
     node->retention->check_ms = UINT64_MAX;
     writes_submit_own(node, command_encode_compact(revision), now_ms + node_retry_ms(node),
                       on_compacted, node);
+}
+
+bool retention_compacted_early(const struct node *node)
+{
+    return node_now(node) < node->retention->early_until_ms;
 }
 
 /* ---- sweeping, on every node */

@@ -9,6 +9,7 @@
 
 void retention_start(struct node *node);
 void retention_run(struct node *node, uint64_t now_ms);
+bool retention_compacted_early(const struct node *node); /* within the last ten minutes */
 /* A read of this revision will continue soon.  The sweep waits for it for a while, unless the
  * storage is full. */
 void retention_hold(struct node *node, uint64_t revision);

@@ -98,6 +98,7 @@ static bool read_response(struct process *process, struct slice text)
 /* A member's error response; the fields are "" if it sent none. */
 struct refusal {
     char code[64], message[320], hint[240];
+    enum http_client_failure failure;
 };
 
 static void copy_text(const cJSON *object, const char *name, char *out, size_t size)
@@ -110,6 +111,7 @@ static void read_refusal(const struct http_client_response *response, struct ref
 {
     cJSON *json = cJSON_ParseWithLength((const char *)response->body->data, response->body->size);
     const cJSON *error = cJSON_GetObjectItemCaseSensitive(json, "error");
+    out->failure = response->failure;
     copy_text(error, "code", out->code, sizeof out->code);
     copy_text(error, "message", out->message, sizeof out->message);
     copy_text(error, "hint", out->hint, sizeof out->hint);
@@ -134,17 +136,28 @@ static bool is_final(const struct refusal *refusal, unsigned *unknown)
     return false;
 }
 
+static const char *what_to_check(const struct refusal *refusal)
+{
+    if (strcmp(refusal->code, "no_such_member") == 0)
+        return "does --replace name a member shown by holdfast member list";
+    if (refusal->failure == HTTP_CLIENT_RESOLVE)
+        return "does getent hosts find that name on this machine";
+    if (refusal->failure == HTTP_CLIENT_UNTRUSTED)
+        return "do both nodes have the same cluster key, or valid certificates of one CA that "
+               "name their hosts";
+    if (refusal->failure == HTTP_CLIENT_HANDSHAKE)
+        return "are these raft addresses, do both nodes have the same cluster key or CA";
+    return "are these raft addresses, is a node listening there, is there a leader";
+}
+
 static void log_waiting(const struct refusal *refusal, const char *asked, uint64_t *logged_ms)
 {
     uint64_t now = clock_monotonic_ms();
     if (*logged_ms != 0 && now - *logged_ms < LOG_AGAIN_MS)
         return;
     *logged_ms = now;
-    bool unknown = strcmp(refusal->code, "no_such_member") == 0;
-    log_warn(
-        "waiting to join the cluster", "asked=%s why=\"%s\" check=\"%s\"", asked, refusal->message,
-        unknown ? "does --replace name a member shown by holdfast member list"
-                : "are these raft addresses, is a node listening there, is there a leader");
+    log_warn("waiting to join the cluster", "asked=%s why=\"%s\" check=\"%s\"", asked,
+             refusal->message, what_to_check(refusal));
 }
 
 static void on_response(void *arg, const struct http_client_response *response)

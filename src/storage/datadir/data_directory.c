@@ -14,6 +14,7 @@
 
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
+#include <holdfast/panic.h>
 #include <holdfast/verify.h>
 
 #include <dirent.h>
@@ -139,8 +140,7 @@ static enum err check_contents(const char *path, const struct contents *found, c
         return OK; /* additional files are harmless */
     if (found->lock && found->log != found->state && !found->creating)
         return storage_fail(message, ERR_CORRUPT,
-                            "the data directory %.300s has lost its folder %s; restore it from a "
-                            "backup, or replace this member with a new one on an empty --data-dir",
+                            "the data directory %.300s has lost its folder %s; " DAMAGE_ADVICE,
                             path, found->log ? "state" : "log");
     if (found->other[0] != '\0')
         return fail_foreign(path, found->other, message);
@@ -240,6 +240,8 @@ static enum err ensure_directory(const char *path, struct contents *found, char 
                             "%.300s is not a directory: it or a parent is a file; choose another "
                             "--data-dir",
                             path);
+    if (code == EACCES && access(path, F_OK) != 0 && errno == EACCES) /* it may well exist */
+        return storage_fail_code(message, code, "access the data directory", path);
     if (code != 0)
         return storage_fail_code(message, code, "create the data directory", path);
     return read_contents(path, found, message);

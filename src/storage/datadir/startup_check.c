@@ -9,6 +9,8 @@
 #include "../snapshot/snapshot_swap.h"
 #include "../snapshot/verify_lmdb.h"
 
+#include <holdfast/panic.h>
+
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -83,8 +85,7 @@ static void on_row(void *arg, struct slice key, struct slice stored)
 
 enum err startup_check_log(const char *path, enum startup_check check, char *message)
 {
-    static const char advice[] = "stopping and leaving the log untouched; replace this member with "
-                                 "a new one on an empty --data-dir";
+    static const char advice[] = "stopping and leaving the log untouched; " DAMAGE_ADVICE;
     struct log_scan scan = { .wants_entries = check == CHECK_REQUESTED };
     const struct page_visitor visitor = {
         .database = on_database, .row = on_row, .arg = &scan, .integer_keys = true

@@ -38,12 +38,15 @@ enum err storage_check_maps(const struct storage_options *options, char *message
     uint64_t log = options->log_map_bytes > 0 ? options->log_map_bytes : lmdb_map_default();
     uint64_t state = options->state_map_bytes > 0 ? options->state_map_bytes : lmdb_map_default();
     uint64_t needed = (MAX(log, map_min) + 2 * MAX(state, map_min)) / 3 * 5;
+    bool smaller_maps_fit = 5 * map_min <= memory_address_space();
     if (needed > memory_address_space())
         return storage_fail(message, ERR_IO,
                             "the address space is limited to %" PRIu64 " KiB, too little for the "
                             "maps of the log, the state and a snapshot: raise it with ulimit -v "
-                            "%" PRIu64 ", or lower --log-map-size and --state-map-size",
-                            memory_address_space() / 1024, needed / 1024 + 1);
+                            "%" PRIu64 "%s",
+                            memory_address_space() / 1024, needed / 1024 + 1,
+                            smaller_maps_fit ? ", or lower --log-map-size and --state-map-size"
+                                             : "");
     if (lmdb_map_default() < map_unlimited)
         log_info("the address space is limited, and so is the size of the files",
                  "log_map_size=%" PRIu64 " state_map_size=%" PRIu64, log, state);
@@ -104,8 +107,7 @@ static const char *advice(int code)
     case MDB_PAGE_NOTFOUND:
     case MDB_VERSION_MISMATCH:
     case MDB_INCOMPATIBLE:
-        return "; restore it from a backup, or replace this member with a new one on an empty "
-               "--data-dir";
+        return "; " DAMAGE_ADVICE;
     default:
         return "";
     }

@@ -431,8 +431,7 @@ static enum err load(struct log_lmdb *log, char *message)
     lmdb_reader_end(&log->reader);
     if (err != OK)
         return storage_fail(message, err,
-                            "the log in %.300s has a gap or a damaged page; replace this member "
-                            "with a new one on an empty --data-dir",
+                            "the log in %.300s has a gap or a damaged page; " DAMAGE_ADVICE,
                             log->path);
     return OK;
 }

@@ -76,7 +76,7 @@ extern const char doctor_replace[]; /* what to do about a node whose data is dam
 /* ---- online: observations of a cluster, and their diagnosis */
 
 struct observed_link { /* from a node to a member that it cannot connect to */
-    char id[20], step[16], why[256];
+    char id[20], step[16], why[256], raft_addr[ADDRESS_MAX + 1];
 };
 
 struct observed_node {
@@ -93,6 +93,7 @@ struct observed_node {
     struct observed_link unreachable[MEMBERS_MAX];
     uint64_t turned_away[OVERLOADS]; /* in total, by each limit that was reached recently */
     bool stopping, fetching, receiving;
+    bool repaired, compacted_early; /* as in struct node_status */
     bool bootstrapping; /* waits for the other initial members */
     bool clock_known;
     int64_t clock_ms;     /* ahead of ours, */

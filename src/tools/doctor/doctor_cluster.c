@@ -49,6 +49,7 @@ static void read_unreachable(const cJSON *list, struct observed_node *out)
         copy_text(item, "id", link->id, sizeof link->id);
         copy_text(item, "step", link->step, sizeof link->step);
         copy_text(item, "why", link->why, sizeof link->why);
+        copy_text(item, "raft_addr", link->raft_addr, sizeof link->raft_addr);
     }
 }
 
@@ -89,6 +90,8 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     out->applied = number(json, "applied_index");
     out->stopping = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "stopping"));
     out->receiving = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "receiving"));
+    out->repaired = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "repaired_since_start"));
+    out->compacted_early = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "compacted_early"));
     out->bootstrapping = cJSON_IsArray(cJSON_GetObjectItemCaseSensitive(json, "waiting_for"));
     out->fetching = cJSON_IsObject(cJSON_GetObjectItemCaseSensitive(json, "snapshot_fetch"));
     uint64_t time_ms = number(json, "time_ms");

@@ -3,6 +3,7 @@
  * printing. */
 #include "doctor.h"
 
+#include <holdfast/address.h>
 #include <holdfast/wire.h>
 
 #include <inttypes.h>
@@ -216,21 +217,23 @@ static void advise_recovery(const struct observed_cluster *cluster,
                  member_label(gone));
 }
 
-static const char *advise_link(const struct observed_link *link)
+static void advise_link(const struct observed_link *link, char *out, size_t size)
 {
-    static const struct {
-        const char *step, *todo;
-    } known[] = {
-        { "resolve", "check the name on that node's machine: getent hosts NAME" },
-        { "connect", "check the firewall and --raft-listen; if the members have new addresses, "
-                     "start each with --join and the new addresses" },
-        { "tls", "give both nodes the same cluster key, or certificates of one CA that name the "
-                 "hosts of their raft addresses" },
-    };
-    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
-        if (strcmp(link->step, known[i].step) == 0)
-            return known[i].todo;
-    return "check its log and the network between the nodes";
+    char host[256], why[ADDRESS_WHY_MAX];
+    uint16_t port;
+    if (strcmp(link->step, "resolve") == 0)
+        snprintf(out, size, "check the name on that node's machine: getent hosts %s",
+                 address_parse(link->raft_addr, false, host, &port, why) ? host : "NAME");
+    else if (strcmp(link->step, "connect") == 0)
+        snprintf(out, size,
+                 "check the firewall and --raft-listen; if the members have new addresses, start "
+                 "each with --join and the new addresses");
+    else if (strcmp(link->step, "tls") == 0)
+        snprintf(out, size,
+                 "give both nodes the same cluster key, or certificates of one CA that name the "
+                 "hosts of their raft addresses");
+    else
+        snprintf(out, size, "check its log and the network between the nodes");
 }
 
 /* Reports the step at which connections to a member fail.  For a member that is down, that is news
@@ -243,9 +246,11 @@ static bool check_links(struct report *report, const struct observed_cluster *cl
     if (link == NULL ||
         (!responds && strcmp(link->step, "resolve") != 0 && strcmp(link->step, "tls") != 0))
         return false;
-    problem(report, member_label(member), advise_link(link), "%s%s cannot reach it at %s: %s",
+    char todo[ADDRESS_MAX + 100];
+    advise_link(link, todo, sizeof todo);
+    problem(report, member_label(member), todo, "%s%s cannot reach it at %s: %s",
             responds ? "answers here, but " : "",
-            strcmp(from->state, "leader") == 0 ? "the leader" : node_label(from), member->raft_addr,
+            strcmp(from->state, "leader") == 0 ? "the leader" : node_label(from), link->raft_addr,
             link->why);
     return true;
 }
@@ -516,6 +521,8 @@ static void check_alarms(struct report *report, const struct observed_node *node
     memcpy(alarms, node->alarms, sizeof alarms);
     for (alarm = strtok_r(alarms, ",", &save); alarm != NULL; alarm = strtok_r(NULL, ",", &save)) {
         const char *what = "see holdfast-api(7)", *todo = "";
+        if (strcmp(alarm, "no_space") == 0 && strstr(node->alarms, "quota") != NULL)
+            continue; /* the quota raises both */
         for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
             if (strcmp(alarm, known[i].alarm) == 0) {
                 what = known[i].what;
@@ -525,6 +532,18 @@ static void check_alarms(struct report *report, const struct observed_node *node
         format_measurement(node, alarm, measurement, sizeof measurement);
         problem(report, node_label(node), todo, "alarm %s: %s%s", alarm, what, measurement);
     }
+}
+
+static void check_events(struct report *report, const struct observed_node *node)
+{
+    if (node->repaired)
+        warning(report, node_label(node), "check its disk and memory; a restart ends this warning",
+                "has repaired its damaged state since it was started");
+    if (node->compacted_early)
+        warning(report, node_label(node),
+                "delete keys, raise --quota, or free space on the fullest member's disk",
+                "has compacted the history early within the last ten minutes, because a member is "
+                "short of space: watchers that fall behind are cancelled sooner");
     if (node->stopping)
         warning(report, node_label(node), "", "is stopping");
 }
@@ -651,9 +670,12 @@ void doctor_diagnose(struct report *report, const struct observed_cluster *clust
     check_non_members(report, cluster);
     check_cluster_ids(report, cluster);
     check_quorum(report, cluster);
-    for (uint32_t i = 0; i < cluster->n_nodes; i++)
-        if (cluster->nodes[i].responds)
-            check_alarms(report, &cluster->nodes[i]);
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        if (!cluster->nodes[i].responds)
+            continue;
+        check_alarms(report, &cluster->nodes[i]);
+        check_events(report, &cluster->nodes[i]);
+    }
     for (uint32_t i = 0; i < cluster->n_members; i++)
         check_lag(report, cluster, &cluster->members[i]);
     for (uint32_t i = 0; i < cluster->n_nodes; i++)

@@ -14,8 +14,7 @@ struct log_check {
     uint64_t checked, all, damaged;
 };
 
-static const char whole_log_todo[] =
-    "do not start it: replace this member with a new one that has an empty --data-dir";
+static const char whole_log_todo[] = "do not start it: " DAMAGE_ADVICE;
 
 static void report_damage(struct log_check *check, raft_index index, const char *what)
 {

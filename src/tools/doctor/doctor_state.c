@@ -11,11 +11,13 @@
 
 enum { DAMAGE_SHOWN_MAX = 10, KEY_SHOWN_MAX = 128, VIEW_US = 50 * 1000 };
 
-static const char advice[] = "create the file CHECK in this directory and restart the node: it "
-                             "repairs itself from another member; a single node needs a backup";
+#define RESTART_ADVICE                                                                             \
+    "restart the node: it repairs itself from another member; for a single node, move this "       \
+    "directory away, and restore a backup with holdfast restore"
 
 struct state_check {
     struct report *report;
+    const char *advice;
     struct verifier verifier;
     uint64_t expected_keys;
     uint64_t damaged_changes, damaged_values; /* the latter are the changes of live keys */
@@ -29,7 +31,7 @@ static void report_row(struct state_check *check, const char *what, struct slice
     FILE *text = open_memstream(&quoted, &size);
     text_quote(text, key, KEY_SHOWN_MAX);
     fclose(text);
-    problem(check->report, "state", advice, "the %s %s %s", what, quoted, damage);
+    problem(check->report, "state", check->advice, "the %s %s %s", what, quoted, damage);
     free(quoted);
 }
 
@@ -69,7 +71,7 @@ static void report_damaged_changes(struct state_check *check, struct readonly *s
     struct walk walk = { .readonly = state, .view_us = VIEW_US, .arg = check };
     if (walk_keys(&walk, slice_of(NULL, 0), on_key) == OK &&
         check->damaged_values < check->damaged_changes)
-        problem(check->report, "state", advice,
+        problem(check->report, "state", check->advice,
                 "the history is damaged in %" PRIu64 " of its changes",
                 check->damaged_changes - check->damaged_values);
 }
@@ -80,6 +82,9 @@ void doctor_check_state(struct directory_check *directory)
     struct verifier *verifier = &check.verifier;
     if (directory->state == NULL)
         return;
+    check.advice = data_directory_check_due(directory->path) == CHECK_REQUESTED
+                       ? RESTART_ADVICE
+                       : "create the file CHECK in this directory and " RESTART_ADVICE;
     doctor_guard(directory, READONLY_STATE);
     if (readonly_begin(directory->state) == OK)
         readonly_number(directory->state, "keys", &check.expected_keys);
@@ -91,7 +96,7 @@ void doctor_check_state(struct directory_check *directory)
     if (check.damaged_changes > 0)
         report_damaged_changes(&check, directory->state);
     if (err != OK)
-        problem(check.report, "state", advice, "%s", verifier->fault);
+        problem(check.report, "state", check.advice, "%s", verifier->fault);
     else
         passed(check.report, "state",
                "%" PRIu64 " keys at entry %" PRIu64 ", all match their checksums; %s %016" PRIx64,

@@ -87,7 +87,9 @@ class Directory(unittest.TestCase):
 
     def test_a_corrupt_value_is_reported(self):
         flip(os.path.join(self.path, "state", "data.mdb"), b"value-0007")
-        self.expect_problem("state", 'key "key7" does not match its checksum')
+        self.expect_problem("state", 'key "key7" does not match its checksum', "create the file CHECK")
+        with open(os.path.join(self.path, "CHECK"), "wb"):
+            self.assertNotIn("CHECK", str(self.expect_problem("state", "restart the node")))
 
     def test_a_corrupt_metadata_row_is_reported(self):
         flip(os.path.join(self.path, "state", "data.mdb"), b" voter,incarnation=")

@@ -5,9 +5,11 @@ import base64
 import http.client
 import json
 import random
+import subprocess
 
 from support import grpc_client as g
-from support.cluster import PATIENCE, Cluster, SharedCluster, env_int, main, wait_for
+from support.cluster import PATIENCE, PROGRAM, Cluster, SharedCluster, env_int, main, wait_for
+from support.commands import run
 from support.etcd_channels import WithChannels, under
 from support.hostile import CHECK_MEMORY, MIB, private_bytes
 
@@ -258,6 +260,33 @@ class Interruptions(Streaming):
         self.assert_cut(gateway)
         self.assert_ends(widened(watch), 14, "retry")
         self.assert_ends(widened(delete), 14, "request timed out")
+        self.assertIn("compacted the history early", run("doctor", f"--endpoints={self.cluster.nodes[0].url}").stdout)
+
+    def test_commands_that_a_compaction_overtakes_say_so(self):
+        channel = self.start()
+        fill(channel, b"old", 1500, 500)
+        endpoints = f"--endpoints={self.cluster.nodes[0].url}"
+        with subprocess.Popen([PROGRAM, "list", endpoints], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as listing:
+            listing.stdout.readline() # the rest of the first page exceeds the pipe
+            channel.call(g.PUT, key=b"later")
+            channel.call(g.COMPACT, revision=channel.call(g.PUT, key=b"later")["header"]["revision"])
+            self.assertIn("the list is incomplete: run it again", listing.communicate(timeout=30 * PATIENCE)[1])
+        watch = run("watch", "--from-revision=1", "--output=text", endpoints)
+        self.assertIn("--initial", watch.stderr)
+        self.assertEqual((listing.returncode, watch.returncode), (1, 1))
+
+    def test_the_scans_that_measure_a_sorted_range_share_one_deadline(self):
+        fill(self.start(), b"sort", 300, 200_000)
+        node = self.cluster.nodes[0]
+        node.kill()
+        node.start("--timeout=50ms")
+        wait_for("it serves again", lambda: (status := node.status()) and not status["catching_up"], 30)
+
+        def is_refused(): # on a busy machine, a single page may time out first
+            stream = begun(self.connect().start(g.RANGE, **under(b"sort"), sort_target=VALUE, limit=299))
+            self.assertIsNotNone(stream.status, "it scanned a gigabyte")
+            return "sorting takes too long" in stream.status.args[1]
+        wait_for("the range is refused", is_refused, 30)
 
     def test_a_stop_ends_streams(self):
         fill(self.start(), b"old", 100, 200_000)

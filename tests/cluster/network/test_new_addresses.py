@@ -4,7 +4,7 @@ import shutil
 import unittest
 
 from support.cluster import PROGRAM, ask, main, wait_for
-from support.commands import doctor_problems
+from support.commands import doctor_problems, output_of
 from support.secure_cluster import SecureCluster
 
 
@@ -40,9 +40,9 @@ def write_and_kill_all(cluster):
         node.kill()
 
 
-def start_with_join(node):
+def start_with_join(node, *extra):
     flags = [flag.replace("--peers=", "--join=") for flag in node.flags()]
-    node.launch([PROGRAM, "server", *flags])
+    node.launch([PROGRAM, "server", *flags, *extra])
 
 
 class NewAddresses(unittest.TestCase):
@@ -116,6 +116,25 @@ class NewAddresses(unittest.TestCase):
             reason = "TLS failed: the other side does not have the same cluster key"
             wait_for("the log names the step", lambda: f'step=tls why="{reason}' in node.log() and reason in leader.log())
             self.assertIn(f"cannot reach it at {node.raft_addr}: {reason}", doctor_problems(leader))
+
+            node.kill()
+            shutil.rmtree(node.data)
+            start_with_join(node)
+            wait_for("a join names the key", lambda: any(
+                "waiting to join" in line and "cluster key" in line.partition("check=")[2] for line in node.log().splitlines()))
+
+    def test_a_new_address_that_does_not_resolve_is_the_one_reported(self):
+        with keyed_cluster() as cluster:
+            leader = cluster.wait_ready()
+            cluster.wait_applied()
+            node = cluster.followers()[0]
+            node.kill()
+            address = "nosuch.invalid:" + node.raft_addr.rpartition(":")[2]
+            start_with_join(node, f"--raft-addr={address}", f"--raft-listen={node.raft_addr}")
+            wait_for("the status names it", lambda: [(link["raft_addr"], link["step"])
+                     for link in leader.status()["unreachable"]] == [(address, "resolve")], 30)
+            self.assertIn(address, output_of("member", "list", f"--endpoints={leader.url}"))
+            self.assertRegex(doctor_problems(leader), f"cannot reach it at {address}: .*getent hosts nosuch.invalid\n")
 
 
 if __name__ == "__main__":

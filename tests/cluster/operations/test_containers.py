@@ -70,10 +70,17 @@ class AddressSpace(unittest.TestCase):
             self.assertEqual(status, 0, output)
             self.assertRegex(output, r"\(map\).* 64(\.0)? GiB")
 
+    def test_smaller_maps_are_not_advised_if_the_smallest_do_not_fit(self):
+        with Cluster(1, wrapper=["prlimit", f"--as={300 * MIB}"]) as cluster:
+            node = cluster.nodes[0]
+            self.assertEqual(node.process.wait(20 * PATIENCE), 2)
+            self.assertRegex(node.log(), r"raise it with ulimit -v \d+\n")
+
     def test_maps_that_leave_no_space_for_a_snapshot_are_refused_with_a_limit_that_works(self):
         with Cluster(1, "--state-map-size=1GiB", "--log-map-size=1GiB", wrapper=["prlimit", f"--as={3072 * MIB}"]) as cluster:
             node = cluster.nodes[0]
             self.assertEqual(node.process.wait(20 * PATIENCE), 2)
+            self.assertIn("or lower --log-map-size", node.log())
             cluster.wrapper = ["prlimit", f"--as={int(re.search(r'ulimit -v ([0-9]+)', node.log())[1]) * 1024}"]
             cluster.start().wait_ready()
 

@@ -90,6 +90,22 @@ class StartupErrors(unittest.TestCase):
         self.refused(*self.free_addresses(), f"--data-dir={self.folder}", expected_text=f"{self.folder}/node1")
         self.assertTrue(os.path.exists(os.path.join(self.folder, "node1", "letter.txt")))
 
+    def test_a_data_directory_without_permission_is_reported_by_the_server_and_the_tools(self):
+        unprivileged = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] if os.geteuid() == 0 else []
+        if subprocess.run([*unprivileged, "true"], check=False).returncode != 0:
+            self.skipTest("root cannot give up its privileges")
+        node = os.path.join(self.folder, "node1")
+        os.mkdir(node)
+        for closed in node, self.folder:
+            os.chmod(closed, 0)
+            self.addCleanup(os.chmod, closed, 0o700)
+            for command in (["inspect", "meta"], ["inspect", "meta", "--id=node1"], ["doctor"],
+                            ["server", *self.free_addresses()]):
+                ran = subprocess.run([*unprivileged, PROGRAM, *command, f"--data-dir={self.folder}"],
+                                     capture_output=True, text=True, timeout=20 * PATIENCE, check=False)
+                self.assertIn("Permission denied; run as the user who owns it", ran.stderr, command)
+                self.assertNotIn("cannot create", ran.stderr)
+
     def test_a_read_only_data_directory_is_reported(self):
         os.chmod(self.folder, 0o500)
         if os.access(os.path.join(self.folder), os.W_OK):

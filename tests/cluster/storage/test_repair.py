@@ -96,6 +96,7 @@ class Repair(unittest.TestCase):
                 wait_flushed(cluster)
             self.assertEqual((node.status()["id"], process.poll()), (identity, None))
             self.assertEqual(series(metrics(node))["holdfast_state_repairs_total"], 2)
+            self.assertIn(f"{node.name}: has repaired its damaged state", holdfast(node, "doctor").stdout)
             self.assertEqual(read_file(f"/proc/{process.pid}/comm"), b"holdfast\n")
             # It votes and acknowledges again.
             next(other for other in cluster.nodes if other is not node).kill()
@@ -148,6 +149,8 @@ class Repair(unittest.TestCase):
             status = node.status()
             self.assertEqual((status["state"], status["term"], status["leader"]), ("follower", term, None))
             self.assertEqual(read_file(state_file(node)), damaged, "the damaged file is kept")
+            wait_for("it says what it waits for", lambda: "waiting for another member to repair" in node.log())
+            self.assertNotIn("of=0", node.log())
             # One other member is enough: it needs no leader to send its state.
             others[1].start()
             self.expect_repaired(node, 1)
@@ -230,7 +233,8 @@ class SingleNode(unittest.TestCase):
             self.assertNotEqual(holdfast(node, "backup", backup, "--timeout=1s").returncode, 0)
             self.assertFalse(os.path.exists(backup))
             self.assertEqual(exit_status(node), CORRUPT)
-            self.assertIn("restore it from a backup", node.log().splitlines()[-1])
+            self.assertRegex(node.log().splitlines()[-1], "move the data directory away.*holdfast restore")
+            self.assertNotIn("replace this member", node.log().splitlines()[-1])
             with open(state_file(node), "wb") as file:
                 file.write(sound)
             node.start()
