@@ -277,14 +277,37 @@ START_TEST(rolling_back_a_large_delete_needs_a_bounded_write_buffer)
 {
     struct machine m;
     begin_large(&m);
+    enum { LISTS = 200 };
+    static char value[BATCH_RESULT_MAX / LISTS];
+    memset(value, 'v', sizeof value - 1);
     uint64_t digest = statemachine_digest(m.sm);
-    const struct kv_op ops[] = { op_delete_prefix("k"), if_exists(op_get("k0000000")) };
-    ck_assert_int_eq(apply_ops(&m, ops, 2)->err, ERR_CONDITION_FAILED);
+    const struct kv_op list = { .type = KV_GET, .scope = SCOPE_PREFIX, .key = slice_text("v"),
+                                .number = 1 };
+    /* The one failure that a trial does not foresee: lists that return too much. */
+    struct kv_op ops[2 + LISTS] = { op_delete_prefix("k"), op_set("v", value) };
+    for (int i = 0; i < LISTS; i++)
+        ops[2 + i] = list;
+    ck_assert_int_eq(apply_ops(&m, ops, 2 + LISTS)->err, ERR_TOO_LARGE);
     flush_slice(&m);
     ck_assert_uint_eq(statemachine_digest(m.sm), digest);
     ck_assert_uint_eq(count_rows(m.store, TABLE_KEYS), LARGE);
     ck_assert_uint_eq(count_rows(m.store, TABLE_REVISIONS), LARGE);
     ck_assert_uint_eq(count_rows(m.store, TABLE_DELETED), 0);
+    machine_fini(&m);
+}
+END_TEST
+
+START_TEST(a_large_delete_is_not_begun_if_a_later_condition_fails)
+{
+    struct machine m;
+    machine_init(&m);
+    set_many(&m, "k", 10 * 1000);
+    set(&m, "key", "1");
+    restart_counted(&m);
+    counted.calls = 0;
+    const struct kv_op ops[] = { op_delete_prefix("k"), if_exists(op_get("key")) };
+    ck_assert_int_eq(apply_ops(&m, ops, 2)->err, ERR_CONDITION_FAILED);
+    ck_assert_uint_le(counted.calls, 20);
     machine_fini(&m);
 }
 END_TEST
@@ -301,6 +324,7 @@ int main(void)
         loading_a_state_reads_none_of_its_keys,
         a_large_delete_and_its_sweep_need_a_bounded_write_buffer,
         rolling_back_a_large_delete_needs_a_bounded_write_buffer,
+        a_large_delete_is_not_begun_if_a_later_condition_fails,
     };
     return run_tests("costs", tests, sizeof tests / sizeof tests[0], 300);
 }

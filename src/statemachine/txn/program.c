@@ -49,6 +49,27 @@ static void begin(struct program_run *run, uint64_t revision, uint32_t n)
     run->outcome = (struct command_result){ .n = n, .results = results };
 }
 
+static bool can_fail(const struct kv_op *op)
+{
+    return op->type != KV_SKIP && (op->scope != SCOPE_KEY || op->condition != CONDITION_NONE ||
+                                   op->lease != 0 || op->type == KV_ADD || op->type == KV_GET);
+}
+
+/* To delete a million keys and take that back holds up all other writes for seconds, and a client
+ * can repeat it at no cost.  So a program that can fail after a delete of a range is tried first,
+ * with that delete cut down to the keys that it names, and rolled back. */
+static bool needs_trial(const struct command *command)
+{
+    bool deletes_range = false;
+    for (uint32_t i = 0; command->type == COMMAND_PROGRAM && i < command->n; i++) {
+        const struct kv_op *op = &command->ops[i];
+        if (deletes_range && can_fail(op))
+            return true;
+        deletes_range |= op->type == KV_DELETE && op->scope != SCOPE_KEY;
+    }
+    return false;
+}
+
 static void end_range(struct program_run *run)
 {
     list_result_clear(&run->page);
@@ -75,7 +96,9 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     static const struct kv_op lease_keys = { .type = KV_DELETE, .scope = SCOPE_RANGE };
     bool is_program = command->type == COMMAND_PROGRAM;
     const struct kv_op *op = is_program ? &command->ops[run->next] : &lease_keys;
-    const struct step step = { sm, run, command->as, op, &run->outcome.results[run->next], work };
+    const struct step step = { .sm = sm, .run = run, .as = command->as, .op = op,
+                               .n_later = run->outcome.n - run->next - 1,
+                               .result = &run->outcome.results[run->next], .work = work };
     if (!run->in_range)
         *step.result = (struct kv_result){ .type = op->type };
     enum err err = is_program ? operation_run(&step)
@@ -138,9 +161,11 @@ enum err program_continue(struct statemachine *sm, struct program_run *run,
                           struct command_result *result)
 {
     struct command_result *outcome = &run->outcome;
-    if (run->revision == 0)
+    if (run->revision == 0) {
         begin(run, mvcc_readable_revision(&sm->mvcc),
               command->type == COMMAND_PROGRAM ? command->n : 1);
+        run->is_trial = needs_trial(command);
+    }
     enum err err = mvcc_check_view(&sm->mvcc, kv_view_at(run->revision));
     if (err != OK)
         return err;
@@ -153,12 +178,17 @@ enum err program_continue(struct statemachine *sm, struct program_run *run,
     }
     if (is_store_error(outcome->err))
         return outcome->err;
-    if (outcome->err != OK) {
+    if (outcome->err != OK || run->is_trial) {
         end_range(run);
         err = run->changes > 0 ? program_roll_back(sm, work) : OK;
         run->changes = run->changes > 0 ? sm->mvcc.sub : 0;
         if (err != OK || run->changes > 0)
             return err;
+    }
+    if (run->is_trial && outcome->err == OK) {
+        run->is_trial = false;
+        begin(run, run->revision, outcome->n);
+        return program_continue(sm, run, command, work, result);
     }
     finish(run, result);
     return OK;

@@ -126,6 +126,29 @@ static enum err delete_range(const struct step *step)
     return err == OK ? delete_page(step, false) : err;
 }
 
+/* In a trial, only those keys of the range go that a later operation can miss. */
+static enum err delete_named_keys(const struct step *step)
+{
+    unsigned char buf[KEY_SIZE_MAX];
+    const struct list_query query = list_query_of(step->op);
+    struct mvcc *mvcc = &step->sm->mvcc;
+    struct slice lower, upper;
+    list_query_range(&query, buf, &lower, &upper);
+    for (const struct kv_op *op = step->op + 1; op <= step->op + step->n_later; op++) {
+        struct version before;
+        if (op->type == KV_SKIP || op->scope != SCOPE_KEY ||
+            !kv_range_contains(lower, upper, op->key))
+            continue;
+        enum err err = mvcc_find(mvcc, mvcc_end(mvcc), op->key, &before, step->work);
+        if (err == OK)
+            delete_key(step, op->key, &before);
+        else if (err != ERR_KEY_NOT_FOUND)
+            return err;
+    }
+    work_spend(step->work, step->n_later);
+    return OK;
+}
+
 enum err operation_end_lease(const struct step *step, uint64_t lease)
 {
     struct list_result *page = &step->run->page;
@@ -269,5 +292,7 @@ enum err operation_run(const struct step *step)
         return ERR_TOO_LARGE;
     if (op->type == KV_GUARD)
         return guard_range(step);
+    if (step->run->is_trial)
+        return op->type == KV_GET ? OK : delete_named_keys(step);
     return op->type == KV_GET ? get_range(step) : delete_range(step);
 }

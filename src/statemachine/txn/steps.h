@@ -12,6 +12,7 @@ struct step {
     struct program_run *run;
     uint64_t as; /* the token that asks for it; 0: none */
     const struct kv_op *op;
+    uint32_t n_later;         /* operations of the program that follow it, at op + 1 */
     struct kv_result *result; /* zeroed before the first call, except for its type */
     uint64_t *work;
 };
