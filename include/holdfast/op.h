@@ -280,6 +280,7 @@ struct op {
                             * with ERR_OVERLOADED or ERR_NO_LEADER, unless it may have been applied;
                             * a watch ends as at its deadline */
     uint64_t deadline_ms;  /* on the host's monotonic clock */
+    uint64_t client;       /* any number.  Clients take turns at large reads and expensive writes */
     struct credential credential; /* see "Authorization" below */
     struct auth_need need; /* in addition to what the type needs */
     struct read_point read;

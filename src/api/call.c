@@ -240,6 +240,7 @@ void call_submit_again(struct call *call)
         refuse_op(call);
         return;
     }
+    call->op.client = call->client_key;
     call->submitted = true;
     call_to_main(call, call->worker, submit);
 }

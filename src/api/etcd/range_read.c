@@ -69,8 +69,9 @@ static enum detail response_detail(const Etcd__RangeRequest *request)
 static bool count_memory(struct call *call, struct range_read *range)
 {
     rpc_release(call, range->held);
-    range->held = range->page.size + range->sorter.items.size;
-    return range->held == 0 || rpc_reserve(call, range->held);
+    range->held = range->page.size + range->sorter.items.size + range->last.size;
+    range->over_share = range->held > 0 && !rpc_reserve(call, range->held);
+    return !range->over_share;
 }
 
 static void clear_page(struct range_read *range)
@@ -112,7 +113,7 @@ void range_page_sent(struct call *call, struct range_read *range)
     struct kv_item item, last = { 0 };
     range->n_sent += range->n_items;
     if (range->n_sent == range->n) {
-        clear_batch(range);
+        range_clear(range);
     } else if (range->n_items > 0) {
         while (kv_items_next(&range->items, &item))
             last = item;
@@ -369,6 +370,16 @@ static void add_to_batch(struct range_read *range, const struct kv_page *items)
             sorter_add(&range->sorter, &item);
 }
 
+/* A batch stays in memory between operations, and cannot be dropped like a page.  While memory is
+ * short, only a response that has begun may go on, and only with a small batch. */
+static bool may_keep_batch(struct call *call, struct range_read *range)
+{
+    if (count_memory(call, range))
+        return true;
+    sorter_shrink(&range->sorter, RANGE_PAGE_BYTES);
+    return count_memory(call, range) || (range->measured && range->held <= 2 * RANGE_PAGE_BYTES);
+}
+
 static void on_page_scanned(struct call *call)
 {
     struct range_read *range = call->rpc->read;
@@ -385,8 +396,12 @@ static void on_page_scanned(struct call *call)
     }
     add_to_batch(range, &found.items);
     list_result_clear(&found);
-    if (!count_memory(call, range))
-        range->sorter.bytes_max = RANGE_PAGE_BYTES;
+    if (!may_keep_batch(call, range)) {
+        range_clear(range);
+        count_memory(call, range);
+        rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
+        return;
+    }
     if (range->after != NULL) {
         rpc_defer(call, scan_for_batch);
         return;

@@ -31,6 +31,7 @@ struct range_read {
     uint64_t n_items;
     uint64_t n_sent; /* before these */
     size_t held;     /* memory that is counted by rpc_reserve */
+    bool over_share; /* which has refused it */
 
     /* private */
     void (*done)(struct call *call);

@@ -227,10 +227,11 @@ static void on_measured(struct call *call)
 {
     struct response *response = call->rpc->state;
     struct range_read *range = response->current->range;
-    if (response->kept > RANGE_PAGE_BYTES)
+    bool has_more = find_unmeasured(response);
+    if (response->kept > RANGE_PAGE_BYTES || (has_more && range->over_share))
         range_drop_page(call, range);
     response->kept += range->held;
-    if (find_unmeasured(response))
+    if (has_more)
         rpc_defer(call, measure_current);
     else
         begin_sending(call);

@@ -77,6 +77,13 @@ void sorter_add(struct sorter *sorter, const struct kv_item *item)
         sort_and_truncate(sorter, sorter->bytes_max / 2);
 }
 
+void sorter_shrink(struct sorter *sorter, size_t bytes_max)
+{
+    sorter->bytes_max = bytes_max;
+    if (sorter->items.size > bytes_max)
+        sort_and_truncate(sorter, bytes_max / 2);
+}
+
 void sorter_finish(struct sorter *sorter)
 {
     sort_and_truncate(sorter, SIZE_MAX);

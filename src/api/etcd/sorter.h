@@ -13,7 +13,7 @@ struct sorter {
     /* set by the caller; the rest is zero at first */
     const Etcd__RangeRequest *request;
     uint64_t limit;   /* of items; not 0 */
-    size_t bytes_max; /* a batch has at least one item; may be lowered at any time */
+    size_t bytes_max; /* a batch has at least one item */
 
     struct kv_page items; /* after sorter_finish: the batch, in order.  The caller frees it */
     uint64_t n;
@@ -25,6 +25,7 @@ struct sorter {
 int sorter_compare(const Etcd__RangeRequest *request, const struct kv_item *a,
                    const struct kv_item *b);
 void sorter_add(struct sorter *sorter, const struct kv_item *item); /* copies it */
+void sorter_shrink(struct sorter *sorter, size_t bytes_max);        /* at any time */
 void sorter_finish(struct sorter *sorter);
 
 #endif

@@ -30,6 +30,7 @@ static struct remote *remote_new(struct node *node, raft_id from, uint64_t reque
     remote->from = from;
     remote->request = request;
     remote->op.type = type;
+    remote->op.client = ~(uint64_t)from; /* unlike the id of any token */
     remote->op.done = done;
     remote->op.user = remote;
     return remote;

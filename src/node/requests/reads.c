@@ -7,12 +7,14 @@
 #include "../peers.h"
 #include "../replication/raft_core.h"
 #include "authorization.h"
+#include "fair_queue.h"
 
 enum {
     ROUNDS_MAX = 2,           /* in flight; reads that come meanwhile share the next */
     RECHECK_ELECTIONS = 2,    /* election timeouts that a locally denied op may wait */
     RETRY_MS = 20,            /* after a leader that cannot be reached, or does not lead */
     RESULT_BYTES_MAX = 64 * 1024, /* of an unfinished read that goes to the back of the queue */
+    LARGE_RESULTS_MAX = 4,    /* unfinished reads with more than that, which take turns */
     WORK_PER_READ = 1024,     /* to complete a large read, besides reading the state */
     EVICTIONS_PER_SWEEP = 16, /* in each sweep, while more than WAITS_MAX wait */
 };
@@ -33,7 +35,8 @@ struct reads {
     struct op_list behind;    /* wait for a revision */
     uint32_t n_behind;
     uint32_t n_rechecks;      /* ops in READ_AUTH_RECHECK, in any list */
-    struct op_list large;     /* large reads waiting for their turn */
+    struct fair_queue large;  /* large reads waiting for their turn */
+    uint32_t n_large_results; /* those of them above RESULT_BYTES_MAX */
     uint64_t work;            /* left for the one whose turn it is */
     uint64_t ask_ms;          /* the leader is not asked before this */
 
@@ -50,7 +53,7 @@ void reads_start(struct node *node)
     TAILQ_INIT(&r->asking);
     TAILQ_INIT(&r->applying);
     TAILQ_INIT(&r->behind);
-    TAILQ_INIT(&r->large);
+    fair_queue_init(&r->large);
     for (int i = 0; i < ROUNDS_MAX; i++)
         TAILQ_INIT(&r->rounds[i].ops);
 }
@@ -123,16 +126,22 @@ static raft_index visible_index(const struct node *node, const struct op *op)
     return needs_all ? statemachine_applied(node->sm) : statemachine_readable(node->sm);
 }
 
-/* Reads take turns, but those that hold much memory finish first, at most two at a time. */
+static bool has_large_result(const struct op *op)
+{
+    return query_bytes(op) > RESULT_BYTES_MAX;
+}
+
+/* Clients take turns, and so do the reads of each.  But those that hold much memory finish first,
+ * at most two at a time for a client.  One too many in the node keeps its turn until it ends. */
 static void queue_large(struct node *node, struct op *op)
 {
-    struct op_list *large = &node->reads->large;
-    if (TAILQ_EMPTY(large) && op->read.stage != READ_LARGE)
+    struct reads *r = node->reads;
+    enum fair_place place = FAIR_LAST;
+    if (fair_queue_is_empty(&r->large) && op->read.stage != READ_LARGE)
         read_later(node);
-    if (!TAILQ_EMPTY(large) && query_bytes(op) > RESULT_BYTES_MAX)
-        TAILQ_INSERT_AFTER(large, TAILQ_FIRST(large), op, link);
-    else
-        TAILQ_INSERT_TAIL(large, op, link);
+    if (has_large_result(op))
+        place = ++r->n_large_results > LARGE_RESULTS_MAX ? FAIR_NEXT : FAIR_SECOND;
+    fair_queue_add(&r->large, op, place);
 }
 
 static void serve(struct node *node, struct op *op)
@@ -181,8 +190,9 @@ void node_read_large(struct node *node)
 {
     struct reads *r = node->reads;
     struct op *op;
-    for (uint64_t spent = 0; spent < WORK_SLICE / 4 && (op = op_list_pop(&r->large)) != NULL;
+    for (uint64_t spent = 0; spent < WORK_SLICE / 4 && (op = fair_queue_pop(&r->large)) != NULL;
          spent += WORK_SLICE - r->work + WORK_PER_READ) {
+        r->n_large_results -= has_large_result(op);
         r->work = WORK_SLICE;
         op->read.stage = READ_LARGE;
         if (node_now(node) >= op->deadline_ms)
@@ -192,7 +202,7 @@ void node_read_large(struct node *node)
         else
             serve(node, op);
     }
-    if (!TAILQ_EMPTY(&r->large))
+    if (!fair_queue_is_empty(&r->large))
         read_later(node);
 }
 
@@ -423,6 +433,16 @@ static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enu
     }
 }
 
+static void expire_large(struct node *node, uint64_t now_ms, enum err err)
+{
+    struct op_list over;
+    struct op *op;
+    fair_queue_expire(&node->reads->large, now_ms, &over);
+    TAILQ_FOREACH (op, &over, link)
+        node->reads->n_large_results -= has_large_result(op);
+    expire(node, &over, now_ms, err);
+}
+
 /* Evicts the longest waiters, since the newer ones will usually get their revision soon.  Only a
  * few at a time, because a refused client may retry immediately. */
 static void evict_oldest_waiters(struct node *node)
@@ -453,7 +473,7 @@ void reads_sweep(struct node *node, uint64_t now_ms)
                  statemachine_applied(node->sm) == raft_last_index(node->raft);
     expire(node, &r->applying, stuck ? UINT64_MAX : now_ms, stuck ? ERR_NO_SPACE : waiting);
     expire(node, &r->behind, now_ms, waiting);
-    expire(node, &r->large, now_ms, waiting);
+    expire_large(node, now_ms, waiting);
     evict_oldest_waiters(node);
 }
 
@@ -465,5 +485,5 @@ void reads_refuse_all(struct node *node, enum err err)
         expire(node, &r->rounds[i].ops, UINT64_MAX, err); /* leaves the round empty */
     expire(node, &r->applying, UINT64_MAX, err);
     expire(node, &r->behind, UINT64_MAX, err);
-    expire(node, &r->large, UINT64_MAX, err);
+    expire_large(node, UINT64_MAX, err);
 }

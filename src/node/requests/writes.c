@@ -111,16 +111,35 @@ static enum err check(const struct node *node, const struct op *op)
     return op->write.local_only && node->role != RAFT_LEADER ? ERR_NO_LEADER : OK;
 }
 
-/* Expensive writes leave their queue slowly, and must not fill the limit that all writes share. */
-static bool is_full(const struct op_list *expensive)
+/* Expensive writes leave their queue slowly, and must not fill the limit that all writes share.
+ * A client may take only as much as it leaves free, and can always queue one. */
+static bool is_full(const struct op_list *expensive, uint64_t client)
 {
     const struct op *op;
     size_t n = 0, bytes = 0;
+    bool has_any = false;
     TAILQ_FOREACH (op, expensive, link) {
-        n++;
-        bytes += op->write.command->size;
+        size_t weight = op->client == client ? 2 : 1;
+        has_any |= op->client == client;
+        n += weight;
+        bytes += weight * op->write.command->size;
     }
-    return n >= EXPENSIVE_WRITES_MAX || bytes >= EXPENSIVE_WRITES_BYTES_MAX;
+    return has_any && (n >= EXPENSIVE_WRITES_MAX || bytes >= EXPENSIVE_WRITES_BYTES_MAX);
+}
+
+/* Moves the client's writes behind all others, so that clients take turns. */
+static void end_turn(struct op_list *expensive, uint64_t client)
+{
+    struct op_list own;
+    struct op *op, *next;
+    TAILQ_INIT(&own);
+    TAILQ_FOREACH_SAFE (op, expensive, link, next) {
+        if (op->client != client)
+            continue;
+        TAILQ_REMOVE(expensive, op, link);
+        TAILQ_INSERT_TAIL(&own, op, link);
+    }
+    TAILQ_CONCAT(expensive, &own, link);
 }
 
 /* Every write passes here before it is proposed, also one that arrived under another leader. */
@@ -135,6 +154,8 @@ static void admit(struct node *node, struct op *op)
     if (known && statemachine_permits(node->sm, &command))
         estimate = write_estimate_of(node->sm, &command);
     enum write_cost cost = estimate.cost;
+    if (known && command.as != 0) /* an identity is one client, through whichever node it writes */
+        op->client = command.as;
     node->idempotency_bytes -= op->write.reserved_bytes;
     op->write.reserved_bytes = estimate.saved_bytes;
     node->idempotency_bytes += op->write.reserved_bytes;
@@ -147,7 +168,7 @@ static void admit(struct node *node, struct op *op)
     if ((space == SPACE_FOR_NONE && !is_vital) ||
         (space == SPACE_FOR_DELETES && !(known && only_deletes(&command)))) {
         done(node, op, ERR_NO_SPACE, OUTCOME_NOT_APPLIED);
-    } else if (cost != NOT_EXPENSIVE && is_full(&w->queues[cost])) {
+    } else if (cost != NOT_EXPENSIVE && is_full(&w->queues[cost], op->client)) {
         done(node, op, ERR_OVERLOADED, OUTCOME_NOT_APPLIED);
     } else {
         TAILQ_INSERT_TAIL(&w->queues[cost], op, link);
@@ -253,6 +274,7 @@ static void propose(struct node *node, enum write_cost cost)
     } else {
         w->expensive[cost].index = index;
         w->expensive[cost].proposed_us = now_us;
+        end_turn(from, TAILQ_FIRST(&batch)->client);
     }
     node->stats.proposals += n;
     node->stats.proposal_batches++;

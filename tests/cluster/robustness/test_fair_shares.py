@@ -4,6 +4,7 @@
 The nodes have little --memory, so that their budgets are small."""
 import contextlib
 import http.client
+import re
 import resource
 import socket
 import threading
@@ -11,6 +12,7 @@ import unittest
 
 from support import auth, commands, grpc_client as g
 from support.cluster import PATIENCE, STABLE_LEADER, Cluster, main, metrics, series, wait_for
+from support.hostile import CHECK_MEMORY, MIB
 from support.watcher import Watch
 
 OTHER = "127.0.0.2" # the greedy client's address, where there are no identities
@@ -158,6 +160,65 @@ class Buffers(Shares):
 
     def test_unfinished_bodies_do_not_block_large_requests_of_others(self):
         self.check_others_are_served(b"PUT /kv/a?raw HTTP/1.1\r\nHost: localhost\r\nContent-Length: 600000\r\n\r\n" + LARGE)
+
+
+class Backlogs(Shares):
+    """A guest sends many expensive requests on one connection."""
+    RANGE = {"key": b"k/", "range_end": b"k0"}
+
+    def send(self, channel, method, token, **message):
+        return channel.open(method, token=token).send(**message).end()
+
+    def check_root_overtakes(self, method, backlog, root_method, **request):
+        self.start("--timeout=60s", "--memory=1GiB", secured=True)
+        auth.set_role(self.node, "guest", {"prefix": "", "access": "write"})
+        guest, channel, root = auth.make_token(self.node, "guest", "guest")["token"], self.channel(), self.channel()
+        for first in range(0, 20_000, 1000):
+            puts = [{"request_put": {"key": b"k/%05d" % i}} for i in range(first, first + 1000)]
+            self.send(root, g.TXN, auth.ROOT, success=puts).receive()
+        self.send(channel, g.RANGE, guest, key=b"k").receive()
+        streams = [self.send(channel, method, guest, **backlog) for _ in range(1100)]
+
+        def served():
+            self.send(channel, g.RANGE, guest, key=b"k").receive() # reads all earlier responses
+            return sum(bool(stream.input) for stream in streams)
+
+        before = served()
+        response = self.send(root, root_method, auth.ROOT, **request).receive()
+        self.assertLess(served() - before, (len(streams) - before) // 4)
+        return response
+
+    def test_long_reads_do_not_delay_the_reads_of_others(self):
+        count = {"compare": [{**self.RANGE, "target": 0, "result": 1}]}
+        response = self.check_root_overtakes(g.TXN, count, g.RANGE, **self.RANGE, count_only=1)
+        self.assertEqual(response["count"], 20_000)
+
+    def test_expensive_writes_do_not_shut_out_those_of_others(self):
+        put = {"compare": [{**self.RANGE, "target": 0, "result": 1}], "success": [{"request_put": {"key": b"x"}}]}
+        response = self.check_root_overtakes(g.TXN, put, g.DELETE, key=b"k/00000", range_end=b"k/01500")
+        self.assertEqual(response["deleted"], 1500)
+
+    def peak_memory(self):
+        with open(f"/proc/{self.node.process.pid}/status", encoding="ascii") as file:
+            return int(re.search(r"VmHWM:\s+(\d+)", file.read())[1]) * 1024
+
+    def test_ranges_that_sort_large_values_take_bounded_memory(self):
+        self.start()
+        channel = self.channel()
+        for key in b"k/a", b"k/b":
+            channel.call(g.PUT, key=key, value=key * 300_000)
+        before = self.peak_memory()
+        by_value = {**self.RANGE, "keys_only": 1, "sort_target": 4, "sort_order": 1}
+        responses = channel.call(g.TXN, success=[{"request_range": by_value}] * 300)["responses"]
+        self.assertEqual([[kv["key"] for kv in each["response_range"]["kvs"]] for each in responses],
+                         [[b"k/a", b"k/b"]] * 300)
+        for stream in [channel.start(g.RANGE, **by_value) for _ in range(300)]:
+            try:
+                self.assertEqual(len(stream.receive()["kvs"]), 2)
+            except g.Status as status:
+                self.assertIn("too many requests", status.args[1])
+        if CHECK_MEMORY:
+            self.assertLess(self.peak_memory() - before, 64 * MIB)
 
 
 class Requests(Shares):
