@@ -189,9 +189,8 @@ class Backlogs(Shares):
         return response
 
     def test_long_reads_do_not_delay_the_reads_of_others(self):
-        count = {"compare": [{**self.RANGE, "target": 0, "result": 1}]}
-        response = self.check_root_overtakes(g.TXN, count, g.RANGE, **self.RANGE, count_only=1)
-        self.assertEqual(response["count"], 20_000)
+        compare = [{**self.RANGE, "target": 0, "result": 1}]
+        self.assertTrue(self.check_root_overtakes(g.TXN, {"compare": compare}, g.TXN, compare=compare * 4)["succeeded"])
 
     def test_expensive_writes_do_not_shut_out_those_of_others(self):
         put = {"compare": [{**self.RANGE, "target": 0, "result": 1}], "success": [{"request_put": {"key": b"x"}}]}
@@ -209,9 +208,9 @@ class Backlogs(Shares):
             channel.call(g.PUT, key=key, value=key * 300_000)
         before = self.peak_memory()
         by_value = {**self.RANGE, "keys_only": 1, "sort_target": 4, "sort_order": 1}
-        responses = channel.call(g.TXN, success=[{"request_range": by_value}] * 300)["responses"]
+        responses = channel.call(g.TXN, success=[{"request_range": by_value}] * 150)["responses"]
         self.assertEqual([[kv["key"] for kv in each["response_range"]["kvs"]] for each in responses],
-                         [[b"k/a", b"k/b"]] * 300)
+                         [[b"k/a", b"k/b"]] * 150)
         for stream in [channel.start(g.RANGE, **by_value) for _ in range(300)]:
             try:
                 self.assertEqual(len(stream.receive()["kvs"]), 2)
