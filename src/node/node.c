@@ -248,6 +248,7 @@ static void start_modules(struct node *node, const struct log_boot *log)
     writes_start(node);
     reads_start(node);
     leases_start(node);
+    lease_expiry_start(node);
     retention_start(node);
     watches_start(node);
     scrub_start(node);

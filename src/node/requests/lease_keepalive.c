@@ -27,7 +27,6 @@ void leases_start(struct node *node)
 {
     node->leases = memory_new(sizeof *node->leases);
     lease_clock_start(node);
-    lease_expiry_start(node);
 }
 
 static uint64_t full_ms(const struct lease *lease)
