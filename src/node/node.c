@@ -562,6 +562,7 @@ void node_run(struct node *node)
     change_run(node, now_ms);
     promotion_run(node, now_ms);
     probes_run(node, now_ms);
+    leases_take_keepalives(node);
     writes_run(node);
     reads_run(node);
     stop(node, now_ms);

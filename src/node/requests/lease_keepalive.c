@@ -72,12 +72,6 @@ void leases_decode_keepalive(struct op *op)
     op->keepalive.remaining_ms = op->err == OK ? result->results->revision : 0;
 }
 
-bool leases_is_keepalive(const struct op *op)
-{
-    struct slice command = command_body(blob_slice(op->write.command));
-    return command.size > 0 && *(const unsigned char *)command.data == COMMAND_KEEP_LEASE;
-}
-
 static enum err renew(struct node *node, const struct command *command, struct kv_result *result)
 {
     uint64_t now_ms = node_now(node);
@@ -105,7 +99,7 @@ static enum err renew(struct node *node, const struct command *command, struct k
 
 /* Extending a lease is always safe, so that happens at once: the confirmation may take a while.
  * Only the answer has to wait for it. */
-void leases_submit_keepalive(struct node *node, struct op *op)
+static void submit_keepalive(struct node *node, struct op *op)
 {
     struct command command;
     if (command_decode(blob_slice(op->write.command), NULL, &command) == OK &&
@@ -114,6 +108,12 @@ void leases_submit_keepalive(struct node *node, struct op *op)
     op->write.confirming_term = node->term;
     op->outcome = OUTCOME_NOT_APPLIED;
     reads_submit_admission(node, op);
+}
+
+void leases_take_keepalives(struct node *node)
+{
+    for (struct op *op; node->role == RAFT_LEADER && (op = writes_take_keepalive(node)) != NULL;)
+        submit_keepalive(node, op);
 }
 
 /* A keepalive that waits for its COMMAND_RENEW_LEASE. */
@@ -129,7 +129,7 @@ static void on_renewal_logged(struct op *logged)
     struct op *op = waiting->op;
     free(logged->user);
     if (logged->err == OK || logged->err == ERR_NO_LEASE) {
-        leases_submit_keepalive(node, op);
+        submit_keepalive(node, op);
     } else {
         op->err = logged->err;
         node->complete(node, op);
@@ -160,7 +160,7 @@ bool leases_confirmed(struct node *node, struct op *op)
         return false;
     if (op->write.confirming_term != node->term && node->role == RAFT_LEADER) {
         /* an end may be in the log after an earlier term's read index */
-        leases_submit_keepalive(node, op);
+        submit_keepalive(node, op);
         return true;
     }
     op->write.confirming_term = 0;

@@ -22,6 +22,8 @@ void writes_submit(struct node *node, struct op *op);
 void writes_submit_own(struct node *node, struct blob *command, uint64_t deadline_ms,
                        void (*done)(struct op *op), void *user);
 void writes_run(struct node *node); /* proposes what was gathered, or sends it to the leader */
+/* The next write with a COMMAND_KEEP_LEASE, or NULL.  The leader answers these without the log. */
+struct op *writes_take_keepalive(struct node *node);
 uint64_t writes_deadline(const struct node *node);
 bool writes_are_proposed(const struct node *node); /* nothing is left to propose */
 void writes_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
@@ -47,12 +49,8 @@ uint64_t leases_due_ms(const struct node *node, const struct lease *lease, uint6
 /* Turn an OP_KEEPALIVE into its command, and that command's result into its own. */
 void leases_encode_keepalive(struct op *op);
 void leases_decode_keepalive(struct op *op);
-/* A write with a COMMAND_KEEP_LEASE: the leader gives it to leases_submit_keepalive, and the log
- * must not get it. */
-bool leases_is_keepalive(const struct op *op);
-void leases_submit_keepalive(struct node *node, struct op *op);
-/* A majority has confirmed that this node led when the op arrived.  False: the op did not come from
- * leases_submit_keepalive. */
+void leases_take_keepalives(struct node *node); /* on the leader, from the queue of writes */
+/* A majority has confirmed that this node led when the op arrived.  False: it is no keepalive. */
 bool leases_confirmed(struct node *node, struct op *op);
 
 /* ---- lease_clock.c */

@@ -177,11 +177,18 @@ static void admit(struct node *node, struct op *op)
     }
 }
 
+/* The log must not get these. */
+static bool is_keepalive(const struct op *op)
+{
+    struct slice command = command_body(blob_slice(op->write.command));
+    return command.size > 0 && *(const unsigned char *)command.data == COMMAND_KEEP_LEASE;
+}
+
 /* For a later iteration, which forwards or admits it. */
 static void defer(struct node *node, struct op *op)
 {
     struct op_list *queue =
-        &node->writes->queues[leases_is_keepalive(op) ? KEEPALIVES : NOT_ADMITTED];
+        &node->writes->queues[is_keepalive(op) ? KEEPALIVES : NOT_ADMITTED];
     TAILQ_INSERT_TAIL(queue, op, link);
 }
 
@@ -197,7 +204,7 @@ void writes_submit(struct node *node, struct op *op)
         return;
     }
     op->write.since_us = node_now_us(node);
-    if (node->role == RAFT_LEADER && !leases_is_keepalive(op))
+    if (node->role == RAFT_LEADER && !is_keepalive(op))
         admit(node, op);
     else
         defer(node, op);
@@ -313,14 +320,14 @@ void writes_logged(struct node *node)
             op->write.timing.log_us = now_us > op->write.since_us ? now_us - op->write.since_us : 1;
 }
 
-/* This node leads: it answers keepalives itself. */
-static void submit_keepalives(struct node *node)
+struct op *writes_take_keepalive(struct node *node)
 {
-    for (struct op *op; (op = op_list_pop(&node->writes->queues[KEEPALIVES])) != NULL;) {
+    struct op *op = op_list_pop(&node->writes->queues[KEEPALIVES]);
+    if (op != NULL) {
         node->n_writes--;
         node->writes_bytes -= op->write.command->size;
-        leases_submit_keepalive(node, op);
     }
+    return op;
 }
 
 static bool expensive_is_due(const struct node *node, enum write_cost cost)
@@ -362,7 +369,6 @@ static void refuse_queue(struct node *node, int queue, enum err err)
 static void run_as_leader(struct node *node)
 {
     struct op_list *waiting = &node->writes->queues[NOT_ADMITTED];
-    submit_keepalives(node);
     for (int i = 0; i < ADMISSIONS_PER_ITERATION && !TAILQ_EMPTY(waiting); i++)
         admit(node, op_list_pop(waiting));
     if (!TAILQ_EMPTY(waiting))
