@@ -1,8 +1,8 @@
-/* state_checks.c - connects the state verifier to the state machine.
+/* state_checks.c - connects the state verifier to the state machine, and reports damage.
  *
  * Valid checksums do not prove that the contents are usable, and a state that the state machine
  * rejects would make every later start fail. */
-#include <holdfast/node.h>
+#include "node_private.h"
 #include <holdfast/statemachine.h>
 #include <holdfast/verify.h>
 
@@ -17,3 +17,9 @@ static enum err load(struct state_store *store)
 }
 
 const struct state_checks node_state_checks = { statemachine_row_decodes, load };
+
+void node_damaged(struct node *node, enum err err)
+{
+    if (node->host.damaged != NULL && (err == ERR_CORRUPT || err == ERR_IO))
+        node->host.damaged(node->host.arg, err);
+}

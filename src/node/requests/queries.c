@@ -160,9 +160,3 @@ size_t query_bytes(const struct op *op)
         return op->write.run != NULL ? program_run_bytes(op->write.run) : 0;
     return op->type == OP_LIST ? op->list.page.items.size : 0;
 }
-
-void node_damaged(struct node *node, enum err err)
-{
-    if (node->host.damaged != NULL && (err == ERR_CORRUPT || err == ERR_IO))
-        node->host.damaged(node->host.arg, err);
-}
