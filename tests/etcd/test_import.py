@@ -97,7 +97,7 @@ class Import(unittest.TestCase):
         channel.call(PUT, key=b"k" * 8193)
         with single_node() as node:
             self.check(holdfast("etcd-import", etcd.url, f"--endpoints={node.url}",
-                                "--timeout=60s"), 1, "has 8193 bytes", "has 1001 keys")
+                                "--timeout=60s"), 1, "has 8193 bytes", "nothing was written")
             self.assertEqual(Etcdctl(node.url)("get", "", "--prefix"), "")
 
     def test_a_value_above_the_default_limit_needs_a_higher_one(self):

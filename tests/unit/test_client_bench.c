@@ -103,9 +103,8 @@ START_TEST(the_cleanup_command_is_safe_to_paste)
     free(text);
     char longest[HOLDFAST_KEY_MAX - BENCH_KEY_DIGITS];
     memset(longest, 1, sizeof longest);
-    bench.plan.keys = 10000000;
     text = cleanup_hint(longest, sizeof longest, true);
-    ck_assert_ptr_nonnull(strstr(text, "extend the prefix with the first digits, 000, 001 ...)\n"));
+    ck_assert_ptr_nonnull(strstr(text, "%01%01%01\n"));
     free(text);
 }
 END_TEST

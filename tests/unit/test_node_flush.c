@@ -284,9 +284,14 @@ static uint64_t expensive_deletes_ms(uint32_t n, bool others_write)
     ck_assert_int_eq(cluster_await_leader(cluster), 0);
     while (next < 30000)
         set_keys(cluster, &next, 1000);
+    enum { GUARDS = 16 }; /* the cost lies in these: a trial foresees that the delete fails */
+    struct kv_op ops[GUARDS + 2] = { [GUARDS] = failing_delete[0], failing_delete[1] };
+    for (int i = 0; i < GUARDS; i++)
+        ops[i] = (struct kv_op){ KV_GUARD, SCOPE_PREFIX, .key = failing_delete[0].key,
+                                 .aspect = ASPECT_VERSION, .relation = RELATION_NE };
     uint64_t began = cluster_now(cluster);
     for (uint32_t i = 0; i < n; i++)
-        submit(cluster, failing_delete, 2, refused, &failed);
+        submit(cluster, ops, GUARDS + 2, refused, &failed);
     while (failed < n) {
         if (others_write)
             set_keys(cluster, &next, 1);

@@ -224,10 +224,19 @@ END_TEST
 
 enum { CACHE = 512 * 1024, KEYS = 20 * 1000, BATCH = 500 };
 
-static const struct kv_op delete_all[] = {
-    { KV_DELETE, SCOPE_PREFIX, .key = { "many/", 5 } },
-    { KV_DELETE, .key = { "absent", 6 }, .condition = CONDITION_EXISTS }, /* fails the program */
-};
+/* It fails by lists that return too much, which a trial does not foresee. */
+static struct blob *delete_all(bool fails)
+{
+    enum { LISTS = 200 };
+    static char value[BATCH_RESULT_MAX / LISTS];
+    struct kv_op ops[2 + LISTS] = {
+        { KV_DELETE, SCOPE_PREFIX, .key = slice_text("many/") },
+        { KV_SET, .key = slice_text("v"), .value = slice_of(value, sizeof value) },
+    };
+    for (int i = 0; i < LISTS; i++)
+        ops[2 + i] = (struct kv_op){ KV_GET, SCOPE_PREFIX, .key = ops[1].key, .number = 1 };
+    return command_encode_program(ops, fails ? 2 + LISTS : 1);
+}
 
 static void start_with_many_keys(void)
 {
@@ -255,8 +264,7 @@ static bool all_are_applying(struct cluster *unused, void *arg)
 
 static void begin_delete(struct op *op, bool fails)
 {
-    *op = (struct op){ .type = OP_WRITE,
-                       .write.command = command_encode_program(delete_all, fails ? 2 : 1) };
+    *op = (struct op){ .type = OP_WRITE, .write.command = delete_all(fails) };
     submit(leader, op);
     ck_assert(cluster_run_until(cluster, all_are_applying, NULL, 1000));
 }
@@ -293,7 +301,7 @@ START_TEST(no_read_sees_a_long_delete_that_fails_in_the_end)
         ck_assert_int_eq(get(i % NODES, "many/00000", stale), OK);
         cluster_run(cluster, 5);
     }
-    ck_assert_int_eq(finish(&delete), ERR_CONDITION_FAILED);
+    ck_assert_int_eq(finish(&delete), ERR_TOO_LARGE);
     ck_assert_uint_eq(statemachine_keys(state_of(leader)), KEYS + 1);
     cluster_free(cluster);
 }
@@ -319,7 +327,7 @@ START_TEST(a_lease_does_not_expire_while_a_long_entry_delays_its_keepalives)
     ck_assert(!is_done(cluster, &keepalive));
     hold_disks(false);
     ck_assert_int_eq(finish(&keepalive), OK);
-    ck_assert_int_eq(finish(&delete), ERR_CONDITION_FAILED);
+    ck_assert_int_eq(finish(&delete), ERR_TOO_LARGE);
     cluster_run(cluster, 3 * lease.ttl_ms);
     ck_assert_ptr_null(statemachine_lease(state_of(leader), lease.id));
     cluster_free(cluster);
