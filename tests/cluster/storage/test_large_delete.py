@@ -180,7 +180,10 @@ class LargeDelete(unittest.TestCase):
             self.assertEqual(node.request("GET", f"/leases/{self.lease}").json().get("keys_count", 0), keys)
 
     def backups_are_consistent(self, begin):
-        """A stale backup holds a part of the delete, which is undone.  A linearizable one has all of it."""
+        """A stale backup holds a part of the delete, which is undone.  A linearizable one has all of it.
+
+        A backup waits for an entry that its node is applying.  So the stale one comes from a node that was killed
+        in the middle, and restarts alone: it does not know that the entry is committed."""
         with self.cluster() as cluster:
             def take(node, consistency):
                 file = os.path.join(cluster.directory, consistency)
@@ -188,9 +191,17 @@ class LargeDelete(unittest.TestCase):
                 taken = backup(node, file, f"--{LONG}", f"--consistency={consistency}")
                 self.assertEqual(taken.returncode, 0, taken.stderr)
                 return file
-            followers = cluster.followers()
-            begin(cluster.wait_leader())
-            stale, linearizable = self.pool.map(take, followers, ("stale", "linearizable"))
+            leader = cluster.wait_leader()
+            first, second = cluster.followers()
+            begin(leader)
+            taking = self.pool.submit(take, second, "linearizable")
+            self.kill_in_the_middle([first])
+            linearizable = taking.result()
+            leader.kill()
+            second.kill()
+            first.start()
+            wait_for("it answers", first.status, SECONDS)
+            stale = take(first, "stale")
             self.assertTrue(is_half_done("-n", stale))
             self.expect_restored(stale, KEYS)
             self.expect_restored(linearizable, 0)
