@@ -67,11 +67,21 @@ void etcd_delete(struct call *call)
     run(call, (Etcd__RequestOp){ .request_delete_range = call->rpc->request });
 }
 
+/* A compaction makes no revision that a later serializable read could wait for
+ * (range_allow_stale), so the response waits until this node has applied it. */
+static void on_compacted(struct call *call)
+{
+    if (rpc_failed(call, 0))
+        return;
+    call->parameters.consistency = CONSISTENCY_LINEARIZABLE;
+    call_submit(call, OP_BARRIER, rpc_reply_done);
+}
+
 void etcd_compact(struct call *call)
 {
     const Etcd__CompactRequest *request = call->rpc->request;
     if (request->revision < 0)
         rpc_fail(call, error_of(ERR_COMPACTED, NULL));
     else
-        call_write(call, command_encode_compact((uint64_t)request->revision), rpc_reply_done);
+        call_write(call, command_encode_compact((uint64_t)request->revision), on_compacted);
 }

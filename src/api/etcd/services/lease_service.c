@@ -145,12 +145,21 @@ static void on_keys_listed(struct call *call)
     }
 }
 
+/* The leader has answered, and this node may not yet have applied the writes that it completed. */
+static void reply_ttl(struct call *call, Etcd__LeaseResponse *response)
+{
+    uint64_t revision = rpc_revision(call_node(call)), written = call->worker->written;
+    response->header = MESSAGE_NEW(&call->rpc->arena, header);
+    *response->header = rpc_header(call, revision > written ? revision : written);
+    rpc_reply(call, response);
+}
+
 static void on_ttl_read(struct call *call)
 {
     const Etcd__Lease *lease = call->rpc->request;
     Etcd__LeaseResponse *response = call->rpc->state;
     if (call->op.err == ERR_NO_LEASE) {
-        rpc_reply(call, response);
+        reply_ttl(call, response);
         return;
     }
     if (rpc_failed(call, 1))
@@ -158,7 +167,7 @@ static void on_ttl_read(struct call *call)
     response->ttl = (int64_t)(call->op.keepalive.remaining_ms / 1000);
     response->grantedttl = (int64_t)(call->op.keepalive.ttl_ms / 1000);
     if (!lease->keys) {
-        rpc_reply(call, response);
+        reply_ttl(call, response);
         return;
     }
     call_prepare(call, OP_LEASE_GET)->lease.id = (uint64_t)lease->id;
