@@ -52,16 +52,19 @@ class KeyPrivacy(SharedCluster):
 
     def test_forbidden_transactions_do_not_leak_values_through_response_order(self):
         """If they were allowed, the leader would delay each of these, and the last one would overtake them."""
-        probes = [{"compare": [MANY]}, {"success": [{"request_range": MANY}]},
-                  {"failure": [{"request_delete_range": MANY}]},
-                  {"success": [{"request_range": {"key": b"secret/large"}}]},
-                  {"success": [{"request_put": {"key": b"own/a"}}], "failure": [{"request_range": MANY}]}]
+        # Read-only transactions bypass the log, so the last probe is of the same kind as the others.
+        read = {"compare": [{"key": b"secret/absent"}]}
+        write = {"success": [{"request_put": {"key": b"secret/absent"}}]}
+        probes = [({"compare": [MANY]}, read), ({"success": [{"request_range": MANY}]}, read),
+                  ({"failure": [{"request_delete_range": MANY}]}, write),
+                  ({"success": [{"request_range": {"key": b"secret/large"}}]}, read),
+                  ({"success": [{"request_put": {"key": b"own/a"}}], "failure": [{"request_range": MANY}]}, write)]
         for node in self.cluster.nodes:
-            for probe in probes:
+            for probe, last in probes:
                 with self.subTest(node=node.name, probe=probe), \
                         contextlib.closing(Channel(("127.0.0.1", node.http_port))) as channel:
                     streams = [channel.open(TXN, token=self.tokens["guest"]).send(**message).end()
-                               for message in [probe] * 30 + [{"compare": [{"key": b"secret/absent"}]}]]
+                               for message in [probe] * 30 + [last]]
                     while streams[-1].status is None:
                         channel.read_frame()
                     self.assertEqual({stream.status and stream.status.args for stream in streams}, {DENIED})
