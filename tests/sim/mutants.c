@@ -19,9 +19,9 @@ static void find_mutant(const struct planted *p, struct found *found)
     static struct sim_result result;
     static uint64_t coverage[SIM_COUNTERS_MAX];
     mutant_on = p->name;
-    for (uint64_t seed = 1; seed <= p->budget; seed++) {
-        found->seeds = seed;
-        sim_run(p->tier, seed, NULL, coverage, &result);
+    for (uint64_t n = 0; n < p->budget; n++) {
+        found->seeds = n + 1;
+        sim_run(p->tier, p->first_seed + n, NULL, coverage, &result);
         if (!result.failed)
             continue;
         found->found = true;

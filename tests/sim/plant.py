@@ -7,11 +7,11 @@
 import re
 import sys
 
-HEAD = re.compile(r"([\w-]+), tier (\d), (\d+) seeds(, slow)?: (.+)")
+HEAD = re.compile(r"([\w-]+), tier (\d), (\d+) seeds(?: from (\d+))?(, slow)?: (.+)")
 
 
 def read_bugs(path):
-    """Yields (name, tier, seeds, slow, what, [(source, old text, new text)])."""
+    """Yields (name, tier, seeds, first seed, slow, what, [(source, old text, new text)])."""
     with open(path, encoding="utf-8") as file:
         paragraphs = file.read().rstrip("\n").split("\n\n")[2:]
     for paragraph in paragraphs:
@@ -52,8 +52,9 @@ def main():
         print(plant(bugs, *sys.argv[1:]), end="")
         return
     print('#include "tests/sim/mutants.h"\nconst struct planted planted[] = {')
-    for name, tier, seeds, slow, what, _ in bugs:
-        print(f'    {{ "{name}", (enum sim_tier){tier}, {seeds}, "{what}", {"true" if slow else "false"} }},')
+    for name, tier, seeds, first, slow, what, _ in bugs:
+        print(f'    {{ "{name}", (enum sim_tier){tier}, {seeds}, {first or 1}, "{what}",'
+              f' {"true" if slow else "false"} }},')
     print("};\nconst uint32_t n_planted = sizeof planted / sizeof planted[0];")
 
 
