@@ -20,6 +20,9 @@ enum {
     STUCK_MS = 3000,      /* entries are refused this long before a snapshot is requested */
     PAGE_BYTES = 4096,
     FLUSH_BYTES_MIN = 4 * 1024 * 1024,
+    /* The store asks for twice a flush's pages, and counts on only half of the free ones.  The rest
+     * is for the flush before it, whose pages are not free yet. */
+    SPACE_PER_FLUSH_BYTE = 8,
     APPENDED_FLUSH_BYTES = 8 * 1024 * 1024,
     WORK_FLUSH_BYTES = 4 * WORK_BUFFER_BYTES, /* what a unit of work may add to a flush */
     /* LMDB writes a transaction of more pages in several pieces. */
@@ -196,7 +199,8 @@ static void check(struct node *node)
         space->pinned_by = by_log != 0 ? by_log : pinned_by(&state.space, reserved);
     }
     space->pinned = log.space.pinned_bytes != 0 || state.space.pinned_bytes != 0;
-    uint64_t most = min_u64(FLUSH_BYTES_MAX, min_u64(log.space.bytes, state.space.bytes) / 2);
+    uint64_t most = min_u64(FLUSH_BYTES_MAX, min_u64(log.space.bytes / 2,
+                                                     state.space.bytes / SPACE_PER_FLUSH_BYTE));
     space->flush_bytes = most < FLUSH_BYTES_MIN ? FLUSH_BYTES_MIN : most;
     space->members_full = false;
     if (node->role == RAFT_LEADER)
