@@ -223,10 +223,12 @@ void probes_run(struct node *node, uint64_t now_ms)
         diagnoses ? (uint32_t)min_u64(degraded_after_ms / ONSET_CHECKS, CHECK_MS) : CHECK_MS;
     every_ms = every_ms > CHECK_MIN_MS ? every_ms : CHECK_MIN_MS;
     probes->check_ms = now_ms + every_ms;
-    if (self < 0)
+    /* A node that is being removed may have to be elected, and its timeouts need measurements. */
+    bool campaigns = node->role == RAFT_PRECANDIDATE || node->role == RAFT_CANDIDATE;
+    if (self < 0 && !campaigns)
         return;
     bool may_transfer = node->role == RAFT_LEADER && !current->members.joint;
-    if (diagnoses && !configs_bootstrapping(node)) {
+    if (diagnoses && self >= 0 && !configs_bootstrapping(node)) {
         collect_samples(node, (uint32_t)self, now_ms);
         diagnose(probes, degraded_after_ms / every_ms > ONSET_CHECKS ? degraded_after_ms / every_ms
                                                                      : ONSET_CHECKS);
