@@ -198,11 +198,14 @@ struct holdfast_call {
     /* writes: 1 to 64 visible characters; all calls with this key are applied once.  NULL: the
      * library makes a key for this call */
     const char *idempotency_key;
+    /* get and list: read the past, at a WHEN.  That is a revision ("4711"), a time
+     * ("2026-12-25T09:30:00Z"), an age ("15m") or "now"; NULL: now */
+    const char *at;
 };
 #define HOLDFAST_CALL_INIT                                                                         \
     {                                                                                              \
         sizeof(struct holdfast_call), 0, HOLDFAST_LINEARIZABLE, 0, 0, false, 0, NULL, 0, NULL,     \
-            NULL                                                                                   \
+            NULL, NULL                                                                             \
     }
 
 /* ---- results */
@@ -213,6 +216,13 @@ struct holdfast_kv {
     uint64_t revision;           /* of the last change */
     uint64_t create_revision;
     uint64_t version; /* changes since it was created, from 1 */
+};
+
+/* A put or a delete in the history. */
+struct holdfast_past_change {
+    bool deleted;
+    struct holdfast_kv kv; /* of a delete: only key and revision */
+    const char *time;      /* "2026-12-25T09:30:00.123Z" */
 };
 
 enum holdfast_op_type {
@@ -293,6 +303,12 @@ struct holdfast_result {
     bool succeeded;     /* transaction: all comparisons held, and the operations of `then` were
                          * applied */
     const char *branch; /* transaction: the branch of `failed_op`, "then" or "else"; or "" */
+
+    const struct holdfast_past_change *changes; /* history: `count` of them, newest first */
+    /* history, HOLDFAST_COMPACTED: the oldest revision that can be read, and its time or "".
+     * compact: the same afterwards; `count` revisions before it are forgotten */
+    uint64_t oldest_revision;
+    const char *oldest_time;
 };
 
 void holdfast_result_free(struct holdfast_result *result); /* NULL is allowed */
@@ -352,6 +368,31 @@ struct holdfast_result *holdfast_batch(struct holdfast *db, const struct holdfas
 /* The same with a raw JSON body for POST /batch. */
 struct holdfast_result *holdfast_batch_json(struct holdfast *db, struct holdfast_bytes json,
                                             const struct holdfast_call *call);
+
+/* ---- the past */
+
+/* Whose changes to read: all zero but `size` reads those of all keys, in pages. */
+struct holdfast_history {
+    size_t size;
+    struct holdfast_bytes key;    /* one key; or */
+    struct holdfast_bytes prefix;
+    const char *cursor;           /* from the previous page; NULL: the first page */
+    uint32_t limit;               /* changes in a page; 0: the node's, 1,000 */
+    bool keys_only;
+};
+#define HOLDFAST_HISTORY_INIT                                                                      \
+    {                                                                                              \
+        sizeof(struct holdfast_history), { NULL, 0 }, { NULL, 0 }, NULL, 0, false                  \
+    }
+
+/* One page; it may even be empty though there are more: look at `more`. */
+struct holdfast_result *holdfast_history(struct holdfast *db,
+                                         const struct holdfast_history *history,
+                                         const struct holdfast_call *call);
+
+/* Forgets the values that were replaced or deleted up to `to`, a WHEN.  That cannot be undone. */
+struct holdfast_result *holdfast_compact(struct holdfast *db, const char *to, bool dry_run,
+                                         const struct holdfast_call *call);
 
 /* ---- transactions */
 

@@ -44,6 +44,7 @@ flag_read_fn flag_output;   /* bool: "json", not "text" */
 flag_read_fn flag_count;    /* uint64_t */
 flag_read_fn flag_duration; /* uint64_t, ms */
 flag_read_fn flag_size;     /* uint64_t, bytes */
+flag_read_fn flag_when;     /* const char *, borrowed from argv, that when_parse accepts */
 flag_read_fn flag_choice;   /* size_t: the index in `words` */
 
 enum flags_end { FLAGS_INVALID, FLAGS_READ, FLAGS_HELP };

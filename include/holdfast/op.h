@@ -37,6 +37,8 @@ enum op_type {
     OP_BARRIER,    /* only waits */
     OP_GET,        /* (get) one key */
     OP_LIST,       /* (list) a page of keys, or their number */
+    OP_HISTORY,    /* (history) a page of changes, newest first */
+    OP_RESOLVE,    /* (resolve) the revision and the time that `read.at` means */
     OP_AUTH_LIST,  /* (auth) roles and tokens */
     OP_LEASE_GET,  /* (lease) one lease and a page of its keys */
     OP_LEASE_LIST, /* (leases) a page of leases */
@@ -122,13 +124,16 @@ struct read_point {
     uint64_t max_stale_ms; /* if stale; UINT64_MAX: any age */
     /* GET, LIST: */
     uint64_t revision;     /* wait for this revision and read at it; 0: the latest */
+    struct when at;        /* without `revision`; also RESOLVE.  Ages are by this node's clock */
     uint32_t sub;          /* also see this many changes of the next one (op_read_at) */
     bool resumed;          /* part of a request that is under way.  It may read a revision that was
                             * compacted meanwhile, and holds back this node's sweep for a while */
 
     /* result; an op of another type leaves it unchanged */
     uint64_t staleness_ms;  /* age bound of what was read; 0 if linearizable */
-    uint64_t seen_revision; /* GET, LIST: the revision read; ERR_COMPACTED: the oldest readable */
+    uint64_t seen_revision; /* GET, LIST: the revision read; ERR_COMPACTED: the oldest readable;
+                             * ERR_OUT_OF_RANGE, from a future revision in `at`: the latest */
+    uint64_t seen_time_ms;  /* of that revision: after these errors, and for RESOLVE */
 
     /* private */
     enum read_stage stage;
@@ -148,6 +153,16 @@ struct list_op {
     struct list_query query; /* request */
     struct list_result page; /* result; complete.  If it has `more`, see op_next_page */
     struct blob *after;      /* private: holds query.after */
+};
+
+/* `read.revision` is that of the first page, or 0. */
+struct history_op {
+    struct history_query query; /* request */
+    struct history_result page; /* result; complete */
+};
+
+struct resolve_op { /* result, also after ERR_COMPACTED */
+    struct moment oldest;
 };
 
 struct auth_list_op {
@@ -308,6 +323,8 @@ struct op {
         };
         struct get_op get;
         struct list_op list;
+        struct history_op history;
+        struct resolve_op resolve;
         struct auth_list_op auth;
         struct lease_get_op lease;
         struct lease_list_op leases;
@@ -326,6 +343,7 @@ struct op {
  *
  *   GET                     read on the key
  *   LIST                    read on the query's whole range
+ *   HISTORY                 read on the key or the prefix
  *   LEASE_GET               read on each key of the page
  *   WATCH                   the same; checked on completion and whenever roles or tokens change
  *   AUTH_LIST               AREA_AUTH; with `own`, any valid identity

@@ -16,6 +16,7 @@
 #include <holdfast/kv.h>
 #include <holdfast/err.h>
 #include <holdfast/storage.h>
+#include <holdfast/when.h>
 #include <holdfast/wire.h>
 
 struct statemachine;
@@ -171,6 +172,33 @@ MUST_CHECK enum err statemachine_changes(struct statemachine *sm, const struct c
                                          struct kv_position *at, struct kv_page *out,
                                          uint64_t *work);
 
+/* The history is what reads can still see: the changes after the compaction revision, and the
+ * versions that were current at it. */
+struct history_query {
+    struct slice key;          /* of this key; or with size 0, */
+    struct slice prefix;       /* of all keys with this prefix */
+    struct kv_position before; /* a cursor: only earlier changes; revision 0: all */
+    bool keys_only;
+    uint32_t limit;        /* of changes, at least 1; PAGE_BYTES_MAX applies as in a list */
+    uint64_t examined_max; /* a prefix: the page ends after this many bytes of any keys' changes */
+};
+
+struct history_result { /* zeros: not begun */
+    struct kv_page changes; /* newest first: kv_page_next_change */
+    uint64_t *times_ms;     /* of each */
+    uint32_t n;
+    bool complete;             /* else the work ran out: call again with the same query */
+    bool more;                 /* if complete: there may be other changes, */
+    struct kv_position before; /* before this */
+    struct moment oldest;      /* no change after this is missing */
+    uint64_t examined_bytes;
+};
+void history_result_clear(struct history_result *result); /* frees what it holds, and zeroes it */
+
+/* Begins at statemachine_applied_revision at the latest.  A compaction meanwhile is no error. */
+MUST_CHECK enum err statemachine_history(struct statemachine *sm, const struct history_query *query,
+                                         struct history_result *result, uint64_t *work);
+
 /* A read-only program (command_is_readonly) runs outside the log, at the revision that was the
  * latest when it began.  It may continue on the state machine that has replaced this one. */
 struct program_run;
@@ -183,6 +211,21 @@ MUST_CHECK enum err statemachine_query(struct statemachine *sm, struct program_r
                                        struct command_result *result, bool *done);
 uint64_t program_run_revision(const struct program_run *run); /* 0: not under way */
 size_t program_run_bytes(const struct program_run *run);      /* of its results so far */
+
+/* ---- times (src/statemachine/mvcc/times.c)
+ *
+ * A revision has the time stamp of its entry, or that of the revision before it if that is later
+ * and not compacted.  These functions cover statemachine_oldest to statemachine_revision. */
+
+struct moment statemachine_oldest(const struct statemachine *sm); /* that a new read can see */
+/* ERR_COMPACTED: before the oldest; ERR_OUT_OF_RANGE: a future one. */
+MUST_CHECK enum err statemachine_revision_time(struct statemachine *sm, uint64_t revision,
+                                               uint64_t *time_ms);
+/* The revision that `when` means: for a time the last one at or before it.  An age counts back from
+ * `now_ms`.  ERR_COMPACTED: *out is the oldest instead.  ERR_OUT_OF_RANGE: `when` is a future
+ * revision, and *out is the latest. */
+MUST_CHECK enum err statemachine_resolve(struct statemachine *sm, struct when when, uint64_t now_ms,
+                                         struct moment *out);
 
 /* ---- compaction (src/statemachine/mvcc/compaction.c)
  *

@@ -183,6 +183,7 @@ struct op *call_prepare(struct call *call, enum op_type type)
         op_clear(op);
     op->type = type;
     op->read.revision = op->read.sub = 0;
+    op->read.at = call->parameters.at;
     op->read.resumed = false;
     if (call->trace.sampled && op_is_write(op))
         op->write.trace = slice_of(&call->trace, FORWARD_TRACE_SIZE);
@@ -290,6 +291,12 @@ void call_list(struct call *call, const struct list_query *query, uint64_t revis
     call_prepare(call, OP_LIST)->list.query = *query;
     call->op.read.revision = revision;
     call_submit_op(call, finish);
+}
+
+void call_resolve(struct call *call, struct when when, void (*finish)(struct call *))
+{
+    call_prepare(call, OP_RESOLVE)->read.at = when;
+    call_submit_linearizable(call, finish);
 }
 
 void call_watch(struct call *call, struct watch_cursor *cursor, void (*finish)(struct call *))

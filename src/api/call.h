@@ -144,6 +144,8 @@ void call_get(struct call *call, struct slice key, uint64_t revision,
               void (*finish)(struct call *));
 void call_list(struct call *call, const struct list_query *query, uint64_t revision,
                void (*finish)(struct call *));
+/* Linearizable.  The result is in op.read.seen_revision; kv_fail_read reports a failure. */
+void call_resolve(struct call *call, struct when when, void (*finish)(struct call *));
 void call_watch(struct call *call, struct watch_cursor *cursor, void (*finish)(struct call *));
 void call_read_auth(struct call *call, bool own, void (*finish)(struct call *));
 void call_change(struct call *call, const struct member_change *change,
@@ -200,6 +202,7 @@ struct failure {
     const char *branch; /* of a transaction: "if", "then" or "else"; or NULL */
     struct slice key; /* of that operation */
     uint64_t oldest_revision; /* the oldest available; 0: omitted */
+    uint64_t oldest_time_ms;  /* of that revision; 0: omitted */
 };
 
 void call_fail_with(struct call *call, const struct failure *failure);

@@ -9,6 +9,8 @@ void kv_put(struct call *call);
 void kv_delete(struct call *call);
 void kv_collection_delete(struct call *call); /* DELETE /kv: ?key= or ?prefix= */
 void list_get(struct call *call);             /* GET /kv: one key by ?key=, or a list */
+void history_get(struct call *call);
+void compact_post(struct call *call);
 void batch_post(struct call *call);
 void txn_post(struct call *call);
 void lease_list(struct call *call);
@@ -64,8 +66,13 @@ void kv_write_item(struct json *out, const struct kv_item *item, bool with_value
 void kv_reply_item(struct call *call);
 /* The request's header Accept names this media type. */
 bool kv_accepts(const struct http_request *request, const char *type);
-/* A GET or a list did not succeed. */
+/* A GET, a list or call_resolve did not succeed. */
 void kv_fail_read(struct call *call);
+/* A required member of type JSON_ANY that holds a WHEN, as a string or a number. */
+struct json_value;
+bool past_read_when(const struct json_value *value, const char *name, struct when *out,
+                    struct problem *problem);
+void past_write_time(struct json *out, const char *name, uint64_t time_ms); /* nothing if it is 0 */
 bool kv_body_is_plain(const struct call *call, struct problem *problem); /* not compressed */
 /* Checks decoded bytes against --max-request-size.  `subject` begins the message: "the value has".
  * Operations that pass also fit into a command. */

@@ -152,6 +152,13 @@ static bool read_revision(const struct reading *r)
            fail_invalid(r, "a revision above 0, such as 58");
 }
 
+static bool read_at(const struct reading *r)
+{
+    char why[WHY_MAX];
+    return when_parse(r->value, r->to, why) ||
+           problem_set(r->problem, ERR_BAD_REQUEST, "", "parameter \"%s\": %s", r->name, why);
+}
+
 static bool read_min_revision(const struct reading *r)
 {
     return slice_number(r->value, r->to) || fail_invalid(r, "a revision, such as 58");
@@ -209,6 +216,7 @@ static const struct {
     { "force", PARAM_FORCE, read_flag, TO(force) },
     { "from_revision", PARAM_FROM_REVISION, read_revision, TO(from_revision) },
     { "revision", PARAM_REVISION, read_revision, TO(revision) },
+    { "at", PARAM_AT, read_at, TO(at) },
     { "initial", PARAM_INITIAL, read_flag, TO(initial) },
     { "previous", PARAM_PREVIOUS, read_flag, TO(previous) },
     { "heartbeat", PARAM_HEARTBEAT, read_wait, TO(heartbeat_ms) },
@@ -264,6 +272,12 @@ static bool check_combination(struct parameters *o, struct problem *problem)
     if ((o->given & PARAM_TTL) && (o->given & PARAM_LEASE))
         return problem_set(problem, ERR_BAD_REQUEST, "a lease has its own time to live",
                            "parameters \"ttl\" and \"lease\" cannot be combined");
+    if ((o->given & PARAMS_PAST) == PARAMS_PAST)
+        return problem_set(problem, ERR_BAD_REQUEST, "",
+                           "parameters \"at\" and \"revision\" cannot be combined");
+    /* This node may lag, so it cannot know that a revision is in the future. */
+    if (o->at.kind == WHEN_REVISION && o->consistency == CONSISTENCY_STALE)
+        o->revision = o->at.value;
     if (o->count_only && (o->given & PARAM_CURSOR))
         return problem_set(problem, ERR_BAD_REQUEST, "",
                            "parameters \"count_only\" and \"cursor\" cannot be combined");

@@ -39,12 +39,15 @@ enum parameter_bit {
     PARAM_REVISION = 1 << 24,
     PARAM_INITIAL = 1 << 25,
     PARAM_IDEMPOTENCY = 1 << 26, /* idempotency_window; the route takes an Idempotency-Key */
+    PARAM_AT = 1 << 27,
 
     PARAMS_FORWARDED = PARAM_TIMEOUT | PARAM_REDIRECT,
     PARAMS_WRITE = PARAMS_FORWARDED | PARAM_IDEMPOTENCY,
     PARAMS_READ = PARAMS_FORWARDED | PARAM_CONSISTENCY | PARAM_MAX_STALE | PARAM_MIN_REVISION,
+    PARAMS_PAST = PARAM_REVISION | PARAM_AT,
     PARAMS_LIST = PARAM_PREFIX | PARAM_START | PARAM_END | PARAM_LIMIT | PARAM_CURSOR |
-                  PARAM_KEYS_ONLY | PARAM_ORDER | PARAM_COUNT_ONLY | PARAM_REVISION,
+                  PARAM_KEYS_ONLY | PARAM_ORDER | PARAM_COUNT_ONLY | PARAMS_PAST,
+    PARAMS_HISTORY = PARAM_KEY | PARAM_PREFIX | PARAM_LIMIT | PARAM_CURSOR | PARAM_KEYS_ONLY,
     PARAMS_WATCH = PARAM_KEY | PARAM_PREFIX | PARAM_START | PARAM_END | PARAM_FROM_REVISION |
                    PARAM_PREVIOUS | PARAM_HEARTBEAT | PARAM_WAIT | PARAM_INITIAL,
 };
@@ -68,6 +71,7 @@ struct parameters {
     uint32_t limit;
     uint64_t from_revision;
     uint64_t revision; /* of the state that is read; 0: the latest */
+    struct when at;    /* the same; call_prepare passes it on */
     bool previous, initial;
     uint32_t heartbeat_ms, wait_ms;
     uint64_t idempotency_window_ms;

@@ -9,6 +9,7 @@
 #include <holdfast/log.h>
 #include <holdfast/memory_limit.h>
 #include <holdfast/panic.h>
+#include <holdfast/text.h>
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -343,6 +344,11 @@ static void write_error(struct json *out, const char *code, const char *message,
         json_u64(out, "revision", failure->revision);
     if (failure != NULL && failure->oldest_revision > 0)
         json_u64(out, "oldest_revision", failure->oldest_revision);
+    if (failure != NULL && failure->oldest_time_ms > 0) {
+        char time[TEXT_TIME_MAX];
+        text_time(failure->oldest_time_ms, time);
+        json_text(out, "oldest_time", time);
+    }
     json_close(out, '}');
     json_close(out, '}');
 }

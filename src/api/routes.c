@@ -19,7 +19,7 @@ enum { READ_METHODS = HTTP_GET | HTTP_HEAD };
 static const struct route table[] = {
     /* keys; the most frequent first */
     ROUTE(READ_METHODS, "/kv/", true, "GET /kv/{key}", CLASS_READ,
-          PARAMS_READ | PARAM_RAW | PARAM_REVISION, kv_get, FOR_CLIENTS, KEYS),
+          PARAMS_READ | PARAM_RAW | PARAMS_PAST, kv_get, FOR_CLIENTS, KEYS),
     ROUTE(HTTP_PUT, "/kv/", true, "PUT /kv/{key}", CLASS_WRITE,
           PARAMS_WRITE | PARAM_IF_REVISION | PARAM_RAW | PARAM_TTL | PARAM_LEASE, kv_put,
           FOR_CLIENTS, KEYS),
@@ -39,6 +39,10 @@ static const struct route table[] = {
           KEYS),
     ROUTE(HTTP_GET, "/watch", false, "GET /watch", CLASS_OTHER, PARAMS_READ | PARAMS_WATCH,
           watch_get, FOR_CLIENTS, KEYS),
+    ROUTE(READ_METHODS, "/history", false, "GET /history", CLASS_LIST, PARAMS_READ | PARAMS_HISTORY,
+          history_get, FOR_CLIENTS, KEYS),
+    ROUTE(HTTP_POST, "/compact", false, "POST /compact", CLASS_OTHER, PARAMS_FORWARDED,
+          compact_post, FOR_CLIENTS, OPERATE),
     ROUTE(READ_METHODS, "/leases", false, "GET /leases", CLASS_OTHER,
           PARAMS_READ | PARAM_LIMIT | PARAM_CURSOR, lease_list, FOR_CLIENTS, KEYS),
     ROUTE(HTTP_POST, "/leases", false, "POST /leases", CLASS_WRITE, PARAMS_WRITE, lease_grant,

@@ -5,17 +5,23 @@
 
 const struct client_command client_commands[] = {
     { "get", "KEY", "print a value",
-      FLAG_COMMON | FLAG_CONNECTION | FLAG_READ | FLAG_RAW | FLAG_PERCENT, 1, 1,
+      FLAG_COMMON | FLAG_CONNECTION | FLAG_READ | FLAG_AT | FLAG_RAW | FLAG_PERCENT, 1, 1,
       .run = client_get },
     { "put", "KEY VALUE|-", "write a value; - reads it from standard input",
       FLAG_COMMON | FLAG_CONNECTION | FLAG_WRITE | FLAG_CONDITION | FLAG_PERCENT | FLAG_PUT, 2, 2,
       .run = client_put },
     { "delete", "KEY | --prefix=PREFIX", "delete a key, or all keys with a prefix",
-      FLAG_COMMON | FLAG_CONNECTION | FLAG_WRITE | FLAG_CONDITION | FLAG_PERCENT | FLAG_PREFIX, 0,
-      1, .run = client_delete },
+      FLAG_COMMON | FLAG_CONNECTION | FLAG_WRITE | FLAG_CONDITION | FLAG_PERCENT | FLAG_PREFIX |
+          FLAG_DRY_RUN,
+      0, 1, .run = client_delete },
     { "list", "[PREFIX]", "list keys and values in order",
-      FLAG_COMMON | FLAG_CONNECTION | FLAG_READ | FLAG_RANGE | FLAG_PERCENT | FLAG_PREFIX, 0, 1,
-      .run = client_list },
+      FLAG_COMMON | FLAG_CONNECTION | FLAG_READ | FLAG_AT | FLAG_RANGE | FLAG_PERCENT | FLAG_PREFIX,
+      0, 1, .run = client_list },
+    { "history", "KEY | --prefix=PREFIX", "print the past changes of keys, newest first",
+      FLAG_COMMON | FLAG_CONNECTION | FLAG_READ | FLAG_HISTORY | FLAG_PERCENT | FLAG_PREFIX, 0, 1,
+      .run = client_history },
+    { "compact", "--to=WHEN", "forget the values that were replaced or deleted up to then",
+      FLAG_COMMON | FLAG_CONNECTION | FLAG_TO | FLAG_CONFIRM, 0, 0, .run = client_compact },
     { "batch",
       "[set KEY VALUE | get KEY | delete KEY | delete-prefix PREFIX | add KEY NUMBER | "
       "list PREFIX]...",

@@ -55,6 +55,28 @@ static void print_deleted(const struct client_flags *flags, const struct holdfas
     printf("deleted %" PRIu64 ", revision %" PRIu64 "\n", result->deleted, result->revision);
 }
 
+/* Counts the keys instead. */
+static int preview_delete(struct session *session, const struct client_flags *flags,
+                          struct holdfast_bytes key)
+{
+    struct holdfast_range range = HOLDFAST_RANGE_INIT;
+    bool many = flags->prefix != NULL;
+    range.prefix = key;
+    range.count_only = true;
+    struct holdfast_result *result = many ? holdfast_list(session->db, &range, &session->call)
+                                          : holdfast_get(session->db, key, &session->call);
+    if (result->error != HOLDFAST_OK)
+        return client_fail(session, flags, result);
+    client_note(session, result);
+    uint64_t count = many ? result->count : 1;
+    if (flags->json)
+        printf("{\"deleted\":%" PRIu64 ",\"revision\":%" PRIu64 "}\n", count, result->revision);
+    else
+        printf("would delete %" PRIu64 " %s\n", count, count == 1 ? "key" : "keys");
+    holdfast_result_free(result);
+    return COMMAND_OK;
+}
+
 int client_delete(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
     struct holdfast_bytes key;
@@ -67,10 +89,17 @@ int client_delete(struct session *session, const struct client_flags *flags, int
         return COMMAND_USAGE;
     if (many && key.size == 0)
         return usage_error("an empty prefix would delete every key; use at least one byte");
-    return client_show(session, flags,
-                       many ? holdfast_delete_prefix(session->db, key, &session->call)
-                            : holdfast_delete(session->db, key, &session->call),
-                       print_deleted);
+    if (flags->dry_run && flags->condition.given)
+        return usage_error("--dry-run does not check --if-revision; use get --output=json");
+    if (flags->dry_run)
+        return preview_delete(session, flags, key);
+    struct holdfast_result *result = many ? holdfast_delete_prefix(session->db, key, &session->call)
+                                          : holdfast_delete(session->db, key, &session->call);
+    uint64_t deleted = result->deleted, revision = result->revision;
+    int status = client_show(session, flags, result, print_deleted);
+    if (status == COMMAND_OK && deleted > 0)
+        client_print_undo(session, flags, key, revision);
+    return status;
 }
 
 /* ---- list */
@@ -106,56 +135,6 @@ static void print_lines(const struct client_flags *flags, const struct holdfast_
     }
 }
 
-/* The raw contents of a page's array. */
-static struct holdfast_bytes items_of(struct holdfast_bytes json)
-{
-    const char *p = json.data, *end = p + json.size, *begin = NULL;
-    bool quoted = false;
-    int depth = 0;
-    for (; p < end; p++) {
-        if (quoted && *p == '\\')
-            p++;
-        else if (*p == '"')
-            quoted = !quoted;
-        else if (quoted)
-            continue;
-        else if ((*p == '[' || *p == '{') && ++depth == 2)
-            begin = p + 1;
-        else if ((*p == ']' || *p == '}') && depth-- == 2)
-            break;
-    }
-    return begin == NULL || p >= end ? holdfast_bytes("", 0)
-                                     : holdfast_bytes(begin, (size_t)(p - begin));
-}
-
-/* Prints all pages as one document, without holding it in memory. */
-struct listing {
-    uint64_t count, revision; /* of the first page: all earlier writes are included */
-    bool begun;
-};
-
-static void print_items(struct listing *listing, const struct holdfast_result *page)
-{
-    struct holdfast_bytes items = items_of(page->json);
-    if (!listing->begun)
-        fputs("{\"kvs\":[", stdout);
-    else if (items.size > 0 && listing->count > 0)
-        putchar(',');
-    fwrite(items.data, 1, items.size, stdout);
-    listing->revision = listing->begun ? listing->revision : page->revision;
-    listing->count += page->n_kvs;
-    listing->begun = true;
-}
-
-static void print_end(const struct listing *listing, const char *cursor)
-{
-    printf("],\"count\":%" PRIu64 ",\"more\":%s", listing->count,
-           cursor != NULL ? "true" : "false");
-    if (cursor != NULL)
-        printf(",\"cursor\":\"%s\"", cursor);
-    printf(",\"revision\":%" PRIu64 "}\n", listing->revision);
-}
-
 static void print_count(const struct client_flags *flags, const struct holdfast_result *result)
 {
     (void)flags;
@@ -167,7 +146,7 @@ int client_list(struct session *session, const struct client_flags *flags, int a
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
     struct holdfast_result *page = NULL, *next;
     struct client_flags plain = *flags;
-    struct listing listing = { 0 };
+    struct json_pages listing = { .name = "kvs" };
     uint32_t left = (uint32_t)flags->limit;
     int status = COMMAND_OK;
     bool more = true;
@@ -182,7 +161,7 @@ int client_list(struct session *session, const struct client_flags *flags, int a
         if (next->error != HOLDFAST_OK) {
             plain.json =
                 flags->json && !listing.begun; /* otherwise the document is closed, with `more` */
-            status = next->error == HOLDFAST_COMPACTED
+            status = next->error == HOLDFAST_COMPACTED && page != NULL
                          ? client_fail_with(session, &plain, next, OVERTAKEN)
                          : client_fail(session, &plain, next);
             break;
@@ -191,15 +170,17 @@ int client_list(struct session *session, const struct client_flags *flags, int a
         page = next;
         client_note(session, page);
         if (flags->json)
-            print_items(&listing, page);
+            json_pages_add(&listing, page);
         else
             print_lines(flags, page);
         left -= page->n_kvs < left ? (uint32_t)page->n_kvs : left;
         range.cursor = page->more ? page->cursor : NULL;
         more = page->more && (flags->limit == 0 || left > 0) && !ferror(stdout);
     }
-    if (listing.begun)
-        print_end(&listing, range.cursor);
+    if (listing.begun) {
+        json_pages_end(&listing, range.cursor);
+        puts("}");
+    }
     holdfast_result_free(page);
     return status;
 }

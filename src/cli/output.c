@@ -20,6 +20,7 @@ struct holdfast_call client_call(const struct client_flags *flags)
         flags->max_stale_ms > 0 ? HOLDFAST_STALE : (enum holdfast_consistency)flags->consistency;
     call.max_stale_ms = (uint32_t)flags->max_stale_ms;
     call.min_revision = flags->min_revision;
+    call.at = flags->at;
     call.conditional = flags->condition.given;
     call.if_revision = flags->condition.revision;
     call.ttl_ms = flags->key_ttl_ms;
@@ -94,7 +95,8 @@ static const char *hint_for(const struct session *session, const struct holdfast
         return "holdfast whoami shows your permissions; an administrator can grant more with: "
                "holdfast role set";
     if (result->error == HOLDFAST_NOT_FOUND && strcmp(result->code, "key_not_found") == 0)
-        return "holdfast list shows the existing keys";
+        return session->call.at != NULL ? "holdfast history KEY shows when it existed"
+                                        : "holdfast list shows the existing keys";
     if (strcmp(result->code, "no_such_role") == 0)
         return "holdfast role list shows the roles; create one with: holdfast role set ROLE "
                "read:PREFIX";
@@ -201,6 +203,49 @@ int client_show_parsed(struct session *session, const struct client_flags *flags
         cJSON_Delete(json);
     }
     return client_show(session, flags, result, NULL);
+}
+
+/* The raw contents of a page's array. */
+static struct holdfast_bytes items_of(struct holdfast_bytes json)
+{
+    const char *p = json.data, *end = p + json.size, *begin = NULL;
+    bool quoted = false;
+    int depth = 0;
+    for (; p < end; p++) {
+        if (quoted && *p == '\\')
+            p++;
+        else if (*p == '"')
+            quoted = !quoted;
+        else if (quoted)
+            continue;
+        else if ((*p == '[' || *p == '{') && ++depth == 2)
+            begin = p + 1;
+        else if ((*p == ']' || *p == '}') && depth-- == 2)
+            break;
+    }
+    return begin == NULL || p >= end ? holdfast_bytes("", 0)
+                                     : holdfast_bytes(begin, (size_t)(p - begin));
+}
+
+void json_pages_add(struct json_pages *pages, const struct holdfast_result *page)
+{
+    struct holdfast_bytes items = items_of(page->json);
+    if (!pages->begun)
+        printf("{\"%s\":[", pages->name);
+    else if (items.size > 0 && pages->count > 0)
+        putchar(',');
+    fwrite(items.data, 1, items.size, stdout);
+    pages->revision = pages->begun ? pages->revision : page->revision;
+    pages->count += page->count;
+    pages->begun = true;
+}
+
+void json_pages_end(const struct json_pages *pages, const char *cursor)
+{
+    printf("],\"count\":%" PRIu64 ",\"more\":%s", pages->count, cursor != NULL ? "true" : "false");
+    if (cursor != NULL)
+        printf(",\"cursor\":\"%s\"", cursor);
+    printf(",\"revision\":%" PRIu64, pages->revision);
 }
 
 static void print_percent(const unsigned char *p, size_t size)

@@ -45,6 +45,8 @@ struct client_flags {
     uint64_t from_revision; /* 0: from now on */
     char *prefix, *start, *end;
     uint64_t limit; /* 0: all */
+    const char *at, *to; /* a WHEN; or NULL */
+    bool dry_run, yes;
     const char *file;
     const char *role; /* of a token; comma-separated */
     uint64_t ttl_ms;
@@ -74,6 +76,11 @@ enum client_flag {
     FLAG_PUT = 1 << 14,     /* --ttl, --lease */
     FLAG_WATCH = 1 << 15,   /* --exact, --initial, --previous, --from-revision */
     FLAG_WRITE = 1 << 16,   /* --idempotency-key */
+    FLAG_AT = 1 << 17,
+    FLAG_TO = 1 << 18,
+    FLAG_DRY_RUN = 1 << 19,
+    FLAG_CONFIRM = 1 << 20, /* --dry-run, --yes: see client_confirm */
+    FLAG_HISTORY = 1 << 21, /* --limit, --keys-only */
 };
 
 extern const struct flag client_flags[]; /* into struct client_flags */
@@ -117,6 +124,10 @@ int client_get(struct session *session, const struct client_flags *flags, int ar
 int client_put(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_delete(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_list(struct session *session, const struct client_flags *flags, int argc, char **argv);
+int client_history(struct session *session, const struct client_flags *flags, int argc,
+                   char **argv);
+int client_compact(struct session *session, const struct client_flags *flags, int argc,
+                   char **argv);
 int client_batch(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_txn(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_watch(struct session *session, const struct client_flags *flags, int argc, char **argv);
@@ -171,6 +182,15 @@ int client_show_parsed(struct session *session, const struct client_flags *flags
 
 /* Prints the raw response and a newline. */
 void client_print_json(const struct holdfast_result *result);
+/* Prints the pages of a list or a history as one document, without holding it in memory. */
+struct json_pages {
+    const char *name;         /* of the array, the first one in each page */
+    uint64_t count, revision; /* of the first page: all earlier writes are included */
+    bool begun;
+};
+void json_pages_add(struct json_pages *pages, const struct holdfast_result *page);
+/* Leaves the document open, for other members. */
+void json_pages_end(const struct json_pages *pages, const char *cursor);
 /* Readable text: control characters and invalid UTF-8 as \n, \t, \x1b; or all of it
  * percent-encoded. */
 void client_print_bytes(struct holdfast_bytes bytes, bool percent);
@@ -197,6 +217,20 @@ void client_cell(const struct cJSON *object, const char *name, char out[TABLE_CE
 /* A table of JSON objects: `columns` headings, and the names of the members below them. */
 void client_print_rows(const struct cJSON *rows, size_t columns, const char *const *headings,
                        const char *const *names);
+
+/* ---- confirm.c */
+
+/* Shows `text`, which says what the command would do, and asks unless there is --yes.  With
+ * --dry-run it stops there; the JSON output is then `preview`, the response to a dry run.  Returns
+ * COMMAND_CONTINUE to go ahead, else the exit status. */
+int client_confirm(struct session *session, const struct client_flags *flags,
+                   const struct holdfast_result *preview, const char *text);
+
+/* ---- past_commands.c */
+
+/* On a terminal: prints the command that undoes the delete which made this revision. */
+void client_print_undo(const struct session *session, const struct client_flags *flags,
+                       struct holdfast_bytes key_or_prefix, uint64_t revision);
 
 /* ---- split_words.c */
 

@@ -119,6 +119,20 @@ static struct holdfast_result *finish(struct holdfast *db, struct request *reque
     return result == NULL ? result_no_memory(HOLDFAST_NOT_APPLIED) : result_finish(result);
 }
 
+static struct holdfast_result *finish_read(struct holdfast *db, struct buffer *target,
+                                           const struct holdfast_call *call,
+                                           enum response_kind kind)
+{
+    struct request request = { .method = "GET",
+                               .takes_timeout = true,
+                               .wants_leader = call->consistency != HOLDFAST_STALE,
+                               .any_node = call->consistency == HOLDFAST_STALE };
+    add_consistency(target, call);
+    if (call->at != NULL)
+        add_bytes(target, "at", holdfast_text(call->at));
+    return finish(db, &request, target, NULL, call, kind);
+}
+
 /* ---- keys and values */
 
 struct holdfast_result *holdfast_get(struct holdfast *db, struct holdfast_bytes key,
@@ -129,12 +143,7 @@ struct holdfast_result *holdfast_get(struct holdfast *db, struct holdfast_bytes 
     if (!key_is_valid(key))
         return refuse_key(key);
     add_key(&target, key);
-    add_consistency(&target, &c);
-    struct request request = { .method = "GET",
-                               .takes_timeout = true,
-                               .wants_leader = c.consistency != HOLDFAST_STALE,
-                               .any_node = c.consistency == HOLDFAST_STALE };
-    return finish(db, &request, &target, NULL, &c, RESPONSE_GET);
+    return finish_read(db, &target, &c, RESPONSE_GET);
 }
 
 struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes key,
@@ -222,12 +231,53 @@ struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast
         add_param(&target, "order");
         buffer_text(&target, "=desc");
     }
-    add_consistency(&target, &c);
-    struct request request = { .method = "GET",
+    return finish_read(db, &target, &c, RESPONSE_LIST);
+}
+
+/* ---- the past */
+
+struct holdfast_result *holdfast_history(struct holdfast *db,
+                                         const struct holdfast_history *history,
+                                         const struct holdfast_call *call)
+{
+    struct holdfast_call c = read_call(call);
+    struct holdfast_history h = HOLDFAST_HISTORY_INIT;
+    struct buffer target = { 0 };
+    if (history != NULL)
+        memcpy(&h, history, history->size < sizeof(h) ? history->size : sizeof(h));
+    buffer_text(&target, "/history");
+    if (h.key.size > 0)
+        add_bytes(&target, "key", h.key);
+    if (h.key.size == 0 || h.prefix.size > 0)
+        add_bytes(&target, "prefix", h.prefix);
+    if (h.cursor != NULL && h.cursor[0] != '\0')
+        add_bytes(&target, "cursor", holdfast_text(h.cursor));
+    if (h.limit != 0)
+        add_number(&target, "limit", h.limit, "");
+    if (h.keys_only)
+        add_number(&target, "keys_only", 1, "");
+    return finish_read(db, &target, &c, RESPONSE_HISTORY);
+}
+
+struct holdfast_result *holdfast_compact(struct holdfast *db, const char *to, bool dry_run,
+                                         const struct holdfast_call *call)
+{
+    struct holdfast_call c = read_call(call);
+    struct buffer target = { 0 }, body = { 0 };
+    if (to == NULL)
+        return result_failure(HOLDFAST_BAD_ARGUMENT, "a compaction needs a revision or a time");
+    buffer_text(&target, "/compact");
+    buffer_format(&body, "{\"dry_run\":%s", dry_run ? "true" : "false");
+    buffer_json_bytes(&body, "to", holdfast_text(to));
+    buffer_text(&body, "}");
+    struct request request = { .method = "POST",
+                               .content_type = "application/json",
+                               .body = holdfast_bytes(body.data, body.size),
+                               .has_body = true,
+                               .is_write = !dry_run,
                                .takes_timeout = true,
-                               .wants_leader = c.consistency != HOLDFAST_STALE,
-                               .any_node = c.consistency == HOLDFAST_STALE };
-    return finish(db, &request, &target, NULL, &c, RESPONSE_LIST);
+                               .wants_leader = true };
+    return finish(db, &request, &target, &body, &c, RESPONSE_COMPACT);
 }
 
 /* ---- batches and transactions */

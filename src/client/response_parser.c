@@ -159,6 +159,8 @@ bool response_read_error(struct result *result, const struct cJSON *json, bool *
     if (read_number(error, "operation", &failed_op))
         r->failed_op = (size_t)failed_op;
     r->branch = read_text(result, error, "branch");
+    read_number(error, "oldest_revision", &r->oldest_revision);
+    r->oldest_time = read_text(result, error, "oldest_time");
     return true;
 }
 
@@ -237,6 +239,42 @@ static bool fill_list(struct result *result, const cJSON *json)
     r->more = read_bool(json, "more");
     r->cursor = read_text(result, json, "cursor");
     return !r->more || r->cursor[0] != '\0';
+}
+
+static bool fill_history(struct result *result, const cJSON *json)
+{
+    struct holdfast_result *r = &result->public;
+    const cJSON *list = member(json, "changes"), *item;
+    if (!cJSON_IsArray(list) || !read_number(json, "revision", &r->revision) ||
+        !read_number(json, "oldest_revision", &r->oldest_revision))
+        return false;
+    struct holdfast_past_change *changes =
+        result_alloc(result, (size_t)cJSON_GetArraySize(list), sizeof(*changes));
+    if (changes == NULL)
+        return false;
+    r->changes = changes;
+    cJSON_ArrayForEach(item, list)
+    {
+        struct holdfast_past_change *change = &changes[r->count++];
+        const char *type = cJSON_GetStringValue(member(item, "type"));
+        if (type == NULL || !read_kv(result, item, &change->kv))
+            return false;
+        change->deleted = strcmp(type, "delete") == 0;
+        change->time = read_text(result, item, "time");
+    }
+    r->oldest_time = read_text(result, json, "oldest_time");
+    r->more = read_bool(json, "more");
+    r->cursor = read_text(result, json, "cursor");
+    return !r->more || r->cursor[0] != '\0';
+}
+
+static bool fill_compact(struct result *result, const cJSON *json)
+{
+    struct holdfast_result *r = &result->public;
+    r->oldest_time = read_text(result, json, "time");
+    return read_number(json, "revision", &r->revision) &&
+           read_number(json, "to", &r->oldest_revision) &&
+           read_number(json, "compacted", &r->count);
 }
 
 static bool read_op_type(const cJSON *json, enum holdfast_op_type *type)
@@ -423,6 +461,10 @@ static bool fill(struct result *result, enum response_kind kind, const cJSON *js
         return fill_delete(result, json);
     case RESPONSE_LIST:
         return fill_list(result, json);
+    case RESPONSE_HISTORY:
+        return fill_history(result, json);
+    case RESPONSE_COMPACT:
+        return fill_compact(result, json);
     case RESPONSE_BATCH:
         return fill_batch(result, json);
     case RESPONSE_STATUS:
@@ -443,7 +485,8 @@ void response_fill(struct result *result, enum response_kind kind)
     struct buffer body = { .data = (char *)r->json.data, .size = r->json.size };
     cJSON *json = response_parse(&body);
     if ((json == NULL || !fill(result, kind, json)) && !result->failed) {
-        bool is_write = kind == RESPONSE_PUT || kind == RESPONSE_DELETE || kind == RESPONSE_BATCH;
+        bool is_write = kind == RESPONSE_PUT || kind == RESPONSE_DELETE || kind == RESPONSE_BATCH ||
+                        kind == RESPONSE_COMPACT;
         r->outcome = is_write ? HOLDFAST_UNKNOWN : HOLDFAST_NOT_APPLIED;
         result_error(result, HOLDFAST_BROKEN_ANSWER,
                      "%s answered %d with JSON that is not Holdfast's", r->node, r->http_status);

@@ -15,7 +15,7 @@ struct chunk {
     {                                                                                              \
         .error = HOLDFAST_NO_MEMORY, .outcome = (end), .code = "", .message = "out of memory",     \
         .hint = "", .node = "", .leader = "", .cursor = "", .branch = "", .json = { "", 0 },       \
-        .failed_op = SIZE_MAX,                                                                     \
+        .failed_op = SIZE_MAX, .oldest_time = "",                                                  \
     }
 static struct holdfast_result no_memory_not_applied = NO_MEMORY_RESULT(HOLDFAST_NOT_APPLIED);
 static struct holdfast_result no_memory_applied = NO_MEMORY_RESULT(HOLDFAST_APPLIED);
@@ -26,6 +26,7 @@ static void set_blank(struct result *result)
     struct holdfast_result *r = &result->public;
     memset(result, 0, sizeof(*result));
     r->code = r->message = r->hint = r->node = r->leader = r->cursor = r->branch = "";
+    r->oldest_time = "";
     r->json.data = "";
     r->failed_op = SIZE_MAX;
 }

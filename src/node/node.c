@@ -144,6 +144,8 @@ static void dispatch(struct node *node, struct op *op)
     case OP_BARRIER:
     case OP_GET:
     case OP_LIST:
+    case OP_HISTORY:
+    case OP_RESOLVE:
     case OP_AUTH_LIST:
     case OP_LEASE_GET:
     case OP_LEASE_LIST:

@@ -77,6 +77,9 @@ void op_clear_result(struct op *op)
     case OP_LIST:
         list_result_clear(&op->list.page);
         break;
+    case OP_HISTORY:
+        history_result_clear(&op->history.page);
+        break;
     case OP_AUTH_LIST:
         if (op->auth.list != NULL)
             auth_list_clear(op->auth.list);

@@ -34,7 +34,7 @@ static enum err run_program(struct statemachine *sm, const struct record *entry,
                             const struct command *command, uint64_t *work,
                             struct command_result *result)
 {
-    sm->mvcc.time_ms = entry->time_ms;
+    mvcc_set_time(&sm->mvcc, entry->time_ms);
     enum err err = program_continue(sm, sm->run, command, work, result);
     if (err != OK || is_running(sm))
         return err;

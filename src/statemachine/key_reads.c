@@ -48,10 +48,34 @@ enum err statemachine_changes(struct statemachine *sm, const struct changes_quer
     return end_read(sm, mvcc_changes(&sm->mvcc, query, at, out, work));
 }
 
+enum err statemachine_history(struct statemachine *sm, const struct history_query *query,
+                              struct history_result *result, uint64_t *work)
+{
+    return end_read(sm, mvcc_history(&sm->mvcc, query, result, work));
+}
+
 enum err statemachine_lease_keys(struct statemachine *sm, uint64_t id, struct slice after,
                                  struct list_result *result, uint64_t *work)
 {
     return end_read(sm, leases_list_keys(sm, id, after, PAGE_BYTES_MAX, result, work));
+}
+
+/* ---- times */
+
+struct moment statemachine_oldest(const struct statemachine *sm)
+{
+    return mvcc_oldest(&sm->mvcc);
+}
+
+enum err statemachine_revision_time(struct statemachine *sm, uint64_t revision, uint64_t *time_ms)
+{
+    return end_read(sm, mvcc_revision_time(&sm->mvcc, revision, time_ms));
+}
+
+enum err statemachine_resolve(struct statemachine *sm, struct when when, uint64_t now_ms,
+                              struct moment *out)
+{
+    return end_read(sm, mvcc_resolve(&sm->mvcc, when, now_ms, out));
 }
 
 /* ---- compaction */

@@ -12,7 +12,7 @@
 
 /* ---- meta: readable text; numbers are decimal, the digest is hexadecimal */
 
-enum { META_TEXT_SIZE = 48, META_NUMBERS = 10 };
+enum { META_TEXT_SIZE = 48, META_NUMBERS = 12 };
 
 struct meta_number {
     const char *name;
@@ -34,11 +34,13 @@ static void list_numbers(struct statemachine *sm, struct meta_number out[META_NU
         { "applied_index", &sm->applied },
         { "applied_term", &sm->applied_term },
         { "revision", &mvcc->revision },
+        { "revision_time_ms", &mvcc->revision_ms },
         { KEYS_ROW, &sm->applied_keys },
         { "key_bytes", &mvcc->key_bytes },
         { "appended_bytes", &mvcc->offset },
         { "compacted", &mvcc->compacted },
         { "compacted_bytes", &mvcc->compacted_offset },
+        { "compacted_time_ms", &mvcc->compacted_ms },
         { "horizon", &mvcc->horizon },
         { "swept", &mvcc->swept },
     };

@@ -64,12 +64,33 @@ static struct cost read_cost(struct machine *m, const char *key, uint64_t revisi
     return cost;
 }
 
+/* One page of ten changes, up to this revision. */
+static struct cost history_cost(struct machine *m, struct history_query query, uint64_t revision)
+{
+    struct history_result result = { 0 };
+    struct kv_change first = { 0 };
+    uint64_t work = UINT64_MAX;
+    query.before = kv_view_at(revision);
+    query.limit = 10;
+    counted = counting_store_of(m->store);
+    ck_assert_int_eq(statemachine_history(m->sm, &query, &result, &work), OK);
+    ck_assert(result.complete);
+    kv_page_next_change(&result.changes, &(size_t){ 0 }, &first);
+    struct cost cost = { counted.calls, UINT64_MAX - work, result.n, first.item.revision };
+    history_result_clear(&result);
+    return cost;
+}
+
 /* The key was set in every even revision.  The cost is bounded in the buffer and in the store. */
 static void expect_cheap_versions(struct machine *m)
 {
     for (int flushed = 0; flushed < 2; flushed++) {
         for (uint64_t revision = 2; revision < MANY; revision += revision < 300 ? 2 : 9998) {
             struct cost cost = read_cost(m, "hot", revision);
+            ck_assert_uint_le(cost.calls, CHAIN_ROWS_MAX);
+            ck_assert_uint_le(cost.work, CHAIN_WORK_MAX);
+            cost = history_cost(m, (struct history_query){ .key = slice_text("hot") }, revision);
+            ck_assert_uint_eq(cost.first_revision, revision);
             ck_assert_uint_le(cost.calls, CHAIN_ROWS_MAX);
             ck_assert_uint_le(cost.work, CHAIN_WORK_MAX);
         }
@@ -312,6 +333,26 @@ START_TEST(a_large_delete_is_not_begun_if_a_later_condition_fails)
 }
 END_TEST
 
+START_TEST(a_page_of_the_history_is_cheap_however_many_other_changes_there_are)
+{
+    struct machine m;
+    machine_init(&m);
+    set(&m, "rare", "1");
+    set_many(&m, "k", 10 * 1000);
+    apply_one(&m, op_delete("rare"));
+    set_many(&m, "k", 10 * 1000);
+    restart_counted(&m);
+    uint64_t latest = statemachine_revision(m.sm);
+    const struct history_query of_key = { .key = slice_text("rare") };
+    struct cost cost = history_cost(&m, of_key, latest);
+    ck_assert(cost.n == 2 && cost.calls < 10);
+    const struct history_query query = { .prefix = slice_text("rare"), .examined_max = 10 * 1000 };
+    cost = history_cost(&m, query, latest);
+    ck_assert(cost.n == 0 && cost.calls < 200);
+    machine_fini(&m);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
@@ -319,6 +360,7 @@ int main(void)
         the_same_holds_for_a_key_that_is_deleted_after_each_put,
         a_read_of_the_past_does_not_depend_on_changes_to_other_keys,
         the_head_of_a_queue_is_not_behind_its_deleted_keys,
+        a_page_of_the_history_is_cheap_however_many_other_changes_there_are,
         counts_and_lists_of_keys_read_only_the_index,
         a_slice_of_work_passes_few_long_keys,
         loading_a_state_reads_none_of_its_keys,

@@ -8,7 +8,7 @@
  * HOLDFAST_MODEL_SEEDS sets the number of runs; a failure names the seed that repeats it. */
 #include "test_statemachine_support.h"
 #include "tests/storage/harness.h"
-#include "tests/support/kv_check.h"
+#include "tests/support/kv_check_past.h"
 
 #include <holdfast/log.h>
 #include <holdfast/node.h>
@@ -42,6 +42,8 @@ struct replica {
     uint32_t flush_every, sweep_every; /* events, on average */
     raft_index paused_until;           /* the length of the log */
     struct read_in_progress reads[READS];
+    struct checked_history history;
+    raft_index history_applied; /* like `applied` of a read */
 };
 
 struct world {
@@ -50,6 +52,7 @@ struct world {
     struct model model;
     struct entry log[ENTRIES + 16]; /* log[0] is the empty state */
     raft_index last;
+    uint64_t times_ms[ENTRIES + 16]; /* by revision */
     struct replica replicas[REPLICAS];
 };
 
@@ -58,6 +61,7 @@ static struct {
     uint64_t seals_in_entry, seals_in_sweep, loads_in_entry, loads_in_sweep, other_entries;
     uint64_t installs, reads_across_loads, reads_compacted, reads_in_entry, reads_ahead;
     uint64_t reads_deferred, rollbacks, retries_after_compaction, hot_keys;
+    uint64_t clocks_behind, histories_compacted;
 } seen;
 
 static bool one_in(struct world *world, uint64_t n)
@@ -73,13 +77,30 @@ static uint64_t budget(struct world *world, const struct replica *replica)
 
 /* ---- the log */
 
+/* The clocks of the leaders differ, and many entries have the same time. */
+static uint64_t next_time(struct world *world)
+{
+    return 300 * (world->last + random_below(&world->random, 8));
+}
+
+static void record_time(struct world *world, const struct entry *entry)
+{
+    const struct entry *before = entry - 1;
+    uint64_t floor_ms = world->times_ms[before->revision], time_ms = entry->record.time_ms;
+    bool is_behind = time_ms < floor_ms && before->revision > before->compacted;
+    if (entry->revision == before->revision)
+        return;
+    world->times_ms[entry->revision] = is_behind ? floor_ms : time_ms;
+    seen.clocks_behind += is_behind;
+}
+
 static void append(struct world *world, struct blob *payload /* takes; NULL: a no-op */)
 {
     struct model *model = &world->model;
     raft_index index = ++world->last;
     struct entry *entry = &world->log[index];
     entry->payload = payload;
-    entry->record = (struct record){ index, 1 + index / 100, RAFT_NOOP, 300 * index, { 0 } };
+    entry->record = (struct record){ index, 1 + index / 100, RAFT_NOOP, next_time(world), { 0 } };
     if (payload != NULL) {
         entry->record.kind = RAFT_DATA;
         entry->record.payload = blob_slice(payload);
@@ -90,6 +111,7 @@ static void append(struct world *world, struct blob *payload /* takes; NULL: a n
     entry->keys = model_count(model, model->revision);
     entry->leases = model->leases.n;
     entry->saved_results = model->n_saved;
+    record_time(world, entry);
 }
 
 /* There are few idempotency keys, so some are used for another request. */
@@ -194,6 +216,23 @@ static void read_something(struct world *world, struct replica *replica)
     else
         begin_read(world, replica, slot,
                    read_random(&world->random, &world->model, sm, statemachine_revision(sm)));
+}
+
+/* Takes one step, or all; begins another history if the last has ended. */
+static void read_history(struct world *world, struct replica *replica, bool completely)
+{
+    struct checked_history *history = &replica->history;
+    struct statemachine *sm = replica->sm;
+    if (statemachine_applied(sm) < replica->history_applied)
+        return;
+    replica->history_applied = statemachine_applied(sm);
+    if (history->query.limit == 0)
+        *history = history_random(&world->random, &world->model);
+    seen.histories_compacted +=
+        history->page.n > 0 && history->page.oldest.revision < statemachine_compacted(sm);
+    while (history_step(history, &world->model, world->times_ms, sm, budget(world, replica)) &&
+           completely)
+        ;
 }
 
 /* As the node that serves the request does, but in a slot that may take its time. */
@@ -383,6 +422,10 @@ static void act_between_parts(struct world *world, struct replica *replica)
         advance_sweep(world, replica, false);
     if (!replica->in_entry || one_in(world, 2))
         read_something(world, replica);
+    if (one_in(world, 8))
+        read_history(world, replica, one_in(world, 8));
+    if (one_in(world, 8))
+        check_times(&world->random, world->times_ms, replica->sm);
     if (one_in(world, 500))
         EXPECT_EQ(statemachine_verify(replica->sm), OK);
     if (one_in(world, 100))
@@ -439,6 +482,7 @@ static void settle(struct world *world)
         for (int i = 0; i < READS; i++)
             while (replica->reads[i].read.type != READ_NONE)
                 continue_read(world, replica, &replica->reads[i]);
+        read_history(world, replica, true);
         flush_all(replica);
         check_counters(world, replica);
         check_leases(world, replica);
@@ -541,6 +585,7 @@ static void run_seeds(enum kind kind, bool tiny_budgets, uint64_t share)
     if (n < 8 * share)
         return;
     EXPECT(seen.seals_in_entry > 0 && seen.loads_in_entry > 0 && seen.other_entries > 0);
+    EXPECT(seen.clocks_behind > 0 && seen.histories_compacted > 0);
     EXPECT(seen.seals_in_sweep > 0 && seen.loads_in_sweep > 0);
     EXPECT(seen.installs > 0 && seen.reads_across_loads > 0 && seen.reads_compacted > 0);
     EXPECT(seen.reads_in_entry > 0 && seen.reads_ahead > 0 && seen.reads_deferred > 0);

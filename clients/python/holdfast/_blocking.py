@@ -131,6 +131,8 @@ class Client(BaseClient):
     add = _blocking(AsyncClient.add)
     list = _blocking(AsyncClient.list)
     count = _blocking(AsyncClient.count)
+    history = _blocking(AsyncClient.history)
+    compact = _blocking(AsyncClient.compact)
     batch = _blocking(AsyncClient.batch)
     txn = _blocking(AsyncClient.txn)
     request = _blocking(AsyncClient.request)

@@ -12,8 +12,8 @@ from ._errors import Error
 from ._io import AsyncIo, Io
 from ._lease import AsyncLease, AsyncLock
 from ._nodes import Nodes
-from ._values import (Consistency, Data, Item, Json, Listing, TxnResult, duration, read_item,
-                      read_txn, to_bytes)
+from ._values import (Consistency, Data, Item, Json, Listing, PastChange, TxnResult, When, duration,
+                      read_item, read_past_change, read_txn, to_bytes, when_text)
 from ._watch import AsyncWatch
 
 _PAGE_KEYS_MAX = 1000
@@ -78,12 +78,12 @@ class AsyncClient(BaseClient):
     async def __aexit__(self, *_: object) -> None:
         self.close()
 
-    async def get(self, key: Data, *, revision: int | None = None,
+    async def get(self, key: Data, *, revision: int | None = None, at: When | None = None,
                   consistency: Consistency | None = None, min_revision: int | None = None,
                   max_stale: float | None = None) -> Item | None:
-        """The key as it is, or as it was at `revision`; None if it is absent."""
+        """The key as it is, or as it was at `revision` or `at`; None if it is absent."""
         query = {"key": to_bytes(key), "revision": revision, "consistency": consistency,
-                 "min_revision": min_revision, "max_stale": duration(max_stale)}
+                 "min_revision": min_revision, "max_stale": duration(max_stale), "at": when_text(at)}
         try:
             return read_item(await self._caller.call(Request("GET", "/kv", query)))
         except Error as error:
@@ -124,12 +124,12 @@ class AsyncClient(BaseClient):
 
     async def list(self, prefix: Data | None = None, *, start: Data | None = None,
                    end: Data | None = None, limit: int | None = None, reverse: bool = False,
-                   keys_only: bool = False, revision: int | None = None,
+                   keys_only: bool = False, revision: int | None = None, at: When | None = None,
                    consistency: Consistency | None = None) -> Listing:
         """The keys of a range at one revision, from as many pages as it takes."""
         query: Json = {"prefix": prefix, "start": start, "end": end, "keys_only": keys_only,
                        "order": "desc" if reverse else None, "revision": revision,
-                       "consistency": consistency}
+                       "at": when_text(at), "consistency": consistency}
         items = Listing(more=True)
         while items.more and len(items) != limit:
             if limit is not None:
@@ -144,6 +144,25 @@ class AsyncClient(BaseClient):
         """The number of keys under a prefix."""
         request = Request("GET", "/kv", {"prefix": prefix, "count_only": True})
         return int((await self._caller.call(request))["count"])
+
+    async def history(self, key: Data | None = None, *, prefix: Data | None = None,
+                      limit: int | None = None, keys_only: bool = False) -> Sequence[PastChange]:
+        """The changes of a key or a prefix, newest first, from as many pages as it takes."""
+        query: Json = {"key": key, "prefix": prefix, "keys_only": keys_only}
+        changes: list[PastChange] = []
+        more = True
+        while more and len(changes) != limit:
+            if limit is not None:
+                query["limit"] = min(limit - len(changes), _PAGE_KEYS_MAX)
+            page = await self._caller.call(Request("GET", "/history", query))
+            changes.extend(map(read_past_change, page["changes"]))
+            more, query["cursor"] = page["more"], page.get("cursor")
+        return changes
+
+    async def compact(self, to: When, *, dry_run: bool = False) -> int:
+        """Forgets what was replaced or deleted up to then. Returns the oldest revision left."""
+        body = {"to": when_text(to), "dry_run": dry_run}
+        return int((await self._caller.call(Request("POST", "/compact", {}, body)))["to"])
 
     async def batch(self, operations: Iterable[Json], *,
                     idempotency_key: str | None = None) -> TxnResult:

@@ -4,11 +4,13 @@ from __future__ import annotations
 import base64
 import math
 from dataclasses import dataclass
+from datetime import datetime, timedelta, timezone
 from typing import Any, Iterable, Literal, Union
 
 Json = dict[str, Any]
 Data = Union[str, bytes]
 Consistency = Literal["linearizable", "lease", "stale"]
+When = Union[int, str, datetime, timedelta]  # a revision; "15m" or "now"; a time; an age
 
 
 def to_bytes(data: Data) -> bytes:
@@ -33,6 +35,14 @@ def member(name: str, data: Data) -> Json:
 
 def duration(seconds: float | None) -> str | None:
     return None if seconds is None else f"{math.ceil(seconds * 1000)}ms"
+
+
+def when_text(when: When | None) -> str | None:
+    if isinstance(when, datetime):  # without a zone, it is local time
+        return when.astimezone(timezone.utc).isoformat()
+    if isinstance(when, timedelta):
+        return duration(when.total_seconds())
+    return None if when is None else str(when)
 
 
 def _bytes(json: Json, name: str) -> bytes | None:
@@ -85,6 +95,20 @@ class Event:
 
 
 @dataclass(frozen=True)
+class PastChange:
+    """A put or a delete in the history. The value of a deleted key is empty."""
+    type: Literal["put", "delete"]
+    key: str
+    value: bytes
+    revision: int
+    time: datetime
+
+    @property
+    def text(self) -> str:
+        return self.value.decode()
+
+
+@dataclass(frozen=True)
 class Change:
     """All watched events of one revision; or, if `initial`, all keys that existed then."""
     revision: int
@@ -124,6 +148,11 @@ def read_event(json: Json, revision: int) -> Event:
     return Event(json["type"], _key(json), _bytes(json, "value") or b"",
                  json.get("revision", revision), json.get("create_revision", 0),
                  json.get("version", 0), _bytes(json, "previous"))
+
+
+def read_past_change(json: Json) -> PastChange:
+    return PastChange(json["type"], _key(json), _bytes(json, "value") or b"", json["revision"],
+                      datetime.fromisoformat(json["time"].replace("Z", "+00:00")))
 
 
 def _read_result(json: Json, revision: int) -> Result:

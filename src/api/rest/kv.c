@@ -59,22 +59,37 @@ static void fail_not_found(struct call *call)
 
 void kv_fail_read(struct call *call)
 {
+    const struct read_point *read = &call->op.read;
+    char seen[MOMENT_TEXT_MAX];
     struct problem problem;
-    if (call->op.err != ERR_COMPACTED) {
+    moment_text((struct moment){ read->seen_revision, read->seen_time_ms }, seen);
+    if (call->op.err == ERR_COMPACTED) {
+        problem_set(&problem, ERR_COMPACTED,
+                    call->parameters.given & PARAM_CURSOR
+                        ? "restart the list without a cursor"
+                        : "choose a later revision or time, or use a backup",
+                    "that revision is no longer retained; the oldest readable revision is %s",
+                    seen);
+        call_fail_with(call, &(struct failure){ .problem = &problem,
+                                                .outcome = OUTCOME_NOT_APPLIED,
+                                                .oldest_revision = read->seen_revision,
+                                                .oldest_time_ms = read->seen_time_ms });
+    } else if (call->op.err == ERR_OUT_OF_RANGE) {
+        call_reject(call, ERR_OUT_OF_RANGE, "an age needs a unit, as in 30s or 15m",
+                    "that revision does not exist yet; the latest revision is %s", seen);
+    } else {
         call_fail_op(call);
-        return;
     }
-    problem_set(&problem, ERR_COMPACTED,
-                "read a later revision, or restart the list without a cursor",
-                "that revision is no longer retained; the oldest readable revision is %llu",
-                (unsigned long long)call->op.read.seen_revision);
-    call_fail_compacted(call, &problem, call->op.read.seen_revision);
 }
 
 static void get_done(struct call *call)
 {
     if (call->op.err == OK)
         kv_reply_item(call);
+    else if (call->op.err == ERR_KEY_NOT_FOUND && (call->parameters.given & PARAM_AT))
+        call_reject(call, ERR_KEY_NOT_FOUND, "GET /history?key= shows when it existed",
+                    "there is no key %s at revision %llu", problem_quote(call->key).text,
+                    (unsigned long long)call->op.read.seen_revision);
     else if (call->op.err == ERR_KEY_NOT_FOUND)
         fail_not_found(call);
     else

@@ -1,5 +1,6 @@
 /* flags.c - reads the flags of a table, and prints them. */
 #include <holdfast/command_line.h>
+#include <holdfast/when.h>
 
 #include <string.h>
 
@@ -12,6 +13,12 @@ bool flag_text(const struct flag *flag, const char *text, void *at, char *why)
     (void)flag, (void)why;
     *(const char **)at = text;
     return true;
+}
+
+bool flag_when(const struct flag *flag, const char *text, void *at, char *why)
+{
+    struct when when;
+    return when_parse(slice_text(text), &when, why) && flag_text(flag, text, at, why);
 }
 
 bool flag_true(const struct flag *flag, const char *text, void *at, char *why)

@@ -36,6 +36,14 @@ static bool needs_identity(const struct op *op)
 
 /* ---- permission checks */
 
+static enum err authorize_key(const struct auth_rights *rights, struct slice key, char *why)
+{
+    if (auth_allows_key(rights, ACCESS_READ, key))
+        return OK;
+    auth_describe_key(ACCESS_READ, key, why);
+    return ERR_FORBIDDEN;
+}
+
 static enum err authorize_range(const struct auth_rights *rights, struct slice lower,
                                 struct slice upper, char *why)
 {
@@ -49,10 +57,13 @@ static enum err authorize_keys(const struct auth_rights *rights, const struct op
 {
     unsigned char buf[KEY_SIZE_MAX];
     struct slice lower, upper;
-    if (op->type == OP_GET && !auth_allows_key(rights, ACCESS_READ, op->get.key)) {
-        auth_describe_key(ACCESS_READ, op->get.key, why);
-        return ERR_FORBIDDEN;
-    }
+    if (op->type == OP_GET)
+        return authorize_key(rights, op->get.key, why);
+    if (op->type == OP_HISTORY && op->history.query.key.size > 0)
+        return authorize_key(rights, op->history.query.key, why);
+    if (op->type == OP_HISTORY)
+        return authorize_range(rights, op->history.query.prefix,
+                               slice_prefix_end(op->history.query.prefix, buf), why);
     if (op->type == OP_LIST) {
         list_query_range(&op->list.query, buf, &lower, &upper);
         return authorize_range(rights, lower, upper, why);

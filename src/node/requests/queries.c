@@ -14,11 +14,29 @@ enum {
 
 /* ---- keys */
 
+static void set_seen(struct read_point *read, struct moment moment)
+{
+    read->seen_revision = moment.revision;
+    read->seen_time_ms = moment.time_ms;
+}
+
+static enum err resolve(struct node *node, struct read_point *read)
+{
+    struct moment moment;
+    enum err err =
+        statemachine_resolve(node->sm, read->at, node->host.wall_ms(node->host.arg), &moment);
+    set_seen(read, moment);
+    return err;
+}
+
 static enum err choose_view(struct node *node, struct read_point *read)
 {
     if (read->view.revision != 0)
         return OK;
     read->seen_revision = read->revision != 0 ? read->revision : statemachine_revision(node->sm);
+    enum err err = read->revision == 0 && read->at.kind != WHEN_NOW ? resolve(node, read) : OK;
+    if (err != OK)
+        return err;
     read->view = (struct kv_position){ read->seen_revision + 1, read->sub };
     bool is_gone = !read->resumed && read->seen_revision < statemachine_compacted(node->sm);
     return is_gone ? ERR_COMPACTED : OK;
@@ -48,10 +66,23 @@ static bool read_keys(struct node *node, struct op *op, uint64_t *work, enum err
     *err = choose_view(node, &op->read);
     bool done = *err != OK || (op->type == OP_GET ? get : list)(node, op, work, err);
     if (*err == ERR_COMPACTED)
-        op->read.seen_revision = statemachine_compacted(node->sm);
+        set_seen(&op->read, statemachine_oldest(node->sm));
     else if (op->read.resumed || (!done && work != NULL))
         retention_hold(node, op->read.seen_revision);
     return done;
+}
+
+/* It holds no sweep back: what is compacted meanwhile is no longer part of the history. */
+static bool read_history(struct node *node, struct op *op, uint64_t *work, enum err *err)
+{
+    struct history_op *history = &op->history;
+    if (work == NULL)
+        return false;
+    if (history->page.before.revision == 0)
+        op->read.seen_revision =
+            op->read.revision != 0 ? op->read.revision : statemachine_revision(node->sm);
+    *err = statemachine_history(node->sm, &history->query, &history->page, work);
+    return *err != OK || history->page.complete;
 }
 
 static bool run_program(struct node *node, struct op *op, uint64_t *work, enum err *err)
@@ -139,6 +170,12 @@ bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err
     case OP_GET:
     case OP_LIST:
         return read_keys(node, op, work, err);
+    case OP_HISTORY:
+        return read_history(node, op, work, err);
+    case OP_RESOLVE:
+        op->resolve.oldest = statemachine_oldest(node->sm);
+        *err = resolve(node, &op->read);
+        return true;
     case OP_WRITE:
         return run_program(node, op, work, err);
     case OP_LEASE_GET:
@@ -158,5 +195,7 @@ size_t query_bytes(const struct op *op)
 {
     if (op->type == OP_WRITE)
         return op->write.run != NULL ? program_run_bytes(op->write.run) : 0;
+    if (op->type == OP_HISTORY)
+        return op->history.page.changes.size;
     return op->type == OP_LIST ? op->list.page.items.size : 0;
 }

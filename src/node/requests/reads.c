@@ -118,12 +118,20 @@ static void read_later(struct node *node)
 }
 
 /* Of the entries that a read has to see, the last may still be deleting many keys.  Only reads of
- * leases, the digest and backups have to wait for that. */
+ * leases, the history, the digest and backups have to wait for that. */
 static raft_index visible_index(const struct node *node, const struct op *op)
 {
     bool needs_all = op->type == OP_LEASE_GET || op->type == OP_LEASE_LIST ||
-                     (op->need.areas & AREA_BACKUP) != 0;
+                     op->type == OP_HISTORY || (op->need.areas & AREA_BACKUP) != 0;
     return needs_all ? statemachine_applied(node->sm) : statemachine_readable(node->sm);
+}
+
+/* A lease has no view.  The history lacks a revision that is visible, but still deleting keys. */
+static bool waits_for_unfinished_entry(const struct node *node, const struct op *op)
+{
+    if (op->type == OP_HISTORY)
+        return statemachine_readable(node->sm) > statemachine_applied(node->sm);
+    return op->type == OP_LEASE_GET && statemachine_is_applying(node->sm);
 }
 
 static bool has_large_result(const struct op *op)
@@ -165,7 +173,7 @@ static void serve(struct node *node, struct op *op)
         done(node, op, err, 0);
         return;
     }
-    if (op->type == OP_LEASE_GET && statemachine_is_applying(node->sm)) { /* it has no view */
+    if (waits_for_unfinished_entry(node, op)) {
         op->read.stage = READ_STATE;
         op->read.index = statemachine_applied(node->sm) + 1;
         TAILQ_INSERT_TAIL(&node->reads->applying, op, link);

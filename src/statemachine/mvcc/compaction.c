@@ -40,17 +40,20 @@ static enum err offset_after(struct mvcc *mvcc, uint64_t revision, uint64_t *off
 
 enum err mvcc_compact(struct mvcc *mvcc, uint64_t revision)
 {
-    uint64_t offset;
+    uint64_t offset, time_ms = 0;
     if (revision > mvcc->revision)
         return ERR_OUT_OF_RANGE;
     if (mvcc->compacted > 0 && revision <= mvcc->compacted)
         return ERR_COMPACTED;
     enum err err = offset_after(mvcc, revision, &offset);
+    if (err == OK && revision > 0)
+        err = mvcc_revision_time(mvcc, revision, &time_ms);
     if (err != OK)
         return err;
     mvcc->unswept_bytes += offset - mvcc->compacted_offset;
     mvcc->compacted = revision;
     mvcc->compacted_offset = offset;
+    mvcc->compacted_ms = time_ms;
     return OK;
 }
 

@@ -28,9 +28,10 @@ struct mvcc {
     uint32_t sub;             /* its changes so far */
     uint64_t keys, key_bytes; /* live keys, and the sum of their sizes */
     uint64_t offset;          /* change_row_weight of all changes ever made */
-    uint64_t time_ms;         /* of its entry */
+    uint64_t time_ms;         /* that its changes get: see mvcc_set_time */
     uint64_t revision;        /* the last finished one */
     uint64_t compacted, compacted_offset; /* `offset` at the end of that revision */
+    uint64_t revision_ms, compacted_ms;   /* the times of `revision` and of `compacted` */
 
     /* Local: no answer depends on these. */
     struct kv_position last_delete; /* later views need not look at TABLE_DELETED */
@@ -88,6 +89,14 @@ MUST_CHECK enum err mvcc_find(struct mvcc *mvcc, struct kv_position view, struct
 /* The same, from a change of the key that the view does not include. */
 MUST_CHECK enum err mvcc_find_before(struct mvcc *mvcc, struct kv_position view, struct slice key,
                                      struct kv_position from, struct version *out, uint64_t *work);
+/* The key's last change in the view, be it a put or a delete; revision 0: none is known.  A delete
+ * before the horizon may have been swept.  Ignores what is doomed. */
+struct change_link {
+    struct kv_position at;
+    bool is_put;
+};
+MUST_CHECK enum err mvcc_find_link(struct mvcc *mvcc, struct kv_position view, struct slice key,
+                                   struct change_link *out, uint64_t *work);
 MUST_CHECK enum err mvcc_read_value(struct mvcc *mvcc, struct slice key, struct version *version,
                                     uint64_t *work);
 /* A change that must be there, and must be one of `key` unless that is empty. */
@@ -115,6 +124,17 @@ void list_result_end_with_more(struct list_result *result);
 
 MUST_CHECK enum err mvcc_changes(struct mvcc *mvcc, const struct changes_query *query,
                                  struct kv_position *at, struct kv_page *out, uint64_t *work);
+
+/* ---- history.c, times.c: see the functions of these names in statemachine.h */
+
+MUST_CHECK enum err mvcc_history(struct mvcc *mvcc, const struct history_query *query,
+                                 struct history_result *result, uint64_t *work);
+struct moment mvcc_oldest(const struct mvcc *mvcc);
+MUST_CHECK enum err mvcc_revision_time(struct mvcc *mvcc, uint64_t revision, uint64_t *time_ms);
+MUST_CHECK enum err mvcc_resolve(struct mvcc *mvcc, struct when when, uint64_t now_ms,
+                                 struct moment *out);
+/* Due before an entry changes keys. */
+void mvcc_set_time(struct mvcc *mvcc, uint64_t entry_ms);
 
 /* ---- updates.c: the unfinished revision.  `before` is the key's latest version, or NULL. */
 

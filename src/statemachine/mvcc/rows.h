@@ -34,7 +34,7 @@ struct change_row {
     uint64_t create_revision, version, lease; /* all 0: it is a delete, a tombstone */
     struct kv_position previous; /* the key's change before this; revision 0: none is known */
     bool replaces;               /* that change is not a tombstone */
-    uint64_t time_ms;            /* when the leader proposed the entry */
+    uint64_t time_ms;            /* of its revision (times.c) */
     uint64_t offset;             /* change_row_weight of all earlier changes */
 };
 

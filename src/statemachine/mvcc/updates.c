@@ -172,6 +172,8 @@ void mvcc_doom_lease(struct mvcc *mvcc, uint64_t lease)
 
 void mvcc_commit(struct mvcc *mvcc)
 {
+    if (mvcc->sub > 0)
+        mvcc->revision_ms = mvcc->time_ms;
     mvcc->revision += mvcc->sub > 0;
     mvcc->sub = 0;
     mvcc->doomed_lease = 0;

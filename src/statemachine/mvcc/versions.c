@@ -94,21 +94,52 @@ static enum err take_shortcut(struct mvcc *mvcc, struct kv_position view, struct
     return err;
 }
 
+/* Moves *link back until the view includes it. */
+static enum err rewind_link(struct mvcc *mvcc, struct kv_position view, struct slice key,
+                            struct change_link *link, uint64_t *work)
+{
+    for (int steps = 0; !kv_position_before(link->at, view); steps++) {
+        struct change_row change;
+        enum err err = OK;
+        if (steps == STEPS_BEFORE_SHORTCUT)
+            err = take_shortcut(mvcc, view, key, &link->at, work);
+        if (err == OK)
+            err = mvcc_read_change(mvcc, link->at, key, &change, work);
+        if (err != OK)
+            return err;
+        *link = (struct change_link){ change.previous, change.replaces };
+    }
+    return OK;
+}
+
+enum err mvcc_find_link(struct mvcc *mvcc, struct kv_position view, struct slice key,
+                        struct change_link *out, uint64_t *work)
+{
+    struct index_row latest;
+    struct slice row;
+    *out = (struct change_link){ 0 };
+    work_spend(work, 2 * (WORK_LOOKUP + key_extra_work(key)));
+    enum err err = tables_get(&mvcc->tables, TABLE_KEYS, key, &row);
+    bool is_live = err == OK;
+    if (err == ERR_NOT_FOUND)
+        err = tables_get(&mvcc->tables, TABLE_DELETED, key, &row);
+    if (err != OK)
+        return err == ERR_NOT_FOUND ? OK : err;
+    if (!(is_live ? index_row_decode(row, &latest) : position_decode(row, &latest.at)))
+        return ERR_CORRUPT;
+    *out = (struct change_link){ latest.at, is_live };
+    return rewind_link(mvcc, view, key, out, work);
+}
+
 enum err mvcc_find_before(struct mvcc *mvcc, struct kv_position view, struct slice key,
                           struct kv_position from, struct version *out, uint64_t *work)
 {
-    struct change_row change = { .previous = from };
-    enum err err = OK;
-    for (int steps = 0; err == OK && !kv_position_before(change.previous, view); steps++) {
-        struct kv_position at = change.previous;
-        if (steps == STEPS_BEFORE_SHORTCUT)
-            err = take_shortcut(mvcc, view, key, &at, work);
-        if (err == OK)
-            err = mvcc_read_change(mvcc, at, key, &change, work);
-    }
-    if (err != OK || !change.replaces) /* a tombstone there may have been swept */
+    struct change_link link = { .at = from };
+    struct change_row change;
+    enum err err = rewind_link(mvcc, view, key, &link, work);
+    if (err != OK || !link.is_put) /* a tombstone there may have been swept */
         return err != OK ? err : ERR_KEY_NOT_FOUND;
-    err = mvcc_read_change(mvcc, change.previous, key, &change, work);
+    err = mvcc_read_change(mvcc, link.at, key, &change, work);
     if (err != OK)
         return err;
     *out = version_of(&change);

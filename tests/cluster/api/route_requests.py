@@ -71,6 +71,8 @@ REST = {
     "watch": [long_poll, lambda f: {"query": {"key": f.key(), "initial": "1", "heartbeat": "1s"}},
               lambda f: {"query": {"start": "a", "end": "z"},
                          "headers": {"Accept": "text/event-stream", "Last-Event-ID": f.revision()}}],
+    "history": [lambda f: {"query": {"key": f.key()}}, lambda f: {"query": {"prefix": f.key(), "limit": 1}}],
+    "compact": [lambda f: body(to="now", dry_run=True)],
     "listLeases": [plain],
     "grantLease": [lambda f: repeatable(body(ttl="1s"))],
     "getLease": [lambda f: {"path": {"lease": f.lease}}],

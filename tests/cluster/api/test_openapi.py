@@ -97,6 +97,12 @@ class OpenApi(SharedCluster):
             for _ in range(3):
                 line.validate(watch.line())
         call("deleteKeys", prefix="b")
+        call("getKey", key="a", at=str(revision))
+        call("history", prefix="", cursor=call("history", prefix="", limit=2)["cursor"])
+        call("compact", {"to": "2h", "dry_run": True})
+        call("compact", {"to": revision})
+        call("history", key="a", keys_only=True)
+        call("listKeys", status=410, at="2020-01-01T00:00:00Z")
 
     def use_leases(self, call):
         lease = call("grantLease", {"ttl": "1h"}, 201)["lease"]

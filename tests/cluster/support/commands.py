@@ -1,5 +1,6 @@
 """Runs commands of the holdfast program."""
 import os
+import pty
 import subprocess
 
 from support.cluster import PATIENCE, PROGRAM
@@ -16,6 +17,23 @@ def failed_start(*flags, environment=None, preexec=None):
 def run(*words, **more):
     return subprocess.run([PROGRAM, *words], capture_output=True, text=True,
                           timeout=120 * PATIENCE, **more)
+
+
+def run_on_terminal(*words, typed="", **more):
+    """Returns the exit status, and the screen with the echo of what was typed.  The output must be short."""
+    ours, theirs = pty.openpty()
+    try:
+        os.write(ours, typed.encode())
+        status = subprocess.call([PROGRAM, *words], stdin=theirs, stdout=theirs, stderr=theirs,
+                                 timeout=120 * PATIENCE, **more)
+        os.write(theirs, b"\0")
+        screen = b""
+        while not screen.endswith(b"\0"):
+            screen += os.read(ours, 4096)
+        return status, screen[:-1].decode().replace("\r\n", "\n")
+    finally:
+        os.close(ours)
+        os.close(theirs)
 
 
 def doctor_problems(node):

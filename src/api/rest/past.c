@@ -1,0 +1,211 @@
+/* past.c - GET /history and POST /compact, and what the routes that take a WHEN share. */
+#include "../handlers.h"
+
+#include "cursor.h"
+#include "json_reader.h"
+
+#include <holdfast/text.h>
+
+#include <inttypes.h>
+
+/* ---- WHEN */
+
+bool past_read_when(const struct json_value *value, const char *name, struct when *out,
+                    struct problem *problem)
+{
+    struct json_value read;
+    char why[WHY_MAX], digits[24];
+    if (value->present && json_read_any(value->any, JSON_COUNT, "", &read, problem)) {
+        snprintf(digits, sizeof digits, "%" PRIu64, read.count);
+        read.text = slice_text(digits);
+    } else if (!value->present || !json_read_any(value->any, JSON_STRING, "", &read, problem)) {
+        return problem_set(problem, ERR_BAD_REQUEST, "",
+                           "member \"%s\" must be a revision, a time, an age or \"now\"", name);
+    }
+    return when_parse(read.text, out, why) ||
+           problem_set(problem, ERR_BAD_REQUEST, "", "member \"%s\": %s", name, why);
+}
+
+void past_write_time(struct json *out, const char *name, uint64_t time_ms)
+{
+    char text[TEXT_TIME_MAX];
+    if (time_ms == 0)
+        return;
+    text_time(time_ms, text);
+    json_text(out, name, text);
+}
+
+/* ---- GET /history.  Its cursor is that of a list, with a position in place of the last key. */
+
+enum {
+    POSITION_BYTES = 8 + 4,
+    EXAMINED_BYTES_MAX = 16 * 1024 * 1024, /* for one page of a prefix */
+};
+
+static uint64_t history_digest(const struct call *call)
+{
+    const struct list_query query = { .prefix = call->parameters.prefix,
+                                      .start = call->parameters.key };
+    return cursor_digest(~call->worker->api->identity.cluster, &query);
+}
+
+static void write_cursor(struct json *out, const struct call *call)
+{
+    unsigned char position[POSITION_BYTES];
+    char text[CURSOR_TEXT_MAX];
+    little_endian_put(position, call->op.history.page.before.revision, 8);
+    little_endian_put(position + 8, call->op.history.page.before.sub, 4);
+    size_t size = cursor_encode(history_digest(call), call->op.read.seen_revision,
+                                slice_of(position, sizeof position), text);
+    json_string(out, "cursor", slice_of(text, size));
+}
+
+static bool read_cursor(const struct call *call, uint64_t *revision, struct kv_position *before,
+                        struct problem *problem)
+{
+    unsigned char bytes[KEY_SIZE_MAX];
+    struct slice position;
+    if (!cursor_decode(history_digest(call), call->parameters.cursor, bytes, &position, revision,
+                       problem))
+        return false;
+    if (position.size != POSITION_BYTES)
+        return problem_set(problem, ERR_BAD_REQUEST, "",
+                           "parameter \"cursor\" must come from the previous page");
+    *before = (struct kv_position){ little_endian_get(bytes, 8),
+                                    (uint32_t)little_endian_get(bytes + 8, 4) };
+    return true;
+}
+
+static void write_change(struct json *out, const struct kv_change *change, uint64_t time_ms,
+                         bool with_value)
+{
+    char time[TEXT_TIME_MAX];
+    text_time(time_ms, time);
+    json_open(out, NULL, '{');
+    json_u64(out, "revision", change->item.revision);
+    json_text(out, "time", time);
+    json_text(out, "type", change->deleted ? "delete" : "put");
+    json_bytes(out, "key", change->item.key);
+    if (!change->deleted) {
+        if (with_value)
+            json_bytes(out, "value", change->item.value);
+        json_u64(out, "create_revision", change->item.create_revision);
+        json_u64(out, "version", change->item.version);
+    }
+    json_close(out, '}');
+}
+
+static void on_history(struct call *call)
+{
+    const struct history_result *page = &call->op.history.page;
+    struct kv_change change;
+    struct json out;
+    if (call_op_failed(call))
+        return;
+    json_init_object(&out);
+    json_open(&out, "changes", '[');
+    for (size_t at = 0, i = 0; kv_page_next_change(&page->changes, &at, &change); i++)
+        write_change(&out, &change, page->times_ms[i], !call->parameters.keys_only);
+    json_close(&out, ']');
+    json_u64(&out, "count", page->n);
+    json_bool(&out, "more", page->more);
+    if (page->more)
+        write_cursor(&out, call);
+    json_u64(&out, "revision", call->op.read.seen_revision);
+    json_u64(&out, "oldest_revision", page->oldest.revision);
+    past_write_time(&out, "oldest_time", page->oldest.time_ms);
+    call_reply_object(call, 200, &out);
+}
+
+void history_get(struct call *call)
+{
+    const struct parameters *parameters = &call->parameters;
+    uint32_t given = parameters->given & (PARAM_KEY | PARAM_PREFIX);
+    struct history_query query = { .key = parameters->key,
+                                   .prefix = parameters->prefix,
+                                   .keys_only = parameters->keys_only,
+                                   .limit = parameters->limit,
+                                   .examined_max = EXAMINED_BYTES_MAX };
+    uint64_t revision = 0;
+    struct problem problem;
+    if (given != PARAM_KEY && given != PARAM_PREFIX) {
+        call_reject(call, ERR_BAD_REQUEST,
+                    "GET /history?key=hello shows one key, GET /history?prefix=app/ all keys with "
+                    "that prefix, GET /history?prefix= all keys",
+                    "the history needs either a key or a prefix");
+    } else if ((parameters->given & PARAM_CURSOR) &&
+               !read_cursor(call, &revision, &query.before, &problem)) {
+        call_fail(call, &problem);
+    } else {
+        call_prepare(call, OP_HISTORY)->history.query = query;
+        call->op.read.revision = revision;
+        call_submit_op(call, on_history);
+    }
+}
+
+/* ---- POST /compact.  What is compacted already is no error, so a retry is safe. */
+
+struct compaction {
+    bool dry_run;
+    struct moment to;
+    uint64_t revisions; /* that can no longer be read */
+};
+
+static void reply_compaction(struct call *call)
+{
+    const struct compaction *compaction = call->ctx;
+    const struct command_result *result = op_write_result(&call->op);
+    struct json out;
+    json_init_object(&out);
+    json_u64(&out, "revision", result != NULL ? result->revision : call->node.revision);
+    json_u64(&out, "to", compaction->to.revision);
+    past_write_time(&out, "time", compaction->to.time_ms);
+    json_u64(&out, "compacted", compaction->revisions);
+    call_reply_object(call, 200, &out);
+}
+
+static void on_compacted(struct call *call)
+{
+    if (call->op.err == ERR_COMPACTED || !call_op_failed(call))
+        reply_compaction(call);
+}
+
+static void on_resolved(struct call *call)
+{
+    struct compaction *compaction = call->ctx;
+    const struct resolve_op *resolve = &call->op.resolve;
+    if (call->op.err != OK && call->op.err != ERR_COMPACTED) {
+        kv_fail_read(call);
+        return;
+    }
+    compaction->to = (struct moment){ call->op.read.seen_revision, call->op.read.seen_time_ms };
+    compaction->revisions = compaction->to.revision - resolve->oldest.revision;
+    if (compaction->dry_run || compaction->revisions == 0)
+        reply_compaction(call);
+    else
+        call_write(call, command_encode_compact(compaction->to.revision), on_compacted);
+}
+
+void compact_post(struct call *call)
+{
+    enum { TO, DRY_RUN, MEMBERS };
+    static const struct json_member_spec specs[MEMBERS] = { { "to", JSON_ANY },
+                                                            { "dry_run", JSON_BOOL } };
+    struct json_value values[MEMBERS];
+    struct problem problem;
+    struct when to;
+    struct cJSON *tree = json_parse(http_request_body(call->http), &problem);
+    bool good = tree != NULL && json_read_object(tree, specs, MEMBERS, "", values, &problem) &&
+                past_read_when(&values[TO], "to", &to, &problem);
+    json_free(tree);
+    if (!good) {
+        if (problem.hint[0] == '\0')
+            snprintf(problem.hint, sizeof problem.hint,
+                     "curl http://localhost:8001/compact -d '{\"to\":\"2h\",\"dry_run\":true}'");
+        call_fail(call, &problem);
+        return;
+    }
+    struct compaction *compaction = call->ctx = memory_new(sizeof *compaction);
+    compaction->dry_run = values[DRY_RUN].present && values[DRY_RUN].count != 0;
+    call_resolve(call, to, on_resolved);
+}

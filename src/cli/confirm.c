@@ -1,0 +1,49 @@
+/* confirm.c - shows what a command would do, and asks before it does it. */
+#include "session.h"
+
+#include <holdfast/blob.h>
+
+#include <stdlib.h>
+#include <strings.h>
+#include <unistd.h>
+
+static bool is_agreed(struct session *session)
+{
+    static const char question[] = "Continue? [y/N] ";
+    char typed[64], *line = NULL;
+    if (session->interactive) {
+        line = session->next_line(session, question);
+    } else {
+        fputs(question, stderr);
+        if (fgets(typed, sizeof typed, stdin) != NULL)
+            line = memory_strdup(typed);
+    }
+    if (line == NULL)
+        return false;
+    line[strcspn(line, "\r\n")] = '\0';
+    bool agreed = strcasecmp(line, "y") == 0 || strcasecmp(line, "yes") == 0;
+    free(line);
+    return agreed;
+}
+
+int client_confirm(struct session *session, const struct client_flags *flags,
+                   const struct holdfast_result *preview, const char *text)
+{
+    bool asks = !flags->dry_run && !flags->yes;
+    client_note(session, preview);
+    if (flags->json && flags->dry_run)
+        client_print_json(preview);
+    else if (asks && !isatty(STDOUT_FILENO)) /* it belongs with the question */
+        fprintf(stderr, "%s\n", text);
+    else if (asks || !flags->json)
+        puts(text);
+    fflush(stdout);
+    if (!asks)
+        return flags->dry_run ? COMMAND_OK : COMMAND_CONTINUE;
+    if (!isatty(STDIN_FILENO))
+        return usage_error("nothing was changed: there is no terminal to ask on; add --yes");
+    if (is_agreed(session))
+        return COMMAND_CONTINUE;
+    fputs("holdfast: nothing was changed\n", stderr);
+    return COMMAND_NOT_FOUND;
+}

@@ -1,0 +1,144 @@
+/* history.c - the changes of a key or a prefix, newest first.
+ *
+ * The history is what reads can still see: the changes after the compaction revision, and the
+ * versions that were current at it.  So it does not depend on the sweep.  One key's history follows
+ * its links.  That of a prefix walks backward over all changes, and ends a page early if few of
+ * them match. */
+#include "mvcc.h"
+
+#include <stdlib.h>
+
+enum { WORK_CHANGE = 4 }; /* to step to a change and decode it */
+
+struct reading {
+    struct mvcc *mvcc;
+    const struct history_query *query;
+    struct history_result *result;
+    uint64_t *work;
+};
+
+void history_result_clear(struct history_result *result)
+{
+    kv_page_clear(&result->changes);
+    free(result->times_ms);
+    *result = (struct history_result){ 0 };
+}
+
+/* Completes the page instead, if it is full. */
+static void add_change(struct reading *reading, const struct change_row *row)
+{
+    const struct history_query *query = reading->query;
+    struct history_result *result = reading->result;
+    const struct version version = version_of(row);
+    const struct kv_change change = { .item = version_item(row->key, &version, !query->keys_only),
+                                      .deleted = row->version == 0 };
+    size_t size = KV_ITEM_OVERHEAD + change.item.key.size + change.item.value.size;
+    if (result->n == query->limit ||
+        (result->n > 0 && result->changes.size + size > PAGE_BYTES_MAX)) {
+        result->complete = result->more = true;
+        return;
+    }
+    if (result->times_ms == NULL)
+        result->times_ms = memory_new_array(query->limit, sizeof *result->times_ms);
+    kv_page_add_change(&result->changes, &change);
+    result->times_ms[result->n++] = row->time_ms;
+    result->before = row->at;
+}
+
+/* ---- one key */
+
+static enum err follow_links(struct reading *reading)
+{
+    struct mvcc *mvcc = reading->mvcc;
+    struct history_result *result = reading->result;
+    struct kv_position oldest = kv_view_at(mvcc->compacted);
+    struct kv_position view = kv_position_before(result->before, oldest) ? oldest : result->before;
+    struct change_link link;
+    enum err err = mvcc_find_link(mvcc, view, reading->query->key, &link, reading->work);
+    while (err == OK && (link.is_put || link.at.revision > mvcc->compacted) &&
+           kv_position_before(link.at, result->before)) {
+        struct change_row row;
+        err = mvcc_read_change(mvcc, link.at, reading->query->key, &row, reading->work);
+        if (err != OK)
+            return err;
+        add_change(reading, &row);
+        if (row.at.revision <= mvcc->compacted || result->complete)
+            break;
+        if (*reading->work == 0)
+            return OK;
+        link = (struct change_link){ row.previous, row.replaces };
+    }
+    result->complete = true;
+    return err;
+}
+
+/* ---- a prefix */
+
+static enum err visit(struct reading *reading, const struct walk *walk)
+{
+    struct mvcc *mvcc = reading->mvcc;
+    struct change_row row;
+    struct version current;
+    if (!change_row_decode(walk->key, walk->row, &row))
+        return ERR_CORRUPT;
+    work_spend(reading->work, WORK_CHANGE + walk->row.size / WORK_READ_BYTES);
+    reading->result->examined_bytes += change_row_weight(&row);
+    if (!slice_has_prefix(row.key, reading->query->prefix))
+        return OK;
+    if (row.at.revision <= mvcc->compacted) {
+        enum err err =
+            mvcc_find(mvcc, kv_view_at(mvcc->compacted), row.key, &current, reading->work);
+        if (err != OK || kv_position_before(row.at, current.row.at))
+            return err == ERR_KEY_NOT_FOUND ? OK : err;
+    }
+    add_change(reading, &row);
+    return OK;
+}
+
+static enum err read_walked(struct reading *reading, struct walk *walk)
+{
+    struct history_result *result = reading->result;
+    while (!walk->ended) {
+        if (result->examined_bytes >= reading->query->examined_max) {
+            result->complete = result->more = true;
+            return OK;
+        }
+        work_spend(reading->work, 1);
+        enum err err = walk->is_tombstone ? OK : visit(reading, walk);
+        if (err != OK || result->complete)
+            return err;
+        if (!position_decode(walk->key, &result->before))
+            return ERR_CORRUPT;
+        if (*reading->work == 0 || (err = walk_next(walk)) != OK)
+            return err;
+    }
+    result->complete = true;
+    return OK;
+}
+
+static enum err scan(struct reading *reading)
+{
+    unsigned char upper[POSITION_SIZE];
+    const struct walk_range range = { .upper = position_encode(reading->result->before, upper),
+                                      .backward = true };
+    struct walk walk;
+    work_spend(reading->work, WORK_LOOKUP);
+    enum err err = walk_open(&walk, &reading->mvcc->tables, TABLE_REVISIONS, &range);
+    if (err == OK)
+        err = read_walked(reading, &walk);
+    walk_close(&walk);
+    return err;
+}
+
+enum err mvcc_history(struct mvcc *mvcc, const struct history_query *query,
+                      struct history_result *result, uint64_t *work)
+{
+    struct reading reading = { mvcc, query, result, work };
+    struct kv_position end = kv_view_at(mvcc->revision);
+    if (result->before.revision == 0) {
+        bool continues = query->before.revision != 0 && kv_position_before(query->before, end);
+        result->before = continues ? query->before : end;
+    }
+    result->oldest = mvcc_oldest(mvcc);
+    return query->key.size > 0 ? follow_links(&reading) : scan(&reading);
+}

@@ -1,0 +1,66 @@
+/* times.c - the time of a revision, and the revision at a time.
+ *
+ * Each change holds the time of its revision.  That is the time stamp of its entry, but never
+ * earlier than the revision before it, so a binary search finds a time whatever the clocks did. */
+#include "mvcc.h"
+
+/* A revision that is compacted sets no floor.  So compacting everything recovers from a leader
+ * whose clock was far ahead. */
+void mvcc_set_time(struct mvcc *mvcc, uint64_t entry_ms)
+{
+    uint64_t floor_ms = mvcc->revision > mvcc->compacted ? mvcc->revision_ms : 0;
+    mvcc->time_ms = entry_ms > floor_ms ? entry_ms : floor_ms;
+}
+
+struct moment mvcc_oldest(const struct mvcc *mvcc)
+{
+    return (struct moment){ mvcc->compacted > 0 ? mvcc->compacted : 1, mvcc->compacted_ms };
+}
+
+enum err mvcc_revision_time(struct mvcc *mvcc, uint64_t revision, uint64_t *time_ms)
+{
+    const struct moment oldest = mvcc_oldest(mvcc);
+    struct change_row change;
+    *time_ms = oldest.time_ms;
+    if (revision <= oldest.revision)
+        return revision == oldest.revision ? OK : ERR_COMPACTED;
+    if (revision > mvcc_readable_revision(mvcc))
+        return ERR_OUT_OF_RANGE;
+    enum err err = mvcc_read_change(mvcc, (struct kv_position){ revision, 0 }, NO_ROW, &change,
+                                    &(uint64_t){ 0 });
+    if (err == OK)
+        *time_ms = change.time_ms;
+    return err;
+}
+
+/* *found begins as the oldest moment. */
+static enum err find_time(struct mvcc *mvcc, uint64_t time_ms, struct moment *found)
+{
+    for (uint64_t high = mvcc_readable_revision(mvcc); found->revision < high;) {
+        struct moment middle = { .revision = high - (high - found->revision) / 2 };
+        enum err err = mvcc_revision_time(mvcc, middle.revision, &middle.time_ms);
+        if (err != OK)
+            return err;
+        if (middle.time_ms <= time_ms)
+            *found = middle;
+        else
+            high = middle.revision - 1;
+    }
+    return found->time_ms <= time_ms ? OK : ERR_COMPACTED;
+}
+
+enum err mvcc_resolve(struct mvcc *mvcc, struct when when, uint64_t now_ms, struct moment *out)
+{
+    uint64_t latest = mvcc_readable_revision(mvcc);
+    *out = mvcc_oldest(mvcc);
+    if (when.kind == WHEN_TIME)
+        return find_time(mvcc, when.value, out);
+    if (when.kind == WHEN_AGE)
+        return find_time(mvcc, now_ms > when.value ? now_ms - when.value : 0, out);
+    uint64_t revision = when.kind == WHEN_REVISION ? when.value : latest;
+    if (revision < out->revision)
+        return ERR_COMPACTED;
+    out->revision = revision < latest ? revision : latest;
+    enum err err = mvcc_revision_time(mvcc, out->revision, &out->time_ms);
+    return err == OK && revision > latest ? ERR_OUT_OF_RANGE : err;
+}
