@@ -117,7 +117,7 @@ static void on_history(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-void history_get(struct call *call)
+void past_history(struct call *call)
 {
     const struct parameters *parameters = &call->parameters;
     uint32_t given = parameters->given & (PARAM_KEY | PARAM_PREFIX);
@@ -186,7 +186,7 @@ static void on_resolved(struct call *call)
         call_write(call, command_encode_compact(compaction->to.revision), on_compacted);
 }
 
-void compact_post(struct call *call)
+void past_compact(struct call *call)
 {
     enum { TO, DRY_RUN, MEMBERS };
     static const struct json_member_spec specs[MEMBERS] = { { "to", JSON_ANY },
