@@ -20,14 +20,18 @@ def announce(db: holdfast.Client, service: str, address: str, ttl: str = "10") -
 
 
 def follow(db: holdfast.Client, service: str) -> None:
-    instances: dict[str, str] = {}
-    for change in db.watch(f"services/{service}/", initial=True):
-        for event in change.events:
-            if event.type == "put":
-                instances[event.key] = event.text
-            else:
-                del instances[event.key]
-        print(f"{service}:", *sorted(instances.values()), flush=True)
+    while True:
+        instances: dict[str, str] = {}
+        try:
+            for change in db.watch(f"services/{service}/", initial=True):
+                for event in change.events:
+                    if event.type == "put":
+                        instances[event.key] = event.text
+                    else:
+                        del instances[event.key]
+                print(f"{service}:", *sorted(instances.values()), flush=True)
+        except holdfast.Compacted as error:  # after a restore, or a long time without contact
+            print(f"listing again: {error}", file=sys.stderr)
 
 
 if __name__ == "__main__":

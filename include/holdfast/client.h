@@ -216,6 +216,9 @@ struct holdfast_kv {
     uint64_t revision;           /* of the last change */
     uint64_t create_revision;
     uint64_t version; /* changes since it was created, from 1 */
+    /* holdfast_list only: */
+    uint64_t lease_ttl_ms; /* the time to live that it was given; 0: it does not expire */
+    const char *lease;     /* NULL: none, or its time to live is its own */
 };
 
 /* A put or a delete in the history. */
@@ -358,6 +361,8 @@ struct holdfast_op {
                                   * how many keys at most, as text (none: 1,000) */
     bool conditional;            /* not with a prefix, nor in a transaction */
     uint64_t if_revision;
+    uint64_t ttl_ms; /* set: as in `holdfast_call`, like the next */
+    const char *lease;
 };
 
 /* All or nothing, in order, as one entry of the log; gets see the sets before them.  One failed

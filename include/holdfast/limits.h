@@ -71,6 +71,10 @@ enum {
 };
 
 #define LEASE_TTL_MAX_MS 9000000000000ULL /* as in etcd: 285 years */
+/* For a key that is brought back from the history after its lease has ended. */
+#define LEASE_TTL_UNKNOWN_MS (60 * 1000ULL)
+/* Of the revision after a restore.  Lua and JavaScript print numbers below it exactly. */
+#define JUMP_REVISION_MAX 99999999999999ULL
 
 /* The HTTP body that carries a request of `size`: a JSON escape takes six bytes for one, and the
  * rest is for names and punctuation. */

@@ -152,6 +152,7 @@ struct get_op {
 struct list_op {
     struct list_query query; /* request */
     struct list_result page; /* result; complete.  If it has `more`, see op_next_page */
+    struct key_lease *leases; /* result: of each item; NULL if none of them has a lease */
     struct blob *after;      /* private: holds query.after */
 };
 

@@ -251,6 +251,31 @@ void statemachine_begin_sweep(struct statemachine *sm, uint64_t revision);
 bool statemachine_is_sweeping(const struct statemachine *sm); /* also after a restart */
 MUST_CHECK enum err statemachine_sweep(struct statemachine *sm, uint64_t *work);
 
+/* ---- a new cluster from an old state (src/statemachine/revision_jump.c)
+ *
+ * Its revision jumps above all that the old cluster can have issued, and is compacted there. */
+
+struct jump {
+    struct moment latest; /* of the old state */
+    uint64_t now_ms;
+    uint64_t min_revision; /* from the operator; 0: none */
+};
+enum jump_fault { JUMP_SAFE, JUMP_CLOCK_BEHIND, JUMP_TOO_HIGH };
+/* The revision to jump to.  After a fault it is one that does not depend on the clock. */
+uint64_t jump_target(const struct jump *jump, enum jump_fault *fault);
+
+/* Offline, for a restore: takes back all revisions after `revision`, and makes the next entry
+ * jump.  Call again, after a flush if need be, until *done.  ERR_OUT_OF_RANGE: it is not there. */
+struct restore_point {
+    uint64_t revision;
+    struct moment latest; /* of the state, before the first call */
+    uint64_t min_revision;
+};
+MUST_CHECK enum err statemachine_restore(struct statemachine *sm, const struct restore_point *point,
+                                         uint64_t *work, bool *done);
+/* It was restored, and has applied no entry since.  No client may see it. */
+bool statemachine_awaits_jump(const struct statemachine *sm);
+
 /* ---- roles and tokens (src/statemachine/auth/auth_store.c)
  *
  * Tokens expire by the state's clock: the latest time stamp of all entries since the first role or
@@ -310,6 +335,12 @@ struct lease {
 };
 /* Borrowed until the next apply; NULL if not found. */
 struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id);
+/* How a key with this lease expires, also a key of the past, whose lease may have ended. */
+struct key_lease {
+    uint64_t ttl_ms; /* as granted; 0: it has no lease */
+    bool single;     /* the lease is for this key alone */
+};
+struct key_lease statemachine_key_lease(const struct statemachine *sm, uint64_t id);
 uint64_t statemachine_count_leases(const struct statemachine *sm, uint64_t *keys);
 struct lease *statemachine_next_lease(const struct statemachine *sm, uint64_t id); /* next by id */
 /* The lease clock: the time that leaders have counted (src/node/requests/lease_clock.c). */

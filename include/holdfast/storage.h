@@ -289,6 +289,7 @@ struct identity {
     char members[META_TEXT_MAX]; /* initial raft addresses, sorted and comma-separated */
     uint64_t recovered_from; /* the cluster that `holdfast recover` took this node out of; 0:
                               * none */
+    raft_index recovered_at; /* the last entry that it wrote */
 };
 
 enum { STORAGE_MESSAGE_MAX = 512 };
@@ -356,16 +357,30 @@ MUST_CHECK enum err snapshot_lmdb_open(struct data_directory *dir, struct state_
 
 /* ---- offline operations on a data directory (to read one, see readonly.h) */
 
+/* A snapshot file as a store that can only be read.  It must have been verified (verify.h). */
+struct snapshot_file;
+MUST_CHECK enum err snapshot_file_open(const char *path, struct snapshot_file **out);
+struct state_store *snapshot_file_store(struct snapshot_file *file); /* borrowed */
+void snapshot_file_close(struct snapshot_file *file);                /* NULL is fine */
+
+/* How a restored state moves to a new cluster. */
+struct adoption {
+    /* Changes the state before the directory is complete, and waits for its jobs.  Or NULL. */
+    enum err (*edit)(void *arg, struct state_store *state);
+    void *arg;
+    uint64_t state_map_bytes; /* as in struct storage_options */
+};
+
 /* Atomically creates the data directory `path` (absent or empty) from the snapshot `file`.  The
  * contents are verified first; checking the file's size and checksum is up to the caller.  The log
  * starts after the snapshot's index, with its term.  `identity` is as for a new node; its
  * incarnation is generated.  *info describes the snapshot.
  *
- * ERR_FOREIGN: `path` is not empty, or the file is from another cluster and `adopt` is false.  With
+ * ERR_FOREIGN: `path` is not empty, or the file is from another cluster and `adopt` is NULL.  With
  * `adopt` the state moves to identity's cluster: the file's members no longer apply, and later
  * opens take the cluster id from the directory. */
 MUST_CHECK enum err data_directory_restore(const char *path, struct identity *identity,
-                                           const char *file, bool adopt,
+                                           const char *file, const struct adoption *adopt,
                                            struct snapshot_info *info, char *message);
 
 /* The result of data_directory_recover. */
@@ -373,15 +388,16 @@ struct recovery {
     struct identity identity;    /* before the recovery */
     raft_index first, last;      /* of the log */
     raft_term last_term, term;
+    uint64_t last_ms;            /* the time of the last entry; 0: the log is empty */
     raft_index applied;          /* of the state, like the next two */
     uint64_t revision, keys;
     uint64_t cluster;            /* the new one */
     bool done;                   /* already recovered, and unchanged since */
 };
-/* Makes the node in `path` the only member of a new cluster, with all entries that it has; without
- * `write` it is a dry run.  Atomic. */
-MUST_CHECK enum err data_directory_recover(const char *path, bool write, struct recovery *out,
-                                           char *message);
+/* Makes the node in `path` the only member of a new cluster, with all entries that it has and a
+ * COMMAND_JUMP to at least `min_revision`; without `write` it is a dry run.  Atomic. */
+MUST_CHECK enum err data_directory_recover(const char *path, bool write, uint64_t min_revision,
+                                           struct recovery *out, char *message);
 
 /* ---- the in-memory stores: --storage=memory, tests, the simulator */
 

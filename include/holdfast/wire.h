@@ -100,6 +100,7 @@ enum command_type {
     COMMAND_EDIT_AUTH = 13,  /* a struct auth_edit */
     COMMAND_RENEW_LEASE = 14, /* the leader may answer this lease's keepalives in this term */
     COMMAND_LEASE_TIME = 15,  /* advances the lease clock */
+    COMMAND_JUMP = 17,        /* the revision jumps ahead, after `holdfast recover` */
 };
 
 /* A program is a flat list of operations, some of which skip those that follow.  Every write of
@@ -243,6 +244,7 @@ struct blob *command_encode_end_unused_lease(uint64_t id);
 /* `readonly`: reports the remaining time without renewing. */
 struct blob *command_encode_keep_lease(uint64_t id, bool readonly);
 struct blob *command_encode_renew_lease(uint64_t id);
+struct blob *command_encode_jump(uint64_t min_revision); /* 0..JUMP_REVISION_MAX */
 struct blob *command_encode_lease_time(uint64_t elapsed_ms); /* 1..LEASE_TTL_MAX_MS */
 
 /* Decode a COMMAND_SET_ROLE or COMMAND_SET_TOKEN; slices borrow from `bytes`.  False if invalid. */
@@ -306,7 +308,7 @@ struct command {
     uint32_t n;                /* program: its operations, */
     struct kv_op *ops;         /* in the caller's array */
     struct member_info member; /* announce */
-    uint64_t revision;         /* compact */
+    uint64_t revision;         /* compact; jump: the least one to jump to, or 0 */
     uint64_t elapsed_ms;       /* lease time */
     struct lease_info lease;   /* set lease; end, keep, renew: only the id */
     bool readonly;                 /* keep lease: does not renew it */

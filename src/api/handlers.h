@@ -61,7 +61,9 @@ void info_write_leader(struct json *out, const struct api *api, const struct nod
                        const struct node_cluster *cluster);
 void info_write_alarms(struct json *out, const struct api *api, const struct node_status *status);
 /* An item as an object. */
-void kv_write_item(struct json *out, const struct kv_item *item, bool with_value);
+/* `lease` may be NULL. */
+void kv_write_item(struct json *out, const struct kv_item *item, bool with_value,
+                   const struct key_lease *lease);
 /* Answers a GET with call->op.get.item, and its remaining time to live if it has one. */
 void kv_reply_item(struct call *call);
 /* The request's header Accept names this media type. */

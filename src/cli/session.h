@@ -48,6 +48,8 @@ struct client_flags {
     const char *at, *to; /* a WHEN; or NULL */
     bool dry_run, yes;
     const char *file;
+    const char *backup; /* of an export */
+    bool partial;       /* of an import */
     const char *role; /* of a token; comma-separated */
     uint64_t ttl_ms;
     uint64_t key_ttl_ms; /* of a put, as is the next */
@@ -81,6 +83,8 @@ enum client_flag {
     FLAG_DRY_RUN = 1 << 19,
     FLAG_CONFIRM = 1 << 20, /* --dry-run, --yes: see client_confirm */
     FLAG_HISTORY = 1 << 21, /* --limit, --keys-only */
+    FLAG_EXPORT = 1 << 26,  /* --backup */
+    FLAG_IMPORT = 1 << 27,  /* --partial */
 };
 
 extern const struct flag client_flags[]; /* into struct client_flags */
@@ -144,6 +148,8 @@ int client_whoami(struct session *session, const struct client_flags *flags, int
 int client_lease(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_lock(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_backup(struct session *session, const struct client_flags *flags, int argc, char **argv);
+int client_export(struct session *session, const struct client_flags *flags, int argc, char **argv);
+int client_import(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_bench(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_shell(struct session *session, const struct client_flags *flags, int argc, char **argv);
 

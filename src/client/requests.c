@@ -351,6 +351,10 @@ static void add_op(struct buffer *body, const struct holdfast_op *op, bool first
         buffer_format(body, ",\"limit\":%.*s", (int)op->value.size, (const char *)op->value.data);
     if (op->conditional)
         buffer_format(body, ",\"if_revision\":%llu", (unsigned long long)op->if_revision);
+    if (op->ttl_ms > 0)
+        buffer_format(body, ",\"ttl\":\"%llums\"", (unsigned long long)op->ttl_ms);
+    if (op->lease != NULL)
+        buffer_json_bytes(body, "lease", holdfast_text(op->lease));
     buffer_text(body, "}");
 }
 

@@ -347,6 +347,8 @@ void node_submit(struct node *node, struct op *op)
         leases_encode_keepalive(op);
     if (op->read.consistency == CONSISTENCY_SERIALIZABLE)
         op->read.consistency = catching_up ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE;
+    if (node_awaits_jump(node))
+        op->read.consistency = CONSISTENCY_LINEARIZABLE;
     if (repair_refuses(node, op)) {
         op->err = ERR_SHUTTING_DOWN;
         status_complete(node, op);

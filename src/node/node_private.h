@@ -160,6 +160,13 @@ static inline bool node_is_catching_up(const struct node *node)
     return statemachine_applied(node->sm) < node->catch_up_index;
 }
 
+/* After `restore` or `recover`, until the revision has jumped: no client may see the state. */
+static inline bool node_awaits_jump(const struct node *node)
+{
+    return statemachine_awaits_jump(node->sm) ||
+           statemachine_applied(node->sm) < node->config.identity.recovered_at;
+}
+
 /* The state differs from the others', or may: no client may see it. */
 static inline bool node_is_diverged(const struct node *node)
 {

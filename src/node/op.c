@@ -76,6 +76,8 @@ void op_clear_result(struct op *op)
         break;
     case OP_LIST:
         list_result_clear(&op->list.page);
+        free(op->list.leases);
+        op->list.leases = NULL;
         break;
     case OP_HISTORY:
         history_result_clear(&op->history.page);

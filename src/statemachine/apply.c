@@ -64,6 +64,9 @@ static enum err dispatch(struct statemachine *sm, const struct record *entry,
     case COMMAND_COMPACT:
         result->err = mvcc_compact(&sm->mvcc, command->revision);
         return is_store_error(result->err) ? result->err : OK;
+    case COMMAND_JUMP:
+        jump_apply(sm, command->revision, entry->time_ms);
+        return OK;
     case COMMAND_ANNOUNCE:
         result->err = configuration_move(sm, command->member.id, command->member.raft_addr);
         if (result->err == OK)
@@ -98,6 +101,8 @@ static enum err apply_entry(struct statemachine *sm, const struct record *entry,
     *done = false;
     if (!is_running(sm) && sm->mvcc.sub > 0) /* the state was loaded with an unfinished entry */
         return program_roll_back(sm, work);
+    if (sm->awaits_jump)
+        jump_apply(sm, sm->jump_min_revision, entry->time_ms);
     if (!is_running(sm)) {
         sm->applied_keys = sm->mvcc.keys;
         sm->applied_sum = sm->mvcc.tables.sum;

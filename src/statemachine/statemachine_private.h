@@ -2,7 +2,7 @@
  *
  *   apply.c        entries to commands, commands to the modules below
  *   txn/           runs programs
- *   lease/, auth/, idempotency.c, members.c, configuration.c
+ *   lease/, auth/, idempotency.c, members.c, configuration.c, revision_jump.c
  *                  each keeps its state in memory, and as rows in a table of its own
  *   mvcc/          keys and their history; the write buffer under all tables */
 #ifndef STATEMACHINE_STATEMACHINE_PRIVATE_H
@@ -36,6 +36,8 @@ struct statemachine {
     struct configuration first;
     uint32_t n_removed;
     raft_id removed[REMOVED_MAX]; /* the latest last */
+    bool awaits_jump;
+    uint64_t jump_min_revision;   /* for that jump */
 
     /* local to this node: no result may depend on it */
     bool sealed_out;           /* the sealed buffer's batch is in flight */
@@ -106,6 +108,8 @@ enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_
 /* The key has gone from one lease to another; 0: none. */
 void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to);
 lease_undo_fn leases_undo_move; /* its `arg` is the state machine */
+/* The same for a finished revision: a lease that has ended since then is granted again. */
+lease_undo_fn leases_undo_past_move;
 /* See statemachine_lease_keys; continues after result->last, if there is one. */
 MUST_CHECK enum err leases_list_keys(struct statemachine *sm, uint64_t id, struct slice after,
                                      size_t bytes_max, struct list_result *result, uint64_t *work);
@@ -122,6 +126,14 @@ bool idempotency_find(struct statemachine *sm, const struct record *entry,
 /* After each entry: stores its result, and drops results that are acknowledged or too old. */
 void idempotency_applied(struct statemachine *sm, const struct record *entry,
                          const struct command_result *result);
+/* Drops the results of writes that made a later revision. */
+void idempotency_drop_after(struct statemachine *sm, uint64_t revision);
+
+/* ---- revision_jump.c */
+
+MUST_CHECK enum err jump_load(struct statemachine *sm);
+/* Between two revisions. */
+void jump_apply(struct statemachine *sm, uint64_t min_revision, uint64_t time_ms);
 
 /* ---- configuration.c */
 

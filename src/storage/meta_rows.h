@@ -9,6 +9,7 @@
 
 /* Present after a restore or recovery: the cluster id does not derive from the initial members. */
 #define META_ORIGIN "origin"
+#define META_RECOVERED_AT "recovered at " /* and an index */
 #define META_RECOVERED_FROM " from cluster " /* and its id */
 
 enum {

@@ -1,5 +1,7 @@
 /* recover.c - holdfast recover: turns a stopped node into a new cluster of one after the majority
  * is lost. */
+#include "new_cluster.h"
+
 #include <holdfast/command_line.h>
 #include <holdfast/server.h>
 #include <holdfast/tools.h>
@@ -9,19 +11,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-/* Takes --yes out of the arguments. */
-static bool take_yes_flag(int *argc, char **argv)
-{
-    for (int i = 1; i < *argc; i++) {
-        if (argv[i][0] != '-' || strcmp(argv[i] + strspn(argv[i], "-"), "yes") != 0)
-            continue;
-        memmove(argv + i, argv + i + 1, (size_t)(*argc - i) * sizeof *argv);
-        --*argc;
-        return true;
-    }
-    return false;
-}
 
 static void explain(const char *path, const struct recovery *r)
 {
@@ -43,7 +32,9 @@ static void explain(const char *path, const struct recovery *r)
            "members\n"
            "of the old one.  Never start those again with their data: a majority of them would "
            "continue as the\n"
-           "old cluster, alongside this one.  Nodes join with empty directories and --join.\n",
+           "old cluster, alongside this one.  Nodes join with empty directories and --join.\n\n"
+           "The revision jumps ahead and the history ends, so that watchers list their keys "
+           "again.\n",
            r->last, r->cluster);
 }
 
@@ -70,21 +61,25 @@ static int fail(enum err err, const char *message)
     return err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE;
 }
 
-static int run(const struct options *options, bool yes)
+static int run(const struct options *options, const struct new_cluster_flags *flags)
 {
     char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], message[STORAGE_MESSAGE_MAX];
     struct recovery recovery;
     if (options->storage != STORAGE_LMDB)
         return usage_error("recover works on a data directory, and --storage=memory has none");
     server_data_path(options, path, sizeof path);
-    enum err err = data_directory_recover(path, false, &recovery, message);
+    enum err err = data_directory_recover(path, false, 0, &recovery, message);
     if (err != OK)
         return fail(err, message);
     if (!recovery.done) {
-        explain(path, &recovery);
-        if (!ask_confirmation(yes))
+        const struct moment at_most = { recovery.revision + recovery.last - recovery.applied,
+                                        recovery.last_ms };
+        if (!new_cluster_check_jump(at_most, flags->min_revision))
             return EXIT_STATUS_USAGE;
-        err = data_directory_recover(path, true, &recovery, message);
+        explain(path, &recovery);
+        if (!ask_confirmation(flags->yes))
+            return EXIT_STATUS_USAGE;
+        err = data_directory_recover(path, true, flags->min_revision, &recovery, message);
         if (err != OK)
             return fail(err, message);
     }
@@ -102,16 +97,15 @@ int recover_command(int argc, char **argv)
                    "good\n\n"
                    "Use the flags of the node; --data-dir and --id identify it.  The command "
                    "prints what may\n"
-                   "be lost, and asks for confirmation.  See holdfast(1).\n\n"
-                   "  --yes            do not ask for confirmation",
+                   "be lost, and asks for confirmation.  See holdfast(1).",
         .flags = options_table,
         .groups = OPTION_RECOVER,
     };
     struct options *options = memory_new(sizeof *options);
-    bool yes = take_yes_flag(&argc, argv);
-    int status = options_read(&usage, &argc, argv, options);
+    struct new_cluster_flags flags = { 0 };
+    int status = new_cluster_read_flags(&usage, &argc, argv, options, &flags);
     if (status == COMMAND_CONTINUE)
-        status = run(options, yes);
+        status = run(options, &flags);
     free(options);
     return status;
 }

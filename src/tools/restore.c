@@ -1,118 +1,120 @@
 /* restore.c - holdfast restore: a data directory for one node of a new cluster, out of a backup.
  *
- * All nodes compute the same cluster id, from their addresses and the backup's checksum, so that
- * no node of the old cluster, nor of another restore, is mistaken for one of them. */
-#include <holdfast/command_line.h>
+ * All nodes compute the same cluster id, from their addresses, the backup's checksum and the flags
+ * that affect the state.  So no node of the old cluster, nor one with another state, is mistaken
+ * for one of them. */
+#include "new_cluster.h"
+
+#include <holdfast/backup_file.h>
 #include <holdfast/server.h>
-#include <holdfast/backup_checksums.h>
 #include <holdfast/text.h>
 #include <holdfast/tools.h>
-#include <holdfast/verify.h>
 
-#include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
-static int fail(const char *file, const char *sentence)
+enum { FLUSH_BYTES = 8 * 1024 * 1024, FLUSH_POLL_US = 1000 };
+
+struct restore {
+    struct restore_point point;
+    uint64_t keys; /* at that point */
+};
+
+/* ---- the state */
+
+static void on_flushed(void *sm, struct state_job *job)
 {
-    fprintf(stderr, "holdfast: %s%s%s; nothing was changed\n", file, file[0] != '\0' ? " " : "",
-            sentence);
-    return EXIT_STATUS_CORRUPT;
+    statemachine_flushed(sm, job);
 }
 
-/* ---- verifying the backup */
-
-static int check_trailer(const char *file)
+/* The store would wait for space without end, so that is checked first. */
+static enum err flush(struct statemachine *sm, struct state_store *state)
 {
-    int code = sums_check_trailer(file);
-    if (code == EINVAL)
-        return fail(file, "is damaged: it does not match the SHA-256 at its end");
-    if (code == ENOENT)
-        fprintf(stderr,
-                "holdfast: there is no %s.sha256; verifying only the checksums inside the file\n",
-                file);
-    else if (code != 0)
-        return usage_error("cannot read %s: %s", file, strerror(code));
-    return EXIT_STATUS_OK;
+    struct state_stats stats;
+    raft_index applied;
+    state->ops->stats(state, &stats);
+    if (stats.space.emergency_bytes < statemachine_unsaved_bytes(sm))
+        return ERR_NO_SPACE;
+    state->ops->submit(state, statemachine_seal(sm, &applied));
+    while (statemachine_sealed(sm)) {
+        usleep(FLUSH_POLL_US);
+        state->ops->drain(state, on_flushed, sm);
+    }
+    return OK;
 }
 
-static int check_sum(const char *file)
+static enum err edit_state(void *arg, struct state_store *state)
 {
-    char wanted[SHA256_TEXT_MAX], found[SHA256_TEXT_MAX];
-    int code = sums_read(file, wanted);
-    if (code == ENOENT)
-        return check_trailer(file);
-    if (code == EINVAL)
-        return fail(file, "has a .sha256 file that does not begin with a checksum");
-    if (code == 0)
-        code = sums_of_file(file, found);
-    if (code != 0)
-        return usage_error("cannot read %s and its .sha256: %s", file, strerror(code));
-    return strcmp(wanted, found) == 0
-               ? EXIT_STATUS_OK
-               : fail(file, "is damaged: it does not match its .sha256 file");
-}
-
-static bool is_from_etcd(const char *file)
-{
-    enum { MAGIC_AT = 16, MAGIC_SIZE = 4 }; /* in a file of bbolt, etcd's database */
-    unsigned char magic[MAGIC_SIZE];
-    int fd = open(file, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return false;
-    bool whole = pread(fd, magic, MAGIC_SIZE, MAGIC_AT) == MAGIC_SIZE;
-    close(fd);
-    return whole && little_endian_get(magic, MAGIC_SIZE) == 0xED0CDAED;
-}
-
-static int check_contents(const char *file, struct verifier *verifier)
-{
-    char message[STORAGE_MESSAGE_MAX];
-    verifier_init(verifier, &node_state_checks);
-    if (verify_snapshot(verifier, file) == OK)
-        return EXIT_STATUS_OK;
-    verify_explain(verifier, file, message);
-    return verifier->unsupported ? usage_error("%s", message) : fail("", message);
+    struct restore *restore = arg;
+    struct statemachine *sm;
+    enum err err = statemachine_new(state, &sm);
+    for (bool done = false; err == OK && !done;) {
+        uint64_t work = WORK_SLICE;
+        err = statemachine_restore(sm, &restore->point, &work, &done);
+        if (err == OK && (done || statemachine_unsaved_bytes(sm) >= FLUSH_BYTES))
+            err = flush(sm, state);
+    }
+    if (err == OK)
+        restore->keys = statemachine_keys(sm);
+    statemachine_free(sm);
+    return err;
 }
 
 /* ---- the directory */
 
-static uint64_t new_cluster(uint64_t of_members, uint64_t of_file)
+static uint64_t new_cluster(uint64_t of_members, uint64_t of_file,
+                            const struct restore_point *point)
 {
-    unsigned char bytes[8];
-    little_endian_put(bytes, of_members, sizeof bytes);
+    unsigned char bytes[24];
+    little_endian_put(bytes, of_members, 8);
+    little_endian_put(bytes + 8, point->revision, 8);
+    little_endian_put(bytes + 16, point->min_revision, 8);
     uint64_t cluster = checksum(of_file, slice_of(bytes, sizeof bytes));
     return cluster != 0 ? cluster : 1;
 }
 
-static int make(const struct options *options, struct node_config *config, const char *file,
-                const struct snapshot_info *seen)
+static void print_restored(const struct backup_file *backup, const struct restore *restore,
+                           const struct node_config *config, const char *path)
+{
+    const struct restore_point *point = &restore->point;
+    char size[TEXT_SIZE_MAX];
+    text_size(backup->info.size, size);
+    printf("restored %s into %s\n  %" PRIu64 " keys at revision %" PRIu64, backup->path, path,
+           restore->keys, point->revision);
+    if (point->revision == point->latest.revision)
+        printf(", %s, digest %016" PRIx64, size, backup->info.digest);
+    printf("\n  new cluster %016" PRIx64 " of %u: %s\n"
+           "Restore the same file for each of these nodes",
+           config->identity.cluster, config->n_members, config->identity.members);
+    if (point->revision < point->latest.revision)
+        printf(", with --at=%" PRIu64, point->revision);
+    if (point->min_revision != 0)
+        printf(", with --min-revision=%" PRIu64, point->min_revision);
+    puts(", then start each with its flags.\n"
+         "The revision then jumps ahead and the history ends, so that watchers list their keys "
+         "again.");
+}
+
+static int make(const struct options *options, struct node_config *config,
+                const struct backup_file *backup, struct restore *restore)
 {
     char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], message[STORAGE_MESSAGE_MAX];
+    const struct adoption adopt = { edit_state, restore, options->state_map_bytes };
     struct identity *identity = &config->identity;
     struct snapshot_info info;
     server_data_path(options, path, sizeof path);
-    identity->cluster = new_cluster(identity->cluster, seen->checksum);
-    enum err err = data_directory_restore(path, identity, file, true, &info, message);
+    identity->cluster = new_cluster(identity->cluster, backup->info.checksum, &restore->point);
+    enum err err = data_directory_restore(path, identity, backup->path, &adopt, &info, message);
     if (err != OK) {
         usage_error("%s", message);
         return err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE;
     }
-    if (info.checksum != seen->checksum)
+    if (info.checksum != backup->info.checksum)
         return usage_error("%s changed while it was being read; remove %s and try again",
-                           file, path);
-    char size[TEXT_SIZE_MAX];
-    text_size(info.size, size);
-    printf("restored %s into %s\n"
-           "  %" PRIu64 " keys at revision %" PRIu64 ", %s, digest %016" PRIx64 "\n"
-           "  new cluster %016" PRIx64 " of %u: %s\n"
-           "Restore the same file for each of these nodes, then start each with its flags.\n",
-           file, path, info.keys, info.revision, size, info.digest, identity->cluster,
-           config->n_members, identity->members);
+                           backup->path, path);
+    print_restored(backup, restore, config, path);
     return EXIT_STATUS_OK;
 }
 
@@ -129,24 +131,42 @@ static int check_options(const struct options *options)
     return EXIT_STATUS_OK;
 }
 
-static int run(struct options *options, struct node_config *config, const char *file)
+static bool is_age(const char *at)
 {
-    struct verifier verifier;
+    struct when when;
+    char why[WHY_MAX];
+    return at != NULL && when_parse(slice_text(at), &when, why) && when.kind == WHEN_AGE;
+}
+
+static int run(struct options *options, struct node_config *config,
+               const struct new_cluster_flags *flags, const char *file)
+{
+    struct restore restore = { .point.min_revision = flags->min_revision };
+    struct restore_point *point = &restore.point;
+    struct backup_file backup;
     char why[WHY_MAX];
     int status = check_options(options);
-    if (status == EXIT_STATUS_OK && !server_first_members(options, config, why))
-        status = usage_error("%s", why);
-    if (status == EXIT_STATUS_OK && is_from_etcd(file))
-        status = usage_error("%s is a snapshot of etcd; restore it with etcdctl, start etcd, and "
-                             "copy its data: holdfast etcd-import http://localhost:2379", file);
-    if (status == EXIT_STATUS_OK)
-        status = access(file, R_OK) == 0
-                     ? check_sum(file)
-                     : usage_error("cannot read %s: %s; give the path of a backup", file,
-                                   strerror(errno));
-    if (status == EXIT_STATUS_OK)
-        status = check_contents(file, &verifier);
-    return status == EXIT_STATUS_OK ? make(options, config, file, &verifier.info) : status;
+    if (status != EXIT_STATUS_OK)
+        return status;
+    if (!server_first_members(options, config, why))
+        return usage_error("%s", why);
+    enum err err = backup_file_open(file, &backup);
+    if (err == OK)
+        err = backup_file_revision(&backup, flags->at, &point->revision);
+    backup_file_close(&backup);
+    if (err != OK)
+        return backup_file_fail(&backup, err);
+    if (!backup.has_sha256)
+        fprintf(stderr,
+                "holdfast: there is no %s.sha256; verifying only the checksums inside the file\n",
+                file);
+    if (config->n_members > 1 && is_age(flags->at))
+        return usage_error("--at=%s would mean another revision on each node; give all of them "
+                           "--at=%" PRIu64, flags->at, point->revision);
+    point->latest = backup.latest;
+    if (!new_cluster_check_jump(point->latest, point->min_revision))
+        return EXIT_STATUS_USAGE;
+    return make(options, config, &backup, &restore);
 }
 
 int restore_command(int argc, char **argv)
@@ -164,9 +184,10 @@ int restore_command(int argc, char **argv)
     };
     struct options *options = memory_new(sizeof *options);
     struct node_config *config = memory_new(sizeof *config);
-    int status = options_read(&usage, &argc, argv, options);
+    struct new_cluster_flags flags = { 0 };
+    int status = new_cluster_read_flags(&usage, &argc, argv, options, &flags);
     if (status == COMMAND_CONTINUE)
-        status = run(options, config, argv[0]);
+        status = run(options, config, &flags, argv[0]);
     free(config);
     free(options);
     return status;

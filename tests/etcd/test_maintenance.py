@@ -3,11 +3,13 @@
 import contextlib
 import os
 import pathlib
+import shutil
 import subprocess
 import unittest
 
 from upstream import Etcdctl, single_node
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Node, main, wait_for
+from support.commands import Program, restore
 from support.grpc_client import Channel, Method, Status
 
 SNAPSHOT = Method("/etcdserverpb.Maintenance/Snapshot", "Empty", "SnapshotResponse")
@@ -71,14 +73,31 @@ class Maintenance(unittest.TestCase):
             self.assertEqual(hash_of(ctl, "--rev=4"), saved)
             self.assertIn("future revision", ctl.run("endpoint", "hashkv", "--rev=9").stderr)
 
-            def restore(content):
+            def errors_of(content):
                 path.write_bytes(content)
                 return subprocess.run([PROGRAM, "restore", *copy.flags(), path], text=True,
                                       capture_output=True, check=False).stderr
-            self.assertIn("SHA-256 at its end", restore(whole[:-1] + bytes([whole[-1] ^ 1])))
-            self.assertEqual(restore(whole), "")
+            self.assertIn("SHA-256 at its end", errors_of(whole[:-1] + bytes([whole[-1] ^ 1])))
+            self.assertEqual(errors_of(whole), "")
             copy.start()
             self.assertEqual(hash_of(Etcdctl(copy.url).wait_ready()), saved)
+
+    def test_a_watch_ends_with_an_error_across_a_restore(self):
+        with Cluster(1, "--timeout=60s") as cluster:
+            node = cluster.wait_ready()
+            ctl, path = Etcdctl(node.url), os.path.join(cluster.directory, "snapshot")
+            ctl("snapshot", "save", path)
+            watch = Program(None, *ctl.command, "watch", "k", "--rev=1")
+            self.addCleanup(watch.end)
+            for i in range(20):
+                self.assertEqual(node.put("k", f"lost{i}", timeout=60).status, 200)
+            watch.prints("lost19")
+            node.kill()
+            shutil.rmtree(node.data)
+            restore(cluster, path)
+            cluster.start()
+            self.assertNotEqual(watch.wait_end(), 0)
+            self.assertIn("required revision has been compacted", "".join(watch.lines))
 
     def test_abandoned_snapshots_are_released_and_do_not_delay_a_stop(self):
         def begin(channel):

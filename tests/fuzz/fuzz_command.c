@@ -49,6 +49,8 @@ static struct blob *encode_auth(const struct command *command)
         return command_encode_compact(command->revision);
     case COMMAND_SET_LEASE:
         return command_encode_lease(&command->lease);
+    case COMMAND_JUMP:
+        return command_encode_jump(command->revision);
     case COMMAND_END_LEASE:
         return command->if_unused ? command_encode_end_unused_lease(command->lease.id)
                                   : command_encode_expiry(&command->lease);

@@ -10,6 +10,7 @@
 
 enum { LAST = 20, APPLIED = 5 };
 
+static const struct adoption adopt;
 static char base[64], file[128], restored[128];
 static struct harness node; /* one that is stopped */
 static char message[STORAGE_MESSAGE_MAX];
@@ -74,7 +75,7 @@ static void run_restore(void *arg)
     struct identity identity = new_cluster_identity();
     struct snapshot_info info;
     (void)arg;
-    crash_require(data_directory_restore(restored, &identity, file, true, &info, message) == OK,
+    crash_require(data_directory_restore(restored, &identity, file, &adopt, &info, message) == OK,
                   message);
 }
 
@@ -103,7 +104,7 @@ START_TEST(a_killed_restore_leaves_a_complete_node_or_nothing)
         survived = crash_once(run_restore, step, _i > 0);
         struct identity identity = new_cluster_identity();
         struct snapshot_info info;
-        enum err err = data_directory_restore(restored, &identity, file, true, &info, message);
+        enum err err = data_directory_restore(restored, &identity, file, &adopt, &info, message);
         ck_assert_msg(err == OK || err == ERR_FOREIGN, "step %u: %s", step, message);
         whole += err == ERR_FOREIGN;
         verify_restored();
@@ -121,14 +122,14 @@ static void run_recover(void *arg)
 {
     struct recovery recovery;
     (void)arg;
-    crash_require(data_directory_recover(node.dir, true, &recovery, message) == OK, message);
+    crash_require(data_directory_recover(node.dir, true, 0, &recovery, message) == OK, message);
 }
 
 static void verify_recovered(const struct recovery *expected)
 {
     harness_open(&node);
     ck_assert_uint_eq(node.data_directory->identity.cluster, expected->cluster);
-    expect_bounds(&node, 0, 0, LAST + 1);
+    expect_bounds(&node, 0, 0, LAST + 2);
     expect_meta(&node, "term", "3");
     expect_value(&node, TABLE_KEYS, "a", "one");
     harness_close(&node);
@@ -140,15 +141,15 @@ START_TEST(a_killed_recovery_leaves_the_old_or_the_new_cluster)
     for (bool survived = false; !survived; step++) {
         struct recovery before, found, after;
         set_up();
-        ck_assert_int_eq(data_directory_recover(node.dir, false, &before, message), OK);
+        ck_assert_int_eq(data_directory_recover(node.dir, false, 0, &before, message), OK);
         survived = crash_once(run_recover, step, _i > 0);
-        enum err err = data_directory_recover(node.dir, false, &found, message);
+        enum err err = data_directory_recover(node.dir, false, 0, &found, message);
         ck_assert_msg(err == OK, "step %u: %s", step, message);
-        ck_assert_uint_eq(found.last, found.done ? LAST + 1 : LAST);
+        ck_assert_uint_eq(found.last, found.done ? LAST + 2 : LAST);
         ck_assert_uint_eq(found.identity.cluster,
                           found.done ? before.cluster : before.identity.cluster);
         done += found.done;
-        err = data_directory_recover(node.dir, true, &after, message);
+        err = data_directory_recover(node.dir, true, 0, &after, message);
         ck_assert_msg(err == OK, "step %u: %s", step, message);
         verify_recovered(&before);
         tear_down();

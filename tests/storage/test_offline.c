@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 static struct harness a;
+static const struct adoption adopt;
 static char file[128], base[64], path[128], message[STORAGE_MESSAGE_MAX];
 static struct identity identity;
 
@@ -75,7 +76,7 @@ static void expect_message(const char *part)
 START_TEST(a_directory_is_restored_from_a_snapshot)
 {
     struct snapshot_info info;
-    enum err err = data_directory_restore(path, &identity, file, false, &info, message);
+    enum err err = data_directory_restore(path, &identity, file, NULL, &info, message);
     ck_assert_msg(err == OK, "%s", message);
     ck_assert_uint_eq(info.index, 42);
     ck_assert_uint_eq(info.keys, 3);
@@ -93,7 +94,7 @@ START_TEST(a_directory_is_restored_from_a_snapshot)
     expect_value(&b, TABLE_KEYS, "c", "three");
     expect_value(&b, TABLE_MEMBERS, "m", "member");
     harness_close(&b);
-    err = data_directory_restore(path, &identity, file, false, &info, message);
+    err = data_directory_restore(path, &identity, file, NULL, &info, message);
     ck_assert_int_eq(err, ERR_FOREIGN); /* never over a node that is there */
     expect_message("already holds a node");
 }
@@ -103,11 +104,11 @@ START_TEST(restoring_another_clusters_snapshot_must_be_explicit)
 {
     struct snapshot_info info;
     identity.cluster = 0xcc;
-    ck_assert_int_eq(data_directory_restore(path, &identity, file, false, &info, message),
+    ck_assert_int_eq(data_directory_restore(path, &identity, file, NULL, &info, message),
                      ERR_FOREIGN);
     expect_message("cluster");
     ck_assert_int_ne(access(path, F_OK), 0);
-    ck_assert_int_eq(data_directory_restore(path, &identity, file, true, &info, message), OK);
+    ck_assert_int_eq(data_directory_restore(path, &identity, file, &adopt, &info, message), OK);
     struct data_directory *dir;
     ck_assert_int_eq(data_directory_open(path, &identity, &dir, message), OK);
     data_directory_close(dir);
@@ -119,7 +120,7 @@ START_TEST(restoring_a_corrupt_snapshot_creates_nothing)
     struct snapshot_info info;
     ck_assert_int_eq(verify(&info), OK);
     ck_assert_int_eq(truncate(file, (off_t)info.size - 4096), 0);
-    ck_assert_int_eq(data_directory_restore(path, &identity, file, false, &info, message),
+    ck_assert_int_eq(data_directory_restore(path, &identity, file, NULL, &info, message),
                      ERR_CORRUPT);
     expect_message("not a complete, valid snapshot");
     FILE *text = fopen(file, "w");
@@ -175,7 +176,7 @@ START_TEST(a_flipped_bit_in_any_page_header_is_refused_or_harmless)
             } else {
                 identity = identity_example();
                 ck_assert_msg(
-                    data_directory_restore(path, &identity, file, true, &after, message) == OK,
+                    data_directory_restore(path, &identity, file, &adopt, &after, message) == OK,
                     "byte %ld: %s", at, message);
                 ck_assert_msg(verify_restored() == OK, "byte %ld", at);
                 remove_tree(path);
@@ -191,21 +192,21 @@ START_TEST(recovery_turns_a_node_into_a_single_node_cluster)
 {
     struct recovery before, after, again;
     harness_close(&a);
-    ck_assert_int_eq(data_directory_recover(a.dir, false, &before, message), OK);
+    ck_assert_int_eq(data_directory_recover(a.dir, false, 0, &before, message), OK);
     ck_assert_uint_eq(before.last, 50);
     ck_assert_uint_eq(before.last_term, 6);
     ck_assert_uint_eq(before.applied, 42);
     ck_assert_uint_eq(before.revision, 9);
     ck_assert(!before.done && before.cluster != before.identity.cluster);
-    ck_assert_int_eq(data_directory_recover(a.dir, true, &after, message), OK);
+    ck_assert_int_eq(data_directory_recover(a.dir, true, 0, &after, message), OK);
     ck_assert_uint_eq(after.cluster, before.cluster);
-    ck_assert_int_eq(data_directory_recover(a.dir, true, &again, message), OK);
+    ck_assert_int_eq(data_directory_recover(a.dir, true, 0, &again, message), OK);
     ck_assert(again.done);
     ck_assert_uint_eq(again.cluster, after.cluster);
 
     harness_open(&a); /* as ever: only the directory knows of the new cluster */
     ck_assert_uint_eq(a.data_directory->identity.cluster, after.cluster);
-    expect_bounds(&a, 40, 6, 51);
+    expect_bounds(&a, 40, 6, 52);
     expect_meta(&a, "term", "7");
     char vote[20];
     snprintf(vote, sizeof vote, "%016llx", (unsigned long long)after.identity.id);
@@ -217,9 +218,9 @@ END_TEST
 START_TEST(recovery_refuses_a_missing_or_locked_directory)
 {
     struct recovery recovery;
-    ck_assert_int_eq(data_directory_recover(path, true, &recovery, message), ERR_NOT_FOUND);
+    ck_assert_int_eq(data_directory_recover(path, true, 0, &recovery, message), ERR_NOT_FOUND);
     expect_message("there is no node");
-    ck_assert_int_eq(data_directory_recover(a.dir, true, &recovery, message), ERR_LOCKED);
+    ck_assert_int_eq(data_directory_recover(a.dir, true, 0, &recovery, message), ERR_LOCKED);
 }
 END_TEST
 

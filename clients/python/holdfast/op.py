@@ -3,7 +3,7 @@ from __future__ import annotations
 
 from typing import Literal, Mapping, Union
 
-from ._values import Data, Json, member, to_base64
+from ._values import Data, Json, duration, member, to_base64
 
 Relation = Literal["eq", "ne", "lt", "lte", "gt", "gte"]
 Number = Union[int, Mapping[Relation, int], None]
@@ -29,9 +29,11 @@ def compare(key: Data, *, prefix: bool = False, exists: bool | None = None,
                          version=version)
 
 
-def put(key: Data, value: Data, *, if_revision: int | None = None) -> Json:
-    """Sets a key. Conditions are for batches only."""
-    return _given(type="set", if_revision=if_revision) | member("key", key) | member("value", value)
+def put(key: Data, value: Data, *, if_revision: int | None = None, ttl: float | None = None,
+        lease: str | None = None) -> Json:
+    """Sets a key, as `Client.put` does. Conditions are for batches only."""
+    return (_given(type="set", if_revision=if_revision, ttl=duration(ttl), lease=lease)
+            | member("key", key) | member("value", value))
 
 
 def get(key: Data) -> Json:

@@ -18,7 +18,7 @@ static void write_listed(struct json *out, const struct kv_result *result)
 
     json_open(out, "kvs", '[');
     for (; kv_items_next(&items, &item); n++)
-        kv_write_item(out, &item, true);
+        kv_write_item(out, &item, true, NULL);
     json_close(out, ']');
     json_u64(out, "count", n);
     json_bool(out, "more", result->more);

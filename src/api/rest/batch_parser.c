@@ -6,7 +6,9 @@
 #include "../parameters.h"
 #include "json_reader.h"
 
+#include <holdfast/admission.h>
 #include <holdfast/limits.h>
+#include <holdfast/text.h>
 
 #include <stdio.h>
 
@@ -23,6 +25,8 @@ enum {
     MEMBER_IF_NONE_MATCH,
     MEMBER_BY,
     MEMBER_LIMIT,
+    MEMBER_TTL,
+    MEMBER_LEASE,
     MEMBERS
 };
 
@@ -39,11 +43,14 @@ static const struct json_member_spec members[MEMBERS] = {
     [MEMBER_IF_NONE_MATCH] = { "if_none_match", JSON_STRING },
     [MEMBER_BY] = { "by", JSON_INTEGER },
     [MEMBER_LIMIT] = { "limit", JSON_COUNT },
+    [MEMBER_TTL] = { "ttl", JSON_STRING },
+    [MEMBER_LEASE] = { "lease", JSON_STRING },
 };
 
 #define BIT(member) (1u << (member))
 #define EITHER(member) (3u << (member)) /* the member or its _b64 twin, which follows it */
 #define CONDITIONS (BIT(MEMBER_IF_REVISION) | BIT(MEMBER_IF_MATCH) | BIT(MEMBER_IF_NONE_MATCH))
+#define EXPIRY (BIT(MEMBER_TTL) | BIT(MEMBER_LEASE))
 
 static const struct {
     const char *name;
@@ -51,14 +58,14 @@ static const struct {
     unsigned key;     /* the member that names the key, or the prefix */
     unsigned allowed; /* members, as bits */
 } types[] = {
-    { "set", KV_SET, MEMBER_KEY, EITHER(MEMBER_KEY) | EITHER(MEMBER_VALUE) | CONDITIONS },
+    { "set", KV_SET, MEMBER_KEY, EITHER(MEMBER_KEY) | EITHER(MEMBER_VALUE) | CONDITIONS | EXPIRY },
     { "get", KV_GET, MEMBER_KEY, EITHER(MEMBER_KEY) | CONDITIONS },
     { "delete", KV_DELETE, MEMBER_KEY, EITHER(MEMBER_KEY) | CONDITIONS },
     { "delete_prefix", KV_DELETE, MEMBER_PREFIX, EITHER(MEMBER_PREFIX) },
     { "add", KV_ADD, MEMBER_KEY, EITHER(MEMBER_KEY) | BIT(MEMBER_BY) | CONDITIONS },
     { "list", KV_GET, MEMBER_PREFIX, EITHER(MEMBER_PREFIX) | BIT(MEMBER_LIMIT) },
     /* another name for "set" */
-    { "put", KV_SET, MEMBER_KEY, EITHER(MEMBER_KEY) | EITHER(MEMBER_VALUE) | CONDITIONS },
+    { "put", KV_SET, MEMBER_KEY, EITHER(MEMBER_KEY) | EITHER(MEMBER_VALUE) | CONDITIONS | EXPIRY },
 };
 
 enum { TYPES = sizeof types / sizeof types[0] };
@@ -120,6 +127,25 @@ static bool read_conditions(struct reading *r, struct kv_op *op)
     return n <= 1 ||
            problem_set(r->problem, ERR_BAD_REQUEST, "",
                        "%suse only one of if_revision, if_match and if_none_match", r->where);
+}
+
+static bool read_expiry(struct reading *r, struct kv_op *op)
+{
+    const struct json_value *ttl = &r->values[MEMBER_TTL], *lease = &r->values[MEMBER_LEASE];
+    if (ttl->present && lease->present)
+        return problem_set(r->problem, ERR_BAD_REQUEST, "a lease has its own time to live",
+                           "%smembers \"ttl\" and \"lease\" cannot be combined", r->where);
+    if (lease->present && (!text_read_id(lease->text, &op->lease) || op->lease == 0))
+        return problem_set(r->problem, ERR_BAD_REQUEST, "",
+                           "%smember \"lease\" must be a lease id, as returned by POST /leases",
+                           r->where);
+    if (!ttl->present)
+        return true;
+    op->lease = random_id();
+    return (parameters_parse_duration(ttl->text, &op->ttl_ms) && op->ttl_ms >= LEASE_TTL_MIN_MS &&
+            op->ttl_ms <= LEASE_TTL_MAX_MS) ||
+           problem_set(r->problem, ERR_BAD_REQUEST, "",
+                       "%smember \"ttl\" must be a duration from 1s to 9000000000s", r->where);
 }
 
 static bool check_sizes(struct reading *r, const struct kv_op *op)
@@ -201,7 +227,7 @@ bool batch_read_operation(const struct cJSON *element, const char *where, bool o
         return false;
     if (op->type == KV_SET && !read_either(r, MEMBER_VALUE, &op->value))
         return false;
-    return read_conditions(r, op) && read_number(r, op) && check_sizes(r, op);
+    return read_conditions(r, op) && read_number(r, op) && read_expiry(r, op) && check_sizes(r, op);
 }
 
 bool batch_read(const struct cJSON *tree, struct kv_op *ops, uint32_t *n, struct problem *problem)

@@ -24,12 +24,19 @@ static void write_fields(struct json *out, const struct kv_item *item, bool with
     json_u64(out, "revision", item->revision);
     json_u64(out, "create_revision", item->create_revision);
     json_u64(out, "version", item->version);
+    if (item->lease != 0)
+        json_id(out, "lease", item->lease);
 }
 
-void kv_write_item(struct json *out, const struct kv_item *item, bool with_value)
+void kv_write_item(struct json *out, const struct kv_item *item, bool with_value,
+                   const struct key_lease *lease)
 {
     json_open(out, NULL, '{');
     write_fields(out, item, with_value);
+    if (lease != NULL) {
+        json_u64(out, "lease_ttl_ms", lease->ttl_ms);
+        json_bool(out, "own_lease", lease->single);
+    }
     json_close(out, '}');
 }
 

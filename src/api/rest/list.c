@@ -22,8 +22,9 @@ static void on_listed(struct call *call)
     }
     json_init_object(&out);
     json_open(&out, "kvs", '[');
-    for (size_t at = 0; kv_page_next(&page->items, &at, &item);)
-        kv_write_item(&out, &item, !call->op.list.query.keys_only);
+    for (size_t at = 0, i = 0; kv_page_next(&page->items, &at, &item); i++)
+        kv_write_item(&out, &item, !call->op.list.query.keys_only,
+                      item.lease != 0 ? &call->op.list.leases[i] : NULL);
     json_close(&out, ']');
     json_u64(&out, "count", page->n);
     json_bool(&out, "more", page->more);

@@ -53,11 +53,25 @@ static bool get(struct node *node, struct op *op, uint64_t *work, enum err *err)
     return *err != OK || get->buffer != NULL;
 }
 
+static void add_leases(struct node *node, struct list_op *list)
+{
+    struct kv_item item;
+    for (size_t at = 0, i = 0; kv_page_next(&list->page.items, &at, &item); i++) {
+        if (item.lease == 0)
+            continue;
+        if (list->leases == NULL)
+            list->leases = memory_new_array(list->page.n, sizeof *list->leases);
+        list->leases[i] = statemachine_key_lease(node->sm, item.lease);
+    }
+}
+
 static bool list(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
     if (work == NULL)
         return false;
     *err = statemachine_list(node->sm, op->read.view, &op->list.query, &op->list.page, work);
+    if (*err == OK && op->list.page.complete)
+        add_leases(node, &op->list);
     return *err != OK || op->list.page.complete;
 }
 

@@ -590,6 +590,8 @@ enum err identities_authorize(const struct statemachine *sm, uint64_t time_ms,
     fill_identity(all, &all->tokens[at]->token, &identity);
     if (command->type == COMMAND_SET_LEASE || command->type == COMMAND_END_LEASE)
         return OK;
+    if (command->type == COMMAND_JUMP)
+        return ERR_FORBIDDEN;
     if (command->type == COMMAND_COMPACT)
         return auth_allows_areas(&identity.rights, AREA_OPERATE) ? OK : ERR_FORBIDDEN;
     if (command->type != COMMAND_PROGRAM)

@@ -226,6 +226,21 @@ void leases_undo_move(void *arg, struct slice key, uint64_t had, uint64_t has)
         leases_drop(sm, had);
 }
 
+/* It comes back as a single lease, so it goes again with its last key and takes no new ones. */
+void leases_undo_past_move(void *arg, struct slice key, uint64_t had, uint64_t has)
+{
+    struct statemachine *sm = arg;
+    const struct lease lease = {
+        .info = { .id = has, .ttl_ms = LEASE_TTL_UNKNOWN_MS, .single = true },
+        .renewed_term = sm->applied_term,
+    };
+    if (has != 0 && find(sm, has) == NULL) {
+        save(sm, NULL, &lease);
+        keep(sm->leases, &lease);
+    }
+    leases_undo_move(sm, key, had, has);
+}
+
 void leases_applied(struct statemachine *sm)
 {
     for (int i = 0; i < DROPPED_PER_ENTRY && !RB_EMPTY(&sm->leases->unused); i++)
@@ -380,6 +395,14 @@ struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id)
 {
     struct entry *entry = find(sm, id);
     return entry != NULL && id != sm->mvcc.doomed_lease ? &entry->lease : NULL;
+}
+
+struct key_lease statemachine_key_lease(const struct statemachine *sm, uint64_t id)
+{
+    const struct entry *entry = id != 0 ? find(sm, id) : NULL;
+    if (entry == NULL)
+        return (struct key_lease){ id != 0 ? LEASE_TTL_UNKNOWN_MS : 0, false };
+    return (struct key_lease){ entry->lease.info.ttl_ms, entry->lease.info.single };
 }
 
 uint64_t statemachine_count_leases(const struct statemachine *sm, uint64_t *keys)

@@ -10,13 +10,15 @@
 
 enum { WORK_SWEEP = 16 }; /* the deletes for one change */
 
-/* The first change of this revision or a later one.  ERR_NOT_FOUND. */
-static enum err first_change_from(struct mvcc *mvcc, uint64_t revision, struct change_row *out)
+/* The first change between two positions, in this direction.  ERR_NOT_FOUND. */
+static enum err read_first(struct mvcc *mvcc, struct kv_position from, struct kv_position to,
+                           bool backward, struct change_row *out)
 {
     unsigned char lower[POSITION_SIZE], upper[POSITION_SIZE];
     const struct walk_range range = {
-        .lower = position_encode((struct kv_position){ revision, 0 }, lower),
-        .upper = position_encode(mvcc_end(mvcc), upper),
+        .lower = position_encode(from, lower),
+        .upper = position_encode(to, upper),
+        .backward = backward,
     };
     struct walk walk;
     enum err err = walk_open(&walk, &mvcc->tables, TABLE_REVISIONS, &range);
@@ -28,6 +30,12 @@ static enum err first_change_from(struct mvcc *mvcc, uint64_t revision, struct c
         err = ERR_CORRUPT;
     walk_close(&walk);
     return err;
+}
+
+/* The first change of this revision or a later one.  ERR_NOT_FOUND. */
+static enum err first_change_from(struct mvcc *mvcc, uint64_t revision, struct change_row *out)
+{
+    return read_first(mvcc, (struct kv_position){ revision, 0 }, mvcc_end(mvcc), false, out);
 }
 
 static enum err offset_after(struct mvcc *mvcc, uint64_t revision, uint64_t *offset)
@@ -55,6 +63,22 @@ enum err mvcc_compact(struct mvcc *mvcc, uint64_t revision)
     mvcc->compacted_offset = offset;
     mvcc->compacted_ms = time_ms;
     return OK;
+}
+
+void mvcc_jump(struct mvcc *mvcc, uint64_t revision, uint64_t time_ms)
+{
+    ASSERT(mvcc->sub == 0 && revision >= mvcc->revision);
+    mvcc->revision = mvcc->compacted = mvcc->horizon = revision;
+    mvcc->compacted_offset = mvcc->offset;
+    mvcc->revision_ms = mvcc->compacted_ms = time_ms;
+    mvcc->sweep_at = (struct kv_position){ mvcc->swept, 0 };
+    mvcc->unswept_bytes = 0;
+}
+
+enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out)
+{
+    return read_first(mvcc, (struct kv_position){ mvcc->revision, 0 }, kv_view_at(mvcc->revision),
+                      true, out);
 }
 
 static enum err is_expendable(struct mvcc *mvcc, uint64_t revision, uint64_t bytes,

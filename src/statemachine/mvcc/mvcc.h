@@ -160,6 +160,10 @@ void mvcc_fini(struct mvcc *mvcc);
 MUST_CHECK enum err mvcc_compact(struct mvcc *mvcc, uint64_t revision);
 MUST_CHECK enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint64_t time_ms,
                                          uint64_t *revision);
+/* Makes this revision the latest, and all before it unreadable, also for reads under way. */
+void mvcc_jump(struct mvcc *mvcc, uint64_t revision, uint64_t time_ms);
+/* The last change of the latest revision.  ERR_NOT_FOUND: it has none. */
+MUST_CHECK enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out);
 void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision);
 MUST_CHECK enum err mvcc_sweep(struct mvcc *mvcc, uint64_t *work);
 

@@ -42,7 +42,7 @@ static void write_log(struct lmdb_txn *txn, const struct creation *creation)
     put_rows(txn, meta, rows, IDENTITY_ROWS + VOTE_ROWS);
     if (creation->info.index > 0)
         put_rows(txn, meta, base, BASE_ROWS);
-    if (creation->adopt) {
+    if (creation->adopt != NULL) {
         struct meta_put origin;
         char text[META_TEXT_MAX];
         snprintf(text, sizeof text, "restored from %016" PRIx64, creation->info.checksum);
@@ -117,6 +117,31 @@ static enum err copy_snapshot(const char *state, const char *snapshot, char *mes
     return code == 0 ? OK : storage_fail_code(message, code, "write", state);
 }
 
+static void ignore_wake(void *arg)
+{
+    (void)arg;
+}
+
+static enum err edit_state(const char *path, const struct creation *creation, char *message)
+{
+    const struct adoption *adopt = creation->adopt;
+    const struct storage_options options = { .state_map_bytes = adopt->state_map_bytes,
+                                             .wake = ignore_wake };
+    char creating[ENV_PATH_MAX];
+    struct data_directory dir = { .path = creating, .identity = *creation->identity };
+    struct state_store *state;
+    int code = files_join(creating, path, CREATING_DIRECTORY);
+    enum err err = code == 0 ? state_lmdb_open(&dir, &options, &state, message)
+                             : storage_fail_code(message, code, "create a node in", path);
+    if (err != OK)
+        return err;
+    err = adopt->edit(adopt->arg, state);
+    state->ops->close(state);
+    return err == OK ? OK
+                     : storage_fail(message, err, "cannot prepare the state in %.300s: %s", path,
+                                    err_text(err));
+}
+
 static enum err build(const char *path, const struct creation *creation, char *message)
 {
     char log[ENV_PATH_MAX], state[ENV_PATH_MAX];
@@ -135,6 +160,8 @@ static enum err build(const char *path, const struct creation *creation, char *m
         err = copy_snapshot(state, creation->snapshot, message);
     if (err == OK)
         err = create_one(state, write_state, creation, message);
+    if (err == OK && creation->adopt != NULL && creation->adopt->edit != NULL)
+        err = edit_state(path, creation, message);
     return err;
 }
 

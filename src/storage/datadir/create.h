@@ -10,7 +10,7 @@ struct creation {
     const struct identity *identity;
     const char *snapshot;      /* a verified file with the initial state; NULL: empty */
     struct snapshot_info info; /* of that file; the log begins after it */
-    bool adopt;                /* for a new cluster: drop the file's members */
+    const struct adoption *adopt; /* for a new cluster: drop the file's members; or NULL */
 };
 
 /* Creates `log` and `state` in the locked directory `path`, which must have neither. */

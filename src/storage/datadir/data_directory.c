@@ -330,7 +330,8 @@ static enum err create_from_snapshot(const char *path, struct identity *identity
 }
 
 enum err data_directory_restore(const char *path, struct identity *identity, const char *file,
-                                bool adopt, struct snapshot_info *info, char *message)
+                                const struct adoption *adopt, struct snapshot_info *info,
+                                char *message)
 {
     struct contents found;
     struct verifier verifier;
@@ -340,7 +341,7 @@ enum err data_directory_restore(const char *path, struct identity *identity, con
     verifier_init(&verifier, NULL);
     enum err err = verify_snapshot(&verifier, file);
     *info = verifier.info;
-    if (err == OK && !adopt)
+    if (err == OK && adopt == NULL)
         err = verifier_match(&verifier, info, identity->cluster);
     if (err != OK)
         verify_explain(&verifier, file, message);

@@ -9,6 +9,7 @@
 
 #include <holdfast/text.h>
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -89,6 +90,8 @@ enum err data_directory_identity(const char *path, struct identity *out, char *m
     if (from != NULL &&
         !text_read_id(slice_text(from + strlen(META_RECOVERED_FROM)), &out->recovered_from))
         out->recovered_from = 0;
+    if (sscanf(origin, META_RECOVERED_AT "%" SCNu64, &out->recovered_at) != 1)
+        out->recovered_at = 0;
     return OK;
 }
 

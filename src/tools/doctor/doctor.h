@@ -73,6 +73,8 @@ void doctor_guard(const struct directory_check *check, enum readonly_env which);
 
 extern const char doctor_replace[]; /* what to do about a node whose data is damaged */
 
+int doctor_backup(struct report *report, const char *path);
+
 /* ---- online: observations of a cluster, and their diagnosis */
 
 struct observed_link { /* from a node to a member that it cannot connect to */

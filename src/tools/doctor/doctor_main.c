@@ -1,5 +1,5 @@
 /* doctor_main.c - parses the flags of `holdfast doctor`, and chooses between checking a data
- * directory and checking a cluster. */
+ * directory, a backup and a cluster. */
 #include "doctor.h"
 
 #include <holdfast/tools.h>
@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 struct command_options {
-    const char *data_dir, *id, *bundle;
+    const char *data_dir, *id, *bundle, *backup;
     struct connect connect;
     uint64_t timeout_ms;
     bool json;
@@ -19,6 +19,7 @@ struct command_options {
 static const struct flag flags[] = {
     { "data-dir", "DIR", "data directory of one or more nodes", flag_text, AT(data_dir) },
     { "id", "NAME", "the node's name, if the directory holds several", flag_text, AT(id) },
+    { "backup", "FILE", "verify this backup, and print what it holds", flag_text, AT(backup) },
     CONNECT_FLAGS(struct command_options, connect, 0),
     { "timeout", "DURATION", "timeout for each node's response", flag_duration, AT(timeout_ms),
       .fallback = "2s", .min = 1, .max = 3600 * 1000 },
@@ -31,8 +32,8 @@ static const struct flag flags[] = {
 static const struct usage usage = {
     .arguments = "",
     .summary =
-        "checks the data directory of a stopped or running node (--data-dir, --id), or a cluster,\n"
-        "and prints what is wrong and how to fix it; changes nothing",
+        "checks the data directory of a stopped or running node (--data-dir, --id), a backup,\n"
+        "or a cluster, and prints what is wrong and how to fix it; changes nothing",
     .exit_status = "0 no problem, 1 a problem was found, 2 wrong usage, 3 no node answered",
     .flags = flags,
 };
@@ -59,6 +60,12 @@ int doctor_command(int argc, char **argv)
                              .json = options.json,
                              .progress = isatty(STDERR_FILENO) };
     bool offline = options.data_dir != NULL || options.id != NULL;
+    if (options.backup != NULL &&
+        (offline || options.connect.endpoints != NULL || options.bundle != NULL))
+        return usage_error("--backup checks only that file: give it without --data-dir, --id, "
+                           "--endpoints and --bundle");
+    if (options.backup != NULL)
+        return doctor_backup(&report, options.backup);
     if (options.connect.endpoints != NULL && offline)
         return usage_error("doctor checks a data directory or a cluster: give --data-dir or "
                            "--endpoints, not both");

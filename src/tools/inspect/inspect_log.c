@@ -196,7 +196,7 @@ static const char *kind_name(const struct decoded *decoded)
         return "lease";
     if (type == COMMAND_COMPACT || type == COMMAND_TIME)
         return type == COMMAND_TIME ? "time" : "compact";
-    return kinds[decoded->kind];
+    return type == COMMAND_JUMP ? "jump" : kinds[decoded->kind];
 }
 
 static void decode(const struct readonly_entry *entry, struct kv_op *ops, struct decoded *out)
@@ -235,6 +235,9 @@ static void write_auth(FILE *out, const struct command *command)
         fprintf(out, "delete %s %.*s", command->type == COMMAND_DELETE_ROLE ? "role" : "token",
                 (int)command->subject.size, (const char *)command->subject.data);
         break;
+    case COMMAND_JUMP:
+        fprintf(out, "revision jumps, to at least %" PRIu64, command->revision);
+        break;
     case COMMAND_COMPACT:
         fprintf(out, "compact at revision %" PRIu64, command->revision);
         break;
@@ -247,6 +250,8 @@ static void write_auth_json(struct json *json, const struct command *command)
 {
     if (command->type == COMMAND_COMPACT)
         json_u64(json, "compact", command->revision);
+    else if (command->type == COMMAND_JUMP)
+        json_u64(json, "min_revision", command->revision);
     else if (command->type == COMMAND_DELETE_ROLE || command->type == COMMAND_DELETE_TOKEN)
         json_bytes(json, command->type == COMMAND_DELETE_ROLE ? "delete_role" : "delete_token",
                    command->subject);

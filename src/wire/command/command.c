@@ -10,25 +10,37 @@
 
 #include <holdfast/wire.h>
 
-enum { ANNOUNCE_HEADER_SIZE = 16, COMPACT_SIZE = 16 };
+enum { ANNOUNCE_HEADER_SIZE = 16, REVISION_COMMAND_SIZE = 16 };
 
-/* ---- compactions */
+/* ---- compactions and jumps */
 
-struct blob *command_encode_compact(uint64_t revision)
+static struct blob *encode_revision(enum command_type type, uint64_t revision)
 {
-    struct blob *blob = blob_new(COMPACT_SIZE);
+    struct blob *blob = blob_new(REVISION_COMMAND_SIZE);
     struct writer writer = writer_of(blob->data, blob->size);
-    write_u8(&writer, COMMAND_COMPACT);
+    write_u8(&writer, (uint8_t)type);
     write_zeros(&writer, 7);
     write_u64(&writer, revision);
     return blob;
 }
 
-static enum err decode_compact(struct reader *reader, struct command *out)
+struct blob *command_encode_compact(uint64_t revision)
+{
+    return encode_revision(COMMAND_COMPACT, revision);
+}
+
+struct blob *command_encode_jump(uint64_t min_revision)
+{
+    ASSERT(min_revision <= JUMP_REVISION_MAX);
+    return encode_revision(COMMAND_JUMP, min_revision);
+}
+
+static enum err decode_revision(struct reader *reader, enum command_type type, uint64_t max,
+                                struct command *out)
 {
     read_zeros(reader, 7);
-    *out = (struct command){ .type = COMMAND_COMPACT, .revision = read_u64(reader) };
-    return reader_ended(reader) ? OK : ERR_CORRUPT;
+    *out = (struct command){ .type = type, .revision = read_u64(reader) };
+    return reader_ended(reader) && out->revision <= max ? OK : ERR_CORRUPT;
 }
 
 /* ---- announcements */
@@ -87,7 +99,9 @@ static enum err decode_body(struct slice body, struct kv_op *ops, struct command
     case COMMAND_ANNOUNCE:
         return decode_announce(&reader, out);
     case COMMAND_COMPACT:
-        return decode_compact(&reader, out);
+        return decode_revision(&reader, COMMAND_COMPACT, UINT64_MAX, out);
+    case COMMAND_JUMP:
+        return decode_revision(&reader, COMMAND_JUMP, JUMP_REVISION_MAX, out);
     case COMMAND_SET_LEASE:
     case COMMAND_END_LEASE:
     case COMMAND_KEEP_LEASE:

@@ -5,37 +5,12 @@ import re
 import signal
 import subprocess
 import sys
-import threading
 
-from support.cluster import PATIENCE, PYTHON_CLIENT, TOP, SharedCluster, holdfast, main, wait_for
+from support.cluster import PATIENCE, PYTHON_CLIENT, SharedCluster, holdfast, main, wait_for
+from support.commands import Program
 
 op = holdfast.op
 TTL = str(PATIENCE)
-
-
-class Program(subprocess.Popen):
-    def __init__(self, environment, name, *arguments):
-        super().__init__([sys.executable, f"{TOP}/examples/python/{name}", *arguments],
-                         env=environment, stdout=subprocess.PIPE, text=True)
-        self.lines = []
-        self.reader = threading.Thread(target=self.read, daemon=True)
-        self.reader.start()
-
-    def read(self):
-        with self.stdout:
-            for line in self.stdout:
-                self.lines.append(line.strip())
-
-    def prints(self, pattern):
-        def found():
-            assert self.poll() is None, f"{self.args} has ended"
-            return next(filter(None, (re.fullmatch(pattern, line) for line in self.lines)), None)
-        return wait_for(f"{self.args[1:]} prints {pattern}", found, 120)
-
-    def end(self):
-        self.kill()
-        self.wait()
-        self.reader.join()
 
 
 class Examples(SharedCluster):
@@ -44,7 +19,7 @@ class Examples(SharedCluster):
         self.addCleanup(self.db.close)
 
     def launch(self, *command):
-        program = Program(self.cluster.client_environment(), *command)
+        program = Program.example(self.cluster.client_environment(), *command)
         self.addCleanup(program.end)
         return program
 

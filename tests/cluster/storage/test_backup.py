@@ -37,7 +37,7 @@ def all_data(node):
 
 class Backups(unittest.TestCase):
     def test_a_backup_under_load_restores_into_a_new_cluster(self):
-        """The backup has all earlier writes, the new cluster continues from its revision, and the digest is the
+        """The backup has all earlier writes, the new cluster continues above its revision, and the digest is the
         same."""
         with Cluster(3, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
@@ -67,9 +67,7 @@ class Backups(unittest.TestCase):
             # A single node cannot elect a leader, so its state is exactly the backup's.
             first = cluster.nodes[0].start()
             status = wait_for("the node answers", first.status)
-            counted = first.request("GET", "/kv?count_only&consistency=stale").json()
-            self.assertEqual((status["digest"], counted["revision"], counted["count"], status["applied_index"]),
-                             (report["digest"], report["revision"], report["keys"], report["index"]))
+            self.assertEqual((status["digest"], status["applied_index"]), (report["digest"], report["index"]))
             for node in cluster.nodes[1:]:
                 node.start()
             leader = cluster.wait_ready()
@@ -104,7 +102,7 @@ class Backups(unittest.TestCase):
             leader = wait_for("a leader", other.leader)
             found, found_revision = all_data(leader)
             self.assertEqual(found, data)
-            self.assertEqual(found_revision, revision)
+            self.assertGreater(found_revision, revision)
             other.wait_applied()
             digests = {node.status()["digest"] for node in other.nodes}
             self.assertEqual(len(digests), 1)

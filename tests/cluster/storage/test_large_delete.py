@@ -169,14 +169,13 @@ class LargeDelete(unittest.TestCase):
     def test_a_revocation_survives_crashes_in_the_middle(self):
         self.survives_crashes(self.by_lease)
 
-    def expect_restored(self, file, keys):
+    def expect_restored(self, file, keys, *flags):
         with contextlib.ExitStack() as stack:
             cluster = Cluster(1, *FLAGS, environment=STABLE_LEADER)
             stack.push(cluster)
-            restore(cluster, file)
+            restore(cluster, file, *flags)
             node = cluster.start().wait_ready(SECONDS)
             self.assertEqual(count(node)[0], keys)
-            self.assertEqual(count(node, f"&revision={self.before}")[0], KEYS)
             self.assertEqual(node.request("GET", f"/leases/{self.lease}").json().get("keys_count", 0), keys)
 
     def backups_are_consistent(self, begin):
@@ -205,6 +204,7 @@ class LargeDelete(unittest.TestCase):
             self.assertTrue(is_half_done("-n", stale))
             self.expect_restored(stale, KEYS)
             self.expect_restored(linearizable, 0)
+            self.expect_restored(linearizable, KEYS, f"--at={self.before}")
 
     def test_backups_from_the_middle_of_a_delete_are_consistent(self):
         self.backups_are_consistent(self.by_prefix)

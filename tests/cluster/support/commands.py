@@ -1,9 +1,54 @@
 """Runs commands of the holdfast program."""
+import contextlib
 import os
 import pty
+import re
+import signal
 import subprocess
+import sys
+import threading
 
-from support.cluster import PATIENCE, PROGRAM
+from support.cluster import PATIENCE, PROGRAM, TOP, wait_for
+
+
+class Program(subprocess.Popen):
+    """Runs in the background.  `lines` has its output and its errors."""
+
+    def __init__(self, environment, *command):
+        super().__init__(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        self.lines = []
+        self.reader = threading.Thread(target=self.read, daemon=True)
+        self.reader.start()
+
+    @classmethod
+    def example(cls, environment, name, *arguments):
+        return cls(environment, sys.executable, f"{TOP}/examples/python/{name}", *arguments)
+
+    def read(self):
+        with self.stdout:
+            for line in self.stdout:
+                self.lines.append(line.strip())
+
+    def prints(self, pattern):
+        def found():
+            assert self.poll() is None, f"{self.args} has ended: {self.lines[-5:]}"
+            return next(filter(None, (re.fullmatch(pattern, line) for line in self.lines)), None)
+        return wait_for(f"{self.args[1:]} prints {pattern}", found, 120)
+
+    @contextlib.contextmanager
+    def paused(self):
+        self.send_signal(signal.SIGSTOP)
+        yield
+        self.send_signal(signal.SIGCONT)
+
+    def wait_end(self):
+        status = self.wait(120 * PATIENCE)
+        self.reader.join()
+        return status
+
+    def end(self):
+        self.kill()
+        self.wait_end()
 
 
 def failed_start(*flags, environment=None, preexec=None):
@@ -47,12 +92,12 @@ def backup(node, file, *flags):
                "--output=json", *flags)
 
 
-def restore(cluster, file):
+def restore(cluster, file, *flags):
     """Restores the backup for each node of a stopped cluster; returns their outputs."""
     outputs = []
     for node in cluster.nodes:
         first, *others = node.flags()
-        done = run("restore", *first.split("="), file, *others) # flags may stand on both sides
+        done = run("restore", *first.split("="), file, *others, *flags) # flags may stand on both sides
         if done.returncode != 0:
             raise AssertionError(done.stderr)
         outputs.append(done.stdout)

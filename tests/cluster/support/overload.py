@@ -28,7 +28,7 @@ def fill(connection, prefix, n):
 
 
 def put_leased(node, keys, lease, value="v"):
-    """Binds many keys to a lease, with transactions of etcd's API: a batch cannot name a lease."""
+    """Binds many keys to a lease, with transactions of etcd's API."""
     coded = lambda text: base64.b64encode(text.encode()).decode()
     number = int.from_bytes(bytes.fromhex(lease), "big", signed=True)
     for first in range(0, len(keys), 500):

@@ -1,0 +1,31 @@
+/* backup_file.h - a backup, verified and opened for reading, without a cluster. */
+#ifndef HOLDFAST_BACKUP_FILE_H
+#define HOLDFAST_BACKUP_FILE_H
+
+#include <holdfast/statemachine.h>
+
+enum { BACKUP_MESSAGE_MAX = 2 * STORAGE_MESSAGE_MAX };
+
+struct backup_file {
+    const char *path;
+    struct snapshot_info info;
+    bool has_sha256;         /* and it matches: in FILE.sha256, or at the end of the file */
+    struct statemachine *sm; /* only to be read */
+    struct moment oldest, latest; /* of its history */
+    char message[BACKUP_MESSAGE_MAX]; /* after an error: what is wrong, and what to do */
+    struct snapshot_file *file;       /* private */
+};
+
+/* Verifies all of the file first.  Borrows `path`.  ERR_CORRUPT: it is damaged, or no backup;
+ * ERR_FOREIGN: it is from etcd, or from another version; ERR_IO: it cannot be read. */
+MUST_CHECK enum err backup_file_open(const char *path, struct backup_file *out);
+void backup_file_close(struct backup_file *backup); /* also after an error */
+/* Prints the message of that error, and returns the exit status. */
+int backup_file_fail(const struct backup_file *backup, enum err err);
+
+/* The revision that --at means in this backup; NULL: its latest.  ERR_BAD_REQUEST: it is no WHEN,
+ * or the backup does not cover it. */
+MUST_CHECK enum err backup_file_revision(struct backup_file *backup, const char *at,
+                                         uint64_t *revision);
+
+#endif

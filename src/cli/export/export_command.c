@@ -1,0 +1,127 @@
+/* export_command.c - holdfast export: the keys of one revision, from a cluster or from a backup, a
+ * page at a time.  Only a complete export gets its last line, so import notices any other. */
+#include "../session.h"
+#include "export_format.h"
+#include "progress_line.h"
+
+#include <holdfast/backup_file.h>
+#include <holdfast/text.h>
+
+#include <unistd.h>
+
+static const char OVERTAKEN[] = "the export is incomplete: run it again; if this recurs, write it "
+                                "to a file, or export from a backup with --backup";
+
+/* False: the output has failed. */
+static bool end_page(const struct export_writer *writer)
+{
+    if (!isatty(STDOUT_FILENO))
+        progress_line_show("exported", writer->count, 0);
+    return !ferror(stdout);
+}
+
+/* ---- from a cluster */
+
+static void write_kv(struct export_writer *writer, const struct holdfast_kv *kv)
+{
+    struct export_item item = { slice_of(kv->key.data, kv->key.size),
+                                slice_of(kv->value.data, kv->value.size), kv->lease_ttl_ms, 0 };
+    if (kv->lease != NULL && !text_read_id(slice_text(kv->lease), &item.lease))
+        item.lease = 0;
+    export_write_item(writer, &item);
+}
+
+static int export_cluster(struct session *session, const struct client_flags *flags,
+                          struct holdfast_bytes prefix, struct export_writer *writer)
+{
+    struct holdfast_range range = HOLDFAST_RANGE_INIT;
+    struct holdfast_result *page = NULL;
+    struct client_flags plain = *flags;
+    plain.json = false;
+    range.prefix = prefix;
+    do {
+        struct holdfast_result *next = holdfast_list(session->db, &range, &session->call);
+        holdfast_result_free(page); /* its cursor was needed until now */
+        page = next;
+        if (page->error != HOLDFAST_OK) {
+            progress_line_clear();
+            return page->error == HOLDFAST_COMPACTED && range.cursor != NULL
+                       ? client_fail_with(session, &plain, page, OVERTAKEN)
+                       : client_fail(session, &plain, page);
+        }
+        for (size_t i = 0; i < page->n_kvs; i++)
+            write_kv(writer, &page->kvs[i]);
+        range.cursor = page->cursor;
+    } while (end_page(writer) && page->more);
+    if (!page->more)
+        export_write_end(writer, page->revision);
+    holdfast_result_free(page);
+    return COMMAND_OK;
+}
+
+/* ---- from a backup */
+
+static enum err write_state(struct statemachine *sm, uint64_t revision, struct slice prefix,
+                            struct export_writer *writer)
+{
+    struct list_query query = { .prefix = prefix };
+    struct blob *after = NULL;
+    enum err err = OK;
+    for (bool more = true; err == OK && more && end_page(writer);) {
+        struct list_result page = { 0 };
+        struct kv_item kv;
+        uint64_t work = UINT64_MAX;
+        err = statemachine_list(sm, kv_view_at(revision), &query, &page, &work);
+        for (size_t at = 0; err == OK && kv_page_next(&page.items, &at, &kv);) {
+            struct key_lease lease = statemachine_key_lease(sm, kv.lease);
+            export_write_item(writer, &(struct export_item){ kv.key, kv.value, lease.ttl_ms,
+                                                             lease.single ? 0 : kv.lease });
+        }
+        if ((more = page.more)) {
+            blob_unref(after);
+            after = blob_ref(page.last);
+            query.after = blob_slice(after);
+        }
+        list_result_clear(&page);
+    }
+    blob_unref(after);
+    return err;
+}
+
+static int export_backup(const struct client_flags *flags, struct slice prefix,
+                         struct export_writer *writer)
+{
+    struct backup_file backup;
+    uint64_t revision = 0;
+    int status = COMMAND_OK;
+    enum err err = backup_file_open(flags->backup, &backup);
+    if (err == OK)
+        err = backup_file_revision(&backup, flags->at, &revision);
+    if (err != OK)
+        status = backup_file_fail(&backup, err);
+    else if ((err = write_state(backup.sm, revision, prefix, writer)) != OK)
+        status = usage_error("cannot read %s: %s", flags->backup, err_text(err));
+    else if (!ferror(stdout))
+        export_write_end(writer, revision);
+    backup_file_close(&backup);
+    return status;
+}
+
+int client_export(struct session *session, const struct client_flags *flags, int argc, char **argv)
+{
+    struct holdfast_bytes prefix = { 0 };
+    struct export_writer writer;
+    (void)argc;
+    (void)argv;
+    if (flags->prefix != NULL && !client_key(flags->prefix, flags->percent, &prefix))
+        return COMMAND_USAGE;
+    if (prefix.size > KEY_SIZE_MAX)
+        return usage_error("the prefix is longer than %d bytes", KEY_SIZE_MAX);
+    export_writer_init(&writer);
+    int status = flags->backup != NULL
+                     ? export_backup(flags, slice_of(prefix.data, prefix.size), &writer)
+                     : export_cluster(session, flags, prefix, &writer);
+    progress_line_clear();
+    export_writer_fini(&writer);
+    return status;
+}

@@ -1,0 +1,280 @@
+/* export_format.c - the lines of an export.  The reader is strict, because a misspelled "ttl_ms"
+ * would make a key permanent. */
+#include "export_format.h"
+
+#include <holdfast/backup_checksums.h>
+#include <holdfast/base64.h>
+#include <holdfast/limits.h>
+#include <holdfast/text.h>
+
+#include <cjson/cJSON.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { READ_BYTES = 256 * 1024, LINE_BYTES_MAX = REQUEST_BODY_MAX(VALUE_SIZE_MAX) };
+
+/* ---- writing */
+
+void export_writer_init(struct export_writer *writer)
+{
+    json_init(&writer->line);
+    writer->sums = sums_new();
+    writer->count = 0;
+}
+
+void export_writer_fini(struct export_writer *writer)
+{
+    json_fini(&writer->line);
+    sums_free(writer->sums);
+}
+
+void export_write_item(struct export_writer *writer, const struct export_item *item)
+{
+    struct json *line = &writer->line;
+    json_open(line, NULL, '{');
+    json_bytes(line, "key", item->key);
+    json_bytes(line, "value", item->value);
+    if (item->ttl_ms != 0)
+        json_u64(line, "ttl_ms", item->ttl_ms);
+    if (item->lease != 0)
+        json_id(line, "lease", item->lease);
+    json_close(line, '}');
+    sums_add(writer->sums, line->data, line->size);
+    sums_add(writer->sums, "\n", 1);
+    json_print_line(line, stdout);
+    writer->count++;
+}
+
+void export_write_end(struct export_writer *writer, uint64_t revision)
+{
+    char sha256[SHA256_TEXT_MAX];
+    sums_sha256(writer->sums, sha256);
+    json_open(&writer->line, NULL, '{');
+    json_u64(&writer->line, "count", writer->count);
+    json_u64(&writer->line, "revision", revision);
+    json_text(&writer->line, "sha256", sha256);
+    json_close(&writer->line, '}');
+    json_print_line(&writer->line, stdout);
+}
+
+/* ---- reading lines */
+
+void export_reader_init(struct export_reader *reader, int fd, int spool, bool verify)
+{
+    *reader = (struct export_reader){ .fd = fd, .spool = spool, .capacity = READ_BYTES };
+    reader->buf = memory_new(reader->capacity);
+    reader->sums = verify ? sums_new() : NULL;
+}
+
+void export_reader_fini(struct export_reader *reader)
+{
+    cJSON_Delete(reader->tree);
+    sums_free(reader->sums);
+    free(reader->buf);
+}
+
+static bool spool(struct export_reader *reader, const char *bytes, size_t size)
+{
+    for (ssize_t n; size > 0; bytes += n, size -= (size_t)n)
+        if ((n = write(reader->spool, bytes, size)) < 0)
+            return reject(reader->why, "cannot be copied to a temporary file: %s; set TMPDIR to a "
+                                       "directory with more space", strerror(errno));
+    return true;
+}
+
+static bool read_more(struct export_reader *reader)
+{
+    reader->size -= reader->start;
+    if (reader->start > 0)
+        memmove(reader->buf, reader->buf + reader->start, reader->size);
+    reader->start = 0;
+    if (reader->size == reader->capacity) {
+        reader->capacity += reader->capacity / 2;
+        reader->buf = memory_grow(reader->buf, reader->capacity, 1);
+    }
+    size_t space = reader->capacity - reader->size;
+    ssize_t n =
+        read(reader->fd, reader->buf + reader->size, space < READ_BYTES ? space : READ_BYTES);
+    if (n < 0)
+        return errno == EINTR || reject(reader->why, "cannot be read: %s", strerror(errno));
+    reader->at_eof = n == 0;
+    reader->size += (size_t)n;
+    return reader->spool < 0 || spool(reader, reader->buf + reader->size - n, (size_t)n);
+}
+
+/* With its line feed, if it has one; size 0: the file has ended. */
+static bool read_line(struct export_reader *reader, struct slice *line)
+{
+    reader->line++;
+    for (size_t searched = 0;;) {
+        const char *start = reader->buf + reader->start;
+        size_t size = reader->size - reader->start;
+        const char *end = memchr(start + searched, '\n', size - searched);
+        if (memchr(start + searched, '\0', (end != NULL ? (size_t)(end - start) : size) - searched))
+            return reject(reader->why, "is not text; a backup is read with: holdfast export "
+                                       "--backup=FILE | holdfast import -");
+        if (end != NULL || reader->at_eof) {
+            *line = slice_of(start, end != NULL ? (size_t)(end + 1 - start) : size);
+            reader->start += line->size;
+            return true;
+        }
+        if (size > LINE_BYTES_MAX)
+            return reject(reader->why, "is longer than %d bytes", LINE_BYTES_MAX);
+        searched = size;
+        if (!read_more(reader))
+            return false;
+    }
+}
+
+/* ---- reading objects */
+
+enum { KEY, KEY_B64, VALUE, VALUE_B64, TTL_MS, LEASE, COUNT, SHA256, MEMBERS = SHA256 + 4 };
+
+/* The last three are ignored, so that the items of a list can be imported. */
+static const char *const names[MEMBERS] = { "key",      "key_b64",         "value",  "value_b64",
+                                            "ttl_ms",   "lease",           "count",  "sha256",
+                                            "revision", "create_revision", "version" };
+
+static bool is_blank(const char *text, const char *end)
+{
+    while (text < end && strchr(" \t\r\n", *text) != NULL)
+        text++;
+    return text == end;
+}
+
+/* cJSON would cut the string there. */
+static bool has_escaped_nul(const char *text, const char *end)
+{
+    for (; end - text >= 6 && (text = memchr(text, '\\', (size_t)(end - text - 5))); text += 2)
+        if (memcmp(text, "\\u0000", 6) == 0)
+            return true;
+    return false;
+}
+
+static bool parse(struct export_reader *reader, struct slice line, cJSON *members[MEMBERS])
+{
+    const char *text = line.data, *end = text + line.size, *rest;
+    cJSON *member;
+    reader->tree = cJSON_ParseWithLengthOpts(text, line.size, &rest, false);
+    if (!cJSON_IsObject(reader->tree) || !is_blank(rest, end))
+        return reject(reader->why, "%s",
+                      end[-1] != '\n' && text[0] == '{'
+                          ? "is incomplete: the file is truncated"
+                          : "is not a JSON object such as {\"key\":\"a\",\"value\":\"1\"}");
+    if (has_escaped_nul(text, end))
+        return reject(reader->why, "has \\u0000 in a string; use \"key_b64\" or \"value_b64\"");
+    cJSON_ArrayForEach(member, reader->tree) {
+        size_t i = 0;
+        while (i < MEMBERS && strcmp(names[i], member->string) != 0)
+            i++;
+        if (i == MEMBERS)
+            return reject(reader->why, "has an unknown member; a key has \"key\" or \"key_b64\", "
+                                       "\"value\" or \"value_b64\", \"ttl_ms\" and \"lease\"");
+        if (members[i] != NULL)
+            return reject(reader->why, "has \"%s\" twice", names[i]);
+        members[i] = member;
+    }
+    return true;
+}
+
+/* The member, or its base64 form, which follows it. */
+static bool read_bytes(cJSON *const *members, int which, size_t min, size_t max, struct slice *out,
+                       char *why)
+{
+    bool is_base64 = members[which] == NULL;
+    char *text = cJSON_GetStringValue(members[which + is_base64]);
+    if (text == NULL || (!is_base64 && members[which + 1] != NULL))
+        return reject(why, "must have either \"%s\" or \"%s\", as a string", names[which],
+                      names[which + 1]);
+    *out = slice_text(text);
+    if (is_base64 ? !base64_decode(BASE64_STANDARD, *out, (unsigned char *)text, &out->size)
+                  : !json_is_text(*out))
+        return reject(why, "has a \"%s\" that is not %s", names[which + is_base64],
+                      is_base64 ? "base64" : "UTF-8");
+    return (out->size >= min && out->size <= max) ||
+           reject(why, "has a %s of %zu bytes; it must have %zu to %zu", names[which], out->size,
+                  min, max);
+}
+
+static bool read_number(const cJSON *member, uint64_t min, uint64_t max, uint64_t *out)
+{
+    if (!cJSON_IsNumber(member) ||
+        !(member->valuedouble >= (double)min && member->valuedouble <= (double)max))
+        return false;
+    *out = (uint64_t)member->valuedouble;
+    return (double)*out == member->valuedouble;
+}
+
+static bool read_item(cJSON *const *members, struct export_item *item, char *why)
+{
+    const char *lease = cJSON_GetStringValue(members[LEASE]);
+    *item = (struct export_item){ 0 };
+    if (!read_bytes(members, KEY, 1, KEY_SIZE_MAX, &item->key, why) ||
+        !read_bytes(members, VALUE, 0, VALUE_SIZE_MAX, &item->value, why))
+        return false;
+    if ((members[TTL_MS] != NULL || members[LEASE] != NULL) &&
+        !read_number(members[TTL_MS], LEASE_TTL_MIN_MS, LEASE_TTL_MAX_MS, &item->ttl_ms))
+        return reject(why, "needs a \"ttl_ms\" from %d to %llu", LEASE_TTL_MIN_MS,
+                      LEASE_TTL_MAX_MS);
+    return members[LEASE] == NULL ||
+           (lease != NULL && text_read_id(slice_text(lease), &item->lease) && item->lease != 0) ||
+           reject(why, "has a \"lease\" that is not 16 hexadecimal digits");
+}
+
+#define IF_EDITED "; if you have edited it, remove this line and import with --partial"
+
+static bool read_end(struct export_reader *reader, cJSON *const *members)
+{
+    const char *wanted = cJSON_GetStringValue(members[SHA256]);
+    char found[SHA256_TEXT_MAX];
+    uint64_t count;
+    if (wanted == NULL || !read_number(members[COUNT], 0, 1ULL << 53, &count))
+        return reject(reader->why, "must have both \"count\" and \"sha256\"" IF_EDITED);
+    if (count != reader->count)
+        return reject(reader->why, "counts %" PRIu64 " keys, but the file has %" PRIu64 IF_EDITED,
+                      count, reader->count);
+    if (reader->sums != NULL)
+        sums_sha256(reader->sums, found);
+    reader->has_end = reader->sums == NULL || strcmp(wanted, found) == 0;
+    return reader->has_end ||
+           reject(reader->why, "has a checksum that does not match: the file is damaged" IF_EDITED);
+}
+
+/* *is_item stays false for a blank line, and for the last one. */
+static bool read_object(struct export_reader *reader, struct slice line, struct export_item *item,
+                        bool *is_item)
+{
+    cJSON *members[MEMBERS] = { 0 };
+    if (!is_blank(line.data, (const char *)line.data + line.size)) {
+        if (reader->has_end)
+            return reject(reader->why, "follows the last line; import one export at a time");
+        if (!parse(reader, line, members))
+            return false;
+        if (members[COUNT] != NULL || members[SHA256] != NULL)
+            return read_end(reader, members);
+        *is_item = true;
+        reader->count++;
+    }
+    if (reader->sums != NULL)
+        sums_add(reader->sums, line.data, line.size);
+    return !*is_item || read_item(members, item, reader->why);
+}
+
+enum export_next export_read(struct export_reader *reader, struct export_item *item)
+{
+    struct slice line;
+    for (bool is_item = false; !is_item;) {
+        cJSON_Delete(reader->tree);
+        reader->tree = NULL;
+        if (!read_line(reader, &line))
+            return EXPORT_INVALID;
+        if (line.size == 0)
+            return EXPORT_EOF;
+        if (!read_object(reader, line, item, &is_item))
+            return EXPORT_INVALID;
+    }
+    return EXPORT_ITEM;
+}

@@ -1,0 +1,267 @@
+/* import_batches.c - each of a few threads takes the next keys from the file, and sends them.
+ *
+ * A lease is granted when its first key is written, because its time runs from then on.  If it
+ * expires before its last key is written, the remaining keys get another. */
+#include "import_batches.h"
+
+#include "progress_line.h"
+
+#include <holdfast/limits.h>
+#include <holdfast/panic.h>
+
+#include <cjson/cJSON.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <search.h>
+#include <stdlib.h>
+
+enum {
+    THREADS = 4,
+    BATCH_BYTES = 512 * 1024, /* fits every --max-request-size */
+    BATCH_LEASES = 32,        /* granting them must take less than the shortest time to live */
+    PARALLEL_VALUE_MAX = 2 * 1024 * 1024, /* larger ones are held by one thread at a time */
+    ATTEMPTS_MAX = 20,
+    LEASE_TEXT = 17,
+};
+
+struct new_lease {
+    uint64_t old_id, ttl_ms;
+    char id[LEASE_TEXT]; /* "": not granted yet */
+};
+
+struct importer {
+    struct holdfast *db;
+    const struct holdfast_call *call;
+    uint64_t count;
+
+    pthread_mutex_t mutex; /* for the rest */
+    struct export_reader *reader;
+    enum export_next next;
+    struct export_item item; /* read ahead, if `next` says so */
+    void *leases;            /* a tsearch(3) tree of struct new_lease */
+    struct import_outcome outcome;
+};
+
+struct batch {
+    struct holdfast_op ops[BATCH_OPS_MAX];
+    size_t n;
+    unsigned char *bytes; /* of the keys and values */
+    size_t size, capacity;
+    struct new_lease *leases[BATCH_LEASES];
+    char ids[BATCH_LEASES][LEASE_TEXT]; /* this thread's copies */
+    size_t n_leases;
+};
+
+/* Takes the result.  Keeps the first failure. */
+static bool note_result(struct importer *importer, struct holdfast_result *result)
+{
+    bool good = result->error == HOLDFAST_OK;
+    if (!good && importer->outcome.failure == NULL)
+        importer->outcome.failure = result;
+    else
+        holdfast_result_free(result);
+    return good;
+}
+
+/* ---- leases, with the mutex held */
+
+static int compare_leases(const void *one, const void *other)
+{
+    const struct new_lease *a = one, *b = other;
+    return (a->old_id > b->old_id) - (a->old_id < b->old_id);
+}
+
+static struct new_lease *lease_of(struct importer *importer, const struct export_item *item)
+{
+    const struct new_lease probe = { .old_id = item->lease, .ttl_ms = item->ttl_ms };
+    struct new_lease **found = tfind(&probe, &importer->leases, compare_leases);
+    if (found != NULL)
+        return *found;
+    struct new_lease *lease = memory_new(sizeof *lease);
+    *lease = probe;
+    require_memory(tsearch(lease, &importer->leases, compare_leases) != NULL);
+    importer->outcome.leases++;
+    return lease;
+}
+
+static bool grant(struct importer *importer, struct new_lease *lease)
+{
+    char body[48];
+    snprintf(body, sizeof body, "{\"ttl\":\"%" PRIu64 "ms\"}", lease->ttl_ms);
+    struct holdfast_result *result =
+        holdfast_request(importer->db, "POST", "/leases", holdfast_text(body), importer->call);
+    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
+    const char *id = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "lease"));
+    snprintf(lease->id, sizeof lease->id, "%s", id != NULL ? id : "");
+    cJSON_Delete(json);
+    return note_result(importer, result);
+}
+
+static bool renew(struct importer *importer, struct new_lease *lease)
+{
+    char path[64];
+    snprintf(path, sizeof path, "/leases/%s/keepalive", lease->id);
+    struct holdfast_result *result =
+        holdfast_request(importer->db, "POST", path, holdfast_bytes(NULL, 0), importer->call);
+    if (result->error != HOLDFAST_NOT_FOUND)
+        return note_result(importer, result);
+    holdfast_result_free(result);
+    return grant(importer, lease);
+}
+
+static bool prepare_leases(struct importer *importer, struct batch *batch, bool one_has_expired)
+{
+    for (size_t i = 0; i < batch->n_leases; i++) {
+        struct new_lease *lease = batch->leases[i];
+        if (lease->id[0] == '\0' ? !grant(importer, lease)
+                                 : one_has_expired && !renew(importer, lease))
+            return false;
+        memcpy(batch->ids[i], lease->id, LEASE_TEXT);
+    }
+    return true;
+}
+
+/* ---- filling a batch, with the mutex held */
+
+/* The batch's copy of its id; NULL: it has too many leases. */
+static const char *add_lease(struct batch *batch, struct new_lease *lease)
+{
+    size_t i = 0;
+    while (i < batch->n_leases && batch->leases[i] != lease)
+        i++;
+    if (i == BATCH_LEASES)
+        return NULL;
+    if (i == batch->n_leases)
+        batch->leases[batch->n_leases++] = lease;
+    return batch->ids[i];
+}
+
+static struct holdfast_bytes add_bytes(struct batch *batch, struct slice bytes)
+{
+    unsigned char *at = batch->bytes + batch->size;
+    slice_copy(at, bytes);
+    batch->size += bytes.size;
+    return holdfast_bytes(at, bytes.size);
+}
+
+/* False: it does not fit.  The first one always does. */
+static bool add_item(struct importer *importer, struct batch *batch, const struct export_item *item)
+{
+    size_t size = item->key.size + item->value.size;
+    struct holdfast_op op = { .type = HOLDFAST_OP_SET };
+    if (batch->n == BATCH_OPS_MAX || (batch->n > 0 && batch->size + size > BATCH_BYTES))
+        return false;
+    if (item->lease == 0)
+        op.ttl_ms = item->ttl_ms;
+    else if ((op.lease = add_lease(batch, lease_of(importer, item))) == NULL)
+        return false;
+    if (size > batch->capacity) {
+        batch->capacity = size;
+        batch->bytes = memory_grow(batch->bytes, size, 1);
+    }
+    op.key = add_bytes(batch, item->key);
+    op.value = add_bytes(batch, item->value);
+    batch->ops[batch->n++] = op;
+    return true;
+}
+
+static bool fill(struct importer *importer, struct batch *batch)
+{
+    batch->n = batch->size = batch->n_leases = 0;
+    while (importer->next == EXPORT_ITEM && add_item(importer, batch, &importer->item))
+        importer->next = export_read(importer->reader, &importer->item);
+    return batch->n > 0;
+}
+
+/* ---- sending */
+
+/* In a batch the key counts towards the limit, too.  So the largest values need a put. */
+static struct holdfast_result *send_batch(const struct importer *importer,
+                                          const struct batch *batch)
+{
+    const struct holdfast_op *op = &batch->ops[0];
+    struct holdfast_call call = *importer->call;
+    if (batch->size <= BATCH_BYTES)
+        return holdfast_batch(importer->db, batch->ops, batch->n, &call);
+    call.ttl_ms = op->ttl_ms;
+    call.lease = op->lease;
+    return holdfast_put(importer->db, op->key, op->value, &call);
+}
+
+/* Releases the mutex meanwhile. */
+static void write_batch(struct importer *importer, struct batch *batch)
+{
+    struct import_outcome *outcome = &importer->outcome;
+    for (int attempt = 1; prepare_leases(importer, batch, attempt > 1); attempt++) {
+        pthread_mutex_unlock(&importer->mutex);
+        struct holdfast_result *result = send_batch(importer, batch);
+        pthread_mutex_lock(&importer->mutex);
+        if (strcmp(result->code, "no_such_lease") == 0 && attempt < ATTEMPTS_MAX) {
+            holdfast_result_free(result);
+            continue;
+        }
+        outcome->revision = result->revision > outcome->revision ? result->revision
+                                                                 : outcome->revision;
+        outcome->keys += note_result(importer, result) ? batch->n : 0;
+        progress_line_show("imported", outcome->keys, importer->count);
+        return;
+    }
+}
+
+static void *write_batches(void *arg)
+{
+    struct importer *importer = arg;
+    struct batch *batch = memory_new(sizeof *batch);
+    batch->capacity = BATCH_BYTES;
+    batch->bytes = memory_new(batch->capacity);
+    pthread_mutex_lock(&importer->mutex);
+    while (importer->outcome.failure == NULL && fill(importer, batch))
+        write_batch(importer, batch);
+    pthread_mutex_unlock(&importer->mutex);
+    free(batch->bytes);
+    free(batch);
+    return NULL;
+}
+
+struct import_outcome import_write_batches(struct holdfast *db, const struct holdfast_call *call,
+                                           struct export_reader *reader,
+                                           const struct import_plan *plan)
+{
+    struct importer importer = { .db = db, .call = call, .count = plan->count,
+                                 .mutex = PTHREAD_MUTEX_INITIALIZER, .reader = reader };
+    pthread_t threads[THREADS - 1];
+    size_t n = 0;
+    importer.next = export_read(reader, &importer.item);
+    while (plan->ascending && plan->largest_value <= PARALLEL_VALUE_MAX && n < THREADS - 1 &&
+           pthread_create(&threads[n], NULL, write_batches, &importer) == 0)
+        n++;
+    write_batches(&importer);
+    while (n > 0)
+        pthread_join(threads[--n], NULL);
+    while (importer.leases != NULL) {
+        struct new_lease *root = *(struct new_lease **)importer.leases;
+        tdelete(root, &importer.leases, compare_leases);
+        free(root);
+    }
+    importer.outcome.is_invalid = importer.next == EXPORT_INVALID;
+    return importer.outcome;
+}
+
+/* A put whose condition cannot hold. */
+struct holdfast_result *import_check_size(struct holdfast *db, const struct holdfast_call *call,
+                                          struct slice key, size_t size)
+{
+    struct holdfast_call never = *call;
+    if (size <= BATCH_BYTES)
+        return NULL;
+    never.conditional = true;
+    never.if_revision = INT64_MAX;
+    void *zeros = memory_new(size);
+    struct holdfast_result *result =
+        holdfast_put(db, holdfast_bytes(key.data, key.size), holdfast_bytes(zeros, size), &never);
+    free(zeros);
+    if (result->error != HOLDFAST_CONDITION_FAILED)
+        return result;
+    holdfast_result_free(result);
+    return NULL;
+}

@@ -1,0 +1,30 @@
+/* import_batches.h - writes the keys of an export to a cluster, several batches at a time. */
+#ifndef CLI_EXPORT_IMPORT_BATCHES_H
+#define CLI_EXPORT_IMPORT_BATCHES_H
+
+#include "export_format.h"
+
+#include <holdfast/client.h>
+
+/* What the verification has found. */
+struct import_plan {
+    uint64_t count;
+    size_t largest_value;
+    bool ascending; /* so no key occurs twice, and the order of the writes does not matter */
+};
+
+struct import_outcome {
+    uint64_t keys, leases, revision; /* so far */
+    struct holdfast_result *failure; /* the caller's; or NULL */
+    bool is_invalid;                 /* the reader has failed */
+};
+
+/* Changes nothing.  NULL, or the error: the cluster would refuse a value of this size. */
+struct holdfast_result *import_check_size(struct holdfast *db, const struct holdfast_call *call,
+                                          struct slice key, size_t size);
+
+struct import_outcome import_write_batches(struct holdfast *db, const struct holdfast_call *call,
+                                           struct export_reader *reader,
+                                           const struct import_plan *plan);
+
+#endif

@@ -1,0 +1,172 @@
+/* import_command.c - holdfast import: reads an export twice, first to verify it and then to write
+ * it.  A pipe cannot be read twice, so the first pass copies it to a file without a name. */
+#include "../session.h"
+#include "import_batches.h"
+#include "progress_line.h"
+
+#include <holdfast/limits.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { WRITE_TIMEOUT_MS = 30 * 1000, KEYS_PER_PROGRESS = 1024 };
+
+struct input {
+    const char *name;
+    int fd, spool; /* -1: none */
+    off_t start;   /* for the second pass */
+};
+
+struct verified {
+    struct import_plan plan;
+    struct blob *largest_key; /* of the largest value; or NULL */
+};
+
+/* ---- the input */
+
+static int open_spool(struct input *input)
+{
+    char path[PATH_MAX];
+    const char *folder = getenv("TMPDIR");
+    folder = folder != NULL && folder[0] != '\0' ? folder : "/tmp";
+    snprintf(path, sizeof path, "%s/holdfast-import-XXXXXX", folder);
+    if ((input->spool = mkstemp(path)) < 0)
+        return usage_error("cannot create a temporary file in %s: %s; set TMPDIR, or import a file",
+                           folder, strerror(errno));
+    unlink(path);
+    return COMMAND_OK;
+}
+
+static int open_input(const char *path, struct input *input)
+{
+    struct stat status;
+    bool is_stdin = strcmp(path, "-") == 0;
+    *input = (struct input){ .name = is_stdin ? "standard input" : path, .spool = -1 };
+    input->fd = is_stdin ? dup(STDIN_FILENO) : open(path, O_RDONLY | O_CLOEXEC);
+    if (input->fd < 0 || fstat(input->fd, &status) != 0)
+        return usage_error("cannot read %s: %s", input->name, strerror(errno));
+    if (!S_ISREG(status.st_mode))
+        return open_spool(input);
+    input->start = lseek(input->fd, 0, SEEK_CUR);
+    return COMMAND_OK;
+}
+
+static void close_input(const struct input *input)
+{
+    if (input->fd >= 0)
+        close(input->fd);
+    if (input->spool >= 0)
+        close(input->spool);
+}
+
+/* ---- verifying */
+
+static enum export_next read_all(struct export_reader *reader, struct verified *out)
+{
+    unsigned char last[KEY_SIZE_MAX];
+    size_t last_size = 0;
+    struct export_item item;
+    enum export_next next;
+    out->plan.ascending = true;
+    while ((next = export_read(reader, &item)) == EXPORT_ITEM) {
+        out->plan.ascending &= slice_compare(slice_of(last, last_size), item.key) < 0;
+        slice_copy(last, item.key);
+        last_size = item.key.size;
+        if (item.value.size > out->plan.largest_value) {
+            out->plan.largest_value = item.value.size;
+            blob_unref(out->largest_key);
+            out->largest_key = blob_copy(item.key);
+        }
+        if (reader->count % KEYS_PER_PROGRESS == 0)
+            progress_line_show("verified", reader->count, 0);
+    }
+    progress_line_clear();
+    out->plan.count = reader->count;
+    return next;
+}
+
+static int verify(const struct input *input, bool partial, struct verified *out)
+{
+    struct export_reader reader;
+    int status = EXIT_STATUS_CORRUPT;
+    export_reader_init(&reader, input->fd, input->spool, true);
+    if (read_all(&reader, out) == EXPORT_INVALID)
+        usage_error("%s: line %" PRIu64 " %s; nothing was changed", input->name, reader.line,
+                    reader.why);
+    else if (!reader.has_end && !partial && reader.count == 0)
+        usage_error("%s is empty; nothing was changed", input->name);
+    else if (!reader.has_end && !partial)
+        usage_error("%s ends after line %" PRIu64 " without the count and the checksum: it is "
+                    "truncated, or written by hand; nothing was changed; to import it as it is, "
+                    "add --partial", input->name, reader.line - 1);
+    else
+        status = COMMAND_OK;
+    export_reader_fini(&reader);
+    return status;
+}
+
+/* ---- writing */
+
+static void print_outcome(const struct client_flags *flags, const struct import_outcome *outcome)
+{
+    if (flags->json)
+        printf("{\"keys\":%" PRIu64 ",\"leases\":%" PRIu64 ",\"revision\":%" PRIu64 "}\n",
+               outcome->keys, outcome->leases, outcome->revision);
+    else if (outcome->keys == 0)
+        puts("imported 0 keys");
+    else
+        printf("imported %" PRIu64 " key%s, revision %" PRIu64 "\n", outcome->keys,
+               outcome->keys == 1 ? "" : "s", outcome->revision);
+}
+
+static int write_all(struct session *session, const struct client_flags *flags,
+                     const struct input *input, const struct verified *verified)
+{
+    const struct import_plan *plan = &verified->plan;
+    struct holdfast_call call = session->call;
+    struct export_reader reader;
+    int fd = input->spool >= 0 ? input->spool : input->fd, status = COMMAND_OK;
+    call.timeout_ms = call.timeout_ms != 0 ? call.timeout_ms : WRITE_TIMEOUT_MS;
+    struct import_outcome outcome = { 0 };
+    if (verified->largest_key != NULL)
+        outcome.failure = import_check_size(session->db, &call, blob_slice(verified->largest_key),
+                                            plan->largest_value);
+    lseek(fd, input->start, SEEK_SET);
+    export_reader_init(&reader, fd, -1, false);
+    if (outcome.failure == NULL)
+        outcome = import_write_batches(session->db, &call, &reader, plan);
+    export_reader_fini(&reader);
+    progress_line_clear();
+    if (outcome.failure != NULL)
+        status = client_fail(session, flags, outcome.failure);
+    else if (outcome.is_invalid || outcome.keys != plan->count)
+        status = usage_error("%s changed while it was being read", input->name);
+    if (status == COMMAND_OK)
+        print_outcome(flags, &outcome);
+    else
+        usage_error("%" PRIu64 " of %" PRIu64 " keys were imported; it is safe to import again",
+                    outcome.keys, plan->count);
+    return status;
+}
+
+int client_import(struct session *session, const struct client_flags *flags, int argc, char **argv)
+{
+    struct verified verified = { 0 };
+    struct input input;
+    (void)argc;
+    if (session->in_shell && strcmp(argv[0], "-") == 0)
+        return usage_error("in the shell an export cannot come from standard input; name a file");
+    int status = open_input(argv[0], &input);
+    if (status == COMMAND_OK)
+        status = verify(&input, flags->partial, &verified);
+    if (status == COMMAND_OK)
+        status = write_all(session, flags, &input, &verified);
+    blob_unref(verified.largest_key);
+    close_input(&input);
+    return status;
+}

@@ -1,0 +1,149 @@
+/* backup_file.c - verifies and opens a backup for restore, doctor and export. */
+#include <holdfast/backup_checksums.h>
+#include <holdfast/backup_file.h>
+#include <holdfast/clock.h>
+#include <holdfast/command_line.h>
+#include <holdfast/node.h>
+#include <holdfast/verify.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdarg.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+__attribute__((format(printf, 3, 4))) static enum err fail(struct backup_file *backup, enum err err,
+                                                           const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    vsnprintf(backup->message, sizeof backup->message, format, args);
+    va_end(args);
+    return err;
+}
+
+/* ---- verifying */
+
+static enum err check_kind(struct backup_file *backup)
+{
+    enum { MAGIC_AT = 16, MAGIC_SIZE = 4 }; /* in a file of bbolt, etcd's database */
+    static const char export_start[] = "{\"key";
+    unsigned char head[MAGIC_AT + MAGIC_SIZE] = { 0 };
+    struct stat status;
+    int fd = open(backup->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd < 0)
+        return fail(backup, ERR_IO, "cannot read %s: %s; give the path of a backup", backup->path,
+                    strerror(errno));
+    bool is_file = fstat(fd, &status) == 0 && S_ISREG(status.st_mode) &&
+                   pread(fd, head, sizeof head, 0) >= 0;
+    close(fd);
+    if (!is_file)
+        return fail(backup, ERR_IO, "%s is not a regular file; give the path of a backup",
+                    backup->path);
+    if (little_endian_get(head + MAGIC_AT, MAGIC_SIZE) == 0xED0CDAED)
+        return fail(backup, ERR_FOREIGN,
+                    "%s is a snapshot of etcd; restore it with etcdctl, start etcd, and copy its "
+                    "data: holdfast etcd-import http://localhost:2379", backup->path);
+    if (memcmp(head, export_start, strlen(export_start)) == 0)
+        return fail(backup, ERR_FOREIGN,
+                    "%s is an export, not a backup; write it to a cluster with: holdfast import %s",
+                    backup->path, backup->path);
+    return OK;
+}
+
+static enum err check_sha256(struct backup_file *backup)
+{
+    char wanted[SHA256_TEXT_MAX], found[SHA256_TEXT_MAX];
+    const char *path = backup->path, *damage = NULL;
+    int code = sums_read(path, wanted);
+    if (code == EINVAL)
+        damage = "has a .sha256 file that does not begin with a checksum";
+    else if (code == 0 && (code = sums_of_file(path, found)) == 0 && strcmp(wanted, found) != 0)
+        damage = "is damaged: it does not match its .sha256 file";
+    else if (code == ENOENT && (code = sums_check_trailer(path)) == EINVAL)
+        damage = "is damaged: it does not match the SHA-256 at its end";
+    backup->has_sha256 = code == 0;
+    if (damage != NULL)
+        return fail(backup, ERR_CORRUPT, "%s %s; use another backup", path, damage);
+    if (code != 0 && code != ENOENT)
+        return fail(backup, ERR_IO, "cannot read %s and its .sha256: %s", path, strerror(code));
+    return OK;
+}
+
+static enum err check_contents(struct backup_file *backup)
+{
+    struct verifier verifier;
+    verifier_init(&verifier, &node_state_checks);
+    if (verify_snapshot(&verifier, backup->path) != OK) {
+        verify_explain(&verifier, backup->path, backup->message);
+        return verifier.unsupported ? ERR_FOREIGN : ERR_CORRUPT;
+    }
+    backup->info = verifier.info;
+    if (backup->info.index == 0)
+        return fail(backup, ERR_CORRUPT,
+                    "%s is from a node that had not received any data yet; use another backup",
+                    backup->path);
+    return OK;
+}
+
+/* ---- opening */
+
+static enum err load(struct backup_file *backup)
+{
+    enum err err = snapshot_file_open(backup->path, &backup->file);
+    if (err == OK)
+        err = statemachine_new(snapshot_file_store(backup->file), &backup->sm);
+    if (err == OK)
+        err = statemachine_resolve(backup->sm, (struct when){ WHEN_NOW, 0 }, 0, &backup->latest);
+    if (err == OK)
+        backup->oldest = statemachine_oldest(backup->sm);
+    return err == OK ? OK : fail(backup, ERR_IO, "cannot read %s: %s", backup->path, err_text(err));
+}
+
+enum err backup_file_open(const char *path, struct backup_file *out)
+{
+    *out = (struct backup_file){ .path = path };
+    enum err err = check_kind(out);
+    if (err == OK)
+        err = check_sha256(out);
+    if (err == OK)
+        err = check_contents(out);
+    return err == OK ? load(out) : err;
+}
+
+void backup_file_close(struct backup_file *backup)
+{
+    statemachine_free(backup->sm);
+    snapshot_file_close(backup->file);
+    backup->sm = NULL;
+    backup->file = NULL;
+}
+
+int backup_file_fail(const struct backup_file *backup, enum err err)
+{
+    usage_error("%s%s", backup->message, err == ERR_CORRUPT ? "; nothing was changed" : "");
+    return err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE;
+}
+
+/* ---- its history */
+
+enum err backup_file_revision(struct backup_file *backup, const char *at, uint64_t *revision)
+{
+    char why[WHY_MAX], oldest[MOMENT_TEXT_MAX], latest[MOMENT_TEXT_MAX];
+    struct when when = { WHEN_NOW, 0 };
+    struct moment found;
+    if (at != NULL && !when_parse(slice_text(at), &when, why))
+        return fail(backup, ERR_BAD_REQUEST, "--at: %s", why);
+    enum err err = statemachine_resolve(backup->sm, when, clock_wall_ms(), &found);
+    *revision = found.revision;
+    if (err == OK)
+        return OK;
+    if (err != ERR_COMPACTED && err != ERR_OUT_OF_RANGE)
+        return fail(backup, ERR_IO, "cannot read %s: %s", backup->path, err_text(err));
+    moment_text(backup->oldest, oldest);
+    moment_text(backup->latest, latest);
+    return fail(backup, ERR_BAD_REQUEST,
+                "%s covers the revisions from %s to %s, not --at=%s; use %s backup", backup->path,
+                oldest, latest, at, err == ERR_COMPACTED ? "an older" : "a newer");
+}

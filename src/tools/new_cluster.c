@@ -1,0 +1,86 @@
+/* new_cluster.c - the flags and checks that restore and recover share. */
+#include "new_cluster.h"
+
+#include <holdfast/clock.h>
+#include <holdfast/text.h>
+
+#include <stddef.h>
+#include <string.h>
+
+#define AT(member) .at = offsetof(struct new_cluster_flags, member)
+
+static const struct flag own_flags[] = {
+    { "at", "WHEN", "restore an earlier revision or time (default: the latest)", flag_when, AT(at),
+      .groups = OPTION_RESTORE },
+    { "min-revision", "N", "continue at this revision or above, even with a wrong clock",
+      flag_count, AT(min_revision), .min = 1, .max = JUMP_REVISION_MAX,
+      .groups = OPTION_RESTORE | OPTION_RECOVER },
+    { "yes", NULL, "do not ask for confirmation", flag_true, AT(yes), .groups = OPTION_RECOVER },
+    { .name = NULL },
+};
+
+/* Only whole names, because a shortened one may mean an option of the server. */
+static const struct flag *find_own(unsigned groups, const char *word, const char **value)
+{
+    const struct flag *flag = word[0] == '-' ? flags_find(own_flags, groups, word, value) : NULL;
+    const char *name = word + strspn(word, "-");
+    return flag != NULL && strcspn(name, "=") == strlen(flag->name) ? flag : NULL;
+}
+
+/* Takes them out of the arguments. */
+static bool take_own(unsigned groups, int *argc, char **argv, struct new_cluster_flags *out)
+{
+    char why[WHY_MAX] = "a value is missing";
+    for (int i = 1; i < *argc && strcmp(argv[i], "--") != 0;) {
+        const char *value;
+        const struct flag *flag = find_own(groups, argv[i], &value);
+        int taken = 1;
+        if (flag == NULL) {
+            i++;
+            continue;
+        }
+        if (value == NULL && flag->argument == NULL)
+            value = "true";
+        else if (value == NULL && i + 1 < *argc)
+            value = argv[i + taken++];
+        if (value == NULL || !flag->read(flag, value, (char *)out + flag->at, why)) {
+            usage_error("--%s: %s", flag->name, why);
+            return false;
+        }
+        memmove(argv + i, argv + i + taken, (size_t)(*argc - i - taken + 1) * sizeof *argv);
+        *argc -= taken;
+    }
+    return true;
+}
+
+int new_cluster_read_flags(const struct usage *usage, int *argc, char **argv,
+                           struct options *options, struct new_cluster_flags *flags)
+{
+    if (!take_own(usage->groups, argc, argv, flags))
+        return COMMAND_USAGE;
+    int status = options_read(usage, argc, argv, options);
+    if (status == COMMAND_OK) /* after --help */
+        flags_print(stdout, own_flags, usage->groups);
+    return status;
+}
+
+bool new_cluster_check_jump(struct moment latest, uint64_t min_revision)
+{
+    const struct jump jump = { latest, clock_wall_ms(), min_revision };
+    char now[TEXT_TIME_MAX], last[MOMENT_TEXT_MAX];
+    enum jump_fault fault;
+    jump_target(&jump, &fault);
+    if (fault == JUMP_SAFE || min_revision != 0)
+        return true;
+    text_time(jump.now_ms, now);
+    moment_text(latest, last);
+    usage_error("this machine's clock says %s, and the last revision is %s: %s; nothing was "
+                "changed; correct the clock, or give --min-revision=N with N above every revision "
+                "that clients have seen",
+                now, last,
+                fault == JUMP_CLOCK_BEHIND
+                    ? "with a clock that is behind, the new cluster could repeat revisions"
+                    : "the new cluster would continue above revision 10^14, which some clients "
+                      "cannot print exactly");
+    return false;
+}

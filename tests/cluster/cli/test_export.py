@@ -1,0 +1,261 @@
+"""holdfast export and import, and what every command that reads a file does with a bad one.
+
+HOLDFAST_EXPORT_KEYS: how many keys make the round trip (20,000; a million in check-long, which also compares the rate
+with that of batches)."""
+import base64
+import contextlib
+import filecmp
+import hashlib
+import json
+import os
+import pty
+import random
+import re
+import subprocess
+import time
+import unittest
+
+from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, env_int, holdfast, main
+from support.commands import backup, run
+
+KEYS = env_int("HOLDFAST_EXPORT_KEYS", 20_000)
+KEY_MAX, VALUE_MAX = 8192, 1536 * 1024
+with open(PROGRAM, "rb") as program:
+    SANITIZED = re.search(b"__[at]san_init", program.read()) is not None
+
+
+def lines_of(*items):
+    """An export with its last line."""
+    text = "".join(json.dumps(item) + "\n" for item in items)
+    return text + json.dumps({"count": len(items), "sha256": hashlib.sha256(text.encode()).hexdigest()}) + "\n"
+
+
+def endpoints(cluster):
+    return "--endpoints=" + ",".join(node.url for node in cluster.nodes), "--timeout=60s"
+
+
+def measure(*words, **streams):
+    """Runs a command; returns its seconds and its peak memory."""
+    peak, began = 0, time.monotonic()
+    with subprocess.Popen([PROGRAM, *words], **streams) as process:
+        while process.poll() is None:
+            with contextlib.suppress(OSError, TypeError), open(f"/proc/{process.pid}/status", encoding="ascii") as file:
+                peak = int(re.search(r"VmHWM:\s*(\d+)", file.read())[1]) * 1024
+            time.sleep(0.01)
+    assert process.returncode == 0, words
+    return time.monotonic() - began, peak
+
+
+def comparable(path):
+    """The lines of an export, with leases numbered as they appear."""
+    numbers = {}
+    with open(path, "rb") as file:
+        for line in file:
+            if not line.startswith(b'{"count"'):
+                yield re.sub(rb'"lease":"(\w+)"', lambda found: b"%d" % numbers.setdefault(found[1], len(numbers)), line)
+
+
+class RoundTrip(unittest.TestCase):
+    @staticmethod
+    def fill(cluster, db):
+        """Returns the number of keys."""
+        leases = [ask(cluster.nodes[0], "POST", "/leases", {"ttl": f"{hours}h"}).json()["lease"] for hours in range(1, 41)]
+        for first in range(0, KEYS, 1000):
+            db.batch([holdfast.op.put(b"bin/\xff\0%07d" % i if i % 10 == 1 else f"key/{i:07}",
+                                      random.randbytes(100) if i % 10 == 2 else f'"{i}" \\u0000 \n\u00e9'.ljust(100),
+                                      ttl=7200 if i % 20 == 3 else None,
+                                      lease=random.choice(leases) if i % 2000 < 50 and i % 20 != 3 else None)
+                      for i in range(first, first + 1000)])
+        db.put(b"\xff" * KEY_MAX, random.randbytes(VALUE_MAX), ttl=3600)
+        db.put("k" * KEY_MAX, "\x01" * VALUE_MAX, lease=leases[0])
+        db.put("empty", "")
+        return KEYS + 4 # with that of wait_ready
+
+    def test_all_kinds_of_keys_survive_in_bounded_memory(self):
+        nodes = 3 if KEYS >= 1_000_000 else 1
+        with Cluster(nodes, environment=STABLE_LEADER) as source, Cluster(nodes, environment=STABLE_LEADER) as target:
+            path = lambda name: os.path.join(source.directory, name)
+            source.wait_ready()
+            target.wait_ready()
+            with source.client() as db:
+                count = self.fill(source, db)
+
+            def export(name, *flags):
+                with open(path(name), "wb") as file:
+                    return measure("export", *flags, stdout=file)
+            export_s, export_bytes = export("first", *endpoints(source))
+            with subprocess.Popen(["cat", path("first")], stdout=subprocess.PIPE) as pipe:
+                import_s, import_bytes = measure("import", "-", *endpoints(target), stdin=pipe.stdout)
+            export("second", *endpoints(target))
+            print(f"{count} keys: export {export_s:.1f} s, {export_bytes >> 20} MiB; "
+                  f"import {import_s:.1f} s, {import_bytes >> 20} MiB")
+            self.assertTrue(SANITIZED or max(export_bytes, import_bytes) < 64 << 20)
+            self.assertEqual(sum(one == other for one, other in
+                                 zip(comparable(path("first")), comparable(path("second")), strict=True)), count)
+            with source.client() as one, target.client() as other:
+                for key in b"\xff" * KEY_MAX, "k" * KEY_MAX, b"bin/\xff\0%07d" % 1, "key/0000002", "key/0000003":
+                    self.assertEqual(one.get(key).value, other.get(key).value)
+                self.assertGreater(other.get("key/0000003").ttl, 3600)
+            self.assertEqual(len(ask(target.nodes[0], "GET", "/leases").json()["leases"]),
+                             sum(lease["keys_count"] > 0 for lease in ask(source.nodes[0], "GET", "/leases").json()["leases"]))
+
+            self.assertEqual(backup(source.nodes[0], path("backup"), "--timeout=60s").returncode, 0)
+            export("third", "--backup=" + path("backup"))
+            self.assertTrue(filecmp.cmp(path("first"), path("third"), shallow=False))
+            if KEYS >= 1_000_000:
+                batch_s, _ = measure("bench", "--load=batch", "--batch=1000", "--clients=4", "--value-size=100", "--keep",
+                                     f"--keys={KEYS}", f"--requests={KEYS // 1000}", *endpoints(source))
+                self.assertLess(max(export_s, import_s), 2 * batch_s)
+
+
+class Commands(SharedCluster):
+    NODES = 1
+
+    def setUp(self):
+        self.node, self.db = self.cluster.nodes[0], self.cluster.client()
+        self.addCleanup(self.db.close)
+
+    def command(self, *words, **more):
+        return run(*words, *endpoints(self.cluster), **more)
+
+    def write(self, name, content):
+        path = os.path.join(self.cluster.directory, name)
+        with open(path, "wb") as file:
+            file.write(content.encode() if isinstance(content, str) else content)
+        return path
+
+    def test_one_prefix_comes_back_from_a_backup_or_from_the_history(self):
+        self.db.put("other", "old")
+        at = self.db.batch([holdfast.op.put(f"app/{i}", f"{i}") for i in range(3)]).revision
+        file = os.path.join(self.cluster.directory, "monday")
+        self.assertEqual(backup(self.node, file, "--timeout=60s").returncode, 0)
+        self.db.put("other", "new")
+        for origin in f"--backup={file}", f"--at={at}":
+            self.db.batch([holdfast.op.delete_prefix("app/")])
+            exported = self.command("export", origin, "--prefix=app/").stdout
+            *items, last = exported.splitlines(True)
+            self.assertEqual(json.loads(last), {"count": 3, "revision": at,
+                                                "sha256": hashlib.sha256("".join(items).encode()).hexdigest()})
+            self.assertRegex(self.command("import", "-", input=exported).stdout, r"^imported 3 keys, revision \d+\n$")
+            self.assertEqual([item.text for item in self.db.list("app/")], ["0", "1", "2"])
+            self.assertEqual(self.db.get("other").text, "new")
+        nothing = self.command("export", "--prefix=none/").stdout
+        self.assertEqual(json.loads(self.command("import", "-", "--output=json", input=nothing).stdout)["keys"], 0)
+
+    def test_a_file_written_by_hand_needs_partial_and_its_later_lines_count(self):
+        file = self.write("hand", "".join(f'{{ "value": "{i}", "key": "hand/{i % 2}" }}\r\n\n' for i in range(5000)).strip())
+        self.assertIn("--partial", self.command("import", file).stderr)
+        self.assertEqual(self.command("import", file, "--partial").returncode, 0)
+        self.assertEqual([item.text for item in self.db.list("hand/")], ["4998", "4999"])
+
+    def test_keys_expire_even_if_their_lease_ends_during_the_import(self):
+        leased = lambda key: {"key": key, "value": "", "ttl_ms": 1000, "lease": "1" * 16}
+        # Descending, so one batch is sent at a time; the node's pause outlasts the lease.
+        items = [leased("brief/z"), *({"key": f"filler/{i}", "value": ""} for i in range(20_000)), leased("brief/a"),
+                 {"key": "brief/own", "value": "", "ttl_ms": 1000}]
+        with self.db.watch("brief/", from_revision=self.db.put("mark", "") + 1) as watch, \
+                subprocess.Popen([PROGRAM, "import", self.write("brief", lines_of(*items)), *endpoints(self.cluster)]) as process:
+            events = list(watch.next(60 * PATIENCE).events)
+            self.node.pause()
+            time.sleep(1.2)
+            self.node.resume()
+            self.assertEqual(process.wait(120 * PATIENCE), 0)
+            while len(events) < 6:
+                events += watch.next(60 * PATIENCE).events
+        self.assertEqual(sorted((event.key, event.type) for event in events),
+                         [(f"brief/{name}", kind) for name in ("a", "own", "z") for kind in ("delete", "put")])
+
+    def test_progress_is_shown_only_on_a_terminal(self):
+        file = self.write("one", lines_of({"key": "shown", "value": ""}))
+        for words, text in (["import", file], b"imported 1 of 1 keys"), (["export", "--prefix=shown"], b"exported 1 keys"):
+            self.assertEqual(self.command(*words).stderr, "")
+            ours, theirs = pty.openpty()
+            subprocess.run([PROGRAM, *words, *endpoints(self.cluster)], stdout=subprocess.DEVNULL, stderr=theirs, check=True)
+            os.close(theirs)
+            shown = b""
+            with contextlib.suppress(OSError), open(ours, "rb", buffering=0) as terminal:
+                while part := terminal.read(4096):
+                    shown += part
+            self.assertIn(text, shown)
+
+    def test_a_set_in_a_batch_takes_a_ttl_or_a_lease_but_not_both(self):
+        for members, code in (({"ttl": "999ms"}, "bad_request"), ({"ttl": "1s", "lease": "1" * 16}, "bad_request"),
+                              ({"lease": "1" * 16}, "no_such_lease"), ({"ttl": "1h"}, None)):
+            operation = {"type": "set", "key": "expiring", "value": "", **members}
+            self.assertEqual(ask(self.node, "POST", "/batch", {"operations": [operation]}).code(), code)
+        item = ask(self.node, "GET", "/kv?prefix=expiring").json()["kvs"][0]
+        self.assertEqual((item["lease_ttl_ms"], item["own_lease"]), (3600_000, True))
+
+    def good_backup(self):
+        self.db.batch([holdfast.op.put(f"saved/{i}", f"value{i}" * 20) for i in range(300)])
+        path = os.path.join(self.cluster.directory, "good")
+        self.assertEqual(backup(self.node, path, "--force", "--timeout=60s").returncode, 0)
+        with open(path, "rb") as file, open(path + ".sha256", "rb") as checksum:
+            return file.read(), checksum.read()
+
+    def test_a_bad_export_is_refused_and_changes_nothing(self):
+        good = {"key": "bad/first", "value": "1"}
+        whole = lines_of(good, {"key": "bad/second", "value": "2"})
+        first, second, last = whole.splitlines(True)
+        coded = lambda size: base64.b64encode(bytes(size)).decode()
+        table = [
+            ("", "is empty"), (first + second, "ends after line 2"), (first + second[:-5], "line 2 is incomplete"),
+            (whole[:-9], "line 3 is incomplete"), (first + last, "line 2 counts 2 keys"),
+            (whole.replace('"2"', '"3"'), "line 3 has a checksum"), (second + first + last, "line 3 has a checksum"),
+            (whole + whole, "line 4 follows the last line"), (first + '{"count":1}\n', "line 2 must have both"),
+            (self.good_backup()[0], "line 1 is not text.*--backup"), ("a\t1\n", "line 1 is not a JSON object"),
+            ("[" * 5000 + "\n", "line 1 is not a JSON object"), (first.strip() + second, "line 1 is not a JSON object"),
+            ('{"key":"a","key":"b","value":""}\n', 'line 1 has "key" twice'),
+            (b'{"key":"\xff","value":""}\n', "line 1 .* not UTF-8"),
+            *((lines_of(good, item), "line 2 .*" + message) for item, message in [
+                ({"key": "a"}, 'either "value"'), ({"key": "a", "value": 1}, "as a string"),
+                ({"key": "a", "key_b64": "YQ==", "value": ""}, 'either "key"'), ({"key": "", "value": ""}, "0 bytes"),
+                ({"key": "a" * (KEY_MAX + 1), "value": ""}, "8193 bytes"), ({"key": "a", "value_b64": "?"}, "not base64"),
+                ({"key": "a", "value": "b\0c"}, "value_b64"), ({**good, "ttl": 5000}, "unknown member"),
+                ({**good, "ttl_ms": 999}, "ttl_ms"), ({**good, "ttl_ms": 1000.5}, "ttl_ms"),
+                ({**good, "lease": "1" * 16}, "ttl_ms"), ({**good, "ttl_ms": 1000, "lease": "x"}, "hexadecimal"),
+                ({"key": "a", "value": "v" * (10 * 1024 * 1024 + 1)}, "10485761 bytes")])]
+        # Keys of other tests expire, so the revision may move.
+        changes = lambda: ask(self.node, "GET", "/kv?prefix=bad/&count_only").json()["count"]
+        for content, message in table:
+            with self.subTest(message):
+                refused = self.command("import", self.write("bad", content))
+                self.assertEqual((refused.returncode, refused.stdout), (65, ""), refused.stderr)
+                self.assertRegex(refused.stderr, f"^holdfast: .*/bad.* {message}.*nothing was changed")
+        self.assertIn("standard input: line 3", self.command("import", "-", "--partial", input=whole[:-9]).stderr)
+        self.assertIn("set TMPDIR", self.command("import", "-", input=whole, env={**os.environ, "TMPDIR": "/none"}).stderr)
+        self.assertIn("No such file", self.command("import", "/none").stderr)
+        self.assertIn("Is a directory", self.command("import", self.cluster.directory).stderr)
+        too_large = self.command("import", "-", input=lines_of(good, {"key": "z", "value_b64": coded(VALUE_MAX + 1)}))
+        self.assertRegex(too_large.stderr, "(?s)--max-request-size.*0 of 2 keys")
+        self.assertEqual(changes(), 0)
+
+    def test_a_bad_backup_is_refused_by_each_command(self):
+        whole, checksum = self.good_backup()
+        damaged = whole.replace(b"value123value", b"value124value")
+        invalid = "not a complete, valid snapshot"
+        table = [
+            (b"", None, invalid), (whole[:100], None, invalid), (whole[:len(whole) // 8192 * 4096], None, invalid),
+            (whole[:-4096], checksum, "does not match its .sha256"), (damaged, checksum, "does not match its .sha256"),
+            (damaged, None, "damaged row"), (whole, b"nonsense", "does not begin with a checksum"),
+            (whole + bytes(32), None, "SHA-256 at its end"), (b"foreign " * 5000, None, invalid),
+            (bytes(16) + b"\xed\xda\x0c\xed" + bytes(9000), None, "snapshot of etcd"),
+            (lines_of({"key": "a", "value": "1"}), None, "holdfast import"), (None, None, "not a regular file")]
+        data = os.path.join(self.cluster.directory, "restored")
+        for number, (content, sha256, message) in enumerate(table):
+            file = self.cluster.directory if content is None else self.write(f"backup{number}", content)
+            if sha256:
+                self.write(f"backup{number}.sha256", sha256)
+            before = sorted(os.listdir(self.cluster.directory))
+            for words, statuses in ((["doctor", f"--backup={file}"], [1]), (["export", f"--backup={file}"], [2, 65]),
+                                    (["restore", file, "--at=2", f"--data-dir={data}"], [2, 65])):
+                with self.subTest(message, command=words[0]):
+                    refused = run(*words)
+                    self.assertIn(refused.returncode, statuses, refused.stderr)
+                    self.assertRegex(refused.stdout if words[0] == "doctor" else refused.stderr, f"{file} .*{message}")
+                    self.assertTrue(words[0] == "doctor" or refused.stdout == "")
+            self.assertEqual(sorted(os.listdir(self.cluster.directory)), before)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,272 @@
+"""After `restore` and `recover` no revision is issued again, and `restore --at` brings back any moment of a backup."""
+import contextlib
+import os
+import random
+import re
+import shutil
+import time
+import unittest
+
+from support import disk_faults as disk
+from support.cluster import PROGRAM, STABLE_LEADER, Cluster, ask, holdfast, main, series, metrics, wait_for
+from support.commands import Program, backup, output_of, restore, run
+from support.members import Joiner
+
+DAY_MS = 24 * 3600 * 1000
+LIMIT = 10**14
+
+
+def revision_clock():
+    return int((time.time() - 1767225600) * 100_000)
+
+
+def save(node, name):
+    file = os.path.join(node.cluster.directory, name)
+    taken = backup(node, file, "--timeout=60s")
+    assert taken.returncode == 0, taken.stderr
+    return file
+
+
+def wipe(cluster):
+    for node in cluster.running():
+        node.kill()
+    shutil.rmtree(os.path.join(cluster.directory, "data"), ignore_errors=True)
+
+
+def go_back(cluster, file, *flags):
+    """Replaces the cluster by one with the same addresses; returns its leader."""
+    wipe(cluster)
+    restore(cluster, file, *flags)
+    return cluster.start().wait_ready()
+
+
+def token(node):
+    """The fencing token of a lock that is taken and released."""
+    held = ask(node, "POST", "/locks/job?ttl=1h", {"value": "me"}, os.urandom(8).hex()).json()
+    ask(node, "DELETE", f"/locks/job?lease={held['lease']}")
+    return held["token"]
+
+
+def contents(node, query=""):
+    return {kv.pop("key"): kv for kv in ask(node, "GET", f"/kv?prefix=k/{query}").json()["kvs"]}
+
+
+class Revisions(unittest.TestCase):
+    def launch(self, program):
+        self.addCleanup(program.end)
+        return program
+
+    def clock(self, cluster, offset_ms):
+        """The environment of a process whose wall clock is wrong."""
+        faults = disk.Faults(os.path.join(cluster.directory, f"clock{offset_ms}"))
+        self.addCleanup(faults.close)
+        faults.set(disk.WALL_MS, offset_ms)
+        return faults.environment()
+
+    def test_fencing_tokens_grow_whichever_backup_is_restored_and_however_often(self):
+        with Cluster(1) as cluster:
+            node = cluster.wait_ready()
+            first = save(node, "first")
+            tokens = [token(node) for _ in range(5)]
+            go_back(cluster, first)
+            second = save(node, "second")
+            for file in first, second, second, first, None:
+                tokens += [token(node), token(node)]
+                if file:
+                    go_back(cluster, file)
+            self.assertEqual(tokens, sorted(set(tokens)))
+            self.assertLess(tokens[-1], revision_clock() + 100_000, "it stays with the clock")
+
+    def test_watchers_get_an_error_or_the_right_data(self):
+        with Cluster(1) as cluster, cluster.client() as db:
+            node, environment = cluster.wait_ready(), cluster.client_environment()
+            db.put("services/web/a", "good")
+            file = save(node, "backup")
+            command = self.launch(Program(environment, PROGRAM, "watch", "--initial", "--timeout=10m", "services/"))
+            reloading = self.launch(Program.example(environment, "configuration.py", "services/web/"))
+            following = self.launch(Program.example(environment, "registry.py", "follow", "web"))
+            for i in range(20):
+                db.put("services/web/lost", f"bad{i}")
+            command.prints(".*bad19.*")
+            reloading.prints(".*bad19.*")
+            following.prints("web: bad19 good")
+
+            # They meet the new cluster only when it has made more writes than the old one.
+            with command.paused(), reloading.paused(), following.paused():
+                go_back(cluster, file)
+                for i in range(30):
+                    db.put("services/web/a", f"new{i}")
+            reloading.prints('{"a": "new29"}')
+            self.assertEqual(command.wait_end(), 1)
+            self.assertIn("list the keys again", command.lines[-1])
+            following.prints("web: new29")
+
+    def test_nodes_that_are_restored_at_different_times_agree_and_serve_nothing_before_the_jump(self):
+        with Cluster(1) as old, contextlib.ExitStack() as stack:
+            node = old.wait_ready()
+            written = ask(node, "PUT", "/kv/k/a", {"value": "1"}).json()["revision"]
+            ask(node, "PUT", "/kv/k/b", {"value": "2"})
+            file, saved = save(node, "backup"), contents(node)
+            cluster = Cluster(3, environment=STABLE_LEADER)
+            stack.push(cluster)
+            for days, node in enumerate(cluster.nodes):
+                done = run("restore", file, *node.flags(), env={**os.environ, **self.clock(cluster, days * DAY_MS)})
+                self.assertEqual(done.returncode, 0, done.stderr)
+            for _ in range(2): # a restart does not forget that the jump is due
+                alone = cluster.nodes[0].start()
+                wait_for("it answers", alone.status)
+                for path in "/kv/k/a?", "/kv?", "/snapshot?", "/watch?initial&", "/watch?from_revision=2&wait=1s&":
+                    response = alone.request("GET", path + "consistency=stale&timeout=50ms")
+                    self.assertEqual(response.code(), "no_leader", path)
+                alone.stop()
+
+            earliest = revision_clock()
+            cluster.start().wait_ready()
+            cluster.wait_applied()
+            self.assertTrue(earliest < cluster.nodes[0].status()["revision"] < revision_clock() + 100_000)
+            wait_for("all have one state",
+                     lambda: len({(node.status() or {}).get("digest", node) for node in cluster.nodes}) == 1)
+            for node in cluster.nodes:
+                self.assertEqual(contents(node), saved)
+                for path in f"/kv/k/a?revision={written + 1}", f"/watch?from_revision={written + 1000}&wait=1s":
+                    self.assertEqual(ask(node, "GET", path).code(), "compacted", path)
+
+            before = ask(node, "GET", "/kv?count_only").json()["revision"]
+            for node in cluster.nodes:
+                node.kill()
+            cluster.start().wait_ready()
+            self.assertLess(ask(node, "GET", "/kv?count_only").json()["revision"] - before, 100, "it jumps once")
+
+    def test_a_recovered_node_jumps_and_a_new_member_follows_through_the_log(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
+            cluster.wait_ready()
+            cluster.wait_applied()
+            survivor, *others = cluster.nodes
+            flags = survivor.flags()
+            survivor.kill()
+            lost = max(token(others[0]) for _ in range(5))
+            for node in others:
+                node.kill()
+            behind = run("recover", "--yes", *flags, env={**os.environ, **self.clock(cluster, -DAY_MS)})
+            self.assertEqual(behind.returncode, 2)
+            self.assertIn("--min-revision", behind.stderr)
+            earliest = revision_clock()
+            self.assertTrue(output_of("recover", "--yes", *flags).splitlines()[-2].startswith("recovered"))
+            survivor.launch([PROGRAM, "server", *flags])
+            cluster.nodes = [survivor]
+            wait_for("it answers", survivor.status)
+            self.assertGreater(ask(survivor, "GET", "/kv?count_only&consistency=stale").json()["revision"], earliest)
+            self.assertGreater(token(survivor), earliest)
+            joined = Joiner(cluster, "node4").start()
+            cluster.nodes.append(joined)
+            wait_for("it has the same state",
+                     lambda: (joined.status() or {}).get("digest") == (survivor.status() or {}).get("digest", ""), 60)
+            for node in cluster.nodes:
+                self.assertEqual(ask(node, "GET", f"/watch?from_revision={lost}&wait=1s").code(), "compacted")
+
+    def test_a_wrong_clock_is_refused_unless_a_revision_is_given(self):
+        with Cluster(1) as cluster:
+            node = cluster.wait_ready()
+            file = save(node, "backup")
+            for offset_ms, word in (-DAY_MS, "behind"), (40 * 365 * DAY_MS, "10^14"):
+                wipe(cluster)
+                cluster.environment = self.clock(cluster, offset_ms)
+                environment = {**os.environ, **cluster.environment}
+                refused = run("restore", file, *node.flags(), env=environment)
+                self.assertEqual(refused.returncode, 2)
+                self.assertRegex(refused.stderr, re.escape(word) + ".*--min-revision")
+                self.assertFalse(os.path.exists(node.data))
+                done = run("restore", file, "--min-revision", "5000000000", *node.flags(), env=environment)
+                self.assertEqual(done.returncode, 0, done.stderr)
+                cluster.start().wait_ready()
+                self.assertIn(token(node) - 5_000_000_000, range(100))
+            for wrong in "0", str(LIMIT), "x":
+                self.assertIn("--min-revision", run("restore", file, f"--min-revision={wrong}").stderr)
+
+    def test_revisions_around_the_limit_are_exact_everywhere(self):
+        with Cluster(1) as cluster, cluster.client() as db:
+            node = go_back(cluster, save(cluster.wait_ready(), "backup"), f"--min-revision={LIMIT - 10}")
+            command = lambda *words: output_of(f"--endpoints={node.url}", "--timeout=60s", *words)
+            first = db.put("k/a", "0")
+            self.assertIn(first, range(LIMIT - 9, LIMIT))
+            watch = self.launch(Program(cluster.client_environment(), PROGRAM, "watch", "--output=json",
+                                        f"--from-revision={first}", "k/"))
+            last = first
+            while last <= LIMIT:
+                last = db.batch([holdfast.op.put("k/a", "1", if_revision=last)]).revision
+            self.assertIn(f"revision {last + 1}", command("put", "k/a", "2", f"--if-revision={last}"))
+            last += 1
+            for revision in LIMIT - 1, LIMIT, last:
+                watch.prints(f'.*"revision":{revision},.*')
+            for words in (["status"], ["status", "--output=json"], ["list", "--output=json"], ["export"],
+                          ["get", "k/a", "--output=json"], ["history", "k/a"], ["batch", "get", "k/a"],
+                          ["txn", "if", "k/a", "revision", "=", str(last), "then", "get", "k/a"]):
+                self.assertRegex(command(*words), rf"\b{last}\b", words)
+            self.assertEqual(command("get", "k/a", f"--at={first}"), "0\n")
+            self.assertEqual(series(metrics(node))["holdfast_revision"], last)
+            self.assertEqual(node.request("POST", "/v3/kv/range", '{"key":"ay9h"}').json()["header"]["revision"],
+                             str(last))
+            self.assertGreater(int(command("lock", "job", "--", "printenv", "HOLDFAST_LOCK_TOKEN")), last)
+
+            file = save(node, "high")
+            wipe(cluster)
+            self.assertIn("10^14", run("restore", file, *node.flags()).stderr)
+            self.assertGreater(token(go_back(cluster, file, "--min-revision=1")), last + 10**9)
+
+
+class Moments(unittest.TestCase):
+    @staticmethod
+    def write_history(db):
+        """Random writes; returns the revision of each."""
+        revisions, shared = [], db.lease(3600)
+        with shared:
+            for i in range(60):
+                key, kind = f"k/{random.randrange(3)}{random.randrange(3)}", random.randrange(8)
+                expiry = [{"ttl": 3600}, {"lease": shared.id}, {}, {}, {}][kind % 5]
+                writes = ([holdfast.op.delete_prefix(key[:-1])] if kind == 5 else [holdfast.op.delete(key)] if kind == 6
+                          else [holdfast.op.put(key, f"{i}", **expiry)])
+                revisions.append(db.batch([*writes, holdfast.op.add("k/count")]).revision)
+        return revisions
+
+    def test_any_moment_of_a_backup_is_restored_or_exported(self):
+        with Cluster(1) as cluster, cluster.client() as db:
+            node = cluster.wait_ready()
+            revisions = self.write_history(db)
+            retried = "POST", "/batch", {"operations": [{"type": "add", "key": "once"}]}, "retried"
+            latest = ask(node, *retried).json()["revision"]
+            oldest = revisions[5]
+            output_of("compact", f"--to={oldest}", "--yes", f"--endpoints={node.url}", "--timeout=60s")
+            file = save(node, "backup")
+            self.assertRegex(output_of("doctor", f"--backup={file}"),
+                             rf"(?s){node.status()['keys']} keys.*revision {oldest} \(20.*revision {latest} \(20")
+            moments = {at: (contents(node, f"&revision={at}"),
+                            output_of("export", f"--at={at}", f"--endpoints={node.url}", "--timeout=60s"))
+                       for at in (oldest, *random.sample(revisions[6:], 2), revisions[-1])}
+            wipe(cluster)
+            for at in oldest - 1, latest + 1, "2026-01-01T00:00:00Z":
+                for refused in (run("restore", file, f"--at={at}", *node.flags()),
+                                run("export", f"--backup={file}", f"--at={at}")):
+                    self.assertEqual((refused.returncode, refused.stdout), (2, ""))
+                    self.assertRegex(refused.stderr, f"covers the revisions from {oldest} .* to {latest} ")
+            self.assertIn(f"give all of them --at={latest}",
+                          run("restore", file, "--at=1ms", *node.flags(), "--peers=127.0.0.1:1").stderr)
+            self.assertFalse(os.path.exists(node.data))
+
+            for at, (keys, exported) in moments.items():
+                self.assertEqual(output_of("export", f"--backup={file}", f"--at={at}"), exported)
+                go_back(cluster, file, f"--at={at}")
+                found = contents(node)
+                for kv in *found.values(), *keys.values():
+                    kv.pop("own_lease", None)
+                self.assertEqual(found, keys)
+                self.assertGreater(node.status()["revision"], latest)
+                for kv in found.values(): # the lease is there, and takes its keys with it
+                    if "lease" in kv:
+                        ask(node, "DELETE", f"/leases/{kv['lease']}")
+                self.assertEqual(list(contents(node)), [key for key in keys if "lease" not in keys[key]])
+                self.assertGreater(ask(node, *retried).json()["revision"], latest, "its first result was undone")
+                output_of("doctor", "--backup=" + save(node, f"again{at}"))
+
+
+if __name__ == "__main__":
+    main()
