@@ -228,6 +228,26 @@ struct holdfast_past_change {
     const char *time;      /* "2026-12-25T09:30:00.123Z" */
 };
 
+enum holdfast_revert_action {
+    HOLDFAST_REVERT_PUT,
+    HOLDFAST_REVERT_DELETE,
+    HOLDFAST_REVERT_SKIP, /* the key differs, but has a lease or had one */
+};
+
+struct holdfast_reverted_key {
+    enum holdfast_revert_action action;
+    struct holdfast_bytes key;
+};
+
+/* What a revert did, or would do. */
+struct holdfast_reverted {
+    uint64_t to;                    /* the revision that it returned to, */
+    const char *time;               /* and its time or "" */
+    uint64_t put, deleted, skipped; /* keys */
+    const struct holdfast_reverted_key *keys; /* in order; at most 100 for each action */
+    size_t n_keys;
+};
+
 enum holdfast_op_type {
     HOLDFAST_OP_SET,
     HOLDFAST_OP_GET,
@@ -312,6 +332,7 @@ struct holdfast_result {
      * compact: the same afterwards; `count` revisions before it are forgotten */
     uint64_t oldest_revision;
     const char *oldest_time;
+    const struct holdfast_reverted *reverted; /* holdfast_revert; else NULL */
 };
 
 void holdfast_result_free(struct holdfast_result *result); /* NULL is allowed */
@@ -394,6 +415,24 @@ struct holdfast_history {
 struct holdfast_result *holdfast_history(struct holdfast *db,
                                          const struct holdfast_history *history,
                                          const struct holdfast_call *call);
+
+struct holdfast_revert {
+    size_t size;
+    struct holdfast_bytes key;    /* one key; or */
+    struct holdfast_bytes prefix; /* holdfast_text(""): all keys */
+    const char *to;               /* a WHEN */
+    bool dry_run;                 /* only report what it would do */
+    uint64_t if_unchanged_since;  /* CONDITION_FAILED if the keys changed after this revision, such
+                                   * as a dry run's; 0: no condition */
+};
+#define HOLDFAST_REVERT_INIT                                                                       \
+    {                                                                                              \
+        sizeof(struct holdfast_revert), { NULL, 0 }, { NULL, 0 }, NULL, false, 0                   \
+    }
+
+/* Makes the keys what they were, atomically, as one new revision. */
+struct holdfast_result *holdfast_revert(struct holdfast *db, const struct holdfast_revert *revert,
+                                        const struct holdfast_call *call);
 
 /* Forgets the values that were replaced or deleted up to `to`, a WHEN.  That cannot be undone. */
 struct holdfast_result *holdfast_compact(struct holdfast *db, const char *to, bool dry_run,

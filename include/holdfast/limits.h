@@ -62,6 +62,9 @@ enum {
     AUTH_RECHECKS_MAX = 1024,               /* of those, rechecks of a local access denial */
     PROBES_MAX = 256,                       /* connections to the plain port for probes */
     CERTIFICATE_WARN_DAYS = 14,             /* an alarm is raised this long before expiry */
+    REVERT_LISTED_MAX = 100,                /* keys that a revert's result names for each action, */
+    REVERT_LISTED_BYTES = 48 * 1024,        /* until they have this size in all */
+    REVERT_KEY_OVERHEAD = 80,               /* stored bytes besides the key and its value */
     WATCHES_MAX = 64 * 1024,                /* open watches on one node */
     WATCH_BYTES = 256 * 1024,               /* whole revisions delivered to a watch at a time */
     WATCH_REVISION_BYTES = 1024 * 1024,     /* delivered at a time from one larger revision */

@@ -132,6 +132,8 @@ struct list_query {
     bool descending;
     bool keys_only;        /* items come without value; reads only the index */
     bool count_only;       /* no items, just the count of all; the limits below do not apply */
+    bool changed_only;     /* with `keys_only`: instead of the view's keys, those that have been
+                            * put or deleted after it.  Only `key` is set in the items */
     uint32_t limit;        /* of items; 0: none */
     uint32_t bytes_max;    /* of the encoded items, but there is at least one; 0: PAGE_BYTES_MAX */
 };                         /* slices have at most KEY_SIZE_MAX bytes, `end` one more (ASSERT) */
@@ -205,11 +207,12 @@ struct program_run;
 struct program_run *program_run_new(void);
 void program_run_free(struct program_run *run); /* NULL is fine */
 /* Call again with the same command until *done.  The result is that of applying the command, and
- * lives as long as `run`.  Returns ERR_COMPACTED if the horizon has passed its revision. */
+ * lives as long as `run`.  Returns ERR_COMPACTED if the horizon has passed program_run_oldest. */
 MUST_CHECK enum err statemachine_query(struct statemachine *sm, struct program_run *run,
                                        struct slice command, uint64_t *work,
                                        struct command_result *result, bool *done);
 uint64_t program_run_revision(const struct program_run *run); /* 0: not under way */
+uint64_t program_run_oldest(const struct program_run *run);   /* revision that it reads */
 size_t program_run_bytes(const struct program_run *run);      /* of its results so far */
 
 /* ---- times (src/statemachine/mvcc/times.c)

@@ -119,7 +119,11 @@ enum kv_op_type {
     KV_GET = 4,
     KV_GUARD = 5,  /* a comparison; skips unless it holds for every key in its scope */
     KV_SKIP = 6,   /* always skips.  Also the result of an operation that was skipped */
+    KV_REVERT = 7, /* makes the keys what they were at `as_of`; the only operation of its program */
 };
+
+/* What a revert does with a key that differs.  It skips one that has a lease, then or now. */
+enum revert_action { REVERT_PUT = 1, REVERT_DELETE, REVERT_SKIP };
 
 enum kv_scope {
     SCOPE_KEY = 0,
@@ -176,6 +180,12 @@ struct kv_op {
                       * always is.  Such reads have no size limit, and need no condition */
     uint64_t as_of;  /* only if `deferrable`: reads this earlier revision; 0: the current state */
 
+    /* KV_REVERT.  `as_of` is required.  With a `revision`, it fails with ERR_CONDITION_FAILED if
+     * a key has changed after that one, unless the key is skipped or stays absent both before and
+     * after the change.  It fails with ERR_NO_SPACE if `put_bytes` would exceed `number`, which is
+     * not 0; the leader lowers that to what the members have space for. */
+    bool dry_run; /* only reports what it would do; `number` is 0 */
+
     /* KV_GUARD */
     enum kv_aspect aspect;
     enum kv_relation relation;
@@ -186,7 +196,8 @@ struct kv_op {
 /* False for read-only operations. */
 static inline bool kv_op_writes(const struct kv_op *op)
 {
-    return op->type == KV_SET || op->type == KV_ADD || op->type == KV_DELETE;
+    return op->type == KV_SET || op->type == KV_ADD || op->type == KV_DELETE ||
+           (op->type == KV_REVERT && !op->dry_run);
 }
 
 struct member_info {
@@ -207,6 +218,9 @@ struct blob *command_encode_program(const struct kv_op *ops, uint32_t n);
  * The program always has its KV_SKIP, at index n_if + n_then. */
 struct blob *command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then,
                                 uint32_t n_else);
+/* A copy of the same size in which a revert may put at most `bytes`.  NULL: the command is not a
+ * revert that writes, or its limit is no higher. */
+struct blob *command_limit_revert(struct slice command, uint64_t bytes);
 struct blob *command_encode_compact(uint64_t revision);
 struct blob *command_encode_announce(const struct member_info *member);
 
@@ -334,11 +348,16 @@ struct kv_result {
     bool created;             /* set, add: the key was not there before */
     bool more;                /* get: the range has keys beyond these items */
     bool deferred;            /* get: there are no items; the requester reads them at `view` */
-    uint64_t revision, create_revision, version; /* set, add: the key's, afterwards */
-    uint64_t deleted;         /* delete: how many keys */
+    uint64_t revision, create_revision, version; /* set, add: the key's, afterwards.  Revert:
+                                                  * `revision` is its `as_of` */
+    uint64_t deleted;         /* delete, revert: how many keys */
+    uint64_t put, skipped;    /* revert: the same */
+    uint64_t put_bytes;       /* revert: of the keys and values put, with REVERT_KEY_OVERHEAD */
     struct kv_position view;  /* get, if deferred */
     struct slice value;       /* add: the sum.  Get: its items, for kv_items_next; none if the key
-                               * is absent.  At most BATCH_RESULT_MAX bytes in all results */
+                               * is absent.  Revert: the first keys of each enum revert_action,
+                               * which is their `version`.  At most BATCH_RESULT_MAX bytes in all
+                               * results */
 };
 
 struct command_result {
@@ -346,7 +365,8 @@ struct command_result {
                                * ERR_NO_INTEGER, ERR_OUT_OF_RANGE (also a future revision),
                                * ERR_COMPACTED.  With an identity, or on roles and tokens:
                                * ERR_UNAUTHENTICATED, ERR_FORBIDDEN, ERR_NO_ROLE, ERR_NO_TOKEN,
-                               * ERR_TOKEN_EXISTS.  With a lease: ERR_NO_LEASE */
+                               * ERR_TOKEN_EXISTS.  With a lease: ERR_NO_LEASE.  A revert:
+                               * ERR_NO_SPACE */
     uint64_t revision;        /* the store's, after it */
     raft_index index;         /* of the entry */
     raft_term term;

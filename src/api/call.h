@@ -193,6 +193,7 @@ void call_charge(struct call *call, uint64_t bytes);
 struct failure {
     const struct problem *problem;
     enum outcome outcome;
+    bool is_final;     /* not retryable, although its code usually is */
     bool has_revision; /* condition failed: the key's current one */
     uint64_t revision;
     bool has_operation; /* of a batch, from 0 */

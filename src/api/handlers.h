@@ -11,6 +11,7 @@ void kv_collection_delete(struct call *call); /* DELETE /kv: ?key= or ?prefix= *
 void list_get(struct call *call);             /* GET /kv: one key by ?key=, or a list */
 void past_history(struct call *call);
 void past_compact(struct call *call);
+void revert_post(struct call *call);
 void batch_post(struct call *call);
 void txn_post(struct call *call);
 void lease_list(struct call *call);

@@ -371,7 +371,8 @@ void call_fail_with(struct call *call, const struct failure *failure)
     if (has_key && failure->outcome == OUTCOME_UNKNOWN && problem->hint[0] == '\0')
         hint = "retry the request on any node with the same Idempotency-Key";
     write_error(&out, err_name(err), problem->message, hint,
-                err_retryable(err) && (has_key || failure->outcome == OUTCOME_NOT_APPLIED),
+                err_retryable(err) && !failure->is_final &&
+                    (has_key || failure->outcome == OUTCOME_NOT_APPLIED),
                 failure->outcome, failure);
     call->worker->errors[err]++;
     call_reply_json(call, err_http_status(err), &out);

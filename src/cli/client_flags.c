@@ -52,6 +52,8 @@ const struct flag client_flags[] = {
     { "dry-run", NULL, "only show what would happen", flag_true, AT(dry_run),
       .groups = FLAG_DRY_RUN | FLAG_CONFIRM },
     { "yes", NULL, "do not ask", flag_true, AT(yes), .groups = FLAG_CONFIRM },
+    { "force", NULL, "also revert what has changed after the preview", flag_true, AT(force),
+      .groups = FLAG_REVERT },
     { "if-revision", "N", "only if the key is at this revision (0: if it does not exist)",
       read_condition, AT(condition), .groups = FLAG_CONDITION },
     { "idempotency-key", "KEY", "apply the write once, however often this command is run",

@@ -20,6 +20,10 @@ const struct client_command client_commands[] = {
     { "history", "KEY | --prefix=PREFIX", "print the past changes of keys, newest first",
       FLAG_COMMON | FLAG_CONNECTION | FLAG_READ | FLAG_HISTORY | FLAG_PERCENT | FLAG_PREFIX, 0, 1,
       .run = client_history },
+    { "revert", "KEY | --prefix=PREFIX --to=WHEN", "make keys what they were then, atomically",
+      FLAG_COMMON | FLAG_CONNECTION | FLAG_TO | FLAG_CONFIRM | FLAG_REVERT | FLAG_PERCENT |
+          FLAG_PREFIX,
+      0, 1, .run = client_revert },
     { "compact", "--to=WHEN", "forget the values that were replaced or deleted up to then",
       FLAG_COMMON | FLAG_CONNECTION | FLAG_TO | FLAG_CONFIRM, 0, 0, .run = client_compact },
     { "batch",

@@ -174,7 +174,7 @@ void client_print_undo(const struct session *session, const struct client_flags 
                        struct holdfast_bytes key_or_prefix, uint64_t revision)
 {
     bool percent = flags->percent || !is_printable(key_or_prefix);
-    bool looks_like_flag = *(const char *)key_or_prefix.data == '-';
+    bool looks_like_flag = key_or_prefix.size > 0 && *(const char *)key_or_prefix.data == '-';
     if (flags->json || !isatty(STDOUT_FILENO))
         return;
     fflush(stdout);

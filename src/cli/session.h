@@ -83,6 +83,7 @@ enum client_flag {
     FLAG_DRY_RUN = 1 << 19,
     FLAG_CONFIRM = 1 << 20, /* --dry-run, --yes: see client_confirm */
     FLAG_HISTORY = 1 << 21, /* --limit, --keys-only */
+    FLAG_REVERT = 1 << 22,  /* --force */
     FLAG_EXPORT = 1 << 26,  /* --backup */
     FLAG_IMPORT = 1 << 27,  /* --partial */
 };
@@ -132,6 +133,7 @@ int client_history(struct session *session, const struct client_flags *flags, in
                    char **argv);
 int client_compact(struct session *session, const struct client_flags *flags, int argc,
                    char **argv);
+int client_revert(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_batch(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_txn(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_watch(struct session *session, const struct client_flags *flags, int argc, char **argv);
@@ -234,7 +236,7 @@ int client_confirm(struct session *session, const struct client_flags *flags,
 
 /* ---- past_commands.c */
 
-/* On a terminal: prints the command that undoes the delete which made this revision. */
+/* On a terminal: prints the command that undoes the write which made this revision. */
 void client_print_undo(const struct session *session, const struct client_flags *flags,
                        struct holdfast_bytes key_or_prefix, uint64_t revision);
 

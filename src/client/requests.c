@@ -259,6 +259,39 @@ struct holdfast_result *holdfast_history(struct holdfast *db,
     return finish_read(db, &target, &c, RESPONSE_HISTORY);
 }
 
+struct holdfast_result *holdfast_revert(struct holdfast *db, const struct holdfast_revert *revert,
+                                        const struct holdfast_call *call)
+{
+    struct holdfast_call c = read_call(call);
+    struct holdfast_revert r = HOLDFAST_REVERT_INIT;
+    struct buffer target = { 0 }, body = { 0 };
+    if (revert != NULL)
+        memcpy(&r, revert, revert->size < sizeof(r) ? revert->size : sizeof(r));
+    /* An empty key by mistake must not mean all keys. */
+    bool is_key = r.key.data != NULL || r.key.size > 0;
+    if (r.to == NULL || is_key == (r.prefix.data != NULL))
+        return result_failure(HOLDFAST_BAD_ARGUMENT,
+                              "a revert needs either a key or a prefix, and a revision or a time");
+    if (is_key && !key_is_valid(r.key))
+        return refuse_key(r.key);
+    buffer_text(&target, "/revert");
+    buffer_format(&body, "{\"dry_run\":%s", r.dry_run ? "true" : "false");
+    buffer_json_bytes(&body, is_key ? "key" : "prefix", is_key ? r.key : r.prefix);
+    buffer_json_bytes(&body, "to", holdfast_text(r.to));
+    if (r.if_unchanged_since != 0)
+        buffer_format(&body, ",\"if_unchanged_since\":%llu",
+                      (unsigned long long)r.if_unchanged_since);
+    buffer_text(&body, "}");
+    struct request request = { .method = "POST",
+                               .content_type = "application/json",
+                               .body = holdfast_bytes(body.data, body.size),
+                               .has_body = true,
+                               .is_write = !r.dry_run,
+                               .takes_timeout = true,
+                               .wants_leader = true };
+    return finish(db, &request, &target, &body, &c, RESPONSE_REVERT);
+}
+
 struct holdfast_result *holdfast_compact(struct holdfast *db, const char *to, bool dry_run,
                                          const struct holdfast_call *call)
 {

@@ -270,6 +270,34 @@ static bool fill_history(struct result *result, const cJSON *json)
     return !r->more || r->cursor[0] != '\0';
 }
 
+static bool fill_revert(struct result *result, const cJSON *json)
+{
+    const cJSON *list = member(json, "keys"), *item;
+    struct holdfast_reverted *reverted = result_alloc(result, 1, sizeof(*reverted));
+    struct holdfast_reverted_key *keys =
+        result_alloc(result, (size_t)cJSON_GetArraySize(list), sizeof(*keys));
+    if (reverted == NULL || keys == NULL || !read_number(json, "to", &reverted->to) ||
+        !read_number(json, "put", &reverted->put) ||
+        !read_number(json, "deleted", &reverted->deleted) ||
+        !read_number(json, "skipped", &reverted->skipped))
+        return false;
+    cJSON_ArrayForEach(item, list)
+    {
+        struct holdfast_reverted_key *key = &keys[reverted->n_keys++];
+        const char *action = cJSON_GetStringValue(member(item, "action"));
+        if (action == NULL || !read_bytes(result, item, "key", &key->key))
+            return false;
+        key->action = strcmp(action, "put") == 0      ? HOLDFAST_REVERT_PUT
+                      : strcmp(action, "delete") == 0 ? HOLDFAST_REVERT_DELETE
+                                                      : HOLDFAST_REVERT_SKIP;
+    }
+    reverted->keys = keys;
+    reverted->time = read_text(result, json, "time");
+    result->public.reverted = reverted;
+    result->public.deleted = reverted->deleted;
+    return read_number(json, "revision", &result->public.revision);
+}
+
 static bool fill_compact(struct result *result, const cJSON *json)
 {
     struct holdfast_result *r = &result->public;
@@ -465,6 +493,8 @@ static bool fill(struct result *result, enum response_kind kind, const cJSON *js
         return fill_list(result, json);
     case RESPONSE_HISTORY:
         return fill_history(result, json);
+    case RESPONSE_REVERT:
+        return fill_revert(result, json);
     case RESPONSE_COMPACT:
         return fill_compact(result, json);
     case RESPONSE_BATCH:
@@ -488,7 +518,7 @@ void response_fill(struct result *result, enum response_kind kind)
     cJSON *json = response_parse(&body);
     if ((json == NULL || !fill(result, kind, json)) && !result->failed) {
         bool is_write = kind == RESPONSE_PUT || kind == RESPONSE_DELETE || kind == RESPONSE_BATCH ||
-                        kind == RESPONSE_COMPACT;
+                        kind == RESPONSE_COMPACT || kind == RESPONSE_REVERT;
         r->outcome = is_write ? HOLDFAST_UNKNOWN : HOLDFAST_NOT_APPLIED;
         result_error(result, HOLDFAST_BROKEN_ANSWER,
                      "%s answered %d with JSON that is not Holdfast's", r->node, r->http_status);

@@ -9,7 +9,7 @@
 static void check_op(const struct kv_op *op, uint32_t left)
 {
     bool single = op->scope == SCOPE_KEY, guards = op->type == KV_GUARD;
-    FUZZ_MUST(op->type >= KV_SET && op->type <= KV_SKIP && op->scope <= SCOPE_RANGE);
+    FUZZ_MUST(op->type >= KV_SET && op->type <= KV_REVERT && op->scope <= SCOPE_RANGE);
     FUZZ_MUST(op->key.size <= KEY_SIZE_MAX);
     FUZZ_MUST(op->key.size > 0 || !single || op->type == KV_SKIP);
     FUZZ_MUST(op->end.size <= (op->scope == SCOPE_RANGE ? KEY_SIZE_MAX + 1 : 0));
@@ -19,10 +19,10 @@ static void check_op(const struct kv_op *op, uint32_t left)
     FUZZ_MUST(op->type != KV_GET || single || op->deferrable ||
               (op->number >= 1 && op->number <= PAGE_KEYS_MAX));
     FUZZ_MUST(guards == (op->aspect != 0) && guards == (op->relation != 0));
-    FUZZ_MUST(op->skip <= (op->type >= KV_GUARD ? left : 0));
-    FUZZ_MUST(op->condition == CONDITION_REVISION || op->revision == 0);
+    FUZZ_MUST(op->skip <= (guards || op->type == KV_SKIP ? left : 0));
+    FUZZ_MUST(op->condition == CONDITION_REVISION || op->type == KV_REVERT || op->revision == 0);
     FUZZ_MUST(op->lease == 0 || op->type == KV_SET);
-    FUZZ_MUST(op->as_of == 0 || op->deferrable);
+    FUZZ_MUST(op->type == KV_REVERT ? op->as_of != 0 && left == 0 : op->as_of == 0 || op->deferrable);
 }
 
 /* Of roles, tokens and leases; the same bytes again. */

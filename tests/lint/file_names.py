@@ -12,6 +12,7 @@ LAYERED = {
     "idempotency.c": {"api", "client", "statemachine"},
     "leases.c": {"api/rest", "client", "statemachine"},
     "members.c": {"raft", "statemachine"},
+    "revert.c": {"api/rest", "statemachine/txn"},
     "txn.c": {"api/rest", "statemachine"},
     "watch.c": {"api/rest", "client"},
 }

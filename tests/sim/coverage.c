@@ -168,6 +168,7 @@ const char *const sim_real_counters[] = {
     [REAL_WATCHES_COMPACTED] = "watches-behind-the-history",
     [REAL_PROGRAM_RUNS] = "runs-with-programs",
     [REAL_PROGRAMS] = "programs",
+    [REAL_REVERTS] = "reverts",
     [REAL_LATE_FAILURES] = "programs-that-failed-late",
     [REAL_READONLY_PROGRAMS] = "read-only-programs",
     [REAL_DEFERRED_READS] = "deferred-reads",

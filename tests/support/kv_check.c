@@ -105,6 +105,9 @@ static void check_operation(const struct model *model, const struct kv_op *op,
     EXPECT_EQ(got->create_revision, wanted.create_revision);
     EXPECT_EQ(got->version, wanted.version);
     EXPECT_EQ(got->deleted, wanted.deleted);
+    EXPECT_EQ(got->put, wanted.put);
+    EXPECT_EQ(got->skipped, wanted.skipped);
+    EXPECT_EQ(got->put_bytes, wanted.put_bytes);
     EXPECT_EQ(got->view.revision, wanted.view.revision);
     EXPECT_EQ(got->view.sub, wanted.view.sub);
     if (got->type == KV_GET)
@@ -247,6 +250,15 @@ static bool step_changes(struct checked_read *read, const struct model *model,
     return kv_position_before(at, end);
 }
 
+static uint64_t oldest_read(struct slice bytes, uint64_t revision)
+{
+    static struct kv_op ops[PROGRAM_OPS_MAX];
+    struct command command;
+    if (command_decode(bytes, ops, &command) != OK || command.n == 0 || ops[0].type != KV_REVERT)
+        return revision;
+    return ops[0].revision != 0 ? MIN(ops[0].revision, ops[0].as_of) : ops[0].as_of;
+}
+
 static bool step_program(struct checked_read *read, struct model *model, struct statemachine *sm,
                          uint64_t *work)
 {
@@ -259,7 +271,7 @@ static bool step_program(struct checked_read *read, struct model *model, struct 
     }
     enum err err = statemachine_query(sm, read->run, command, work, &got, &done);
     uint64_t revision = read->view.revision - 1;
-    read->compacted = err == ERR_COMPACTED && revision < statemachine_horizon(sm);
+    read->compacted = err == ERR_COMPACTED && oldest_read(command, revision) < statemachine_horizon(sm);
     if (read->compacted)
         return false;
     EXPECT_EQ(err, OK);

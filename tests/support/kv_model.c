@@ -340,6 +340,57 @@ static bool guard_holds(const struct run *run, const struct kv_op *op)
     return !empty || op->holds_if_empty || compares(op, NULL);
 }
 
+static bool is_left_alone(const struct kv_item *then, const struct kv_item *now)
+{
+    return (then != NULL && then->lease != 0) || (now != NULL && now->lease != 0) ||
+           (then == NULL && now == NULL);
+}
+
+static enum err revert_key(struct run *run, const struct kv_op *op, size_t i,
+                           struct kv_result *result, struct kv_page *listed)
+{
+    const struct model *model = run->model;
+    struct slice key = blob_slice(model->keys[i].key);
+    const struct kv_item *then = item_at(model, kv_view_at(op->as_of), i);
+    const struct kv_item *now = item_at(model, run->before, i);
+    const struct kv_item *seen = op->revision != 0 ? item_at(model, kv_view_at(op->revision), i) : now;
+    if (seen != now && !(is_left_alone(then, seen) && is_left_alone(then, now))) {
+        run->result.failed_revision = now != NULL ? now->revision : 0;
+        return ERR_CONDITION_FAILED;
+    }
+    if (then == now ||
+        (then != NULL && now != NULL && then->lease == now->lease && slice_equal(then->value, now->value)))
+        return OK;
+    enum revert_action action = is_left_alone(then, now) ? REVERT_SKIP : then != NULL ? REVERT_PUT : REVERT_DELETE;
+    uint64_t *counts[] = { [REVERT_PUT] = &result->put, [REVERT_DELETE] = &result->deleted,
+                           [REVERT_SKIP] = &result->skipped };
+    if (++*counts[action] <= REVERT_LISTED_MAX && listed->size < REVERT_LISTED_BYTES)
+        kv_page_add(listed, &(struct kv_item){ .key = key, .version = action });
+    if (action == REVERT_PUT)
+        result->put_bytes += REVERT_KEY_OVERHEAD + key.size + then->value.size;
+    if (op->dry_run || action == REVERT_SKIP)
+        return OK;
+    change(run, key, then != NULL ? &then->value : NULL, 0);
+    return result->put_bytes > op->number ? ERR_NO_SPACE : OK;
+}
+
+static enum err run_revert(struct run *run, const struct kv_op *op, struct kv_result *result)
+{
+    struct kv_page listed = { 0 };
+    enum err err = OK;
+    if (op->as_of >= run->before.revision || op->revision >= run->before.revision)
+        return ERR_OUT_OF_RANGE;
+    if (op->as_of < run->compacted || (op->revision != 0 && op->revision < run->compacted))
+        return ERR_COMPACTED;
+    result->revision = op->as_of;
+    for (size_t i = 0; err == OK && i < run->model->n_keys; i++)
+        if (in_scope(op, blob_slice(run->model->keys[i].key)))
+            err = revert_key(run, op, i, result, &listed);
+    return_value(run, kv_page_slice(&listed), result);
+    kv_page_clear(&listed);
+    return err;
+}
+
 static enum err run_op(struct run *run, const struct kv_op *op, struct kv_result *result)
 {
     const struct kv_item *item = model_get(run->model, run->now, op->key);
@@ -356,6 +407,8 @@ static enum err run_op(struct run *run, const struct kv_op *op, struct kv_result
         return run_add(run, op, item, result);
     if (op->type == KV_GET)
         return run_get(run, op, item, result);
+    if (op->type == KV_REVERT)
+        return run_revert(run, op, result);
     if (op->type == KV_DELETE)
         run_delete(run, op, result);
     if (op->type == KV_GUARD) {
@@ -513,7 +566,7 @@ struct blob *model_apply(struct model *model, const struct record *entry)
         drop_unused_leases(model);
     }
     struct blob *result = run_end(run);
-    if (saved == NULL && idempotency->key.size > 0) {
+    if (saved == NULL && idempotency->key.size > 0 && run->result.err != ERR_NO_SPACE) {
         ASSERT(model->n_saved < MODEL_SAVED_MAX);
         model->saved[model->n_saved++] = (struct model_saved){
             blob_copy(idempotency->key), blob_ref(result), idempotency->fingerprint

@@ -244,9 +244,26 @@ static struct blob *encode(const struct kv_op *ops, uint32_t n)
     return command;
 }
 
+static struct blob *random_revert(struct kv_random *random, const struct model *model, bool dry_run)
+{
+    struct kv_op op = { .type = KV_REVERT, .key = random_key(random), .dry_run = dry_run };
+    op.as_of = random_revision(random, model);
+    if (!random_one_in(random, 5))
+        choose_range(random, &op);
+    if (op.scope != SCOPE_KEY && random_one_in(random, 3))
+        op.key.size = 0;
+    if (random_one_in(random, 3))
+        op.revision = random_one_in(random, 2) ? model->revision : random_revision(random, model);
+    if (!dry_run)
+        op.number = random_one_in(random, 8) ? 1 + random_below(random, 1000) : UINT64_MAX;
+    return encode(&op, 1);
+}
+
 struct blob *random_program(struct kv_random *random, const struct model *model)
 {
     struct kv_op ops[OPS_MAX + 2];
+    if (random->reverts && random_one_in(random, 6))
+        return random_revert(random, model, random_one_in(random, 10));
     bool large = random_one_in(random, 16);
     uint32_t n = (uint32_t)random_below(random, large ? OPS_MAX : 9);
     if (!large && random_one_in(random, 3))
@@ -268,6 +285,8 @@ struct blob *random_program(struct kv_random *random, const struct model *model)
 struct blob *random_readonly_program(struct kv_random *random, const struct model *model)
 {
     struct kv_op ops[8];
+    if (random->reverts && random_one_in(random, 3))
+        return random_revert(random, model, true);
     uint32_t n = (uint32_t)random_below(random, 9);
     for (uint32_t i = 0; i < n; i++)
         ops[i] = random_op(random, model, MIX_READS, n - 1 - i);

@@ -20,6 +20,7 @@ struct kv_random {
     uint32_t compact_every; /* commands, on average */
     uint32_t range_every;   /* deletes */
     uint64_t next_lease;    /* for a key with a time to live */
+    bool reverts;           /* some programs are reverts; set by the user */
 };
 
 void kv_random_init(struct kv_random *random, uint64_t seed);

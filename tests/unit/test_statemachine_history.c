@@ -179,6 +179,61 @@ START_TEST(a_large_delete_keeps_its_values_and_adds_little_history)
 }
 END_TEST
 
+static struct kv_op op_revert(const char *prefix, uint64_t to)
+{
+    return (struct kv_op){ KV_REVERT, SCOPE_PREFIX, slice_text(prefix), .as_of = to, .number = UINT64_MAX };
+}
+
+static size_t most_unsaved;
+
+static void note_and_flush(struct machine *m)
+{
+    size_t unsaved = statemachine_unsaved_bytes(m->sm);
+    most_unsaved = unsaved > most_unsaved ? unsaved : most_unsaved;
+    machine_flush_if_needed(m);
+}
+
+START_TEST(a_revert_pauses_between_large_values_and_stays_within_its_limit)
+{
+    enum { KEYS = 8, SIZE = 200 * 1000, BYTES = KEYS * (REVERT_KEY_OVERHEAD + 2 + SIZE) };
+    static char value[SIZE + 1];
+    struct machine m;
+    machine_init(&m);
+    memset(value, 'v', SIZE);
+    for (int i = 0; i < KEYS; i++)
+        set(&m, (char[]){ 'k', (char)('0' + i), '\0' }, value);
+    apply_one(&m, op_delete_prefix("k"));
+    machine_flush(&m);
+    m.part = 100;
+    m.between = note_and_flush;
+
+    struct blob *unlimited = program_of(op_revert("k", KEYS + 1));
+    ck_assert_int_eq(machine_apply(&m, command_limit_revert(blob_slice(unlimited), BYTES - 1))->err, ERR_NO_SPACE);
+    ck_assert_uint_eq(most_unsaved, 0); /* nothing was written and rolled back */
+    ck_assert_int_eq(machine_apply(&m, command_limit_revert(blob_slice(unlimited), BYTES))->err, OK);
+    ck_assert(m.result.results[0].put == KEYS && m.result.revision == KEYS + 3);
+    ck_assert(most_unsaved > SIZE && most_unsaved < 2 * SIZE);
+    blob_unref(unlimited);
+    machine_fini(&m);
+}
+END_TEST
+
+START_TEST(a_revert_is_alone_in_its_program_and_has_a_revision_and_a_limit)
+{
+    struct kv_op ops[] = { op_revert("k", 1), op_get("k") };
+    ck_assert_ptr_null(command_encode_program(ops, 2));
+    ops[0].number = 0;
+    ck_assert_ptr_null(command_encode_program(ops, 1));
+    ops[0].dry_run = true;
+    struct blob *preview = batch_of(ops, 1);
+    ck_assert(command_is_readonly(blob_slice(preview)));
+    ck_assert_ptr_null(command_limit_revert(blob_slice(preview), 0));
+    blob_unref(preview);
+    ops[0].as_of = 0;
+    ck_assert_ptr_null(command_encode_program(ops, 1));
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
@@ -188,6 +243,8 @@ int main(void)
         a_sweep_keeps_the_compaction_revision_with_its_deletes,
         the_revision_to_compact_at_follows_from_size_and_age,
         a_large_delete_keeps_its_values_and_adds_little_history,
+        a_revert_pauses_between_large_values_and_stays_within_its_limit,
+        a_revert_is_alone_in_its_program_and_has_a_revision_and_a_limit,
     };
     return run_tests("history", tests, sizeof tests / sizeof tests[0], 60);
 }

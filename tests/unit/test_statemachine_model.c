@@ -62,6 +62,7 @@ static struct {
     uint64_t installs, reads_across_loads, reads_compacted, reads_in_entry, reads_ahead;
     uint64_t reads_deferred, rollbacks, retries_after_compaction, hot_keys;
     uint64_t clocks_behind, histories_compacted;
+    uint64_t reverted, reverts_skipped, reverts_too_large;
 } seen;
 
 static bool one_in(struct world *world, uint64_t n)
@@ -286,6 +287,11 @@ static void apply_part(struct world *world, struct replica *replica)
         entry->digest = statemachine_digest(sm);
         entry->history_bytes = statemachine_history_bytes(sm);
         seen.rollbacks += result.err != OK && result.failed_op > 20;
+        if (result.n > 0 && result.results[0].type == KV_REVERT) {
+            seen.reverted += result.results[0].put > 0 && result.results[0].deleted > 0;
+            seen.reverts_skipped += result.results[0].skipped;
+        }
+        seen.reverts_too_large += result.err == ERR_NO_SPACE;
         seen.retries_after_compaction += result.replayed && result.revision < entry->compacted;
     }
     EXPECT(slice_equal(blob_slice(encoded), blob_slice(entry->result)));
@@ -515,6 +521,7 @@ static struct world *world_new(uint64_t seed, enum kind kind, bool tiny_budgets)
     struct world *world = memory_new(sizeof *world);
     world->seed = seed;
     kv_random_init(&world->random, seed);
+    world->random.reverts = seed % 2 == 1;
     model_init(&world->model);
     for (int i = 0; i < REPLICAS; i++) {
         struct replica *replica = &world->replicas[i];
@@ -590,6 +597,7 @@ static void run_seeds(enum kind kind, bool tiny_budgets, uint64_t share)
     EXPECT(seen.installs > 0 && seen.reads_across_loads > 0 && seen.reads_compacted > 0);
     EXPECT(seen.reads_in_entry > 0 && seen.reads_ahead > 0 && seen.reads_deferred > 0);
     EXPECT(seen.rollbacks > 0 && seen.retries_after_compaction > 0 && seen.hot_keys > 0);
+    EXPECT(seen.reverted > 0 && seen.reverts_skipped > 0 && seen.reverts_too_large > 0);
 }
 
 START_TEST(replicas_match_the_model)

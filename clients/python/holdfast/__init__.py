@@ -8,11 +8,11 @@ from ._blocking import Client, Lease, Lock, Watch
 from ._client import AsyncClient
 from ._errors import Compacted, ConditionFailed, Error, LeaseLost, Locked, Unavailable
 from ._lease import AsyncLease, AsyncLock
-from ._values import Change, Event, Item, Listing, PastChange, Result, TxnResult
+from ._values import Change, Event, Item, Listing, PastChange, Result, Reverted, TxnResult
 from ._watch import AsyncWatch
 
 __all__ = [
     "AsyncClient", "AsyncLease", "AsyncLock", "AsyncWatch", "Change", "Client", "Compacted",
     "ConditionFailed", "Error", "Event", "Item", "Lease", "LeaseLost", "Listing", "Lock", "Locked",
-    "PastChange", "Result", "TxnResult", "Unavailable", "Watch", "op",
+    "PastChange", "Result", "Reverted", "TxnResult", "Unavailable", "Watch", "op",
 ]

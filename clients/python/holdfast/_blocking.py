@@ -132,6 +132,7 @@ class Client(BaseClient):
     list = _blocking(AsyncClient.list)
     count = _blocking(AsyncClient.count)
     history = _blocking(AsyncClient.history)
+    revert = _blocking(AsyncClient.revert)
     compact = _blocking(AsyncClient.compact)
     batch = _blocking(AsyncClient.batch)
     txn = _blocking(AsyncClient.txn)

@@ -12,8 +12,9 @@ from ._errors import Error
 from ._io import AsyncIo, Io
 from ._lease import AsyncLease, AsyncLock
 from ._nodes import Nodes
-from ._values import (Consistency, Data, Item, Json, Listing, PastChange, TxnResult, When, duration,
-                      read_item, read_past_change, read_txn, to_bytes, when_text)
+from ._values import (Consistency, Data, Item, Json, Listing, PastChange, Reverted, TxnResult, When,
+                      duration, member, read_item, read_past_change, read_reverted, read_txn,
+                      to_bytes, when_text)
 from ._watch import AsyncWatch
 
 _PAGE_KEYS_MAX = 1000
@@ -158,6 +159,18 @@ class AsyncClient(BaseClient):
             changes.extend(map(read_past_change, page["changes"]))
             more, query["cursor"] = page["more"], page.get("cursor")
         return changes
+
+    async def revert(self, key: Data | None = None, *, prefix: Data | None = None, to: When,
+                     dry_run: bool = False, if_unchanged_since: int | None = None,
+                     idempotency_key: str | None = None) -> Reverted:
+        """Makes a key, or all keys under a prefix, what they were then, as one new revision."""
+        body: Json = {"to": when_text(to), "dry_run": dry_run}
+        for name, data in ("key", key), ("prefix", prefix):
+            body.update({} if data is None else member(name, data))
+        if if_unchanged_since is not None:
+            body["if_unchanged_since"] = if_unchanged_since
+        request = Request("POST", "/revert", {}, body, keyed=not dry_run, key=idempotency_key)
+        return read_reverted(await self._caller.call(request))
 
     async def compact(self, to: When, *, dry_run: bool = False) -> int:
         """Forgets what was replaced or deleted up to then. Returns the oldest revision left."""

@@ -109,6 +109,17 @@ class PastChange:
 
 
 @dataclass(frozen=True)
+class Reverted:
+    """What a revert did, or would do. `keys` has the first keys for each of the three actions."""
+    revision: int
+    to: int
+    put: int
+    deleted: int
+    skipped: int
+    keys: list[tuple[Literal["put", "delete", "skip"], str]]
+
+
+@dataclass(frozen=True)
 class Change:
     """All watched events of one revision; or, if `initial`, all keys that existed then."""
     revision: int
@@ -153,6 +164,11 @@ def read_event(json: Json, revision: int) -> Event:
 def read_past_change(json: Json) -> PastChange:
     return PastChange(json["type"], _key(json), _bytes(json, "value") or b"", json["revision"],
                       datetime.fromisoformat(json["time"].replace("Z", "+00:00")))
+
+
+def read_reverted(json: Json) -> Reverted:
+    return Reverted(json["revision"], json["to"], json["put"], json["deleted"], json["skipped"],
+                    [(key["action"], _key(key)) for key in json["keys"]])
 
 
 def _read_result(json: Json, revision: int) -> Result:

@@ -131,6 +131,16 @@ static void write_operations(struct audit_line *line, const struct op *op,
     json_close(&line->json, ']');
 }
 
+static void write_revert(struct audit_line *line, const struct op *op, const struct kv_op *revert)
+{
+    const struct command_result *result = op->err == OK ? op_write_result(op) : NULL;
+    audit_bytes(line, revert->scope == SCOPE_KEY ? "key" : "prefix", revert->key);
+    if (result != NULL && result->n > 0)
+        json_u64(&line->json, "to", result->results[0].revision);
+    if (revert->dry_run)
+        json_bool(&line->json, "dry_run", true);
+}
+
 /* What a new role or token may do. */
 static void write_grants(struct json *out, const struct command *command)
 {
@@ -162,6 +172,8 @@ static void write_command(struct audit_line *line, struct call *call)
         write_grants(&line->json, &command);
     if (command.type != COMMAND_PROGRAM)
         return;
+    if (command.n > 0 && command.ops[0].type == KV_REVERT)
+        write_revert(line, &call->op, &command.ops[0]);
     for (uint32_t i = 0; !is_batch && i < command.n; i++)
         if (command.ops[i].ttl_ms == 0)
             audit_lease(line, command.ops[i].lease);

@@ -296,6 +296,12 @@ void space_start(struct node *node)
     check(node);
 }
 
+void space_recheck(struct node *node)
+{
+    node->space->unchecked_bytes += CHECK_BYTES; /* so the leader gets the result immediately */
+    check(node);
+}
+
 uint64_t space_deadline(const struct node *node)
 {
     return node->space->sample.at_ms + CHECK_MS;

@@ -21,6 +21,7 @@ struct space_sample {
 
 void space_start(struct node *node);
 void space_run(struct node *node); /* checks periodically; a full leader transfers leadership */
+void space_recheck(struct node *node); /* after an entry that wrote more than its own size */
 uint64_t space_deadline(const struct node *node);
 
 /* Accounts for a client write of `bytes` and returns which kinds of write still fit. */

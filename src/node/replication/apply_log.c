@@ -74,6 +74,8 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
         publish_auth(node);
         node->stats.applied_entries++;
         applying->replay_bytes += bytes.size;
+        if (result.n > 0 && result.results[0].put_bytes > 0)
+            space_recheck(node);
         applying->fn(node, &record, &result);
     } else {
         node_wake(node);

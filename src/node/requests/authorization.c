@@ -152,7 +152,8 @@ void access_explain(struct op *op, uint32_t failed_op)
         return;
     char why[AUTH_WHY_MAX + 1];
     const struct kv_op *failed = &ops[failed_op];
-    enum auth_access access = kv_op_writes(failed) ? ACCESS_WRITE : ACCESS_READ;
+    bool reverts = failed_op < command.n && failed->type == KV_REVERT;
+    enum auth_access access = kv_op_writes(failed) || reverts ? ACCESS_WRITE : ACCESS_READ;
     if (command.type == COMMAND_END_LEASE)
         snprintf(why, sizeof why, "write on all keys of the lease");
     else if (command.type != COMMAND_PROGRAM)
@@ -165,7 +166,9 @@ void access_explain(struct op *op, uint32_t failed_op)
         auth_describe_prefix(access, failed->key, why);
     else
         auth_describe_key(access, failed->key, why);
-    op_set_why(op, why);
+    char both[sizeof "read and " + AUTH_WHY_MAX];
+    snprintf(both, sizeof both, "read and %s", why);
+    op_set_why(op, reverts ? both : why);
 }
 
 /* ---- on submission */

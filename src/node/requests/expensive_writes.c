@@ -81,6 +81,12 @@ struct write_estimate write_estimate_of(struct statemachine *sm, const struct co
 {
     struct totals totals = { .work = WORK_SLICE / 4 };
     bool has_gets = false;
+    /* The present keys say nothing about its size.  And the space that the leader grants to one
+     * must not be granted to the next as well. */
+    if (command->n > 0 && command->ops[0].type == KV_REVERT)
+        return (struct write_estimate){
+            EXPENSIVE_READS, command->idempotency.key.size > 0 ? EXPENSIVE_RESULT_BYTES : 0
+        };
     if (command->type == COMMAND_END_LEASE) {
         const struct lease *lease = statemachine_lease(sm, command->lease.id);
         totals.keys = lease != NULL && statemachine_owns_lease(lease, command->as) ? lease->n_keys

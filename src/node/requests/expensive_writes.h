@@ -17,7 +17,8 @@ enum {
 
 /* Each kind has its own queue, because the first can take a thousand times as long. */
 enum write_cost {
-    /* it reads more than EXPENSIVE_KEYS in ranges, or EXPENSIVE_READ_BYTES of values */
+    /* it reads more than EXPENSIVE_KEYS in ranges, or EXPENSIVE_READ_BYTES of values, or
+     * it is a revert */
     EXPENSIVE_READS,
     EXPENSIVE_RESULTS, /* its gets and lists return more than EXPENSIVE_RESULT_BYTES */
     NOT_EXPENSIVE,

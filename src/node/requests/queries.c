@@ -110,7 +110,7 @@ static bool run_program(struct node *node, struct op *op, uint64_t *work, enum e
     *err = statemachine_query(node->sm, op->write.run, blob_slice(op->write.command), work, &result,
                               &done);
     if (*err == OK && !done) {
-        retention_hold(node, program_run_revision(op->write.run));
+        retention_hold(node, program_run_oldest(op->write.run));
         return false;
     }
     if (*err == OK) {

@@ -77,7 +77,8 @@ static uint64_t in_flight(const struct node *node)
     return raft_last_index(node->raft) - statemachine_applied(node->sm);
 }
 
-/* Also true for revoking permissions and keeping leases, which must work on a full disk. */
+/* Also true for revoking permissions and keeping leases, which must work on a full disk; and for
+ * reverts, which have a limit of their own (limit_revert). */
 static bool only_deletes(const struct command *command)
 {
     struct auth_edit edit;
@@ -257,6 +258,18 @@ static void insert_proposed(struct op_list *list, struct op *op)
         TAILQ_INSERT_HEAD(list, op, link);
 }
 
+/* Only applying shows how much a revert writes, and by then a node cannot refuse it.  So the entry
+ * says how much fits.  Values count twice, for the unused part of their pages. */
+static void limit_revert(struct node *node, struct op *op)
+{
+    struct blob *limited =
+        command_limit_revert(blob_slice(op->write.command), space_least_free(node) / 2);
+    if (limited == NULL)
+        return;
+    blob_unref(op->write.command);
+    op->write.command = limited;
+}
+
 static void propose(struct node *node, enum write_cost cost)
 {
     static enum raft_kind kinds[RAFT_BATCH_MAX];
@@ -266,6 +279,8 @@ static void propose(struct node *node, enum write_cost cost)
     uint32_t n = take_batch(from, cost == NOT_EXPENSIVE ? RAFT_BATCH_MAX : 1, &batch);
     for (uint32_t i = 0; i < n; i++)
         kinds[i] = RAFT_DATA;
+    if (cost == EXPENSIVE_READS)
+        limit_revert(node, TAILQ_FIRST(&batch));
     raft_index index = raft_last_index(node->raft) + 1;
     struct raft_event event = { .type = RAFT_PROPOSE, .propose = { kinds, n } };
     if (core_step(node, &event, &(struct source){ .ops = &batch }) != RAFT_OK) {

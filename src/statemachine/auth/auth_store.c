@@ -557,18 +557,24 @@ bool statemachine_admits(const struct statemachine *sm, const struct command *co
            command->generation == all->tokens[i]->token.generation;
 }
 
-static bool may_op(const struct auth_rights *rights, const struct kv_op *op)
+static bool may_access(const struct auth_rights *rights, enum auth_access access,
+                       const struct kv_op *op)
 {
-    enum auth_access access = kv_op_writes(op) ? ACCESS_WRITE : ACCESS_READ;
-    if (op->type == KV_SKIP)
-        return true;
-    bool reveals = op->type == KV_ADD || op->condition != CONDITION_NONE;
-    if (reveals && !auth_allows_key(rights, ACCESS_READ, op->key))
-        return false;
     if (op->scope == SCOPE_RANGE)
         return auth_allows_range(rights, access, op->key, op->end);
     return op->scope == SCOPE_PREFIX ? auth_allows_prefix(rights, access, op->key)
                                      : auth_allows_key(rights, access, op->key);
+}
+
+static bool may_op(const struct auth_rights *rights, const struct kv_op *op)
+{
+    bool writes = kv_op_writes(op) || op->type == KV_REVERT; /* a preview foresees the refusal */
+    if (op->type == KV_SKIP)
+        return true;
+    bool reveals = op->type == KV_ADD || op->type == KV_REVERT || op->condition != CONDITION_NONE;
+    if (reveals && !may_access(rights, ACCESS_READ, op))
+        return false;
+    return may_access(rights, writes ? ACCESS_WRITE : ACCESS_READ, op);
 }
 
 bool statemachine_permits(const struct statemachine *sm, const struct command *command)

@@ -98,6 +98,17 @@ static enum err add_item(struct listing *listing, struct slice key, struct versi
     return OK;
 }
 
+/* A doomed key counts as deleted already. */
+static enum err add_if_changed(struct listing *listing, struct slice key,
+                               const struct index_row *row)
+{
+    const struct mvcc *mvcc = listing->mvcc;
+    struct kv_position latest = kv_view_at(mvcc_readable_revision(mvcc));
+    bool changed = !kv_position_before(row->at, listing->view) ||
+                   mvcc_is_doomed(mvcc, latest, key) || mvcc_has_doomed_lease(mvcc, latest, row);
+    return changed ? add_item(listing, key, &(struct version){ 0 }) : OK;
+}
+
 static enum err visit(struct listing *listing, const struct walk *walk)
 {
     struct version version = { .value = NO_ROW };
@@ -114,6 +125,8 @@ static enum err visit(struct listing *listing, const struct walk *walk)
         return ERR_CORRUPT;
     if (mvcc_has_doomed_lease(listing->mvcc, listing->view, &version.row))
         return OK;
+    if (listing->query->changed_only)
+        return add_if_changed(listing, walk->key, &version.row);
     if (!kv_position_before(version.row.at, listing->view))
         err = mvcc_find_before(listing->mvcc, listing->view, walk->key, version.row.at, &version,
                                listing->work);

@@ -2,6 +2,7 @@
  * is used up, and rolling back after a failure. */
 #include "program.h"
 
+#include "revert.h"
 #include "steps.h"
 
 #include <stdlib.h>
@@ -28,6 +29,11 @@ uint64_t program_run_revision(const struct program_run *run)
     return run->revision;
 }
 
+uint64_t program_run_oldest(const struct program_run *run)
+{
+    return run->oldest;
+}
+
 size_t program_run_bytes(const struct program_run *run)
 {
     return run->values.size + run->page.items.size;
@@ -43,7 +49,7 @@ static void begin(struct program_run *run, uint64_t revision, uint32_t n)
     if (run->values.capacity > VALUES_KEPT_MAX)
         kv_page_clear(&run->values);
     run->values.size = 0;
-    run->revision = revision;
+    run->revision = run->oldest = revision;
     run->changes = run->next = 0;
     run->ranges = run->compared = 0;
     run->outcome = (struct command_result){ .n = n, .results = results };
@@ -57,13 +63,14 @@ static bool can_fail(const struct kv_op *op)
 
 /* To delete a million keys and take that back holds up all other writes for seconds, and a client
  * can repeat it at no cost.  So a program that can fail after a delete of a range is tried first,
- * with that delete cut down to the keys that it names, and rolled back. */
+ * with that delete cut down to the keys that it names, and rolled back.  The trial of a revert
+ * changes nothing. */
 static bool needs_trial(const struct command *command)
 {
     bool deletes_range = false;
     for (uint32_t i = 0; command->type == COMMAND_PROGRAM && i < command->n; i++) {
         const struct kv_op *op = &command->ops[i];
-        if (deletes_range && can_fail(op))
+        if ((deletes_range && can_fail(op)) || (op->type == KV_REVERT && !op->dry_run))
             return true;
         deletes_range |= op->type == KV_DELETE && op->scope != SCOPE_KEY;
     }
@@ -101,8 +108,9 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
                                .result = &run->outcome.results[run->next], .work = work };
     if (!run->in_range)
         *step.result = (struct kv_result){ .type = op->type };
-    enum err err = is_program ? operation_run(&step)
-                              : operation_end_lease(&step, command->lease.id);
+    enum err err = !is_program             ? operation_end_lease(&step, command->lease.id)
+                   : op->type == KV_REVERT ? operation_revert(&step)
+                                           : operation_run(&step);
     if (err == OK && !run->in_range)
         advance(run, op);
     return err;
@@ -166,7 +174,7 @@ enum err program_continue(struct statemachine *sm, struct program_run *run,
               command->type == COMMAND_PROGRAM ? command->n : 1);
         run->is_trial = needs_trial(command);
     }
-    enum err err = mvcc_check_view(&sm->mvcc, kv_view_at(run->revision));
+    enum err err = mvcc_check_view(&sm->mvcc, kv_view_at(run->oldest));
     if (err != OK)
         return err;
     while (outcome->err == OK && run->next < outcome->n) {

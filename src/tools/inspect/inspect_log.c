@@ -17,6 +17,7 @@ static const char *op_name(const struct kv_op *op)
         [KV_GET] = { "get", "list", "range" },
         [KV_GUARD] = { "guard", "guard", "guard" },
         [KV_SKIP] = { "skip" },
+        [KV_REVERT] = { "revert", "revert-prefix", "revert-range" },
     };
     return names[op->type][op->scope];
 }
@@ -75,7 +76,9 @@ static void write_op(FILE *out, const struct kv_op *op)
         text_quote(out, op->value, PREVIEW_MAX);
     }
     if (op->as_of != 0)
-        fprintf(out, " at revision %" PRIu64, op->as_of);
+        fprintf(out, " %s revision %" PRIu64, op->type == KV_REVERT ? "to" : "at", op->as_of);
+    if (op->type == KV_REVERT && op->revision != 0)
+        fprintf(out, " if unchanged since revision %" PRIu64, op->revision);
     if (op->keep_value || op->keep_lease)
         fprintf(out, " keeping its %s",
                 !op->keep_lease ? "value" : op->keep_value ? "value and lease" : "lease");
@@ -110,6 +113,8 @@ static void write_op_json(struct json *json, const struct kv_op *op)
         json_u64(json, "limit", op->number);
     if (op->as_of != 0)
         json_u64(json, "revision", op->as_of);
+    if (op->type == KV_REVERT && op->revision != 0)
+        json_u64(json, "if_unchanged_since", op->revision);
     if (op->scope == SCOPE_RANGE)
         json_bytes(json, "end", op->end);
     if (op->type == KV_GUARD || op->type == KV_SKIP)

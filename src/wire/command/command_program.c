@@ -28,6 +28,7 @@ enum field {
     FIELD_KEEP_LEASE = 1 << 9,
     FIELD_DEFERRABLE = 1 << 10,
     FIELD_HOLDS_IF_EMPTY = 1 << 11,
+    FIELD_DRY_RUN = 1 << 12,
     /* Always encoded: */
     FIELD_KEY = 1 << 16,
     FIELD_VALUE = 1 << 17,
@@ -36,7 +37,7 @@ enum field {
     FIELD_COMPARISON = 1 << 20,
 
     FIELDS_IN_MASK = 0xff,
-    FIELDS_IN_OPTIONS = 0xf00,
+    FIELDS_IN_OPTIONS = 0x1f00,
 };
 
 static unsigned field_if(bool is_set, unsigned field)
@@ -49,7 +50,7 @@ static unsigned fields_of(const struct kv_op *op)
 {
     unsigned options =
         field_if(op->keep_value, FIELD_KEEP_VALUE) | field_if(op->keep_lease, FIELD_KEEP_LEASE) |
-        field_if(op->deferrable, FIELD_DEFERRABLE) |
+        field_if(op->deferrable, FIELD_DEFERRABLE) | field_if(op->dry_run, FIELD_DRY_RUN) |
         field_if(op->holds_if_empty, FIELD_HOLDS_IF_EMPTY) |
         field_if(op->aspect != 0 || op->relation != 0, FIELD_COMPARISON);
     return options | field_if(options != 0, FIELD_OPTIONS) |
@@ -90,6 +91,8 @@ static unsigned fields_allowed(const struct kv_op *op)
                (op->aspect == ASPECT_VALUE ? FIELD_VALUE : FIELD_NUMBER);
     case KV_SKIP:
         return FIELD_SKIP;
+    case KV_REVERT:
+        return keys | FIELD_AS_OF | FIELD_REVISION | (op->dry_run ? FIELD_DRY_RUN : FIELD_NUMBER);
     }
     return 0;
 }
@@ -102,16 +105,18 @@ static bool comparison_valid(const struct kv_op *op)
     return op->aspect != ASPECT_EXISTS || (op->relation == RELATION_EQ && op->number <= 1);
 }
 
-/* `left`: the number of operations that follow it. */
-static bool op_valid(const struct kv_op *op, uint32_t left)
+/* `left` of the program's `n` operations follow it. */
+static bool op_valid(const struct kv_op *op, uint32_t left, uint32_t n)
 {
     bool single = op->scope == SCOPE_KEY;
-    if (op->type < KV_SET || op->type > KV_SKIP || op->scope > SCOPE_RANGE ||
+    if (op->type < KV_SET || op->type > KV_REVERT || op->scope > SCOPE_RANGE ||
         op->condition > CONDITION_EXISTS)
         return false;
     if ((fields_of(op) & ~(fields_allowed(op) | FIELD_OPTIONS)) != 0)
         return false;
     if (op->type == KV_GUARD && !comparison_valid(op))
+        return false;
+    if (op->type == KV_REVERT && (n > 1 || op->as_of == 0 || (op->number == 0 && !op->dry_run)))
         return false;
     if (op->ttl_ms != 0 && !lease_ttl_valid(op->ttl_ms))
         return false;
@@ -187,6 +192,7 @@ static bool read_op(struct reader *reader, struct kv_op *op)
     op->keep_value = options & FIELD_KEEP_VALUE;
     op->keep_lease = options & FIELD_KEEP_LEASE;
     op->deferrable = options & FIELD_DEFERRABLE;
+    op->dry_run = options & FIELD_DRY_RUN;
     op->holds_if_empty = options & FIELD_HOLDS_IF_EMPTY;
     op->key = read_slice(reader, key_size);
     op->end = read_slice(reader, end_size);
@@ -205,7 +211,7 @@ struct blob *command_encode_program(const struct kv_op *ops, uint32_t n)
     if (n > PROGRAM_OPS_MAX)
         return NULL;
     for (uint32_t i = 0; i < n; i++) {
-        if (!op_valid(&ops[i], n - i - 1) || (size += op_size(&ops[i])) > COMMAND_SIZE_MAX)
+        if (!op_valid(&ops[i], n - i - 1, n) || (size += op_size(&ops[i])) > COMMAND_SIZE_MAX)
             return NULL;
         writes |= kv_op_writes(&ops[i]);
     }
@@ -252,12 +258,31 @@ enum err command_decode_program(struct slice body, struct kv_op *ops, struct com
     if (ops == NULL || n > PROGRAM_OPS_MAX)
         return ERR_CORRUPT;
     for (uint32_t i = 0; i < n; i++) {
-        if (!read_op(&reader, &ops[i]) || !op_valid(&ops[i], n - i - 1))
+        if (!read_op(&reader, &ops[i]) || !op_valid(&ops[i], n - i - 1, n))
             return ERR_CORRUPT;
         writes |= kv_op_writes(&ops[i]);
     }
     *out = (struct command){ .type = COMMAND_PROGRAM, .n = n, .ops = ops };
     return reader_ended(&reader) && says_it_writes == writes ? OK : ERR_CORRUPT;
+}
+
+struct blob *command_limit_revert(struct slice command, uint64_t bytes)
+{
+    struct slice body = command_body(command);
+    struct reader reader = reader_of(body);
+    struct kv_op op;
+    bool is_program = read_u8(&reader) == COMMAND_PROGRAM;
+    read_u8(&reader);
+    bytes += bytes == 0; /* a field of 0 is not encoded, and no key fits in either */
+    if (!is_program || read_u16(&reader) != 1 || !read_op(&reader, &op) || op.type != KV_REVERT ||
+        op.number <= bytes)
+        return NULL;
+    op.number = bytes;
+    struct blob *copy = blob_copy(command);
+    struct writer writer = writer_of(copy->data + command.size - body.size + HEADER_SIZE,
+                                     body.size - HEADER_SIZE);
+    write_op(&writer, &op);
+    return copy;
 }
 
 bool command_is_readonly_program(struct slice body)

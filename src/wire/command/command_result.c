@@ -18,7 +18,7 @@ enum {
 /* ---- the result of one operation */
 
 /* The flags that a type of result may have. */
-static const uint8_t flags_of[KV_SKIP + 1] = {
+static const uint8_t flags_of[KV_REVERT + 1] = {
     [KV_SET] = FLAG_CREATED,
     [KV_ADD] = FLAG_CREATED,
     [KV_GET] = FLAG_MORE | FLAG_DEFERRED,
@@ -27,7 +27,7 @@ static const uint8_t flags_of[KV_SKIP + 1] = {
 
 static bool type_valid(unsigned type)
 {
-    return type >= KV_SET && type <= KV_SKIP;
+    return type >= KV_SET && type <= KV_REVERT;
 }
 
 static bool has_revisions(const struct kv_result *result)
@@ -42,7 +42,7 @@ static bool has_view(const struct kv_result *result)
 
 static bool has_items(const struct kv_result *result)
 {
-    return result->type == KV_GET && !result->deferred;
+    return (result->type == KV_GET && !result->deferred) || result->type == KV_REVERT;
 }
 
 static bool has_value(const struct kv_result *result)
@@ -53,7 +53,8 @@ static bool has_value(const struct kv_result *result)
 static size_t op_result_size(const struct kv_result *result)
 {
     return 2u + (has_revisions(result) ? 24u : 0) + (result->type == KV_DELETE ? 8u : 0) +
-           (has_view(result) ? 12u : 0) + (has_value(result) ? 4 + result->value.size : 0);
+           (result->type == KV_REVERT ? 40u : 0) + (has_view(result) ? 12u : 0) +
+           (has_value(result) ? 4 + result->value.size : 0);
 }
 
 static void write_op_result(struct writer *writer, const struct kv_result *result)
@@ -71,6 +72,13 @@ static void write_op_result(struct writer *writer, const struct kv_result *resul
     }
     if (result->type == KV_DELETE)
         write_u64(writer, result->deleted);
+    if (result->type == KV_REVERT) {
+        write_u64(writer, result->revision);
+        write_u64(writer, result->put);
+        write_u64(writer, result->deleted);
+        write_u64(writer, result->skipped);
+        write_u64(writer, result->put_bytes);
+    }
     if (has_view(result)) {
         write_u64(writer, result->view.revision);
         write_u32(writer, result->view.sub);
@@ -109,6 +117,13 @@ static bool read_op_result(struct reader *reader, struct kv_result *out)
     }
     if (type == KV_DELETE)
         out->deleted = read_u64(reader);
+    if (type == KV_REVERT) {
+        out->revision = read_u64(reader);
+        out->put = read_u64(reader);
+        out->deleted = read_u64(reader);
+        out->skipped = read_u64(reader);
+        out->put_bytes = read_u64(reader);
+    }
     if (has_view(out)) {
         out->view.revision = read_u64(reader);
         out->view.sub = read_u32(reader);
@@ -128,7 +143,8 @@ static bool result_err_valid(enum err err)
            err == ERR_NO_INTEGER || err == ERR_OUT_OF_RANGE || err == ERR_COMPACTED ||
            err == ERR_BAD_REQUEST || err == ERR_UNAUTHENTICATED || err == ERR_FORBIDDEN ||
            err == ERR_NO_ROLE || err == ERR_NO_TOKEN || err == ERR_TOKEN_EXISTS ||
-           err == ERR_NO_LEASE || err == ERR_KEY_REUSED || err == ERR_KEYS_FULL;
+           err == ERR_NO_LEASE || err == ERR_KEY_REUSED || err == ERR_KEYS_FULL ||
+           err == ERR_NO_SPACE;
 }
 
 struct blob *result_encode(const struct command_result *result)

@@ -99,6 +99,8 @@ class OpenApi(SharedCluster):
         call("deleteKeys", prefix="b")
         call("getKey", key="a", at=str(revision))
         call("history", prefix="", cursor=call("history", prefix="", limit=2)["cursor"])
+        preview = call("revert", {"prefix": "", "to": revision, "dry_run": True})
+        call("revert", {"key": "a", "to": "now", "if_unchanged_since": preview["revision"]})
         call("compact", {"to": "2h", "dry_run": True})
         call("compact", {"to": revision})
         call("history", key="a", keys_only=True)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The commands of the README, docs/CLIENTS.md and docs/OPERATIONS.md do what these pages say.
+"""The commands of the README, docs/CLIENTS.md, docs/OPERATIONS.md and docs/UNDO.md do what these pages say.
 test_security_guide.py pastes docs/SECURITY.md, and tests/etcd/test_guide.py the commands that need etcd."""
 import json
 import os
@@ -8,7 +8,7 @@ import unittest
 from support.cluster import main, wait_for
 from support.guides import ReadmeCluster, blocks
 
-CLIENTS, OPERATIONS = "docs/CLIENTS.md", "docs/OPERATIONS.md"
+CLIENTS, OPERATIONS, UNDO = "docs/CLIENTS.md", "docs/OPERATIONS.md", "docs/UNDO.md"
 
 
 class Guides(unittest.TestCase):
@@ -75,6 +75,22 @@ class Guides(unittest.TestCase):
         before = leader.status()
         self.assertRegex(self.paste(drill), rf"(?m)^drill .* leader .* {before['revision']} +{before['keys']} ")
         self.assertNotIn("drill", os.listdir(self.cluster.directory))
+
+    def test_the_guide_to_undoing_a_delete_works(self):
+        keys = "shop/apples\t3\nshop/pears\t5\n"
+        (mistake,) = blocks(UNDO, "I deleted the wrong keys")
+        find, look, revert = blocks(UNDO, "From the history")
+        self.assertRegex(self.paste(mistake), r"(?m)^deleted 2, ")
+        self.assertRegex(self.paste(find), r"^\d+\t\S+\tdelete\tshop/pears\n")
+        output = self.paste(find + look + revert)
+        self.assertRegex(output, r"(?m)^would revert .*: put 2, delete 0$")
+        self.assertRegex(output, rf"(?m)^put 2, deleted 0, revision \d+\n{keys}\Z")
+
+        forget, check, bring_back = blocks(UNDO, "From a backup")
+        self.paste(forget)
+        self.assertIn("oldest", self.paste("! holdfast revert --prefix=shop/ --to=1h --yes"))
+        self.paste(check)
+        self.assertTrue(self.paste(bring_back).endswith(keys))
 
     def test_the_troubleshooting_guide_works(self):
         (commands,) = blocks(OPERATIONS, "When something is wrong")

@@ -31,6 +31,7 @@ ROUTES = {
     "DELETE /kv": (WRITE, "/kv?prefix=k", None, {"prefix": "k"}),
     "POST /batch": (WRITE, "/batch", {"operations": [{"type": "set", "key": "k", "value": SECRET}]}, {}, SET),
     "POST /txn": (WRITE, "/txn", {"then": [{"type": "set", "key": "k", "value": SECRET}]}, {}, SET),
+    "POST /revert": (WRITE, "/revert", {"prefix": "k", "to": "now"}, {}, {"prefix": "k"}),
     "GET /watch": (READ, "/watch?prefix=k&wait=30s&from_revision=1", None, {"prefix": "k"}),
     "GET /leases": (ANY_READ, "/leases", None, {}),
     "POST /leases": (ANY_WRITE, "/leases", {"ttl": "1h"}, {}, {"lease": ...}),

@@ -104,6 +104,7 @@ static bool on_result(struct real_world *w, struct request *request)
         real_acked(w, result->index, result->revision);
         w->coverage[result->err == OK ? REAL_PROGRAMS : REAL_LATE_FAILURES] +=
             result->err == OK || result->failed_op > 0;
+        w->coverage[REAL_REVERTS] += result->n > 0 && result->results[0].put > 0;
     }
     return result->err == OK && read_deferred_get(request);
 }
@@ -225,10 +226,11 @@ static struct blob *draw_write(struct kv_random *random)
     for (uint32_t i = 0; i < command.n; i++) {
         if (ops[i].value.size > REAL_VALUE_BYTES)
             ops[i].value.size = REAL_VALUE_BYTES;
-        if (ops[i].type == KV_DELETE)
+        if (ops[i].type == KV_DELETE || ops[i].type == KV_REVERT)
             spare_other_clients(&ops[i]);
     }
-    if (random_one_in(random, 8)) { /* a delete that may be shown early, unless something follows */
+    bool reverts = command.n > 0 && ops[0].type == KV_REVERT;
+    if (!reverts && random_one_in(random, 8)) { /* a delete that may be shown early, unless something follows */
         ops[command.n++] = (struct kv_op){ KV_DELETE, SCOPE_RANGE, .end = slice_text("c") };
         if (random_one_in(random, 2))
             ops[command.n++] = (struct kv_op){ KV_GET, .key = random_key(random),

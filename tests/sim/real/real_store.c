@@ -90,6 +90,7 @@ void real_store_begin(struct real_world *w)
     check_on_failure = on_difference;
 
     kv_random_init(&store->random, w->seed);
+    store->random.reverts = w->options.programs && w->seed % 24 == 4;
     for (uint32_t i = 0; i < store->random.n_keys; i++) {
         struct blob *key = store->random.keys[i];
         size_t size = key->size < REAL_KEY_BYTES ? key->size : REAL_KEY_BYTES;

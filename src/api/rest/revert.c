@@ -1,0 +1,202 @@
+/* revert.c - POST /revert: finds the revision that "to" means, and submits a program of one
+ * KV_REVERT.  A dry run is a read-only program, and does not enter the log. */
+#include "../handlers.h"
+#include "json_reader.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+struct reverting {
+    struct cJSON *tree; /* holds the key */
+    struct kv_op op;
+    struct when to;
+    uint64_t time_ms; /* of op.as_of */
+};
+
+#define NO_SUCH_REVISION UINT64_MAX
+
+static void clear_reverting(void *ctx)
+{
+    struct reverting *reverting = ctx;
+    json_free(reverting->tree);
+}
+
+/* ---- the response */
+
+static void write_keys(struct json *out, struct slice items)
+{
+    struct kv_item item;
+    json_open(out, "keys", '[');
+    while (kv_items_next(&items, &item)) {
+        json_open(out, NULL, '{');
+        json_text(out, "action",
+                  item.version == REVERT_PUT      ? "put"
+                  : item.version == REVERT_DELETE ? "delete"
+                                                  : "skip");
+        json_bytes(out, "key", item.key);
+        json_close(out, '}');
+    }
+    json_close(out, ']');
+}
+
+static void reply_reverted(struct call *call, const struct kv_result *result)
+{
+    const struct reverting *reverting = call->ctx;
+    struct json out;
+    json_init_object(&out);
+    json_u64(&out, "revision", call->op.write.result->revision);
+    json_u64(&out, "to", result->revision);
+    if (result->revision == reverting->op.as_of) /* by a retry, an age has moved on */
+        past_write_time(&out, "time", reverting->time_ms);
+    json_u64(&out, "put", result->put);
+    json_u64(&out, "deleted", result->deleted);
+    json_u64(&out, "skipped", result->skipped);
+    json_u64(&out, "bytes", result->put_bytes);
+    write_keys(&out, result->value);
+    call_reply_object(call, 200, &out);
+}
+
+static void on_revision_examined(struct call *call)
+{
+    if (call->op.err != OK)
+        kv_fail_read(call);
+    else
+        call_fail_err(call, ERR_OUT_OF_RANGE, "that revision did not exist yet");
+}
+
+/* The error is to name the oldest or the latest revision, which takes a read. */
+static void fail_revision(struct call *call)
+{
+    const struct reverting *reverting = call->ctx;
+    const struct kv_op *op = &reverting->op;
+    struct when when = { WHEN_REVISION, op->as_of };
+    if (op->as_of == NO_SUCH_REVISION)
+        when = reverting->to;
+    else if (op->revision != 0 && (call->op.err == ERR_OUT_OF_RANGE || op->revision < op->as_of))
+        when.value = op->revision;
+    call_resolve(call, when, on_revision_examined);
+}
+
+/* Clients do not retry this by themselves: each attempt reads the values again. */
+static void fail_no_space(struct call *call)
+{
+    struct problem problem;
+    problem_set(&problem, ERR_NO_SPACE,
+                "free disk space, raise --quota, or revert fewer keys at a time",
+                "a member has no space or quota for these values; a revert needs twice the bytes "
+                "that its preview reports");
+    call_fail_with(call, &(struct failure){ &problem, OUTCOME_NOT_APPLIED, .is_final = true });
+}
+
+static void fail_damaged(struct call *call)
+{
+    struct problem problem;
+    problem_set(&problem, ERR_INTERNAL, "", "the revert was applied, but its result is damaged");
+    call_fail_with(call, &(struct failure){ .problem = &problem, .outcome = OUTCOME_APPLIED });
+}
+
+static void on_reverted(struct call *call)
+{
+    const struct reverting *reverting = call->ctx;
+    const struct command_result *result = op_write_result(&call->op);
+    enum err err = call->op.err;
+    if (err == ERR_COMPACTED || err == ERR_OUT_OF_RANGE)
+        fail_revision(call);
+    else if (err == ERR_CONDITION_FAILED)
+        call_reject(call, err, "GET /history shows the changes; preview the revert again",
+                    "the keys have changed since revision %" PRIu64, reverting->op.revision);
+    else if (err == ERR_NO_SPACE && result != NULL)
+        fail_no_space(call);
+    else if (err == OK && result->n != 1)
+        fail_damaged(call);
+    else if (!call_op_failed(call))
+        reply_reverted(call, &result->results[0]);
+}
+
+/* A retry must get its stored result, even if the revision has been compacted since.  So it is
+ * submitted anyway, in a form that cannot change anything. */
+static void on_target_resolved(struct call *call)
+{
+    struct reverting *reverting = call->ctx;
+    bool may_be_retry = call->op.err == ERR_COMPACTED && call->idempotency.key.size > 0;
+    if (call->op.err != OK && !may_be_retry) {
+        kv_fail_read(call);
+        return;
+    }
+    reverting->op.as_of = may_be_retry ? NO_SUCH_REVISION : call->op.read.seen_revision;
+    reverting->time_ms = call->op.read.seen_time_ms;
+    call_write(call, command_encode_program(&reverting->op, 1), on_reverted);
+}
+
+/* ---- the request */
+
+enum { KEY, KEY_B64, PREFIX, PREFIX_B64, TO, DRY_RUN, IF_UNCHANGED_SINCE, MEMBERS };
+
+static bool read_scope(const struct json_value *values, struct kv_op *op, struct problem *problem)
+{
+    int given = 0;
+    for (int i = KEY; i <= PREFIX_B64; i++) {
+        if (!values[i].present)
+            continue;
+        given++;
+        op->key = values[i].text;
+        op->scope = i < PREFIX ? SCOPE_KEY : SCOPE_PREFIX;
+    }
+    if (given != 1)
+        return problem_set(problem, ERR_BAD_REQUEST, "",
+                           "give exactly one of \"key\", \"key_b64\", \"prefix\" and "
+                           "\"prefix_b64\"");
+    if (op->scope == SCOPE_KEY && op->key.size == 0)
+        return problem_set(problem, ERR_BAD_REQUEST, "",
+                           "the key is empty; a key must have 1 to %d bytes", KEY_SIZE_MAX);
+    return op->key.size <= KEY_SIZE_MAX ||
+           problem_set(problem, ERR_TOO_LARGE, "", "the %s has %zu bytes; at most %d are allowed",
+                       op->scope == SCOPE_KEY ? "key" : "prefix", op->key.size, KEY_SIZE_MAX);
+}
+
+static bool read_revert(struct reverting *out, struct problem *problem)
+{
+    static const struct json_member_spec specs[MEMBERS] = {
+        { "key", JSON_STRING },
+        { "key_b64", JSON_BASE64 },
+        { "prefix", JSON_STRING },
+        { "prefix_b64", JSON_BASE64 },
+        { "to", JSON_ANY },
+        { "dry_run", JSON_BOOL },
+        { "if_unchanged_since", JSON_COUNT },
+    };
+    struct json_value values[MEMBERS];
+    const struct json_value *since = &values[IF_UNCHANGED_SINCE];
+    if (!json_read_object(out->tree, specs, MEMBERS, "", values, problem) ||
+        !read_scope(values, &out->op, problem) ||
+        !past_read_when(&values[TO], "to", &out->to, problem))
+        return false;
+    out->op.type = KV_REVERT;
+    out->op.dry_run = values[DRY_RUN].present && values[DRY_RUN].count != 0;
+    out->op.number = out->op.dry_run ? 0 : UINT64_MAX;
+    out->op.revision = since->present ? since->count : 0;
+    return !since->present || since->count > 0 ||
+           problem_set(problem, ERR_BAD_REQUEST, "",
+                       "member \"if_unchanged_since\" must be a revision above 0, such as that of "
+                       "a preview");
+}
+
+void revert_post(struct call *call)
+{
+    struct reverting *reverting = call->ctx = memory_new(sizeof *reverting);
+    struct problem problem;
+    call->clear_ctx = clear_reverting;
+    if (kv_body_is_plain(call, &problem))
+        reverting->tree = json_parse(http_request_body(call->http), &problem);
+    if (reverting->tree == NULL || !read_revert(reverting, &problem)) {
+        if (problem.hint[0] == '\0' && problem.err == ERR_BAD_REQUEST)
+            snprintf(problem.hint, sizeof problem.hint,
+                     "curl http://localhost:8001/revert -d "
+                     "'{\"prefix\":\"app/\",\"to\":\"15m\",\"dry_run\":true}'");
+        call_fail(call, &problem);
+        return;
+    }
+    if (reverting->op.dry_run) /* its result would be stored through the log */
+        call->idempotency = (struct idempotency){ 0 };
+    call_resolve(call, reverting->to, on_target_resolved);
+}

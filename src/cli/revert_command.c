@@ -1,0 +1,108 @@
+/* revert_command.c - the command revert: a preview, the question, and then the same revert on the
+ * condition that the keys have not changed meanwhile. */
+#include "session.h"
+
+#include <inttypes.h>
+
+enum {
+    CHANGED_SHOWN_MAX = 10,           /* keys that are put, and that are deleted */
+    APPLY_TIMEOUT_MS = 60 * 1000,     /* without --timeout: it may write gigabytes */
+};
+
+static void print_action(const struct client_flags *flags, const struct holdfast_reverted *reverted,
+                         enum holdfast_revert_action action)
+{
+    static const char *const names[] = { "put", "delete", "skip" };
+    const uint64_t counts[] = { reverted->put, reverted->deleted, reverted->skipped };
+    bool skips = action == HOLDFAST_REVERT_SKIP;
+    uint64_t shown = 0;
+    for (size_t i = 0; i < reverted->n_keys && (skips || shown < CHANGED_SHOWN_MAX); i++) {
+        if (reverted->keys[i].action != action)
+            continue;
+        printf("%s\t", names[action]);
+        client_print_bytes(reverted->keys[i].key, flags->percent);
+        putchar('\n');
+        shown++;
+    }
+    if (counts[action] > shown)
+        printf("%s\t... and %" PRIu64 " more\n", names[action], counts[action] - shown);
+}
+
+static void describe_preview(const struct holdfast_reverted *reverted, char *out, size_t size)
+{
+    char time[64] = "", skipped[64] = "";
+    if (reverted->time[0] != '\0')
+        snprintf(time, sizeof time, " (%.40s)", reverted->time);
+    if (reverted->skipped > 0)
+        snprintf(skipped, sizeof skipped, ", skip %" PRIu64 " with a lease", reverted->skipped);
+    snprintf(out, size, "would revert to revision %" PRIu64 "%s: put %" PRIu64 ", delete %" PRIu64
+             "%s", reverted->to, time, reverted->put, reverted->deleted, skipped);
+}
+
+static void print_reverted(const struct client_flags *flags, const struct holdfast_result *result)
+{
+    const struct holdfast_reverted *reverted = result->reverted;
+    (void)flags;
+    if (reverted->put + reverted->deleted == 0)
+        printf("nothing to revert to revision %" PRIu64, reverted->to);
+    else
+        printf("put %" PRIu64 ", deleted %" PRIu64, reverted->put, reverted->deleted);
+    if (reverted->skipped > 0)
+        printf(", skipped %" PRIu64 " with a lease", reverted->skipped);
+    printf(", revision %" PRIu64 "\n", result->revision);
+}
+
+static int apply(struct session *session, const struct client_flags *flags,
+                 const struct holdfast_revert *revert)
+{
+    if (session->call.timeout_ms == 0)
+        session->call.timeout_ms = APPLY_TIMEOUT_MS;
+    struct holdfast_result *result = holdfast_revert(session->db, revert, &session->call);
+    if (result->error == HOLDFAST_CONDITION_FAILED)
+        return client_fail_with(session, flags, result,
+                                "nothing was reverted: run it again for a new preview, or add "
+                                "--force to revert such changes too");
+    if (result->outcome == HOLDFAST_UNKNOWN)
+        return client_fail_with(session, flags, result,
+                                "it may still be applied, as a whole: --dry-run shows whether "
+                                "the keys still differ");
+    bool changed = result->error == HOLDFAST_OK && result->reverted->put + result->deleted > 0;
+    uint64_t revision = result->revision;
+    int status = client_show(session, flags, result, print_reverted);
+    if (changed)
+        client_print_undo(session, flags, revert->key.size > 0 ? revert->key : revert->prefix,
+                          revision);
+    return status;
+}
+
+int client_revert(struct session *session, const struct client_flags *flags, int argc, char **argv)
+{
+    struct holdfast_revert revert = HOLDFAST_REVERT_INIT;
+    char text[256], to[24];
+    if ((argc == 1) == (flags->prefix != NULL) || (argc == 1 && argv[0][0] == '\0'))
+        return usage_error("revert takes a key, or --prefix=PREFIX for all keys with that prefix");
+    if (flags->to == NULL)
+        return usage_error("revert needs --to=WHEN, such as --to=15m; holdfast history shows the "
+                           "revisions");
+    if (!client_key(argc == 1 ? argv[0] : flags->prefix, flags->percent,
+                    argc == 1 ? &revert.key : &revert.prefix))
+        return COMMAND_USAGE;
+    revert.to = flags->to;
+    revert.dry_run = true;
+    struct holdfast_result *preview = holdfast_revert(session->db, &revert, &session->call);
+    if (preview->error != HOLDFAST_OK)
+        return client_fail(session, flags, preview);
+    for (int action = HOLDFAST_REVERT_PUT; !flags->json && action <= HOLDFAST_REVERT_SKIP; action++)
+        print_action(flags, preview->reverted, (enum holdfast_revert_action)action);
+    if (preview->reverted->put + preview->deleted == 0)
+        return client_show(session, flags, preview, print_reverted);
+    describe_preview(preview->reverted, text, sizeof text);
+    snprintf(to, sizeof to, "%" PRIu64, preview->reverted->to); /* an age would have moved on */
+    revert.to = to;
+    revert.dry_run = false;
+    revert.if_unchanged_since = flags->force ? 0 : preview->revision;
+    fflush(stdout);
+    int status = client_confirm(session, flags, preview, text);
+    holdfast_result_free(preview);
+    return status == COMMAND_CONTINUE ? apply(session, flags, &revert) : status;
+}

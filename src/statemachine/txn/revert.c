@@ -1,0 +1,158 @@
+/* revert.c - KV_REVERT: gives the keys of a range the values that they had at an earlier revision.
+ *
+ * The range engine names the keys that have changed since.  Each is looked up in both views, and
+ * the difference is appended like any other change.  A dry run, and the trial that precedes a real
+ * one, only count.  So a revert that fails has nothing to roll back.
+ *
+ * The source cannot disappear meanwhile: a compaction is a later entry, and no sweep passes the
+ * compaction revision. */
+#include "revert.h"
+
+enum { PAGE_BYTES = 16 * 1024 }; /* of the keys that are listed in one go */
+
+/* A key that is absent has a zeroed version. */
+static enum err find_at(const struct step *step, uint64_t revision, struct slice key,
+                        struct version *out)
+{
+    enum err err = mvcc_find(&step->sm->mvcc, kv_view_at(revision), key, out, step->work);
+    if (err == ERR_KEY_NOT_FOUND)
+        *out = (struct version){ 0 };
+    return err == ERR_KEY_NOT_FOUND ? OK : err;
+}
+
+static bool exists(const struct version *version)
+{
+    return version->row.version != 0;
+}
+
+static bool is_same_change(const struct version *a, const struct version *b)
+{
+    return a->row.at.revision == b->row.at.revision && a->row.at.sub == b->row.at.sub;
+}
+
+static bool is_left_alone(const struct version *then, const struct version *now)
+{
+    return then->row.lease != 0 || now->row.lease != 0 || (!exists(then) && !exists(now));
+}
+
+/* Locks and expiring keys may come and go without invalidating a preview. */
+static enum err check_unchanged(const struct step *step, struct slice key,
+                                const struct version *then, const struct version *now)
+{
+    struct version previewed;
+    enum err err = find_at(step, step->op->revision, key, &previewed);
+    if (err != OK || is_same_change(&previewed, now) ||
+        (is_left_alone(then, &previewed) && is_left_alone(then, now)))
+        return err;
+    step->run->outcome.failed_revision = now->row.at.revision;
+    return ERR_CONDITION_FAILED;
+}
+
+static enum err compare(const struct step *step, struct slice key, struct version *then,
+                        struct version *now, bool *differs)
+{
+    *differs = !is_same_change(then, now);
+    if (!*differs || exists(then) != exists(now) || then->row.lease != now->row.lease ||
+        then->row.value_size != now->row.value_size)
+        return OK;
+    enum err err = mvcc_read_value(&step->sm->mvcc, key, then, step->work);
+    if (err == OK)
+        err = mvcc_read_value(&step->sm->mvcc, key, now, step->work);
+    *differs = err == OK && !slice_equal(then->value, now->value);
+    return err;
+}
+
+static void report(const struct step *step, struct slice key, enum revert_action action)
+{
+    struct kv_result *result = step->result;
+    uint64_t *count = action == REVERT_PUT      ? &result->put
+                      : action == REVERT_DELETE ? &result->deleted
+                                                : &result->skipped;
+    if (++*count > REVERT_LISTED_MAX || result->value.size >= REVERT_LISTED_BYTES)
+        return;
+    kv_page_add(&step->run->values, &(struct kv_item){ .key = key, .version = action });
+    result->value.size = step->run->values.size;
+}
+
+static enum err write_change(const struct step *step, struct slice key, struct version *then,
+                             const struct version *now)
+{
+    struct mvcc *mvcc = &step->sm->mvcc;
+    struct index_row row;
+    step->run->changes++;
+    if (!exists(then)) {
+        mvcc_delete(mvcc, key, &now->row, step->work);
+        return OK;
+    }
+    enum err err = mvcc_read_value(mvcc, key, then, step->work);
+    return err != OK ? err
+                     : mvcc_put(mvcc, key, exists(now) ? &now->row : NULL, then->value, 0, &row,
+                                step->work);
+}
+
+static enum err revert_key(const struct step *step, struct slice key)
+{
+    const struct kv_op *op = step->op;
+    bool only_counts = op->dry_run || step->run->is_trial, differs = false;
+    struct version then, now;
+    enum err err = find_at(step, op->as_of, key, &then);
+    if (err == OK)
+        err = find_at(step, step->run->revision, key, &now);
+    if (err == OK && only_counts && op->revision != 0)
+        err = check_unchanged(step, key, &then, &now);
+    if (err == OK)
+        err = compare(step, key, &then, &now, &differs);
+    if (err != OK || !differs)
+        return err;
+    if (is_left_alone(&then, &now)) {
+        report(step, key, REVERT_SKIP);
+        return OK;
+    }
+    report(step, key, exists(&then) ? REVERT_PUT : REVERT_DELETE);
+    if (exists(&then))
+        step->result->put_bytes += REVERT_KEY_OVERHEAD + key.size + then.row.value_size;
+    if (!op->dry_run && step->result->put_bytes > op->number)
+        return ERR_NO_SPACE;
+    return only_counts ? OK : write_change(step, key, &then, &now);
+}
+
+/* A page of keys may stand for gigabytes of values, so the work can run out within one. */
+static enum err revert_range(const struct step *step)
+{
+    struct program_run *run = step->run;
+    struct kv_item item;
+    enum err err = OK;
+    if (!run->in_range || run->page_at == run->page.items.size) {
+        struct list_query query = list_query_of(step->op);
+        query.keys_only = query.changed_only = true;
+        query.bytes_max = PAGE_BYTES;
+        list_result_continue(&run->page);
+        run->page_at = 0;
+        err = mvcc_list(&step->sm->mvcc, kv_view_at(run->oldest), &query, &run->page, step->work);
+    }
+    while (err == OK && *step->work > 0 && kv_page_next(&run->page.items, &run->page_at, &item))
+        err = revert_key(step, item.key);
+    run->in_range = run->page_at < run->page.items.size || !run->page.complete || run->page.more;
+    return err;
+}
+
+static enum err check_revisions(const struct step *step)
+{
+    const struct kv_op *op = step->op;
+    uint64_t oldest = op->revision != 0 && op->revision < op->as_of ? op->revision : op->as_of;
+    if (op->as_of > step->run->revision || op->revision > step->run->revision)
+        return ERR_OUT_OF_RANGE;
+    if (oldest < step->sm->mvcc.compacted)
+        return ERR_COMPACTED;
+    step->run->oldest = oldest;
+    step->result->revision = op->as_of;
+    return OK;
+}
+
+enum err operation_revert(const struct step *step)
+{
+    enum err err = step->run->in_range ? OK : check_revisions(step);
+    if (err != OK)
+        return err;
+    return step->op->scope == SCOPE_KEY ? revert_key(step, step->op->key) : revert_range(step);
+}

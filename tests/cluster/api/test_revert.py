@@ -1,0 +1,219 @@
+"""POST /revert and holdfast revert.  The model test covers what a revert does to the keys; test_large_revert.py its size."""
+import json
+import os
+import pty
+import subprocess
+import unittest
+
+from support.auth import ROOT, expect_status, make_token, root_file, set_role
+from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, holdfast, main, wait_for
+from support.commands import run
+
+
+def counts(response):
+    return response.put, response.deleted, response.skipped
+
+
+class Revert(SharedCluster):
+    @classmethod
+    def start(cls):
+        cls.cluster.extra = ("--auth", f"--root-token-file={root_file(cls.cluster)}")
+        cls.cluster.token = ROOT
+        cls.cluster.start()
+
+    def setUp(self):
+        self.db = self.enterContext(self.cluster.client())
+        self.prefix = self._testMethodName + "/"
+        self.node = self.cluster.followers()[0]
+        self.connection = [f"--endpoints={self.node.url}", f"--token-file={root_file(self.cluster)}", "--timeout=60s"]
+
+    def put(self, name, value, **options):
+        return self.db.put(self.prefix + name, value, **options)
+
+    def contents(self):
+        return {item.key.removeprefix(self.prefix): item.text for item in self.db.list(self.prefix)}
+
+    def post(self, key=None, headers=None, **body):
+        return ask(self.node, "POST", "/revert", {"prefix": self.prefix, **body}, key, headers)
+
+    def make_mistakes(self):
+        """Returns the revision before them."""
+        self.put("deleted", "1")
+        self.put("rewritten", "2")
+        before = self.put("changed", "3")
+        self.db.delete(self.prefix + "deleted")
+        self.put("rewritten", "2")
+        self.put("changed", "4")
+        self.put("created", "5")
+        return before
+
+    def test_the_differences_become_one_revision_of_ordinary_events_that_can_be_reverted(self):
+        before = self.make_mistakes()
+        mistaken, latest = self.contents(), self.db.put("elsewhere", "stays")
+        done = self.db.revert(prefix=self.prefix, to=before)
+        self.assertEqual((done.revision, done.to, *counts(done)), (latest + 1, before, 2, 1, 0))
+        self.assertEqual(self.contents(), {"deleted": "1", "rewritten": "2", "changed": "3"})
+        self.assertEqual(self.db.get("elsewhere").text, "stays")
+        events = [("put", self.prefix + "changed"), ("delete", self.prefix + "created"), ("put", self.prefix + "deleted")]
+        self.assertEqual(done.keys, events)
+        with self.db.watch("", from_revision=latest + 1) as watch:
+            self.assertEqual([(event.type, event.key) for event in watch.next(60).events], events)
+        again = self.db.revert(prefix=self.prefix, to=before)
+        self.assertEqual((again.revision, *counts(again)), (done.revision, 0, 0, 0))
+        self.db.revert(prefix=self.prefix, to=latest)
+        self.assertEqual(self.contents(), mistaken)
+
+    def test_one_key_is_reverted_to_a_time(self):
+        key = self.prefix.encode() + b"\0\xff"
+        self.db.put(key + b"longer", "1")
+        first = self.db.put(key, b"\x80")
+        made = expect_status(self.post(to=first, dry_run=True), 200)["time"]
+        wait_for("a later millisecond", lambda: self.db.put("tick", "") and self.post(to="now", dry_run=True).json()["time"] > made)
+        self.db.delete_prefix(self.prefix)
+        self.assertEqual(counts(self.db.revert(key, to=made)), (1, 0, 0))
+        self.assertEqual([item.value for item in self.db.list(self.prefix)], [b"\x80"])
+
+    def test_a_preview_does_not_enter_the_log(self):
+        before = self.make_mistakes()
+        mistaken = self.contents()
+
+        def leaves_the_log_alone():  # an election or a lease adds an entry of its own
+            leader = self.cluster.wait_leader()
+            index = leader.status()["log_last_index"]
+            preview = expect_status(self.post("preview", to=before, dry_run=True), 200)
+            self.assertEqual((preview["put"], preview["deleted"]), (2, 1))
+            return leader.status()["log_last_index"] == index
+        wait_for("a preview leaves the log as it is", leaves_the_log_alone)
+        self.assertEqual(self.contents(), mistaken)
+
+    def test_it_fails_if_the_keys_changed_after_the_preview(self):
+        before = self.make_mistakes()
+        for change in (lambda: self.put("new", "1"), lambda: self.put("changed", "5"), lambda: self.put("created", "5", ttl=600),
+                       lambda: self.db.delete(self.prefix + "rewritten")):
+            preview = self.db.revert(prefix=self.prefix, to=before, dry_run=True)
+            change()
+            contents = self.contents()
+            with self.assertRaisesRegex(holdfast.ConditionFailed, f"changed since revision {preview.revision}"):
+                self.db.revert(prefix=self.prefix, to=before, if_unchanged_since=preview.revision)
+            self.assertEqual(self.contents(), contents)
+        preview = self.db.revert(prefix=self.prefix, to=before, dry_run=True)
+        self.db.put("elsewhere", "1")
+        self.put("heartbeat", "1", ttl=600)
+        self.assertEqual(self.db.revert(prefix=self.prefix, to=before, if_unchanged_since=preview.revision).put, preview.put)
+
+    def test_locks_are_neither_revived_nor_broken(self):
+        with self.db.lock(self.prefix + "old", ttl=600) as old:
+            before = self.put("plain", "1")
+        with self.db.lock(self.prefix + "new", ttl=600) as new:
+            self.put("plain", "2", ttl=600)
+            done = self.db.revert(prefix="", to=before)
+            self.assertEqual(counts(done), (0, 0, 3))
+            self.assertCountEqual(done.keys, [("skip", key) for key in (old.key, new.key, self.prefix + "plain")])
+            self.assertEqual((self.db.get(old.key), self.db.get(new.key).revision), (None, new.token))
+
+    def test_the_response_names_a_limited_number_of_keys(self):
+        before = self.db.put("elsewhere", "1")
+        self.db.batch(holdfast.op.put(f"{self.prefix}{i}", "") for i in range(101))
+        done = self.db.revert(prefix=self.prefix, to=before)
+        self.assertEqual((done.deleted, len(done.keys)), (101, 100))
+        self.db.batch(holdfast.op.put(f"{self.prefix}{i}".ljust(8192, "x"), "") for i in range(20))
+        done = self.db.revert(prefix=self.prefix, to=before)
+        self.assertEqual((done.deleted, len(done.keys)), (20, 6))
+
+    def test_a_retry_gets_the_first_result_even_after_a_compaction(self):
+        before = self.make_mistakes()
+        first = expect_status(self.post("undo", to=before), 200)
+        latest = self.put("changed", "later")
+        expect_status(ask(self.node, "POST", "/compact", {"to": "now"}), 200)
+        again = self.post("undo", to=before)
+        self.assertEqual({**expect_status(again, 200), "time": first["time"]}, first)
+        self.assertEqual(again.headers["Idempotency-Replayed"], "true")
+        for response in (self.post("other", to=before), self.post(to=before), self.post(to="1h", dry_run=True),
+                         self.post(to="now", if_unchanged_since=before)):
+            error = expect_status(response, 410)["error"]
+            self.assertEqual((error["oldest_revision"], error["outcome"]), (latest, "not_applied"))
+            self.assertIn(error["oldest_time"], error["message"])
+        self.assertEqual(self.contents()["changed"], "later")
+
+    def test_bad_requests_are_explained(self):
+        for body, status, words in [({}, 400, '"to"'), ({"to": "yesterday"}, 400, "yesterday"), ({"to": 1, "key_b64": "AA=="}, 400, "exactly one"),
+                                    ({"to": 1, "if_unchanged_since": 0}, 400, "above 0"), ({"to": 10**12}, 409, "latest revision"),
+                                    ({"to": "now", "if_unchanged_since": 10**12}, 409, "latest revision")]:
+            self.assertIn(words, expect_status(self.post(**body), status)["error"]["message"])
+
+    def test_it_needs_read_and_write_permission_on_the_whole_range(self):
+        before, leader = self.make_mistakes(), self.cluster.wait_leader()
+        write_only = {"name": "blind", "perm": {"permType": "WRITE", "key": "AA==", "range_end": "AA=="}}
+        expect_status(ask(leader, "POST", "/v3/auth/role/add", {"name": "blind"}), 200)
+        expect_status(ask(leader, "POST", "/v3/auth/role/grant", write_only), 200)
+        set_role(leader, "reader", {"prefix": self.prefix, "access": "read"})
+        set_role(leader, "part", {"prefix": self.prefix, "access": "read"}, {"prefix": self.prefix + "c", "access": "write"})
+        set_role(leader, "owner", {"prefix": self.prefix, "access": "write"})
+        for role, status in ("blind", 403), ("reader", 403), ("part", 403), ("owner", 200):
+            headers = {"Authorization": "Bearer " + make_token(leader, role, role)["token"]}
+            self.cluster.wait_applied()
+            for dry_run in True, False:
+                response = expect_status(self.post(headers=headers, to=before, dry_run=dry_run), status)
+                self.assertTrue(status == 200 or "read and write on prefix" in response["error"]["message"], response)
+
+    # ---- the command
+
+    def command(self, *words):
+        return run("revert", *words, *self.connection, stdin=subprocess.DEVNULL)
+
+    def test_the_command_shows_a_preview_and_changes_nothing_without_consent(self):
+        words = (f"--prefix={self.prefix}", f"--to={self.make_mistakes()}")
+        self.put("expiring", "6", ttl=600)
+        mistaken, p = self.contents(), self.prefix
+        self.assertRegex(self.command(*words, "--dry-run").stdout,
+                         rf"^put\t{p}changed\nput\t{p}deleted\ndelete\t{p}created\nskip\t{p}expiring\n"
+                         r"would revert to revision \d+ \(\S+Z\): put 2, delete 1, skip 1 with a lease\n$")
+        self.assertEqual(json.loads(self.command(*words, "--dry-run", "--output=json").stdout)["put"], 2)
+        refused = self.command(*words)
+        self.assertEqual((refused.returncode, "--yes" in refused.stderr), (2, True))
+        for wrong in words[:1], words[1:], ("key", *words):
+            self.assertEqual(self.command(*wrong, "--yes").returncode, 2)
+        self.assertEqual(self.contents(), mistaken)
+        self.assertRegex(self.command(p + "created", words[1], "--yes").stdout, r"\nput 0, deleted 1, revision \d+\n$")
+        self.assertEqual(json.loads(self.command(*words, "--yes", "--output=json").stdout)["put"], 2)
+        self.assertIn("nothing to revert", self.command(*words).stdout)
+
+    def answer(self, text, meanwhile, *words):
+        """Runs the command on a terminal; returns its exit status and what it printed after the question."""
+        ours, its = pty.openpty()
+        with open(ours, "r+b", buffering=0) as terminal, subprocess.Popen(
+                ["timeout", str(120 * PATIENCE), PROGRAM, "revert", *words, *self.connection], stdin=its, stdout=its,
+                stderr=subprocess.PIPE) as process:
+            os.close(its)
+            question = b"Continue? [y/N] "
+            self.assertEqual(process.stderr.read(len(question)), question)
+            meanwhile()
+            terminal.write(text + b"\n")
+            rest = process.stderr.read().decode()
+            return process.wait(), rest
+
+    def test_the_command_asks_and_fails_if_the_keys_change_meanwhile(self):
+        words = (f"--prefix={self.prefix}", f"--to={self.make_mistakes()}")
+        self.assertEqual(self.answer(b"n", lambda: None, *words)[0], 1)
+        status, output = self.answer(b"y", lambda: self.put("late", "1"), *words)
+        self.assertEqual((status, "--force" in output, self.contents()["changed"]), (1, True, "4"))
+        status, output = self.answer(b"y", lambda: self.put("later", "1"), *words, "--force")
+        self.assertEqual((status, sorted(self.contents())), (0, ["changed", "deleted", "rewritten"]))
+        self.assertIn("to undo: holdfast revert", output)
+
+
+class Quota(unittest.TestCase):
+    def test_a_revert_that_does_not_fit_changes_nothing_and_a_smaller_one_works(self):
+        with Cluster(1, "--quota=16MiB", environment=STABLE_LEADER) as cluster, cluster.client() as db:
+            node = cluster.wait_ready()
+            for i in range(24):
+                before = wait_for("it fits", lambda: node.put(f"big/{i}", b"v" * 250_000, timeout=60).json().get("revision"), 60)
+            db.delete_prefix("big/")
+            error = expect_status(node.request("POST", "/revert?timeout=60s", json.dumps({"prefix": "big/", "to": before}),
+                                               {"Idempotency-Key": "undo"}, timeout=70), 503)["error"]
+            self.assertEqual((error["code"], error["retryable"], db.count("big/")), ("no_space", False, 0))
+            self.assertEqual(db.revert("big/0", to=before, idempotency_key="undo").put, 1, "the refusal was not stored")
+
+
+if __name__ == "__main__":
+    main()
