@@ -168,6 +168,8 @@ static void write_command(struct audit_line *line, struct call *call)
     if (command.type == COMMAND_END_LEASE || command.type == COMMAND_KEEP_LEASE ||
         (command.type == COMMAND_SET_LEASE && !call->replayed)) /* a retry's new id is unused */
         audit_lease(line, command.lease.id);
+    if (command.type == COMMAND_COMPACT && call->rpc == NULL) /* a dry run has no command */
+        json_u64(&line->json, "revision", command.revision);
     if (!line->refused)
         write_grants(&line->json, &command);
     if (command.type != COMMAND_PROGRAM)

@@ -153,6 +153,12 @@ class History(SharedCluster):
         self.assertIn(f"{kept.revision} ({details['oldest_time']})", self.command("list", "--at=1h", status=1))
         self.assertGreaterEqual(self.db.get("d/kept", at=kept.time).revision, kept.revision)
 
+    def test_a_line_of_a_script_is_not_taken_for_an_answer(self):
+        revision = self.db.put("f/k", "v")
+        ran = run("shell", *self.flags, input=f"compact --to={revision}\nyes\n")
+        self.assertEqual(ran.returncode, 2, ran)
+        self.assertIn("add --yes", ran.stderr)
+
     def test_delete_has_a_dry_run_and_prints_its_undo_on_a_terminal(self):
         for key in "e/1", "e/2":
             self.db.put(key, "v")
@@ -187,6 +193,20 @@ class OneNode(unittest.TestCase):
                                  ("/history?prefix=app", 403), ("/history?key=ready", 403),
                                  ("/kv/conf?at=1h", 410), ("/kv/ready?at=1h", 403)):
                 self.assertEqual(ask(node, "GET", path, headers=token).status, status, path)
+
+    def test_the_audit_log_tells_a_compaction_from_its_dry_run(self):
+        cluster = Cluster(1)
+        path = os.path.join(cluster.directory, "audit")
+        cluster.extra = [f"--audit-log={path}"]
+        with cluster, cluster.client() as db:
+            revision = db.put("k", "v")
+            for dry_run in True, False:
+                body = json.dumps({"to": "now", "dry_run": dry_run})
+                expect_status(cluster.nodes[0].request("POST", "/compact?timeout=60s", body, timeout=120), 200)
+            self.assertEqual(cluster.nodes[0].stop(), 0)
+            with open(path, encoding="utf-8") as file:
+                lines = [line for line in map(json.loads, file) if line["action"] == "POST /compact"]
+            self.assertEqual([(line["to"], line.get("revision")) for line in lines], [("now", None), ("now", revision)])
 
     def test_times_do_not_go_back_with_the_clock(self):
         cluster = Cluster(1)
