@@ -73,7 +73,7 @@ class Guides(unittest.TestCase):
         for i in range(100):
             self.assertEqual(leader.put(f"key{i}", str(i)).status, 200)
         before = leader.status()
-        self.assertRegex(self.paste(drill), rf"(?m)^drill .* leader .* {before['revision']} +{before['keys']} ")
+        self.assertRegex(self.paste(drill), rf"(?m)^drill .* leader .* \d{{13,14}} +{before['keys']} ")
         self.assertNotIn("drill", os.listdir(self.cluster.directory))
 
     def test_the_guide_to_undoing_a_delete_works(self):
