@@ -460,6 +460,7 @@ void real_wipe(struct real_world *w, uint32_t i)
     m->commit = m->applied = 0;
     m->disk_term = 0;
     m->disk_vote = 0;
+    m->promised_until_ms = 0;
     w->coverage[REAL_WIPES]++;
     real_restart(w, i);
 }

@@ -1,6 +1,7 @@
 /* real_invariants.c - the invariants of tier 2, after every turn of a node, on every frame that leaves,
  * and on every write that reaches a disk.  Only what can have changed is checked. */
 #include "tests/sim/mutants.h"
+#include "src/raft/raft_state.h"
 #include "tests/sim/real/real.h"
 
 #include <inttypes.h>
@@ -185,11 +186,26 @@ static void check_role(struct real_world *w, struct real_node *m)
          must);
 }
 
+/* A broken promise seldom meets a lease read, so the promise itself is checked. */
+static void check_promise(const struct real_node *m)
+{
+    MUST(m->node->raft->promised_until >= m->promised_until_ms || real_local_ms(m) >= m->promised_until_ms,
+         "I8: n%u shortens its promise to a leader", m->self + 1);
+}
+
+static void note_promise(struct real_node *m, uint32_t promise_ms)
+{
+    uint64_t until_ms = min_u64(m->node->raft->promised_until, real_local_ms(m) + promise_ms);
+    if (until_ms > m->promised_until_ms)
+        m->promised_until_ms = until_ms;
+}
+
 void real_check_turn(struct real_world *w, uint32_t i)
 {
     struct real_node *m = &w->node[i];
     check_role(w, m);
     check_lease(w, m);
+    check_promise(m);
     real_check_commit(w, m);
     check_state(w, m);
     real_store_turn(w, i);
@@ -280,6 +296,8 @@ static void check_message(struct real_world *w, struct real_node *m, const struc
              "I17: n%u campaigns before its vote is on disk", m->self + 1);
     if (msg->type == RAFT_APPEND_REPLY)
         check_acknowledgement(m, msg);
+    if (msg->type == RAFT_HEARTBEAT_REPLY)
+        note_promise(m, msg->heartbeat_reply.promise_ms);
 }
 
 static void trace_frame(const struct real_world *w, uint32_t from, uint32_t to, const struct frame *frame)

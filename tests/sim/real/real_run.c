@@ -69,6 +69,12 @@ static void stress_promises(struct real_options *o, struct sim_random *r)
     o->mix[REAL_GET_STALE] = 100;
 }
 
+/* Once others have joined and the log is dropped, only the first node's state says that it is not alone. */
+static bool is_founded_alone(const struct real_options *o)
+{
+    return o->churn > 0 && o->first == 1 && o->log_keep == 1;
+}
+
 static void draw_options(struct real_world *w)
 {
     struct sim_random *r = &w->random;
@@ -117,6 +123,8 @@ static void draw_options(struct real_world *w)
     o->linger_ms = w->seed % 3 == 0 ? 0 : 1 + (uint32_t)(w->seed / 3 % 20);
     if (o->churn > 0) /* a member that is lost for good would have to be removed for good */
         o->weight[FAULT_CORRUPT_LOG] = 0;
+    if (is_founded_alone(o))
+        o->weight[FAULT_CORRUPT_STATE] += 200;
     if (o->skewed_clocks || !o->check_quorum)
         o->mix[REAL_GET_LEASE] = 0; /* a lease is promised for clocks within a tenth of each other */
 }
@@ -257,6 +265,15 @@ static void corrupt(struct real_world *w, uint32_t i, bool state)
     w->coverage[state ? REAL_CORRUPTED_STATE : REAL_CORRUPTED_LOG]++;
 }
 
+static void corrupt_founder(struct real_world *w)
+{
+    if (!real_is_up(w, 0) || configs_single(w->node[0].node))
+        return;
+    corrupt(w, 0, true);
+    if (w->node[0].corrupted)
+        crash(w, 0);
+}
+
 static void stall(struct real_world *w, uint32_t i)
 {
     w->node[i].stalled_until_us =
@@ -298,8 +315,13 @@ static void inject_fault(struct real_world *w, enum fault fault, uint32_t i)
         stall(w, i);
         break;
     case FAULT_CORRUPT_LOG:
+        corrupt(w, i, false);
+        break;
     case FAULT_CORRUPT_STATE:
-        corrupt(w, i, fault == FAULT_CORRUPT_STATE);
+        if (is_founded_alone(&w->options))
+            corrupt_founder(w);
+        else
+            corrupt(w, i, true);
         break;
     case FAULT_WIPE:
         if (real_may_wipe(w, i))
