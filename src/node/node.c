@@ -494,6 +494,9 @@ static void sweep(struct node *node, uint64_t now_ms)
     peers_sweep(node, now_ms);
     promise_sweep(node, now_ms);
     repair_sweep(node);
+    /* An earlier run's announcement may have been applied since this run checked its own. */
+    if (node->timers->announce_ms == UINT64_MAX && !announced(node))
+        node->timers->announce_ms = now_ms;
 }
 
 static void stop(struct node *node, uint64_t now_ms)

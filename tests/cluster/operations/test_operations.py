@@ -18,6 +18,11 @@ def events(node):
         return [json.loads(line.decode(), object_pairs_hook=unique) for line in file]
 
 
+def known_address(asked, node):
+    members = asked.request("GET", "/cluster/info").json().get("members", [])
+    return next((member["http_addr"] for member in members if member["name"] == node.name), None)
+
+
 class Addresses(unittest.TestCase):
     def test_the_listen_address_may_differ_from_the_advertised_one(self):
         """As in a container: the advertised address is not local."""
@@ -32,10 +37,20 @@ class Addresses(unittest.TestCase):
             moved.http_port = inside
             cluster.wait_ready()
             self.assertEqual(moved.put("k", b"v").status, 200)
-            def announced():
-                members = leader.request("GET", "/cluster/info").json()["members"]
-                return [member["http_addr"] for member in members if member["name"] == moved.name] == [outside]
-            wait_for("the others know the address for clients", announced)
+            wait_for("the others know the address for clients", lambda: known_address(leader, moved) == outside)
+
+    def test_a_node_that_returns_to_its_earlier_address_announces_that_again(self):
+        """Its state file still has that address, and the other one is in a part of the log that it has yet to apply."""
+        with Cluster(3, "--flush-interval=60s", environment=STABLE_LEADER) as cluster:
+            leader = cluster.wait_ready()
+            moved = cluster.followers()[0]
+            home, away = moved.http_addr, f"127.0.0.1:{cluster.ports.take()}"
+            wait_for("its address is known", lambda: known_address(moved, moved) == home)
+            moved.stop()
+            for address in (away, home):
+                moved.start(f"--http-addr={address}")
+                wait_for(f"the others know {address}", lambda: known_address(leader, moved) == address)
+                moved.kill()
 
     def test_a_non_local_address_gets_a_hint(self):
         ran = subprocess.run([PROGRAM, "server", "--http-addr=192.0.2.7:8155", "--data-dir=/nonexistent"],
