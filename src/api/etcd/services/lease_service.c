@@ -14,6 +14,13 @@ static Etcd__LeaseResponse *new_response(struct call *call, int64_t id)
     return call->rpc->state = response;
 }
 
+/* The leader has answered, and this node may not yet have applied the writes that it completed. */
+static Etcd__Header header_after_leader(struct call *call)
+{
+    uint64_t revision = rpc_revision(call_node(call)), written = call->worker->written;
+    return rpc_header(call, revision > written ? revision : written);
+}
+
 /* ---- grant and revoke */
 
 static void on_granted(struct call *call)
@@ -61,7 +68,7 @@ struct renewal {
 /* A lease that is gone has no time to live. */
 static void send_renewal(struct call *call, int64_t id, uint64_t ttl_ms)
 {
-    Etcd__Header header = rpc_header(call, rpc_revision(call_node(call)));
+    Etcd__Header header = header_after_leader(call);
     Etcd__LeaseResponse response = ETCD__LEASE_RESPONSE__INIT;
     response.header = &header;
     response.id = id;
@@ -145,12 +152,10 @@ static void on_keys_listed(struct call *call)
     }
 }
 
-/* The leader has answered, and this node may not yet have applied the writes that it completed. */
 static void reply_ttl(struct call *call, Etcd__LeaseResponse *response)
 {
-    uint64_t revision = rpc_revision(call_node(call)), written = call->worker->written;
     response->header = MESSAGE_NEW(&call->rpc->arena, header);
-    *response->header = rpc_header(call, revision > written ? revision : written);
+    *response->header = header_after_leader(call);
     rpc_reply(call, response);
 }
 
