@@ -224,6 +224,7 @@ struct blob *command_encode_edit(const struct auth_edit *edit);
  * is enabled.  The result may be larger than COMMAND_SIZE_MAX. */
 struct blob *command_encode_as_user(uint64_t token, uint32_t generation, struct slice command);
 struct slice command_body(struct slice command); /* without the header, if there is a valid one */
+bool command_has_type(struct slice command, enum command_type type); /* without decoding it */
 
 /* ---- leases */
 

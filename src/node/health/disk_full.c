@@ -256,8 +256,7 @@ bool space_accepts_entries(struct node *node, const struct record *records,
     bool data = false;
     for (uint32_t i = 0; i < n; i++) {
         size += bytes[i].size;
-        struct slice body = command_body(records[i].payload);
-        bool compacts = body.size > 0 && *(const unsigned char *)body.data == COMMAND_COMPACT;
+        bool compacts = command_has_type(records[i].payload, COMMAND_COMPACT);
         data = data || (records[i].kind == RAFT_DATA && !compacts);
     }
     if (n > 0)

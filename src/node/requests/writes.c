@@ -180,8 +180,7 @@ static void admit(struct node *node, struct op *op)
 /* The log must not get these. */
 static bool is_keepalive(const struct op *op)
 {
-    struct slice command = command_body(blob_slice(op->write.command));
-    return command.size > 0 && *(const unsigned char *)command.data == COMMAND_KEEP_LEASE;
+    return command_has_type(blob_slice(op->write.command), COMMAND_KEEP_LEASE);
 }
 
 /* For a later iteration, which forwards or admits it. */

@@ -114,6 +114,12 @@ struct slice command_body(struct slice command)
     return command_split(command, &header);
 }
 
+bool command_has_type(struct slice command, enum command_type type)
+{
+    struct slice body = command_body(command);
+    return body.size > 0 && *(const unsigned char *)body.data == type;
+}
+
 bool command_is_idempotent(struct slice command)
 {
     struct command_header header;
