@@ -86,4 +86,5 @@ class Building(InACopy):
 
 
 if __name__ == "__main__":
+    os.nice(10) # it compiles, and tests beside it have deadlines
     unittest.main(verbosity=2)

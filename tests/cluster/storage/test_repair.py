@@ -40,6 +40,11 @@ def wait_flushed(cluster):
         for node in cluster.running()))
 
 
+def wait_log_dropped(node):
+    wait_for(f"{node.name} has dropped its log",
+             lambda: (status := node.status()) and status["log_first_index"] > status["log_last_index"])
+
+
 def fill(cluster):
     cluster.wait_ready()
     with cluster.client() as client:
@@ -129,10 +134,14 @@ class Repair(unittest.TestCase):
                 other.start_with([f"--join={node.raft_addr}"])
                 wait_for(f"{other.name} votes", other.votes)
             fill(cluster)
-            wait_for("its log is compacted",
-                     lambda: (status := node.status())["log_first_index"] > status["log_last_index"])
-            for each in cluster.nodes:
-                each.kill()
+            wait_log_dropped(node)
+            last = node.status()["log_last_index"]
+            node.kill()
+            for other in others: # only a state that its log continues from can repair it
+                wait_for(f"{other.name} has stored entry {last}",
+                         lambda other=other: (status := other.status()) and status["durable_index"] >= last)
+            for other in others:
+                other.kill()
             flip(state_file(node), b"value-0011")
             damaged = read_file(state_file(node))
             node.start()
@@ -189,8 +198,7 @@ class Repair(unittest.TestCase):
             behind = cluster.followers()[0]
             behind.kill()
             leader = fill(cluster)
-            wait_for("the log is compacted",
-                     lambda: (status := leader.status())["log_first_index"] > status["log_last_index"])
+            wait_log_dropped(leader)
             flip(state_file(leader), b"value-0011")
             behind.start()
             self.expect_repaired(leader, 1)

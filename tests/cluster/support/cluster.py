@@ -69,7 +69,7 @@ class Ports:
     def take(self):
         holder = socket.socket()
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        holder.bind(("127.0.0.1", 0))
+        holder.bind(("0.0.0.0", 0)) # a node may listen on all addresses, and other tests use some of them
         self.held.append(holder)
         return holder.getsockname()[1]
 
@@ -228,7 +228,7 @@ class Node:
         if status is None:
             return False
         found = self.request("GET", "/cluster/members").json()
-        return not found["change_under_way"] and any(
+        return "members" in found and not found["change_under_way"] and any(
             member["id"] == status["id"] and member["role"] != "learner" for member in found["members"])
 
 
