@@ -173,9 +173,11 @@ class History(SharedCluster):
             revision = self.db.put(key, "v")
             status, screen = run_on_terminal("delete", *self.flags, *words)
             self.assertEqual(status, 0, screen)
-            self.assertEqual(shlex.split(re.search("to undo: (.*)", screen)[1]),
-                             ["holdfast", "revert", self.flags[0], f"--to={revision}", *undo])
-        self.assertNotIn("undo", run_on_terminal("delete", "--prefix=e/", *self.flags)[1])
+            printed = shlex.split(re.search("to undo: (.*)", screen)[1])
+            self.assertEqual(printed, ["holdfast", "revert", self.flags[0], f"--to={revision}", *undo])
+            reverted = run("revert", "--yes", "--timeout=60s", *printed[2:])
+            self.assertIsNotNone(self.db.get(key), reverted)
+        self.assertNotIn("undo", run_on_terminal("delete", "--prefix=e/none", *self.flags)[1])
 
 
 class OneNode(unittest.TestCase):
