@@ -33,6 +33,8 @@ ROUTES = {
     "POST /txn": (WRITE, "/txn", {"then": [{"type": "set", "key": "k", "value": SECRET}]}, {}, SET),
     "POST /revert": (WRITE, "/revert", {"prefix": "k", "to": "now"}, {}, {"prefix": "k"}),
     "GET /watch": (READ, "/watch?prefix=k&wait=30s&from_revision=1", None, {"prefix": "k"}),
+    "GET /history": (READ, "/history?key=k", None, {"key": "k"}),
+    "POST /compact": (ADMIN, "/compact", {"to": "2h"}, {"to": "2h"}),
     "GET /leases": (ANY_READ, "/leases", None, {}),
     "POST /leases": (ANY_WRITE, "/leases", {"ttl": "1h"}, {}, {"lease": ...}),
     "GET /leases/{lease}": (ANY_READ, f"/leases/{ABSENT}", None, {"lease": ABSENT}),
