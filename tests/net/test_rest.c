@@ -283,8 +283,9 @@ START_TEST(a_list_shows_keys_in_order)
         "\"version\":1},{\"key\":\"app/y\",\"value_b64\":\"/w==\",\"revision\":4,"
         "\"create_revision\":4,\"version\":1}],\"count\":2,\"more\":false,\"revision\":4}");
     rest_expect_body(rest_get(&rest, "/kv?keys_only=1&order=desc&start=app/y"), 200,
-                     "{\"kvs\":[{\"key\":\"b\",\"revision\":2,\"create_revision\":2,\"version\":1},"
-                     "{\"key\":\"app/y\",\"revision\":4,\"create_revision\":4,\"version\":1}],"
+                     "{\"kvs\":[{\"key\":\"b\",\"value_size\":1,\"revision\":2,"
+                     "\"create_revision\":2,\"version\":1},{\"key\":\"app/y\",\"value_size\":1,"
+                     "\"revision\":4,\"create_revision\":4,\"version\":1}],"
                      "\"count\":2,\"more\":false,\"revision\":4}");
     rest_expect_body(rest_get(&rest, "/kv?count_only=1&end=b"), 200,
                      "{\"kvs\":[],\"count\":2,\"more\":false,\"revision\":4}");

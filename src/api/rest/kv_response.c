@@ -21,6 +21,8 @@ static void write_fields(struct json *out, const struct kv_item *item, bool with
     json_bytes(out, "key", item->key);
     if (with_value)
         json_bytes(out, "value", item->value);
+    else
+        json_u64(out, "value_size", item->value_size);
     json_u64(out, "revision", item->revision);
     json_u64(out, "create_revision", item->create_revision);
     json_u64(out, "version", item->version);

@@ -91,6 +91,8 @@ static void write_change(struct json *out, const struct kv_change *change, uint6
             json_bytes(out, "value", change->item.value);
         json_u64(out, "create_revision", change->item.create_revision);
         json_u64(out, "version", change->item.version);
+        if (change->item.lease != 0)
+            json_id(out, "lease", change->item.lease);
     }
     json_close(out, '}');
 }

@@ -274,6 +274,7 @@ static void start_with_listing(struct call *call)
     struct watching *watching = call->ctx;
     struct list_query query = { .start = watching->watch.lower,
                                 .end = watching->watch.upper,
+                                .keys_only = watching->watch.keys_only,
                                 .limit = PAGE_KEYS_MAX };
     watching->stage = STAGE_KEYS;
     call_list(call, &query, 0, begin);
@@ -324,6 +325,9 @@ static bool check(const struct parameters *parameters, struct problem *problem)
         return problem_set(problem, ERR_BAD_REQUEST, "",
                            "parameter \"initial\" starts from the current keys; it cannot be "
                            "combined with wait or from_revision");
+    if (parameters->keys_only && parameters->previous)
+        return problem_set(problem, ERR_BAD_REQUEST, "",
+                           "parameter \"previous\" asks for values, which keys_only omits");
     return true;
 }
 
@@ -352,6 +356,7 @@ void watch_get(struct call *call)
     struct watching *watching = call->ctx;
     watching->watch.needs_leader = parameters->consistency != CONSISTENCY_STALE;
     watching->text.previous = watching->watch.previous = parameters->previous;
+    watching->text.keys_only = watching->watch.keys_only = parameters->keys_only;
     watching->text.server_sent =
         kv_accepts(call->http, "text/event-stream") && (parameters->given & PARAM_WAIT) == 0;
     if (watching->text.server_sent)

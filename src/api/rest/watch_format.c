@@ -55,7 +55,8 @@ static void write_change(struct json *out, const struct watch_format *text,
     json_text(out, "type", change->deleted ? "delete" : "put");
     json_bytes(out, "key", change->item.key);
     if (!change->deleted) {
-        json_bytes(out, "value", change->item.value);
+        if (!text->keys_only)
+            json_bytes(out, "value", change->item.value);
         json_u64(out, "create_revision", change->item.create_revision);
         json_u64(out, "version", change->item.version);
     }
@@ -128,7 +129,8 @@ struct blob *watch_format_initial(const struct watch_format *text, const struct 
         json_open(&out, NULL, '{');
         json_text(&out, "type", "put");
         json_bytes(&out, "key", item.key);
-        json_bytes(&out, "value", item.value);
+        if (!text->keys_only)
+            json_bytes(&out, "value", item.value);
         json_u64(&out, "revision", item.revision);
         json_u64(&out, "create_revision", item.create_revision);
         json_u64(&out, "version", item.version);

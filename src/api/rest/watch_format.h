@@ -9,6 +9,7 @@
 struct watch_format {
     bool server_sent; /* text/event-stream */
     bool previous;    /* with the values that were replaced */
+    bool keys_only;   /* without values */
 };
 
 /* The revision of the change at `at`; 0 at the end of the page. */

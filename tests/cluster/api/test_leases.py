@@ -55,6 +55,9 @@ class Leases(SharedCluster):
             self.assertEqual(keep(node, lease).json(), {"lease": lease, "ttl_ms": 3600_000})
         shown = nodes[2].request("GET", f"/leases/{lease}").json()
         self.assertEqual(shown["keys"], ["kept/0", "kept/1", "kept/2"])
+        self.assertEqual(nodes[0].get("kept/0", "").json()["lease"], lease)
+        listed = nodes[0].request("GET", "/kv?prefix=kept/&keys_only").json()["kvs"]
+        self.assertEqual([(item["lease"], item["value_size"]) for item in listed], [(lease, 1)] * 3)
         self.assertIn(lease, [each["lease"] for each in nodes[1].request("GET", "/leases").json()["leases"]])
         bind(nodes[0], b"kept/\xff", lease)
         shown = nodes[2].request("GET", f"/leases/{lease}").json()

@@ -50,6 +50,15 @@ class Watching(SharedCluster):
                               {"type": "put", "key": "live/b", "value": "3", "create_revision": second, "version": 1},
                               {"type": "delete", "key": "live/b", "previous": "3"}])])
 
+    def test_keys_only_omits_the_values(self):
+        node = self.cluster.nodes[0]
+        revision = put(node, "bare/a")
+        event = {"type": "put", "key": "bare/a", "create_revision": revision, "version": 1}
+        with Watch(node, prefix="bare/", keys_only="", from_revision=revision) as watch:
+            self.assertEqual(watch.take(1), [(revision, [event])])
+        with Watch(node, prefix="bare/", keys_only="", initial="") as watch:
+            self.assertEqual(watch.take(1)[0][1], [{**event, "revision": revision}])
+
     def test_a_watch_delivers_only_its_range(self):
         node = self.cluster.nodes[0]
         asked = {"key": ({"key": "r/b"}, ["r/b"]), "prefix": ({"prefix": "r/b"}, ["r/b", "r/b0", "r/bb"]),
@@ -233,7 +242,8 @@ class Watching(SharedCluster):
     def test_invalid_parameters_are_rejected(self):
         node = self.cluster.nodes[0]
         for query in ["key=a&prefix=b", "from_revision=0", "from_revision=x", "heartbeat=1ms", "wait=1h", "limit=3",
-                      "wait=1s&heartbeat=1s", "key=", "initial&wait=1s", "initial&from_revision=3"]:
+                      "wait=1s&heartbeat=1s", "key=", "initial&wait=1s", "initial&from_revision=3",
+                      "keys_only&previous"]:
             response = node.request("GET", f"/watch?{query}")
             self.assertEqual((response.status, response.code()), (400, "bad_request"), query)
 
