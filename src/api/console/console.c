@@ -1,8 +1,13 @@
 /* console.c - GET /ui: the web console.  Its files, in console/, are built into the program.
  *
- * The page may load nothing from elsewhere, and no other page may show it in a frame. */
+ * The page may load nothing from elsewhere, and no other page may show it in a frame.  Trusted
+ * Types make the browser refuse any script that would parse a string as HTML. */
 #include "console.h"
 #include "../handlers.h"
+
+#define MODULE(name)                                                                               \
+    { "/ui/" #name ".js", "text/javascript; charset=utf-8", console_##name##_js,                   \
+      &console_##name##_js_size },
 
 static const struct {
     const char *path, *type;
@@ -10,11 +15,10 @@ static const struct {
     const size_t *size;
 } files[] = {
     { "/ui", "text/html; charset=utf-8", console_index_html, &console_index_html_size },
-    { "/ui/console.js", "text/javascript; charset=utf-8", console_console_js,
-      &console_console_js_size },
     { "/ui/console.css", "text/css; charset=utf-8", console_console_css,
       &console_console_css_size },
     { "/ui/icon.svg", "image/svg+xml", console_icon_svg, &console_icon_svg_size },
+    CONSOLE_MODULES(MODULE)
 };
 
 void console_get(struct call *call)
@@ -27,7 +31,7 @@ void console_get(struct call *call)
         call->nosniff = true;
         call->policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
                        "connect-src 'self'; base-uri 'none'; form-action 'none'; "
-                       "frame-ancestors 'none'";
+                       "frame-ancestors 'none'; require-trusted-types-for 'script'";
         call_reply(call, 200, files[i].type, slice_of(files[i].data, *files[i].size));
         return;
     }

@@ -1,198 +1,452 @@
 #!/usr/bin/env python3
-"""The web console, used in a real browser.  HOLDFAST_PICTURES=DIR keeps screenshots of it.
-HOLDFAST_CONSOLE_KEYS: how many keys the large folder has."""
+"""The web console, used in a real browser with the keyboard alone.  HOLDFAST_PICTURES=DIR keeps
+screenshots of it.  HOLDFAST_CONSOLE_KEYS: how many keys the large folder has; from a
+million, the large value has 1 MiB."""
+import json
 import os
 import tempfile
+import time
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 from support.browser import Browser
-from support.cluster import STABLE_LEADER, Cluster, env_int, main, wait_for
+from support.cluster import STABLE_LEADER, Cluster, SharedCluster, ask, env_int, main, wait_for
 
-# Texts whose contrast with their background is below what WCAG 2 asks for (AA).
-LOW_CONTRAST = """
-const parse = color => color.match(/[\\d.]+/g).map(Number);
-const light = ([r, g, b]) => [r, g, b].map(v => v / 255).map(v => v <= 0.04045 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4)
-    .reduce((sum, v, i) => sum + v * [0.2126, 0.7152, 0.0722][i], 0);
-const ground = e => { for (; e; e = e.parentElement) { const c = parse(getComputedStyle(e).backgroundColor);
-                      if (c[3] !== 0) return c; } return [255, 255, 255]; };
-return [...document.querySelectorAll("body *")].filter(e => e.checkVisibility() && !e.closest("svg") &&
-    [...e.childNodes].some(n => n.nodeType === 3 && n.data.trim())).filter(e => {
-        const [a, b] = [light(parse(getComputedStyle(e).color)), light(ground(e))];
-        return (Math.max(a, b) + 0.05) / (Math.min(a, b) + 0.05) < 4.5; }).map(e => e.outerHTML);
-"""
-# Bytes and milliseconds until each file and document has arrived once.
+KEYS = env_int("HOLDFAST_CONSOLE_KEYS", 6000)
+DESKTOP, PHONE = (1200, 860), (375, 760)
+MARKUP = "<img src=x onerror=alert(1)>"
+# Bytes until each file and document has arrived once.
 FIRST_VIEW = """
-const loads = performance.getEntries().filter(entry => "transferSize" in entry)
-    .filter((entry, i, all) => all.findIndex(other => other.name === entry.name) === i);
-return [loads.reduce((sum, entry) => sum + entry.transferSize, 0),
-        Math.max(...loads.map(entry => entry.responseEnd))];
+return performance.getEntries().filter(entry => "transferSize" in entry)
+    .filter((entry, i, all) => all.findIndex(other => other.name === entry.name) === i)
+    .reduce((sum, entry) => sum + entry.transferSize, 0);
 """
+# Compares random lists of lines.  Returns those whose difference is wrong, or longer than needed.
+WRONG_DIFFERENCES = """
+return import("./ui/diff.js").then(({ compareLines }) => {
+    let state = 1;
+    const random = n => (state = state * 48271 % 2147483647) % n;
+    const lines = () => Array.from({ length: random(7) }, () => "abc"[random(3)]);
+    const common = (a, b) => !a.length || !b.length ? 0 : a[0] === b[0] ? 1 + common(a.slice(1), b.slice(1))
+        : Math.max(common(a.slice(1), b), common(a, b.slice(1)));
+    return Array.from({ length: 500 }, () => [lines(), lines()]).filter(([a, b]) => {
+        const rows = compareLines(a, b), without = sign => rows.filter(row => row.sign !== sign).map(row => row.text);
+        return `${without("+")}` !== `${a}` || `${without("-")}` !== `${b}` || rows.length !== a.length + b.length - common(a, b);
+    });
+});
+"""
+# The random keys that do not survive being shown and typed, or being part of an address.
+LOST_KEYS = r"""
+return import("./ui/bytes.js").then(({ display, parseKey, parseQuery, toQuery }) => {
+    let state = 1;
+    const parts = ["\\", "x", "41", "\\x41", "%41", "&", "=", "+", " ", "#", "\0", "\n", "\xff", "\xc3", "\xbc", "\xef\xbb\xbf",
+                   "\xe2\x80\xae", "\xf0\x9f\x98\x80", "\xed\xa0\x80"];
+    const part = () => parts[(state = state * 48271 % 2147483647) % parts.length];
+    return Array.from({ length: 2000 }, () => part() + part() + part() + part()).filter(key =>
+        parseKey(display(key)) !== key || /\p{C}/u.test(display(key)) || parseQuery(toQuery({ key }).slice(1)).key !== key);
+});
+"""
+browser = None
 
 
-def picture(browser, name):
-    if os.environ.get("HOLDFAST_PICTURES"):
-        browser.save_picture(os.path.join(os.environ["HOLDFAST_PICTURES"], name))
+def setUpModule():
+    global browser
+    browser = Browser()
+    unittest.addModuleCleanup(browser.close)
 
 
-def freeze(browser):
-    """Ends the page's refreshing, which would replace elements during a check."""
-    browser.run("refresh = () => window.frozen = true")
-    wait_for("the page stops refreshing", lambda: browser.run("return window.frozen"))
+class Page(unittest.TestCase):
+    def setUp(self):
+        browser.set_screen(*DESKTOP)
+        browser.set_scheme("light")
 
+    def tearDown(self):
+        browser.open("about:blank")
+        # A failed request is no fault of the page; an exception or a breach of its policy is.
+        self.assertEqual([line for line in browser.console_messages()
+                          if "Failed to load resource" not in line and "net::ERR" not in line], [])
 
-def open_console(browser, node):
-    browser.open(f"http://{node.http_addr}/ui")
-    wait_for("the console shows the leader", lambda: "leads 3 members" in (browser.text("#summary") or ""))
+    def until(self, what, read, is_right):
+        last = [None]
 
+        def check():
+            last[0] = read()
+            return is_right(last[0])
+        try:
+            wait_for(what, check, 60, 0.1)
+        except AssertionError as error:
+            raise AssertionError(f"{error}; it is {last[0]!r:.2000}") from None
 
-class Console(unittest.TestCase):
-    def check_access(self, browser):
-        for element in browser.run("return [...(document.querySelector('dialog[open]') ?? document)"
-                                   ".querySelectorAll('button, input, textarea, a')]"
-                                   ".filter(e => e.checkVisibility())"):
-            name = browser.command("GET", f"element/{next(iter(element.values()))}/computedlabel")
-            self.assertNotEqual(name, "", "a control has no name for a screen reader")
-        self.assertEqual(browser.run(LOW_CONTRAST), [])
+    def see(self, selector, *texts):
+        self.until(f"{selector} shows {texts}", lambda: browser.text(selector),
+                   lambda shown: shown is not None and all(text in shown for text in texts))
 
-    def edit_keys(self, browser, node):
-        wait_for("the keys are listed", lambda: "No keys" in browser.text("#keys"))
-        browser.click(browser.find("#new-key"))
-        browser.write(browser.find("#editor-key"), "app/grüße/1")
-        browser.write(browser.find("#editor-value"), "hello & <world>")
-        self.check_access(browser)
-        browser.click(browser.find("#editor-save"))
-        wait_for("the key's folder is listed", lambda: browser.text("#keys") == "app/")
-        self.assertEqual(node.get("app/grüße/1").body, b"hello & <world>")
-        for folder in ("app/", "grüße/"):
-            browser.click(browser.find_text("#keys button", folder))
-        browser.click(browser.find_text("#keys button", "1"))
-        wait_for("the editor shows the value",
-                 lambda: browser.run("return document.getElementById('editor-value').value") == "hello & <world>")
-        self.assertEqual(node.put("app/grüße/1", "changed by another client").status, 200)
-        browser.click(browser.find("#editor-save"))
-        wait_for("the console does not overwrite it", lambda: "changed meanwhile" in browser.text("#editor-error"))
-        self.assertEqual(node.get("app/grüße/1").body, b"changed by another client")
-        browser.click(browser.find_text("#editor button", "Close"))
+    def gone(self, selector):
+        self.until(f"{selector} is gone", lambda: browser.text(selector), lambda shown: shown is None)
 
-    def test_keys_are_browsed_and_a_new_leader_is_shown(self):
-        with Cluster(3, environment=STABLE_LEADER) as cluster, Browser(height=1250) as browser:
-            leader = cluster.wait_ready()
-            leader.request("DELETE", "/kv?prefix=")
-            follower = next(node for node in cluster.nodes if node is not leader)
-            open_console(browser, follower)
-            self.edit_keys(browser, follower)
-            self.check_access(browser)
-            wait_for("all reach each other", lambda: browser.text("#links").count(" ms") == 6)
-            picture(browser, "console.png")
-            leader.kill()
-            wait_for("the page shows the new leader",
-                     lambda: any(f"{node.name} leads" in browser.text("#summary") for node in cluster.running()))
-            wait_for("and the missing one", lambda: f"{leader.name} does not answer" in (browser.text("#trouble") or ""))
-            wait_for("which nobody reaches", lambda: browser.text("#links").count("no answer") == 2)
-            picture(browser, "console-member-lost.png")
-            self.assertEqual([line for line in browser.console_messages() if "412" not in line], [])
-            with self.subTest("axe-core"):
-                freeze(browser)
-                self.assertEqual(browser.accessibility_violations(), [])
-                browser.click(browser.find("#new-key"))
-                self.assertEqual(browser.accessibility_violations(), [])
+    def see_all(self, selector, texts):
+        script = ("return [...document.querySelectorAll(arguments[0])].filter(e => e.checkVisibility())"
+                  ".map(e => e.textContent)")
+        self.until(f"{selector} shows {texts}", lambda: browser.run(script, selector), lambda shown: shown == texts)
 
-    @staticmethod
-    def open_key(browser, key):
-        browser.write(browser.find("#find-key"), key + "\ue007")  # Enter
-        wait_for("the editor opens", lambda: browser.text("#editor"))
+    def listed(self, *names):
+        self.see_all("#list .entry .mono", list(names))
 
-    def save(self, browser, key, old="", new=""):
-        self.open_key(browser, key)
+    def confirm(self, *texts):
+        self.see("#question", *texts)
+        browser.press("#question-yes")
+
+    def review(self, name):
+        """The view fits a phone, and axe-core finds nothing, such as a missing name or low contrast."""
+        folder = os.environ.get("HOLDFAST_PICTURES")
+        for screen, suffix in (PHONE, "-phone"), (DESKTOP, ""):
+            browser.set_screen(*screen)
+            self.assertEqual(browser.run("const e = document.documentElement; return e.scrollWidth - e.clientWidth"), 0,
+                             f"{name}{suffix} is wider than the screen")
+            if folder:
+                browser.save_picture(os.path.join(folder, f"{name}{suffix}.png"))
+        with self.subTest(f"axe-core: {name}"):
+            self.assertEqual(browser.accessibility_violations(), [])
+
+    def save(self, key, old, new):
+        """Edits a key whose value contains `old`."""
+        browser.fill("#find-key", key, submit=True)
+        self.see_all("#key-title", [key])
+        self.see("#value", old)
+        browser.press("#key button", "Edit")
+        self.see("#editor")
         browser.run("const e = document.getElementById('editor-value');"
                     "e.value = e.value.replace(arguments[0], arguments[1])", old, new)
-        browser.click(browser.find("#editor-save"))
-        wait_for("the editor closes", lambda: browser.text("#editor") is None)
+        browser.press("#editor-save")
+        self.gone("#editor")
+
+
+class Keys(Page, SharedCluster):
+    NODES = 1
+
+    def setUp(self):
+        super().setUp()
+        self.node = self.cluster.nodes[0]
+        self.db = self.node.client()
+        self.addCleanup(self.db.close)
+
+    def open(self, address):
+        browser.open(f"{self.node.url}/ui#/{address}")
+
+    def stored(self, key, value):
+        self.until(f"{key} has the expected value", lambda: self.node.get(key), lambda got: got.body == value)
+
+    def test_keys_are_created_browsed_and_follow_other_clients(self):
+        self.open("keys?prefix=new/")
+        self.see("#list", "No keys")
+        self.assertTrue(10_000 < browser.run(FIRST_VIEW) < 150_000)
+        browser.press("#new-key")
+        browser.fill("#editor-key", "new/grüße/" + MARKUP)
+        browser.fill("#editor-value", "hello & " + MARKUP)
+        self.review("new-key")
+        browser.press("#editor-save")
+        self.see_all("#value", ["hello & " + MARKUP])
+        self.stored("new/grüße/" + MARKUP, f"hello & {MARKUP}".encode())
+        self.listed(MARKUP)
+        self.assertEqual(browser.run("return document.querySelectorAll('main img').length"), 0)
+        self.assertEqual(browser.run("try { document.createElement('p').innerHTML = 'x' } catch (e) { return e.name }"), "TypeError")
+        browser.console_messages()
+
+        browser.command("POST", "refresh")  # the address is a bookmark
+        browser.press("#key button", "Edit")
+        self.see("#editor")
+        self.db.put("new/grüße/" + MARKUP, "changed by another client")
+        self.see_all("#value", ["changed by another client"])
+        browser.press("#editor-save")
+        self.see("#editor-error", "changed meanwhile")
+        self.stored("new/grüße/" + MARKUP, b"changed by another client")
+        browser.press("#editor-cancel")
+
+        browser.press("#path a", "new")
+        self.listed("grüße/")
+        browser.run("document.querySelector('#list a').focus()")
+        self.db.put("new/a", "1")
+        self.listed("a", "grüße/")
+        self.assertEqual(browser.run("return document.activeElement.textContent"), "grüße/", "an update moved the focus")
+        self.db.delete("new/a")
+        self.listed("grüße/")
+        browser.command("POST", "back")
+        self.see_all("#value", ["changed by another client"])
 
     def test_saving_changes_only_what_was_edited(self):
-        with Cluster(1, environment=STABLE_LEADER) as cluster, Browser() as browser:
-            node = cluster.wait_ready()
-            browser.open(f"http://{node.http_addr}/ui")
-            for value in ("one\r\ntwo\r\n", "one\rtwo", "\n\na\r\ntwo\r\n\r\nb\rc\n\n", "\ufefftwo ü😀\t",
-                          "two" + "x" * (1024 * 1024 - 3)):
-                with self.subTest(value[:30]):
-                    node.put("text", value.encode())
-                    self.save(browser, "text", "two", "2")
-                    self.assertEqual(node.get("text").body, value.replace("two", "2").encode())
-            node.put("text", "a\r\nb")
-            self.save(browser, "text", "b", "b\nc\n")
-            self.assertEqual(node.get("text").body, b"a\r\nb\r\nc\r\n")
+        self.open("keys?prefix=text/")
+        for i, value in enumerate(("one\r\ntwo\r\n", "one\rtwo", "\n\na\r\ntwo\r\n\r\nb\rc\n\n", "\ufefftwo ü😀\t",
+                                   "two\n" + ("x" * 4095 + "\n") * (255 if KEYS >= 1_000_000 else 9))):
+            self.db.put(f"text/{i}", value)
+            self.save(f"text/{i}", "two", "2")
+            self.stored(f"text/{i}", value.replace("two", "2").encode())
+        self.see("#key", "This is the beginning of")
+        self.see("#history", "unchanged lines")
+        self.assertLess(len(browser.text("#key")), 50_000)
+        self.db.put("text/ends", "a\r\nb")
+        self.save("text/ends", "b", "b\nc\n")
+        self.stored("text/ends", b"a\r\nb\r\nc\r\n")
 
-            lease = node.request("POST", "/leases", '{"ttl":"1h"}').json()["lease"]
-            for key, query in ("timed", "ttl=1h"), ("leased", "lease=" + lease):
-                node.request("PUT", f"/kv/{key}?raw&{query}", "old")
-                before = node.get(key, "").json()
-                self.save(browser, key, "old", "new")
-                after = node.get(key, "").json()
-                self.assertEqual(after["value"], "new")
-                self.assertLessEqual(after["ttl_ms"], before["ttl_ms"])
-            self.assertEqual(node.request("GET", f"/leases/{lease}").json()["keys"], ["leased"])
+    def test_expiring_keys_show_and_keep_their_lease(self):
+        self.open("keys?prefix=expiring/")
+        lease = ask(self.node, "POST", "/leases", {"ttl": "1h"}).json()["lease"]
+        for key, query in ("expiring/timed", "ttl=1h"), ("expiring/leased", "lease=" + lease):
+            ask(self.node, "PUT", f"/kv/{key}?{query}", {"value": "old"})
+            before = ask(self.node, "GET", f"/kv/{key}").json()
+            self.save(key, "old", "new")
+            after = ask(self.node, "GET", f"/kv/{key}").json()
+            self.assertEqual((after["value"], after["lease"]), ("new", before["lease"]))
+            self.see("#key", "new", "in 5", " min", before["lease"])
+        self.see("#list", "TTL")
+        self.see("#history", "created")
+        self.gone(".restore")
+        browser.press("#key button", "Edit")
+        self.see("#editor")
+        ask(self.node, "DELETE", f"/leases/{lease}")
+        browser.press("#editor-save")
+        self.see("#editor-error", "changed meanwhile")
+        browser.press("#editor-cancel")
+        self.see("#history", "deleted")
+        self.gone(".restore")
 
-            self.open_key(browser, "leased")
-            node.request("DELETE", f"/leases/{lease}")
-            browser.click(browser.find("#editor-save"))
-            wait_for("an expired key is not revived", lambda: "changed meanwhile" in browser.text("#editor-error"))
-            browser.click(browser.find_text("#editor button", "Close"))
-            node.put("binary", b"\xff\0")
-            self.open_key(browser, "binary")
-            self.assertIsNone(browser.text("#editor-save"))
+    def test_binary_keys_and_values(self):
+        key = b"binary/\xff\0+ %41&"
+        self.db.put(key, b"\xff\0abc")
+        self.open("keys?prefix=binary/")
+        self.listed(r"\xff\x00+ %41&")
+        browser.press("#list a")
+        self.see("#value", "ff 00 61 62 63", "..abc")
+        with tempfile.NamedTemporaryFile() as file:
+            file.write(bytes(range(256)) * 100)
+            file.flush()
+            browser.press("#key button", "Edit")
+            self.see("#editor")
+            browser.command("POST", f"element/{browser.find('#editor-file')}/value", {"text": file.name})
+            browser.press("#editor-save")
+            self.stored(key, bytes(range(256)) * 100)
+        self.see("#history .added", "00 01 02 03")
+        browser.press(".restore")
+        self.confirm("ff 00 61")
+        self.stored(key, b"\xff\0abc")
+        self.assertEqual(browser.run(LOST_KEYS), [])
 
-    @staticmethod
-    def is_ready(node):
+    def test_history_shows_differences_and_restores_versions_and_deleted_keys(self):
+        config = {"host": "db1.internal", "port": 5432, "pool": {"size": 20, "timeout": "5s"}, "tls": True}
+        first = json.dumps(config, indent=2)
+        second = first.replace("db1", "db2").replace("20", "50")
+        for key in "cache", "features/checkout", "features/search", "limits", "mail", "queues/orders":
+            self.db.put(f"shop/{key}", json.dumps({"name": key, "enabled": True}))
+        revision = self.db.put("shop/database", first)
+        self.db.put("shop/database", second)
+        ask(self.node, "PUT", "/kv/shop/maintenance?ttl=1h", {"value": "on"})
+        self.open("keys?prefix=shop/&key=shop/database")
+        self.see_all("#history .removed mark", ["db1", "20"])
+        self.see_all("#history .added mark", ["db2", "50"])
+        self.see("#list", "queues/")
+        self.review("console")
+        self.assertEqual(browser.run(WRONG_DIFFERENCES), [])
+
+        browser.press(".restore")
+        self.see("#question", f"revision {revision}")
+        self.db.put("shop/database", "changed after the question")
+        self.confirm()
+        self.see("#question", "nothing was done")
+        browser.press("#question-no")
+        self.see_all("#value", ["changed after the question"])
+        browser.press("#history li:last-child .restore")
+        self.confirm(f"revision {revision}")
+        self.stored("shop/database", first.encode())
+
+        self.see("#value", "db1")
+        browser.press("#key button", "Delete")
+        self.confirm("shop/database")
+        self.see("#key", "was deleted")
+        browser.press("#tabs a", "Deleted")
+        self.listed("database")
+        browser.press("#list a", "database")
+        browser.press("#key-details button", "Restore")
+        self.confirm("db1")
+        self.stored("shop/database", first.encode())
+        self.see("#list", "No deleted keys")
+
+        ask(self.node, "DELETE", "/kv?prefix=shop/features/")
+        self.listed("features/checkout", "features/search")
+        self.db.put("shop/later", "stays")
+        self.review("deleted")
+        browser.press(".revert")
+        self.confirm("under shop/features/", "2 keys will be restored", "0 newer keys")
+        self.stored("shop/features/search", b'{"name": "features/search", "enabled": true}')
+        self.stored("shop/later", b"stays")
+
+    def test_a_long_history_is_shown_in_steps(self):
+        for i in range(12):
+            self.db.put("steps", f"value{i}")
+        self.open("keys?key=steps")
+        browser.press("#history > button", "older")
+        browser.press("#history li:nth-child(12) .change")
+        self.see_all("#history li:nth-child(12) .added", ["added: value0"])
+        self.gone("#history > button")
+
+    def test_locks_and_leases_are_shown_and_ended(self):
+        holder = ask(self.node, "POST", "/locks/nightly?ttl=1h", {"value": "worker-1"}).json()
+        lease = ask(self.node, "POST", "/leases", {"ttl": "30m"}).json()["lease"]
+        self.db.put("workers/7", "up", lease=lease)
+        with ThreadPoolExecutor() as pool:
+            waiter = pool.submit(ask, self.node, "POST", "/locks/nightly?ttl=1h&wait=100s", {"value": "worker-2"})
+            self.open("leases")
+            self.see("#locks", "nightly", "worker-1", str(holder["token"]), "worker-2")
+            self.see("#leases", lease, "workers/7", "30 min")
+            self.review("leases")
+            browser.press("#locks button", "Release")
+            self.confirm("nightly")
+            self.assertGreater(waiter.result().json()["token"], holder["token"])
+        browser.press("#leases a", "workers/7")
+        browser.press("#key a", lease)
+        self.see_all("#leases tbody th", [lease])
+        browser.press("#leases button", "Revoke")
+        self.confirm("1 key")
+        self.see("#leases", "No such lease")
+        self.assertEqual(self.node.get("workers/7").status, 404)
+
+    def test_large_folders_open_with_few_requests(self):
+        def lists():
+            return self.node.request("GET", "/stats").json()["requests"]["by_route"].get("GET /kv", {}).get("200", 0)
+        for first in range(0, KEYS, 1000):
+            self.db.batch([{"type": "set", "key": f"large/a/{i:07}", "value": "1"} for i in range(first, first + 1000)])
+        self.db.put("large/b", "1")
+        before, began = lists(), time.monotonic()
+        self.open("keys?prefix=large/")
+        self.listed("a/", "b")
+        self.see("#count", f"{KEYS + 1:,} keys")
+        print(f"{KEYS} keys: the first view took {time.monotonic() - began:.2f} s")
+        self.assertLessEqual(lists() - before, 6, "three requests, which may be repeated once")
+        browser.press("#list a", "a/")
+        for button, first in ("Next", 0), ("Next", 100), ("Previous", 200), ("Previous", 100), (None, 0):
+            self.listed(*(f"{i:07}" for i in range(first, first + 100)))
+            if button:
+                browser.press("#pages a", button)
+        self.see_all("#pages a", ["Next"])
+        browser.fill("#find-key", "large/a/000599")
+        self.listed(*(f"{i:07}" for i in range(5990, 6000)))
+
+        browser.press("#path a", "large")
+        self.listed("a/", "b")
+        began = time.monotonic()
+        ask(self.node, "DELETE", "/kv?prefix=large/a/&timeout=60s")
+        self.listed("b")
+        browser.press("#tabs a", "Deleted")
+        self.see("#list", "At least", "more; type a longer prefix")
+        print(f"their deletion was shown after {time.monotonic() - began:.2f} s")
+
+
+class Members(Page):
+    def test_charts_follow_the_load_and_a_lost_member_is_shown(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
+            leader = cluster.wait_ready()
+            follower = next(node for node in cluster.nodes if node is not leader)
+            browser.open(f"{follower.url}/ui#/cluster")
+            self.see("#summary", "leads 3 members")
+            self.until("all reach each other", lambda: browser.text("#links"), lambda text: text.count(" ms") == 6)
+            with follower.client() as db:
+                self.until("the charts show the writes",
+                           lambda: db.put("load", "1") and [browser.text(f"{chart} .writes dd") for chart in ("#rate", "#latency")],
+                           lambda shown: shown[0] not in ("–", "0/s") and shown[1].endswith(" ms"))
+            self.assertRegex(browser.run("return document.querySelector('#latency path.writes').getAttribute('d')"), r"^M[\d.]+ [\d.]+")
+            self.review("cluster")
+            leader.kill()
+            self.see("#trouble", f"{leader.name} does not answer")
+            self.until("the page shows the new leader", lambda: browser.text("#summary"),
+                       lambda text: any(f"{node.name} leads" in text for node in cluster.running()))
+            self.until("nobody reaches the old one", lambda: browser.text("#links"), lambda text: text.count("no answer") == 2)
+
+            browser.press("#views a", "Keys")
+            self.see("#list", "load")
+            follower.kill()
+            self.see("#trouble", "This node does not answer")
+            follower.start()
+            with cluster.wait_ready(60).client() as db:
+                db.put("written-after-the-restart", "1")
+            self.see("#list", "written-after-the-restart")
+
+
+class Tokens(Page):
+    ROOT = "a-root-token-of-this-test"
+
+    def sign_in(self, token):
+        browser.fill("#token", token, submit=True)
+
+    def test_a_token_sees_its_own_keys_and_buttons(self):
+        with tempfile.NamedTemporaryFile("w") as file:
+            print(self.ROOT, file=file, flush=True)
+            with Cluster(1, "--auth", f"--root-token-file={file.name}", environment=STABLE_LEADER) as cluster:
+                self.node = cluster.nodes[0]
+                wait_for("the node is ready", self.is_ready)
+                self.use_as_root()
+                self.use_as_limited_token()
+
+    def is_ready(self):
         try:
-            return node.request("GET", "/readyz").status == 200
+            return self.node.request("GET", "/readyz").status == 200
         except OSError:
             return False
 
-    def test_a_token_signs_in_to_a_cluster_with_auth(self):
-        with tempfile.TemporaryDirectory() as folder, Browser() as browser:
-            path = os.path.join(folder, "root.token")
-            secret = "a-root-token-of-this-test"
-            with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="utf-8") as file:
-                file.write(secret + "\n")
-            with Cluster(3, "--auth", f"--root-token-file={path}", environment=STABLE_LEADER) as cluster:
-                node = cluster.nodes[0]
-                wait_for("the node is ready", lambda: self.is_ready(node))
-                browser.open(f"http://{node.http_addr}/ui")
-                wait_for("the console asks for a token", lambda: browser.text("#sign-in"))
-                browser.click(browser.find("#sign-in"))
-                browser.write(browser.find("#question-input"), secret)
-                browser.click(browser.find("#question-yes"))
-                wait_for("the console shows the leader", lambda: "leads 3 members" in (browser.text("#summary") or ""))
-                wait_for("and the keys", lambda: "No keys" in browser.text("#keys"))
-                self.assertIsNone(browser.text("#sign-in"))
-                root = {"Authorization": "Bearer " + secret}
-                node.request("PUT", "/kv/guarded?raw", "old", root)
-                self.save(browser, "guarded", "old", "new")
-                self.assertEqual(node.request("GET", "/kv/guarded?raw", None, root).body, b"new")
+    def as_root(self, method, path, body=None):
+        response = ask(self.node, method, path, body, headers={"Authorization": "Bearer " + self.ROOT})
+        self.assertLess(response.status, 300, response)
+        return response.json()
 
-    def test_large_key_prefixes_open_with_few_requests(self):
-        with Cluster(3, environment=STABLE_LEADER) as cluster, Browser(width=420, dark=True) as browser:
-            node = cluster.wait_ready()
-            node.request("DELETE", "/kv?prefix=")
-            for first in range(0, env_int("HOLDFAST_CONSOLE_KEYS", 5000), 1000):
-                sets = ",".join(f'{{"type":"set","key":"a/{i}","value":"1"}}' for i in range(first, first + 1000))
-                self.assertEqual(node.request("POST", "/batch", f'{{"operations":[{sets}]}}'.encode()).status, 200)
-            node.put("b", "1")
-            before = node.request("GET", "/stats").json()["requests"]["by_route"].get("GET /kv", {}).get("200", 0)
-            open_console(browser, node)
-            wait_for("both entries are listed", lambda: browser.text("#keys") == "a/\nb")
-            after = node.request("GET", "/stats").json()["requests"]["by_route"]["GET /kv"]["200"]
-            self.assertLessEqual(after - before, 3)
-            size, took_ms = browser.run(FIRST_VIEW)
-            print(f"first view: {size} bytes in {took_ms:.0f} ms")
-            self.assertTrue(10000 < size < 100000, size)
-            self.check_access(browser)
-            picture(browser, "console-phone.png")
-            browser.click(browser.find_text("#keys button", "a/"))
-            wait_for("a page of keys is listed", lambda: len(browser.text("#keys").split()) == 200)
-            browser.click(browser.find("#more"))
-            wait_for("and the next", lambda: len(set(browser.text("#keys").split())) == 400)
+    def use_as_root(self):
+        for key in "app/billing/rate", "app/other/secret", "shared/motd", "shared/motd", "single", "single2", "m1", "inbox/1":
+            self.as_root("PUT", f"/kv/{key}", {"value": "old"})
+        browser.open(f"{self.node.url}/ui#/cluster")
+        self.sign_in("wrong")
+        self.see("#sign-in-error", "not valid")
+        self.review("sign-in")
+        self.sign_in(self.ROOT)
+        self.see_all("#cluster-view button", ["Download a backup", "Remove"])
+        browser.press("#sign-out")
+
+    def use_as_limited_token(self):
+        self.as_root("PUT", "/auth/roles/billing", {"permissions": [
+            {"prefix": "app/billing/", "access": "write"}, {"prefix": "shared/", "access": "read"},
+            {"key": "single", "access": "read"}, {"start": "m", "end": "p", "access": "read"},
+            {"prefix": "inbox/", "access": "write-only"}]})
+        self.sign_in(self.as_root("POST", "/auth/tokens", {"name": "billing", "roles": ["billing"]})["token"])
+        self.see("#identity", "billing")
+        self.see("#members", self.node.name)
+        self.see_all("#cluster-view button", [])
+        browser.press("#views a", "Keys")
+        self.listed("app/", "m1", "shared/", "single")
+        self.see("#permissions", "app/billing/", "m … p", "read and write", "read only", "write only")
+        self.review("limited")
+        browser.press("#list a", "app/")
+        self.listed("billing/")
+        self.save("app/billing/rate", "old", "new")
+        self.see_all("#key button:not(.change)", ["Download", "Edit", "Delete", "Restore this version"])
+        browser.fill("#find-key", "shared/motd", submit=True)
+        self.see_all("#key-title", ["shared/motd"])
+        self.see("#history", "created")
+        self.see_all("#new-key, #key button:not(.change)", ["Download"])
+
+        browser.press("#permissions a", "inbox/")
+        self.see("#list", "No access")
+        browser.press("#new-key")
+        browser.fill("#editor-key", "inbox/2", submit=True)
+        self.gone("#editor")
+        self.assertEqual(self.as_root("GET", "/kv/inbox/2")["value"], "")
+
+        for key in "shared/motd", "app/other/secret":
+            self.as_root("DELETE", f"/kv/{key}")
+        browser.open(f"{self.node.url}/ui#/deleted")
+        self.listed("shared/motd")
+        self.see_all("#list button", [])
+        browser.press("#views a", "Leases")
+        self.see("#leases", "No leases")
+        self.gone("#locks")
+        self.assertEqual([route for route, counts in self.as_root("GET", "/stats")["requests"]["by_route"].items()
+                          if "403" in counts], [], "the console asked for something that the token may not do")
+        self.as_root("DELETE", "/auth/tokens/billing")
+        self.see("#sign-in-error", "not valid")
 
 
 if __name__ == "__main__":

@@ -9,8 +9,13 @@ from support import npm
 from support.cluster import Connection, Ports, wait_for
 
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
-AXE = """return axe.run({ preload: false }).then(result => result.violations.flatMap(
-    rule => rule.nodes.map(node => `${rule.id}: ${node.html}`)))"""
+FOCUS = """const e = [...document.querySelectorAll(arguments[0])]
+    .find(e => e.checkVisibility() && e.textContent.includes(arguments[1]));
+e?.focus();
+e?.select?.();
+return document.activeElement === e"""
+AXE = """return axe.run({ preload: false, resultTypes: ["violations"], ...arguments[0] })
+    .then(result => result.violations.flatMap(rule => rule.nodes.map(node => `${rule.id}: ${node.html}`)))"""
 
 
 class Browser:
@@ -26,6 +31,7 @@ class Browser:
         try:
             wait_for("chromedriver answers", self.is_ready)
             flags = ["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
+                     "--force-prefers-reduced-motion", "--disable-features=BackForwardCache",
                      f"--window-size={width},{height}", *(["--force-dark-mode"] if dark else [])]
             capabilities = {"goog:chromeOptions": {"binary": shutil.which("chromium"), "args": flags},
                             "goog:loggingPrefs": {"browser": "ALL"}}
@@ -86,20 +92,47 @@ class Browser:
         self.command("POST", f"element/{element}/clear")
         self.command("POST", f"element/{element}/value", {"text": text})
 
+    def focus(self, selector, text=""):
+        """Focuses the first visible element that contains `text`, once there is one that takes the
+        focus.  Unlike a click, that does not depend on where a live page has moved the element."""
+        wait_for(f"{selector} shows {text!r}", lambda: self.run(FOCUS, selector, text), 60, 0.1)
+
+    def press_enter(self):
+        key = {"key": "Enter", "code": "Enter", "windowsVirtualKeyCode": 13}
+        self.devtools("Input.dispatchKeyEvent", type="keyDown", text="\r", **key)
+
+    def press(self, selector, text=""):
+        self.focus(selector, text)
+        self.press_enter()
+
+    def fill(self, selector, text, submit=False):
+        self.focus(selector)
+        self.devtools("Input.insertText", text=text)
+        if submit:
+            self.press_enter()
+
+    def devtools(self, command, **parameters):
+        return self.command("POST", "goog/cdp/execute", {"cmd": command, "params": parameters})
+
+    def set_scheme(self, scheme):
+        self.devtools("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
+
+    def set_screen(self, width, height, scale=1):
+        self.devtools("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=scale, mobile=False)
+
     def console_messages(self):
         """The messages in the browser's console."""
         return [row["message"] for row in self.command("POST", "se/log", {"type": "browser"})]
 
     def accessibility_violations(self):
         """The accessibility violations that axe-core finds, in the light and the dark scheme."""
-        with open(npm.package("axe-core", "4.10.3") + "/axe.min.js", encoding="utf-8") as file:
-            self.run(file.read())
+        if not self.run("return 'axe' in window"):
+            with open(npm.package("axe-core", "4.10.3") + "/axe.min.js", encoding="utf-8") as file:
+                self.run(file.read())
         found = []
-        for scheme in ("dark", "light"):
-            features = [{"name": "prefers-color-scheme", "value": scheme}]
-            self.command("POST", "goog/cdp/execute",
-                         {"cmd": "Emulation.setEmulatedMedia", "params": {"features": features}})
-            found += self.run(AXE)
+        for scheme, options in ("dark", {"runOnly": ["color-contrast"]}), ("light", {}):
+            self.set_scheme(scheme)
+            found += self.run(AXE, options)
         return found
 
     def save_picture(self, path):

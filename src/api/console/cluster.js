@@ -1,0 +1,112 @@
+// The members and their links, this node's figures, and what is wrong with either.
+import { mayAdminister } from "./access.js";
+import { post, request, send } from "./api.js";
+import { addSample, showCharts } from "./charts.js";
+import { $, ask, badge, button, download, duration, facts, h, number, render, size, table, toast } from "./dom.js";
+
+const SILENT_MS = 3000;
+
+const nameOf = member => member.name || member.raft_addr;
+const isSilent = (member, info) => info.from_leader && member.role !== "leader" && !member.self &&
+  (member.last_contact_ms == null || member.last_contact_ms > SILENT_MS);
+
+// ---- members
+
+function actions(member) {
+  const path = `cluster/members/${member.id}`, name = nameOf(member);
+  const offer = (yes, title, text, change, danger = false) => button(danger ? ".danger" : "", yes, async () => {
+    if (!await ask(title, text, { yes, danger })) return;
+    await change();
+    toast("The cluster was changed.");
+  }, name);
+  return [
+    member.role === "voter" && offer("Make leader", `Make ${name} the leader?`, "Writes pause for a moment.",
+      () => post("cluster/leader", { to: member.id })),
+    member.role === "learner" && offer("Make voter", `Give ${name} a vote?`, "It then counts towards the majority.",
+      () => send("POST", `${path}/promote`)),
+    offer("Remove", `Remove ${name} from the cluster?`, "It stops, and cannot return with its present data.",
+      () => send("DELETE", path), true),
+  ];
+}
+
+function memberRow(member, info) {
+  const silent = isSilent(member, info), contact = member.last_contact_ms;
+  return h("tr", { "data-id": member.id },
+    h("th", { scope: "row" }, h(`span.dot.${silent ? "bad" : info.from_leader ? "good" : "unknown"}`), nameOf(member),
+      member.self && h("span.faint", {}, " this node")),
+    h("td", { "data-label": "Role" }, badge(member.role === "leader" ? "accent" : "plain", member.role)),
+    h("td", { "data-label": "Address" }, h("span.mono", {}, member.http_addr ?? "–")),
+    h("td", { "data-label": "Lag" }, member.lag == null ? "unknown" : number(member.lag)),
+    h(silent ? "td.bad" : "td", { "data-label": "Last heard" },
+      !info.from_leader ? "unknown" : !silent ? "now" : contact == null ? "not yet" : `${duration(contact)} ago`),
+    h("td.actions", {}, mayAdminister("members") && actions(member)));
+}
+
+function link(from, to) {
+  if (from === to || !from.reaches) return h("td.faint", {}, from === to ? "–" : "unknown");
+  const trip = from.reaches.find(peer => peer.id === to.id);
+  return trip ? h("td", {}, `${(trip.round_trip_us / 1000).toFixed(1)} ms`) : h("td.bad", {}, "no answer");
+}
+
+function showMembers(info) {
+  const members = info.members.toSorted((a, b) => nameOf(a).localeCompare(nameOf(b), "en", { numeric: true }));
+  render($("members"), table(["Member", "Role", "Address", "Lag", "Last heard", "Actions.actions"],
+    members.map(member => memberRow(member, info))));
+  $("links").parentElement.hidden = members.length < 2;
+  render($("links"), h("table", {},
+    h("thead", {}, h("tr", {}, ["From", ...members.map(to => `to ${nameOf(to)}`)].map(text => h("th", { scope: "col" }, text)))),
+    h("tbody", {}, members.map(from => h("tr", {}, h("th", { scope: "row" }, nameOf(from)), members.map(to => link(from, to)))))));
+}
+
+// ---- this node
+
+async function backUp() {
+  download(await (await request("GET", "snapshot")).blob(), "holdfast-backup.mdb");
+}
+
+function showFigures(status, stats) {
+  render($("cluster-actions"), mayAdminister("backup") && button("", "Download a backup", backUp));
+  render($("figures"), facts({
+    "Keys": status.keys == null ? "–" : number(status.keys), "Revision": status.revision ?? "catching up",
+    "Data": size(stats.state.used_bytes), "Connections": number(stats.connections.open),
+  }));
+  render($("node"), facts({
+    "Name": status.name, "Role": status.state, "Term": status.term, "Log": size(stats.log.used_bytes),
+    "History from": status.compacted_revision == null ? "–" : `revision ${status.compacted_revision || 1}`,
+    "Last backup": status.last_backup_at_ms ? `${duration(status.time_ms - status.last_backup_at_ms)} ago` : "none",
+    "Running for": duration(status.uptime_ms), "Version": status.version,
+  }));
+}
+
+// ---- alarms
+
+const ADVICE = {
+  disk_stalled: "See what uses its disk: iostat -x 1",
+  disk_slow: "See what uses its disk: iostat -x 1",
+  clock_wrong: "On its machine: timedatectl set-ntp true",
+  no_space: "Delete keys, or free space on its disk: df -h",
+  no_snapshot_space: "Free space on its disk: df -h",
+  quota: "Delete keys, or raise quota in the configuration, then: holdfast reload",
+  state_damaged: "It repairs itself from another member. Check its disk and memory.",
+  certificate_expires: "Replace the certificate, then: holdfast reload",
+  auth_open: "Restart it with --auth.",
+};
+const DEGRADED_ALARMS = { disk: "disk_slow", network: "network_slow", clock: "clock_wrong" };
+const alarmLine = (name, alarm) =>
+  `Alarm on ${name}: ${alarm}. ${ADVICE[alarm] ?? "For figures and advice: holdfast doctor"}`;
+
+export const troubles = (info, status) => [
+  ...status.alarms.map(alarm => alarmLine(status.name, alarm)),
+  ...info.members.filter(member => !member.self).flatMap(member =>
+    (member.degraded ?? []).map(cause => alarmLine(nameOf(member), DEGRADED_ALARMS[cause]))),
+  ...info.leader ? [] : ["The cluster has no leader: writes fail until more than half of the voters reach each other."],
+  ...info.members.filter(member => isSilent(member, info)).map(member => `${nameOf(member)} does not answer the leader.`),
+];
+
+// Also called while another view is shown, so that the charts have a past.
+export function updateCluster(info, status, stats) {
+  addSample(stats);
+  showCharts();
+  showMembers(info);
+  showFigures(status, stats);
+}

@@ -1,0 +1,106 @@
+// Locks with their holders and queues, and leases with their keys.
+import { allowedParts, may } from "./access.js";
+import { absent, get, live, send } from "./api.js";
+import { display, fromText, keyRange, member, prefixRange } from "./bytes.js";
+import { $, address, ask, button, countdown, counted, duration, empty, failureNote, h, keyLink, leaseLink, number, render, table, toast } from "./dom.js";
+
+const LOCKS = "locks/", PAGE = 20, KEYS_SHOWN = 3, WAITERS_SHOWN = 3;
+
+// Null if the lease has ended, belongs to another identity, or has keys that the token may not read.
+async function readLease(id, signal) {
+  const lease = await get(`leases/${encodeURIComponent(id)}`, {}, signal)
+    .catch(failure => failure.status === 403 ? null : absent(failure));
+  return lease && { ...lease, keys: [...lease.keys.map(fromText), ...(lease.keys_b64 ?? []).map(atob)] };
+}
+
+const timeLeft = lease => h("span.left", {},
+  h("meter", { max: lease.ttl_ms, value: lease.left_ms, "aria-hidden": "true" }), countdown(Date.now() + lease.left_ms));
+
+const mayRevoke = lease => lease?.keys.every(key => may("write", keyRange(key)));
+
+async function revoke(lease, title, text, yes) {
+  if (!await ask(title, text, { yes, danger: true })) return;
+  const { deleted } = await send("DELETE", `leases/${lease.lease}`);
+  toast(`The lease has ended, and ${counted(deleted, "key")} with it.`);
+}
+
+// ---- locks: the holder's key is locks/NAME, and each waiter's is that, a NUL and its lease
+
+async function readLocks(from, signal) {
+  const locks = new Map(), range = prefixRange(LOCKS);
+  let more = false;
+  for (const part of allowedParts("read", { ...range, start: LOCKS + from })) {
+    const page = await get("kv", part, signal);
+    for (const item of page.kvs.filter(item => item.lease)) {
+      const [name, waiter] = member(item, "key").slice(LOCKS.length).split("\0");
+      if (!locks.has(name)) locks.set(name, { name, waiters: [] });
+      if (waiter === undefined) locks.get(name).holder = item;
+      else locks.get(name).waiters.push(item);
+    }
+    if ((more = page.more) || locks.size > PAGE) break;
+  }
+  const all = [...locks.values()], shown = all.slice(0, more && all.length > 1 ? Math.min(PAGE, all.length - 1) : PAGE);
+  await Promise.all(shown.map(async lock => lock.lease = lock.holder && await readLease(lock.holder.lease, signal)));
+  return { shown, next: all[shown.length]?.name ?? (more && shown.length > 0 ? `${shown.at(-1).name}\x01` : undefined) };
+}
+
+const client = item => display(member(item, "value").slice(0, 60)) || "(unnamed)";
+
+function lockRow({ name, holder, waiters, lease }) {
+  const queue = waiters.sort((a, b) => a.create_revision - b.create_revision).slice(0, WAITERS_SHOWN).map(client);
+  const release = () => revoke(lease, `Release ${display(name)}?`,
+    "Its holder finds out only at its next keepalive, and may keep working until then.", "Release");
+  return h("tr", { "data-id": name }, h("th", { scope: "row" }, keyLink(LOCKS + name, display(name))),
+    h("td", { "data-label": "Holder" }, holder ? client(holder) : "changing hands"),
+    h("td", { "data-label": "Fencing token" }, holder?.create_revision ?? "–"),
+    h("td", { "data-label": "Expires in" }, lease ? timeLeft(lease) : "–"),
+    h("td", { "data-label": "Waiting" }, queue.join(", ") || "–", waiters.length > queue.length && ` and ${waiters.length - queue.length} more`),
+    h("td.actions", {}, mayRevoke(lease) && button(".danger", "Release", release, display(name))));
+}
+
+function showLocks(place, signal) {
+  live(signal, async () => {
+    const { shown, next } = await readLocks(place.from ?? "", signal);
+    signal.throwIfAborted();
+    render($("locks"), shown.length === 0
+      ? empty("lock", "No locks are held", "Take one with ", h("code", {}, "holdfast lock NAME -- COMMAND"))
+      : table(["Lock", "Holder", "Fencing token", "Expires in", "Waiting", "Actions.actions"], shown.map(lockRow)),
+    pages(place, "from", next));
+  }, failure => render($("locks"), failureNote(failure)));
+}
+
+// ---- leases
+
+function leaseRow(lease, isAlone) {
+  const keys = isAlone ? lease.keys : lease.keys.slice(0, KEYS_SHOWN), others = lease.keys_count - keys.length;
+  const end = () => revoke(lease, "Revoke this lease?",
+    `This deletes ${counted(lease.keys_count, "key")}. Keys with a lease cannot be restored.`, "Revoke");
+  return h("tr", { "data-id": lease.lease }, h("th", { scope: "row" }, leaseLink(lease.lease)),
+    h("td", { "data-label": "TTL" }, duration(lease.ttl_ms)), h("td", { "data-label": "Expires in" }, timeLeft(lease)),
+    h("td", { "data-label": "Keys" }, h("div.links", {}, keys.map(key => keyLink(key)),
+      others > 0 && h("span.faint", {}, `and ${number(others)} more`), lease.keys_count === 0 && "–")),
+    h("td.actions", {}, mayRevoke(lease) && button(".danger", "Revoke", end, lease.lease)));
+}
+
+function pages(place, name, next) {
+  const turn = (text, to) => h("a.button", { href: address("leases", { ...place, [name]: to }) }, text);
+  return (next !== undefined || place[name] !== undefined) &&
+    h("div.pages", {}, place[name] !== undefined && turn(name === "lease" ? "All leases" : "First page"), next !== undefined && turn("Next", next));
+}
+
+export function showLeases(_, { lease: only, cursor, from }, signal) {
+  const place = { lease: only, cursor, from };
+  $("locks").parentElement.hidden = only !== undefined || allowedParts("read", prefixRange(LOCKS)).length === 0;
+  for (const id of ["locks", "leases"]) render($(id));
+  if (!$("locks").parentElement.hidden) showLocks(place, signal);
+  live(signal, async () => {
+    const page = only ? { leases: [{ lease: only }] } : await get("leases", { limit: PAGE, cursor }, signal);
+    const leases = (await Promise.all(page.leases.map(({ lease }) => readLease(lease, signal)))).filter(Boolean);
+    signal.throwIfAborted();
+    render($("leases"), leases.length > 0
+      ? table(["Lease", "TTL", "Expires in", "Keys", "Actions.actions"], leases.map(lease => leaseRow(lease, only)))
+      : only ? empty("clock", "No such lease", "It has ended, or it belongs to another identity.")
+        : empty("clock", "No leases", "Leases that clients renew appear here. A key with a TTL of its own shows it under Keys."),
+    pages(place, only ? "lease" : "cursor", page.cursor));
+  }, failure => render($("leases"), failureNote(failure)));
+}
