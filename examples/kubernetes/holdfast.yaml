@@ -116,3 +116,42 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources: { requests: { storage: 10Gi } }
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: holdfast-backups # preferably on other storage than the nodes; for eight times the data
+spec:
+  accessModes: [ReadWriteOnce]
+  resources: { requests: { storage: 40Gi } }
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: holdfast-backup
+spec:
+  schedule: "17 3 * * *"
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      template:
+        spec:
+          restartPolicy: Never
+          securityContext: { runAsNonRoot: true, runAsUser: 1000, fsGroup: 1000 }
+          containers:
+            - name: backup
+              image: holdfast:latest
+              # Old backups are deleted only after the new one is verified.
+              args: [backup, /backups, --keep=7, --timeout=60s, "--endpoints=http://holdfast:8001"]
+              resources:
+                requests: { cpu: 100m, memory: 256Mi }
+              securityContext:
+                allowPrivilegeEscalation: false
+                readOnlyRootFilesystem: true
+                capabilities: { drop: [ALL] }
+              volumeMounts:
+                - { name: backups, mountPath: /backups }
+          volumes:
+            - name: backups
+              persistentVolumeClaim: { claimName: holdfast-backups }

@@ -74,3 +74,15 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations: { summary: "a has repaired a damaged state: check its disk and memory." }
+  - interval: 1m
+    input_series: # the test's clock begins at 0; b lags, and does not know of the latest backup
+      - { series: 'holdfast_last_backup_timestamp_seconds{job="daily",instance="a"}', values: "-86400x70" }
+      - { series: 'holdfast_last_backup_timestamp_seconds{job="daily",instance="b"}', values: "-180000x70" }
+      - { series: 'holdfast_last_backup_timestamp_seconds{job="failing",instance="c"}', values: "-180000x70" }
+    alert_rule_test:
+      - { eval_time: 50m, alertname: HoldfastNoRecentBackup, exp_alerts: [] }
+      - eval_time: 65m
+        alertname: HoldfastNoRecentBackup
+        exp_alerts:
+          - exp_labels: { severity: warning, job: failing }
+            exp_annotations: { summary: "No backup of the cluster was verified in the last two days." }

@@ -66,6 +66,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has repaired a damaged state: check its disk and memory."
+      - alert: HoldfastNoRecentBackup
+        expr: time() - max by (job) (holdfast_last_backup_timestamp_seconds) > 2 * 86400
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "No backup of the cluster was verified in the last two days."
       - alert: HoldfastAlarm
         expr: holdfast_alarm{alarm!~"network_slow|clock_wrong"} == 1
         labels: { severity: critical }

@@ -622,6 +622,14 @@ struct holdfast_sink {
 struct holdfast_result *holdfast_get_snapshot(struct holdfast *db, const struct holdfast_sink *sink,
                                               const struct holdfast_call *call);
 
+/* Reports that a backup was verified and stored.  The cluster records the time, for monitoring. */
+struct holdfast_result *holdfast_backup_verified(struct holdfast *db,
+                                                 const struct holdfast_call *call);
+
+/* Shrinks the files of the node `call->node`, which is required.  The sizes are in `json`.  Without
+ * a timeout in `call` it may take an hour. */
+struct holdfast_result *holdfast_defrag(struct holdfast *db, const struct holdfast_call *call);
+
 /* The base URLs that the handle knows, endpoints first.  Returns how many there are. */
 size_t holdfast_nodes(struct holdfast *db, char (*urls)[HOLDFAST_URL_MAX], size_t max);
 

@@ -149,6 +149,9 @@ struct node_status {
     bool repaired;              /* since this node was started */
     bool scrubbing;
     uint64_t scrubbed_ms;       /* wall clock at the end of the last scrub; 0: none since startup */
+    bool defragmenting;
+    uint64_t last_backup_ms;    /* statemachine_last_backup_ms */
+    uint64_t file_bytes, unused_bytes; /* of log and state: on the disk, and in free pages */
     bool has_identities;        /* roles or tokens */
     bool auth_enabled;
     uint64_t wall_ms;           /* this node's wall clock */
@@ -185,7 +188,7 @@ struct node_stats {
     uint64_t snapshots_installed, snapshots_resumed, snapshots_damaged;
     uint64_t snapshot_chunks_in, snapshot_chunks_repeated, snapshot_bytes_in;
     uint64_t snapshot_ms;        /* total time from requesting snapshots to having installed them */
-    uint64_t scrubs;
+    uint64_t scrubs, defrags;
     uint64_t backups, backup_bytes; /* snapshots made for clients, and bytes read */
     /* Write latency on the leader, in microseconds: until proposed, then until committed, then
      * until answered. */

@@ -48,9 +48,10 @@ enum op_type {
     OP_STATUS,        /* completes immediately: for `status`, `cluster` and `stats` */
     OP_INFO,          /* (info) the cluster as the leader sees it */
     OP_CHANGE,        /* (change) changes the members, or transfers leadership */
-    OP_BACKUP_OPEN,   /* (backup_open) writes a snapshot of all applied state to a file */
-    OP_BACKUP_READ,   /* (backup_read) a part of that file */
+    OP_BACKUP_OPEN,   /* (backup_open) makes a snapshot of all applied state */
+    OP_BACKUP_READ,   /* (backup_read) a part of it */
     OP_BACKUP_CLOSE,  /* (backup_close) releases it; completes immediately */
+    OP_DEFRAG,        /* (defrag) replaces this node's files by copies without free pages */
 };
 
 /* ---- writes */
@@ -266,7 +267,8 @@ struct change_op {
 };
 
 /* ---- backups.  Beyond BACKUPS_MAX: ERR_OVERLOADED, and one that is read slowly may be closed,
- * which fails its reads.  These ops have no deadline. */
+ * which fails its reads; so is one that holds space which writes need.  A backup has nothing that
+ * was compacted when it was opened.  These ops have no deadline. */
 
 struct backup_open_op { /* result */
     uint64_t id;
@@ -284,6 +286,13 @@ struct backup_read_op {
 
 struct backup_close_op { /* request */
     uint64_t id;
+};
+
+/* ---- defragmentation.  One at a time, else ERR_OVERLOADED; no deadline.  Afterwards the files
+ * have nothing that was compacted when it was submitted.  A refusal may have a `why`. */
+
+struct defrag_op { /* result: the sizes of log and state together */
+    uint64_t bytes_before, bytes_after;
 };
 
 /* ---- the op */
@@ -335,6 +344,7 @@ struct op {
         struct backup_open_op backup_open;
         struct backup_read_op backup_read;
         struct backup_close_op backup_close;
+        struct defrag_op defrag;
     };
 };
 
@@ -354,6 +364,7 @@ struct op {
  *                           changes roles or tokens
  *   CHANGE                  AREA_MEMBERS
  *   BACKUP_OPEN and _READ   AREA_BACKUP
+ *   DEFRAG                  AREA_OPERATE
  *   any                     `need` as well
  *
  * An op is checked on submission, before it waits, and again against the state it reads.  If the

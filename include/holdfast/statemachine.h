@@ -253,6 +253,12 @@ MUST_CHECK enum err statemachine_find_compaction(struct statemachine *sm, uint64
 void statemachine_begin_sweep(struct statemachine *sm, uint64_t revision);
 bool statemachine_is_sweeping(const struct statemachine *sm); /* also after a restart */
 MUST_CHECK enum err statemachine_sweep(struct statemachine *sm, uint64_t *work);
+/* The revision of the last sweep that has finished, and of the last one that is in the store. */
+uint64_t statemachine_swept(const struct statemachine *sm);
+uint64_t statemachine_durable_swept(const struct statemachine *sm);
+
+/* The time stamp of the last COMMAND_BACKUP_VERIFIED; 0: there was none. */
+uint64_t statemachine_last_backup_ms(const struct statemachine *sm);
 
 /* ---- a new cluster from an old state (src/statemachine/revision_jump.c)
  *

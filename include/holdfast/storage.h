@@ -30,6 +30,7 @@ struct store_space {
     uint64_t snapshot_bytes; /* the largest snapshot that could replace this store */
     uint64_t pinned_bytes; /* freed pages that an open reader still pins */
     long pinned_by;        /* pid of the oldest reader; 0: none, ours, or in another container */
+    uint64_t file_bytes;   /* its size on the disk, free pages included */
 };
 
 /* ---- the log: entries, term and vote, and readable meta */
@@ -95,6 +96,7 @@ struct log_store;
 typedef void log_done_fn(void *arg, struct log_job *job /* takes */);
 /* Called for consecutive entries; `record` is valid until read returns.  Return false to stop. */
 typedef bool log_read_fn(void *arg, raft_index index, struct slice record);
+typedef void log_rewritten_fn(void *arg, enum err err);
 
 struct log_store_ops {
     void (*submit)(struct log_store *, struct log_job *job /* takes */);
@@ -106,6 +108,10 @@ struct log_store_ops {
     enum err (*boot)(struct log_store *, struct log_boot *out);
     /* Durable text; `out` has META_TEXT_MAX bytes. ERR_NOT_FOUND if there is no such key. */
     enum err (*meta_get)(struct log_store *, const char *key, char *out);
+    /* Replaces the log's file by a compacted copy, crash-safe, in order with the jobs; `done` is
+     * called through drain.  One at a time.  After ERR_NO_SPACE, ERR_IO or ERR_CORRUPT the old file
+     * stays.  NULL in the in-memory store, which has no files to defragment. */
+    void (*rewrite)(struct log_store *, log_rewritten_fn *done, void *arg);
     void (*stats)(struct log_store *, struct log_stats *out);
     void (*close)(struct log_store *); /* finishes what was submitted, frees the store */
 };
@@ -241,6 +247,8 @@ enum snapshot_job_type {
     SNAPSHOT_ABORT,  /* drops the incoming one */
     SNAPSHOT_SCRUB,  /* verifies the state, slowly.  ERR_CORRUPT: it is damaged; ERR_OVERLOADED:
                       * gave way to another job */
+    SNAPSHOT_REWRITE, /* -> info.  A copy of the state becomes the verified incoming snapshot,
+                       * replacing any other.  Do not flush until it is installed */
 };
 
 struct snapshot_job {
@@ -257,7 +265,10 @@ struct snapshot_job {
     /* BEGIN: if it fits only in place of the state, removes that and ends the process as if the
      * state were damaged, so that the next start repairs it. */
     bool may_discard_state;
-    const struct state_checks *checks; /* COPY, VERIFY: see verifier_init */
+    /* COPY: if space is short, it may be `streamed`: read from the state itself, without a file.
+     * Until it is dropped, that pins all pages that the state frees. */
+    bool may_stream, streamed;
+    const struct state_checks *checks; /* COPY, VERIFY, REWRITE: see verifier_init */
     void *user;                /* the submitter's */
 };
 

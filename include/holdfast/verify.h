@@ -22,6 +22,7 @@ struct verifier {
     /* Called for each page; may pause.  False ends the verification with ERR_SHUTTING_DOWN. */
     bool (*proceed)(void *arg);
     void *arg;
+    struct image *image; /* within src/storage: as in struct page_visitor */
 
     /* What the state records about itself.  Size and checksum: only from verify_snapshot. */
     struct snapshot_info info;

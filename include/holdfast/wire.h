@@ -100,6 +100,7 @@ enum command_type {
     COMMAND_EDIT_AUTH = 13,  /* a struct auth_edit */
     COMMAND_RENEW_LEASE = 14, /* the leader may answer this lease's keepalives in this term */
     COMMAND_LEASE_TIME = 15,  /* advances the lease clock */
+    COMMAND_BACKUP_VERIFIED = 16, /* a client has verified a backup, at the entry's time */
     COMMAND_JUMP = 17,        /* the revision jumps ahead, after `holdfast recover` */
 };
 
@@ -222,6 +223,7 @@ struct blob *command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t
  * revert that writes, or its limit is no higher. */
 struct blob *command_limit_revert(struct slice command, uint64_t bytes);
 struct blob *command_encode_compact(uint64_t revision);
+struct blob *command_encode_backup_verified(void);
 struct blob *command_encode_announce(const struct member_info *member);
 
 /* ---- roles and tokens; their commands are also the rows of the state */

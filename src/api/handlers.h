@@ -42,6 +42,8 @@ void health_livez(struct call *call);
 void health_readyz(struct call *call);
 void health_leader(struct call *call);
 void backup_get(struct call *call);
+void backup_verified_post(struct call *call);
+void defrag_post(struct call *call);
 void watch_get(struct call *call);
 void roles_list(struct call *call);
 void roles_get(struct call *call);

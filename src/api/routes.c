@@ -76,6 +76,10 @@ static const struct route table[] = {
           PARAMS_FORWARDED, members_leader, FOR_CLIENTS, MEMBERS),
     ROUTE(HTTP_GET, "/snapshot", false, "GET /snapshot", CLASS_OTHER, PARAMS_READ, backup_get,
           FOR_CLIENTS, BACKUP),
+    ROUTE(HTTP_POST, "/snapshot/verified", false, "POST /snapshot/verified", CLASS_OTHER,
+          PARAMS_FORWARDED, backup_verified_post, FOR_CLIENTS, BACKUP),
+    ROUTE(HTTP_POST, "/defrag", false, "POST /defrag", CLASS_OTHER,
+          PARAM_TIMEOUT | PARAM_CONSISTENCY, defrag_post, FOR_CLIENTS, OPERATE),
     /* roles and tokens */
     ROUTE(READ_METHODS, "/auth/whoami", false, "GET /auth/whoami", CLASS_OTHER, PARAMS_READ,
           tokens_whoami, FOR_CLIENTS, IDENTITY),

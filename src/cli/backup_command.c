@@ -1,7 +1,8 @@
 /* backup_command.c - holdfast backup: downloads a snapshot from any node into a file.
  *
  * The file appears under its name only when it is complete, verified and flushed.  Its SHA-256 goes
- * into a second file. */
+ * into a second file.  Only then is it reported to the cluster, and are old backups deleted. */
+#include "backup_folder.h"
 #include "interrupt.h"
 #include "session.h"
 
@@ -9,7 +10,9 @@
 #include <holdfast/clock.h>
 #include <holdfast/descriptors.h>
 #include <holdfast/json.h>
+#include <holdfast/node.h>
 #include <holdfast/text.h>
+#include <holdfast/verify.h>
 
 #include <errno.h>
 #include <fcntl.h>
@@ -151,6 +154,31 @@ static int check(const struct target *target)
     return COMMAND_NO_CLUSTER;
 }
 
+/* As `restore` will: every page and row of the file. */
+static int verify(const struct target *target)
+{
+    struct verifier verifier;
+    verifier_init(&verifier, &node_state_checks);
+    enum err err = verify_snapshot(&verifier, target->part);
+    if (err == OK && verifier.info.checksum == target->snapshot.checksum)
+        return COMMAND_OK;
+    fprintf(stderr,
+            "holdfast: the copy from %s is not a valid backup: it %s; see: holdfast doctor\n",
+            target->node, err != OK ? verifier.fault : "has changed on this disk");
+    return COMMAND_NOT_FOUND;
+}
+
+/* The backup is good even if the cluster does not learn of it. */
+static void record(struct session *session)
+{
+    struct holdfast_result *result = holdfast_backup_verified(session->db, &session->call);
+    if (result->error != HOLDFAST_OK)
+        fprintf(stderr,
+                "holdfast: the backup is good, but the cluster has not recorded its time: %s\n",
+                result->message);
+    holdfast_result_free(result);
+}
+
 static void report(const struct target *target, const struct client_flags *flags,
                    const char *sha256)
 {
@@ -214,6 +242,8 @@ static int save(struct session *session, const struct client_flags *flags, struc
     int status = fetch(session, flags, target);
     sums_sha256(target->sums, sha256);
     if (status == COMMAND_OK && target->file != NULL)
+        status = verify(target);
+    if (status == COMMAND_OK && target->file != NULL)
         status = finish_file(target, sha256);
     if (status == COMMAND_OK)
         report(target, flags, sha256);
@@ -224,22 +254,60 @@ static int save(struct session *session, const struct client_flags *flags, struc
               "node's log. If the majority is lost, keep the node's data directory: "
               "`holdfast recover` applies its whole log\n",
               stderr);
+    else if (status == COMMAND_OK && target->file != NULL)
+        record(session);
     if (target->file != NULL)
         close(target->fd);
     sums_free(target->sums);
     return status;
 }
 
-int client_backup(struct session *session, const struct client_flags *flags, int argc, char **argv)
+static int back_up_to_file(struct session *session, const struct client_flags *flags,
+                           const char *file)
 {
-    (void)argc;
     struct target target = { .fd = -1, .show = isatty(STDERR_FILENO) && !flags->json };
     unfinished = target.part;
     interrupt_catch(on_interrupt);
-    int status = open_target(&target, argv[0], flags->force);
+    int status = open_target(&target, file, flags->force);
     if (status == COMMAND_OK)
         status = save(session, flags, &target);
     interrupt_restore();
     unfinished = NULL;
     return status;
+}
+
+static int back_up_to_folder(struct session *session, const struct client_flags *flags,
+                             const char *path)
+{
+    struct backup_folder folder;
+    unsigned removed = 0;
+    int code = backup_folder_open(&folder, path), status = COMMAND_NOT_FOUND;
+    if (code == EWOULDBLOCK)
+        fprintf(stderr, "holdfast: another backup is writing to %s; try again later\n", path);
+    else if (code != 0)
+        refuse_file("use the directory", path, code);
+    else
+        status = back_up_to_file(session, flags, folder.file);
+    if (status == COMMAND_OK &&
+        (code = backup_folder_prune(&folder, flags->backups_kept, &removed)) != 0)
+        status = refuse_file("delete an old backup in", path, code);
+    if (removed > 0 && !flags->json)
+        printf("deleted %u old backup%s\n", removed, removed > 1 ? "s" : "");
+    backup_folder_close(&folder);
+    return status;
+}
+
+int client_backup(struct session *session, const struct client_flags *flags, int argc, char **argv)
+{
+    struct stat found;
+    (void)argc;
+    if (flags->backups_kept > 0 && strcmp(argv[0], "-") == 0)
+        return usage_error("--keep needs a directory, not standard output");
+    if (flags->backups_kept > 0)
+        return back_up_to_folder(session, flags, argv[0]);
+    if (stat(argv[0], &found) == 0 && S_ISDIR(found.st_mode))
+        return usage_error("%s is a directory: name a file, or say how many backups to keep in it "
+                           "with --keep=N",
+                           argv[0]);
+    return back_up_to_file(session, flags, argv[0]);
 }

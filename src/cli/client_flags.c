@@ -78,6 +78,8 @@ const struct flag client_flags[] = {
       .groups = FLAG_EXPORT },
     { "partial", NULL, "accept a file without the last line, such as one written by hand",
       flag_true, AT(partial), .groups = FLAG_IMPORT },
+    { "keep", "N", "write into a directory; then delete all but its newest N backups", flag_count,
+      AT(backups_kept), .min = 1, .max = 1000 * 1000, .groups = FLAG_REPLACE },
     { "learner", NULL, "add: the member stays a learner, without a vote", flag_true, AT(learner),
       .groups = FLAG_MEMBER },
     { "role", "ROLE", "create: the token's roles, separated by commas", flag_text, AT(role),

@@ -68,7 +68,8 @@ const struct client_command client_commands[] = {
       FLAG_COMMON | FLAG_CONNECTION | FLAG_TOKEN, 0, 2, .run = client_token },
     { "whoami", "", "print your identity and permissions", FLAG_COMMON | FLAG_CONNECTION, 0, 0,
       .run = client_whoami },
-    { "backup", "FILE", "write a consistent copy of all data to a file, or to standard output (-)",
+    { "backup", "FILE | DIRECTORY --keep=N",
+      "write a verified copy of all data to a file, or to standard output (-)",
       FLAG_COMMON | FLAG_CONNECTION | FLAG_READ | FLAG_REPLACE, 1, 1, .run = client_backup },
     { "export", "", "write keys and values to standard output, as lines of JSON",
       FLAG_COMMON | FLAG_CONNECTION | FLAG_READ | FLAG_PREFIX | FLAG_PERCENT | FLAG_AT |
@@ -76,6 +77,8 @@ const struct client_command client_commands[] = {
       0, 0, .run = client_export },
     { "import", "FILE", "verify an export, then write its keys; - reads standard input",
       FLAG_COMMON | FLAG_CONNECTION | FLAG_IMPORT, 1, 1, .run = client_import },
+    { "defrag", "", "return free space to the file system, one node at a time",
+      FLAG_COMMON | FLAG_CONNECTION, 0, 0, .run = client_defrag },
     { "bench", "", "measure the throughput and latency of the cluster",
       FLAG_COMMON | FLAG_CONNECTION | FLAG_PERCENT | FLAG_BENCH, 0, 0, .run = client_bench },
     { "shell", "", "start an interactive session", FLAG_COMMON | FLAG_CONNECTION | FLAG_PERCENT, 0,

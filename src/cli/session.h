@@ -57,6 +57,7 @@ struct client_flags {
     uint64_t lock_ttl_ms;
     struct lock_wait wait;
     const char *value; /* of a lock */
+    uint64_t backups_kept; /* 0: the backup goes to a file, not to a directory */
     struct bench_plan bench;
 };
 
@@ -71,7 +72,7 @@ enum client_flag {
     FLAG_RANGE = 1 << 7, /* --start, --end, --limit, --keys-only, --count, --reverse */
     FLAG_FILE = 1 << 8,
     FLAG_MEMBER = 1 << 9,   /* --force, --learner */
-    FLAG_REPLACE = 1 << 10, /* --force */
+    FLAG_REPLACE = 1 << 10, /* --force, --keep */
     FLAG_BENCH = 1 << 11,   /* those of bench */
     FLAG_TOKEN = 1 << 12,   /* --role, --ttl, --certificate */
     FLAG_LOCK = 1 << 13,    /* --ttl, --wait, --value */
@@ -152,6 +153,7 @@ int client_lock(struct session *session, const struct client_flags *flags, int a
 int client_backup(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_export(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_import(struct session *session, const struct client_flags *flags, int argc, char **argv);
+int client_defrag(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_bench(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_shell(struct session *session, const struct client_flags *flags, int argc, char **argv);
 

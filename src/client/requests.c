@@ -601,6 +601,26 @@ struct holdfast_result *holdfast_get_snapshot(struct holdfast *db, const struct 
     return finish(db, &request, &target, NULL, &c, RESPONSE_DOCUMENT);
 }
 
+struct holdfast_result *holdfast_backup_verified(struct holdfast *db,
+                                                 const struct holdfast_call *call)
+{
+    return holdfast_request(db, "POST", "/snapshot/verified", holdfast_bytes(NULL, 0), call);
+}
+
+struct holdfast_result *holdfast_defrag(struct holdfast *db, const struct holdfast_call *call)
+{
+    enum { DEFRAG_TIMEOUT_MS = 3600 * 1000 };
+    struct holdfast_call c = read_call(call);
+    struct buffer target = { 0 };
+    struct request request = { .method = "POST", .has_body = true, .any_node = true };
+    if (c.node == NULL)
+        return result_failure(HOLDFAST_BAD_ARGUMENT, "the call must name the node to defragment");
+    if (c.timeout_ms == 0)
+        c.timeout_ms = DEFRAG_TIMEOUT_MS;
+    buffer_text(&target, c.consistency == HOLDFAST_STALE ? "/defrag?consistency=stale" : "/defrag");
+    return finish(db, &request, &target, NULL, &c, RESPONSE_DOCUMENT);
+}
+
 const char *holdfast_library_version(void)
 {
     return PACKAGE_VERSION;

@@ -172,6 +172,9 @@ static void dispatch(struct node *node, struct op *op)
     case OP_BACKUP_CLOSE:
         sender_submit_backup(node, op);
         break;
+    case OP_DEFRAG:
+        defrag_submit(node, op);
+        break;
     }
 }
 
@@ -244,6 +247,7 @@ static void start_modules(struct node *node, const struct log_boot *log)
     latency_start(node);
     sender_start(node);
     fetch_start(node);
+    defrag_start(node);
     compact_start(node, log->base);
     apply_start(node);
     digest_start(node);
@@ -563,6 +567,7 @@ void node_run(struct node *node)
         node->state->ops->install(node->state, on_installed, node);
     fetch_run(node);
     sender_run(node);
+    defrag_run(node, now_ms);
     scrub_run(node, now_ms);
     repair_run(node);
     find_leader(node, now_ms);
@@ -616,6 +621,7 @@ static void log_done(void *arg, struct log_job *job)
     promise_saved(node, job);
     receipt_saved(node, job);
     repair_saved(node, job);
+    defrag_saved(node, job);
     if (removed != NULL)
         shut_down(node->host.arg, removed);
     log_job_free(job);
@@ -632,6 +638,8 @@ static void snapshot_done(void *arg, struct snapshot_job *job)
         sender_job_done(arg, job);
     else if (job->type == SNAPSHOT_SCRUB)
         scrub_done(arg, job);
+    else if (job->type == SNAPSHOT_REWRITE)
+        defrag_job_done(arg, job);
     else
         fetch_done(arg, job);
 }
@@ -674,6 +682,7 @@ void node_free(struct node *node)
     node->stopping = true;
     end_requests(node, UINT64_MAX);
     watches_fini(node);
+    defrag_fini(node);
     sender_fini(node);
     fetch_fini(node);
     log_writer_stop(node);
@@ -681,6 +690,7 @@ void node_free(struct node *node)
     statemachine_free(node->sm);
     free(node->repair);
     free(node->scrub);
+    free(node->defrag);
     void *rest[] = { node->peers,   node->raft,       node->core,     node->outbox,  node->space,
                      node->probes,  node->compaction, node->applying, node->digests, node->writes,
                      node->reads,   node->leases,     node->stamp,    node->promise, node->receipts,

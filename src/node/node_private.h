@@ -7,7 +7,7 @@
  *   inbox.c       dispatches frames from peers
  *   requests/     client requests: authorization, writes, reads, leases, watches
  *   membership/   configurations, learner promotion, peer identity
- *   snapshot/     sends and fetches snapshots; backups
+ *   snapshot/     sends and fetches snapshots; backups; defragmentation
  *   health/       full disks, diverged data, degraded nodes, measured latencies, scrubs, repairs
  *   replication/  steps the Raft core; writes, applies and compacts the log
  *   peers.c       the table of other nodes
@@ -66,9 +66,14 @@ struct node {
     bool stopping;         /* no new requests; pending ones may finish */
     bool removed;          /* from the cluster; also no new requests */
     bool installing;       /* a snapshot: nothing is applied or flushed meanwhile */
+    bool rewriting;        /* the state, to defragment it: no flush or fetch begins meanwhile */
     bool stateless;        /* the state is damaged, and `sm` is empty; implies `installing` */
     bool lost;             /* it has lost acknowledged writes, and will stop */
     uint64_t next_request; /* next request id; unique within this process */
+
+    /* A backup or a defragmentation waits until the state store has these (node_demand_flush). */
+    raft_index demanded_index;
+    uint64_t demanded_sweep;
 
     struct peer *peers;      /* the others */
     uint32_t n_peers;
@@ -99,6 +104,7 @@ struct node {
     struct scrub *scrub;
     struct snapshot_sender *sender;
     struct fetch *fetch;
+    struct defrag *defrag;
     struct writes *writes;
     struct reads *reads;
     struct watches *watches;
@@ -151,6 +157,22 @@ static inline uint64_t node_retry_ms(const struct node *node)
 static inline void node_wake(const struct node *node)
 {
     node->host.wake(node->host.arg);
+}
+
+/* The state store has the entries up to `index`, and no version that a compaction at `revision` has
+ * made unreadable. */
+static inline bool node_has_flushed(const struct node *node, raft_index index, uint64_t revision)
+{
+    return statemachine_durable(node->sm) >= index &&
+           statemachine_durable_swept(node->sm) >= revision;
+}
+
+/* Makes that true as soon as possible.  Reads from before `revision` cannot hold the sweep back. */
+static inline void node_demand_flush(struct node *node, raft_index index, uint64_t revision)
+{
+    node->demanded_index = max_u64(node->demanded_index, index);
+    node->demanded_sweep = max_u64(node->demanded_sweep, revision);
+    node_wake(node);
 }
 
 /* A crash loses the applied state that was not flushed, and even entries that were applied before

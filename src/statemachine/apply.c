@@ -67,6 +67,9 @@ static enum err dispatch(struct statemachine *sm, const struct record *entry,
     case COMMAND_JUMP:
         jump_apply(sm, command->revision, entry->time_ms);
         return OK;
+    case COMMAND_BACKUP_VERIFIED:
+        sm->last_backup_ms = entry->time_ms;
+        return OK;
     case COMMAND_ANNOUNCE:
         result->err = configuration_move(sm, command->member.id, command->member.raft_addr);
         if (result->err == OK)

@@ -14,7 +14,7 @@
 
 #include <stdlib.h>
 
-enum { TICK_MS = 1000, EXPIRED_PER_ENTRY = 64 };
+enum { TICK_MS = 1000, EXPIRED_PER_ENTRY = 64, EXPIRED_PER_COMPACTION = 8192 };
 
 struct saved_result {
     RB_ENTRY(saved_result) by_key, by_end;
@@ -214,6 +214,13 @@ static void remember(struct statemachine *sm, const struct command_result *resul
     store(sm, new);
 }
 
+/* A result may hold a value that a compaction is meant to forget. */
+static int expired_limit(const struct record *entry)
+{
+    bool compacts = entry->kind == RAFT_DATA && command_has_type(entry->payload, COMMAND_COMPACT);
+    return compacts ? EXPIRED_PER_COMPACTION : EXPIRED_PER_ENTRY;
+}
+
 void idempotency_applied(struct statemachine *sm, const struct record *entry,
                          const struct command_result *result)
 {
@@ -232,7 +239,7 @@ void idempotency_applied(struct statemachine *sm, const struct record *entry,
             (saved_result = find(all, sm->idempotency_owner, key)) != NULL)
             drop(sm, saved_result);
     sm->idempotency = (struct idempotency){ 0 };
-    for (int i = 0; i < EXPIRED_PER_ENTRY; i++) {
+    for (int left = expired_limit(entry); left > 0; left--) {
         saved_result = RB_MIN(answer_ends, &all->by_end);
         if (saved_result == NULL || saved_result->end_ms >= now_ms)
             break;

@@ -26,6 +26,7 @@ static const char *const divergence_names[] = { [DIVERGENCE_UNDECIDED] = "undeci
  * something else, and three more rows say what. */
 static const char KEYS_ROW[] = "keys", DIGEST_ROW[] = "digest";
 static const char CHANGES_ROW[] = "unfinished_changes";
+static const char BACKUP_ROW[] = "last_backup_ms"; /* absent before the first */
 
 static void list_numbers(struct statemachine *sm, struct meta_number out[META_NUMBERS])
 {
@@ -99,6 +100,12 @@ static enum err load_divergence(struct statemachine *sm)
     return ERR_CORRUPT;
 }
 
+static enum err load_last_backup(struct statemachine *sm)
+{
+    enum err err = get_number(sm, BACKUP_ROW, &sm->last_backup_ms);
+    return err == ERR_NOT_FOUND ? OK : err;
+}
+
 /* All rows are there, or none in a store that has never seen a batch. */
 static enum err load_meta(struct statemachine *sm)
 {
@@ -122,6 +129,7 @@ static enum err load_meta(struct statemachine *sm)
     if (err == OK)
         err = load_unfinished(sm);
     sm->durable = sm->applied;
+    sm->durable_swept = mvcc->swept;
     mvcc->last_delete = mvcc_end(mvcc);
     mvcc->sweep_at = (struct kv_position){ mvcc->swept, 0 };
     return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
@@ -170,6 +178,8 @@ static void put_meta(struct statemachine *sm)
     for (unsigned i = 0; i < META_NUMBERS; i++)
         put_number(sm, rows[i].name, *rows[i].number, false);
     put_number(sm, DIGEST_ROW, statemachine_digest(sm), true);
+    if (sm->last_backup_ms != 0)
+        put_number(sm, BACKUP_ROW, sm->last_backup_ms, false);
     put_unfinished(sm);
     identities_save_clock(sm);
     if (sm->divergence_unsaved)
@@ -183,6 +193,7 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
     enum err (*const loaders[])(struct statemachine *) = {
         load_meta,   load_divergence,  members_load,       identities_load,
         leases_load, idempotency_load, configuration_load, jump_load,
+        load_last_backup,
     };
     struct statemachine *sm = memory_new(sizeof *sm);
     enum err err = OK;
@@ -273,6 +284,22 @@ raft_index statemachine_durable(const struct statemachine *sm)
     return sm->durable;
 }
 
+uint64_t statemachine_swept(const struct statemachine *sm)
+{
+    return sm->mvcc.swept;
+}
+
+/* A sweep that finds nothing to delete leaves nothing to flush. */
+uint64_t statemachine_durable_swept(const struct statemachine *sm)
+{
+    return sm->mvcc.tables.open.n == 0 && !sm->sealed_out ? sm->mvcc.swept : sm->durable_swept;
+}
+
+uint64_t statemachine_last_backup_ms(const struct statemachine *sm)
+{
+    return sm->last_backup_ms;
+}
+
 bool statemachine_unsaved(const struct statemachine *sm)
 {
     return !sm->failed && (sm->applied != sm->durable || sm->mvcc.tables.open.n > 0 ||
@@ -320,6 +347,7 @@ struct state_job *statemachine_seal(struct statemachine *sm, raft_index *applied
     tables->sealed = tables->open;
     tables->open = (struct write_buffer){ 0 };
     sm->sealed_applied = sm->applied;
+    sm->sealed_swept = sm->mvcc.swept;
     sm->sealed_out = true;
     sm->job.n = tables->sealed.n;
     sm->job.changes = memory_grow(NULL, sm->job.n, sizeof *sm->job.changes);
@@ -336,5 +364,6 @@ void statemachine_flushed(struct statemachine *sm, struct state_job *job)
     sm->job.changes = NULL;
     sm->job.n = 0;
     sm->durable = sm->sealed_applied;
+    sm->durable_swept = sm->sealed_swept;
     sm->sealed_out = false;
 }

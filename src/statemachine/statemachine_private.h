@@ -38,11 +38,13 @@ struct statemachine {
     raft_id removed[REMOVED_MAX]; /* the latest last */
     bool awaits_jump;
     uint64_t jump_min_revision;   /* for that jump */
+    uint64_t last_backup_ms;
 
     /* local to this node: no result may depend on it */
     bool sealed_out;           /* the sealed buffer's batch is in flight */
     raft_index sealed_applied; /* that it carries */
     raft_index durable;
+    uint64_t sealed_swept, durable_swept; /* mvcc.swept in that batch, and in the store */
     struct state_job job;
     enum state_divergence divergence;
     raft_index divergence_index; /* at which it arose */

@@ -47,6 +47,8 @@ static struct blob *encode_auth(const struct command *command)
         return command_encode_delete_token(command->subject);
     case COMMAND_COMPACT:
         return command_encode_compact(command->revision);
+    case COMMAND_BACKUP_VERIFIED:
+        return command_encode_backup_verified();
     case COMMAND_SET_LEASE:
         return command_encode_lease(&command->lease);
     case COMMAND_JUMP:

@@ -24,7 +24,7 @@ build() {
 check_packages() {
     lintian --fail-on error,warning "$folder"/*.changes || fail "lintian complains"
     local unit
-    for unit in "$top"/debian/holdfast.service "$top/debian/holdfast@.service"; do
+    for unit in "$top"/debian/holdfast.service "$top/debian/holdfast@.service" "$top"/debian/*-backup.service; do
         systemd-analyze security --offline=true --threshold=20 "$unit" >"$folder/security.log" ||
             fail "$(tail -n 1 "$folder/security.log")"
     done
@@ -125,6 +125,10 @@ pid=$(systemctl show -P MainPID holdfast)
 grep 'Seccomp:.2' "/proc/$pid/status"
 [ "$(stat -c %U "/proc/$pid")" = holdfast ]
 systemctl reload holdfast
+[ "$(systemctl is-enabled holdfast-backup.timer)" = disabled ]
+systemctl enable --now holdfast-backup.timer
+systemctl start holdfast-backup
+(cd /var/lib/holdfast-backup && sha256sum -c holdfast-*.sha256)
 printf 'id = b\nhttp-addr = localhost:8002\nraft-addr = localhost:9002\n' >/etc/holdfast/b.conf
 echo 'join = localhost:9001' >>/etc/holdfast/b.conf
 timeout 120 systemctl start holdfast@b

@@ -218,23 +218,58 @@ static void on_installed(void *arg)
     h->n_installed++;
 }
 
-void snapshot_install(struct harness *h, const struct snapshot_info *info, raft_ticket ticket)
+static struct log_job *job_install(const struct snapshot_info *info)
 {
     char text[META_TEXT_MAX];
-    uint32_t installed = h->n_installed, n_done = h->n_done;
-    uint64_t deadline = clock_monotonic_ms() + DEADLINE_MS;
     snprintf(text, sizeof text, "%llu %llu", (unsigned long long)info->index,
              (unsigned long long)info->term);
-    struct log_job *job = job_meta("install", text);
-    job->ticket = ticket;
-    job->base = info->index;
-    job->base_term = info->term;
-    job->first = info->index + 1;
+    return job_meta("install", text);
+}
+
+static void install_after(struct harness *h, struct log_job *job)
+{
+    uint32_t installed = h->n_installed, n_done = h->n_done;
+    uint64_t deadline = clock_monotonic_ms() + DEADLINE_MS;
     submit(h, job);
     wait_log(h, n_done + 1);
     h->state->ops->install(h->state, on_installed, h);
     while (h->state->ops->drain(h->state, on_state_done, h), h->n_installed == installed)
         ck_assert_msg(sleep_until_woken(h, deadline), "the installation did not come back");
+}
+
+void snapshot_install(struct harness *h, const struct snapshot_info *info, raft_ticket ticket)
+{
+    struct log_job *job = job_install(info);
+    job->ticket = ticket;
+    job->base = info->index;
+    job->base_term = info->term;
+    job->first = info->index + 1;
+    install_after(h, job);
+}
+
+enum err rewrite_state(struct harness *h)
+{
+    struct snapshot_job job = { .type = SNAPSHOT_REWRITE };
+    if (snapshot_do(h, &job) == OK)
+        install_after(h, job_install(&job.info));
+    return job.err;
+}
+
+static void on_rewritten(void *arg, enum err err)
+{
+    *(int *)arg = (int)err;
+}
+
+enum err rewrite_log(struct harness *h, struct log_job *next)
+{
+    int err = -1;
+    uint64_t deadline = clock_monotonic_ms() + DEADLINE_MS;
+    h->log->ops->rewrite(h->log, on_rewritten, &err);
+    if (next != NULL)
+        submit(h, next);
+    while (h->log->ops->drain(h->log, on_log_done, h), err < 0)
+        ck_assert_msg(sleep_until_woken(h, deadline), "the rewrite did not come back");
+    return (enum err)err;
 }
 
 /* ---- jobs */

@@ -74,6 +74,11 @@ enum err snapshot_verify(struct harness *h);
 /* The log job with base, row `install` and `first`, then state_store_ops.install. */
 void snapshot_install(struct harness *h, const struct snapshot_info *info, raft_ticket ticket);
 
+/* LMDB: both halves of a defragmentation, as the node runs them.  `next`, unless NULL, is submitted
+ * while the log is being rewritten. */
+enum err rewrite_log(struct harness *h, struct log_job *next);
+enum err rewrite_state(struct harness *h);
+
 void expect_slice(struct slice bytes, const char *text);
 
 /* A directory of its own for each call; removed with all it holds by remove_tree. */

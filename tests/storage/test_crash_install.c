@@ -1,6 +1,6 @@
 /* test_crash_install.c - kills a process at each step of compacting its log, taking a snapshot, and
  * receiving and installing another.  The result must be the old state or the new one, with the
- * matching log and everything that was acknowledged. */
+ * matching log and everything that was acknowledged.  The same for a defragmentation. */
 #include "crash.h"
 #include "harness.h"
 
@@ -283,6 +283,87 @@ START_TEST(a_killed_snapshot_install_leaves_the_old_or_the_new_state)
 }
 END_TEST
 
+/* ---- defragmentation */
+
+enum { ENTRY_ADDED = 1, STATE_REWRITTEN, STATE_CHANGED };
+
+static void run_defrag(void *arg)
+{
+    struct harness h;
+    open_at(&h, arg);
+    crash_require(rewrite_log(&h, job_entries(1, ENTRIES + 1, 1, 2, 600)) == OK, "the log's copy");
+    wait_log(&h, 1);
+    atomic_store(&crash_shared->phase, ENTRY_ADDED);
+    expect_log(&h, TRIMMED + 1, "2*18");
+    crash_require(rewrite_state(&h) == OK, "the state's copy");
+    atomic_store(&crash_shared->phase, STATE_REWRITTEN);
+    put_state(&h, OLD + 1);
+    atomic_store(&crash_shared->phase, STATE_CHANGED);
+    harness_close(&h);
+}
+
+static void prepare_defrag(const char *dir)
+{
+    struct harness h;
+    open_at(&h, dir);
+    struct log_job *entries = job_entries(1, 1, ENTRIES, 2, 600);
+    job_vote(entries, 2, 7);
+    submit(&h, entries);
+    put_state(&h, OLD - 1);
+    put_state(&h, OLD);
+    submit(&h, job_base(2, TRIMMED, 2));
+    wait_log(&h, 2);
+    harness_close(&h);
+    close(h.wake_fd);
+}
+
+static void verify_defrag(const char *dir, unsigned phase)
+{
+    static const char *const leftovers[] = { "log/copy.mdb", "snapshot.incoming", "state.old" };
+    struct harness h;
+    struct log_boot boot;
+    char path[128];
+    open_at(&h, dir);
+    EXPECT(h.log->ops->boot(h.log, &boot) == OK);
+    free(boot.runs);
+    EXPECT(boot.term == 2 && boot.vote == 7 && boot.base == TRIMMED);
+    EXPECT(boot.last == ENTRIES + 1 || (boot.last == ENTRIES && phase < ENTRY_ADDED));
+    expect_log(&h, TRIMMED + 1, boot.last == ENTRIES ? "2*17" : "2*18");
+    unsigned applied = applied_in(&h);
+    EXPECT(applied == OLD ? phase < STATE_CHANGED : applied == OLD + 1 && phase >= STATE_REWRITTEN);
+    for (size_t i = 0; i < sizeof leftovers / sizeof *leftovers; i++) {
+        snprintf(path, sizeof path, "%s/%s", dir, leftovers[i]);
+        EXPECT(access(path, F_OK) != 0);
+    }
+    if (died->die_at % 8 == 0)
+        EXPECT(rewrite_log(&h, NULL) == OK && rewrite_state(&h) == OK && applied_in(&h) == applied);
+    harness_close(&h);
+    close(h.wake_fd);
+}
+
+START_TEST(a_killed_defragmentation_loses_nothing_and_leaves_no_copy)
+{
+    unsigned step = 0;
+    for (bool survived = false; !survived;) {
+        char dir[64];
+        make_temporary(dir);
+        prepare_defrag(dir);
+        struct crash_shared *shared = crash_shared_new();
+        shared->seed = shared->die_at = ++step;
+        shared->power_loss = true;
+        survived = crash_wait(crash_start(shared, run_defrag, dir), shared);
+        if (!survived)
+            count_crash_site(shared->where);
+        died = shared;
+        verify_defrag(dir, atomic_load(&shared->phase));
+        crash_shared_free(shared);
+        remove_tree(dir);
+    }
+    ck_assert_uint_gt(step, 100); /* else the steps are not reached */
+    print_crash_sites(step);
+}
+END_TEST
+
 /* ---- a disk that is full */
 
 static void run_full(void *arg)
@@ -293,7 +374,20 @@ static void run_full(void *arg)
     crash_shared->fail_write = ENOSPC;
     struct snapshot_job copy = { .type = SNAPSHOT_COPY };
     crash_require(snapshot_do(&h, &copy) == ERR_NO_SPACE, "a copy without space");
+    crash_require(rewrite_log(&h, NULL) == ERR_NO_SPACE, "a copy of the log without space");
+    crash_require(rewrite_state(&h) == ERR_NO_SPACE, "a copy of the state without space");
+    struct snapshot_job backup = { .type = SNAPSHOT_COPY, .may_stream = true };
+    crash_require(snapshot_do(&h, &backup) == OK && backup.streamed, "a backup without space");
     crash_shared->fail_write = 0;
+    put_state(&h, OLD - 2); /* these would reuse its pages */
+    put_state(&h, OLD - 1);
+    put_state(&h, OLD);
+    struct snapshot_job read = { .type = SNAPSHOT_READ, .file = backup.file,
+                                 .size = SNAPSHOT_CHUNK_MAX };
+    crash_require(snapshot_do(&h, &read) == OK &&
+                      checksum(0, blob_slice(read.bytes)) == backup.info.checksum,
+                  "the backup as it was announced");
+    blob_unref(read.bytes);
     crash_require(snapshot_do(&h, &copy) == OK, "a copy once there is space");
     struct snapshot_job begin = { .type = SNAPSHOT_BEGIN, .info = info };
     crash_require(snapshot_do(&h, &begin) == OK, "the beginning");
@@ -337,6 +431,7 @@ int main(void)
     tcase_set_timeout(tcase, 600);
     tcase_add_test(tcase, a_full_disk_fails_snapshot_jobs_without_ending_the_process);
     tcase_add_loop_test(tcase, a_killed_snapshot_install_leaves_the_old_or_the_new_state, 0, 2);
+    tcase_add_test(tcase, a_killed_defragmentation_loses_nothing_and_leaves_no_copy);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

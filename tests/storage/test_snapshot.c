@@ -495,6 +495,41 @@ START_TEST(another_clusters_snapshot_is_refused)
 }
 END_TEST
 
+/* Deleted rows stay in the gaps of their pages.  And LMDB gives the pages that a transaction has
+ * emptied to its next large values, without clearing what lies behind those. */
+START_TEST(a_snapshot_has_no_trace_of_deleted_rows)
+{
+    enum { ROWS = 1000, LARGE = 50 };
+    static const char secret[] = "a secret that is long enough to fill some pages", large[2100];
+    static struct state_change changes[ROWS + LARGE];
+    static char names[ROWS][16];
+    setup(KIND_LMDB);
+    fill(&a, 9, 3, 10);
+    for (unsigned i = 0; i < ROWS; i++) {
+        snprintf(names[i], sizeof names[i], "row%04u", i);
+        changes[i] = set_text(TABLE_DELETED, names[i], i % 100 != 0 ? secret : "stays");
+    }
+    flush(&a, changes, ROWS);
+    for (unsigned i = 0; i < ROWS; i++)
+        if (i % 100 != 0)
+            changes[i] = unset_text(TABLE_DELETED, names[i]);
+    for (unsigned i = 0; i < LARGE; i++)
+        changes[ROWS + i] = (struct state_change) { TABLE_REVISIONS, slice_text(names[i]),
+                                                    slice_of(large, sizeof large) };
+    flush(&a, changes, ROWS + LARGE);
+    struct snapshot_job copy = { .type = SNAPSHOT_COPY };
+    ck_assert_int_eq(snapshot_do(&a, &copy), OK);
+    struct snapshot_job read = { .type = SNAPSHOT_READ, .file = copy.file,
+                                 .size = SNAPSHOT_CHUNK_MAX };
+    ck_assert_int_eq(snapshot_do(&a, &read), OK);
+    ck_assert_uint_eq(read.bytes->size, copy.info.size);
+    ck_assert_ptr_nonnull(memmem(read.bytes->data, read.bytes->size, "stays", 5));
+    ck_assert_ptr_null(memmem(read.bytes->data, read.bytes->size, "secret", 6));
+    blob_unref(read.bytes);
+    teardown();
+}
+END_TEST
+
 int main(void)
 {
     if (access("/dev/shm", W_OK) == 0)
@@ -513,6 +548,7 @@ int main(void)
     tcase_add_loop_test(tcase, snapshot_chunks_must_be_contiguous, 0, KINDS);
     tcase_add_loop_test(tcase, corrupt_bytes_are_refused, 0, KINDS);
     tcase_add_loop_test(tcase, a_value_corrupted_on_the_sender_is_refused, 0, KINDS);
+    tcase_add_test(tcase, a_snapshot_has_no_trace_of_deleted_rows);
     tcase_add_test(tcase, forged_pages_are_refused);
     tcase_add_test(tcase, the_state_machine_checks_can_refuse_a_snapshot);
     tcase_add_loop_test(tcase, a_count_or_state_digest_that_does_not_match_is_refused, 0, KINDS);

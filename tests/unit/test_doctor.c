@@ -389,6 +389,32 @@ START_TEST(json_findings_preserve_every_byte)
 }
 END_TEST
 
+START_TEST(a_defragmentation_is_suggested_for_64_mib_and_half_of_the_files)
+{
+    static const uint64_t mib[3][2] = { { 70, 63 }, { 128, 64 }, { 1000, 499 } };
+    for (unsigned i = 0; i < 3; i++) {
+        cluster.nodes[i].file_bytes = mib[i][0] << 20;
+        cluster.nodes[i].unused_bytes = mib[i][1] << 20;
+    }
+    expect(0, 1, "n2: 64.0 MiB of the 128.0 MiB in its files are unused; unless the data will grow "
+                 "again: holdfast defrag\n");
+}
+END_TEST
+
+/* The node that knows of the latest backup counts. */
+START_TEST(a_backup_is_too_old_after_two_days)
+{
+    const uint64_t day_ms = 24 * 3600 * 1000;
+    for (unsigned i = 0; i < 3; i++) {
+        cluster.nodes[i].time_ms = 12 * day_ms - (_i == 0);
+        cluster.nodes[i].last_backup_ms = i == 0 ? UINT64_MAX : i == 1 ? 10 * day_ms : day_ms;
+    }
+    expect(0, (unsigned)_i,
+           _i == 0 ? "ok       backup: the last one was verified at 1970-01-11T00:00:00.000Z"
+                   : "warning  backup: the last one was verified 2 days ago");
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("doctor");
@@ -421,6 +447,8 @@ int main(void)
     tcase_add_test(tcase, lagging_and_stuck_members_are_reported);
     tcase_add_test(tcase, an_unreachable_learner_is_only_a_warning);
     tcase_add_test(tcase, mixed_versions_and_a_single_voter_are_warnings);
+    tcase_add_test(tcase, a_defragmentation_is_suggested_for_64_mib_and_half_of_the_files);
+    tcase_add_loop_test(tcase, a_backup_is_too_old_after_two_days, 0, 2);
     tcase_add_test(tcase, status_and_info_responses_are_parsed);
     tcase_add_test(tcase, json_findings_preserve_every_byte);
     suite_add_tcase(suite, tcase);

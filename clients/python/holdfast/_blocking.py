@@ -136,6 +136,8 @@ class Client(BaseClient):
     compact = _blocking(AsyncClient.compact)
     batch = _blocking(AsyncClient.batch)
     txn = _blocking(AsyncClient.txn)
+    defrag = _blocking(AsyncClient.defrag)
+    backup_verified = _blocking(AsyncClient.backup_verified)
     request = _blocking(AsyncClient.request)
     watch = _wrapped(AsyncClient.watch, Watch)
     lease = _wrapped(AsyncClient.lease, Lease)

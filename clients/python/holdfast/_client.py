@@ -190,6 +190,17 @@ class AsyncClient(BaseClient):
         body = {"if": [*when], "then": [*then], "else": [*otherwise]}
         return await self._run("/txn", body, body["then"] + body["else"], idempotency_key)
 
+    async def defrag(self, *, wait: float = 3600.0) -> Any:
+        """Shrinks the files of one node; returns its `name`, `bytes_before` and `bytes_after`.
+
+        To choose the node, make it the only endpoint of a client with `follow_leader=False`.
+        """
+        return await self._caller.call(Request("POST", "/defrag", wait=wait, no_retry=True))
+
+    async def backup_verified(self) -> None:
+        """Reports that a backup was verified and stored. The cluster records the time."""
+        await self._caller.call(Request("POST", "/snapshot/verified"))
+
     async def request(self, /, method: str, path: str, body: Json | None = None,
                       **query: Data | int) -> Any:
         """Any other request; returns its JSON. A write with an unknown outcome is not repeated."""

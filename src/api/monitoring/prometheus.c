@@ -84,7 +84,7 @@ static void put_table(FILE *out, const struct collected *collected)
         if (metric->unit == UNIT_ONE)
             fprintf(out, "holdfast_%s %" PRIu64 "\n", metric->metric, number);
         else
-            fprintf(out, "holdfast_%s %.9g\n", metric->metric,
+            fprintf(out, "holdfast_%s %.13g\n", metric->metric,
                     (double)number * scale_of(metric->unit));
     }
 }

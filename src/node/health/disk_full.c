@@ -50,7 +50,7 @@ struct space {
     struct space_sample sample;
 };
 
-/* Counts pages in use, not the file size, which never shrinks; so deletes free up quota. */
+/* Counts pages in use, not the file size; so deletes free up quota. */
 static void check_quota(struct node *node, uint64_t used)
 {
     uint64_t quota = node->config.quota;
@@ -221,6 +221,8 @@ static void check(struct node *node)
         .free_bytes = free_bytes,
         .spare_bytes = min_u64(free_bytes, subtract_or_zero(quota, state.used_bytes + need)),
         .state_used_bytes = state.used_bytes,
+        .state_pinned_bytes = state.space.pinned_bytes,
+        .file_bytes = log.space.file_bytes + state.space.file_bytes,
         .snapshot_bytes = state.space.snapshot_bytes,
         .last = raft_last_index(node->raft),
         .changes = space->sample.changes + changed,
@@ -321,6 +323,12 @@ const struct space_sample *space_last_sample(const struct node *node)
     return &node->space->sample;
 }
 
+const struct space_sample *space_sample_now(struct node *node)
+{
+    check(node);
+    return &node->space->sample;
+}
+
 uint64_t space_least_free(struct node *node)
 {
     struct raft_progress members[RAFT_MEMBERS_MAX];
@@ -371,6 +379,10 @@ bool space_wants_flush(const struct node *node)
 
 void space_status(const struct node *node, struct node_status *out)
 {
+    const struct space_sample *sample = &node->space->sample;
+    out->file_bytes = sample->file_bytes;
+    out->unused_bytes =
+        subtract_or_zero(sample->file_bytes, sample->log_used_bytes + sample->state_used_bytes);
     out->no_space = node->space->alarm || node->space->at_quota;
     out->at_quota = node->space->at_quota;
     out->quota = node->config.quota;

@@ -14,6 +14,8 @@ struct space_sample {
     uint64_t free_bytes;   /* for client writes; 0: they are refused */
     uint64_t spare_bytes;  /* the same within the quota */
     uint64_t state_used_bytes;
+    uint64_t state_pinned_bytes;
+    uint64_t file_bytes;   /* of log and state */
     uint64_t snapshot_bytes; /* the largest snapshot that this node could receive */
     raft_index last;       /* of the log */
     uint32_t changes;      /* counts the checks whose result the leader needs immediately */
@@ -35,6 +37,7 @@ bool space_needs_snapshot(struct node *node);
 void space_on_report(struct node *node, raft_id from, const struct frame *frame);
 
 const struct space_sample *space_last_sample(const struct node *node);
+const struct space_sample *space_sample_now(struct node *node);
 /* On the leader: the least of its own spare bytes and of those that other members have free. */
 uint64_t space_least_free(struct node *node);
 /* How much of this work, applying or sweeping, fits into the write buffer; 0: wait for a flush. */

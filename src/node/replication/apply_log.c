@@ -3,7 +3,6 @@
 #include "apply_log.h"
 
 #include "../health/disk_full.h"
-#include "../snapshot/snapshots.h"
 #include "log_compaction.h"
 #include "log_writer.h"
 
@@ -108,16 +107,23 @@ bool apply_run(struct node *node, apply_fn *fn)
 
 /* ---- flushing */
 
+static bool is_flush_demanded(const struct node *node)
+{
+    return statemachine_swept(node->sm) >= node->demanded_sweep &&
+           !node_has_flushed(node, node->demanded_index, node->demanded_sweep);
+}
+
 uint64_t apply_deadline(const struct node *node)
 {
     const struct applying *applying = node->applying;
-    if (applying->job != NULL || node->installing || !statemachine_unsaved(node->sm))
+    if (applying->job != NULL || node->installing || node->rewriting ||
+        !statemachine_unsaved(node->sm))
         return UINT64_MAX; /* nothing to flush, or it waits for the log's writer, which wakes the
                               node */
     /* Without the first flush a node that joined does not know its cluster after a restart. */
     bool first = statemachine_durable(node->sm) == 0;
     if (first || node->stopping || compact_is_urgent(node) || statemachine_urgent(node->sm) ||
-        sender_waits_for_flush(node) || space_wants_flush(node) ||
+        is_flush_demanded(node) || space_wants_flush(node) ||
         applying->replay_bytes >= REPLAY_BYTES_MAX ||
         statemachine_applied(node->sm) - statemachine_durable(node->sm) >= REPLAY_ENTRIES_MAX)
         return 0;
@@ -138,7 +144,8 @@ void apply_flush(struct node *node)
         applying->replay_bytes = 0;
     }
     bool ahead = applying->job_applied > node->durable;
-    if (applying->job == NULL || applying->submitted || ahead || node->installing)
+    if (applying->job == NULL || applying->submitted || ahead || node->installing ||
+        node->rewriting)
         return;
     applying->submitted = true;
     applying->submitted_us = node_now_us(node);

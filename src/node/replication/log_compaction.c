@@ -104,6 +104,23 @@ static void move_goal(struct node *node)
         c->goal = goal;
 }
 
+bool compact_is_needed_by_followers(struct node *node, raft_index last)
+{
+    uint64_t size;
+    return retain_for_followers(node, last, 0) < last || sender_oldest_index(node, &size) < last;
+}
+
+bool compact_through(struct node *node, raft_index last)
+{
+    struct compaction *c = node->compaction;
+    ASSERT(last <= statemachine_durable(node->sm));
+    if (c->goal < last) {
+        c->goal = last;
+        node_wake(node);
+    }
+    return c->base >= last && !log_writer_is_dropping(node);
+}
+
 /* The Raft core learns how far the next step goes before anything is dropped. */
 void compact_run(struct node *node)
 {

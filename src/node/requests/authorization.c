@@ -18,6 +18,8 @@ static uint32_t areas_of(const struct op *op)
         areas |= AREA_MEMBERS;
     if (op->type == OP_BACKUP_OPEN || op->type == OP_BACKUP_READ)
         areas |= AREA_BACKUP;
+    if (op->type == OP_DEFRAG)
+        areas |= AREA_OPERATE;
     if (op->type == OP_AUTH_LIST && !op->auth.own)
         areas |= AREA_AUTH;
     return areas;
@@ -156,6 +158,8 @@ void access_explain(struct op *op, uint32_t failed_op)
     enum auth_access access = kv_op_writes(failed) || reverts ? ACCESS_WRITE : ACCESS_READ;
     if (command.type == COMMAND_END_LEASE)
         snprintf(why, sizeof why, "write on all keys of the lease");
+    else if (command.type == COMMAND_BACKUP_VERIFIED)
+        auth_describe_areas(AREA_BACKUP, why);
     else if (command.type != COMMAND_PROGRAM)
         auth_describe_areas(command.type == COMMAND_COMPACT ? AREA_OPERATE : AREA_AUTH, why);
     else if (failed_op >= command.n)

@@ -129,6 +129,8 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
     bool is_worthwhile = unswept >= space->state_used_bytes / STEPS;
     if (space->spare_bytes <= unswept / 2) /* soon writes would be refused */
         statemachine_begin_sweep(node->sm, UINT64_MAX);
+    else if (node->demanded_sweep > statemachine_horizon(node->sm))
+        statemachine_begin_sweep(node->sm, node->demanded_sweep);
     else if (space->spare_bytes / 2 <= unswept)
         statemachine_begin_sweep(node->sm, held);
     else if (waited_ms >= HOLD_MAX_MS)

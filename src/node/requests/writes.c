@@ -91,7 +91,8 @@ static bool only_deletes(const struct command *command)
     return command->type == COMMAND_PROGRAM || command->type == COMMAND_DELETE_ROLE ||
            command->type == COMMAND_DELETE_TOKEN || command->type == COMMAND_TIME ||
            command->type == COMMAND_END_LEASE || command->type == COMMAND_COMPACT ||
-           command->type == COMMAND_RENEW_LEASE || command->type == COMMAND_LEASE_TIME;
+           command->type == COMMAND_RENEW_LEASE || command->type == COMMAND_LEASE_TIME ||
+           command->type == COMMAND_BACKUP_VERIFIED;
 }
 
 static bool is_too_late(const struct node *node, const struct op *op)

@@ -162,7 +162,7 @@ void fetch_wanted(struct node *node)
     if (node->snapshots == NULL || node->leader == 0 || node->leader == node->config.identity.id)
         return;
     fetch->wanted_ms = now;
-    if (fetch->phase != IDLE || fetch->job_in_flight || now < fetch->next_ms)
+    if (fetch->phase != IDLE || fetch->job_in_flight || now < fetch->next_ms || node->rewriting)
         return;
     fetch->from = node->leader;
     fetch->source_index = 0;
@@ -527,6 +527,11 @@ void fetch_status(const struct node *node, struct node_status *out)
         return;
     out->fetch_bytes = fetch->stored;
     out->fetch_size = fetch->info.size;
+}
+
+bool fetch_is_idle(const struct node *node)
+{
+    return node->fetch->phase == IDLE && !node->fetch->job_in_flight;
 }
 
 raft_id fetch_sender(const struct node *node)

@@ -4,7 +4,7 @@
  * continues from; a backup needs all that was applied when it was asked for.  One snapshot can
  * serve several.  The snapshot store's thread does the work on files.  Transfers to followers are
  * rate-limited, so that clients hardly notice, and a follower that is silent for too long loses its
- * slot. */
+ * slot.  A backup is ended if it holds space that writes need. */
 #include "snapshots.h"
 
 #include "../health/disk_full.h"
@@ -24,6 +24,7 @@ enum {
     IDLE_TIMEOUTS = 20,              /* election timeouts without a request: the follower is gone */
     SLOW_BYTES_PER_MS = 1024 * 1024 / 1000, /* a backup that is read at a lower rate, on average, */
     SLOW_AFTER_MS = 10 * 1000,              /* for this long is evicted for another */
+    PINNED_BYTES_MIN = 1024 * 1024, /* a streamed backup may pin this much even on a full disk */
     /* pause between snapshots for followers, as a multiple of the last one's time */
     CREATE_PAUSE = 3,
 };
@@ -33,6 +34,9 @@ struct snapshot {
     bool damaged;             /* a follower found it corrupt or unusable: not offered again */
     uint64_t file, used_ms;
     struct snapshot_info info;  /* CREATING: it will hold info.index, or more */
+    uint64_t swept;             /* it has nothing that a compaction at this revision has dropped */
+    uint64_t replacements;      /* of the state's file, before it was created */
+    uint64_t pinned_bytes;      /* of the state, when it was ready */
     struct blob *configuration; /* as of info.index; NULL: none is known */
     struct snapshot_job job;    /* COPY or DROP */
 };
@@ -44,6 +48,7 @@ struct receiver {
     struct snapshot *snapshot; /* NULL: a backup waiting for a flush or a snapshot slot */
     bool opening;              /* waits for its snapshot */
     raft_index applied;        /* by the follower; or that must be in the backup */
+    uint64_t compacted;        /* the compaction revision when the backup was asked for */
     uint64_t max_size;         /* that the follower can store; 0: any */
     uint64_t request, last_contact_ms, begun_ms;
     bool has_entries; /* that the snapshot covers, from the start: it is repairing its state */
@@ -154,6 +159,12 @@ static void drop_if_unused(struct node *node, struct snapshot *snapshot)
     node->snapshots->ops->submit(node->snapshots, &snapshot->job);
 }
 
+void sender_drop_unused(struct node *node)
+{
+    for (int i = 0; i < SNAPSHOT_FILES_MAX; i++)
+        drop_if_unused(node, &node->sender->files[i]);
+}
+
 static void drop_backup(struct node *node, struct receiver *receiver)
 {
     struct snapshot *snapshot = receiver->snapshot;
@@ -204,13 +215,21 @@ static void open_snapshot(struct node *node, struct receiver *receiver)
     end_backup(node, receiver, OK);
 }
 
-static void create_snapshot(struct node *node, struct snapshot *snapshot)
+static uint64_t state_replacements(const struct node *node)
+{
+    return node->stats.snapshots_installed + node->stats.defrags;
+}
+
+static void create_snapshot(struct node *node, struct snapshot *snapshot, bool for_backup)
 {
     *snapshot = (struct snapshot) { .state = FILE_CREATING,
                                     .info.index = statemachine_durable(node->sm),
+                                    .swept = statemachine_durable_swept(node->sm),
+                                    .replacements = state_replacements(node),
                                     .used_ms = node_now(node) };
     snapshot->job = (struct snapshot_job){
-        .type = SNAPSHOT_COPY, .checks = &node_state_checks, .user = snapshot
+        .type = SNAPSHOT_COPY, .checks = &node_state_checks, .user = snapshot,
+        .may_stream = for_backup
     };
     node->snapshots->ops->submit(node->snapshots, &snapshot->job);
 }
@@ -228,7 +247,10 @@ static bool is_usable_by(const struct node *node, const struct snapshot *snapsho
     if (snapshot->damaged || (!ready && snapshot->state != FILE_CREATING))
         return false;
     if (receiver->follower == 0)
-        return snapshot->info.index >= receiver->applied;
+        return snapshot->info.index >= receiver->applied &&
+               snapshot->swept >= receiver->compacted && (ready || snapshot->job.may_stream);
+    if (ready ? snapshot->job.streamed : snapshot->job.may_stream)
+        return false; /* a follower would pin the state's pages for too long */
     return !ready || (snapshot->info.index + 1 >= raft_first_index(node->raft) &&
                       snapshot->info.index > receiver->applied &&
                       fits(receiver, snapshot->info.size));
@@ -240,7 +262,8 @@ static bool is_flushed_for(const struct node *node, const struct receiver *recei
     raft_index durable = statemachine_durable(node->sm);
     if (receiver->follower != 0)
         return durable > 0; /* else it holds the first configuration alone */
-    return durable >= receiver->applied && (durable > 0 || !statemachine_unsaved(node->sm));
+    return node_has_flushed(node, receiver->applied, receiver->compacted) &&
+           (durable > 0 || !statemachine_unsaved(node->sm));
 }
 
 /* Picks a ready snapshot or one in progress, or starts a new one.  False: not possible now. */
@@ -255,13 +278,12 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
             slot = &files[i];
     }
     if (chosen == NULL) {
-        for (int i = 0; i < SNAPSHOT_FILES_MAX; i++)
-            drop_if_unused(node, &files[i]); /* frees a slot for the next request */
+        sender_drop_unused(node); /* frees a slot for the next request */
         bool paused = receiver->follower != 0 && node_now(node) < node->sender->next_snapshot_ms;
         if (slot == NULL || paused || !is_flushed_for(node, receiver) || node->installing ||
             !fits(receiver, space_last_sample(node)->state_used_bytes))
             return false;
-        create_snapshot(node, slot);
+        create_snapshot(node, slot, receiver->follower == 0);
         chosen = slot;
     }
     receiver->snapshot = chosen;
@@ -353,14 +375,19 @@ void sender_on_read(struct node *node, raft_id from, const struct frame *frame)
     node_wake(node);
 }
 
+static bool is_slow(const struct node *node, const struct receiver *backup)
+{
+    uint64_t ms = node_now(node) - backup->begun_ms;
+    return ms >= SLOW_AFTER_MS && backup->read / ms < SLOW_BYTES_PER_MS;
+}
+
 /* Evicts a slow backup, because another client needs its slot. */
 static void end_slow_backup(struct node *node)
 {
     for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX; i++) {
         struct receiver *receiver = &node->sender->receivers[i];
         uint64_t ms = node_now(node) - receiver->begun_ms;
-        if (receiver->number == 0 || receiver->opening || ms < SLOW_AFTER_MS ||
-            receiver->read / ms >= SLOW_BYTES_PER_MS)
+        if (receiver->number == 0 || receiver->opening || !is_slow(node, receiver))
             continue;
         log_warn("dropped a slow backup client to make room for another",
                  "bytes=%" PRIu64 " of=%" PRIu64 " ms=%" PRIu64, receiver->read,
@@ -384,8 +411,9 @@ static void begin_backup(struct node *node, struct op *op)
         *slot = (struct receiver){ .number = ++node->next_request,
                                     .op = op,
                                     .opening = true,
-                                    .applied = statemachine_readable(node->sm) };
-        node_wake(node);
+                                    .applied = statemachine_readable(node->sm),
+                                    .compacted = statemachine_compacted(node->sm) };
+        node_demand_flush(node, slot->applied, slot->compacted);
     }
 }
 
@@ -524,6 +552,8 @@ static void on_created(struct node *node, struct snapshot *snapshot)
     snapshot->info = snapshot->job.info;
     snapshot->used_ms = node_now(node);
     snapshot->damaged = err == OK && !take_configuration(node, snapshot);
+    if (snapshot->job.streamed)
+        snapshot->pinned_bytes = space_sample_now(node)->state_pinned_bytes;
     node->stats.snapshot_copies += err == OK;
     if (err != OK && err != ERR_NO_SPACE)
         log_warn("the state could not be copied", "err=%s", err_name(err));
@@ -572,6 +602,30 @@ static bool is_gone(const struct node *node, const struct receiver *receiver, ui
            configuration_slot(configs_current(node), receiver->follower) < 0;
 }
 
+/* It holds more space than is left for writes.  A file does not grow, so it may stay while the
+ * client makes progress.  Pinned pages grow with every flush. */
+static bool endangers_writes(const struct node *node, const struct receiver *backup)
+{
+    const struct space_sample *space = space_last_sample(node);
+    const struct snapshot *snapshot = backup->snapshot;
+    bool pins = snapshot->job.streamed && snapshot->replacements == state_replacements(node);
+    uint64_t held = pins ? space->state_pinned_bytes : snapshot->info.size;
+    return held > space->free_bytes &&
+           (is_slow(node, backup) || (pins && held > snapshot->pinned_bytes + PINNED_BYTES_MIN));
+}
+
+static void run_backup(struct node *node, struct receiver *backup)
+{
+    if (backup->opening && backup->snapshot == NULL)
+        choose_snapshot(node, backup);
+    if (backup->number == 0 || backup->opening || !endangers_writes(node, backup))
+        return;
+    log_warn("ended a backup, because writes need the space that it holds; free some space, or "
+             "back up another node",
+             "bytes=%" PRIu64 " of=%" PRIu64, backup->read, backup->snapshot->info.size);
+    end_backup(node, backup, ERR_NO_SPACE);
+}
+
 static void sweep(struct node *node, uint64_t now)
 {
     struct snapshot_sender *s = node->sender;
@@ -597,8 +651,7 @@ void sender_run(struct node *node)
     struct snapshot_sender *s = node->sender;
     uint64_t now = node_now(node);
     for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX; i++)
-        if (s->receivers[i].opening && s->receivers[i].snapshot == NULL)
-            choose_snapshot(node, &s->receivers[i]);
+        run_backup(node, &s->receivers[i]);
     if (!has_snapshots(s))
         return;
     if (now >= s->sweep_ms) {
@@ -617,16 +670,6 @@ uint64_t sender_deadline(const struct node *node)
         if (s->chunks[i].state == CHUNK_WAITING)
             return min_u64(s->sweep_ms, s->next_us / 1000 + 1);
     return s->sweep_ms;
-}
-
-bool sender_waits_for_flush(const struct node *node)
-{
-    for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX; i++) {
-        const struct receiver *receiver = &node->sender->receivers[i];
-        if (receiver->opening && receiver->snapshot == NULL && !is_flushed_for(node, receiver))
-            return true;
-    }
-    return false;
 }
 
 raft_index sender_oldest_index(const struct node *node, uint64_t *size)

@@ -18,7 +18,7 @@ void sender_on_read(struct node *node, raft_id from, const struct frame *frame);
 void sender_submit_backup(struct node *node, struct op *op); /* OP_BACKUP_* */
 void sender_refuse_waiting(struct node *node);            /* ends backups that wait for something */
 
-bool sender_waits_for_flush(const struct node *node);
+void sender_drop_unused(struct node *node); /* the snapshots that are kept for later followers */
 /* Whether a recent snapshot for a follower failed for lack of space. */
 bool sender_lacks_space(const struct node *node);
 /* The index of the oldest snapshot that a follower fetches, and its size; UINT64_MAX: none does. */
@@ -41,5 +41,16 @@ void fetch_installed(struct node *node); /* after the install: reopens the state
 
 void fetch_status(const struct node *node, struct node_status *out);
 raft_id fetch_sender(const struct node *node); /* 0: nothing is being fetched */
+bool fetch_is_idle(const struct node *node);
+
+/* ---- defragmenter.c: returns the free pages of log and state to the file system */
+
+void defrag_start(struct node *node);
+void defrag_fini(struct node *node); /* its op ends with ERR_SHUTTING_DOWN */
+void defrag_submit(struct node *node, struct op *op);
+void defrag_run(struct node *node, uint64_t now_ms);
+void defrag_job_done(struct node *node, const struct snapshot_job *job); /* REWRITE */
+void defrag_saved(struct node *node, const struct log_job *job); /* any finished write of the log */
+bool defrag_is_running(const struct node *node);
 
 #endif

@@ -598,6 +598,8 @@ enum err identities_authorize(const struct statemachine *sm, uint64_t time_ms,
         return OK;
     if (command->type == COMMAND_JUMP)
         return ERR_FORBIDDEN;
+    if (command->type == COMMAND_BACKUP_VERIFIED)
+        return auth_allows_areas(&identity.rights, AREA_BACKUP) ? OK : ERR_FORBIDDEN;
     if (command->type == COMMAND_COMPACT)
         return auth_allows_areas(&identity.rights, AREA_OPERATE) ? OK : ERR_FORBIDDEN;
     if (command->type != COMMAND_PROGRAM)

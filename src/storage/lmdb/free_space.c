@@ -24,6 +24,14 @@ void free_space_fini(struct free_space *space)
     lmdb_reader_fini(&space->reader);
 }
 
+void free_space_move(struct free_space *space, MDB_env *env)
+{
+    lmdb_reader_fini(&space->reader);
+    space->reader.env = env;
+    space->oldest = space->counted = space->pinned_pages = 0;
+    atomic_store_explicit(&space->pinned_bytes, 0, memory_order_relaxed);
+}
+
 /* ---- readers */
 
 struct readers {
@@ -104,7 +112,7 @@ static uint64_t smaller(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-/* Pages that are free within the file count as space on the disk: the file never shrinks. */
+/* Pages that are free within the file count as space on the disk. */
 static uint64_t disk_bytes(MDB_env *env, uint64_t used)
 {
     struct statvfs disk;
@@ -127,14 +135,11 @@ uint64_t free_space_for_snapshot(const char *path, uint64_t map_bytes, uint64_t 
     return smaller(map_bytes / 10 * 9, beside > instead ? beside : instead);
 }
 
-static uint64_t snapshot_bytes(MDB_env *env, uint64_t map_bytes)
+static uint64_t file_bytes(MDB_env *env)
 {
-    const char *path = "";
     struct stat file;
     int fd;
-    mdb_env_get_path(env, &path);
-    bool known = mdb_env_get_fd(env, &fd) == 0 && fstat(fd, &file) == 0;
-    return free_space_for_snapshot(path, map_bytes, known ? (uint64_t)file.st_size : 0);
+    return mdb_env_get_fd(env, &fd) == 0 && fstat(fd, &file) == 0 ? (uint64_t)file.st_size : 0;
 }
 
 /* The node can only name a process that has a pid in its namespace. */
@@ -174,14 +179,17 @@ void free_space_measure(struct free_space *space, uint64_t used, struct store_sp
     uint64_t pinned = space->pinned_pages * stat.ms_psize;
     atomic_store_explicit(&space->pinned_bytes, pinned, memory_order_relaxed);
     used += pinned;
-    uint64_t map = info.me_mapsize, disk = disk_bytes(env, used);
+    uint64_t map = info.me_mapsize, disk = disk_bytes(env, used), file = file_bytes(env);
+    const char *path = "";
+    mdb_env_get_path(env, &path);
     *out = (struct store_space) {
         .bytes = smaller(remaining(map / 10 * 9, used), remaining(disk, space->reserve_bytes)),
         .emergency_bytes =
             smaller(remaining(map / 20 * 19, used), remaining(disk, space->reserve_bytes / 2)),
         .spare_bytes = smaller(remaining(map / 10 * 9, used), remaining(disk, DISK_RESERVE_BYTES)),
-        .snapshot_bytes = snapshot_bytes(env, map),
+        .snapshot_bytes = free_space_for_snapshot(path, map, file),
         .pinned_bytes = pinned,
+        .file_bytes = file,
     };
     if (pinned > 0 && readers.oldest_id != reader_own_id())
         name_pinning_process(space, readers.oldest_id, out);

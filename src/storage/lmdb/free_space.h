@@ -36,6 +36,8 @@ uint64_t free_space_for_snapshot(const char *path, uint64_t map_bytes, uint64_t 
 
 void free_space_init(struct free_space *space, MDB_env *env, uint64_t reserve_bytes);
 void free_space_fini(struct free_space *space);
+/* The environment was replaced by `env`, and is still open.  Loop thread. */
+void free_space_move(struct free_space *space, MDB_env *env);
 
 /* Clears dead readers' slots and measures the space.  `used`: bytes of pages in use.  Loop
  * thread. */

@@ -5,6 +5,7 @@
  * read transaction for each call. */
 #include "commit_stats.h"
 #include "lmdb_txn.h"
+#include "log_rewrite.h"
 #include "../meta_rows.h"
 #include "../term_runs.h"
 #include "../crash_point.h"
@@ -32,11 +33,22 @@ struct bounds {
     raft_index first, last; /* first > last: empty, last == compacted */
 };
 
+struct rewrite {
+    struct storage_link link; /* in the writer's queue */
+    bool pending;
+    enum err err;
+    log_rewritten_fn *done;
+    void *arg;
+};
+
 struct log_lmdb {
     struct log_store base;
     char path[ENV_PATH_MAX];
-    MDB_env *env;
-    MDB_dbi log, meta;
+    MDB_env *env;     /* the writer's; the loop reads reader.env, which differs during a rewrite */
+    MDB_dbi log, meta; /* the same in both */
+    struct rewrite rewrite;
+    struct storage_link retire; /* the job that closes the replaced environment */
+    MDB_env *retired;
     struct writer *writer;
     struct commit_stats stats;
 
@@ -140,10 +152,14 @@ static void requeue(struct log_lmdb *log, const struct bounds *before, struct st
     log->blocked = true;
 }
 
-/* Writes the queued jobs in one transaction (group commit). */
-static void write_jobs(void *arg, struct storage_queue *jobs, struct storage_queue *done)
+static bool is_log_job(const struct log_lmdb *log, const struct storage_link *link)
 {
-    struct log_lmdb *log = arg;
+    return link != NULL && link != &log->rewrite.link && link != &log->retire;
+}
+
+/* Writes the queued jobs in one transaction (group commit). */
+static void write_jobs(struct log_lmdb *log, struct storage_queue *jobs, struct storage_queue *done)
+{
     struct lmdb_txn txn;
     struct bounds before = log->bounds;
     uint64_t entries = 0, bytes = 0;
@@ -155,7 +171,8 @@ static void write_jobs(void *arg, struct storage_queue *jobs, struct storage_que
         entries += job->n;
         STAILQ_INSERT_TAIL(done, link, next);
         /* Blocked jobs are retried one by one: together they may not fit. */
-    } while (!STAILQ_EMPTY(jobs) && !log->blocked && bytes < memory_budget(TRANSACTION_BYTES_MAX));
+    } while (is_log_job(log, STAILQ_FIRST(jobs)) && !log->blocked &&
+             bytes < memory_budget(TRANSACTION_BYTES_MAX));
     uint64_t used = lmdb_txn_used_bytes(&txn, (MDB_dbi[]){ log->log, log->meta }, 2);
     lmdb_txn_preallocate(&txn, &log->space, used, 2 * bytes + COMMIT_BYTES);
     crash_point("log: before commit");
@@ -173,26 +190,101 @@ static void write_jobs(void *arg, struct storage_queue *jobs, struct storage_que
     commit_stats_add(&log->stats, entries, bytes, clock_monotonic_us() - began_us, used);
 }
 
+/* 0 or LMDB's code. */
+static int open_databases(struct log_lmdb *log, MDB_dbi *entries, MDB_dbi *meta)
+{
+    struct lmdb_txn txn;
+    lmdb_txn_begin(&txn, log->env);
+    *entries = lmdb_txn_database(&txn, "log", MDB_INTEGERKEY);
+    *meta = lmdb_txn_database(&txn, "meta", 0);
+    uint64_t used = lmdb_txn_used_bytes(&txn, (MDB_dbi[]){ *entries, *meta }, 2);
+    atomic_store(&log->stats.used_bytes, used);
+    return lmdb_txn_commit(&txn);
+}
+
+static enum err replace_file(struct log_lmdb *log)
+{
+    char message[STORAGE_MESSAGE_MAX];
+    MDB_dbi entries, meta;
+    enum err err = log_rewrite(log->env, log->path);
+    if (err != OK)
+        return err;
+    if (lmdb_env_open(log->path, lmdb_map_bytes(log->env), false, &log->env, message) != OK)
+        panic(EXIT_STATUS_IO, "%s", message);
+    int code = open_databases(log, &entries, &meta);
+    if (code != 0)
+        lmdb_txn_panic(log->env, code, "log");
+    ASSERT(entries == log->log && meta == log->meta);
+    return OK;
+}
+
+static void work(void *arg, struct storage_queue *jobs, struct storage_queue *done)
+{
+    struct log_lmdb *log = arg;
+    if (is_log_job(log, STAILQ_FIRST(jobs))) {
+        write_jobs(log, jobs, done);
+        return;
+    }
+    struct storage_link *link = queue_pop(jobs);
+    if (link == &log->rewrite.link) {
+        log->rewrite.err = replace_file(log);
+    } else {
+        lmdb_env_close(log->retired); /* frees the disk's blocks, which takes time */
+        log->retired = NULL;
+    }
+    STAILQ_INSERT_TAIL(done, link, next);
+}
+
 static void log_submit(struct log_store *store, struct log_job *job)
 {
     ASSERT(job->first > 0 || job->n == 0);
     writer_submit(self(store)->writer, &job->link);
 }
 
+static void log_submit_rewrite(struct log_store *store, log_rewritten_fn *done, void *arg)
+{
+    struct log_lmdb *log = self(store);
+    ASSERT(!log->rewrite.pending);
+    log->rewrite = (struct rewrite) { .pending = true, .done = done, .arg = arg };
+    writer_submit(log->writer, &log->rewrite.link);
+}
+
+static void close_reader(struct log_lmdb *log)
+{
+    if (log->cursor != NULL)
+        mdb_cursor_close(log->cursor);
+    log->cursor = NULL;
+    lmdb_reader_fini(&log->reader);
+}
+
 struct done_call {
+    struct log_lmdb *log;
     log_done_fn *done;
     void *arg;
 };
 
+/* The loop changes to the new file before it learns of any write that only that file has. */
 static void deliver(void *arg, struct storage_link *link)
 {
     struct done_call *call = arg;
-    call->done(call->arg, (struct log_job *)link);
+    struct log_lmdb *log = call->log;
+    if (is_log_job(log, link)) {
+        call->done(call->arg, (struct log_job *)link);
+    } else if (link == &log->rewrite.link && log->rewrite.err == OK) {
+        close_reader(log);
+        log->retired = log->reader.env;
+        log->reader.env = log->env;
+        free_space_move(&log->space, log->env);
+        writer_submit(log->writer, &log->retire);
+    } else {
+        log->rewrite.pending = false;
+        log->rewrite.done(log->rewrite.arg, log->rewrite.err);
+    }
 }
 
 static void log_drain(struct log_store *store, log_done_fn *done, void *arg)
 {
-    struct done_call call = { done, arg };
+    struct done_call call = { self(store), done, arg };
     writer_drain(self(store)->writer, deliver, &call);
 }
 
@@ -370,7 +462,7 @@ static void log_stats_get(struct log_store *store, struct log_stats *out)
     out->bytes_written = commit_stats_get(&log->stats.bytes);
     out->commit_us_total = commit_stats_get(&log->stats.commit_us_total);
     out->commit_us_max = commit_stats_get(&log->stats.commit_us_max);
-    out->map_bytes = lmdb_map_bytes(log->env);
+    out->map_bytes = lmdb_map_bytes(log->reader.env);
     out->used_bytes = commit_stats_get(&log->stats.used_bytes);
     free_space_measure(&log->space, out->used_bytes, &out->space);
 }
@@ -379,19 +471,21 @@ static void log_stats_get(struct log_store *store, struct log_stats *out)
 
 static void free_job(void *arg, struct storage_link *link)
 {
-    (void)arg;
-    log_job_free((struct log_job *)link);
+    if (is_log_job(arg, link))
+        log_job_free((struct log_job *)link);
 }
 
 static void log_close(struct log_store *store)
 {
     struct log_lmdb *log = self(store);
     if (log->writer != NULL)
-        writer_close(log->writer, free_job, NULL);
-    if (log->cursor != NULL)
-        mdb_cursor_close(log->cursor);
-    lmdb_reader_fini(&log->reader);
+        writer_close(log->writer, free_job, log);
+    close_reader(log);
     free_space_fini(&log->space);
+    if (log->retired != NULL)
+        lmdb_env_close(log->retired);
+    if (log->reader.env != log->env) /* rewritten, but the completion was not delivered */
+        lmdb_env_close(log->reader.env);
     if (log->env != NULL)
         lmdb_env_close(log->env);
     free(log);
@@ -403,6 +497,7 @@ static const struct log_store_ops ops = {
     .read = log_read,
     .boot = log_boot,
     .meta_get = log_meta_get,
+    .rewrite = log_submit_rewrite,
     .stats = log_stats_get,
     .close = log_close,
 };
@@ -410,15 +505,11 @@ static const struct log_store_ops ops = {
 /* Opens the databases, and reads the bounds and the bytes in use. */
 static enum err load(struct log_lmdb *log, char *message)
 {
-    struct lmdb_txn txn;
-    lmdb_txn_begin(&txn, log->env);
-    log->log = lmdb_txn_database(&txn, "log", MDB_INTEGERKEY);
-    log->meta = lmdb_txn_database(&txn, "meta", 0);
-    uint64_t used = lmdb_txn_used_bytes(&txn, (MDB_dbi[]){ log->log, log->meta }, 2);
-    int code = lmdb_txn_commit(&txn);
+    int code = open_databases(log, &log->log, &log->meta);
+    if (code == 0)
+        code = log_rewrite_clean_up(log->path);
     if (code != 0)
         return storage_fail_code(message, code, "read", log->path);
-    atomic_store(&log->stats.used_bytes, used);
 
     enum err err = begin(log);
     if (err != OK)
@@ -448,7 +539,7 @@ enum err log_lmdb_open(struct data_directory *dir, const struct storage_options 
     if (err == OK)
         err = load(log, message);
     if (err == OK) {
-        log->writer = writer_new("log-writer", write_jobs, log, options);
+        log->writer = writer_new("log-writer", work, log, options);
         if (log->writer == NULL)
             err = storage_fail(message, ERR_IO, "cannot create the log writer thread");
     }

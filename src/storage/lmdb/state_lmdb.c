@@ -8,6 +8,7 @@
 #include "long_keys.h"
 #include "state_env.h"
 #include "../crash_point.h"
+#include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../value_checksum.h"
 #include "../writer_thread.h"
@@ -110,6 +111,22 @@ static uint64_t counted_pages(struct state_lmdb *state, struct lmdb_txn *txn,
     return 2 * pages; /* each may be merged with a neighbour */
 }
 
+/* LMDB reuses the pages that a commit has freed only after one more commit, and a reader that
+ * begins before that pins them all.  So after a large sweep a row is stored again, unchanged. */
+static void release_freed_pages(struct state_lmdb *state, uint64_t used)
+{
+    struct meta_put row;
+    struct lmdb_txn txn;
+    meta_of_cluster(state->cluster, &row);
+    lmdb_txn_begin(&txn, state->writing->env);
+    lmdb_txn_put_state_meta(&txn, state->writing->dbis[TABLE_META], &row);
+    lmdb_txn_preallocate(&txn, &state->space, used, COMMIT_BYTES);
+    paced_flush_enable(false);
+    int code = lmdb_txn_commit(&txn);
+    if (code != 0 && txn.written)
+        lmdb_txn_panic(state->writing->env, code, "state");
+}
+
 /* False: there is no space now, and nothing was written. */
 static bool write_job(struct state_lmdb *state, struct state_job *job)
 {
@@ -150,6 +167,8 @@ static bool write_job(struct state_lmdb *state, struct state_job *job)
     if (code != 0)
         lmdb_txn_panic(state->writing->env, code, "state");
     crash_point("state: after commit");
+    if (used + LARGE_FLUSH_BYTES <= commit_stats_get(&state->stats.used_bytes))
+        release_freed_pages(state, used);
     commit_stats_add(&state->stats, job->n, bytes, clock_monotonic_us() - began_us, used);
     atomic_store(&state->revisions_bytes, revisions);
     state->blocked = false;
@@ -216,8 +235,7 @@ static void finish_install(struct state_lmdb *state)
     state->retired = state->env;
     state->env = state->writing;
     state->reader.env = state->env->env;
-    free_space_fini(&state->space);
-    free_space_init(&state->space, state->env->env, DISK_RESERVE_BYTES);
+    free_space_move(&state->space, state->env->env);
     state->installing = false;
     writer_submit(state->writer, &state->retire);
     state->install.done(state->install.arg);

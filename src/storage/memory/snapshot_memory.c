@@ -133,7 +133,8 @@ static enum err create_snapshot(struct snapshot_memory *store, struct snapshot_j
     struct memory_outgoing *file = find_outgoing(store, 0);
     if (file == NULL)
         return ERR_OVERLOADED;
-    if (store->disk->full)
+    job->streamed = store->disk->full;
+    if (job->streamed && !job->may_stream)
         return ERR_NO_SPACE;
     if (memory_verify_state(store->disk) != OK)
         return ERR_CORRUPT;
@@ -300,6 +301,8 @@ static enum err work(struct snapshot_memory *store, struct snapshot_job *job)
         return OK;
     case SNAPSHOT_SCRUB:
         return memory_verify_state(store->disk);
+    case SNAPSHOT_REWRITE: /* there are no files; see log_store_ops.rewrite */
+        break;
     }
     return ERR_INTERNAL;
 }

@@ -1,11 +1,13 @@
 /* page_check.c - walks the B-trees of an LMDB file with plain reads, and checks each page before it
- * uses anything in it.  The format is that of LMDB 0.9 on 64 bits (mdb.c): numbers as in memory.
+ * uses anything in it.
  *
  * Page 0 and 1 are the meta pages, of which the one with the later transaction counts.  It names
  * the roots of two trees: the free pages, and the names of the databases, which have trees of their
  * own.  Each page belongs to one of these trees, to the free ones, or is unreferenced. */
 #include "page_check.h"
 #include "../files.h"
+#include "page_format.h"
+#include "page_image.h"
 
 #include <lmdb.h>
 #include <stdint.h>
@@ -14,52 +16,12 @@
 #include <sys/stat.h>
 
 enum {
-    PAGE_BRANCH = 1,
-    PAGE_LEAF = 2,
-    PAGE_OVERFLOW = 4,
-    PAGE_META = 8, /* flags of a page */
-    NODE_BIG = 1,
-    NODE_TREE = 2, /* flags of a node: its value is in pages of its own; is a tree */
-    PAGE_SIZE_MIN = 512,
-    PAGE_SIZE_MAX = 32 * 1024,
-    PAGE_HEADER_SIZE = 16,
-    NODE_HEADER_SIZE = 8,
-    KEY_MAX = 511,
     VALUE_MAX = 256 << 20, /* far above any row; bounds what a forged file can make us allocate */
     DEPTH_MAX = 30,        /* LMDB supports 32 */
     NOSUBDIR = 0x4000,     /* may have been on when the file was made */
 };
 
 static const uint32_t magic = 0xBEEFC0DE;
-
-struct page {
-    uint64_t number;
-    uint16_t pad, flags;
-    union {
-        struct {
-            uint16_t lower, upper;
-        };          /* bounds of the page's free space */
-        uint32_t n; /* of an overflow: the number of pages */
-    };
-    unsigned char rest[PAGE_SIZE_MAX - PAGE_HEADER_SIZE]; /* starts with uint16_t node offsets */
-};
-
-struct tree {
-    uint32_t pad;
-    uint16_t flags, depth;
-    uint64_t branches, leaves, overflows, entries, root;
-};
-
-struct meta {
-    uint32_t magic, version;
-    uint64_t address, map_size;
-    struct tree free, names;
-    uint64_t last_page, transaction;
-};
-
-struct node {
-    uint16_t low, high, flags, key_size;
-};
 
 struct key {
     size_t size;
@@ -125,32 +87,6 @@ static bool read_meta(struct check *check, uint64_t page, struct meta *out)
 
 /* ---- nodes */
 
-static bool node_at(const struct check *check, const struct page *page, uint32_t i,
-                    struct node *out, const unsigned char **content, size_t *left)
-{
-    uint16_t at;
-    memcpy(&at, page->rest + i * sizeof at, sizeof at);
-    if (at < page->upper || at % 2 != 0 || at + (size_t)NODE_HEADER_SIZE > check->page_size)
-        return false;
-    memcpy(out, (const unsigned char *)page + at, sizeof *out);
-    *content = (const unsigned char *)page + at + NODE_HEADER_SIZE;
-    *left = check->page_size - at - NODE_HEADER_SIZE;
-    return out->key_size <= KEY_MAX && out->key_size <= *left;
-}
-
-static uint32_t value_size(const struct node *node)
-{
-    return node->low | (uint32_t)node->high << 16;
-}
-
-static size_t node_size(const struct page *page, const struct node *node)
-{
-    size_t size = NODE_HEADER_SIZE + (size_t)node->key_size;
-    if (page->flags == PAGE_LEAF)
-        size += (node->flags & NODE_BIG) != 0 ? sizeof(uint64_t) : value_size(node);
-    return size + size % 2;
-}
-
 /* The nodes must fill the page after `upper` without overlapping. */
 static bool nodes_fit(const struct check *check, const struct page *page, uint32_t n)
 {
@@ -161,7 +97,7 @@ static bool nodes_fit(const struct check *check, const struct page *page, uint32
         struct node node;
         const unsigned char *content;
         size_t left;
-        if (!node_at(check, page, i, &node, &content, &left))
+        if (!node_at(check->page_size, page, i, &node, &content, &left))
             return false;
         size_t size = node_size(page, &node);
         size_t at = (size_t)(content - NODE_HEADER_SIZE - (const unsigned char *)page);
@@ -218,6 +154,8 @@ static void *read_overflow_value(struct walk *walk, uint64_t first, size_t size)
     for (uint64_t i = 0; i < head.n; i++)
         if (!claim_page(check, first + i))
             return NULL;
+    if (check->visitor->image != NULL && !walk->is_free)
+        image_add_value(check->visitor->image, first, head.n, size);
     void *value = memory_new(size + 1);
     if (read_at(check, first, PAGE_HEADER_SIZE, value, size))
         return value;
@@ -285,7 +223,7 @@ static bool check_nodes(struct walk *walk, const struct page *page, uint32_t n, 
         const unsigned char *key;
         size_t left;
         bool leaf = page->flags == PAGE_LEAF;
-        if (!node_at(walk->check, page, i, &node, &key, &left))
+        if (!node_at(walk->check->page_size, page, i, &node, &key, &left))
             return false;
         /* The first key of a branch is ignored: everything before the second is there. */
         if ((leaf || i > 0) && !next_key(walk, key, node.key_size, !leaf))
@@ -305,6 +243,8 @@ static bool check_page(struct walk *walk, uint64_t number, uint32_t depth)
     check->cancelled = visitor->proceed != NULL && !visitor->proceed(visitor->arg);
     if (check->cancelled || depth > walk->recorded.depth || !claim_page(check, number))
         return false;
+    if (visitor->image != NULL && !walk->is_free)
+        image_add_page(visitor->image, number);
     struct page *page = memory_new(sizeof *page);
     bool leaf = depth == walk->recorded.depth;
     bool good = read_at(check, number, 0, page, check->page_size) && page->number == number &&
@@ -380,8 +320,12 @@ enum err pages_check(int fd, const struct page_visitor *visitor)
     bool good = check_metas(&check);
     if (good)
         check.seen = memory_new(check.meta.last_page / 8 + 1);
+    if (good && visitor->image != NULL)
+        image_begin(visitor->image, fd, &check.meta);
     good = good && check_tree(&check, &check.meta.names, false, true) &&
            check_tree(&check, &check.meta.free, true, false) && is_complete(&check);
+    if (good && visitor->image != NULL)
+        image_finish(visitor->image);
     free(check.seen);
     return good ? OK : check.cancelled ? ERR_SHUTTING_DOWN : check.io_failed ? ERR_IO : ERR_CORRUPT;
 }

@@ -8,6 +8,8 @@
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 
+struct image;
+
 /* Slices are valid during the call.  Each function may be NULL. */
 struct page_visitor {
     void (*database)(void *arg, struct slice name); /* its rows follow */
@@ -15,6 +17,7 @@ struct page_visitor {
     bool (*proceed)(void *arg); /* before each page; false: ERR_SHUTTING_DOWN */
     void *arg;
     bool integer_keys; /* a database may have MDB_INTEGERKEY, as the log's does */
+    struct image *image; /* a new one, which then shows the pages that were checked; or NULL */
 };
 
 /* Checks every page of the latest transaction and visits the rows.  Another process may write the

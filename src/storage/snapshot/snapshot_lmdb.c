@@ -10,6 +10,7 @@
 #include "../lmdb/state_env.h"
 #include "../crash_point.h"
 #include "snapshot_swap.h"
+#include "state_image.h"
 #include "../writer_thread.h"
 
 #include <holdfast/clock.h>
@@ -25,9 +26,14 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+/* A file lets a client take its time.  But one for a backup takes at most this part of the free
+ * space, which writes need more. */
+enum { BACKUP_SPACE_PART = 4 };
+
 struct outgoing {
     uint64_t number; /* 0: a free slot */
-    int fd;
+    int fd;          /* -1: it has no file, and is read from `image` */
+    struct state_image image;
     uint64_t size;
 };
 
@@ -35,7 +41,7 @@ struct outgoing {
 struct task {
     struct storage_link link;
     struct snapshot_job *job;
-    struct state_env *state; /* SNAPSHOT_COPY, SNAPSHOT_SCRUB: a reference */
+    struct state_env *state; /* COPY, SCRUB, REWRITE: a reference */
 };
 
 struct snapshot_lmdb {
@@ -71,21 +77,30 @@ static struct outgoing *find_file(struct snapshot_lmdb *store, uint64_t number)
     return NULL;
 }
 
-static enum err drop_file(struct snapshot_lmdb *store, uint64_t number)
+static enum err remove_file(struct snapshot_lmdb *store, struct outgoing *file)
 {
     char name[64];
     int code = 0;
-    struct outgoing *file = number > 0 ? find_file(store, number) : NULL;
-    if (file == NULL)
-        return ERR_NOT_FOUND;
+    if (file->fd < 0)
+        return OK;
     close(file->fd);
-    *file = (struct outgoing){ .fd = -1 };
-    file_name(name, number);
+    file->fd = -1;
+    file_name(name, file->number);
     files_remove(&code, store->path, name);
     return lmdb_err(code);
 }
 
-/* Also reads the description from the file, because the state has moved on. */
+static enum err drop_file(struct snapshot_lmdb *store, uint64_t number)
+{
+    struct outgoing *file = number > 0 ? find_file(store, number) : NULL;
+    if (file == NULL)
+        return ERR_NOT_FOUND;
+    enum err err = remove_file(store, file);
+    state_image_close(&file->image);
+    file->number = 0;
+    return err;
+}
+
 static enum err verify_copy(const char *path, struct snapshot_job *job)
 {
     struct verifier verifier;
@@ -109,27 +124,47 @@ static uint64_t snapshot_bytes(struct state_env *state)
     return bytes;
 }
 
-static enum err copy_into(struct snapshot_lmdb *store, struct state_env *state,
-                          struct outgoing *file, struct snapshot_job *job)
+static enum err write_file(struct snapshot_lmdb *store, struct outgoing *file,
+                           struct snapshot_job *job)
 {
     char path[ENV_PATH_MAX], name[64];
-    if (snapshot_bytes(state) > files_free_bytes(store->path))
-        return ERR_NO_SPACE; /* the log needs the disk, too */
-    enum err err = scrub_state(state, NULL); /* LMDB's copy would crash on a damaged page */
-    if (err != OK)
-        return err;
     file_name(name, file->number);
     int code = files_join(path, store->path, name);
     if (code == 0) {
         file->fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, files_mode(0600));
         code = file->fd >= 0 ? 0 : errno;
     }
-    if (code != 0)
-        return lmdb_err(code);
-    err = lmdb_err(lmdb_copy(state->env, file->fd));
+    enum err err = code == 0 ? image_write(file->image.pages, file->fd) : lmdb_err(code);
     crash_point("snapshot: copied");
+    if (err != OK)
+        return err;
+    state_image_close(&file->image);
+    return verify_copy(path, job);
+}
+
+static enum err prepare_stream(struct outgoing *file, struct snapshot_job *job)
+{
+    enum err err = state_image_load(&file->image, job->checks);
     if (err == OK)
-        err = verify_copy(path, job);
+        err = state_image_checksum(&file->image);
+    job->info = file->image.info;
+    job->streamed = true;
+    return err;
+}
+
+static enum err copy_into(struct snapshot_lmdb *store, struct state_env *state,
+                          struct outgoing *file, struct snapshot_job *job)
+{
+    uint64_t limit = files_free_bytes(store->path) / (job->may_stream ? BACKUP_SPACE_PART : 1);
+    bool fits = snapshot_bytes(state) <= limit;
+    if (!fits && !job->may_stream)
+        return ERR_NO_SPACE; /* the log needs the disk, too */
+    enum err err = state_image_open(&file->image, state);
+    if (err != OK)
+        return err;
+    err = fits ? write_file(store, file, job) : ERR_NO_SPACE;
+    if (err == ERR_NO_SPACE && job->may_stream && (err = remove_file(store, file)) == OK)
+        err = prepare_stream(file, job);
     file->size = job->info.size;
     return err == ERR_CORRUPT ? ERR_IO : err; /* the state was sound a moment ago */
 }
@@ -144,15 +179,24 @@ static enum err create_snapshot(struct snapshot_lmdb *store, struct task *task)
     enum err err = copy_into(store, task->state, file, task->job);
     if (err != OK) {
         log_warn("the state could not be copied", "path=%s err=%s", store->path, err_name(err));
-        if (file->fd >= 0 && drop_file(store, file->number) != OK)
+        if (drop_file(store, file->number) != OK)
             log_warn("a broken copy could not be removed", "path=%s", store->path);
-        *file = (struct outgoing){ .fd = -1 };
         return err;
     }
     task->job->file = file->number;
-    log_info("copied the state", "index=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64,
-             task->job->info.index, file->size, (clock_monotonic_us() - began_us) / 1000);
+    log_info(file->fd >= 0 ? "copied the state" : "verified the state, to send it without a copy",
+             "index=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64, task->job->info.index, file->size,
+             (clock_monotonic_us() - began_us) / 1000);
     return OK;
+}
+
+static enum err read_bytes(const struct outgoing *file, uint64_t offset, struct blob *out)
+{
+    size_t got;
+    if (file->fd < 0)
+        return out->size > 0 ? image_read(file->image.pages, offset, out->data, out->size) : OK;
+    int code = files_read(file->fd, out->data, out->size, offset, &got);
+    return lmdb_err(code == 0 && got != out->size ? EIO : code);
 }
 
 static enum err read_chunk(struct snapshot_lmdb *store, struct snapshot_job *job)
@@ -161,17 +205,46 @@ static enum err read_chunk(struct snapshot_lmdb *store, struct snapshot_job *job
     if (file == NULL)
         return ERR_NOT_FOUND;
     uint64_t rest = job->offset < file->size ? file->size - job->offset : 0;
-    size_t want = rest < job->size ? (size_t)rest : job->size, got;
-    struct blob *bytes = blob_new(want);
-    int code = files_read(file->fd, bytes->data, want, job->offset, &got);
-    if (code == 0 && got != want)
-        code = EIO;
-    if (code != 0) {
+    struct blob *bytes = blob_new(rest < job->size ? (size_t)rest : job->size);
+    enum err err = read_bytes(file, job->offset, bytes);
+    if (err == OK)
+        job->bytes = bytes;
+    else
         blob_unref(bytes);
-        return lmdb_err(code);
-    }
-    job->bytes = bytes;
-    return OK;
+    return err;
+}
+
+/* ---- the node's own state as the incoming snapshot */
+
+static enum err receive_part(void *arg, uint64_t offset, const void *bytes, size_t size)
+{
+    struct snapshot_lmdb *store = arg;
+    if (atomic_load_explicit(&store->closing, memory_order_relaxed))
+        return ERR_SHUTTING_DOWN;
+    return incoming_write(&store->incoming, offset, slice_of(bytes, size));
+}
+
+static enum err rewrite_state(struct snapshot_lmdb *store, struct task *task)
+{
+    struct snapshot_job *job = task->job;
+    struct state_image image;
+    enum err err = incoming_abort(&store->incoming);
+    if (err != OK)
+        return err;
+    err = state_image_open(&image, task->state);
+    if (err == OK)
+        err = state_image_checksum(&image);
+    job->info = image.info;
+    if (err == OK)
+        err = incoming_begin(&store->incoming, &job->info, false, &job->offset);
+    if (err == OK)
+        err = image_read_all(image.pages, receive_part, store);
+    state_image_close(&image);
+    if (err == OK)
+        err = incoming_verify(&store->incoming, job->checks);
+    else if (incoming_abort(&store->incoming) != OK)
+        log_warn("a broken copy could not be removed", "path=%s", store->path);
+    return err;
 }
 
 /* ---- all jobs */
@@ -198,6 +271,8 @@ static enum err work(struct snapshot_lmdb *store, struct task *task)
         return incoming_abort(&store->incoming);
     case SNAPSHOT_SCRUB:
         return scrub_state(task->state, &store->waiting);
+    case SNAPSHOT_REWRITE:
+        return rewrite_state(store, task);
     }
     return ERR_INTERNAL;
 }
@@ -221,7 +296,7 @@ static void snapshot_submit(struct snapshot_store *base, struct snapshot_job *jo
     ASSERT(job->type != SNAPSHOT_READ || (job->size <= SNAPSHOT_CHUNK_MAX && job->bytes == NULL));
     ASSERT(job->type != SNAPSHOT_WRITE || job->bytes != NULL);
     task->job = job;
-    if (job->type == SNAPSHOT_COPY || job->type == SNAPSHOT_SCRUB)
+    if (job->type == SNAPSHOT_COPY || job->type == SNAPSHOT_SCRUB || job->type == SNAPSHOT_REWRITE)
         task->state = state_lmdb_env(store->state);
     atomic_fetch_add(&store->waiting, 1);
     writer_submit(store->writer, &task->link);

@@ -133,6 +133,19 @@ static enum err read_log(const char *path, raft_index *install, raft_index *base
     return OK;
 }
 
+/* An incoming snapshot that is no newer than the state is useless, but may be large, and may hold
+ * deleted values.  An interrupted defragmentation leaves one. */
+static void remove_outdated(int *code, const char *path, raft_index applied)
+{
+    char incoming[ENV_PATH_MAX];
+    struct snapshot_progress progress;
+    if (!exists(path, INCOMING_DIRECTORY) || files_join(incoming, path, INCOMING_DIRECTORY) != 0)
+        return;
+    enum err err = snapshot_info_read(incoming, &progress);
+    if (err == ERR_NOT_FOUND || (err == OK && progress.info.index <= applied))
+        files_remove_environment(code, path, INCOMING_DIRECTORY);
+}
+
 enum err swap_recover(const char *path, bool has_state, const struct identity *identity,
                       char *message)
 {
@@ -149,6 +162,7 @@ enum err swap_recover(const char *path, bool has_state, const struct identity *i
     if (err != OK)
         return err;
     int code = swap_clear(path);
+    remove_outdated(&code, path, applied);
     if (code != 0)
         return storage_fail_code(message, code, "clear an installed snapshot in", path);
     if (base > applied) /* the entries in between are gone */

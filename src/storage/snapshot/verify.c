@@ -155,7 +155,8 @@ enum err verify_pages(struct verifier *verifier, int fd)
     char refusal[STORAGE_MESSAGE_MAX];
     struct scan scan = { .verifier = verifier };
     const struct page_visitor visitor = {
-        .database = on_database, .row = on_row, .proceed = proceed, .arg = &scan
+        .database = on_database, .row = on_row, .proceed = proceed, .arg = &scan,
+        .image = verifier->image
     };
     enum err err = pages_check(fd, &visitor);
     if (err != OK)

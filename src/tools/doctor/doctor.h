@@ -94,6 +94,8 @@ struct observed_node {
     uint32_t n_unreachable;
     struct observed_link unreachable[MEMBERS_MAX];
     uint64_t turned_away[OVERLOADS]; /* in total, by each limit that was reached recently */
+    uint64_t file_bytes, unused_bytes; /* 0, UINT64_MAX: not known */
+    uint64_t time_ms, last_backup_ms;  /* the same */
     bool stopping, fetching, receiving;
     bool repaired, compacted_early; /* as in struct node_status */
     bool bootstrapping; /* waits for the other initial members */

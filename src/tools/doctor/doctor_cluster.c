@@ -95,6 +95,10 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     out->bootstrapping = cJSON_IsArray(cJSON_GetObjectItemCaseSensitive(json, "waiting_for"));
     out->fetching = cJSON_IsObject(cJSON_GetObjectItemCaseSensitive(json, "snapshot_fetch"));
     uint64_t time_ms = number(json, "time_ms");
+    out->time_ms = time_ms;
+    out->last_backup_ms = number(json, "last_backup_at_ms");
+    out->file_bytes = number(json, "file_bytes");
+    out->unused_bytes = number(json, "unused_bytes");
     out->clock_known = time_ms != UINT64_MAX;
     if (out->clock_known) {
         out->clock_ms = (int64_t)(time_ms - (before_ms + (after_ms - before_ms) / 2));

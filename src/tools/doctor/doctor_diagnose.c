@@ -17,6 +17,9 @@ enum {
     LAG_MAX = 10 * 1000,      /* entries */
     SLOW_DISK_US = 20 * 1000, /* a log write that takes longer, */
     SLOWER_TIMES = 5,         /* and this many times as long as on any other node */
+    UNUSED_BYTES_MIN = 64 * 1024 * 1024, /* a defragmentation is worthwhile from here on, */
+    UNUSED_PART = 2,                     /* if that is also this part of the files */
+    BACKUP_AGE_MAX_HOURS = 48,
 };
 
 static const char *node_label(const struct observed_node *node)
@@ -662,6 +665,48 @@ static void check_limits(struct report *report, const struct observed_node *node
                     overload_report(limit).what, node->turned_away[limit]);
 }
 
+static void check_unused_space(struct report *report, const struct observed_node *node)
+{
+    char unused[TEXT_SIZE_MAX], all[TEXT_SIZE_MAX];
+    if (node->unused_bytes == UINT64_MAX || node->unused_bytes < UNUSED_BYTES_MIN ||
+        node->unused_bytes < node->file_bytes / UNUSED_PART)
+        return;
+    text_size(node->unused_bytes, unused);
+    text_size(node->file_bytes, all);
+    warning(report, node_label(node), "unless the data will grow again: holdfast defrag",
+            "%s of the %s in its files are unused", unused, all);
+}
+
+/* A cluster without any backup may be a test, or be saved by other means. */
+static void check_backup(struct report *report, const struct observed_cluster *cluster)
+{
+    const struct observed_node *newest = NULL;
+    char when[TEXT_TIME_MAX];
+    bool responds = false;
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        const struct observed_node *node = &cluster->nodes[i];
+        responds = responds || doctor_in_cluster(cluster, node);
+        if (doctor_in_cluster(cluster, node) && node->clock_known &&
+            node->last_backup_ms != UINT64_MAX &&
+            node->last_backup_ms > (newest != NULL ? newest->last_backup_ms : 0))
+            newest = node;
+    }
+    if (newest == NULL) {
+        if (responds)
+            passed(report, "backup", "none is recorded yet: holdfast backup DIRECTORY --keep=7");
+        return;
+    }
+    uint64_t age_ms =
+        newest->time_ms > newest->last_backup_ms ? newest->time_ms - newest->last_backup_ms : 0;
+    uint64_t hours = age_ms / (3600 * 1000);
+    text_time(newest->last_backup_ms, when);
+    if (hours >= BACKUP_AGE_MAX_HOURS)
+        warning(report, "backup", "check the job that makes them, or: holdfast backup FILE",
+                "the last one was verified %" PRIu64 " days ago, at %s", hours / 24, when);
+    else
+        passed(report, "backup", "the last one was verified at %s", when);
+}
+
 void doctor_diagnose(struct report *report, const struct observed_cluster *cluster)
 {
     check_leader(report, cluster);
@@ -675,6 +720,7 @@ void doctor_diagnose(struct report *report, const struct observed_cluster *clust
             continue;
         check_alarms(report, &cluster->nodes[i]);
         check_events(report, &cluster->nodes[i]);
+        check_unused_space(report, &cluster->nodes[i]);
     }
     for (uint32_t i = 0; i < cluster->n_members; i++)
         check_lag(report, cluster, &cluster->members[i]);
@@ -684,4 +730,5 @@ void doctor_diagnose(struct report *report, const struct observed_cluster *clust
     check_disks(report, cluster);
     check_clocks(report, cluster);
     check_versions(report, cluster);
+    check_backup(report, cluster);
 }

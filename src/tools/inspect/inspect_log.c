@@ -199,6 +199,8 @@ static const char *kind_name(const struct decoded *decoded)
     unsigned type = decoded->kind == OTHER ? decoded->command.type : 0;
     if (type == COMMAND_SET_LEASE || type == COMMAND_END_LEASE)
         return "lease";
+    if (type == COMMAND_BACKUP_VERIFIED)
+        return "backup";
     if (type == COMMAND_COMPACT || type == COMMAND_TIME)
         return type == COMMAND_TIME ? "time" : "compact";
     return type == COMMAND_JUMP ? "jump" : kinds[decoded->kind];
@@ -245,6 +247,9 @@ static void write_auth(FILE *out, const struct command *command)
         break;
     case COMMAND_COMPACT:
         fprintf(out, "compact at revision %" PRIu64, command->revision);
+        break;
+    case COMMAND_BACKUP_VERIFIED:
+        fputs("a backup was verified", out);
         break;
     default:
         fputs("clock update for token expiry", out);

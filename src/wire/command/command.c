@@ -10,7 +10,7 @@
 
 #include <holdfast/wire.h>
 
-enum { ANNOUNCE_HEADER_SIZE = 16, REVISION_COMMAND_SIZE = 16 };
+enum { ANNOUNCE_HEADER_SIZE = 16, REVISION_COMMAND_SIZE = 16, BACKUP_VERIFIED_SIZE = 8 };
 
 /* ---- compactions and jumps */
 
@@ -41,6 +41,24 @@ static enum err decode_revision(struct reader *reader, enum command_type type, u
     read_zeros(reader, 7);
     *out = (struct command){ .type = type, .revision = read_u64(reader) };
     return reader_ended(reader) && out->revision <= max ? OK : ERR_CORRUPT;
+}
+
+/* ---- backups */
+
+struct blob *command_encode_backup_verified(void)
+{
+    struct blob *blob = blob_new(BACKUP_VERIFIED_SIZE);
+    struct writer writer = writer_of(blob->data, blob->size);
+    write_u8(&writer, COMMAND_BACKUP_VERIFIED);
+    write_zeros(&writer, 7);
+    return blob;
+}
+
+static enum err decode_backup_verified(struct reader *reader, struct command *out)
+{
+    read_zeros(reader, 7);
+    *out = (struct command){ .type = COMMAND_BACKUP_VERIFIED };
+    return reader_ended(reader) ? OK : ERR_CORRUPT;
 }
 
 /* ---- announcements */
@@ -102,6 +120,8 @@ static enum err decode_body(struct slice body, struct kv_op *ops, struct command
         return decode_revision(&reader, COMMAND_COMPACT, UINT64_MAX, out);
     case COMMAND_JUMP:
         return decode_revision(&reader, COMMAND_JUMP, JUMP_REVISION_MAX, out);
+    case COMMAND_BACKUP_VERIFIED:
+        return decode_backup_verified(&reader, out);
     case COMMAND_SET_LEASE:
     case COMMAND_END_LEASE:
     case COMMAND_KEEP_LEASE:

@@ -104,7 +104,7 @@ REST = {
     "GET /raft/whois": [lambda f: {"expect": 404}], # not for clients
     **dict.fromkeys(["getCluster", "listMembers", "whoami", "listRoles", "listTokens", "getStatus", "getStats",
                      "getMetrics", "reload", "getHealth", "livez", "readyz", "getVersion", "getOpenApi", "listRoutes",
-                     "GET /ui"], [plain]),
+                     "GET /ui", "backupVerified", "defrag"], [plain]),
 }
 
 

@@ -135,6 +135,8 @@ class OpenApi(SharedCluster):
         call("deleteToken", token="t")
         call("deleteRole", role="r")
         call("reload")
+        call("backupVerified")
+        call("defrag")
 
     def test_each_operation_matches_the_openapi_document(self):
         for part in self.use_keys, self.use_leases, self.administer:

@@ -59,13 +59,17 @@ class Guides(unittest.TestCase):
     def test_the_guide_to_backup_and_restore_works(self):
         backup, restore = blocks(OPERATIONS, "Back up and restore")
         self.assertEqual(self.node.put("key", b"saved").status, 200)
-        self.paste("mkdir backup\n" + backup.replace("/backup", "backup") + "cp backup/*.mdb monday.mdb")
+        self.paste(backup.replace("/backup", "backup") + "cp backup/*.mdb monday.mdb")
         for node in self.cluster.nodes:
             node.kill()
         self.paste(restore)
         for line in restore.splitlines():
             self.cluster.start_node(line.replace("restore monday.mdb", "server"))
         self.assertEqual(self.cluster.wait_ready().get("key").body, b"saved")
+
+    def test_the_guide_to_giving_space_back_works(self):
+        (defrag,) = blocks(OPERATIONS, "Give space back")
+        self.assertEqual(self.paste(defrag).count(": from "), 3)
 
     def test_the_disaster_recovery_guide_works(self):
         (drill,) = blocks(OPERATIONS, "The recovery drill")

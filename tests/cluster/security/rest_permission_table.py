@@ -45,6 +45,8 @@ ALLOWED = {
         ("POST", "/cluster/members/nobody/promote", {}, ["members", "root"]),
     "POST /cluster/leader": ("POST", "/cluster/leader", {"to": "nobody"}, ["members", "root"]),
     "GET /snapshot": ("GET", "/snapshot", None, ["backup", "root"]),
+    "POST /snapshot/verified": ("POST", "/snapshot/verified", None, ["backup", "root"]),
+    "POST /defrag": ("POST", "/defrag", None, ["operate", "root"]),
     "GET /auth/whoami": ("GET", "/auth/whoami", None, VALID),
     "GET /auth/roles": ("GET", "/auth/roles", None, ["auth", "root"]),
     "GET /auth/roles/{role}": ("GET", "/auth/roles/app", None, ["auth", "root"]),

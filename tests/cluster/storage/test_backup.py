@@ -205,9 +205,9 @@ class Backups(unittest.TestCase):
             self.assertEqual(refused.returncode, 2)
             self.assertIn("--force", refused.stderr)
             leader.put("more", b"1")
-            self.assertEqual(backup(leader, file, "--force").returncode, 0)
             out = subprocess.run([PROGRAM, "backup", "-", f"--endpoints={leader.http_addr}"],
                                  capture_output=True)
+            self.assertEqual(backup(leader, file, "--force").returncode, 0)
             with open(file, "rb") as data:
                 self.assertEqual(out.stdout, data.read())
             self.assertEqual(sorted(os.listdir(cluster.directory)),

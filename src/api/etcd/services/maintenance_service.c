@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 /* ---- status and alarms */
 
@@ -23,7 +24,9 @@ static void reply_status(struct call *call)
     if (rpc_failed(call, 0))
         return;
     response->version = field_of_text(ETCD_VERSION);
-    response->dbsize = response->dbsizeinuse = (int64_t)call->op.stats->state.used_bytes;
+    const struct state_stats *state = &call->op.stats->state;
+    response->dbsize = (int64_t)MAX(state->space.file_bytes, state->used_bytes);
+    response->dbsizeinuse = (int64_t)state->used_bytes;
     response->leader = node->leader;
     response->raftindex = node->commit;
     response->raftterm = node->term;
@@ -75,10 +78,26 @@ void etcd_alarm(struct call *call)
         call_submit(call, OP_STATUS, reply_alarms);
 }
 
-/* There is nothing to do: LMDB reuses free pages. */
+/* ---- defragmentation */
+
+static void reply_defragmented(struct call *call)
+{
+    const struct op *op = &call->op;
+    if ((op->err == ERR_NO_SPACE || op->err == ERR_OVERLOADED) && op->why != NULL)
+        rpc_fail(call, (struct rpc_error){ GRPC_RESOURCE_EXHAUSTED, op->why });
+    else
+        rpc_reply_done(call);
+}
+
+static void begin_defragmenting(struct call *call)
+{
+    if (!rpc_failed(call, 0))
+        call_submit(call, OP_DEFRAG, reply_defragmented);
+}
+
 void etcd_defragment(struct call *call)
 {
-    call_submit(call, OP_STATUS, rpc_reply_done);
+    rpc_read_available(call, begin_defragmenting);
 }
 
 /* ---- hashes: equal on all members, but not equal to etcd's */

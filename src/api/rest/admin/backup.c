@@ -1,9 +1,10 @@
 /* backup.c - GET /snapshot: a copy of the whole state, for backups.
  *
  * An ordinary read comes first, so that everything acknowledged before the request is applied here,
- * or as ?consistency= says. Then the node copies its state to a file, and the file is sent in
- * chunks, as fast as the client takes it.  The call lives as long as the stream; each chunk is an
- * operation. */
+ * or as ?consistency= says. Then the node makes a snapshot, which is sent in chunks, as fast as the
+ * client takes it.  The call lives as long as the stream; each chunk is an operation.
+ *
+ * Only the client knows whether the backup is good.  It then sends POST /snapshot/verified. */
 #include "../../handlers.h"
 
 #include <holdfast/log.h>
@@ -158,4 +159,19 @@ void backup_get(struct call *call)
     struct backup *backup = call->ctx = memory_new(sizeof *backup);
     backup->began_ms = config->now_ms(config->arg);
     call_submit(call, OP_BARRIER, on_read_barrier);
+}
+
+static void on_recorded(struct call *call)
+{
+    struct json out;
+    if (call_op_failed(call))
+        return;
+    json_init_object(&out);
+    json_u64(&out, "index", call->op.write.result->index);
+    call_reply_object(call, 200, &out);
+}
+
+void backup_verified_post(struct call *call)
+{
+    call_write(call, command_encode_backup_verified(), on_recorded);
 }

@@ -1,0 +1,144 @@
+/* defrag_command.c - holdfast defrag: the nodes shrink their files, one after the other.
+ *
+ * The leader goes last, so that leadership changes at most once. */
+#include "session.h"
+
+#include <holdfast/json.h>
+#include <holdfast/text.h>
+
+#include <cjson/cJSON.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct target {
+    char url[HOLDFAST_URL_MAX], id[20];
+    bool leads;
+};
+
+struct run {
+    struct session *session;
+    const struct client_flags *flags;
+    struct target targets[HOLDFAST_NODES_MAX];
+    size_t n;
+    struct json report;
+    int status; /* of the last failure */
+};
+
+/* With JSON output there is one document for all nodes. */
+static void fail(struct run *run, const char *url, struct holdfast_result *result)
+{
+    struct client_flags as_text = *run->flags;
+    as_text.json = false;
+    json_open(&run->report, NULL, '{');
+    json_text(&run->report, "node", url);
+    json_text(&run->report, "error", result->message);
+    json_close(&run->report, '}');
+    fprintf(stderr, "%s: ", url);
+    run->status = client_fail(run->session, &as_text, result);
+}
+
+/* A node that does not respond fails here, within the usual timeout. */
+static void add_target(struct run *run, const char *url)
+{
+    struct holdfast_call call = client_call(run->flags);
+    call.node = url;
+    struct holdfast_result *result = holdfast_status(run->session->db, &call);
+    if (result->error != HOLDFAST_OK) {
+        fail(run, url, result);
+        return;
+    }
+    bool is_new = true; /* a node may have two names */
+    for (size_t i = 0; i < run->n; i++)
+        is_new = is_new && strcmp(run->targets[i].id, result->status->id) != 0;
+    if (is_new) {
+        struct target *target = &run->targets[run->n++];
+        snprintf(target->url, sizeof target->url, "%.*s", HOLDFAST_URL_MAX - 1, url);
+        snprintf(target->id, sizeof target->id, "%s", result->status->id);
+        target->leads = strcmp(result->status->state, "leader") == 0;
+    }
+    holdfast_result_free(result);
+}
+
+static uint64_t size_in(const cJSON *response, const char *name)
+{
+    double size = cJSON_GetNumberValue(cJSON_GetObjectItemCaseSensitive(response, name));
+    return size > 0 && size < 1e18 ? (uint64_t)size : 0;
+}
+
+static void report(struct run *run, const char *url, const cJSON *response)
+{
+    char name[TABLE_CELL_MAX], before[TEXT_SIZE_MAX], after[TEXT_SIZE_MAX];
+    client_cell(response, "name", name);
+    json_open(&run->report, NULL, '{');
+    json_text(&run->report, "node", url);
+    json_text(&run->report, "name", name);
+    json_u64(&run->report, "bytes_before", size_in(response, "bytes_before"));
+    json_u64(&run->report, "bytes_after", size_in(response, "bytes_after"));
+    json_close(&run->report, '}');
+    text_size(size_in(response, "bytes_before"), before);
+    text_size(size_in(response, "bytes_after"), after);
+    if (!run->flags->json)
+        printf("%s: from %s to %s\n", name, before, after);
+    fflush(stdout);
+}
+
+/* False: the node may still be at work, so the next one must not begin. */
+static bool defragment(struct run *run, const char *url)
+{
+    struct holdfast_call call = client_call(run->flags);
+    call.node = url;
+    struct holdfast_result *result = holdfast_defrag(run->session->db, &call);
+    if (result->error != HOLDFAST_OK) {
+        bool refused = result->http_status != 0 && result->error != HOLDFAST_OVERLOADED;
+        fail(run, url, result);
+        return refused;
+    }
+    cJSON *response = cJSON_ParseWithLength(result->json.data, result->json.size);
+    report(run, url, response);
+    cJSON_Delete(response);
+    holdfast_result_free(result);
+    return true;
+}
+
+static void defragment_all(struct run *run)
+{
+    for (int leaders = 0; leaders < 2; leaders++)
+        for (size_t i = 0; i < run->n; i++)
+            if (run->targets[i].leads == (leaders == 1) && !defragment(run, run->targets[i].url))
+                return;
+}
+
+/* Endpoints that are not in use, such as those of the default list, are no members. */
+static void find_targets(struct run *run, const struct holdfast_result *info)
+{
+    char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
+    size_t n = 0;
+    if (run->session->connect.only_endpoints)
+        n = holdfast_nodes(run->session->db, urls, HOLDFAST_NODES_MAX);
+    else
+        for (; n < info->n_members && n < HOLDFAST_NODES_MAX; n++)
+            snprintf(urls[n], sizeof urls[n], "%.*s://%s", (int)strcspn(info->node, ":"),
+                     info->node, info->members[n].http_addr);
+    for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++)
+        add_target(run, urls[i]);
+}
+
+int client_defrag(struct session *session, const struct client_flags *flags, int argc, char **argv)
+{
+    (void)argc, (void)argv;
+    struct holdfast_result *info = holdfast_info(session->db, &session->call);
+    if (info->error != HOLDFAST_OK)
+        return client_fail(session, flags, info);
+    struct run run = { .session = session, .flags = flags, .status = COMMAND_OK };
+    json_init_object(&run.report);
+    json_open(&run.report, "nodes", '[');
+    find_targets(&run, info);
+    holdfast_result_free(info);
+    defragment_all(&run);
+    json_close(&run.report, ']');
+    if (flags->json)
+        json_print_object(&run.report, stdout);
+    else
+        json_fini(&run.report);
+    return run.status;
+}

@@ -1,0 +1,246 @@
+/* defragmenter.c - replaces the files of log and state by copies without free pages, while the node
+ * serves.
+ *
+ * First the state is swept and flushed, and the log drops all that the state then covers.  So the
+ * copies have no compacted value.  The log goes first: its copy is small, and frees space for the
+ * state's.  The state's copy is installed like a snapshot from the leader.  It has the same rows as
+ * the old file, so the state machine and its write buffer continue on top of it. */
+#include "snapshots.h"
+
+#include "../health/disk_full.h"
+#include "../membership/configs.h"
+#include "../replication/apply_log.h"
+#include "../replication/log_compaction.h"
+#include "../replication/log_writer.h"
+#include "../replication/raft_core.h"
+
+#include <holdfast/text.h>
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    FOLLOWER_WAIT_MS = 5000, /* followers that still lag after this get a snapshot */
+    STALL_MS = 30 * 1000,    /* without a finished write, the defragmentation is given up */
+    /* The log takes no writes while it is copied.  So under load it is flushed and shortened again,
+     * until few entries are left. */
+    FEW_ENTRIES = 1000,
+    ROUNDS_MAX = 3,
+};
+
+static const char INSTALL_ROW[] = "install";
+
+enum phase {
+    IDLE,
+    FLUSHING,
+    DROPPING,
+    REWRITING_LOG,
+    PAUSING, /* from here on node->rewriting; waits for the flush that is under way */
+    REWRITING_STATE,
+    SAVING,
+    INSTALLING,
+};
+
+struct defrag {
+    enum phase phase;
+    struct op *op;
+    raft_index index;   /* to be flushed, and dropped from the log */
+    uint64_t compacted; /* to be swept */
+    unsigned round;
+    uint64_t begun_ms, dropping_ms;
+    uint64_t writes, progress_ms; /* flushes and drops so far, and when that last changed */
+    bool handed_over;
+    struct snapshot_job job;
+};
+
+void defrag_start(struct node *node)
+{
+    node->defrag = memory_new(sizeof *node->defrag);
+}
+
+bool defrag_is_running(const struct node *node)
+{
+    return node->defrag->phase != IDLE;
+}
+
+static void complete(struct node *node, struct op *op, enum err err, const char *why)
+{
+    op->err = err;
+    op_set_why(op, why);
+    node->complete(node, op);
+}
+
+static void finish(struct node *node, enum err err, const char *why)
+{
+    struct defrag *defrag = node->defrag;
+    struct op *op = defrag->op;
+    if (err == OK)
+        log_info("defragmented", "bytes_before=%" PRIu64 " bytes_after=%" PRIu64 " ms=%" PRIu64,
+                 op->defrag.bytes_before, op->defrag.bytes_after,
+                 node_now(node) - defrag->begun_ms);
+    else if (err != ERR_SHUTTING_DOWN)
+        log_warn("the defragmentation failed", "why=\"%s\"", why != NULL ? why : err_text(err));
+    *defrag = (struct defrag) { .phase = IDLE };
+    node->rewriting = false;
+    node_wake(node);
+    complete(node, op, err, why);
+}
+
+static void fail_to_copy(struct node *node, enum err err, const char *what, uint64_t bytes)
+{
+    char size[TEXT_SIZE_MAX], why[160];
+    text_size(bytes, size);
+    snprintf(why, sizeof why, "this node's disk has no space for a copy of its %s, which takes %s",
+             what, size);
+    finish(node, err, err == ERR_NO_SPACE ? why : NULL);
+}
+
+/* ---- the log */
+
+static void begin_round(struct node *node)
+{
+    struct defrag *defrag = node->defrag;
+    defrag->phase = FLUSHING;
+    defrag->round++;
+    defrag->index = statemachine_readable(node->sm);
+    node_demand_flush(node, defrag->index, defrag->compacted);
+}
+
+void defrag_submit(struct node *node, struct op *op)
+{
+    struct defrag *defrag = node->defrag;
+    uint64_t now_ms = node_now(node);
+    if (node->stopping) {
+        complete(node, op, ERR_SHUTTING_DOWN, NULL);
+    } else if (defrag->phase != IDLE) {
+        complete(node, op, ERR_OVERLOADED, "this node is being defragmented already");
+    } else if (node->log->ops->rewrite == NULL || node->snapshots == NULL) {
+        complete(node, op, OK, NULL);
+    } else {
+        *defrag = (struct defrag) { .op = op,
+                                    .compacted = statemachine_compacted(node->sm),
+                                    .begun_ms = now_ms,
+                                    .progress_ms = now_ms };
+        op->defrag.bytes_before = space_sample_now(node)->file_bytes;
+        begin_round(node);
+    }
+}
+
+static void on_log_rewritten(void *arg, enum err err)
+{
+    struct node *node = arg;
+    if (err != OK) {
+        fail_to_copy(node, err, "log", space_sample_now(node)->log_used_bytes);
+        return;
+    }
+    node->defrag->phase = PAUSING;
+    node->defrag->progress_ms = node_now(node);
+    node->rewriting = true;
+}
+
+static void drop_entries(struct node *node, uint64_t now_ms)
+{
+    struct defrag *defrag = node->defrag;
+    bool waits = now_ms < defrag->dropping_ms + FOLLOWER_WAIT_MS &&
+                 compact_is_needed_by_followers(node, defrag->index);
+    if (waits || !compact_through(node, defrag->index))
+        return;
+    if (raft_last_index(node->raft) > defrag->index + FEW_ENTRIES && defrag->round < ROUNDS_MAX) {
+        begin_round(node);
+        return;
+    }
+    defrag->phase = REWRITING_LOG;
+    node->log->ops->rewrite(node->log, on_log_rewritten, node);
+}
+
+/* ---- the state */
+
+void defrag_job_done(struct node *node, const struct snapshot_job *job)
+{
+    char row[META_TEXT_MAX];
+    if (job->err != OK) {
+        fail_to_copy(node, job->err, "data", job->info.size);
+        return;
+    }
+    ASSERT(job->info.index == statemachine_durable(node->sm));
+    snprintf(row, sizeof row, "%" PRIu64 " %" PRIu64, job->info.index, job->info.term);
+    node->defrag->phase = SAVING;
+    log_writer_save_row(node, INSTALL_ROW, row);
+}
+
+static void on_installed(void *arg)
+{
+    struct node *node = arg;
+    node->stats.defrags++;
+    node->defrag->op->defrag.bytes_after = space_sample_now(node)->file_bytes;
+    finish(node, OK, NULL);
+}
+
+void defrag_saved(struct node *node, const struct log_job *job)
+{
+    if (node->defrag->phase != SAVING || log_writer_saved_row(job, INSTALL_ROW) == NULL)
+        return;
+    node->defrag->phase = INSTALLING;
+    node->state->ops->install(node->state, on_installed, node);
+}
+
+/* Without flushes a node stops applying when its write buffer is full.  The others can continue. */
+static void hand_over_if_stalled(struct node *node)
+{
+    if (node->role != RAFT_LEADER || configs_single(node) || node->defrag->handed_over ||
+        space_buffer_work(node, 1) > 0)
+        return;
+    node->defrag->handed_over = true;
+    log_info("the write buffer is full during a defragmentation, handing over leadership",
+             "term=%" PRIu64, node->term);
+    core_transfer_leadership(node, 0);
+}
+
+/* ---- work per loop iteration; the check of the free space wakes the node often enough */
+
+/* In the phases that wait for other modules.  True: it has ended. */
+static bool gives_up(struct node *node, uint64_t now_ms)
+{
+    struct defrag *defrag = node->defrag;
+    uint64_t writes = node->stats.flushes + node->stats.compactions;
+    if (writes != defrag->writes)
+        defrag->progress_ms = now_ms;
+    defrag->writes = writes;
+    if (node->stopping)
+        finish(node, ERR_SHUTTING_DOWN, NULL);
+    else if (!fetch_is_idle(node))
+        finish(node, ERR_OVERLOADED, "this node is fetching a snapshot");
+    else if (now_ms >= defrag->progress_ms + STALL_MS && space_last_sample(node)->exhausted)
+        finish(node, ERR_NO_SPACE, "this node's disk is too full to flush its state");
+    return defrag->phase == IDLE;
+}
+
+void defrag_run(struct node *node, uint64_t now_ms)
+{
+    struct defrag *defrag = node->defrag;
+    if (defrag->phase == REWRITING_STATE)
+        hand_over_if_stalled(node);
+    if ((defrag->phase != FLUSHING && defrag->phase != DROPPING && defrag->phase != PAUSING) ||
+        gives_up(node, now_ms))
+        return;
+    if (defrag->phase == FLUSHING && node_has_flushed(node, defrag->index, defrag->compacted)) {
+        defrag->phase = DROPPING;
+        defrag->dropping_ms = now_ms;
+    }
+    if (defrag->phase == DROPPING)
+        drop_entries(node, now_ms);
+    if (defrag->phase == PAUSING && !apply_is_flushing(node)) {
+        sender_drop_unused(node);
+        defrag->phase = REWRITING_STATE;
+        defrag->job =
+            (struct snapshot_job) { .type = SNAPSHOT_REWRITE, .checks = &node_state_checks };
+        node->snapshots->ops->submit(node->snapshots, &defrag->job);
+    }
+}
+
+void defrag_fini(struct node *node)
+{
+    if (node->defrag->op != NULL)
+        complete(node, node->defrag->op, ERR_SHUTTING_DOWN, NULL);
+    node->defrag->op = NULL;
+}

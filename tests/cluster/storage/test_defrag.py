@@ -1,0 +1,198 @@
+"""Compacted values leave the backups, and with `holdfast defrag` the data directories, which shrink while they serve.
+A backup needs no space on the node.
+
+HOLDFAST_DEFRAG_MB (16): the data that is deleted.  HOLDFAST_DEFRAG_KILLS (3): defragmentations that a kill -9 meets."""
+import contextlib
+import http.client
+import json
+import os
+import pathlib
+import random
+import subprocess
+import time
+import unittest
+
+from support.cluster import PATIENCE, STABLE_LEADER, Cluster, ask, env_int, main, wait_for
+from support.commands import backup, run
+from support.load import Load
+
+MIB = 1 << 20
+JUNK_MB, KILLS = env_int("HOLDFAST_DEFRAG_MB", 16), env_int("HOLDFAST_DEFRAG_KILLS", 3)
+SECRET = b"<top-secret>"
+
+
+def files(path):
+    return [file for file in pathlib.Path(path).rglob("*") if file.is_file()]
+
+
+def size_of(path):
+    return sum(file.stat().st_size for file in files(path))
+
+
+def with_secret(path):
+    return sorted(str(file.relative_to(path)) for file in files(path) if SECRET in file.read_bytes())
+
+
+def wait_flushed(node):
+    wait_for(f"{node.name} flushes", lambda: (status := node.status()) and
+             status["durable_index"] == status["applied_index"], 60)
+
+
+def fill(db, prefix, mb):
+    for i in range(4 * mb):
+        db.put(f"{prefix}{i}", bytes(250_000))
+
+
+def leave_free(node, size):
+    """Fills the rest of the node's disk with a file."""
+    with open(node.data + "/filler", "ab") as filler:
+        disk = os.statvfs(node.data)
+        wanted = filler.tell() + disk.f_bavail * disk.f_frsize - size
+        filler.truncate(wanted)
+        os.posix_fallocate(filler.fileno(), 0, wanted)
+
+
+def defrag(cluster, *flags):
+    return run("defrag", "--endpoints=" + ",".join(node.url for node in cluster.nodes), f"--timeout={60 * PATIENCE:.0f}s",
+               *flags)
+
+
+class Defrag(unittest.TestCase):
+    def saved(self, node, *flags):
+        file = os.path.join(node.cluster.directory, "backup.mdb")
+        done = backup(node, file, "--force", "--timeout=60s", *flags)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return pathlib.Path(file).read_bytes()
+
+    def test_secrets_leave_the_backups_and_then_the_files_which_shrink_under_load(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster, cluster.client() as db:
+            cluster.wait_ready()
+            for i, copies in enumerate(3 * [1, 20, 200, 400, 9000]): # within a page, in one page, and in many
+                for kind in "deleted", "replaced":
+                    db.put(f"{i}/{kind}", SECRET * copies)
+                db.put(f"{i}/kept", b"k" * 12 * copies)
+            fill(db, "junk/", JUNK_MB)
+            self.assertIn(SECRET, self.saved(cluster.nodes[0]))
+            cluster.wait_applied()
+            for node in cluster.nodes:
+                wait_flushed(node)
+                self.assertLessEqual({"log/data.mdb", "state/data.mdb"}, set(with_secret(node.data)))
+            db.delete_prefix("junk/")
+            for i in range(15):
+                db.delete(f"{i}/deleted")
+                db.put(f"{i}/replaced", b"r" * 2100)
+            kept = db.list()
+            done = run("compact", "--to=now", "--yes", "--timeout=60s", f"--endpoints={cluster.nodes[0].url}")
+            self.assertEqual(done.returncode, 0, done.stderr)
+            self.assertNotIn(SECRET, self.saved(cluster.nodes[1]), "at once, before the node would sweep or flush")
+
+            with Load(cluster, writers=2, pause=0.005) as load:
+                load.wait_progress(10)
+                done = defrag(cluster, "--output=json")
+                self.assertEqual(done.returncode, 0, done.stderr)
+                load.wait_progress(10)
+            print(done.stdout)
+            reports = {report["name"]: report for report in json.loads(done.stdout)["nodes"]}
+            for node in cluster.nodes:
+                node.kill()
+            for node in cluster.nodes:
+                self.assertGreater(reports[node.name]["bytes_before"], JUNK_MB * MIB)
+                self.assertLess(reports[node.name]["bytes_after"], 6 * MIB)
+                self.assertLess(size_of(node.data), 8 * MIB)
+                self.assertEqual(with_secret(node.data), [])
+                self.assertEqual(run("doctor", *node.flags()[::4]).returncode, 0)
+            cluster.start().wait_ready()
+            load.verify(self)
+            self.assertEqual([item for item in db.list() if item.key[0].isdigit()],
+                             [item for item in kept if item.key[0].isdigit()])
+
+            # A member that is down is reported, and catches up from logs that no longer have its entries.
+            down = cluster.nodes[2]
+            down.kill()
+            db.put("missed", b"1")
+            done = defrag(cluster)
+            self.assertEqual((done.returncode, done.stdout.count(": from ")), (3, 2), done)
+            self.assertIn(down.url, done.stderr)
+            wait_for("it runs", down.start().status)
+            self.assertEqual(ask(down, "GET", "/kv/missed").status, 200)
+
+    def test_a_node_that_is_killed_during_a_defragmentation_loses_no_write(self):
+        with Cluster(1) as cluster, cluster.client() as db:
+            node = cluster.wait_ready()
+            fill(db, "data/", 2)
+            with Load(cluster, writers=1, pause=0.005) as load:
+                began = time.monotonic()
+                self.assertEqual(ask(node, "POST", "/v3/maintenance/defragment", {}).status, 200)
+                took = time.monotonic() - began
+                self.assertEqual(node.request("GET", "/stats").json()["state"]["defrags"], 1)
+                for _ in range(KILLS):
+                    load.wait_progress(5)
+                    with contextlib.closing(node.connect()) as connection:
+                        connection.http.request("POST", "/defrag")
+                        time.sleep(random.uniform(0, took)) # any moment will do
+                        node.kill()
+                    cluster.start().wait_ready()
+            load.verify(self)
+            self.assertEqual(db.count("data/"), 8)
+            self.assertEqual(sorted(os.listdir(node.data)), ["LOCK", "log", "snapshot", "state"])
+
+    def test_a_node_without_files_has_nothing_to_do(self):
+        with Cluster(1, "--storage=memory") as cluster:
+            self.assertEqual(ask(cluster.wait_ready(), "POST", "/defrag").json()["bytes_after"], 0)
+
+    @contextlib.contextmanager
+    def small_disk(self, mb, *flags):
+        with contextlib.ExitStack() as stack:
+            cluster = stack.push(Cluster(1, *flags))
+            node = cluster.nodes[0]
+            os.makedirs(node.data)
+            if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={mb}m,mode=700", "none", node.data],
+                              stderr=subprocess.DEVNULL, check=False).returncode != 0:
+                self.skipTest("a small disk cannot be mounted: needs root")
+            stack.callback(subprocess.run, ["umount", "-l", node.data], check=True)
+            yield cluster.start().wait_ready()
+
+    def test_a_full_disk_allows_a_backup_and_refuses_a_defragmentation(self):
+        with self.small_disk(80) as node, node.client() as db:
+            fill(db, "data/", 8)
+            with_space = self.saved(node)
+            wait_flushed(node)
+            wait_for("the copy is removed", lambda: os.listdir(node.data + "/snapshot") == [])
+            leave_free(node, 3 * MIB // 2) # a tenth of the reserve, from which the node still flushes
+            wait_for("writes are refused", lambda: "no_space" in (node.status() or {}).get("alarms", ""))
+            self.assertAlmostEqual(len(self.saved(node, "--consistency=stale")), len(with_space), delta=64 * 1024)
+            self.assertIn("without a copy", node.log())
+            self.assertEqual(ask(node, "POST", "/v3/maintenance/snapshot", {}).status, 200)
+            refused = defrag(node.cluster)
+            self.assertEqual(refused.returncode, 3)
+            self.assertIn("no space for a copy of its log", refused.stderr)
+            leave_free(node, 12 * MIB)
+            done = defrag(node.cluster)
+            self.assertEqual(done.returncode, 0, done.stderr)
+            leave_free(node, 6 * MIB)
+            refused = node.request("POST", "/defrag", timeout=60)
+            self.assertEqual(refused.code(), "no_space")
+            self.assertRegex(refused.json()["error"]["message"], r"no space for a copy of its data, which takes \d.\d MiB")
+            self.assertFalse(os.path.exists(node.data + "/snapshot.incoming"))
+            os.remove(node.data + "/filler")
+            wait_for("writes work again", lambda: node.put("again", b"1").status == 200)
+            self.assertEqual(db.count("data/"), 32)
+
+    def test_a_stalled_backup_is_ended_before_it_fills_the_disk(self):
+        with self.small_disk(100, "--history-size=1MiB", "--log-keep=10") as node, node.client() as db:
+            fill(db, "data/", 20)
+            with contextlib.closing(node.connect(60)) as stalled:
+                stalled.http.request("GET", "/snapshot")
+                response = stalled.http.getresponse()
+                self.assertEqual((response.status, os.listdir(node.data + "/snapshot")), (200, []))
+                for _ in range(20): # four times the size of the disk
+                    fill(db, "data/", 20)
+                    if "ended a backup" in node.log() or "download was interrupted" in node.log():
+                        break
+                self.assertRaises((http.client.IncompleteRead, ConnectionError), response.read)
+            self.assertNotIn("writes are refused", node.log())
+            self.saved(node)
+
+
+if __name__ == "__main__":
+    main()

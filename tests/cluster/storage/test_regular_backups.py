@@ -1,0 +1,134 @@
+"""`holdfast backup DIRECTORY --keep=N`, as the Debian timer and the CronJob run it, and the time of the last backup."""
+import fcntl
+import http.server
+import os
+import pathlib
+import re
+import threading
+import time
+import unittest
+
+from support.cluster import STABLE_LEADER, TOP, Cluster, ask, main, metrics, series, wait_for
+from support.commands import run
+
+
+def last_backup(node):
+    return (node.status() or {}).get("last_backup_at_ms")
+
+
+def names(folder):
+    return sorted(os.listdir(folder))
+
+
+def with_sums(files):
+    return sorted(name for file in files for name in (file, file + ".sha256"))
+
+
+class RegularBackups(unittest.TestCase):
+    def back_up(self, url, *words, status=0):
+        done = run("backup", *map(str, words), f"--endpoints={url}", "--only-endpoints")
+        self.assertEqual(done.returncode, status, done)
+        return done
+
+    def test_the_time_of_the_last_backup_is_on_every_node_and_survives_restarts(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
+            leader = cluster.wait_ready()
+            first, file = cluster.nodes[0], cluster.directory + "/b.mdb"
+            self.assertEqual(ask(first, "GET", "/snapshot").status, 200)
+            self.back_up(first.url, file, "--consistency=stale")
+            self.assertIsNone(last_backup(first), "neither counts")
+            self.assertIn("backup: none is recorded", run("doctor", f"--endpoints={first.url}").stdout)
+            revision, began_ms = leader.status()["revision"], int(time.time() * 1000)
+            self.back_up(first.url, file, "--force", "--timeout=60s")
+            cluster.wait_applied()
+            (at_ms,) = {last_backup(node) for node in cluster.nodes}
+            self.assertTrue(began_ms <= at_ms <= time.time() * 1000 + 1, at_ms)
+            self.assertEqual(leader.status()["revision"], revision)
+            self.assertAlmostEqual(series(metrics(first))["holdfast_last_backup_timestamp_seconds"], at_ms / 1000, 2)
+            self.assertIn("backup: the last one was verified at", run("doctor", f"--endpoints={first.url}").stdout)
+            self.assertEqual(ask(first, "POST", "/defrag").status, 200) # so its log no longer has the entry
+            for node in cluster.nodes:
+                node.kill()
+            cluster.start().wait_ready()
+            wait_for("all know it again", lambda: {last_backup(node) for node in cluster.nodes} == {at_ms})
+
+    def test_old_backups_are_deleted_only_after_a_new_one_is_verified(self):
+        with Cluster(1) as cluster:
+            node = cluster.wait_ready()
+            node.put("key", b"a value to damage")
+            folder = pathlib.Path(cluster.directory, "backups")
+            made = [os.path.basename(self.back_up(node.url, folder, "--keep=2", "--timeout=60s").stdout.split(": ")[0])
+                    for _ in range(3)]
+            self.assertEqual(names(folder), with_sums(made[1:]))
+            others = ["holdfast-2026.mdb", "notes.txt"]
+            future = "holdfast-29990101T000000.000Z.mdb"
+            for name in *others, future, made[0] + ".part":
+                (folder / name).touch()
+            before = [name for name in names(folder) if not name.endswith(".part")]
+
+            good = ask(node, "GET", "/snapshot")
+            for body in good.body.replace(b"to damage", b"is broken"), good.body[:-4096]:
+                with DamagedSource(good.headers, body) as source:
+                    self.back_up(source.url, folder, "--keep=1", status=3)
+                self.assertEqual(names(folder), before)
+            # Its checksum is right (XXH3 of "x"), so only the verifier can refuse it.
+            with DamagedSource({**good.headers, "Holdfast-Snapshot-Checksum": "eaf06c6480b2cd11"}, b"x") as source:
+                self.assertIn("not a valid backup: it", self.back_up(source.url, folder, "--keep=1", status=1).stderr)
+            locked = os.open(folder, os.O_RDONLY)
+            fcntl.flock(locked, fcntl.LOCK_EX)
+            self.assertIn("another backup", self.back_up(node.url, folder, "--keep=1", status=1).stderr)
+            os.close(locked)
+            self.assertIn("--keep=N", self.back_up(node.url, folder, status=2).stderr)
+            self.back_up(node.url, folder, "--keep=0", status=2)
+            self.assertEqual(names(folder), before)
+
+            done = self.back_up(node.url, folder, "--keep=1", "--timeout=60s")
+            self.assertIn("deleted 3 old backups", done.stdout)
+            self.assertEqual(names(folder), sorted(others + with_sums([os.path.basename(done.stdout.split(": ")[0])])))
+
+    def test_the_commands_of_the_timer_and_the_cron_job_keep_seven(self):
+        unit = pathlib.Path(TOP, "debian/holdfast.holdfast-backup.service").read_text("utf-8")
+        manifest = pathlib.Path(TOP, "examples/kubernetes/holdfast.yaml").read_text("utf-8")
+        timer = re.search(r"(?m)^ExecStart=/usr/bin/holdfast (.*)", unit)[1].split()
+        job = re.search(r"args: \[(backup, .*)\]", manifest)[1].replace('"', "").split(", ")
+        self.assertIn(f"StateDirectory={os.path.relpath(timer[1], '/var/lib')}\n", unit)
+        self.assertIn(f"mountPath: {job[1]} ", manifest)
+        with Cluster(1) as cluster:
+            node = cluster.wait_ready()
+            for command, path, *flags in timer, job:
+                folder = pathlib.Path(cluster.directory, os.path.basename(path))
+                folder.mkdir()
+                for day in range(1, 10):
+                    (folder / f"holdfast-2020010{day}T000000.000Z.mdb").touch()
+                done = run(command, str(folder), *(flag.replace("http://holdfast:8001", node.url) for flag in flags),
+                           env={**os.environ, "HOLDFAST_ENDPOINTS": node.url})
+                self.assertEqual(done.returncode, 0, done.stderr)
+                self.assertEqual((len(list(folder.glob("*.mdb"))), names(folder)[0]),
+                                 (7, "holdfast-20200104T000000.000Z.mdb"))
+
+
+class DamagedSource(http.server.ThreadingHTTPServer):
+    """Answers every GET with this body, and the headers of a real backup."""
+
+    def __init__(self, headers, body):
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_GET(self): # pylint: disable=invalid-name
+                self.send_response(200)
+                for name, value in {**headers, "Content-Length": len(body)}.items():
+                    self.send_header(name, value)
+                self.end_headers()
+                self.wfile.write(body)
+
+            def log_message(self, *_):
+                pass
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.url = f"http://127.0.0.1:{self.server_port}"
+        threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
+
+    def __exit__(self, *_):
+        self.shutdown()
+        self.server_close()
+
+
+if __name__ == "__main__":
+    main()
