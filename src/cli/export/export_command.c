@@ -35,27 +35,29 @@ static int export_cluster(struct session *session, const struct client_flags *fl
                           struct holdfast_bytes prefix, struct export_writer *writer)
 {
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
-    struct holdfast_result *page = NULL;
     struct client_flags plain = *flags;
+    struct blob *cursor = NULL; /* a copy, so that only one page is in memory */
     plain.json = false;
     range.prefix = prefix;
     do {
-        struct holdfast_result *next = holdfast_list(session->db, &range, &session->call);
-        holdfast_result_free(page); /* its cursor was needed until now */
-        page = next;
+        struct holdfast_result *page = holdfast_list(session->db, &range, &session->call);
+        bool is_first = cursor == NULL;
+        blob_unref(cursor);
         if (page->error != HOLDFAST_OK) {
             progress_line_clear();
-            return page->error == HOLDFAST_COMPACTED && range.cursor != NULL
+            return page->error == HOLDFAST_COMPACTED && !is_first
                        ? client_fail_with(session, &plain, page, OVERTAKEN)
                        : client_fail(session, &plain, page);
         }
         for (size_t i = 0; i < page->n_kvs; i++)
             write_kv(writer, &page->kvs[i]);
-        range.cursor = page->cursor;
-    } while (end_page(writer) && page->more);
-    if (!page->more)
-        export_write_end(writer, page->revision);
-    holdfast_result_free(page);
+        if (!page->more)
+            export_write_end(writer, page->revision);
+        cursor = page->more ? blob_copy(slice_of(page->cursor, strlen(page->cursor) + 1)) : NULL;
+        range.cursor = cursor != NULL ? (const char *)cursor->data : NULL;
+        holdfast_result_free(page);
+    } while (end_page(writer) && cursor != NULL);
+    blob_unref(cursor);
     return COMMAND_OK;
 }
 

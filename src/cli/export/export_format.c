@@ -20,44 +20,43 @@ enum { READ_BYTES = 256 * 1024, LINE_BYTES_MAX = REQUEST_BODY_MAX(VALUE_SIZE_MAX
 
 void export_writer_init(struct export_writer *writer)
 {
-    json_init(&writer->line);
     writer->sums = sums_new();
     writer->count = 0;
 }
 
 void export_writer_fini(struct export_writer *writer)
 {
-    json_fini(&writer->line);
     sums_free(writer->sums);
 }
 
 void export_write_item(struct export_writer *writer, const struct export_item *item)
 {
-    struct json *line = &writer->line;
-    json_open(line, NULL, '{');
-    json_bytes(line, "key", item->key);
-    json_bytes(line, "value", item->value);
+    struct json line;
+    json_init_object(&line);
+    json_bytes(&line, "key", item->key);
+    json_bytes(&line, "value", item->value);
     if (item->ttl_ms != 0)
-        json_u64(line, "ttl_ms", item->ttl_ms);
+        json_u64(&line, "ttl_ms", item->ttl_ms);
     if (item->lease != 0)
-        json_id(line, "lease", item->lease);
-    json_close(line, '}');
-    sums_add(writer->sums, line->data, line->size);
-    sums_add(writer->sums, "\n", 1);
-    json_print_line(line, stdout);
+        json_id(&line, "lease", item->lease);
+    json_close(&line, '}');
+    json_end(&line);
+    sums_add(writer->sums, line.data, line.size);
+    fwrite(line.data, 1, line.size, stdout);
+    json_fini(&line);
     writer->count++;
 }
 
 void export_write_end(struct export_writer *writer, uint64_t revision)
 {
     char sha256[SHA256_TEXT_MAX];
+    struct json line;
     sums_sha256(writer->sums, sha256);
-    json_open(&writer->line, NULL, '{');
-    json_u64(&writer->line, "count", writer->count);
-    json_u64(&writer->line, "revision", revision);
-    json_text(&writer->line, "sha256", sha256);
-    json_close(&writer->line, '}');
-    json_print_line(&writer->line, stdout);
+    json_init_object(&line);
+    json_u64(&line, "count", writer->count);
+    json_u64(&line, "revision", revision);
+    json_text(&line, "sha256", sha256);
+    json_print_object(&line, stdout);
 }
 
 /* ---- reading lines */

@@ -21,7 +21,6 @@ struct export_item {
 /* ---- writing, to standard output */
 
 struct export_writer {
-    struct json line;
     struct sums *sums;
     uint64_t count;
 };

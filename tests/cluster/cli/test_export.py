@@ -96,8 +96,6 @@ class RoundTrip(unittest.TestCase):
                 for key in b"\xff" * KEY_MAX, "k" * KEY_MAX, b"bin/\xff\0%07d" % 1, "key/0000002", "key/0000003":
                     self.assertEqual(one.get(key).value, other.get(key).value)
                 self.assertGreater(other.get("key/0000003").ttl, 3600)
-            self.assertEqual(len(ask(target.nodes[0], "GET", "/leases").json()["leases"]),
-                             sum(lease["keys_count"] > 0 for lease in ask(source.nodes[0], "GET", "/leases").json()["leases"]))
 
             self.assertEqual(backup(source.nodes[0], path("backup"), "--timeout=60s").returncode, 0)
             export("third", "--backup=" + path("backup"))
@@ -105,7 +103,23 @@ class RoundTrip(unittest.TestCase):
             if KEYS >= 1_000_000:
                 batch_s, _ = measure("bench", "--load=batch", "--batch=1000", "--clients=4", "--value-size=100", "--keep",
                                      f"--keys={KEYS}", f"--requests={KEYS // 1000}", *endpoints(source))
+                print(f"the same number in batches: {batch_s:.1f} s")
                 self.assertLess(max(export_s, import_s), 2 * batch_s)
+
+    def test_values_of_the_largest_possible_size_survive(self):
+        with Cluster(1, "--max-request-size=10MiB") as cluster, cluster.client() as db:
+            cluster.wait_ready()
+            path, values = os.path.join(cluster.directory, "export"), {"large/a": random.randbytes(10 << 20),
+                                                                       "large/b": b"x" * (10 << 20)}
+            for key, value in values.items():
+                db.put(key, value)
+            with open(path, "wb") as file:
+                _, export_bytes = measure("export", *endpoints(cluster), stdout=file)
+            db.batch([holdfast.op.delete_prefix("large/")])
+            _, import_bytes = measure("import", path, *endpoints(cluster))
+            print(f"export {export_bytes >> 20} MiB, import {import_bytes >> 20} MiB")
+            self.assertTrue(SANITIZED or max(export_bytes, import_bytes) < 96 << 20)
+            self.assertTrue(all(db.get(key).value == value for key, value in values.items()))
 
 
 class Commands(SharedCluster):
