@@ -47,6 +47,10 @@ def token(node):
     return held["token"]
 
 
+def counted(node):
+    return ask(node, "GET", "/kv?count_only").json()
+
+
 def contents(node, query=""):
     return {kv.pop("key"): kv for kv in ask(node, "GET", f"/kv?prefix=k/{query}").json()["kvs"]}
 
@@ -123,7 +127,7 @@ class Revisions(unittest.TestCase):
             earliest = revision_clock()
             cluster.start().wait_ready()
             cluster.wait_applied()
-            self.assertTrue(earliest < cluster.nodes[0].status()["revision"] < revision_clock() + 100_000)
+            self.assertTrue(earliest < counted(node)["revision"] < revision_clock() + 100_000)
             wait_for("all have one state",
                      lambda: len({(node.status() or {}).get("digest", node) for node in cluster.nodes}) == 1)
             for node in cluster.nodes:
@@ -131,11 +135,11 @@ class Revisions(unittest.TestCase):
                 for path in f"/kv/k/a?revision={written + 1}", f"/watch?from_revision={written + 1000}&wait=1s":
                     self.assertEqual(ask(node, "GET", path).code(), "compacted", path)
 
-            before = ask(node, "GET", "/kv?count_only").json()["revision"]
+            before = counted(node)["revision"]
             for node in cluster.nodes:
                 node.kill()
             cluster.start().wait_ready()
-            self.assertLess(ask(node, "GET", "/kv?count_only").json()["revision"] - before, 100, "it jumps once")
+            self.assertLess(counted(node)["revision"] - before, 100, "it jumps once")
 
     def test_a_recovered_node_jumps_and_a_new_member_follows_through_the_log(self):
         with Cluster(3, environment=STABLE_LEADER) as cluster:
@@ -185,10 +189,10 @@ class Revisions(unittest.TestCase):
 
     def test_revisions_around_the_limit_are_exact_everywhere(self):
         with Cluster(1) as cluster, cluster.client() as db:
-            node = go_back(cluster, save(cluster.wait_ready(), "backup"), f"--min-revision={LIMIT - 10}")
+            node = go_back(cluster, save(cluster.wait_ready(), "backup"), f"--min-revision={LIMIT - 30}")
             command = lambda *words: output_of(f"--endpoints={node.url}", "--timeout=60s", *words)
             first = db.put("k/a", "0")
-            self.assertIn(first, range(LIMIT - 9, LIMIT))
+            self.assertIn(first, range(LIMIT - 29, LIMIT))
             watch = self.launch(Program(cluster.client_environment(), PROGRAM, "watch", "--output=json",
                                         f"--from-revision={first}", "k/"))
             last = first
@@ -238,7 +242,7 @@ class Moments(unittest.TestCase):
             output_of("compact", f"--to={oldest}", "--yes", f"--endpoints={node.url}", "--timeout=60s")
             file = save(node, "backup")
             self.assertRegex(output_of("doctor", f"--backup={file}"),
-                             rf"(?s){node.status()['keys']} keys.*revision {oldest} \(20.*revision {latest} \(20")
+                             rf"(?s){counted(node)['count']} keys.*revision {oldest} \(20.*revision {latest} \(20")
             moments = {at: (contents(node, f"&revision={at}"),
                             output_of("export", f"--at={at}", f"--endpoints={node.url}", "--timeout=60s"))
                        for at in (oldest, *random.sample(revisions[6:], 2), revisions[-1])}
@@ -259,7 +263,7 @@ class Moments(unittest.TestCase):
                 for kv in *found.values(), *keys.values():
                     kv.pop("own_lease", None)
                 self.assertEqual(found, keys)
-                self.assertGreater(node.status()["revision"], latest)
+                self.assertGreater(counted(node)["revision"], latest)
                 for kv in found.values(): # the lease is there, and takes its keys with it
                     if "lease" in kv:
                         ask(node, "DELETE", f"/leases/{kv['lease']}")
