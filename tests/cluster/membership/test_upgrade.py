@@ -158,7 +158,7 @@ class ClusterVersion(Versions):
             cluster.wait_ready()
             self.assertEqual(versions(cluster), {2})
             file = cluster.directory + "/backup.mdb"
-            self.assertEqual(run("backup", file, f"--endpoints={node.url}")[0], 0)
+            subprocess.run([NEWER, "backup", file, f"--endpoints={node.url}", "--timeout=60s"], check=True)
             self.assertEqual(node.stop(), 0)
             advice = "has cluster version 2, and this program supports only 1; use the version"
             for words in (["server", *node.flags()], ["recover", "--yes", *node.flags()],
