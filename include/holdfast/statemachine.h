@@ -148,6 +148,7 @@ struct list_query list_query_of(const struct kv_op *op);
 struct list_result { /* zeros: not begun */
     struct kv_page items;
     uint64_t n;        /* of items; with count_only the number of keys */
+    uint64_t unchanged; /* keys that `changed_only` has left out; depends on the sweep */
     bool complete;     /* else the work ran out: call again with the same view and query */
     bool more;         /* if complete: the range has another key, */
     struct blob *last; /* after this one */

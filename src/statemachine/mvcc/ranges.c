@@ -48,7 +48,7 @@ void list_result_clear(struct list_result *result)
 void list_result_continue(struct list_result *result)
 {
     result->items.size = 0;
-    result->n = 0;
+    result->n = result->unchanged = 0;
     result->complete = result->more = false;
 }
 
@@ -106,6 +106,7 @@ static enum err add_if_changed(struct listing *listing, struct slice key,
     struct kv_position latest = kv_view_at(mvcc_readable_revision(mvcc));
     bool changed = !kv_position_before(row->at, listing->view) ||
                    mvcc_is_doomed(mvcc, latest, key) || mvcc_has_doomed_lease(mvcc, latest, row);
+    listing->result->unchanged += !changed;
     return changed ? add_item(listing, key, &(struct version){ 0 }) : OK;
 }
 

@@ -8,7 +8,12 @@
  * compaction revision. */
 #include "revert.h"
 
-enum { PAGE_BYTES = 16 * 1024 }; /* of the keys that are listed in one go */
+enum {
+    PAGE_BYTES = 16 * 1024, /* of the keys that are listed in one go */
+    /* Old versions may have to come from the disk.  With this, an iteration of the loop reads no
+     * more of them than it does for a list. */
+    WORK_OLD_VERSION = 160,
+};
 
 /* A key that is absent has a zeroed version. */
 static enum err find_at(const struct step *step, uint64_t revision, struct slice key,
@@ -95,6 +100,7 @@ static enum err revert_key(const struct step *step, struct slice key)
     const struct kv_op *op = step->op;
     bool only_counts = op->dry_run || step->run->is_trial, differs = false;
     struct version then, now;
+    work_spend(step->work, WORK_OLD_VERSION);
     enum err err = find_at(step, op->as_of, key, &then);
     if (err == OK)
         err = find_at(step, step->run->revision, key, &now);
@@ -130,8 +136,13 @@ static enum err revert_range(const struct step *step)
         run->page_at = 0;
         err = mvcc_list(&step->sm->mvcc, kv_view_at(run->oldest), &query, &run->page, step->work);
     }
-    while (err == OK && *step->work > 0 && kv_page_next(&run->page.items, &run->page_at, &item))
+    struct write_buffer *open = &step->sm->mvcc.tables.open;
+    while (err == OK && *step->work > 0 && kv_page_next(&run->page.items, &run->page_at, &item)) {
+        uint32_t changes = run->changes;
         err = revert_key(step, item.key);
+        open->dense = run->changes > changes && run->page.unchanged <= run->page.n;
+    }
+    open->dense = false;
     run->in_range = run->page_at < run->page.items.size || !run->page.complete || run->page.more;
     return err;
 }

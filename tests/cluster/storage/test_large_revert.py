@@ -16,7 +16,7 @@ from support.cluster import STABLE_LEADER, Cluster, env_int, holdfast, main, wai
 from support.commands import run
 
 KEYS = env_int("HOLDFAST_REVERT_KEYS", 6000)
-SECONDS = 60 + KEYS // 500
+SECONDS = 120 + KEYS // 500
 BATCH = 500
 
 
@@ -111,7 +111,7 @@ class LargeRevert(unittest.TestCase):
 
     def test_a_revert_larger_than_the_cache_and_the_history_survives_a_crash(self):
         with ChaosCluster(3, "--cache-size=8MiB", f"--history-size={KEYS * 700}", "--election-timeout=2000-3000ms") as cluster, \
-                cluster.client() as db, ThreadPoolExecutor() as pool:
+                cluster.client(timeout=SECONDS) as db, ThreadPoolExecutor() as pool:
             cluster.wait_ready(SECONDS)
             before = fill(db)
             db.delete_prefix("many/")
