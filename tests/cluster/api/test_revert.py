@@ -204,10 +204,13 @@ class Revert(SharedCluster):
 
 class Quota(unittest.TestCase):
     def test_a_revert_that_does_not_fit_changes_nothing_and_a_smaller_one_works(self):
-        with Cluster(1, "--quota=16MiB", environment=STABLE_LEADER) as cluster, cluster.client() as db:
+        with Cluster(1, environment=STABLE_LEADER) as cluster, cluster.client() as db:
             node = cluster.wait_ready()
-            for i in range(24):
-                before = wait_for("it fits", lambda: node.put(f"big/{i}", b"v" * 250_000, timeout=60).json().get("revision"), 60)
+            before = [db.put(f"big/{i}", b"v" * 250_000) for i in range(24)][-1]
+            wait_for("it is flushed", lambda: (status := node.status()) and status["durable_index"] == status["applied_index"], 60)
+            node.kill()
+            node.start("--quota=16MiB")  # only now: data in flight counts twice, and would shorten the history
+            cluster.wait_ready(60)
             db.delete_prefix("big/")
             error = expect_status(node.request("POST", "/revert?timeout=60s", json.dumps({"prefix": "big/", "to": before}),
                                                {"Idempotency-Key": "undo"}, timeout=70), 503)["error"]

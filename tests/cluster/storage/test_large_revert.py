@@ -12,12 +12,13 @@ from concurrent.futures import ThreadPoolExecutor
 
 from support import disk_faults as disk
 from support.chaos_cluster import ChaosCluster
-from support.cluster import STABLE_LEADER, Cluster, env_int, holdfast, main, wait_for
+from support.cluster import Cluster, env_int, holdfast, main, wait_for
 from support.commands import run
 
 KEYS = env_int("HOLDFAST_REVERT_KEYS", 6000)
 SECONDS = 120 + KEYS // 500
 BATCH = 500
+NO_ELECTIONS = "--election-timeout=3000-4000ms"  # even on a busy machine
 
 
 def key_of(i):
@@ -58,10 +59,10 @@ class LargeRevert(unittest.TestCase):
 
     def test_a_delete_is_reverted_while_others_write_and_watch(self):
         with contextlib.ExitStack() as stack:
-            cluster = stack.enter_context(Cluster(3, environment=STABLE_LEADER if KEYS < 100_000 else None))
+            cluster = stack.enter_context(Cluster(3, *([NO_ELECTIONS] if KEYS < 100_000 else [])))
             pool, ended = stack.enter_context(ThreadPoolExecutor()), threading.Event()
             stack.callback(ended.set)
-            cluster.wait_ready()
+            cluster.wait_ready(SECONDS)
             db = stack.enter_context(cluster.client())
             before = fill(db)
             watch = stack.enter_context(stack.enter_context(cluster.client()).watch("", from_revision=before + 1))
@@ -110,7 +111,7 @@ class LargeRevert(unittest.TestCase):
             self.assertEqual(db.revert(prefix="many/", to=done["revision"] - 1).deleted, KEYS)
 
     def test_a_revert_larger_than_the_cache_and_the_history_survives_a_crash(self):
-        with ChaosCluster(3, "--cache-size=8MiB", f"--history-size={KEYS * 700}", "--election-timeout=2000-3000ms") as cluster, \
+        with ChaosCluster(3, "--cache-size=8MiB", f"--history-size={KEYS * 700}", NO_ELECTIONS) as cluster, \
                 cluster.client(timeout=SECONDS) as db, ThreadPoolExecutor() as pool:
             cluster.wait_ready(SECONDS)
             before = fill(db)
