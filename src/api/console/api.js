@@ -5,7 +5,7 @@ const PAUSE_MS = 250, POLL_MS = 2000;
 
 export class Failure extends Error {
   constructor(status, { message, hint, code }) {
-    super(hint ? `${message}\n${hint}` : message);
+    super([message, hint].filter(Boolean).map(text => text.replace(/^(?!curl|holdfast)[a-z]/, c => c.toUpperCase())).join("\n"));
     Object.assign(this, { status, code });
   }
 }

@@ -65,10 +65,10 @@ function line({ sign, text, other }) {
   return sign === "+" ? h("div.added", {}, unseen("added: "), content) : h("div.removed", {}, unseen("removed: "), content);
 }
 
-function lines(rows) {
+// `skipped` and `after` count the unchanged lines around the rows.
+function lines(rows, skipped = 0, after = 0) {
   const shown = [], gap = text => h("div.gap", {}, text);
   const isNearChange = i => rows.slice(Math.max(0, i - CONTEXT_LINES), i + CONTEXT_LINES + 1).some(row => row.sign !== " ");
-  let skipped = 0;
   for (let i = 0; i < rows.length; i++) {
     if (shown.length >= ROWS_MAX) return [shown, gap(`${counted(rows.length - i, "more line")} not shown`)];
     if (!isNearChange(i)) {
@@ -78,6 +78,7 @@ function lines(rows) {
     shown.push(skipped > 0 && gap(counted(skipped, "unchanged line")), line(rows[i]));
     skipped = 0;
   }
+  skipped += after;
   return [shown, skipped > 0 && gap(counted(skipped, "unchanged line"))];
 }
 
@@ -88,8 +89,11 @@ export function difference(before, after) {
   if (before === after || !before && !after)
     return h("p.faint", {}, before === after ? "The value is the same as before." : "The value is empty.");
   const values = [before ?? "", after ?? ""], texts = values.map(toText);
-  if (!texts.includes(null))
-    return frame(lines(compareLines(...texts.map(text => text ? text.split("\n") : []))));
+  if (!texts.includes(null)) {
+    const sides = texts.map(text => text ? text.split("\n") : []);
+    const [head, tail] = commonEnds(...sides).map(n => Math.max(0, n - CONTEXT_LINES));
+    return frame(lines(compareLines(...sides.map(side => side.slice(head, side.length - tail))), head, tail));
+  }
   const [head] = commonEnds(...values), from = Math.max(0, head - head % 8 - 8);
   return frame(lines(compareLines(...values.map(value => hexLines(value, from, HEX_BYTES, 8)))),
     values.some(value => value.length > from + HEX_BYTES) && h("div.gap", {}, "later bytes are not compared"));

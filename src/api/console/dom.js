@@ -76,7 +76,7 @@ export const keyLink = (key, text = display(key)) => h("a.mono", { href: keyAddr
 export const leaseLink = lease => h("a.mono", { href: address("leases", { lease }) }, lease);
 export const badge = (kind, ...children) => h(`span.badge.${kind}`, {}, children);
 export const unseen = text => h("span.unseen", {}, text);
-export const failureNote = failure => h("p.note.bad", { role: "alert" }, failure.message);
+export const failureNote = failure => h("p.note.faint", { role: "alert" }, failure.message);
 
 export const empty = (symbol, title, ...text) =>
   h("div.empty", {}, icon(symbol), h("p", {}, h("strong", {}, title)), h("p", {}, text));

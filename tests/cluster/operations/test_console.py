@@ -13,7 +13,8 @@ from support.browser import Browser
 from support.cluster import STABLE_LEADER, Cluster, SharedCluster, ask, env_int, main, wait_for
 
 KEYS = env_int("HOLDFAST_CONSOLE_KEYS", 6000)
-DESKTOP, PHONE = (1200, 860), (375, 760)
+LARGE_LINES = 255 if KEYS >= 1_000_000 else 9
+DESKTOP, PHONE = (1200, 880), (375, 760)
 MARKUP = "<img src=x onerror=alert(1)>"
 # Bytes until each file and document has arrived once.
 FIRST_VIEW = """
@@ -53,6 +54,7 @@ def setUpModule():
     global browser
     browser = Browser()
     unittest.addModuleCleanup(browser.close)
+    browser.devtools("Emulation.setScrollbarsHidden", hidden=bool(os.environ.get("HOLDFAST_PICTURES")))
 
 
 class Page(unittest.TestCase):
@@ -176,12 +178,12 @@ class Keys(Page, SharedCluster):
     def test_saving_changes_only_what_was_edited(self):
         self.open("keys?prefix=text/")
         for i, value in enumerate(("one\r\ntwo\r\n", "one\rtwo", "\n\na\r\ntwo\r\n\r\nb\rc\n\n", "\ufefftwo ü😀\t",
-                                   "two\n" + ("x" * 4095 + "\n") * (255 if KEYS >= 1_000_000 else 9))):
+                                   "two\n" + ("x" * 4095 + "\n") * LARGE_LINES)):
             self.db.put(f"text/{i}", value)
             self.save(f"text/{i}", "two", "2")
             self.stored(f"text/{i}", value.replace("two", "2").encode())
         self.see("#key", "This is the beginning of")
-        self.see("#history", "unchanged lines")
+        self.see("#history", f"{LARGE_LINES - 1} unchanged lines")
         self.assertLess(len(browser.text("#key")), 50_000)
         self.db.put("text/ends", "a\r\nb")
         self.save("text/ends", "b", "b\nc\n")
@@ -341,7 +343,7 @@ class Keys(Page, SharedCluster):
 
 class Members(Page):
     def test_charts_follow_the_load_and_a_lost_member_is_shown(self):
-        with Cluster(3, environment=STABLE_LEADER) as cluster:
+        with Cluster(3, "--redirect", environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
             follower = next(node for node in cluster.nodes if node is not leader)
             browser.open(f"{follower.url}/ui#/cluster")
@@ -353,6 +355,10 @@ class Members(Page):
                            lambda shown: shown[0] not in ("–", "0/s") and shown[1].endswith(" ms"))
             self.assertRegex(browser.run("return document.querySelector('#latency path.writes').getAttribute('d')"), r"^M[\d.]+ [\d.]+")
             self.review("cluster")
+            with tempfile.TemporaryDirectory() as folder:
+                browser.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=folder)
+                browser.press("#cluster-actions button", "backup")
+                self.until("a backup is saved", lambda: os.listdir(folder), lambda names: names == ["holdfast-backup.mdb"])
             leader.kill()
             self.see("#trouble", f"{leader.name} does not answer")
             self.until("the page shows the new leader", lambda: browser.text("#summary"),
