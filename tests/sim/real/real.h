@@ -172,6 +172,7 @@ struct real_world {
     struct node_peer peers[MEMBERS_MAX];
     bool healed;
     uint64_t healed_us, old_order, longest_timeout_us;
+    uint64_t longest_transfer_us; /* of a snapshot after healing, at its limited rate */
     uint32_t minority; /* healed: nodes that stay down */
     bool cut[SIM_NODES_MAX][SIM_NODES_MAX];
     uint64_t delayed_until[SIM_NODES_MAX][SIM_NODES_MAX];

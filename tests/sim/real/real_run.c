@@ -576,14 +576,27 @@ static uint64_t deadline_us(const struct real_world *w)
     return TIMEOUTS * (configured_us + 4 * (uint64_t)machine_commit_us(&w->machine));
 }
 
-/* Timers that were set just after the last fault are as long as that made them. */
+/* Of the snapshot that the node is fetching, if a rate limits that. */
+static uint64_t transfer_us(const struct real_world *w, uint32_t i)
+{
+    struct node_status status = { 0 };
+    if (!real_is_up(w, i) || w->options.snapshot_rate == 0)
+        return 0;
+    fetch_status(w->node[i].node, &status);
+    return 1000000 * status.fetch_size / w->options.snapshot_rate;
+}
+
+/* Timers that were set just after the last fault are as long as that made them.  A majority may
+ * have to wait for a snapshot. */
 static bool is_in_time(struct real_world *w, uint64_t end)
 {
+    for (uint32_t i = 0; i < w->options.n; i++)
+        w->longest_transfer_us = max_u64(w->longest_transfer_us, transfer_us(w, i));
     for (uint32_t i = 0; i < w->options.n; i++)
         if (real_is_up(w, i) && w->now_us < w->healed_us + deadline_us(w))
             w->longest_timeout_us =
                 max_u64(w->longest_timeout_us, 1000 * raft_commit_timeout(w->node[i].node->raft));
-    return w->now_us < end + 2 * w->longest_timeout_us;
+    return w->now_us < end + 2 * w->longest_timeout_us + w->longest_transfer_us;
 }
 
 /* Some write goes through within the bound, whichever node gets it. */
