@@ -145,7 +145,7 @@ struct node_status {
     enum state_divergence divergence;
     bool repairing;             /* its state was damaged; it serves no clients until it has a new
                                  * one and has caught up */
-    uint64_t repairs;           /* completed, in the life of the data directory */
+    uint64_t repairs;           /* completed, since the data directory was made */
     bool repaired;              /* since this node was started */
     bool scrubbing;
     uint64_t scrubbed_ms;       /* wall clock at the end of the last scrub; 0: none since startup */

@@ -103,7 +103,7 @@ const struct metric metrics_table[] = {
       "When the last of them ended; 0: none since the start.", METRIC_GAUGE, UNIT_MS,
       AT(status.scrubbed_ms) },
     { "state", "repairs", "state_repairs_total",
-      "Times that a damaged state was replaced, in the life of the data directory.", METRIC_COUNTER,
+      "Times that a damaged state was replaced, since the data directory was made.", METRIC_COUNTER,
       UNIT_ONE, AT(status.repairs) },
     { "snapshots", "created", "snapshots_created_total",
       "Snapshots created for followers and backups.", METRIC_COUNTER, UNIT_ONE,

@@ -330,7 +330,7 @@ uint64_t space_least_free(struct node *node)
 
 /* ---- the write buffer.  --cache-size covers both of its parts, and the pages of the flush. */
 
-/* The open part, with its pages, may take 3/4.  So there is room for writes during its flush. */
+/* The open part, with its pages, may take 3/4.  The rest is for writes during its flush. */
 uint64_t space_buffer_work(const struct node *node, uint64_t work)
 {
     const struct space *space = node->space;
