@@ -45,6 +45,10 @@ def fill(db, prefix, mb):
 
 def leave_free(node, size):
     """Fills the rest of the node's disk with a file."""
+    def is_settled():
+        disk = os.statvfs(node.data)
+        return (disk.f_blocks - disk.f_bfree) * disk.f_frsize <= size_of(node.data) + MIB // 4
+    wait_for("the node has closed the files that it has removed", is_settled)
     with open(node.data + "/filler", "ab") as filler:
         disk = os.statvfs(node.data)
         wanted = filler.tell() + disk.f_bavail * disk.f_frsize - size
@@ -137,8 +141,22 @@ class Defrag(unittest.TestCase):
             self.assertEqual(sorted(os.listdir(node.data)), ["LOCK", "log", "snapshot", "state"])
 
     def test_a_node_without_files_has_nothing_to_do(self):
-        with Cluster(1, "--storage=memory") as cluster:
-            self.assertEqual(ask(cluster.wait_ready(), "POST", "/defrag").json()["bytes_after"], 0)
+        with Cluster(1, "--storage=memory") as cluster, cluster.client() as db:
+            cluster.wait_ready()
+            self.assertEqual(db.defrag(), {"name": "node1", "bytes_before": 0, "bytes_after": 0})
+
+    def test_a_stored_result_keeps_a_value_only_for_its_window(self):
+        with Cluster(1) as cluster:
+            node = cluster.wait_ready()
+            node.put("key", SECRET)
+            take = {"operations": [{"type": "get", "key": "key"}, {"type": "delete", "key": "key"}]}
+            self.assertIn(SECRET, ask(node, "POST", "/batch?idempotency_window=1s", take, key="once").body)
+
+            def is_gone():
+                revision = node.put("other", b"").json()["revision"]
+                self.assertEqual(ask(node, "POST", "/v3/kv/compaction", {"revision": revision}).status, 200)
+                return SECRET not in self.saved(node)
+            wait_for("backups no longer have it", is_gone, every=0.6)
 
     @contextlib.contextmanager
     def small_disk(self, mb, *flags):
@@ -185,13 +203,14 @@ class Defrag(unittest.TestCase):
                 stalled.http.request("GET", "/snapshot")
                 response = stalled.http.getresponse()
                 self.assertEqual((response.status, os.listdir(node.data + "/snapshot")), (200, []))
-                for _ in range(20): # four times the size of the disk
-                    fill(db, "data/", 20)
+                for i in range(1600): # four times the size of the disk
+                    written = node.put(f"data/{i % 80}", bytes(250_000), "?timeout=30s", timeout=40)
                     if "ended a backup" in node.log() or "download was interrupted" in node.log():
                         break
+                    self.assertEqual(written.status, 200, written)
                 self.assertRaises((http.client.IncompleteRead, ConnectionError), response.read)
-            self.assertNotIn("writes are refused", node.log())
-            self.saved(node)
+            self.assertNotIn("writes are refused", node.log().partition("ended a backup")[0])
+            wait_for("writes work", lambda: node.put("again", b"1").status == 200)
 
 
 if __name__ == "__main__":

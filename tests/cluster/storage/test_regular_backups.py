@@ -51,6 +51,9 @@ class RegularBackups(unittest.TestCase):
                 node.kill()
             cluster.start().wait_ready()
             wait_for("all know it again", lambda: {last_backup(node) for node in cluster.nodes} == {at_ms})
+            with cluster.client() as db:
+                db.backup_verified()
+            wait_for("a script has reported its own", lambda: (last_backup(first) or 0) > at_ms)
 
     def test_old_backups_are_deleted_only_after_a_new_one_is_verified(self):
         with Cluster(1) as cluster:
