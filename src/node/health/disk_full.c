@@ -23,6 +23,7 @@ enum {
     /* The store asks for twice a flush's pages, and counts on only half of the free ones.  The rest
      * is for the flush before it, whose pages are not free yet. */
     SPACE_PER_FLUSH_BYTE = 8,
+    SPACE_PER_WRITTEN_BYTE = 4, /* a write is admitted if three times its size are free */
     APPENDED_FLUSH_BYTES = 8 * 1024 * 1024,
     WORK_FLUSH_BYTES = 4 * WORK_BUFFER_BYTES, /* what a unit of work may add to a flush */
     /* LMDB writes a transaction of more pages in several pieces. */
@@ -44,6 +45,7 @@ struct space {
     long logged;              /* the pinned_by that was last logged */
     raft_index stuck_at;      /* the end of the log when entries were last refused, */
     uint64_t stuck_ms;        /* and since when nothing has been able to free space */
+    uint64_t refused_bytes;   /* enough for the writes that were refused, until more is free */
     uint64_t unchecked_bytes; /* accepted since the last check */
     uint64_t index_bytes, revisions_bytes; /* pages in use in the state store */
     uint64_t flush_bytes;     /* the state is flushed before its pages take more */
@@ -239,14 +241,15 @@ static void account(struct node *node, uint64_t bytes)
 
 enum space_for space_for_write(struct node *node, uint64_t bytes)
 {
-    const struct space *space = node->space;
+    struct space *space = node->space;
     if (node->role != RAFT_LEADER)
         return SPACE_FOR_ALL;
     account(node, bytes);
-    if (space->sample.exhausted)
-        return SPACE_FOR_NONE;
-    bool lack = space->full || space->members_full || space->at_quota;
-    return lack ? SPACE_FOR_DELETES : SPACE_FOR_ALL;
+    if (!space->sample.exhausted && !space->full && !space->members_full && !space->at_quota)
+        return SPACE_FOR_ALL;
+    if (space->refused_bytes < SPACE_PER_WRITTEN_BYTE * bytes)
+        space->refused_bytes = SPACE_PER_WRITTEN_BYTE * bytes;
+    return space->sample.exhausted ? SPACE_FOR_NONE : SPACE_FOR_DELETES;
 }
 
 /* As for a follower that is far behind: what does not fit is sent again later.  A new leader's
@@ -342,6 +345,19 @@ uint64_t space_least_free(struct node *node)
     return least;
 }
 
+uint64_t space_for_history(struct node *node)
+{
+    uint64_t least = space_least_free(node);
+    if (least > 2 * node->space->refused_bytes)
+        node->space->refused_bytes = 0;
+    return subtract_or_zero(least, node->space->refused_bytes);
+}
+
+bool space_is_tight(const struct node *node)
+{
+    return node->space->sample.spare_bytes <= (uint64_t)SPACE_PER_WRITTEN_BYTE * COMMAND_SIZE_MAX;
+}
+
 /* ---- the write buffer.  --cache-size covers both of its parts, and the pages of the flush. */
 
 /* The open part, with its pages, may take 3/4.  The rest is for writes during its flush. */
@@ -371,7 +387,8 @@ bool space_wants_flush(const struct node *node)
     uint64_t jitter = node->config.identity.id % APPENDED_FLUSH_BYTES;
     /* Only a flush frees what a sweep has deleted. */
     bool frees = open.swept_pages > 0 && !statemachine_is_sweeping(node->sm) &&
-                 space->sample.spare_bytes <= 4 * statemachine_history_bytes(node->sm);
+                 (space_is_tight(node) ||
+                  space->sample.spare_bytes <= 4 * statemachine_history_bytes(node->sm));
     return frees || dirty >= space->flush_bytes || open.bytes + dirty >= cache / 8 * 5 ||
            (open.appended_bytes >= APPENDED_FLUSH_BYTES + jitter &&
             open.appended_bytes >= rewritten_bytes(space, &open) + jitter);

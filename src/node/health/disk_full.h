@@ -40,6 +40,11 @@ const struct space_sample *space_last_sample(const struct node *node);
 const struct space_sample *space_sample_now(struct node *node);
 /* On the leader: the least of its own spare bytes and of those that other members have free. */
 uint64_t space_least_free(struct node *node);
+/* The same, less what refused writes need.  A delete adds little to the history, and frees nothing
+ * until it is compacted: without this a write that almost fits would be refused for ever. */
+uint64_t space_for_history(struct node *node);
+/* The largest write may not fit on this node, so a sweep should free at once whatever it can. */
+bool space_is_tight(const struct node *node);
 /* How much of this work, applying or sweeping, fits into the write buffer; 0: wait for a flush. */
 uint64_t space_buffer_work(const struct node *node, uint64_t work);
 /* Whether to flush now, because a later flush would need too much memory or disk space. */

@@ -71,7 +71,7 @@ static uint64_t age_limit(struct node *node, uint64_t now_ms)
 static void compact(struct node *node, uint64_t now_ms)
 {
     uint64_t history = statemachine_history_bytes(node->sm), wanted = node->config.history_bytes;
-    uint64_t free_bytes = space_least_free(node), before_ms = age_limit(node, now_ms);
+    uint64_t free_bytes = space_for_history(node), before_ms = age_limit(node, now_ms);
     uint64_t compacted = statemachine_compacted(node->sm), revision;
     bool is_short = history > free_bytes;
     node->retention->check_ms = now_ms + CHECK_MS;
@@ -131,7 +131,7 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
         statemachine_begin_sweep(node->sm, UINT64_MAX);
     else if (node->demanded_sweep > statemachine_horizon(node->sm))
         statemachine_begin_sweep(node->sm, node->demanded_sweep);
-    else if (space->spare_bytes / 2 <= unswept)
+    else if (space->spare_bytes / 2 <= unswept || space_is_tight(node))
         statemachine_begin_sweep(node->sm, held);
     else if (waited_ms >= HOLD_MAX_MS)
         statemachine_begin_sweep(node->sm, retention->target);

@@ -123,6 +123,14 @@ class FullDisks(SpaceTest):
             self.delete(node, "big/")
             self.expect_recovery(cluster)
 
+    def test_a_large_write_fits_after_deletes_although_the_followers_were_never_quite_full(self):
+        """The tombstones are all that is left of the history, and they take less than is free."""
+        with self.cluster(3, small=2) as cluster:
+            node = cluster.nodes[0]
+            self.fill_up(node, lambda i: node.put(f"big/{i}", 3 * VALUE).status == 200)
+            self.delete(node, "big/")
+            wait_for("a large write fits", lambda: node.put("again", 3 * VALUE).status == 200, every=0.2)
+
     def test_a_full_disk_has_space_for_the_tombstones_of_all_keys(self):
         """Short values and long keys: the delete writes as much as is stored."""
         with self.cluster(1, small=1, disk="96m") as cluster:
