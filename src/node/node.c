@@ -41,7 +41,7 @@ struct timers {
     uint64_t clock_ms; /* no attempt to move the state's clock before this */
     uint64_t stop_ms;  /* the shutdown deadline */
     bool out_of_time;  /* it has passed, and all pending ops were completed */
-    bool transfer_started;
+    uint64_t transfer_ms; /* while it stops: the next attempt to hand over leadership */
 };
 
 /* ---- events */
@@ -515,9 +515,10 @@ static void stop(struct node *node, uint64_t now_ms)
         node->timers->out_of_time = true;
         end_requests(node, UINT64_MAX);
         sender_refuse_waiting(node);
-    } else if (!node->timers->transfer_started && node->role == RAFT_LEADER &&
+    } else if (now_ms >= node->timers->transfer_ms && node->role == RAFT_LEADER &&
                !configs_single(node) && writes_are_proposed(node)) {
-        node->timers->transfer_started = true;
+        /* An attempt fails if its target has just stopped too. */
+        node->timers->transfer_ms = now_ms + raft_commit_timeout(node->raft);
         core_transfer_leadership(node, 0);
     }
 }

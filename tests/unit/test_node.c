@@ -505,6 +505,24 @@ START_TEST(a_leader_transfers_leadership_and_flushes_on_shutdown)
 }
 END_TEST
 
+/* In one of the two runs the first attempt goes to the follower that is gone. */
+START_TEST(a_stopping_leader_tries_another_follower_if_the_first_is_gone)
+{
+    for (uint32_t gone = 1; gone <= 2; gone++) {
+        struct cluster *cluster = reliable_cluster(3, 47);
+        uint32_t leader = must_lead(cluster);
+        must_put(cluster, leader, "a", "1");
+        cluster_run(cluster, 200);
+        cluster_crash(cluster, (leader + gone) % 3, 0);
+        uint64_t since = cluster_now(cluster);
+        node_stop(cluster_node(cluster, leader), 5000);
+        ck_assert(cluster_run_until(cluster, stopped, &leader, 6000));
+        ck_assert_uint_lt(cluster_now(cluster) - since, 2000);
+        cluster_free(cluster);
+    }
+}
+END_TEST
+
 /* The clock moves on between the steps of one turn, which must never go back in time. */
 START_TEST(the_clock_may_advance_within_an_event_loop_iteration)
 {
@@ -781,6 +799,7 @@ int main(void)
     tcase_add_test(one, entries_larger_than_one_append_reach_a_follower);
     tcase_add_test(one, any_node_returns_the_leaders_cluster_info);
     tcase_add_test(one, a_leader_transfers_leadership_and_flushes_on_shutdown);
+    tcase_add_test(one, a_stopping_leader_tries_another_follower_if_the_first_is_gone);
     tcase_add_test(one, the_clock_may_advance_within_an_event_loop_iteration);
     tcase_add_test(one, a_condition_is_evaluated_at_apply_time);
     tcase_add_test(one, acknowledged_writes_survive_random_faults);
