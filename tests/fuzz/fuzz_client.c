@@ -30,6 +30,7 @@ static void touch_result(const struct holdfast_result *r)
     touch_text(r->node);
     touch_text(r->leader);
     touch_text(r->cursor);
+    touch_text(r->oldest_time);
     touch_bytes(r->json);
     FUZZ_MUST(r->outcome <= HOLDFAST_UNKNOWN);
     for (size_t i = 0; i < r->n_kvs; i++) {
@@ -67,7 +68,8 @@ static void fuzz_response(enum response_kind kind, struct slice body)
     result->public.outcome = HOLDFAST_APPLIED;
     response_fill(result, kind);
     touch_result(&result->public);
-    bool is_write = kind == RESPONSE_PUT || kind == RESPONSE_DELETE || kind == RESPONSE_BATCH;
+    bool is_write = kind == RESPONSE_PUT || kind == RESPONSE_DELETE || kind == RESPONSE_BATCH ||
+                    kind == RESPONSE_COMPACT || kind == RESPONSE_REVERT;
     if (result->public.error != HOLDFAST_OK)
         FUZZ_MUST(result->public.outcome == (is_write ? HOLDFAST_UNKNOWN : HOLDFAST_NOT_APPLIED));
     else if (kind == RESPONSE_GET)

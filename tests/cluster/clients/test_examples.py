@@ -74,7 +74,7 @@ class Examples(SharedCluster):
             code = "".join(re.findall(r"```python\n(.*?)```", file.read(), re.S))
         printed = subprocess.check_output([sys.executable, "-c", code], text=True, timeout=300,
                                           env=self.cluster.client_environment())
-        self.assertRegex(printed, r"(?s)^red\n.*\nmine\n.* put app/paid b'30'\n.*\n2\n$")
+        self.assertRegex(printed, r"(?s)^red\n.*\nmine\n.* put app/paid b'30'\n.*\nblue .*\n1 3 0\n1\n$")
 
 
 if __name__ == "__main__":

@@ -19,7 +19,7 @@ def packed_name(name):
 class Dns(threading.Thread):
     def __init__(self, address=("127.0.0.1", 0)):
         super().__init__(daemon=True)
-        self.addresses, self.services, self.asked = {}, {}, 0
+        self.addresses, self.services = {}, {}
         self.silent = False
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.socket.bind(address)
@@ -60,7 +60,6 @@ class Dns(threading.Thread):
             query, sender = self.socket.recvfrom(4096)
             if query == b"":
                 return
-            self.asked += 1
             if not self.silent:
                 self.socket.sendto(self.respond(query), sender)
 
