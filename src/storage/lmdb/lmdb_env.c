@@ -26,8 +26,8 @@ static const uint64_t map_min = (uint64_t)64 << 20;
 
 enum { LOCK_FILE_BYTES = 8192 };
 
-/* A node maps its log, its state, and a snapshot that it verifies or installs.  Under `ulimit -v`
- * each gets a fifth by default; the rest is for the heap, stacks and libraries. */
+/* A node maps its log, its state, and the file that is about to replace one of them.  Under
+ * `ulimit -v` each gets a fifth by default; the rest is for the heap, stacks and libraries. */
 uint64_t lmdb_map_default(void)
 {
     return MIN(map_unlimited, memory_address_space() / 5 >> 20 << 20);
@@ -37,12 +37,13 @@ enum err storage_check_maps(const struct storage_options *options, char *message
 {
     uint64_t log = options->log_map_bytes > 0 ? options->log_map_bytes : lmdb_map_default();
     uint64_t state = options->state_map_bytes > 0 ? options->state_map_bytes : lmdb_map_default();
-    uint64_t needed = (MAX(log, map_min) + 2 * MAX(state, map_min)) / 3 * 5;
+    uint64_t smaller = MAX(MIN(log, state), map_min), larger = MAX(MAX(log, state), map_min);
+    uint64_t needed = (smaller + 2 * larger) / 3 * 5;
     bool smaller_maps_fit = 5 * map_min <= memory_address_space();
     if (needed > memory_address_space())
         return storage_fail(message, ERR_IO,
                             "the address space is limited to %" PRIu64 " KiB, too little for the "
-                            "maps of the log, the state and a snapshot: raise it with ulimit -v "
+                            "maps of the log, the state and a copy: raise it with ulimit -v "
                             "%" PRIu64 "%s",
                             memory_address_space() / 1024, needed / 1024 + 1,
                             smaller_maps_fit ? ", or lower --log-map-size and --state-map-size"

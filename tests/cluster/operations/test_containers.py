@@ -10,7 +10,7 @@ import subprocess
 import unittest
 
 from support import auth, commands, overload
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, main, metrics, series, wait_for
+from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, ask, main, metrics, series, wait_for
 
 MIB = 1 << 20
 with open(PROGRAM, "rb") as program:
@@ -76,13 +76,16 @@ class AddressSpace(unittest.TestCase):
             self.assertEqual(node.process.wait(20 * PATIENCE), 2)
             self.assertRegex(node.log(), r"raise it with ulimit -v \d+\n")
 
-    def test_maps_that_leave_no_space_for_a_snapshot_are_refused_with_a_limit_that_works(self):
-        with Cluster(1, "--state-map-size=1GiB", "--log-map-size=1GiB", wrapper=["prlimit", f"--as={3072 * MIB}"]) as cluster:
-            node = cluster.nodes[0]
-            self.assertEqual(node.process.wait(20 * PATIENCE), 2)
-            self.assertIn("or lower --log-map-size", node.log())
-            cluster.wrapper = ["prlimit", f"--as={int(re.search(r'ulimit -v ([0-9]+)', node.log())[1]) * 1024}"]
-            cluster.start().wait_ready()
+    def test_maps_that_leave_no_space_for_a_copy_are_refused_with_a_limit_that_works(self):
+        for state, log in ("4GiB", "64MiB"), ("64MiB", "4GiB"):
+            with self.subTest(state=state, log=log), Cluster(1, f"--state-map-size={state}", f"--log-map-size={log}",
+                                                             wrapper=["prlimit", f"--as={7680 * MIB}"]) as cluster:
+                node = cluster.nodes[0]
+                self.assertEqual(node.process.wait(20 * PATIENCE), 2)
+                self.assertIn("or lower --log-map-size", node.log())
+                cluster.wrapper = ["prlimit", f"--as={int(re.search(r'ulimit -v ([0-9]+)', node.log())[1]) * 1024}"]
+                cluster.start().wait_ready()
+                self.assertEqual(ask(node, "POST", "/defrag").status, 200)
 
 
 @unittest.skipIf(SANITIZED, "sanitizers need memory of their own")
