@@ -77,13 +77,18 @@ static bool reads_much(const struct totals *totals)
            totals->read_bytes > EXPENSIVE_READ_BYTES + READS_PER_UPDATE * totals->set_bytes;
 }
 
+bool write_is_revert(const struct command *command)
+{
+    return command->n > 0 && command->ops[0].type == KV_REVERT;
+}
+
 struct write_estimate write_estimate_of(struct statemachine *sm, const struct command *command)
 {
     struct totals totals = { .work = WORK_SLICE / 4 };
     bool has_gets = false;
     /* The present keys say nothing about its size.  And the space that the leader grants to one
      * must not be granted to the next as well. */
-    if (command->n > 0 && command->ops[0].type == KV_REVERT)
+    if (write_is_revert(command))
         return (struct write_estimate){
             EXPENSIVE_READS, command->idempotency.key.size > 0 ? EXPENSIVE_RESULT_BYTES : 0
         };

@@ -151,9 +151,10 @@ static void admit(struct node *node, struct op *op)
     struct writes *w = node->writes;
     struct command command;
     bool known = command_decode(blob_slice(op->write.command), steps, &command) == OK;
-    /* The queue of a forbidden program must not reveal what its keys hold.  Applying refuses it. */
+    /* The queue of a forbidden program must not reveal what its keys hold.  Applying refuses it,
+     * unless an entry in flight grants the permission.  So every revert must get its limit. */
     struct write_estimate estimate = { NOT_EXPENSIVE, 0 };
-    if (known && statemachine_permits(node->sm, &command))
+    if (known && (write_is_revert(&command) || statemachine_permits(node->sm, &command)))
         estimate = write_estimate_of(node->sm, &command);
     enum write_cost cost = estimate.cost;
     if (known && command.as != 0) /* an identity is one client, through whichever node it writes */
