@@ -27,7 +27,7 @@ struct group {
     uint64_t first;    /* the new number of its first page in use */
 };
 
-/* A page of a large value that has something else than zeros from `from` on.  These are rare. */
+/* A page of a large value whose unused bytes, from `from` on, are not all zero.  These are rare. */
 struct residue {
     uint64_t page;
     size_t from;

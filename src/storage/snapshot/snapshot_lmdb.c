@@ -26,8 +26,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* A file lets a client take its time.  But one for a backup takes at most this part of the free
- * space, which writes need more. */
+/* A backup is written to a file, so that its client can take its time, if that takes at most a
+ * quarter of the free space.  Otherwise it is streamed, because writes need the space more. */
 enum { BACKUP_SPACE_PART = 4 };
 
 struct outgoing {
