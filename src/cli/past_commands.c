@@ -50,6 +50,13 @@ static void print_history_end(const struct json_pages *pages, const struct holdf
     }
 }
 
+int client_no_history(void)
+{
+    fflush(stdout);
+    fputs("holdfast: the history has no such key; for a prefix, use --prefix\n", stderr);
+    return COMMAND_NOT_FOUND;
+}
+
 int client_history(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
     struct holdfast_history history = HOLDFAST_HISTORY_INIT;
@@ -85,10 +92,7 @@ int client_history(struct session *session, const struct client_flags *flags, in
     if (page != NULL)
         print_history_end(&pages, page);
     holdfast_result_free(page);
-    if (status != COMMAND_OK || printed > 0 || argc == 0)
-        return status;
-    fputs("holdfast: the history has no such key; for a prefix, use --prefix\n", stderr);
-    return COMMAND_NOT_FOUND;
+    return status != COMMAND_OK || printed > 0 || argc == 0 ? status : client_no_history();
 }
 
 /* ---- compact */

@@ -50,6 +50,33 @@ static void print_reverted(const struct client_flags *flags, const struct holdfa
     if (reverted->skipped > 0)
         printf(", skipped %" PRIu64 " with a lease", reverted->skipped);
     printf(", revision %" PRIu64 "\n", result->revision);
+    if (reverted->skipped == 0)
+        return;
+    fflush(stdout);
+    fprintf(stderr, "holdfast: keys with a lease or a time to live are not reverted; to see what "
+                    "one held: holdfast get KEY --at=%" PRIu64 "\n", reverted->to);
+}
+
+/* A preview without changes is a success, unless the one key that was named is skipped or unknown:
+ * mistyped, or a prefix without --prefix. */
+static int finish_unchanged(struct session *session, const struct client_flags *flags,
+                            struct holdfast_bytes key, struct holdfast_result *preview)
+{
+    bool skipped = preview->reverted->skipped > 0;
+    int status = client_show(session, flags, preview, print_reverted);
+    if (key.size == 0)
+        return status;
+    if (skipped)
+        return COMMAND_NOT_FOUND;
+    struct holdfast_history history = HOLDFAST_HISTORY_INIT;
+    history.key = key;
+    history.keys_only = true;
+    history.limit = 1;
+    struct holdfast_result *page = holdfast_history(session->db, &history, &session->call);
+    if (page->error == HOLDFAST_OK && page->count == 0 && !page->more)
+        status = client_no_history();
+    holdfast_result_free(page);
+    return status;
 }
 
 static int apply(struct session *session, const struct client_flags *flags,
@@ -95,7 +122,7 @@ int client_revert(struct session *session, const struct client_flags *flags, int
     for (int action = HOLDFAST_REVERT_PUT; !flags->json && action <= HOLDFAST_REVERT_SKIP; action++)
         print_action(flags, preview->reverted, (enum holdfast_revert_action)action);
     if (preview->reverted->put + preview->deleted == 0)
-        return client_show(session, flags, preview, print_reverted);
+        return finish_unchanged(session, flags, revert.key, preview);
     describe_preview(preview->reverted, text, sizeof text);
     snprintf(to, sizeof to, "%" PRIu64, preview->reverted->to); /* an age would have moved on */
     revert.to = to;

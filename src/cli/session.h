@@ -241,6 +241,8 @@ int client_confirm(struct session *session, const struct client_flags *flags,
 /* On a terminal: prints the command that undoes the write which made this revision. */
 void client_print_undo(const struct session *session, const struct client_flags *flags,
                        struct holdfast_bytes key_or_prefix, uint64_t revision);
+/* Says that the history does not know the key; returns the exit status. */
+int client_no_history(void);
 
 /* ---- split_words.c */
 

@@ -25,6 +25,16 @@ __attribute__((format(printf, 3, 4))) static enum err fail(struct backup_file *b
 
 /* ---- verifying */
 
+/* By gzip, zstd, xz or bzip2. */
+static bool is_compressed(const unsigned char *head)
+{
+    static const char *const starts[] = { "\x1f\x8b", "\x28\xb5\x2f\xfd", "\3757zXZ", "BZh" };
+    for (size_t i = 0; i < sizeof starts / sizeof starts[0]; i++)
+        if (memcmp(head, starts[i], strlen(starts[i])) == 0)
+            return true;
+    return false;
+}
+
 static enum err check_kind(struct backup_file *backup)
 {
     enum { MAGIC_AT = 16, MAGIC_SIZE = 4 }; /* in a file of bbolt, etcd's database */
@@ -45,6 +55,8 @@ static enum err check_kind(struct backup_file *backup)
         return fail(backup, ERR_FOREIGN,
                     "%s is a snapshot of etcd; restore it with etcdctl, start etcd, and copy its "
                     "data: holdfast etcd-import http://localhost:2379", backup->path);
+    if (is_compressed(head))
+        return fail(backup, ERR_FOREIGN, "%s is compressed; decompress it first", backup->path);
     if (memcmp(head, export_start, strlen(export_start)) == 0)
         return fail(backup, ERR_FOREIGN,
                     "%s is an export, not a backup; write it to a cluster with: holdfast import %s",
@@ -137,12 +149,17 @@ enum err backup_file_revision(struct backup_file *backup, const char *at, uint64
         return fail(backup, ERR_BAD_REQUEST, "--at: %s", why);
     enum err err = statemachine_resolve(backup->sm, when, clock_wall_ms(), &found);
     *revision = found.revision;
+    moment_text(backup->oldest, oldest);
+    moment_text(backup->latest, latest);
+    /* The file does not say how long its last revision stayed current, so this is no error. */
+    if (err == OK && (when.kind == WHEN_TIME || when.kind == WHEN_AGE) &&
+        found.revision == backup->latest.revision)
+        fprintf(stderr, "holdfast: %s ends at revision %s; it lacks any changes between that and "
+                        "--at=%s\n", backup->path, latest, at);
     if (err == OK)
         return OK;
     if (err != ERR_COMPACTED && err != ERR_OUT_OF_RANGE)
         return fail(backup, ERR_IO, "cannot read %s: %s", backup->path, err_text(err));
-    moment_text(backup->oldest, oldest);
-    moment_text(backup->latest, latest);
     return fail(backup, ERR_BAD_REQUEST,
                 "%s covers the revisions from %s to %s, not --at=%s; use %s backup", backup->path,
                 oldest, latest, at, err == ERR_COMPACTED ? "an older" : "a newer");

@@ -25,6 +25,8 @@ START_TEST(each_form_is_read)
     expect_when("2026-12-25T09:30:00.123999999Z", WHEN_TIME, christmas + 123);
     expect_when("2026-12-25T15:00:00+05:30", WHEN_TIME, christmas);
     expect_when("2026-12-25T15:00:00 05:30", WHEN_TIME, christmas);
+    expect_when("2026-12-25T15:00:00+0530", WHEN_TIME, christmas);
+    expect_when("2026-12-25 10:30:00+01", WHEN_TIME, christmas);
     expect_when("2026-12-24T23:30:00-10:00", WHEN_TIME, christmas);
     expect_when("2026-12-25T09:29:60Z", WHEN_TIME, christmas);
     expect_when("1970-01-01T00:00:00+01:00", WHEN_TIME, 0);
@@ -50,7 +52,7 @@ START_TEST(anything_else_is_refused_with_examples)
         "99999999999999999d", "yesterday", "now ", "2026-12-25", "2026-12-25T09:30:00",
         "2026-12-25T09:30Z", "2026-02-29T00:00:00Z", "2100-02-29T00:00:00Z", "2026-13-01T00:00:00Z",
         "2026-12-25T24:00:00Z", "2026-12-25T09:30:00.Z", "2026-12-25T09:30:00Zz",
-        "2026-12-25T09:30:00+1", "1969-12-31T23:59:59Z",
+        "2026-12-25T09:30:00+1", "2026-12-25T09:30:00+01:", "1969-12-31T23:59:59Z",
         "2026-12-25T09:30:00.0000000000000000000000000000000000000000000Z and more",
     };
     char why[WHY_MAX];

@@ -262,12 +262,26 @@ static void delete_done(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
+/* Other routes take options such as "dry_run" in the body; to ignore them here would delete keys
+ * that the client meant to keep.  True: the call has been answered. */
+static bool reject_options_in_body(struct call *call)
+{
+    struct slice body = http_request_body(call->http);
+
+    if (!json_looks_like_object(body) || memchr(body.data, '"', body.size) == NULL)
+        return false;
+    call_reject(call, ERR_BAD_REQUEST,
+                "put parameters in the query; GET on the same URL shows what would be deleted",
+                "DELETE takes no options in its body");
+    return true;
+}
+
 void kv_delete(struct call *call)
 {
     struct kv_op op = { .type = KV_DELETE };
     struct problem problem;
 
-    if (!read_key(call))
+    if (reject_options_in_body(call) || !read_key(call))
         return;
     op.key = call->key;
     if (!parameters_condition(call->http, &call->parameters, &op, &problem))
@@ -282,6 +296,8 @@ static void delete_prefix(struct call *call)
     struct kv_op condition = { .type = KV_DELETE };
     struct problem problem;
 
+    if (reject_options_in_body(call))
+        return;
     if (!parameters_condition(call->http, &call->parameters, &condition, &problem)) {
         call_fail(call, &problem);
     } else if (condition.condition != CONDITION_NONE) {

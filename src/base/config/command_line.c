@@ -40,7 +40,8 @@ int command_check(const struct usage *usage, const char *name, enum flags_end en
         break;
     }
     if (argc > usage->arguments_max && usage->arguments_max == 0)
-        return usage_error("unexpected argument \"%s\": %s takes only flags", argv[0], name);
+        return usage_error("unexpected argument \"%s\": %s takes only flags; see: holdfast help %s",
+                           argv[0], name, name);
     if (argc > usage->arguments_max)
         return usage_error("%s takes %s; an argument with spaces needs quotes", name,
                            usage->arguments);

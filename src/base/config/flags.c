@@ -79,6 +79,29 @@ static const struct flag *next_of(const struct flag *flag, unsigned groups)
     for (const struct flag *flag = next_of(flags, groups); (flag) != NULL;                         \
          (flag) = next_of((flag) + 1, groups))
 
+/* The name that is meant by a flag of etcd or of a related command, or NULL. */
+static const char *translate(const char *name, size_t size)
+{
+    static const char *const names[][2] = {
+        { "max-request-bytes", "max-request-size" },
+        { "quota-backend-bytes", "quota" },
+        { "auto-compaction-retention", "history-age" },
+        { "initial-cluster", "peers" },
+        { "listen-client-urls", "http-listen" },
+        { "advertise-client-urls", "http-addr" },
+        { "listen-peer-urls", "raft-listen" },
+        { "initial-advertise-peer-urls", "raft-addr" },
+        { "rev", "at" },
+        { "revision", "at" },
+        { "to", "at" },
+        { "at", "to" },
+    };
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        if (strlen(names[i][0]) == size && memcmp(names[i][0], name, size) == 0)
+            return names[i][1];
+    return NULL;
+}
+
 const struct flag *flags_find(const struct flag *flags, unsigned groups, const char *word,
                               const char **value)
 {
@@ -96,38 +119,20 @@ const struct flag *flags_find(const struct flag *flags, unsigned groups, const c
         found = flag;
         n++;
     }
-    return n == 1 ? found : NULL; /* shortened */
-}
-
-/* Our name for a flag of etcd, or `name` itself. */
-static const char *translate(const char *name)
-{
-    static const char *const names[][2] = {
-        { "max-request-bytes", "max-request-size" },
-        { "quota-backend-bytes", "quota" },
-        { "auto-compaction-retention", "history-age" },
-        { "initial-cluster", "peers" },
-        { "listen-client-urls", "http-listen" },
-        { "advertise-client-urls", "http-addr" },
-        { "listen-peer-urls", "raft-listen" },
-        { "initial-advertise-peer-urls", "raft-addr" },
-    };
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
-        if (strcmp(names[i][0], name) == 0)
-            return names[i][1];
-    return name;
+    /* Shortened, unless it has a meaning of its own: --to is not --token-file. */
+    return n == 1 && translate(name, size) == NULL ? found : NULL;
 }
 
 const char *flags_nearest(const struct flag *flags, unsigned groups, const char *name)
 {
-    const char *names[FLAGS_MAX];
+    const char *names[FLAGS_MAX], *meant = translate(name, strlen(name));
     size_t n = 0;
     FOR_EACH_FLAG(flag, flags, groups)
     {
         if (n < FLAGS_MAX)
             names[n++] = flag->name;
     }
-    return nearest_word(translate(name), names, n);
+    return nearest_word(meant != NULL ? meant : name, names, n);
 }
 
 /* ---- a command line */

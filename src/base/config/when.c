@@ -75,12 +75,24 @@ static bool take_seconds(const char **at, int *ms)
     return *at > first;
 }
 
+/* "05:30", "0530" as from date +%z, or "05" as from PostgreSQL, in minutes. */
+static bool take_offset(const char **at, int *minutes)
+{
+    int hours;
+    if (!take_field(at, 2, 0, 23, &hours))
+        return false;
+    if ((take_one_of(at, ":") || **at != '\0') && !take_field(at, 2, 0, 59, minutes))
+        return false;
+    *minutes += 60 * hours;
+    return true;
+}
+
 /* In minutes ahead of UTC.  A space is a plus sign that was not escaped in a URL. */
 static bool take_zone(const char **at, int *minutes)
 {
     int sign = **at == '-' ? -1 : 1;
     *minutes = 0;
-    bool ok = take_one_of(at, "Zz") || (take_one_of(at, "+- ") && take_minutes(at, minutes));
+    bool ok = take_one_of(at, "Zz") || (take_one_of(at, "+- ") && take_offset(at, minutes));
     *minutes *= sign;
     return ok;
 }

@@ -113,8 +113,8 @@ static bool read_line(struct export_reader *reader, struct slice *line)
         size_t size = reader->size - reader->start;
         const char *end = memchr(start + searched, '\n', size - searched);
         if (memchr(start + searched, '\0', (end != NULL ? (size_t)(end - start) : size) - searched))
-            return reject(reader->why, "is not text; a backup is read with: holdfast export "
-                                       "--backup=FILE | holdfast import -");
+            return reject(reader->why, "is not text; decompress the file, or read a backup with: "
+                                       "holdfast export --backup=FILE | holdfast import -");
         if (end != NULL || reader->at_eof) {
             *line = slice_of(start, end != NULL ? (size_t)(end + 1 - start) : size);
             reader->start += line->size;

@@ -205,8 +205,9 @@ static void advise_recovery(const struct observed_cluster *cluster,
                  "holdfast restore FILE, then its flags");
     else if (is_bootstrapping(cluster) && replacement != NULL)
         snprintf(out, size,
-                 "compare their --peers, and start all with the same set of raft addresses; if it "
-                 "has data of an earlier cluster, move its data directory away first");
+                 "compare their --peers: all need the same set of raft addresses, and after a "
+                 "restore the same file and --at; if it has data of another cluster, move its data "
+                 "directory away first");
     else if (is_bootstrapping(cluster))
         snprintf(out, size, "start it");
     else if (!cluster->from_leader) /* no member could be added */

@@ -164,6 +164,10 @@ class History(SharedCluster):
             self.db.put(key, "v")
         self.assertEqual(self.command("delete", "--prefix=e/", "--dry-run"), "would delete 2 keys\n")
         self.assertEqual(self.command("delete", "e/1", "--dry-run"), "would delete 1 key\n")
+        for path in "/kv?prefix=e/", "/kv?key=e/1", "/kv/e/1":
+            expect_status(self.cluster.nodes[0].request("DELETE", path, '{"dry_run":true}'), 400)
+        for command, wrong, right in ("get", "to", "at"), ("list", "rev", "at"), ("revert", "at", "to"):
+            self.assertIn(f"did you mean --{right}?", run(command, "e/1", f"--{wrong}=2", *self.flags).stderr)
         self.assertEqual(self.db.count("e/"), 2)
         self.assertEqual(run("delete", "e/1", *self.flags).stderr, "")
 

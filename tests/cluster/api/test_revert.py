@@ -177,6 +177,10 @@ class Revert(SharedCluster):
         self.assertRegex(self.command(p + "created", words[1], "--yes").stdout, r"\nput 0, deleted 1, revision \d+\n$")
         self.assertEqual(json.loads(self.command(*words, "--yes", "--output=json").stdout)["put"], 2)
         self.assertIn("nothing to revert", self.command(*words).stdout)
+        for key, status, advice in (p + "changed", 0, "^$"), (p, 1, "use --prefix"), (p + "expiring", 1, "get KEY --at="):
+            unchanged = self.command(key, words[1], "--yes")
+            self.assertEqual(unchanged.returncode, status, unchanged.stderr)
+            self.assertRegex(unchanged.stderr, advice)
 
     def answer(self, text, meanwhile, *words):
         """Runs the command on a terminal; returns its exit status and what it printed after the question."""

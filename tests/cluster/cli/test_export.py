@@ -5,8 +5,10 @@ with that of batches)."""
 import base64
 import contextlib
 import filecmp
+import gzip
 import hashlib
 import json
+import lzma
 import os
 import pty
 import random
@@ -254,6 +256,7 @@ class Commands(SharedCluster):
             (damaged, None, "damaged row"), (whole, b"nonsense", "does not begin with a checksum"),
             (whole + bytes(32), None, "SHA-256 at its end"), (b"foreign " * 5000, None, invalid),
             (bytes(16) + b"\xed\xda\x0c\xed" + bytes(9000), None, "snapshot of etcd"),
+            (gzip.compress(whole), None, "is compressed"), (lzma.compress(whole[:100]), None, "is compressed"),
             (lines_of({"key": "a", "value": "1"}), None, "holdfast import"), (None, None, "not a regular file")]
         data = os.path.join(self.cluster.directory, "restored")
         for number, (content, sha256, message) in enumerate(table):
