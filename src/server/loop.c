@@ -208,8 +208,11 @@ void loop_fini(struct loop *loop)
     for (size_t i = 0; i < sizeof events / sizeof events[0]; i++)
         if (events[i] != NULL) /* loop_init may have stopped half-way */
             event_free(events[i]);
-    if (loop->base != NULL)
+    if (loop->base != NULL) {
+        /* A freed bufferevent lives on until its deferred callback has released it. */
+        event_base_loop(loop->base, EVLOOP_ONCE | EVLOOP_NONBLOCK);
         event_base_free(loop->base);
+    }
     if (loop->storage_fd >= 0)
         close(loop->storage_fd);
 }
