@@ -45,7 +45,8 @@ static int remove_backup(const struct backup_folder *folder, const char *name)
     return good ? 0 : errno;
 }
 
-/* The new backup is spared even if the clock has gone back. */
+/* Names that are later than the new one come from a clock that was wrong then, or is wrong now.
+ * Either side may hold the good backups, so `spared` counts for each of them separately. */
 static int remove_oldest(const struct backup_folder *folder, int (*matches)(const struct dirent *),
                          uint64_t spared, unsigned *removed)
 {
@@ -53,11 +54,11 @@ static int remove_oldest(const struct backup_folder *folder, int (*matches)(cons
     int n = scandir(folder->path, &entries, matches, newest_first), code = 0;
     if (n < 0)
         return errno;
+    uint64_t later = 0, earlier = 0;
     for (int i = 0; i < n; i++) {
-        bool is_old = strcmp(entries[i]->d_name, folder->name) != 0;
-        if (is_old && spared > 0)
-            spared--;
-        else if (is_old && code == 0 && (code = remove_backup(folder, entries[i]->d_name)) == 0)
+        int order = strcmp(entries[i]->d_name, folder->name);
+        bool is_surplus = order != 0 && (order > 0 ? ++later : ++earlier) > spared;
+        if (is_surplus && code == 0 && (code = remove_backup(folder, entries[i]->d_name)) == 0)
             ++*removed;
         free(entries[i]);
     }

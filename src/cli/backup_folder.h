@@ -13,8 +13,8 @@ struct backup_folder {
 /* Creates the directory if necessary, and removes what killed backups have left.  0 or errno;
  * EWOULDBLOCK: another backup is writing to it. */
 int backup_folder_open(struct backup_folder *folder, const char *path);
-/* Keeps the new backup and the `keep` - 1 newest others.  Files with other names are never touched.
- * 0 or errno. */
+/* Keeps the new backup and the `keep` - 1 before it, and as many that are dated after it.  Files
+ * with other names are never touched.  0 or errno. */
 int backup_folder_prune(struct backup_folder *folder, uint64_t keep, unsigned *removed);
 void backup_folder_close(struct backup_folder *folder);
 

@@ -85,6 +85,11 @@ class RegularBackups(unittest.TestCase):
             self.back_up(node.url, folder, "--keep=0", status=2)
             self.assertEqual(names(folder), before)
 
+            # A backup from a clock that was ahead does not take the place of the previous one.
+            done = self.back_up(node.url, folder, "--keep=2", "--timeout=60s")
+            self.assertEqual(names(folder), sorted(
+                [*others, future, *with_sums([made[2], os.path.basename(done.stdout.split(": ")[0])])]))
+
             done = self.back_up(node.url, folder, "--keep=1", "--timeout=60s")
             self.assertIn("deleted 3 old backups", done.stdout)
             self.assertEqual(names(folder), sorted(others + with_sums([os.path.basename(done.stdout.split(": ")[0])])))
