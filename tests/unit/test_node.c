@@ -486,11 +486,15 @@ static bool stopped(struct cluster *cluster, void *arg)
     return node_stopped(cluster_node(cluster, *i));
 }
 
+/* _i > 0: that follower is gone, and in one case it is the leader's first choice. */
 START_TEST(a_leader_transfers_leadership_and_flushes_on_shutdown)
 {
     struct cluster *cluster = reliable_cluster(3, 47);
     uint32_t leader = must_lead(cluster);
     must_put(cluster, leader, "a", "1");
+    cluster_run(cluster, 200);
+    if (_i > 0)
+        cluster_crash(cluster, (leader + (uint32_t)_i) % 3, 0);
     uint64_t since = cluster_now(cluster);
     node_stop(cluster_node(cluster, leader), 5000);
     ck_assert(cluster_run_until(cluster, stopped, &leader, 5000));
@@ -500,26 +504,8 @@ START_TEST(a_leader_transfers_leadership_and_flushes_on_shutdown)
     client_wait(&op);
     ck_assert_int_eq(op.err, ERR_SHUTTING_DOWN);
     ck_assert_int_eq(op.outcome, OUTCOME_NOT_APPLIED);
-    must_put(cluster, (leader + 1) % 3, "a", "2");
+    must_put(cluster, (leader + 1 + (_i == 1)) % 3, "a", "2");
     cluster_free(cluster);
-}
-END_TEST
-
-/* In one of the two runs the first attempt goes to the follower that is gone. */
-START_TEST(a_stopping_leader_tries_another_follower_if_the_first_is_gone)
-{
-    for (uint32_t gone = 1; gone <= 2; gone++) {
-        struct cluster *cluster = reliable_cluster(3, 47);
-        uint32_t leader = must_lead(cluster);
-        must_put(cluster, leader, "a", "1");
-        cluster_run(cluster, 200);
-        cluster_crash(cluster, (leader + gone) % 3, 0);
-        uint64_t since = cluster_now(cluster);
-        node_stop(cluster_node(cluster, leader), 5000);
-        ck_assert(cluster_run_until(cluster, stopped, &leader, 6000));
-        ck_assert_uint_lt(cluster_now(cluster) - since, 2000);
-        cluster_free(cluster);
-    }
 }
 END_TEST
 
@@ -798,8 +784,7 @@ int main(void)
     tcase_add_test(one, a_follower_far_behind_catches_up_without_an_election);
     tcase_add_test(one, entries_larger_than_one_append_reach_a_follower);
     tcase_add_test(one, any_node_returns_the_leaders_cluster_info);
-    tcase_add_test(one, a_leader_transfers_leadership_and_flushes_on_shutdown);
-    tcase_add_test(one, a_stopping_leader_tries_another_follower_if_the_first_is_gone);
+    tcase_add_loop_test(one, a_leader_transfers_leadership_and_flushes_on_shutdown, 0, 3);
     tcase_add_test(one, the_clock_may_advance_within_an_event_loop_iteration);
     tcase_add_test(one, a_condition_is_evaluated_at_apply_time);
     tcase_add_test(one, acknowledged_writes_survive_random_faults);

@@ -70,11 +70,11 @@ class SpaceTest(unittest.TestCase):
         self.assertIn("no_space", [alarm for each in node.cluster.nodes for alarm in each.status()["alarms"]])
 
     def expect_recovery(self, cluster):
-        """Every node ends its alarm, and stores and serves a new write."""
+        """A large write fits again; every node ends its alarm, and stores and serves that write."""
+        wait_for("a write fits", lambda: cluster.nodes[0].put("again", VALUE).status == 200, 40, 0.1)
         for node in cluster.nodes:
             wait_for(f"the alarm of {node.name} ends",
                      lambda node=node: (node.status() or {}).get("alarms") == [], 40, 0.1)
-        self.put(cluster.nodes[0], "again")
         cluster.wait_applied()
         for node in cluster.nodes:
             self.assertEqual(node.get("again").body, VALUE)
