@@ -126,8 +126,12 @@ setInterval(() => {
 
 // ---- questions and outcomes
 
+// The close event comes a frame late, and must not answer the next question.  So they take turns.
+let lastAnswer = Promise.resolve();
+export const ask = (...question) => lastAnswer = lastAnswer.then(() => showQuestion(...question));
+
 // Without `yes`, the dialog only informs.
-export function ask(title, text, { yes, danger = false } = {}) {
+function showQuestion(title, text, { yes, danger = false } = {}) {
   const dialog = $("question");
   render($("question-title"), title);
   render($("question-text"), text);

@@ -47,6 +47,21 @@ return import("./ui/bytes.js").then(({ display, parseKey, parseQuery, toQuery })
         parseKey(display(key)) !== key || /\p{C}/u.test(display(key)) || parseQuery(toQuery({ key }).slice(1)).key !== key);
 });
 """
+# Asks a question at the moment when another is closed.  Returns the answer that it gets from "Yes".
+SECOND_ANSWER = """
+return import("./ui/dom.js").then(async ({ $, ask }) => {
+    const press = async id => {
+        while (!$("question").open) await new Promise(resolve => setTimeout(resolve, 10));
+        $(id).click();
+    };
+    const first = ask("First", "");
+    await press("question-no");
+    const second = ask("Second", "", { yes: "Yes" });
+    await first;
+    await press("question-yes");
+    return second;
+});
+"""
 browser = None
 
 
@@ -247,6 +262,7 @@ class Keys(Page, SharedCluster):
         self.see("#list", "queues/")
         self.review("console")
         self.assertEqual(browser.run(WRONG_DIFFERENCES), [])
+        self.assertTrue(browser.run(SECOND_ANSWER))
 
         browser.press(".restore")
         self.see("#question", f"revision {revision}")
