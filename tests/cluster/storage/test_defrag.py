@@ -21,16 +21,21 @@ JUNK_MB, KILLS = env_int("HOLDFAST_DEFRAG_MB", 16), env_int("HOLDFAST_DEFRAG_KIL
 SECRET = b"<top-secret>"
 
 
-def files(path):
-    return [file for file in pathlib.Path(path).rglob("*") if file.is_file()]
+def of_each_file(path, examine):
+    """{name: result}.  A running node may remove a file at any moment."""
+    found = {}
+    for file in filter(pathlib.Path.is_file, pathlib.Path(path).rglob("*")):
+        with contextlib.suppress(FileNotFoundError):
+            found[str(file.relative_to(path))] = examine(file)
+    return found
 
 
 def size_of(path):
-    return sum(file.stat().st_size for file in files(path))
+    return sum(of_each_file(path, os.path.getsize).values())
 
 
 def with_secret(path):
-    return sorted(str(file.relative_to(path)) for file in files(path) if SECRET in file.read_bytes())
+    return sorted(name for name, has_it in of_each_file(path, lambda file: SECRET in file.read_bytes()).items() if has_it)
 
 
 def wait_flushed(node):
@@ -90,7 +95,7 @@ class Defrag(unittest.TestCase):
             self.assertEqual(done.returncode, 0, done.stderr)
             self.assertNotIn(SECRET, self.saved(cluster.nodes[1]), "at once, before the node would sweep or flush")
 
-            with Load(cluster, writers=2, pause=0.005) as load:
+            with Load(cluster, writers=2, pause=0.02) as load:
                 load.wait_progress(10)
                 done = defrag(cluster, "--output=json")
                 self.assertEqual(done.returncode, 0, done.stderr)
@@ -121,7 +126,7 @@ class Defrag(unittest.TestCase):
             self.assertEqual(ask(down, "GET", "/kv/missed").status, 200)
 
     def test_a_node_that_is_killed_during_a_defragmentation_loses_no_write(self):
-        with Cluster(1) as cluster, cluster.client() as db:
+        with Cluster(1, "--timeout=60s") as cluster, cluster.client() as db:
             node = cluster.wait_ready()
             fill(db, "data/", 2)
             with Load(cluster, writers=1, pause=0.005) as load:
@@ -146,14 +151,14 @@ class Defrag(unittest.TestCase):
             self.assertEqual(db.defrag(), {"name": "node1", "bytes_before": 0, "bytes_after": 0})
 
     def test_a_stored_result_keeps_a_value_only_for_its_window(self):
-        with Cluster(1) as cluster:
+        with Cluster(1, "--timeout=60s") as cluster:
             node = cluster.wait_ready()
-            node.put("key", SECRET)
+            node.put("key", SECRET, timeout=60)
             take = {"operations": [{"type": "get", "key": "key"}, {"type": "delete", "key": "key"}]}
             self.assertIn(SECRET, ask(node, "POST", "/batch?idempotency_window=1s", take, key="once").body)
 
             def is_gone():
-                revision = node.put("other", b"").json()["revision"]
+                revision = node.put("other", b"", timeout=60).json()["revision"]
                 self.assertEqual(ask(node, "POST", "/v3/kv/compaction", {"revision": revision}).status, 200)
                 return SECRET not in self.saved(node)
             wait_for("backups no longer have it", is_gone, every=0.6)

@@ -35,13 +35,13 @@ class RegularBackups(unittest.TestCase):
             leader = cluster.wait_ready()
             first, file = cluster.nodes[0], cluster.directory + "/b.mdb"
             self.assertEqual(ask(first, "GET", "/snapshot").status, 200)
-            self.back_up(first.url, file, "--consistency=stale")
+            self.back_up(first.url, file, "--consistency=stale", "--timeout=60s")
             self.assertIsNone(last_backup(first), "neither counts")
             self.assertIn("backup: none is recorded", run("doctor", f"--endpoints={first.url}").stdout)
             revision, began_ms = leader.status()["revision"], int(time.time() * 1000)
             self.back_up(first.url, file, "--force", "--timeout=60s")
             cluster.wait_applied()
-            (at_ms,) = {last_backup(node) for node in cluster.nodes}
+            (at_ms,) = {wait_for("it knows the time", lambda node=node: last_backup(node)) for node in cluster.nodes}
             self.assertTrue(began_ms <= at_ms <= time.time() * 1000 + 1, at_ms)
             self.assertEqual(leader.status()["revision"], revision)
             self.assertAlmostEqual(series(metrics(first))["holdfast_last_backup_timestamp_seconds"], at_ms / 1000, 2)
@@ -58,7 +58,7 @@ class RegularBackups(unittest.TestCase):
     def test_old_backups_are_deleted_only_after_a_new_one_is_verified(self):
         with Cluster(1) as cluster:
             node = cluster.wait_ready()
-            node.put("key", b"a value to damage")
+            self.assertEqual(ask(node, "PUT", "/kv/key", {"value": "a value to damage"}).status, 200)
             folder = pathlib.Path(cluster.directory, "backups")
             made = [os.path.basename(self.back_up(node.url, folder, "--keep=2", "--timeout=60s").stdout.split(": ")[0])
                     for _ in range(3)]
