@@ -1,7 +1,7 @@
 /* backup_command.c - holdfast backup: downloads a snapshot from any node into a file.
  *
  * The file appears under its name only when it is complete, verified and flushed.  Its SHA-256 goes
- * into a second file.  Only then is it reported to the cluster, and are old backups deleted. */
+ * into a second file.  After that it is reported to the cluster, and old backups are deleted. */
 #include "backup_folder.h"
 #include "interrupt.h"
 #include "session.h"

@@ -145,7 +145,7 @@ void past_history(struct call *call)
     }
 }
 
-/* ---- POST /compact.  What is compacted already is no error, so a retry is safe. */
+/* ---- POST /compact.  Compacting a revision twice is not an error, so a retry is safe. */
 
 struct compaction {
     bool dry_run;

@@ -46,7 +46,7 @@ static void reply_reverted(struct call *call, const struct kv_result *result)
     json_init_object(&out);
     json_u64(&out, "revision", call->op.write.result->revision);
     json_u64(&out, "to", result->revision);
-    if (result->revision == reverting->op.as_of) /* by a retry, an age has moved on */
+    if (result->revision == reverting->op.as_of) /* in a retry, an age means a later time */
         past_write_time(&out, "time", reverting->time_ms);
     json_u64(&out, "put", result->put);
     json_u64(&out, "deleted", result->deleted);
@@ -64,7 +64,7 @@ static void on_revision_examined(struct call *call)
         call_fail_err(call, ERR_OUT_OF_RANGE, "that revision did not exist yet");
 }
 
-/* The error is to name the oldest or the latest revision, which takes a read. */
+/* The error must name the oldest or the latest revision, which takes a read. */
 static void fail_revision(struct call *call)
 {
     const struct reverting *reverting = call->ctx;
