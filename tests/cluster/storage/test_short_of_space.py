@@ -65,9 +65,10 @@ class SpaceTest(unittest.TestCase):
             first = written
             while write(written):
                 written += 1
-            return settled and written == first
-        wait_for("the storage is full", is_full, 60, 0.2)
-        self.assertIn("no_space", [alarm for each in node.cluster.nodes for alarm in each.status()["alarms"]])
+            # Just below a quota, the alarm lasts only from a refused write until the next check.
+            return settled and written == first and any("no_space" in each.status()["alarms"]
+                                                        for each in node.cluster.nodes)
+        wait_for("the storage is full, with an alarm", is_full, 60, 0.2)
 
     def expect_recovery(self, cluster):
         """A large write fits again; every node ends its alarm, and stores and serves that write."""
