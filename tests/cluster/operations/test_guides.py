@@ -73,11 +73,11 @@ class Guides(unittest.TestCase):
 
     def test_the_disaster_recovery_guide_works(self):
         (drill,) = blocks(OPERATIONS, "The recovery drill")
-        leader = self.cluster.wait_leader()
-        for i in range(100):
-            self.assertEqual(leader.put(f"key{i}", str(i)).status, 200)
-        before = leader.status()
-        self.assertRegex(self.paste(drill), rf"(?m)^drill .* leader .* \d{{13,14}} +{before['keys']} ")
+        with self.cluster.client() as db:
+            for i in range(100):
+                db.put(f"key{i}", str(i))
+            keys = db.count("")
+        self.assertRegex(self.paste(drill), rf"(?m)^drill .* leader .* \d{{13,14}} +{keys} ")
         self.assertNotIn("drill", os.listdir(self.cluster.directory))
 
     def test_the_guide_to_undoing_a_delete_works(self):
