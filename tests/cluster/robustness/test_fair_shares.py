@@ -202,7 +202,7 @@ class Backlogs(Shares):
             return int(re.search(r"VmHWM:\s+(\d+)", file.read())[1]) * 1024
 
     def test_ranges_that_sort_large_values_take_bounded_memory(self):
-        self.start()
+        self.start("--timeout=60s")
         channel = self.channel()
         for key in b"k/a", b"k/b":
             channel.call(g.PUT, key=key, value=key * 300_000)
