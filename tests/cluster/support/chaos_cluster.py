@@ -29,6 +29,10 @@ class ChaosNode(Node):
                      f"--data-dir={os.path.join(self.cluster.directory, 'data')}", "--insecure", *flags_to_add]
         return self.start()
 
+    def launch(self, command):
+        self.failed_before = self.faults.get(disk_faults.FAILED) # earlier failures ended earlier processes
+        return super().launch(command)
+
     def environment(self):
         return self.faults.environment(self.routes)
 
