@@ -61,7 +61,7 @@ struct real_node {
     struct raft_members members; /* the last that it knew while it was repairable */
     bool replaced;          /* it has another disk than it began with */
     bool dying;             /* crashing: results no longer reach clients */
-    uint64_t promised_until_ms; /* by its clock: it has told a leader that it elects no other before */
+    uint64_t promised_until_ms; /* the end of its promise to a leader, by its own clock */
     uint32_t boot_id;
     uint64_t flood_us;
     uint32_t flood_frames;
