@@ -1,0 +1,61 @@
+# shellcheck shell=bash disable=SC2154 # lib.sh sets the variables
+# Provides the programs and sources for tests/conformance; sourced by scripts/check.
+#
+# Debian's stable release lacks them, so they come from Debian unstable and from conda-forge, as
+# listed in scripts/packages.  Nothing is installed: all of it is unpacked in one folder, about 6 GB
+# with Go's build cache, and fetched again only if its list changes.
+
+# fetch_once FOLDER FUNCTION PACKAGE...: runs FUNCTION FOLDER PACKAGE..., unless that has been done.
+fetch_once() {
+    local folder=$1 fetch=$2
+    shift 2
+    [ "$(cat "$folder.packages" 2>/dev/null)" != "$*" ] || return 0
+    say "unpacking in $folder, without installing: $*"
+    rm -rf "$folder" "$folder.packages"
+    "$fetch" "$folder" "$@"
+    echo "$*" >"$folder.packages"
+}
+
+# The packages, and the Go libraries that they depend on, from the mirror that this machine uses.
+fetch_unstable() {
+    local folder=$1 mirror libraries file
+    shift
+    apt_open
+    # shellcheck disable=SC2016 # apt expands it
+    mirror=$(apt-get -c "$apt/apt.conf" indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1)
+    [ -n "$mirror" ] || die "--conformance needs a mirror of Debian among apt's sources"
+    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror unstable main" \
+        >"$apt/unstable.list"
+    cat >>"$apt/apt.conf" <<END
+Dir::Etc::SourceList "$apt/unstable.list";
+Dir::Etc::SourceParts "-";
+Dir::State::status "/dev/null";
+END
+    apt_must update
+    apt_must --simulate install "$@"
+    mapfile -t libraries < <(awk '$1 == "Inst" && $2 ~ /^golang-.*-dev$/ { print $2 }' "$apt/log")
+    (cd "$apt/archives" && apt_must download "$@" "${libraries[@]}")
+    for file in "$apt"/archives/*.deb; do
+        dpkg-deb --extract "$file" "$folder"
+    done
+    apt_close
+}
+
+fetch_conda() {
+    command -v micromamba >/dev/null || die "--conformance needs micromamba on PATH"
+    micromamba create --quiet --yes --override-channels --channel conda-forge --prefix "$@"
+}
+
+# Afterwards the programs are first on PATH, and HOLDFAST_CONFORMANCE_CACHE names their folder.
+provide_conformance() {
+    local cache=${HOLDFAST_CONFORMANCE_CACHE:-$top/build-conformance/cache} names
+    mkdir -p "$cache"
+    cache=$(cd "$cache" && pwd)
+    if [ "$install" = yes ]; then
+        mapfile -t names < <(rows conda conformance | xargs -n 1)
+        fetch_once "$cache/conda" fetch_conda "${names[@]}"
+        mapfile -t names < <(rows unstable conformance | xargs -n 1)
+        fetch_once "$cache/unstable" fetch_unstable "${names[@]}"
+    fi
+    export HOLDFAST_CONFORMANCE_CACHE=$cache PATH=$cache/unstable/usr/bin:$cache/conda/bin:$PATH
+}
