@@ -28,34 +28,34 @@ enum grpc_code {
 
 enum { GRPC_MESSAGE_MAX = INT32_MAX }; /* what clients and protobuf accept */
 
-struct grpc_stream;
+struct h2_stream;
 
-/* NULL: the request came by HTTP/1. */
-struct grpc_stream *grpc_stream_of(const struct http_request *request);
+/* NULL: the request is not a gRPC call. */
+struct h2_stream *grpc_stream_of(const struct http_request *request);
 
 /* `ready`: input has arrived or ended, or the client has caught up.  `lost`: the client is gone;
  * grpc_finish must still be called.  Without events, the server's cancel callback reports that.
  * False: it is gone already. */
-bool grpc_listen(struct grpc_stream *stream, const struct http_stream_events *events);
+bool grpc_listen(struct h2_stream *stream, const struct http_stream_events *events);
 
 /* The next message, the first included; valid until the caller returns to the event loop or calls
  * this again.  False: none is complete. */
-bool grpc_receive(struct grpc_stream *stream, struct slice *message);
-bool grpc_input_ended(const struct grpc_stream *stream); /* no more will arrive */
+bool grpc_receive(struct h2_stream *stream, struct slice *message);
+bool grpc_input_ended(const struct h2_stream *stream); /* no more will arrive */
 
 /* Queues a message of this size, which the caller writes to the returned buffer right away.  NULL:
  * it does not fit into buffered_max. */
-unsigned char *grpc_send(struct grpc_stream *stream, size_t size);
+unsigned char *grpc_send(struct h2_stream *stream, size_t size);
 /* Whether this much fits into buffered_max now. */
-bool grpc_fits(struct grpc_stream *stream, size_t size);
+bool grpc_fits(struct h2_stream *stream, size_t size);
 /* Queues the next piece of a message of `message_size` bytes, whether it fits or not, and takes the
  * reference.  No other message may be sent until that one is complete, but the call may finish.
  * False: the message would be longer than announced, or than GRPC_MESSAGE_MAX. */
-bool grpc_send_piece(struct grpc_stream *stream, uint64_t message_size, struct blob *piece);
+bool grpc_send_piece(struct h2_stream *stream, uint64_t message_size, struct blob *piece);
 /* The send queue is full: wait for `ready` before sending more. */
-bool grpc_is_behind(const struct grpc_stream *stream);
+bool grpc_is_behind(const struct h2_stream *stream);
 
 /* Ends the call after the queued messages.  The stream and its request are invalid afterwards. */
-void grpc_finish(struct grpc_stream *stream, enum grpc_code code, const char *message);
+void grpc_finish(struct h2_stream *stream, enum grpc_code code, const char *message);
 
 #endif

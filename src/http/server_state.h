@@ -127,7 +127,7 @@ struct http_request {
     struct http_server *server;    /* NULL once the server was freed */
     struct connection *connection; /* NULL once it is gone */
     struct evhttp_request *ev;     /* NULL once the server was freed */
-    struct grpc_stream *stream;    /* instead of `ev`, with the next two; or NULL */
+    struct h2_stream *stream;    /* instead of `ev`, with the next two; or NULL */
     struct slice headers, body;
     enum http_method method;
     struct slice target, path;

@@ -9,8 +9,9 @@
 /* Writes "<begin>: <OpenSSL's reason>" to `why`, and clears OpenSSL's errors.  Returns false. */
 bool tls_reject(char *why, const char *begin, const char *path);
 
-/* Setup shared by certificates and cluster keys.  NULL with a message in `why`. */
-SSL_CTX *context_new(bool server, bool old_clients, char *why);
+/* Setup shared by certificates and cluster keys.  The port `for_clients` also accepts TLS 1.2 and
+ * HTTP/2.  NULL with a message in `why`. */
+SSL_CTX *context_new(bool server, bool for_clients, char *why);
 
 /* The path of a file that is not configured is NULL or empty. */
 static inline bool path_is_set(const char *path)

@@ -21,7 +21,7 @@ struct method {
 
 struct rpc {
     const struct method *method;
-    struct grpc_stream *grpc; /* NULL: the gateway */
+    struct h2_stream *grpc; /* NULL: the gateway */
     struct slice json;        /* the gateway: messages that are not read yet */
     bool needs_leader;        /* the client would rather try another node than wait for one */
     void *request;

@@ -21,7 +21,7 @@ enum {
 
 /* ---- nghttp2's callbacks */
 
-static struct grpc_stream *stream_of(nghttp2_session *session, int32_t id)
+static struct h2_stream *stream_of(nghttp2_session *session, int32_t id)
 {
     return nghttp2_session_get_stream_user_data(session, id);
 }
@@ -36,39 +36,39 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
 {
     int32_t id = frame->hd.stream_id;
     if (frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST)
-        nghttp2_session_set_stream_user_data(session, id, grpc_stream_new(h2, id));
+        nghttp2_session_set_stream_user_data(session, id, h2_stream_new(h2, id));
     return 0;
 }
 
 static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const uint8_t *name,
                      size_t name_size, const uint8_t *value, size_t size, uint8_t flags, void *h2)
 {
-    struct grpc_stream *stream = stream_of(session, frame->hd.stream_id);
+    struct h2_stream *stream = stream_of(session, frame->hd.stream_id);
     (void)flags, (void)h2;
     if (stream != NULL)
-        grpc_on_header(stream, slice_of(name, name_size), slice_of(value, size));
+        h2_stream_add_header(stream, slice_of(name, name_size), slice_of(value, size));
     return 0;
 }
 
 static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const uint8_t *data,
                    size_t size, void *h2)
 {
-    struct grpc_stream *stream = stream_of(session, id);
+    struct h2_stream *stream = stream_of(session, id);
     (void)flags, (void)h2;
-    if (stream != NULL)
-        grpc_on_data(stream, slice_of(data, size));
+    if (stream != NULL && stream->protocol != NULL && !stream->ended)
+        stream->protocol->add_input(stream, slice_of(data, size));
     return 0;
 }
 
 static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *h2)
 {
-    struct grpc_stream *stream = stream_of(session, frame->hd.stream_id);
+    struct h2_stream *stream = stream_of(session, frame->hd.stream_id);
     (void)h2;
     if (stream == NULL || (frame->hd.type != NGHTTP2_HEADERS && !ends_stream(frame)))
         return 0;
-    stream->has_head = true;
-    stream->input_ended = ends_stream(frame);
-    grpc_set_pending(stream);
+    stream->protocol = stream->is_grpc ? &grpc_protocol : &h2_http_protocol;
+    stream->input_ended = stream->input_ended || ends_stream(frame);
+    h2_stream_set_pending(stream);
     return 0;
 }
 
@@ -84,11 +84,11 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
 
 static int on_stream_closed(nghttp2_session *session, int32_t id, uint32_t error, void *h2)
 {
-    struct grpc_stream *stream = stream_of(session, id);
+    struct h2_stream *stream = stream_of(session, id);
     (void)error, (void)h2;
     if (stream != NULL) {
         stream->closed = true;
-        grpc_set_pending(stream);
+        h2_stream_set_pending(stream);
     }
     return 0;
 }
@@ -97,12 +97,12 @@ static int on_stream_closed(nghttp2_session *session, int32_t id, uint32_t error
 
 static void dispatch_pending(struct h2 *h2)
 {
-    struct grpc_stream *stream;
+    struct h2_stream *stream;
     h2->connection->in_use = true;
     while ((stream = TAILQ_FIRST(&h2->pending)) != NULL) {
         TAILQ_REMOVE(&h2->pending, stream, pending_link);
         stream->is_pending = false;
-        grpc_dispatch(stream);
+        h2_stream_dispatch(stream);
     }
     h2->connection->in_use = false;
 }
@@ -192,7 +192,7 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
 static void on_close(void *arg)
 {
     struct h2 *h2 = arg;
-    struct grpc_stream *stream;
+    struct h2_stream *stream;
     nghttp2_session_del(h2->session);
     event_free(h2->run_event);
     TAILQ_FOREACH (stream, &h2->streams, link) {
@@ -203,7 +203,7 @@ static void on_close(void *arg)
     }
     while ((stream = TAILQ_FIRST(&h2->streams)) != NULL) {
         TAILQ_REMOVE(&h2->streams, stream, link);
-        grpc_dispatch(stream);
+        h2_stream_dispatch(stream);
     }
     free(h2);
 }
@@ -220,14 +220,14 @@ void h2_sweep(struct connection *connection)
 {
     struct http_server *server = connection->server;
     struct h2 *h2 = connection->h2;
-    struct grpc_stream *stream;
+    struct h2_stream *stream;
     connection->streaming = !TAILQ_EMPTY(&h2->streams);
     if (connection->streaming)
         h2->last_active_ms = server->now_ms;
     /* For eviction, its idle time is that of its longest-stalled stream. */
     connection->since_ms = h2->last_active_ms;
     TAILQ_FOREACH (stream, &h2->streams, link) {
-        uint64_t since_ms = grpc_sweep(stream);
+        uint64_t since_ms = h2_stream_sweep(stream);
         if (since_ms < connection->since_ms)
             connection->since_ms = since_ms;
     }
@@ -260,7 +260,7 @@ static void open_session(struct h2 *h2)
     nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame);
     nghttp2_session_callbacks_set_on_frame_send_callback(callbacks, on_frame_sent);
     nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_closed);
-    nghttp2_option_set_no_http_messaging(option, 1); /* see grpc.c */
+    nghttp2_option_set_no_http_messaging(option, 1); /* see h2_stream.c */
     nghttp2_option_set_no_closed_streams(option, 1);
     nghttp2_option_set_stream_reset_rate_limit(option, RESETS_PER_S, RESETS_PER_S);
     require_memory(nghttp2_session_server_new2(&h2->session, callbacks, h2, option) == 0 &&

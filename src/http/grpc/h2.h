@@ -1,4 +1,4 @@
-/* h2.h - connections that speak HTTP/2, for gRPC. */
+/* h2.h - connections that speak HTTP/2. */
 #ifndef HTTP_GRPC_H2_H
 #define HTTP_GRPC_H2_H
 

@@ -51,7 +51,7 @@ static struct http_request *allocate(struct connection *connection, const char *
     return request;
 }
 
-struct http_request *request_of_stream(struct connection *connection, struct grpc_stream *stream,
+struct http_request *request_of_stream(struct connection *connection, struct h2_stream *stream,
                                        const char *path, struct slice headers, struct slice body)
 {
     struct http_request *request = /* it has no query */
@@ -61,6 +61,21 @@ struct http_request *request_of_stream(struct connection *connection, struct grp
     request->path = request->target;
     request->headers = headers;
     request->body = body;
+    return request;
+}
+
+struct http_request *request_of_http2(struct connection *connection, struct h2_stream *stream,
+                                      enum http_method method, struct slice headers,
+                                      struct slice body, struct refusal *refusal)
+{
+    const char *uri = request_find_header(headers, ":path");
+    struct http_request *request = allocate(connection, uri, sizeof *request + strlen(uri) + 1);
+    request->stream = stream;
+    request->method = method;
+    request->headers = headers;
+    request->body = body;
+    refusal->status = 0;
+    decode_target(request, refusal);
     return request;
 }
 
@@ -104,6 +119,8 @@ struct slice http_request_body(struct http_request *request)
 
 struct blob *http_request_body_blob(const struct http_request *request)
 {
+    if (request->ev == NULL)
+        return blob_copy(request->body);
     struct evbuffer *body = evhttp_request_get_input_buffer(request->ev);
     struct blob *blob = blob_new(evbuffer_get_length(body));
     if (evbuffer_copyout(body, blob->data, blob->size) != (ev_ssize_t)blob->size)
@@ -146,9 +163,12 @@ const char *request_find_header(struct slice headers, const char *name)
 
 const char *http_request_header(const struct http_request *request, const char *name)
 {
-    if (request->ev == NULL)
-        return request_find_header(request->headers, name);
-    return evhttp_find_header(evhttp_request_get_input_headers(request->ev), name);
+    if (request->ev != NULL)
+        return evhttp_find_header(evhttp_request_get_input_headers(request->ev), name);
+    const char *value = request_find_header(request->headers, name);
+    if (value == NULL && strcasecmp(name, "Host") == 0)
+        return request_find_header(request->headers, ":authority");
+    return value;
 }
 
 bool http_request_query(const struct http_request *request, const char *name, struct slice *value)

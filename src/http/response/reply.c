@@ -5,6 +5,7 @@
 
 #include "../connection.h"
 #include "../evict.h"
+#include "../grpc/h2_http.h"
 #include "../request/input_filter.h"
 
 #include <holdfast/panic.h>
@@ -98,11 +99,15 @@ void http_reply(struct http_request *request, int status, const char *content_ty
                                  .headers = headers,
                                  .n_headers = n_headers,
                                  .body_size = body.size };
+    if (!response_has_body(status) || request->method == HTTP_HEAD)
+        body.size = 0;
+    if (request->stream != NULL) {
+        h2_http_reply(request->stream, &response, body);
+        return;
+    }
     struct connection *connection = reply_claim(request);
     if (connection == NULL)
         return;
-    if (!response_has_body(status) || request->method == HTTP_HEAD)
-        body.size = 0;
     if (connection->secure) {
         write_response(connection, &response, body, connection->server->tls_output);
         tls_write(connection->bev, connection->server->tls_output);

@@ -3,9 +3,12 @@
  * A part goes to the socket immediately, so an idle stream has no event and an empty buffer.
  * Output accumulates only if the client lags; the sender must then wait until it has drained below
  * the stream's window.  Meanwhile the connection has our callbacks: evhttp would take empty output
- * for the end of the response. */
+ * for the end of the response.
+ *
+ * With HTTP/2, h2_http.c queues the parts instead. */
 #include "../connection.h"
 #include "../evict.h"
+#include "../grpc/h2_http.h"
 #include "reply.h"
 
 #include <holdfast/panic.h>
@@ -18,6 +21,7 @@ enum { LIVE_WINDOW = 16 * 1024 }; /* small, because there may be thousands of li
 
 struct http_stream {
     struct http_request *request;
+    struct h2_stream *h2; /* NULL: HTTP/1 */
     struct http_stream_events events;
     uint64_t missing; /* of the announced size */
     size_t window;    /* a client with more unsent bytes is lagging */
@@ -53,20 +57,51 @@ static void on_close(void *arg)
     free(stream);
 }
 
+static void on_h2_ready(void *arg)
+{
+    struct http_stream *stream = arg;
+    if (!stream->lagging || h2_http_is_behind(stream->h2))
+        return;
+    stream->lagging = false;
+    stream->events.ready(stream->events.arg);
+}
+
+static void on_h2_close(void *arg)
+{
+    struct http_stream *stream = arg;
+    stream->events.on_close(stream->events.arg);
+    http_stream_abort(stream);
+}
+
+static struct http_stream *open_on_h2(struct http_request *request, const struct response *response,
+                                      const struct http_stream_events *events)
+{
+    struct http_stream *stream = memory_new(sizeof *stream);
+    *stream = (struct http_stream){ .request = request, .h2 = request->stream, .events = *events,
+                                    .missing = response->body_size };
+    if (h2_http_open(stream->h2, response,
+                     &(struct http_stream_events){ on_h2_ready, on_h2_close, stream }))
+        return stream;
+    http_stream_abort(stream);
+    return NULL;
+}
+
 struct http_stream *http_reply_stream(struct http_request *request, const char *content_type,
                                       const struct http_header *headers, size_t n_headers,
                                       uint64_t size, const struct http_stream_events *events)
 {
     ASSERT(request->method != HTTP_HEAD);
-    struct connection *connection = reply_claim(request);
-    if (connection == NULL)
-        return NULL;
-    struct http_stream *stream = memory_new(sizeof *stream);
     struct response response = { .status = 200,
                                  .content_type = content_type,
                                  .headers = headers,
                                  .n_headers = n_headers,
                                  .body_size = (size_t)size };
+    if (request->stream != NULL)
+        return open_on_h2(request, &response, events);
+    struct connection *connection = reply_claim(request);
+    if (connection == NULL)
+        return NULL;
+    struct http_stream *stream = memory_new(sizeof *stream);
     /* Thousands of streams may stay open for a long time, and the query is no longer needed. */
     request = memory_grow(request, 1, offsetof(struct http_request, query));
     connection->request = stream->request = request;
@@ -91,6 +126,8 @@ struct http_stream *http_reply_stream(struct http_request *request, const char *
 
 bool http_stream_fits(struct http_stream *stream, size_t size)
 {
+    if (stream->h2 != NULL)
+        return h2_http_fits(stream->h2, size);
     return size <= SMALL_BODY_MAX || evict_for_bytes(stream->request->connection, size);
 }
 
@@ -101,6 +138,12 @@ static void add(struct evbuffer *out, const char *bytes, size_t size)
 
 bool http_stream_send(struct http_stream *stream, struct blob *bytes)
 {
+    if (stream->h2 != NULL) {
+        stream->missing -= stream->missing > 0 ? bytes->size : 0;
+        h2_http_send(stream->h2, bytes);
+        stream->lagging = h2_http_is_behind(stream->h2);
+        return !stream->lagging;
+    }
     struct connection *connection = stream->request->connection;
     struct evbuffer *out = bufferevent_get_output(connection->bev);
     bool writing = evbuffer_get_length(out) > 0;
@@ -125,6 +168,11 @@ bool http_stream_send(struct http_stream *stream, struct blob *bytes)
 
 void http_stream_end(struct http_stream *stream)
 {
+    if (stream->h2 != NULL) {
+        h2_http_end(stream->h2, stream->missing == 0);
+        free(stream);
+        return;
+    }
     struct connection *connection = stream->request->connection;
     connection->on_close = NULL;
     connection->streaming = false;

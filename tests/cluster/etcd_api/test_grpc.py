@@ -158,7 +158,6 @@ class OneNode(WithChannels, SharedCluster):
             self.assert_ends(channel.open(g.TXN).send_bytes(content).end(), code, text)
         self.assert_ends(channel.start(g.PUT._replace(path="/kv/a")), 12, "no such method")
         self.assert_ends(channel.open(g.PUT, token="a\nb"), 3, "headers")
-        self.assert_ends(channel.open(g.PUT, **{"content-type": "text/plain"}), -1, "505")
         self.assert_ends(channel.start(g.PUT, key=b"k" * 8193), 3, "8192 bytes")
         self.assertNotIn("kvs", channel.call(g.RANGE, key=b"k" * 8193))
 

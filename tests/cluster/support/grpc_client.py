@@ -125,7 +125,7 @@ def head(path, metadata=None):
         return size + word.encode()
     headers = {":method": "POST", ":scheme": "http", ":path": path, ":authority": "localhost",
                "content-type": "application/grpc", **(metadata or {})}
-    return b"".join(b"\0" + text(name) + text(value) for name, value in headers.items())
+    return b"".join(b"\0" + text(name) + text(value) for name, value in headers.items() if value is not None)
 
 
 def prefixed(content):
@@ -140,6 +140,7 @@ class Stream:
     def __init__(self, channel, method, number):
         self.channel, self.method, self.id = channel, method, number
         self.input, self.status = bytearray(), None
+        self.headers = {}
         self.credit = 0 # besides the server's initial window
 
     def send(self, **message):
@@ -239,6 +240,8 @@ class Channel:
         size, kind, flags, number = struct.unpack(">IBBI", b"\0" + self.read(9))
         payload, stream = self.read(size), self.streams.get(number)
         headers = self.inflate(payload) if kind == HEADERS else {}
+        if stream is not None:
+            stream.headers.update(headers)
         self.received += size if kind == DATA else 0
         if self.received > WIDE // 2:
             self.write(WINDOW_UPDATE, 0, 0, struct.pack(">I", self.received))
@@ -253,6 +256,8 @@ class Channel:
             self.going_away = True
         elif stream is not None and kind == DATA:
             stream.input += payload
+            if flags & END_STREAM: # not gRPC
+                stream.status = Status(0, "")
         elif stream is not None and (kind == RST_STREAM or kind == HEADERS and flags & END_STREAM):
             text = headers.get("grpc-message", headers.get(":status", ""))
             stream.status = Status(int(headers.get("grpc-status", -1)), urllib.parse.unquote(text))

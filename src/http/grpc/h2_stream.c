@@ -1,0 +1,193 @@
+/* h2_stream.c - what all HTTP/2 streams share: headers, buffers, their memory, and deadlines.
+ *
+ * nghttp2's own checks of headers are off, because they reject what etcdctl sends as `:authority`.
+ * So headers are validated here.  Memory is bounded by counting, not by flow control: a stream that
+ * would take more than its share is refused. */
+#include "h2_state.h"
+
+#include "../connection.h"
+#include "../evict.h"
+
+#include <holdfast/panic.h>
+
+#include <stdlib.h>
+
+enum {
+    UNCOUNTED = 2 * SMALL_BODY_MAX, /* per connection, so that small calls always get through */
+    BEHIND = 128 * 1024,
+};
+
+void h2_wake(struct h2 *h2)
+{
+    if (!h2->is_scheduled)
+        event_active(h2->run_event, EV_TIMEOUT, 0);
+    h2->is_scheduled = true;
+}
+
+void h2_stream_set_pending(struct h2_stream *stream)
+{
+    if (!stream->is_pending)
+        TAILQ_INSERT_TAIL(&stream->h2->pending, stream, pending_link);
+    stream->is_pending = true;
+    h2_wake(stream->h2);
+}
+
+/* ---- memory */
+
+static void count_as(struct h2_stream *stream, size_t bytes)
+{
+    struct h2 *h2 = stream->h2;
+    if (h2 == NULL)
+        return;
+    h2->bytes += bytes - stream->counted;
+    stream->counted = bytes;
+    connection_set_buffered(h2->connection, h2->bytes > UNCOUNTED ? h2->bytes - UNCOUNTED : 0);
+}
+
+/* A message is one allocation, held until its last byte is read. */
+static size_t buffered_in(struct evbuffer *buffer, size_t *peak)
+{
+    size_t length = evbuffer_get_length(buffer);
+    return *peak = length == 0 || length > *peak ? length : *peak;
+}
+
+void h2_stream_recount(struct h2_stream *stream)
+{
+    count_as(stream, STREAM_COST + stream->headers_size +
+                         buffered_in(stream->input, &stream->input_peak) +
+                         buffered_in(stream->output, &stream->output_peak));
+}
+
+bool h2_stream_fits(struct h2_stream *stream, size_t more)
+{
+    return stream->h2->bytes + more <= UNCOUNTED || evict_for_bytes(stream->h2->connection, more);
+}
+
+struct h2_stream *h2_stream_new(struct h2 *h2, int32_t id)
+{
+    struct h2_stream *stream = memory_new(sizeof *stream);
+    stream->h2 = h2;
+    stream->id = id;
+    stream->input = evbuffer_new();
+    stream->output = evbuffer_new();
+    require_memory(stream->input != NULL && stream->output != NULL);
+    stream->input_ms = h2_server_of(stream)->now_ms;
+    TAILQ_INSERT_TAIL(&h2->streams, stream, link);
+    return stream;
+}
+
+void h2_stream_free(struct h2_stream *stream)
+{
+    count_as(stream, 0);
+    if (stream->h2 != NULL && stream->is_pending)
+        TAILQ_REMOVE(&stream->h2->pending, stream, pending_link);
+    if (stream->h2 != NULL)
+        TAILQ_REMOVE(&stream->h2->streams, stream, link);
+    evbuffer_free(stream->input);
+    evbuffer_free(stream->output);
+    free(stream->headers);
+    free(stream->message);
+    free(stream);
+}
+
+/* ---- input and output */
+
+void h2_stream_add_header(struct h2_stream *stream, struct slice name, struct slice value)
+{
+    size_t size = stream->headers_size + name.size + value.size + 2;
+    if (stream->protocol != NULL) /* a trailer */
+        return;
+    if (slice_equal(name, slice_text("content-type")))
+        stream->is_grpc = slice_has_prefix(value, slice_text("application/grpc"));
+    if (stream->path_size == 0 && slice_equal(name, slice_text(":path")))
+        stream->path_size = value.size; /* nghttp2 limits it to 64 KiB */
+    if (size > h2_server_of(stream)->config.headers_max + stream->path_size)
+        stream->header_status = 431;
+    else if (!nghttp2_check_header_name(name.data, name.size) ||
+             !nghttp2_check_header_value(value.data, value.size))
+        stream->header_status = 400;
+    if (stream->header_status != 0)
+        return;
+    if (stream->headers == NULL || size > (stream->headers_size | 511))
+        stream->headers = memory_grow(stream->headers, size | 511, 1);
+    /* nghttp2 ends both with a NUL. */
+    stpcpy(stpcpy(stream->headers + stream->headers_size, name.data) + 1, value.data);
+    stream->headers_size = size;
+}
+
+void h2_stream_add_input(struct h2_stream *stream, struct slice bytes)
+{
+    if (evbuffer_get_length(stream->input) == stream->taken)
+        stream->input_ms = h2_server_of(stream)->now_ms;
+    require_memory(evbuffer_add(stream->input, bytes.data, bytes.size) == 0);
+    h2_stream_set_pending(stream);
+}
+
+void h2_stream_count_output(struct h2_stream *stream)
+{
+    stream->behind = stream->behind || evbuffer_get_length(stream->output) > BEHIND;
+    h2_stream_recount(stream);
+}
+
+int h2_stream_take_output(struct h2_stream *stream, uint8_t *out, size_t size)
+{
+    int n = evbuffer_remove(stream->output, out, size);
+    stream->output_ms = h2_server_of(stream)->now_ms;
+    h2_stream_recount(stream);
+    if (stream->behind && evbuffer_get_length(stream->output) <= BEHIND / 2) {
+        stream->behind = false;
+        h2_stream_set_pending(stream);
+    }
+    return n;
+}
+
+/* ---- events */
+
+static void report_loss(struct h2_stream *stream)
+{
+    struct http_server *server = stream->request->server;
+    if (stream->close_reported)
+        return;
+    stream->close_reported = true;
+    if (stream->events.on_close != NULL)
+        stream->events.on_close(stream->events.arg);
+    else if (server->cancel != NULL)
+        server->cancel(server->arg, stream->request, HTTP_HUNG_UP);
+}
+
+void h2_stream_dispatch(struct h2_stream *stream)
+{
+    size_t before = stream->counted;
+    h2_stream_recount(stream);
+    if (!stream->closed && !stream->ended && stream->counted > before && !h2_stream_fits(stream, 0))
+        stream->protocol->refuse_memory_limit(stream);
+    bool over = stream->closed || stream->ended;
+    if (stream->request != NULL && over)
+        report_loss(stream);
+    else if (stream->request != NULL && stream->events.ready != NULL)
+        stream->events.ready(stream->events.arg);
+    else if (stream->request == NULL && stream->closed)
+        h2_stream_free(stream);
+    else if (stream->request == NULL && !over)
+        stream->protocol->start(stream);
+}
+
+uint64_t h2_stream_sweep(struct h2_stream *stream)
+{
+    struct http_server *server = h2_server_of(stream);
+    bool sends = stream->ended || evbuffer_get_length(stream->output) > 0;
+    bool receives = stream->protocol == NULL || (!stream->is_grpc && !stream->input_ended) ||
+                    evbuffer_get_length(stream->input) > stream->taken;
+    if (stream->closed)
+        return server->now_ms;
+    if (!sends && !receives) /* clients open streams long before they use them */
+        return stream->request != NULL ? server->now_ms : stream->input_ms;
+    uint64_t since_ms = sends ? stream->output_ms : stream->input_ms;
+    if (server->now_ms - since_ms >
+        (sends ? server->config.write_timeout_ms : server->config.body_timeout_ms)) {
+        server->stats.timeouts++;
+        nghttp2_submit_rst_stream(stream->h2->session, 0, stream->id, NGHTTP2_INTERNAL_ERROR);
+        h2_wake(stream->h2);
+    }
+    return since_ms;
+}

@@ -1,0 +1,139 @@
+#!/usr/bin/env python3
+"""REST and etcd's gateway over HTTP/2, which proxies use for everything once they have chosen it for gRPC."""
+import json
+import os
+import socket
+import ssl
+import unittest
+
+from support import grpc_client as g
+from support.cluster import Cluster, main, metrics, series, wait_for
+from support.secure_cluster import SecureCluster
+
+
+def begin(channel, method, path, **headers):
+    return channel.open(g.PUT._replace(path=path), **{":method": method, "content-type": None, **headers})
+
+
+def finish(stream):
+    """The status and the body."""
+    while stream.status is None:
+        stream.channel.read_frame()
+    return int(stream.headers[":status"]), bytes(stream.input)
+
+
+def ask(channel, method, path, body=b"", **headers):
+    return finish(begin(channel, method, path, **headers).send_bytes(body).end())
+
+
+def read_line(stream):
+    while b"\n" not in stream.input:
+        assert stream.status is None, stream.status
+        stream.channel.read_frame()
+    line, stream.input = stream.input.split(b"\n", 1)
+    return json.loads(line)
+
+
+class Http2(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.node = cls.enterClassContext(Cluster(1, "--http-threads=1", "--timeout=60s")).wait_ready()
+
+    def connect(self, node=None, **options):
+        channel = g.Channel(("127.0.0.1", (node or self.node).http_port), flow_control=True, **options)
+        self.addCleanup(channel.close)
+        return channel
+
+    def test_one_connection_serves_rest_the_gateway_and_grpc(self):
+        channel, value = self.connect(), os.urandom(300_000)
+        self.assertEqual(ask(channel, "PUT", "/kv/a%20b?raw", value)[0], 200)
+        self.assertEqual(channel.call(g.RANGE, key=b"a b")["kvs"][0]["value"], value)
+        self.assertEqual(ask(channel, "GET", "/kv/a%20b?raw"), (200, value))
+        head = begin(channel, "HEAD", "/kv/a%20b?raw").end()
+        self.assertEqual((finish(head), head.headers["content-length"]), ((200, b""), "300000"))
+        self.assertEqual(ask(channel, "GET", "/kv/a%20b", **{"if-none-match": head.headers["etag"]}), (304, b""))
+        status, body = ask(channel, "POST", "/v3/kv/range", b'{"key":"YSBi"}')
+        self.assertEqual((status, json.loads(body)["count"]), (200, "1"))
+
+    def test_a_client_that_expects_100_continue_gets_it(self):
+        stream = begin(self.connect(), "PUT", "/kv/expected?raw", expect="100-continue")
+        while not stream.headers:
+            stream.channel.read_frame()
+        self.assertEqual(stream.headers[":status"], "100")
+        self.assertEqual(finish(stream.send_bytes(b"1").end())[0], 200)
+
+    def test_requests_are_checked_as_in_http1(self):
+        channel = self.connect()
+        for status, path, body, headers in [(400, "kv/a", b"", {}), (400, "/kv/%zz", b"", {}), (400, "/kv/a b", b"", {}),
+                                            (400, "/kv/a", b"", {":path": None}),
+                                            (400, "/kv/a", b"", {":authority": None}),
+                                            (400, "/kv/a", b"", {"x": "a\r\nb: c"}),
+                                            (400, "/kv/a?raw", b"12", {"content-length": "1"}),
+                                            (403, "/kv/a?raw", b"", {":authority": "evil.example.org"}),
+                                            (403, "/kv/a?raw", b"", {"origin": "https://evil.example.org"}),
+                                            (413, "/kv/a?raw", b"", {"content-length": "1000000000"}),
+                                            (413, "/kv/a?raw", bytes(10 << 20), {})]:
+            got, text = ask(channel, "PUT", path, body, **headers)
+            self.assertEqual(got, status, (path, headers, text))
+            self.assertEqual(json.loads(text)["error"]["outcome"], "not_applied")
+        self.assertEqual(ask(channel, "GET", "/kv/a")[0], 404)
+
+    def test_a_slow_watcher_gets_every_event_and_delays_no_other_stream(self):
+        channel = self.connect(window=1000)
+        watch = begin(channel, "GET", "/watch?prefix=slow/").end()
+        while not watch.headers:
+            channel.read_frame()
+        keys = [f"slow/{i}" for i in range(10)]
+        for key in keys:
+            self.assertEqual(ask(channel, "PUT", f"/kv/{key}?raw", b"v" * 50_000)[0], 200)
+        watch.widen()
+        seen = []
+        while len(seen) < len(keys):
+            seen += [event["key"] for event in read_line(watch).get("events", [])]
+        self.assertEqual(seen, keys)
+        wait_for("the watch is counted", lambda: series(metrics(self.node))["holdfast_watches"] == 1)
+        watch.cancel()
+        wait_for("the watch ends with its stream", lambda: series(metrics(self.node))["holdfast_watches"] == 0)
+
+    def test_a_backup_is_complete_and_vanishing_clients_are_tolerated(self):
+        for path in "/snapshot", "/watch?prefix=", "/kv?prefix=":
+            other = self.connect(window=10)
+            begin(other, "GET", path).end().cancel()
+            begin(other, "PUT", "/kv/half?raw").send_bytes(b"half")
+            stream = begin(other, "GET", path).end()
+            while not stream.headers:
+                other.read_frame()
+            other.close()
+        channel = self.connect()
+
+        def backup():
+            stream = begin(channel, "GET", "/snapshot").end()
+            return finish(stream)[0] == 200 and stream
+        stream = wait_for("a backup is served", backup)
+        self.assertEqual((stream.status.args[0], len(stream.input)), (0, int(stream.headers["content-length"])))
+        self.assertEqual(ask(channel, "GET", "/kv/half")[0], 404)
+
+    def test_tls_prefers_http2_and_a_stop_ends_its_watches(self):
+        cluster = SecureCluster(1, lambda node: [f"--tls-{flag}={node.cluster.path('n.' + kind)}"
+                                                 for flag, kind in (("cert", "crt"), ("key", "key"))])
+        cluster.make("cert", "init", ".")
+        cluster.make("cert", "issue", "n", "127.0.0.1")
+        cluster.tls = ssl.create_default_context(cafile=cluster.path("ca.crt"))
+        with cluster:
+            node = cluster.wait_ready()
+            tls = ssl.create_default_context(cafile=cluster.path("ca.crt"))
+            tls.set_alpn_protocols(["http/1.1"])
+            with tls.wrap_socket(socket.create_connection(("127.0.0.1", node.http_port)), server_hostname="127.0.0.1") as old:
+                self.assertEqual(old.selected_alpn_protocol(), "http/1.1")
+            tls.set_alpn_protocols(["http/1.1", "h2"])
+            channel = self.connect(node, tls=tls)
+            self.assertEqual(channel.socket.selected_alpn_protocol(), "h2")
+            watch = begin(channel, "GET", "/watch?prefix=").end()
+            while not watch.headers:
+                channel.read_frame()
+            self.assertEqual(node.stop(), 0)
+            self.assertIn(b"shutting_down", finish(watch)[1])
+
+
+if __name__ == "__main__":
+    main()
