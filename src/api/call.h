@@ -246,6 +246,9 @@ bool call_parse_token(const struct call *call, const char *token, struct credent
 void call_explain_denial(const struct call *call, struct problem *problem);
 /* Calls the handler of the call's route, if the client may use it. */
 void call_dispatch(struct call *call);
+/* Many clients retry without showing the response.  At most once a minute for each kind. */
+void call_log_default_refusal(const struct call *call, enum default_refusal kind,
+                              const char *advice);
 
 /* ---- idempotency.c: the headers Idempotency-Key and Idempotency-Done */
 

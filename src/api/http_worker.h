@@ -53,6 +53,9 @@ enum api_budget {
     API_BUDGETS
 };
 
+/* Requests that a secure default refuses, and a flag allows. */
+enum default_refusal { REFUSAL_BROWSER, REFUSAL_DISCOVERY, REFUSAL_MONITORING, DEFAULT_REFUSALS };
+
 struct worker {
     struct api *api;
     bool has_thread; /* it has a thread of its own */
@@ -84,6 +87,7 @@ struct worker {
     uint64_t errors[ERR_COUNT], rate_limited;
     unsigned slow_requests; /* since the last one that was logged */
     uint64_t slow_logged_ms;
+    uint64_t refusal_due_ms[DEFAULT_REFUSALS]; /* when the next may be logged */
 };
 
 struct api {

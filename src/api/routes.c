@@ -234,6 +234,17 @@ static const struct route *find_route(struct http_request *request, bool from_no
     return NULL;
 }
 
+/* See struct browser_headers.  etcd's methods use POST, which browsers always send with Origin. */
+static bool needs_origin(const struct call *call)
+{
+    const struct route *route = call->route;
+    return call->rpc != NULL ||
+           (route != NULL && (route->needs == NEEDS_PROBE || route->needs == NEEDS_DISCOVERY ||
+                              route->handle == health_get)) ||
+           (!call->is_probe && call_needs_identity(call) &&
+            http_request_certificate(call->http) == NULL);
+}
+
 /* A browser request must come from a page that is allowed to use this node. */
 static bool check_origin(struct call *call, struct problem *problem)
 {
@@ -243,11 +254,17 @@ static bool check_origin(struct call *call, struct problem *problem)
         .origin = http_request_header(call->http, "Origin"),
         .fetch_site = http_request_header(call->http, "Sec-Fetch-Site"),
         .fetch_mode = http_request_header(call->http, "Sec-Fetch-Mode"),
+        .forwarded_proto = http_request_header(call->http, "X-Forwarded-Proto"),
+        .tls = call->worker->api->config.tls != NULL && !call->is_probe,
+        .needs_origin = needs_origin(call),
         .reads = (http_request_method(call->http) & (HTTP_GET | HTTP_HEAD)) != 0,
     };
     if (headers.origin != NULL && browser_origin_is_allowed(rules, headers.origin))
         call->origin = headers.origin;
-    return browser_request_allowed(rules, &headers, problem);
+    if (browser_request_allowed(rules, &headers, problem))
+        return true;
+    call_log_default_refusal(call, REFUSAL_BROWSER, problem->hint);
+    return false;
 }
 
 /* Whether this is a CORS preflight request from an allowed origin. */
@@ -274,11 +291,11 @@ void route_request(struct call *call, bool from_node)
 {
     struct http_request *request = call->http;
     struct problem problem;
-    bool is_grpc = grpc_stream_of(request) != NULL; /* which no browser can send */
-    bool origin_ok = from_node || is_grpc || check_origin(call, &problem);
+    bool is_grpc = grpc_stream_of(request) != NULL;
 
     call->route = is_grpc ? NULL : find_route(request, from_node);
     bool is_etcd = call->route == NULL && !from_node && etcd_claim(call);
+    bool origin_ok = from_node || check_origin(call, &problem);
     if (call->worker->stopping)
         call_fail_err(call, ERR_SHUTTING_DOWN,
                       "this node is stopping and does not accept new requests");

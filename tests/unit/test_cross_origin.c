@@ -14,7 +14,7 @@ static bool may(struct browser_headers headers)
     struct problem problem = { 0 };
     bool allowed = browser_request_allowed(&rules, &headers, &problem);
     ck_assert(allowed == (problem.message[0] == '\0'));
-    ck_assert(allowed || (problem.err == ERR_FORBIDDEN && strstr(problem.hint, "--allow-") != NULL));
+    ck_assert(allowed || (problem.err == ERR_FORBIDDEN && strstr(problem.message, "--allow-") != NULL));
     return allowed;
 }
 
@@ -34,6 +34,24 @@ START_TEST(dns_rebinding_is_refused)
     ck_assert(!may((struct browser_headers){ .host = "127.0.0.1.evil.org", .reads = true }));
     ck_assert(!may((struct browser_headers){ .host = "xlb.example.net" }));
     ck_assert(!may((struct browser_headers){ .host = "cluster.local.evil.org" }));
+}
+END_TEST
+
+START_TEST(the_host_is_checked_only_where_rebinding_is_possible)
+{
+    const char *evil = "evil.org:8001", *page = "http://evil.org:8001";
+    ck_assert(may((struct browser_headers){ .host = evil, .needs_origin = true }));
+    ck_assert(!may((struct browser_headers){ .host = evil, .needs_origin = true, .origin = page }));
+    ck_assert(may((struct browser_headers){ .host = evil, .tls = true }));
+    ck_assert(may((struct browser_headers){ .host = evil, .tls = true, .forwarded_proto = "https" }));
+    ck_assert(!may((struct browser_headers){ .host = evil, .tls = true, .forwarded_proto = "http" }));
+    ck_assert(!may((struct browser_headers){ .host = evil, .forwarded_proto = "https" }));
+    ck_assert(!may((struct browser_headers){ .host = "localhost", .tls = true, .origin = page }));
+    ck_assert(may((struct browser_headers){ .host = "etcd.apps.svc:2379" }));
+    ck_assert(may((struct browser_headers){ .host = "etcd.apps.svc.cluster.local.:2379" }));
+    ck_assert(may((struct browser_headers){ .host = "ip-10-0-0-1.ec2.internal" }));
+    ck_assert(!may((struct browser_headers){ .host = "etcd.svc.evil.org" }));
+    ck_assert(!may((struct browser_headers){ .host = "evil.org." }));
 }
 END_TEST
 
@@ -77,6 +95,7 @@ int main(void)
     TCase *tcase = tcase_create("browsers");
     tcase_add_test(tcase, clients_without_browser_headers_are_served);
     tcase_add_test(tcase, dns_rebinding_is_refused);
+    tcase_add_test(tcase, the_host_is_checked_only_where_rebinding_is_possible);
     tcase_add_test(tcase, allowed_host_names_are_served);
     tcase_add_test(tcase, pages_of_other_origins_are_refused);
     tcase_add_test(tcase, same_origin_allowed_origins_and_links_are_served);

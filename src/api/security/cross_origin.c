@@ -1,7 +1,8 @@
 /* cross_origin.c - a web page has two ways to attack a node that the browser can reach, such as one
  * on localhost.  The page sends a request itself: the browser then adds Origin or Sec-Fetch-Site.
  * Or a name under the control of the page's author resolves to the node's address (DNS rebinding):
- * then only Host shows it. */
+ * then only Host shows it.  That does not work with TLS, because the browser would refuse the
+ * certificate.  And even such a page reveals itself by Origin, except in a GET or HEAD. */
 #include "cross_origin.h"
 
 #include <string.h>
@@ -23,20 +24,30 @@ static bool list_has(const char *list, const char *text, size_t size, bool suffi
 /* The host without its port; an IPv6 address keeps its brackets. */
 static size_t host_size(const char *host)
 {
-    return *host == '[' ? strcspn(host, "]") + 1 : strcspn(host, ":");
+    return *host == '[' ? strcspn(host, "]") + (strchr(host, ']') != NULL) : strcspn(host, ":");
 }
 
-/* Public DNS has no single-label names, and an IP address cannot be rebound. */
+/* Public DNS has neither single-label names nor these domains, and an IP address cannot be
+ * rebound. */
 static bool is_local_name(const char *host, size_t size)
 {
-    return *host == '[' || memchr(host, '.', size) == NULL || strspn(host, "0123456789.") >= size;
+    return *host == '[' || memchr(host, '.', size) == NULL || strspn(host, "0123456789.") >= size ||
+           list_has(".svc,.cluster.local,.internal,.localhost,.home.arpa", host, size, true);
 }
 
 static bool host_is_known(const struct browser_rules *rules, const char *host)
 {
     size_t size = host_size(host);
+    size -= size > 1 && host[size - 1] == '.'; /* an absolute name */
     bool own = size == host_size(rules->own_addr) && strncasecmp(host, rules->own_addr, size) == 0;
     return own || is_local_name(host, size) || list_has(rules->hosts, host, size, true);
+}
+
+static bool may_be_rebound(const struct browser_headers *headers)
+{
+    const char *proto = headers->forwarded_proto; /* a proxy may accept plain HTTP for a TLS node */
+    bool tls = headers->tls && (proto == NULL || strcasecmp(proto, "https") == 0);
+    return !tls && (headers->origin != NULL || !headers->needs_origin);
 }
 
 static bool is_same_origin(const char *origin, const char *host)
@@ -61,10 +72,11 @@ bool browser_request_allowed(const struct browser_rules *rules,
                              const struct browser_headers *headers, struct problem *problem)
 {
     const char *site = headers->fetch_site;
-    if (headers->host != NULL && !host_is_known(rules, headers->host))
+    if (headers->host != NULL && may_be_rebound(headers) && !host_is_known(rules, headers->host))
         return problem_set(problem, ERR_FORBIDDEN,
                            "use the node's own address, or start it with --allow-host=NAME",
-                           "the name %s in the Host header is not known to this node",
+                           "the name %s in the Host header is not known to this node "
+                           "(--allow-host)",
                            problem_quote(slice_text(headers->host)).text);
     if (headers->origin != NULL) {
         if (is_same_origin(headers->origin, headers->host) ||
@@ -72,7 +84,7 @@ bool browser_request_allowed(const struct browser_rules *rules,
             return true;
         return problem_set(problem, ERR_FORBIDDEN,
                            "start the node with --allow-origin=ORIGIN to allow it",
-                           "pages from %s may not use this node",
+                           "pages from %s may not use this node (--allow-origin)",
                            problem_quote(slice_text(headers->origin)).text);
     }
     if (site == NULL || strcmp(site, "same-origin") == 0 || strcmp(site, "none") == 0 ||
@@ -80,5 +92,5 @@ bool browser_request_allowed(const struct browser_rules *rules,
         return true;
     return problem_set(problem, ERR_FORBIDDEN,
                        "start the node with --allow-origin=ORIGIN to allow it",
-                       "pages from other origins may not use this node");
+                       "pages from other origins may not use this node (--allow-origin)");
 }

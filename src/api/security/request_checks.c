@@ -10,6 +10,7 @@
 #include "audit_line.h"
 
 #include <holdfast/admission.h>
+#include <holdfast/log.h>
 #include <holdfast/overload.h>
 #include <holdfast/values.h>
 
@@ -57,8 +58,41 @@ static bool is_anonymous(const struct call *call)
            call->op.credential.kind == CREDENTIAL_NONE;
 }
 
-static bool refuse_anonymous(struct problem *problem)
+void call_log_default_refusal(const struct call *call, enum default_refusal kind,
+                              const char *advice)
 {
+    enum { LOG_AGAIN_MS = 60 * 1000 };
+    uint64_t *due_ms = &call->worker->refusal_due_ms[kind];
+    char address[HTTP_PEER_MAX] = "";
+    if (call_now_ms(call) < *due_ms)
+        return;
+    *due_ms = call_now_ms(call) + LOG_AGAIN_MS;
+    if (call->http != NULL)
+        http_request_peer(call->http, address);
+    log_warn("refused a request because of a secure default", "route=\"%s\" from=%s advice=\"%s\"",
+             call->route != NULL ? call->route->label : "none", address, advice);
+}
+
+/* etcd serves these without an identity, so its clients and their monitoring expect that. */
+static bool refuse_by_default(const struct call *call, enum default_refusal kind,
+                              struct problem *problem)
+{
+    const char *advice = kind == REFUSAL_DISCOVERY
+                             ? "send a token, or start the node with --open-discovery"
+                             : "send a token, or use a port without one: --http-plain=HOST:PORT";
+    call_log_default_refusal(call, kind, advice);
+    return problem_set(problem, ERR_UNAUTHENTICATED, advice,
+                       "this node requires a token or a client certificate");
+}
+
+static bool refuse_anonymous(const struct call *call, struct problem *problem)
+{
+    const struct route *route = call->route;
+    if (route != NULL && route->needs == NEEDS_DISCOVERY)
+        return refuse_by_default(call, REFUSAL_DISCOVERY, problem);
+    if (route != NULL &&
+        (strcmp(route->path, "/metrics") == 0 || strcmp(route->path, "/health") == 0))
+        return refuse_by_default(call, REFUSAL_MONITORING, problem);
     return problem_set(problem, ERR_UNAUTHENTICATED,
                        "curl -H 'Authorization: Bearer TOKEN' ..., or holdfast --token-file=FILE "
                        "...",
@@ -78,7 +112,7 @@ void call_explain_denial(const struct call *call, struct problem *problem)
                     "%s may not do this: it needs %s", problem_quote(slice_text(op->identity)).text,
                     op->why);
     else if (is_anonymous(call))
-        refuse_anonymous(problem);
+        refuse_anonymous(call, problem);
     else
         problem_set(problem, op->err, "", "%s", unknown_identity);
 }
@@ -159,7 +193,7 @@ static bool identify(struct call *call, struct problem *problem)
         return true;
     if (!read_credential(call, why))
         return refuse_credential(call, why, problem);
-    return call->op.credential.kind != CREDENTIAL_NONE || refuse_anonymous(problem);
+    return call->op.credential.kind != CREDENTIAL_NONE || refuse_anonymous(call, problem);
 }
 
 /* Budgets and rate limits count for the identity, or without one for the address. */

@@ -128,6 +128,7 @@ class Http2(unittest.TestCase):
             tls.set_alpn_protocols(["http/1.1", "h2"])
             channel = self.connect(node, tls=tls)
             self.assertEqual(channel.socket.selected_alpn_protocol(), "h2")
+            self.assertEqual(ask(channel, "GET", "/status", **{":authority": "any.example.org"})[0], 200)
             watch = begin(channel, "GET", "/watch?prefix=").end()
             while not watch.headers:
                 channel.read_frame()

@@ -2,7 +2,7 @@
 """Cross-origin requests and unknown Host headers are refused unless they are allowed."""
 import unittest
 
-from support.cluster import Cluster, main
+from support.cluster import Cluster, main, wait_for
 
 APP = "https://app.example.com"
 
@@ -45,6 +45,29 @@ class CrossOrigin(unittest.TestCase):
     def test_allowed_host_names_are_served(self):
         for host in "db.example.net", "holdfast-0.holdfast.cluster.local:8001", "localhost", "127.0.0.1":
             self.assertEqual(self.ask(Host=host).status, 200, host)
+
+    def test_etcd_clients_may_use_any_name_but_pages_may_not(self):
+        name = {"Host": "etcd.example.org:2379"}
+        for path in "/version", "/health", "/livez":
+            self.assertNotEqual(self.node.request("GET", path, None, name).status, 403, path)
+        for path in "/metrics", "/status", "/kv":
+            self.assertEqual(self.node.request("GET", path, None, name).status, 403, path)
+        self.assertEqual(self.node.request("POST", "/v3/kv/range", b'{"key":"YQ=="}', name).status, 200)
+        response = self.node.request("POST", "/v3/kv/range", b'{"key":"YQ=="}', {**name, "Origin": "http://" + name["Host"]})
+        self.assertEqual(response.status, 403)
+        self.assertIn(b"--allow-host", response.body)
+        wait_for("the log names a flag", lambda: "with --allow-" in self.node.log())
+
+    def test_refusals_of_what_etcd_serves_without_an_identity_name_the_flag(self):
+        with Cluster(1, "--auth") as cluster:
+            node = cluster.nodes[0]
+            wait_for("the node serves", lambda: "serving clients" in node.log())
+            self.assertEqual(node.request("POST", "/v3/cluster/member/list", b"{}").status, 400)
+            wait_for("the log names the flag", lambda: "--open-discovery" in node.log())
+            for path, flag in ("/version", "--open-discovery"), ("/metrics", "--http-plain"), ("/kv", "--token-file"):
+                response = node.request("GET", path, None, {"Host": "etcd.example.org"})
+                self.assertEqual(response.status, 401)
+                self.assertIn(flag, response.json()["error"]["hint"])
 
 
 if __name__ == "__main__":
