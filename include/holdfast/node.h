@@ -180,6 +180,8 @@ void node_status(const struct node *node, struct node_status *out);
 
 struct node_stats {
     uint64_t elections_started, terms_led, step_downs, leader_changes;
+    uint64_t leaders_seen;     /* changes other than the loss of a leader */
+    uint64_t proposals_failed; /* by a timeout, or for lack of a leader */
     uint64_t msgs_in[RAFT_MSG_TYPES], msgs_out[RAFT_MSG_TYPES];
     uint64_t proposals, proposal_batches, reads, read_rounds, forwarded_out, forwarded_in;
     uint64_t applied_entries, flushes, digests_agreed;
@@ -220,6 +222,7 @@ struct node_member {
     uint32_t round_trip_us;  /* from this node */
     int64_t clock_ahead_ms;  /* relative to this node's clock */
     struct member_health health;
+    uint64_t probes_unanswered; /* while it was silent */
     bool receiving;           /* a large message from it is arriving */
     struct link_failure link; /* why this node cannot connect to it */
     char name[NODE_NAME_MAX + 1];

@@ -263,6 +263,8 @@ bool idempotency_read(struct call *call, struct problem *problem);
 
 /* True: the request is for etcd's API, and call->route is its method, or NULL if there is none. */
 bool etcd_claim(struct call *call);
+/* "etcdserverpb.KV/Range", in the order of a worker's counters; NULL after the last. */
+const char *etcd_method_name(size_t i);
 
 /* ---- routes.c */
 

@@ -34,6 +34,13 @@ struct route_counts {
     uint64_t by_status[STATUS_SLOTS];
 };
 
+/* Calls of one of etcd's methods, by gRPC or through the gateway. */
+enum { METHODS_MAX = 64, GRPC_CODES = 17 };
+struct method_counts {
+    uint64_t started, handled[GRPC_CODES];
+    struct histogram latency;
+};
+
 /* The headers of one response, and the buffers for their values. */
 struct reply_headers {
     struct http_header at[24];
@@ -84,6 +91,7 @@ struct worker {
     struct kv_op *ops;       /* PROGRAM_OPS_MAX elements, scratch within one function */
     struct route_counts counts[ROUTES_MAX + 1];
     struct histogram latency[ROUTE_CLASSES];
+    struct method_counts methods[METHODS_MAX];
     uint64_t errors[ERR_COUNT], rate_limited;
     unsigned slow_requests; /* since the last one that was logged */
     uint64_t slow_logged_ms;

@@ -66,6 +66,7 @@ struct peer {
     } space;
     struct {                    /* health_probes.c */
         uint64_t sent_us, answered_us; /* when the last report left, and the last answered one */
+        uint64_t unanswered;
         uint64_t valid_until_ms;       /* of the following */
         struct timings trips;
         uint32_t round_trip_us; /* the best of them */

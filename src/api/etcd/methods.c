@@ -82,6 +82,13 @@ static const struct method methods[] = {
     METHOD(ELECTION "Observe", "/election/observe", lock_request, observe, READ, IDENTITY),
 };
 
+_Static_assert(sizeof methods / sizeof methods[0] <= METHODS_MAX, "each method has counters");
+
+const char *etcd_method_name(size_t i)
+{
+    return i < sizeof methods / sizeof methods[0] ? methods[i].route.label : NULL;
+}
+
 /* Takes `prefix` off the path, except for its last `kept` bytes. */
 static bool strip(struct slice *path, const char *prefix, size_t kept)
 {
@@ -108,6 +115,10 @@ bool etcd_claim(struct call *call)
             slice_equal(path, slice_text(is_grpc ? methods[i].route.path : methods[i].gateway)))
             found = &methods[i];
     rpc_begin(call, found);
+    if (found != NULL) {
+        call->rpc->counts = &call->worker->methods[found - methods];
+        call->rpc->counts->started++;
+    }
     call->route = found != NULL ? &found->route : NULL;
     return true;
 }

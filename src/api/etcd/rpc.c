@@ -61,17 +61,30 @@ Etcd__Header rpc_header(struct call *call, uint64_t revision)
     return header;
 }
 
+void rpc_count_end(struct call *call, enum grpc_code code)
+{
+    const struct api_config *config = &call->worker->api->config;
+    struct method_counts *counts = call->rpc->counts;
+    if (counts == NULL)
+        return;
+    counts->handled[code]++;
+    histogram_add(&counts->latency, config->now_us(config->arg) - call->started_us);
+    call->rpc->counts = NULL;
+}
+
 static void finish_grpc(struct call *call, struct rpc_error error, size_t size)
 {
+    rpc_count_end(call, error.code);
     call_record_response(call, error_http_status(error), size);
     call_take_request(call);
     grpc_finish(call->rpc->grpc, error.code, error.text);
     call_end(call);
 }
 
-static void finish_json(struct call *call, int status, struct json *out)
+static void finish_json(struct call *call, struct rpc_error error, struct json *out)
 {
-    call_reply(call, status, "application/json", json_slice(out));
+    rpc_count_end(call, error.code);
+    call_reply(call, error_http_status(error), "application/json", json_slice(out));
     json_fini(out);
 }
 
@@ -94,7 +107,7 @@ void rpc_fail(struct call *call, struct rpc_error error)
     } else {
         json_init(&out);
         error_write_json(&out, error, false);
-        finish_json(call, error_http_status(error), &out);
+        finish_json(call, error, &out);
     }
 }
 
@@ -143,7 +156,7 @@ static bool reply_json(struct call *call, encode_fn *encode, const void *arg)
         return false;
     }
     rpc_release(call, call->rpc->reserved);
-    finish_json(call, 200, &out);
+    finish_json(call, ETCD_OK, &out);
     return true;
 }
 

@@ -21,6 +21,7 @@ struct method {
 
 struct rpc {
     const struct method *method;
+    struct method_counts *counts; /* its worker's; NULL: no such method */
     struct h2_stream *grpc; /* NULL: the gateway */
     struct slice json;        /* the gateway: messages that are not read yet */
     bool needs_leader;        /* the client would rather try another node than wait for one */
@@ -74,6 +75,8 @@ void rpc_reply(struct call *call, void *response);
 bool rpc_reply_encoded(struct call *call, size_t size, encode_fn *encode, const void *arg);
 /* A `finish` that responds with the operation's error, or with nothing but a header. */
 void rpc_reply_done(struct call *call);
+/* For the metrics; once for each call. */
+void rpc_count_end(struct call *call, enum grpc_code code);
 void rpc_fail(struct call *call, struct rpc_error error);
 /* What the client is sent for this error: after `applied`, a timeout, which means "unknown". */
 struct rpc_error rpc_public_error(const struct call *call, struct rpc_error error);

@@ -256,6 +256,7 @@ static void close_now(struct call *call)
         stream->events->closed(call);
     while (!TAILQ_EMPTY(&stream->children))
         stream_end_child(call, TAILQ_FIRST(&stream->children));
+    rpc_count_end(call, stream->error.code);
     if (call->rpc->grpc != NULL)
         grpc_finish(call->rpc->grpc, stream->error.code, stream->error.text);
     if (stream->http != NULL)

@@ -19,6 +19,16 @@ static void add_http(struct http_stats *sum, const struct http_stats *more)
     sum->bytes_out += more->bytes_out;
 }
 
+static void add_method(struct method_counts *sum, const struct method_counts *more)
+{
+    if (more->started == 0)
+        return;
+    sum->started += more->started;
+    for (size_t code = 0; code < GRPC_CODES; code++)
+        sum->handled[code] += more->handled[code];
+    histogram_merge(&sum->latency, &more->latency);
+}
+
 static void add_worker(struct collected *collected, const struct worker *worker)
 {
     const struct api_config *config = &worker->api->config;
@@ -30,6 +40,8 @@ static void add_worker(struct collected *collected, const struct worker *worker)
             collected->counts[i].by_status[slot] += worker->counts[i].by_status[slot];
     for (size_t i = 0; i < ROUTE_CLASSES; i++)
         histogram_merge(&collected->latency[i], &worker->latency[i]);
+    for (size_t i = 0; i < METHODS_MAX; i++)
+        add_method(&collected->methods[i], &worker->methods[i]);
     for (size_t i = 0; i < ERR_COUNT; i++)
         collected->errors[i] += worker->errors[i];
     collected->rate_limited += worker->rate_limited;
@@ -66,6 +78,7 @@ static void visit_main(struct call *call)
         collected->certificate_expiry_s = (uint64_t)tls_status_expiry(api);
         collected->log_lines_dropped = log_dropped_lines();
         collected->loop_cpu_us = config->cpu_us(config->arg);
+        etcd_metrics_derive(collected);
         call_from_main(call, call->worker, collected->finish);
     } else {
         call_from_main(call, &api->workers[collected->next_worker], visit_worker);

@@ -19,9 +19,13 @@ struct collected {
     uint64_t open, http_cpu_us;
     struct route_counts counts[ROUTES_MAX + 1];
     struct histogram latency[ROUTE_CLASSES];
+    struct method_counts methods[METHODS_MAX];
     struct http_stats http;
     uint64_t errors[ERR_COUNT], rate_limited, certificate_expiry_s, log_lines_dropped;
     struct tracer_stats tracer;
+    struct { /* of etcd_metrics_derive */
+        uint64_t has_leader, is_leader, is_learner, size_bytes, quota_bytes;
+    } etcd;
     /* of collect_metrics.c */
     unsigned next_worker;
     void (*finish)(struct call *call);
@@ -44,6 +48,11 @@ extern const size_t metrics_n;
 uint64_t metric_number(const struct metric *metric, const struct collected *collected);
 const struct histogram *metric_histogram(const struct metric *metric,
                                          const struct collected *collected);
+
+/* etcd_metrics.c: rows for /metrics whose names follow "etcd_". */
+extern const struct metric etcd_metrics_table[];
+extern const size_t etcd_metrics_n;
+void etcd_metrics_derive(struct collected *collected);
 
 /* collect_metrics.c: fills a struct collected, which becomes call->ctx, then calls `finish`.
  */

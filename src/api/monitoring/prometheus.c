@@ -1,7 +1,8 @@
 /* prometheus.c - GET /metrics: the text format of Prometheus, version 0.0.4.
  *
  * Every series exists from the first scrape, at 0 if nothing has happened, so that rates and alerts
- * see the first event.  Leader-only values are 0 on other nodes. */
+ * see the first event; only etcd's rarer methods appear with their first call.  Leader-only values
+ * are 0 on other nodes. */
 #include "../handlers.h"
 #include "alarms.h"
 #include "metrics.h"
@@ -21,7 +22,7 @@
 
 static void begin(FILE *out, const char *name, const char *type, const char *help)
 {
-    fprintf(out, "# HELP holdfast_%s %s\n# TYPE holdfast_%s %s\n", name, help, name, type);
+    fprintf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
 }
 
 /* Label values: names of members may hold any character. */
@@ -54,38 +55,37 @@ static void put_histogram(FILE *out, const char *name, const char *label, enum m
                                 : sizeof bounds_us / sizeof *bounds_us;
     int label_size = (int)strlen(label);
     for (size_t i = 0; i < n; i++)
-        fprintf(out, "holdfast_%s_bucket{%sle=\"%g\"} %" PRIu64 "\n", name, label,
+        fprintf(out, "%s_bucket{%sle=\"%g\"} %" PRIu64 "\n", name, label,
                 (double)bounds[i] * scale_of(unit), histogram_count_up_to(h, bounds[i]));
-    fprintf(out, "holdfast_%s_bucket{%sle=\"+Inf\"} %" PRIu64 "\n", name, label, h->count);
+    fprintf(out, "%s_bucket{%sle=\"+Inf\"} %" PRIu64 "\n", name, label, h->count);
     if (label_size > 0) /* without the comma */
-        fprintf(out, "holdfast_%s_sum{%.*s} %.9g\nholdfast_%s_count{%.*s} %" PRIu64 "\n", name,
+        fprintf(out, "%s_sum{%.*s} %.9g\n%s_count{%.*s} %" PRIu64 "\n", name,
                 label_size - 1, label, (double)h->total * scale_of(unit), name, label_size - 1,
                 label, h->count);
     else
-        fprintf(out, "holdfast_%s_sum %.9g\nholdfast_%s_count %" PRIu64 "\n", name,
+        fprintf(out, "%s_sum %.9g\n%s_count %" PRIu64 "\n", name,
                 (double)h->total * scale_of(unit), name, h->count);
 }
 
-static void put_table(FILE *out, const struct collected *collected)
+static void put_table(FILE *out, const char *prefix, const struct metric *table, size_t n,
+                      const struct collected *collected)
 {
-    for (size_t i = 0; i < metrics_n; i++) {
-        const struct metric *metric = &metrics_table[i];
+    for (const struct metric *metric = table; metric < table + n; metric++) {
+        char name[96];
         if (metric->metric == NULL)
             continue;
+        snprintf(name, sizeof name, "%s%s", prefix, metric->metric);
         if (metric->kind == METRIC_HISTOGRAM) {
-            begin(out, metric->metric, "histogram", metric->help);
-            put_histogram(out, metric->metric, "", metric->unit,
-                          metric_histogram(metric, collected));
+            begin(out, name, "histogram", metric->help);
+            put_histogram(out, name, "", metric->unit, metric_histogram(metric, collected));
             continue;
         }
         uint64_t number = metric_number(metric, collected);
-        begin(out, metric->metric, metric->kind == METRIC_COUNTER ? "counter" : "gauge",
-              metric->help);
+        begin(out, name, metric->kind == METRIC_COUNTER ? "counter" : "gauge", metric->help);
         if (metric->unit == UNIT_ONE)
-            fprintf(out, "holdfast_%s %" PRIu64 "\n", metric->metric, number);
+            fprintf(out, "%s %" PRIu64 "\n", name, number);
         else
-            fprintf(out, "holdfast_%s %.13g\n", metric->metric,
-                    (double)number * scale_of(metric->unit));
+            fprintf(out, "%s %.13g\n", name, (double)number * scale_of(metric->unit));
     }
 }
 
@@ -93,7 +93,7 @@ static void put_table(FILE *out, const struct collected *collected)
 
 static void put_requests(FILE *out, const struct api *api, const struct collected *collected)
 {
-    begin(out, "http_requests_total", "counter", "Requests by route and status class.");
+    begin(out, "holdfast_http_requests_total", "counter", "Requests by route and status class.");
     for (size_t i = 0; i < api->n_routes + OTHER_ROWS; i++) {
         uint64_t classes[6] = { 0 };
         for (size_t slot = 0; slot < STATUS_SLOTS; slot++)
@@ -102,7 +102,7 @@ static void put_requests(FILE *out, const struct api *api, const struct collecte
             fprintf(out, "holdfast_http_requests_total{route=\"%s\",code=\"%dxx\"} %" PRIu64 "\n",
                     reply_row_name(api, i), class, classes[class]);
     }
-    begin(out, "http_responses_total", "counter", "Responses by status.");
+    begin(out, "holdfast_http_responses_total", "counter", "Responses by status.");
     for (size_t slot = 0; slot < STATUS_SLOTS && reply_statuses[slot] != 0; slot++) {
         uint64_t n = 0;
         for (size_t i = 0; i < api->n_routes + OTHER_ROWS; i++)
@@ -110,7 +110,7 @@ static void put_requests(FILE *out, const struct api *api, const struct collecte
         fprintf(out, "holdfast_http_responses_total{code=\"%d\"} %" PRIu64 "\n",
                 reply_statuses[slot], n);
     }
-    begin(out, "http_errors_total", "counter",
+    begin(out, "holdfast_http_errors_total", "counter",
           "Error responses by code; overloaded, too_large and no_space mean that a limit was "
           "reached.");
     for (int err = OK + 1; err <= ERR_INTERNAL; err++)
@@ -121,17 +121,18 @@ static void put_requests(FILE *out, const struct api *api, const struct collecte
         [CLASS_LIST] = "kind=\"list\",",   [CLASS_BATCH] = "kind=\"batch\",",
         [CLASS_OTHER] = "kind=\"other\",",
     };
-    begin(out, "http_request_seconds", "histogram",
+    begin(out, "holdfast_http_request_seconds", "histogram",
           "Time from a complete request to its response.");
     for (size_t i = 0; i < ROUTE_CLASSES; i++)
-        put_histogram(out, "http_request_seconds", labels[i], UNIT_US, &collected->latency[i]);
+        put_histogram(out, "holdfast_http_request_seconds", labels[i], UNIT_US,
+                      &collected->latency[i]);
 }
 
 /* ---- the node and its cluster */
 
 static void put_messages(FILE *out, const struct node_stats *stats)
 {
-    begin(out, "raft_messages_total", "counter", "Raft messages by type and direction.");
+    begin(out, "holdfast_raft_messages_total", "counter", "Raft messages by type and direction.");
     for (int type = 0; type < RAFT_MSG_TYPES; type++) {
         const char *name = raft_msg_type_name((enum raft_msg_type)type);
         fprintf(out,
@@ -154,26 +155,26 @@ static void put_status(FILE *out, const struct api *api, const struct collected 
     const struct node_status *status = &collected->status;
     bool raised[ALARMS];
 
-    begin(out, "info", "gauge", "This node.");
+    begin(out, "holdfast_info", "gauge", "This node.");
     fputs("holdfast_info{name=\"", out);
     put_label(out, api->identity.name);
     fprintf(out, "\",id=\"%016" PRIx64 "\",cluster=\"%016" PRIx64 "\",version=\"%s\"} 1\n",
             api->identity.id, api->identity.cluster, PACKAGE_VERSION);
-    begin(out, "is_leader", "gauge", "1 if this node is the leader.");
+    begin(out, "holdfast_is_leader", "gauge", "1 if this node is the leader.");
     fprintf(out, "holdfast_is_leader %d\n", status->role == RAFT_LEADER);
-    begin(out, "has_leader", "gauge", "1 if this node knows a leader.");
+    begin(out, "holdfast_has_leader", "gauge", "1 if this node knows a leader.");
     fprintf(out, "holdfast_has_leader %d\n", status->leader != 0);
-    begin(out, "lag_entries", "gauge",
+    begin(out, "holdfast_lag_entries", "gauge",
           "Entries that the leader has committed and this node has not applied.");
     fprintf(out, "holdfast_lag_entries %" PRIu64 "\n",
             status->leader_commit > status->applied ? status->leader_commit - status->applied : 0);
-    begin(out, "catching_up", "gauge", "1 until this node has caught up after its start.");
+    begin(out, "holdfast_catching_up", "gauge", "1 until this node has caught up after its start.");
     fprintf(out, "holdfast_catching_up %d\n", status->catching_up);
-    begin(out, "revision", "gauge", "Revision of the store; NaN while catching up.");
+    begin(out, "holdfast_revision", "gauge", "Revision of the store; NaN while catching up.");
     put_if_known(out, "revision", !status->catching_up, status->revision);
-    begin(out, "keys", "gauge", "Number of keys; NaN while catching up.");
+    begin(out, "holdfast_keys", "gauge", "Number of keys; NaN while catching up.");
     put_if_known(out, "keys", !status->catching_up, status->keys);
-    begin(out, "alarm", "gauge", "1 while this node raises the alarm.");
+    begin(out, "holdfast_alarm", "gauge", "1 while this node raises the alarm.");
     alarms_of(api, status, raised);
     for (int i = 0; i < ALARMS; i++)
         fprintf(out, "holdfast_alarm{alarm=\"%s\"} %d\n", alarm_name((enum alarm)i), raised[i]);
@@ -181,7 +182,8 @@ static void put_status(FILE *out, const struct api *api, const struct collected 
 
 static void put_limits(FILE *out)
 {
-    begin(out, "limit_reached_total", "counter", "Times that a limit turned a client away.");
+    begin(out, "holdfast_limit_reached_total", "counter",
+          "Times that a limit turned a client away.");
     for (enum overload limit = 0; limit < OVERLOADS; limit++) {
         struct overload_report report = overload_report(limit);
         fprintf(out, "holdfast_limit_reached_total{limit=\"%s\"} %" PRIu64 "\n", report.name,
@@ -210,25 +212,25 @@ static void put_member(FILE *out, const char *metric, const struct node_member *
 static void put_members(FILE *out, const struct collected *collected)
 {
     const struct node_cluster *cluster = &collected->cluster;
-    begin(out, "members", "gauge", "Members of the cluster by kind.");
+    begin(out, "holdfast_members", "gauge", "Members of the cluster by kind.");
     uint32_t voters = 0;
     for (uint32_t i = 0; i < cluster->n; i++)
         voters += cluster->at[i].voter;
     fprintf(out, "holdfast_members{kind=\"voter\"} %u\nholdfast_members{kind=\"learner\"} %u\n",
             voters, cluster->n - voters);
-    begin(out, "member_silence_seconds", "gauge",
+    begin(out, "holdfast_member_silence_seconds", "gauge",
           "Time since this node last heard from a member; +Inf: never.");
     for (uint32_t i = 0; i < cluster->n; i++)
         put_member(out, "member_silence_seconds", &cluster->at[i],
                    cluster->at[i].silence_ms == UINT64_MAX
                        ? HUGE_VAL
                        : (double)cluster->at[i].silence_ms / 1000);
-    begin(out, "member_acknowledge_seconds", "gauge",
+    begin(out, "holdfast_member_acknowledge_seconds", "gauge",
           "How long a member takes to acknowledge entries, smoothed; only on the leader.");
     for (uint32_t i = 0; i < cluster->n; i++)
         put_member(out, "member_acknowledge_seconds", &cluster->at[i],
                    (double)cluster->at[i].acknowledge_us / 1e6);
-    begin(out, "member_lag_entries", "gauge",
+    begin(out, "holdfast_member_lag_entries", "gauge",
           "Entries of the leader's log that a member has not acknowledged; only on the leader.");
     for (uint32_t i = 0; i < cluster->n; i++)
         put_member(out, "member_lag_entries", &cluster->at[i],
@@ -238,15 +240,15 @@ static void put_members(FILE *out, const struct collected *collected)
 static void put_member_health(FILE *out, const struct node_cluster *cluster)
 {
     const struct node_member *member, *end = cluster->at + cluster->n;
-    begin(out, "member_round_trip_seconds", "gauge",
+    begin(out, "holdfast_member_round_trip_seconds", "gauge",
           "Round trip to a member, the best of the last five; 0: it does not answer.");
     for (member = cluster->at; member < end; member++)
         put_member(out, "member_round_trip_seconds", member, member->round_trip_us / 1e6);
-    begin(out, "member_clock_ahead_seconds", "gauge",
+    begin(out, "holdfast_member_clock_ahead_seconds", "gauge",
           "Lower bound on how far a member's clock is ahead of this node's.");
     for (member = cluster->at; member < end; member++)
         put_member(out, "member_clock_ahead_seconds", member, (double)member->clock_ahead_ms / 1e3);
-    begin(out, "member_degraded", "gauge",
+    begin(out, "holdfast_member_degraded", "gauge",
           "1 while a member reports that its disk, network or clock is bad.");
     for (member = cluster->at; member < end; member++)
         for (int i = 0; i < DEGRADATIONS; i++) {
@@ -255,6 +257,69 @@ static void put_member_health(FILE *out, const struct node_cluster *cluster)
             fprintf(out, "\",cause=\"%s\"} %d\n", degradation_name((enum degradation)i),
                     member->health.degraded >> i & 1);
         }
+}
+
+/* ---- etcd's series that have labels */
+
+static void put_peer_failures(FILE *out, const struct collected *collected)
+{
+    const struct node_cluster *cluster = &collected->cluster;
+    begin(out, "etcd_network_peer_sent_failures_total", "counter",
+          "Status reports, about one a second, that a silent member has not answered.");
+    for (uint32_t i = 0; i < cluster->n; i++)
+        if (cluster->at[i].id != collected->status.id)
+            fprintf(out, "etcd_network_peer_sent_failures_total{To=\"%" PRIx64 "\"} %" PRIu64 "\n",
+                    cluster->at[i].id, cluster->at[i].probes_unanswered);
+}
+
+static const char *type_of_method(const char *service, const char *method)
+{
+    if (strcmp(method, "LeaseKeepAlive") == 0 || strstr(service, ".Watch/") != NULL)
+        return "bidi_stream";
+    bool streams = strcmp(method, "Watch") == 0 || strcmp(method, "Snapshot") == 0 ||
+                   strcmp(method, "Observe") == 0 || strcmp(method, "RangeStream") == 0;
+    return streams ? "server_stream" : "unary";
+}
+
+/* Ends with a comma; "" if the method is not reported. */
+static void label_method(char *out, size_t size, const char *name, uint64_t started)
+{
+    const char *method = strchr(name, '/') + 1;
+    bool is_common = strstr(name, ".KV/") != NULL || strstr(name, ".Watch/") != NULL ||
+                     strstr(name, ".Lease/") != NULL;
+    out[0] = '\0';
+    if (is_common || started > 0)
+        snprintf(out, size, "grpc_method=\"%s\",grpc_service=\"%.*s\",grpc_type=\"%s\",", method,
+                 (int)(method - 1 - name), name, type_of_method(name, method));
+}
+
+static void put_methods(FILE *out, const struct collected *collected)
+{
+    static const char *const codes[GRPC_CODES] = {
+        "OK", "Canceled", "Unknown", "InvalidArgument", "DeadlineExceeded", "NotFound",
+        "AlreadyExists", "PermissionDenied", "ResourceExhausted", "FailedPrecondition", "Aborted",
+        "OutOfRange", "Unimplemented", "Internal", "Unavailable", "DataLoss", "Unauthenticated",
+    };
+    const struct method_counts *counts = collected->methods;
+    char labels[METHODS_MAX][160];
+    size_t n = 0;
+    for (; etcd_method_name(n) != NULL; n++)
+        label_method(labels[n], sizeof labels[n], etcd_method_name(n), counts[n].started);
+    begin(out, "grpc_server_started_total", "counter", "Calls of etcd's API that have begun.");
+    for (size_t i = 0; i < n; i++)
+        if (labels[i][0] != '\0')
+            fprintf(out, "grpc_server_started_total{%.*s} %" PRIu64 "\n",
+                    (int)strlen(labels[i]) - 1, labels[i], counts[i].started);
+    begin(out, "grpc_server_handled_total", "counter", "Calls of etcd's API that have ended.");
+    for (size_t i = 0; i < n; i++)
+        for (size_t code = 0; labels[i][0] != '\0' && code < GRPC_CODES; code++)
+            fprintf(out, "grpc_server_handled_total{grpc_code=\"%s\",%.*s} %" PRIu64 "\n",
+                    codes[code], (int)strlen(labels[i]) - 1, labels[i], counts[i].handled[code]);
+    begin(out, "grpc_server_handling_seconds", "histogram", "Duration of those calls.");
+    for (size_t i = 0; i < n; i++)
+        if (labels[i][0] != '\0')
+            put_histogram(out, "grpc_server_handling_seconds", labels[i], UNIT_US,
+                          &counts[i].latency);
 }
 
 /* ---- the process, by the names that Prometheus' own clients use */
@@ -281,7 +346,7 @@ static void put_process(FILE *out, const struct api *api)
             (double)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) +
                 (double)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e6,
             resident * (unsigned long long)sysconf(_SC_PAGESIZE));
-    begin(out, "uptime_seconds", "gauge", "Time since this node started.");
+    begin(out, "holdfast_uptime_seconds", "gauge", "Time since this node started.");
     fprintf(out, "holdfast_uptime_seconds %.3f\n",
             (double)(config->now_ms(config->arg) - api->started_ms) / 1000);
 }
@@ -297,10 +362,13 @@ static void reply(struct call *call)
     put_status(out, api, collected);
     put_members(out, collected);
     put_member_health(out, &collected->cluster);
-    put_table(out, collected);
+    put_table(out, "holdfast_", metrics_table, metrics_n, collected);
     put_messages(out, &collected->node);
     put_requests(out, api, collected);
     put_limits(out);
+    put_table(out, "etcd_", etcd_metrics_table, etcd_metrics_n, collected);
+    put_peer_failures(out, collected);
+    put_methods(out, collected);
     put_process(out, api);
     require_memory(fclose(out) == 0);
     call_reply(call, 200, "text/plain; version=0.0.4; charset=utf-8", slice_of(text, size));

@@ -104,6 +104,9 @@ static void send_report(struct node *node, raft_id to, bool measure)
     struct frame frame = { .type = FRAME_REPORT };
     if (peer == NULL)
         return;
+    if (measure && peer->probe.answered_us < peer->probe.sent_us &&
+        node_now(node) >= peer->probe.valid_until_ms)
+        peer->probe.unanswered++;
     if (measure)
         frame.request = peer->probe.sent_us = node_now_us(node);
     frame.report.free_bytes = space->free_bytes;
@@ -255,6 +258,8 @@ void probes_status(const struct node *node, struct node_status *out)
 void probes_member(const struct node *node, struct node_member *member)
 {
     const struct cluster_sample *all = &node->probes->all;
+    const struct peer *peer = peers_find(node, member->id);
+    member->probes_unanswered = peer != NULL ? peer->probe.unanswered : 0;
     member->round_trip_us = health_round_trip_us(&node->probes->own, member->id);
     for (uint32_t i = 0; i < all->n; i++) {
         if (all->at[i].id != member->id)

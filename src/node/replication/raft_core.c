@@ -174,6 +174,7 @@ static void log_role(struct node *node, enum raft_role role_before, raft_id lead
         log_info("starting an election", "term=%" PRIu64, node->term);
     }
     node->stats.leader_changes += node->leader != leader_before;
+    node->stats.leaders_seen += node->leader != leader_before && node->leader != 0;
     if (node->leader == 0 && leader_before != 0)
         log_info("lost the leader", "term=%" PRIu64, node->term);
 }

@@ -63,6 +63,7 @@ static void done(struct node *node, struct op *op, enum err err, enum outcome ou
         err = node->stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
         outcome = OUTCOME_UNKNOWN;
     }
+    node->stats.proposals_failed += err == ERR_TIMEOUT || err == ERR_NO_LEADER;
     op->err = err;
     op->outcome = outcome;
     if (err == ERR_FORBIDDEN && op->write.result != NULL)

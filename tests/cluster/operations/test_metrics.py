@@ -10,6 +10,7 @@ import tempfile
 import unittest
 import urllib.parse
 
+from support import grpc_client as g
 from support.cluster import STABLE_LEADER, Cluster, Connection, Ports, main, metrics, series, wait_for
 from support.watcher import Watch
 
@@ -126,6 +127,47 @@ class Metrics(unittest.TestCase):
             self.assertEqual(value("http_rate_limited_total"), 1)
             self.assertEqual(value('http_errors_total{error="overloaded"}'), 1)
             wait_for("old changes are compacted", lambda: value("compacted_revision") > 0)
+
+    def test_etcd_series_count_calls_by_method_and_code(self):
+        with Cluster(1, "--quota=64MiB", "--http-threads=2", "--timeout=60s") as cluster:
+            node = cluster.wait_ready()
+            channel = g.Channel(("127.0.0.1", node.http_port))
+            self.addCleanup(channel.close)
+            put = 'grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"}'
+            watch = 'grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"}'
+            channel.call(g.PUT, key=b"a")
+            self.assertEqual(node.request("POST", "/v3/kv/put", b'{"key":"YQ=="}').status, 200)
+            self.assertRaises(g.Status, channel.call, g.PUT, key=b"a", lease=7)
+            stream = channel.open(g.WATCH).send(create_request={"key": b"a"})
+            stream.receive()
+            now = series(metrics(node))
+            expected = {"grpc_server_started_total{" + put: 3, "grpc_server_handling_seconds_count{" + put: 3,
+                        'grpc_server_handled_total{grpc_code="OK",' + put: 2,
+                        'grpc_server_handled_total{grpc_code="NotFound",' + put: 1,
+                        "grpc_server_started_total{" + watch: 1, "grpc_server_handling_seconds_count{" + watch: 0,
+                        "etcd_server_has_leader": 1, "etcd_server_quota_backend_bytes": 64 << 20,
+                        "etcd_server_leader_changes_seen_total": now["holdfast_terms_led_total"]}
+            self.assertEqual({name: now[name] for name in expected}, expected)
+            self.assertGreaterEqual(now["etcd_mvcc_db_total_size_in_bytes"], now["etcd_mvcc_db_total_size_in_use_in_bytes"])
+            self.assertGreater(now["etcd_disk_wal_fsync_duration_seconds_count"], 0)
+            stream.cancel()
+            wait_for("the end of the stream is counted",
+                     lambda: series(metrics(node))['grpc_server_handled_total{grpc_code="Canceled",' + watch] == 1)
+
+    def test_etcd_series_show_a_lost_member_and_a_lost_quorum(self):
+        with Cluster(2) as cluster:
+            cluster.wait_ready()
+            node, lost = cluster.nodes
+            failures = 'etcd_network_peer_sent_failures_total{To="%x"}' % int(wait_for("an id", lost.status)["id"], 16)
+            lost.kill()
+            before = series(metrics(node))
+
+            def shown():
+                self.assertNotEqual(node.put("a", b"", "?timeout=50ms").status, 200)
+                now = series(metrics(node))
+                return now["etcd_server_has_leader"] == 0 and all(
+                    now[name] > before[name] for name in (failures, "etcd_server_proposals_failed_total"))
+            wait_for("there is no leader, and failures are counted", shown, 60, 0.2)
 
     def test_each_alert_has_a_runbook(self):
         with open(f"{EXAMPLES}/holdfast-alerts.yml", encoding="utf-8") as rules, \
