@@ -29,6 +29,7 @@ struct api_config {
     bool redirect;                   /* answer 307 instead of forwarding */
     uint32_t default_timeout_ms, max_timeout_ms; /* default per request; ?timeout= overrides it */
     uint32_t idempotency_window_ms;
+    uint32_t watch_progress_ms;      /* between etcd's notifications of an idle watcher */
     uint32_t slow_ms;                /* requests that take this long are logged; 0: none */
     uint32_t connections_max;
     uint32_t request_size_max;       /* up to REQUEST_SIZE_MAX; 0: REQUEST_SIZE_DEFAULT */

@@ -1,8 +1,8 @@
 /* grpc.h - gRPC calls on the port of an HTTP server (see http_config).
  *
  * A call reaches the server's handler as an ordinary request once its first message is complete;
- * that message is its body.  It is answered with the functions below instead of http_reply*.  None
- * of them calls back before it returns. */
+ * that message is its body (but see grpc_starts_early).  It is answered with the functions below
+ * instead of http_reply*.  None of them calls back before it returns. */
 #ifndef HOLDFAST_GRPC_H
 #define HOLDFAST_GRPC_H
 
@@ -28,10 +28,9 @@ enum grpc_code {
 
 enum { GRPC_MESSAGE_MAX = INT32_MAX }; /* what clients and protobuf accept */
 
-struct h2_stream;
-
 /* NULL: the request is not a gRPC call. */
 struct h2_stream *grpc_stream_of(const struct http_request *request);
+const char *grpc_header(const struct h2_stream *stream, const char *name); /* or NULL */
 
 /* `ready`: input has arrived or ended, or the client has caught up.  `lost`: the client is gone;
  * grpc_finish must still be called.  Without events, the server's cancel callback reports that.

@@ -30,6 +30,8 @@ enum http_method {
     HTTP_OTHER = 1 << 5, /* OPTIONS, TRACE, CONNECT, PATCH: answer 405 */
 };
 
+struct h2_stream;
+
 struct http_config {
     const char *address;              /* host:port; host may be a name, an IPv4 address or [IPv6] */
     /* If not NULL, listens on that server's port instead of `address`; the kernel distributes the
@@ -49,6 +51,8 @@ struct http_config {
     const char *grpc_too_large; /* if not NULL, gRPC is served too (grpc.h), and this is the error
                                    text for a message above grpc_message_max */
     size_t grpc_message_max;
+    /* Whether a call with these headers reaches the handler before its first message; or NULL. */
+    bool (*grpc_starts_early)(const struct h2_stream *stream);
     /* If not NULL, the server is for clients: connections and buffered bytes are shared fairly
      * between them (budget.h), and limits that are reached are recorded (overload.h).  Returns the
      * client that a new connection belongs to; `arg` is the handler's. */
@@ -119,8 +123,10 @@ bool http_request_matches_host(const struct http_request *request, const char *h
 enum { HTTP_PEER_MAX = 64 };
 void http_request_peer(const struct http_request *request, char out[HTTP_PEER_MAX]);
 /* A decoded query parameter; false if absent.  `?flag` without '=' gives size 0.  Requests
- * with a repeated parameter are refused. */
+ * with a repeated parameter are refused, unless it is `exclude`. */
 bool http_request_query(const struct http_request *request, const char *name, struct slice *value);
+bool http_request_query_has(const struct http_request *request, const char *name,
+                            const char *value);
 /* The name of a query parameter that is not in `known` (NULL-terminated), or NULL. */
 const char *http_request_unknown_query(const struct http_request *request,
                                        const char *const *known);

@@ -159,6 +159,7 @@ struct node_status {
                                  * state's clock */
     uint32_t heartbeat_ms;      /* heartbeat interval of an idle leader */
     uint64_t leader_silence_ms; /* since the leader's last message; 0 on the leader */
+    uint64_t election_due_ms;   /* without a leader: time left for an ordinary election; or 0 */
     uint64_t log_write_us; /* smoothed latency of log writes; 0: no recent writes */
     uint8_t degraded;                /* bits by enum degradation */
     uint64_t majority_round_trip_us; /* 0: not known */

@@ -62,7 +62,7 @@ struct options {
     uint64_t quota;                      /* bytes of the state; 0: none */
     uint64_t snapshot_rate;              /* bytes a second; 0: unlimited */
     uint64_t timeout_ms, timeout_max_ms; /* of a client's request */
-    uint64_t idempotency_window_ms;
+    uint64_t idempotency_window_ms, watch_progress_ms;
     uint64_t stop_timeout_ms;
     char trace_url[OPTION_PATH_MAX]; /* of a collector, or "" */
     uint64_t trace_per_million;      /* requests that begin a trace */

@@ -65,6 +65,7 @@ void api_reconfigure(struct api *api, const struct api_config *config)
     api->defaults.timeout_ms = config->default_timeout_ms;
     api->defaults.timeout_max_ms = config->max_timeout_ms;
     api->defaults.idempotency_window_ms = config->idempotency_window_ms;
+    api->watch_progress_ms = config->watch_progress_ms;
     api->slow_ms = config->slow_ms;
 }
 

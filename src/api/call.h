@@ -258,13 +258,15 @@ bool idempotency_read(struct call *call, struct problem *problem);
 
 /* ---- etcd/ */
 
-#define ETCD_VERSION "3.4.23" /* whose behaviour is matched; clients choose features by it */
+#define ETCD_VERSION "3.7.1" /* whose behaviour is matched; clients choose features by it */
+#define ETCD_CLUSTER_VERSION "3.7.0"
 #define ETCD_TOO_LARGE_TEXT "etcdserver: request is too large"
 
 /* True: the request is for etcd's API, and call->route is its method, or NULL if there is none. */
 bool etcd_claim(struct call *call);
 /* "etcdserverpb.KV/Range", in the order of a worker's counters; NULL after the last. */
 const char *etcd_method_name(size_t i);
+bool etcd_starts_early(const struct h2_stream *stream); /* see http_config */
 
 /* ---- routes.c */
 

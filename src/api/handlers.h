@@ -40,6 +40,7 @@ void reload_post(struct call *call);
 void health_get(struct call *call);
 void health_livez(struct call *call);
 void health_readyz(struct call *call);
+void health_check(struct call *call);
 void health_leader(struct call *call);
 void backup_get(struct call *call);
 void backup_verified_post(struct call *call);

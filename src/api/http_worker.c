@@ -127,6 +127,7 @@ enum err worker_listen(struct worker *worker, const struct worker *port_owner, c
     http.client_of = client_of;
     http.grpc_too_large = ETCD_TOO_LARGE_TEXT;
     http.grpc_message_max = worker->api->config.request_size_max;
+    http.grpc_starts_early = etcd_starts_early;
     return listen_with(worker, &http, on_request, &worker->http, message);
 }
 
@@ -134,10 +135,12 @@ enum err worker_listen(struct worker *worker, const struct worker *port_owner, c
 static bool is_probe(const struct http_request *request)
 {
     static const char *const paths[] = { "/livez", "/readyz", "/leader", "/health", "/metrics" };
+    struct slice path = http_request_path(request);
+    bool found = slice_has_prefix(path, slice_text("/livez/")) ||
+                 slice_has_prefix(path, slice_text("/readyz/"));
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++)
-        if (slice_equal(http_request_path(request), slice_text(paths[i])))
-            return (http_request_method(request) & (HTTP_GET | HTTP_HEAD)) != 0;
-    return false;
+        found = found || slice_equal(path, slice_text(paths[i]));
+    return found && (http_request_method(request) & (HTTP_GET | HTTP_HEAD)) != 0;
 }
 
 static void on_probe(void *worker, struct http_request *request)

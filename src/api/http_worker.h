@@ -105,6 +105,7 @@ struct api {
     struct identity identity; /* the node's */
     struct parameter_defaults defaults;
     atomic_uint slow_ms; /* log requests that take this long; 0: none */
+    atomic_uint watch_progress_ms;
     struct hasher *hasher;  /* NULL until a password is hashed */
     bool hasher_stopped;
     struct budget *budgets[API_BUDGETS];

@@ -88,6 +88,12 @@ static bool read_cursor(const struct reading *r)
     return true;
 }
 
+static bool read_anything(const struct reading *r)
+{
+    (void)r;
+    return true;
+}
+
 static bool read_timeout(const struct reading *r)
 {
     uint64_t ms;
@@ -213,6 +219,8 @@ static const struct {
     { "order", PARAM_ORDER, read_order, TO(descending) },
     { "count_only", PARAM_COUNT_ONLY, read_flag, TO(count_only) },
     { "verbose", PARAM_VERBOSE, read_flag, TO(verbose) },
+    { "serializable", PARAM_SERIALIZABLE, read_flag, TO(serializable) },
+    { "exclude", PARAM_EXCLUDE, read_anything, 0 },
     { "force", PARAM_FORCE, read_flag, TO(force) },
     { "from_revision", PARAM_FROM_REVISION, read_revision, TO(from_revision) },
     { "revision", PARAM_REVISION, read_revision, TO(revision) },

@@ -40,6 +40,8 @@ enum parameter_bit {
     PARAM_INITIAL = 1 << 25,
     PARAM_IDEMPOTENCY = 1 << 26, /* idempotency_window; the route takes an Idempotency-Key */
     PARAM_AT = 1 << 27,
+    PARAM_SERIALIZABLE = 1 << 28,
+    PARAM_EXCLUDE = 1 << 29, /* may be repeated: see http_request_query_has */
 
     PARAMS_FORWARDED = PARAM_TIMEOUT | PARAM_REDIRECT,
     PARAMS_WRITE = PARAMS_FORWARDED | PARAM_IDEMPOTENCY,
@@ -61,7 +63,7 @@ struct parameter_defaults {
 struct parameters {
     uint32_t given; /* parameter bits */
     uint32_t timeout_ms;
-    bool redirect, raw, keys_only, count_only, descending, verbose, force;
+    bool redirect, raw, keys_only, count_only, descending, verbose, force, serializable;
     enum consistency consistency;
     uint64_t max_stale_ms; /* UINT64_MAX: any age */
     uint64_t min_revision;

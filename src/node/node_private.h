@@ -81,6 +81,7 @@ struct node {
     uint64_t non_member_logged_ms;
     raft_index leader_commit;   /* as last reported by the leader */
     uint64_t leader_contact_ms; /* when that was; 0: never */
+    uint64_t leader_lost_ms;    /* when `leader` last became 0; 0: never */
 
     /* requests of clients */
     uint64_t n_writes, writes_bytes, n_reads;

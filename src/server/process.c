@@ -19,6 +19,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 enum {
@@ -38,10 +39,44 @@ static int refuse_start(const char *sentence)
 
 /* ---- signals */
 
+static void stop_serving(struct process *process)
+{
+    uint64_t now_ms = clock_monotonic_ms(), until_ms = process->stop_deadline_ms - STOP_GRACE_MS;
+    process->handover_deadline_ms = 0;
+    api_stop(process->api);
+    node_stop(process->node, until_ms > now_ms ? (uint32_t)(until_ms - now_ms) : 0);
+}
+
+static void on_handed_over(struct op *op)
+{
+    struct process *process = op->user;
+    op_clear(op);
+    if (process->handover_deadline_ms != 0)
+        process->handover_deadline_ms = clock_monotonic_ms();
+}
+
+/* A leader serves on until it has a successor, so the clients that it then sends away find one.  If
+ * that takes longer than an election, the node keeps trying while it stops. */
+static void hand_over(struct process *process, uint64_t timeout_ms)
+{
+    static const struct member_change to_any = { .type = MEMBER_LEAD };
+    process->handover_deadline_ms =
+        clock_monotonic_ms() + MIN(timeout_ms / 2, process->options.election.max_ms);
+    process->handover = (struct op){ .type = OP_CHANGE,
+                                     .deadline_ms = process->handover_deadline_ms,
+                                     .credential.kind = CREDENTIAL_NODE,
+                                     .change.request = &to_any,
+                                     .done = on_handed_over,
+                                     .user = process };
+    node_submit(process->node, &process->handover);
+}
+
 static void on_stop_timer(int fd, short what, void *arg)
 {
     (void)fd, (void)what;
     struct process *process = arg;
+    if (process->handover_deadline_ms != 0 && clock_monotonic_ms() >= process->handover_deadline_ms)
+        stop_serving(process);
     bool idle = node_stopped(process->node) && api_idle(process->api);
     process->idle_checks = idle ? process->idle_checks + 1 : 0;
     if (process->idle_checks == IDLE_CHECKS || clock_monotonic_ms() >= process->stop_deadline_ms)
@@ -50,13 +85,26 @@ static void on_stop_timer(int fd, short what, void *arg)
         loop_event_add_ms(process->stop_timer, STOP_POLL_MS);
 }
 
+static bool has_other_voter(const struct process *process)
+{
+    struct node_member members[MEMBERS_MAX];
+    for (uint32_t i = node_members(process->node, members); i-- > 0;)
+        if (members[i].voter && members[i].id != process->config.identity.id)
+            return true;
+    return false;
+}
+
 static void begin_stop(struct process *process, uint64_t timeout_ms)
 {
+    struct node_status status;
     process->stop_deadline_ms = clock_monotonic_ms() + timeout_ms + STOP_GRACE_MS;
     server_forbid_restart();
     systemd_notify("STOPPING=1");
-    api_stop(process->api);
-    node_stop(process->node, (uint32_t)timeout_ms);
+    node_status(process->node, &status);
+    if (status.role == RAFT_LEADER && has_other_voter(process))
+        hand_over(process, timeout_ms);
+    else
+        stop_serving(process);
     loop_event_add_ms(process->stop_timer, STOP_POLL_MS);
 }
 
@@ -367,6 +415,7 @@ static int open_server(struct process *process)
         .default_timeout_ms = (uint32_t)options->timeout_ms,
         .max_timeout_ms = (uint32_t)options->timeout_max_ms,
         .idempotency_window_ms = (uint32_t)options->idempotency_window_ms,
+        .watch_progress_ms = (uint32_t)options->watch_progress_ms,
         .slow_ms = (uint32_t)options->slow_ms,
         .connections_max = process->descriptors.clients,
         .request_size_max = (uint32_t)options->request_size_max,

@@ -40,6 +40,8 @@ struct process {
     struct event *sigterm, *sigint, *sighup;
     struct event *stop_timer;               /* polls for the end of an orderly stop */
     uint64_t stop_deadline_ms;              /* 0: not stopping */
+    struct op handover;                     /* of leadership, before the stop */
+    uint64_t handover_deadline_ms;          /* 0: none is awaited */
     bool must_discover;                     /* no directory yet: the others are to be found */
     bool stopped_early;                     /* by a signal, before there was a cluster */
     bool must_join;                         /* no directory yet: a member is to be asked */

@@ -20,6 +20,7 @@ static void apply(struct process *process)
     node_reconfigure(process->node, &process->config);
     const struct api_config api = { .default_timeout_ms = (uint32_t)options->timeout_ms,
                                     .max_timeout_ms = (uint32_t)options->timeout_max_ms,
+                                    .watch_progress_ms = (uint32_t)options->watch_progress_ms,
                                     .idempotency_window_ms =
                                         (uint32_t)options->idempotency_window_ms,
                                     .slow_ms = (uint32_t)options->slow_ms };

@@ -124,6 +124,8 @@ class Maintenance(unittest.TestCase):
                 node.put(os.urandom(8).hex(), bytes(500_000), timeout=60)
                 return alarm in ctl("alarm", "list") and alarm in ctl("endpoint", "status")
             wait_for("the alarm is raised", fill, 60)
+            wait_for("only that fails /health", lambda: [node.request("GET", "/health?serializable" + more).status
+                                                         for more in ("", "&exclude=NOSPACE")] == [503, 200], 60)
             ctl("del", "", "--prefix")
             wait_for("the alarm ends", lambda: ctl("alarm", "list") == "", 60)
 

@@ -146,7 +146,8 @@ static void check_target(struct http_request *request)
         for (unsigned i = 0; i < request->query.n; i++) {
             const struct query_parameter *parameter = &request->query.parameters[i];
             FUZZ_MUST(parameter->name[0] != '\0');
-            FUZZ_MUST(query_find(&request->query, parameter->name) == parameter);
+            FUZZ_MUST(query_find(&request->query, parameter->name) == parameter ||
+                      strcmp(parameter->name, QUERY_LIST) == 0);
         }
         check_parameters(request);
     }

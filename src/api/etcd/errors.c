@@ -52,7 +52,7 @@ int error_http_status(struct rpc_error error)
     static const int statuses[] = {
         [GRPC_OK] = 200,
         [GRPC_INVALID_ARGUMENT] = 400,
-        [GRPC_FAILED_PRECONDITION] = 412,
+        [GRPC_FAILED_PRECONDITION] = 400,
         [GRPC_OUT_OF_RANGE] = 400,
         [GRPC_UNAUTHENTICATED] = 401,
         [GRPC_PERMISSION_DENIED] = 403,
@@ -71,6 +71,7 @@ void error_write_json(struct json *out, struct rpc_error error, bool in_stream)
     json_open(out, NULL, '{');
     if (in_stream) {
         json_open(out, "error", '{');
+        json_u64(out, "code", error.code);
         json_u64(out, "grpc_code", error.code);
         json_u64(out, "http_code", (uint64_t)error_http_status(error));
         json_text(out, "message", error.text);

@@ -24,7 +24,8 @@ struct rpc_error {
 /* etcd's error for one of ours.  If it has none, the text is `message`, which may be NULL. */
 struct rpc_error error_of(enum err err, const char *message);
 int error_http_status(struct rpc_error error);
-/* As the gateway writes it: as a whole response, or as the last line of a stream. */
+/* As the gateway writes it: as a whole response, or as the last line of a stream.  It has the
+ * members of etcd 3.4 as well as those of later releases. */
 void error_write_json(struct json *out, struct rpc_error error, bool in_stream);
 
 #endif

@@ -23,6 +23,7 @@
 /* KEYS is only for methods whose first operation names all that they touch. */
 static const struct method methods[] = {
     METHOD(KV "Range", "/kv/range", range_request, range, READ, KEYS),
+    METHOD(KV "RangeStream", "", range_request, range_stream, READ, KEYS),
     METHOD(KV "Put", "/kv/put", put_request, put, WRITE, KEYS),
     METHOD(KV "Txn", "/kv/txn", txn_request, txn, BATCH, KEYS),
     METHOD(KV "DeleteRange", "/kv/deleterange", delete_request, delete, WRITE, KEYS),
@@ -35,7 +36,8 @@ static const struct method methods[] = {
     METHOD(LEASE "TimeToLive", "/lease/timetolive", lease, lease_ttl, READ, IDENTITY),
     METHOD(LEASE "Leases", "/lease/leases", empty, lease_list, READ, KEYS),
 
-    METHOD(MEMBER "List", "/cluster/member/list", empty, member_list, OTHER, DISCOVERY),
+    METHOD(MEMBER "List", "/cluster/member/list", member_list_request, member_list, OTHER,
+           DISCOVERY),
     METHOD(MEMBER "Add", "/cluster/member/add", member_add_request, member_add, OTHER, MEMBERS),
     METHOD(MEMBER "Remove", "/cluster/member/remove", member_request, member_remove, OTHER,
            MEMBERS),
@@ -52,11 +54,14 @@ static const struct method methods[] = {
     METHOD(MAINTENANCE "Hash", "/maintenance/hash", empty, hash, OTHER, BACKUP),
     METHOD(MAINTENANCE "HashKV", "/maintenance/hashkv", hash_request, hash_keys, OTHER, OPERATE),
     METHOD(MAINTENANCE "Snapshot", "/maintenance/snapshot", empty, snapshot, OTHER, BACKUP),
+    METHOD(MAINTENANCE "Downgrade", "/maintenance/downgrade", empty, downgrade, OTHER, IDENTITY),
     METHOD("grpc.health.v1.Health/Check", "", health_request, health, OTHER, PROBE),
+    METHOD("grpc.health.v1.Health/Watch", "", health_request, health_watch, OTHER, PROBE),
 
     METHOD(AUTH "Authenticate", "/auth/authenticate", name_request, login, WRITE, NOTHING),
     METHOD(AUTH "AuthEnable", "/auth/enable", empty, auth_enable, WRITE, AUTH),
     METHOD(AUTH "AuthDisable", "/auth/disable", empty, auth_disable, WRITE, AUTH),
+    METHOD(AUTH "AuthStatus", "/auth/status", empty, auth_status, READ, IDENTITY),
     METHOD(AUTH "UserAdd", "/auth/user/add", name_request, user_add, WRITE, AUTH),
     METHOD(AUTH "UserDelete", "/auth/user/delete", name_request, user_delete, WRITE, AUTH),
     METHOD(AUTH "UserChangePassword", "/auth/user/changepw", name_request, password, WRITE, AUTH),

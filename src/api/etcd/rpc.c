@@ -292,25 +292,67 @@ void *rpc_decode(struct call *call, struct arena *arena, struct problem *problem
     return message_unpack(arena, rpc->method->request, bytes, problem);
 }
 
+/* ---- calls that require a leader.  Clients take "no leader" for final, and end their watches.  So
+ * a call that arrives during a handover or an election waits for its result. */
+
+static bool requires_leader(const char *hasleader)
+{
+    return hasleader != NULL && strcmp(hasleader, "true") == 0;
+}
+
+/* Clients open these two streams long before they use them, and expect to learn meanwhile that the
+ * leader is lost. */
+bool etcd_starts_early(const struct h2_stream *stream)
+{
+    const char *path = grpc_header(stream, ":path");
+    return requires_leader(grpc_header(stream, "hasleader")) &&
+           (strcmp(path, "/etcdserverpb.Watch/Watch") == 0 ||
+            strcmp(path, "/etcdserverpb.Lease/LeaseKeepAlive") == 0);
+}
+
+static void on_election_awaited(struct call *call)
+{
+    if (call->node.leader != 0)
+        call->rpc->method->handle(call);
+    else
+        rpc_fail(call, error_of(call->node.stopping ? ERR_SHUTTING_DOWN : ERR_NO_LEADER, NULL));
+}
+
+static void on_barrier_ended(struct call *call)
+{
+    call->parameters.timeout_ms = *(uint32_t *)call->rpc->state;
+    on_election_awaited(call);
+}
+
+static void await_election(struct call *call)
+{
+    if (call->node.election_due_ms == 0) {
+        on_election_awaited(call);
+        return;
+    }
+    *(uint32_t *)rpc_state(call, sizeof(uint32_t)) = call->parameters.timeout_ms;
+    call->parameters.timeout_ms = (uint32_t)call->node.election_due_ms;
+    call_submit(call, OP_BARRIER, on_barrier_ended);
+}
+
 void rpc_handle(struct call *call)
 {
     struct rpc *rpc = call->rpc;
     struct problem problem;
-    const char *needs_leader = http_request_header(
-        call->http, rpc->grpc != NULL ? "hasleader" : "Grpc-Metadata-Hasleader");
-    rpc->needs_leader = needs_leader != NULL && strcmp(needs_leader, "true") == 0;
+    rpc->needs_leader = requires_leader(http_request_header(
+        call->http, rpc->grpc != NULL ? "hasleader" : "Grpc-Metadata-Hasleader"));
     call->parameters.redirect = false; /* etcd's clients follow no redirects */
     if (rpc->grpc == NULL)
         rpc->json = http_request_body(call->http);
     rpc->request = rpc_decode(call, &rpc->arena, &problem);
     if (problem.err != OK)
         call_fail(call, &problem);
-    else if (rpc->request == NULL)
+    else if (rpc->request == NULL && (rpc->grpc == NULL || !etcd_starts_early(rpc->grpc)))
         rpc_fail(call, ETCD_CANCELLED);
     else if (rpc->arena.size > RPC_ARENA_SMALL && !rpc_reserve(call, rpc->arena.size))
         rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
     else if (rpc->needs_leader && call_node(call)->leader == 0)
-        rpc_fail(call, error_of(ERR_NO_LEADER, NULL));
+        call_submit(call, OP_STATUS, await_election); /* a worker's copy may be old */
     else
         rpc->method->handle(call);
 }

@@ -25,7 +25,7 @@ struct rpc {
     struct h2_stream *grpc; /* NULL: the gateway */
     struct slice json;        /* the gateway: messages that are not read yet */
     bool needs_leader;        /* the client would rather try another node than wait for one */
-    void *request;
+    void *request;            /* NULL: a stream has started before its first message */
     void *state;              /* the handler's */
     void (*clear_state)(void *state); /* frees what it owns, on any thread; or NULL */
     bool applied;             /* the call has changed keys: no error may say otherwise */

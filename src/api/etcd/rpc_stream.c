@@ -8,7 +8,7 @@
 #include <event2/event.h>
 
 enum {
-    LEADERLESS_MAX_MS = 2000, /* longer than an ordinary election */
+    LEADERLESS_CHECK_MS = 200,
     MESSAGES_PER_ITERATION = 64,
     MEMORY_RETRY_MS = 20,
     BODY_MAX = 4 * KEY_SIZE_MAX, /* in the gateway: a range fits.  Kept as long as the stream */
@@ -27,7 +27,6 @@ struct rpc_stream {
     struct arena input;  /* the latest message */
     bool first_taken, input_ended;
     unsigned received;   /* in this iteration */
-    uint64_t leader_ms;  /* when a leader was last known */
     bool closing;
     struct rpc_error error;
 };
@@ -278,11 +277,12 @@ static void stop(struct call *call)
 
 static void check_leader(struct call *call)
 {
-    struct rpc_stream *stream = call->rpc->stream;
-    evtimer_add(stream->run_event, &(struct timeval){ .tv_sec = 1 });
-    if (worker_node_status(call->worker)->leader != 0)
-        stream->leader_ms = call_now_ms(call);
-    else if (call_now_ms(call) - stream->leader_ms > LEADERLESS_MAX_MS)
+    const struct node_status *node = worker_node_status(call->worker);
+    struct timeval pause = { .tv_sec = 1 };
+    if (node->leader == 0)
+        pause = (struct timeval){ .tv_usec = LEADERLESS_CHECK_MS * 1000 };
+    evtimer_add(call->rpc->stream->run_event, &pause);
+    if (node->leader == 0 && node->election_due_ms == 0)
         close_soon(call, error_of(ERR_NO_LEADER, NULL));
 }
 
@@ -350,7 +350,7 @@ void stream_open(struct call *call, const struct stream_events *events)
     struct rpc *rpc = call->rpc;
     struct rpc_stream *stream = rpc->stream = arena_take(&rpc->arena, sizeof *stream);
     *stream = (struct rpc_stream) { .events = events,
-                                    .leader_ms = call_now_ms(call),
+                                    .first_taken = rpc->request == NULL,
                                     .run_event = evtimer_new(worker->base, run_pending, call) };
     require_memory(stream->run_event != NULL);
     event_priority_set(stream->run_event, event_base_get_npriorities(worker->base) - 1);

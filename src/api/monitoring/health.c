@@ -3,6 +3,12 @@
 
 #include <stdio.h>
 
+/* As in etcd, an unknown name is no error: a probe may be written for another version. */
+static bool is_excluded(const struct call *call, const char *name)
+{
+    return http_request_query_has(call->http, "exclude", name);
+}
+
 /* ---- /health: a real linearizable read, and this node's known faults */
 
 /* A message, or NULL. */
@@ -32,9 +38,22 @@ static const char *local_fault_code(const struct node_status *status)
                                          : "no_space";
 }
 
+/* By the names of etcd's alarms. */
+static struct node_status without_excluded_faults(const struct call *call)
+{
+    struct node_status status = call->node;
+    if (is_excluded(call, "NOSPACE"))
+        status.at_quota = status.no_space = false;
+    if (is_excluded(call, "CORRUPT")) {
+        status.repairing = false;
+        status.divergence = DIVERGENCE_NONE;
+    }
+    return status;
+}
+
 static void health_done(struct call *call)
 {
-    const struct node_status *status = &call->node;
+    const struct node_status considered = without_excluded_faults(call), *status = &considered;
     struct json out;
     const char *why = NULL;
 
@@ -55,14 +74,14 @@ static void health_done(struct call *call)
                   call->op.err != OK ? err_name(call->op.err) : local_fault_code(status));
         json_text(&out, "why", why);
     }
-    info_write_alarms(&out, call->worker->api, status);
+    info_write_alarms(&out, call->worker->api, &call->node);
     call_reply_object(call, why == NULL ? 200 : 503, &out);
 }
 
 void health_get(struct call *call)
 {
     call_limit_timeout(call);
-    call_submit(call, OP_BARRIER, health_done);
+    call_submit(call, call->parameters.serializable ? OP_STATUS : OP_BARRIER, health_done);
 }
 
 /* ---- /livez and /readyz: local checks only */
@@ -91,26 +110,109 @@ void health_livez(struct call *call)
     call_submit(call, OP_STATUS, livez_done); /* which the node's loop completes */
 }
 
+/* `exclude` takes the names of etcd's checks, and leaves out what corresponds to them. */
 static void readyz_done(struct call *call)
 {
     const struct node_status *status = &call->node;
+    bool reads = !is_excluded(call, "serializable_read");
+    bool differs = status->divergence != DIVERGENCE_NONE && !is_excluded(call, "data_corruption");
+    bool catching_up = status->catching_up && reads;
+    bool stalled = status->disk_stalled && reads;
+    bool needs_leader = !is_excluded(call, "linearizable_read"), has_leader = status->leader != 0;
     char lines[128] = "";
 
-    bool leader = status->leader != 0, agreed = status->divergence == DIVERGENCE_NONE;
-    add_line(lines, sizeof lines, leader, leader ? "leader ok" : "leader unknown");
-    add_line(lines, sizeof lines, !status->disk_stalled,
-             status->disk_stalled ? "disk stalled" : "disk ok");
+    if (needs_leader)
+        add_line(lines, sizeof lines, has_leader, has_leader ? "leader ok" : "leader unknown");
+    if (reads)
+        add_line(lines, sizeof lines, !stalled, stalled ? "disk stalled" : "disk ok");
     add_line(lines, sizeof lines, !status->stopping,
              status->stopping ? "node stopping" : "node ok");
-    bool current = agreed && !status->catching_up;
-    add_line(lines, sizeof lines, current,
-             current ? "state ok" : agreed ? "state catching up" : "state differs");
-    reply_lines(call, leader && !status->disk_stalled && !status->stopping && current, lines);
+    add_line(lines, sizeof lines, !differs && !catching_up,
+             differs ? "state differs" : catching_up ? "state catching up" : "state ok");
+    reply_lines(call, strstr(lines, "[-]") == NULL, lines);
 }
 
 void health_readyz(struct call *call)
 {
     call_submit(call, OP_STATUS, readyz_done);
+}
+
+/* ---- /livez/CHECK and /readyz/CHECK: one of etcd's checks */
+
+/* Each returns why it fails, or NULL. */
+static const char *check_loop(const struct call *call)
+{
+    (void)call;
+    return NULL;
+}
+
+static const char *check_read(const struct call *call)
+{
+    return call->op.err != OK ? err_text(call->op.err) : NULL;
+}
+
+static const char *check_local_read(const struct call *call)
+{
+    return call->node.catching_up    ? "this node is catching up"
+           : call->node.disk_stalled ? "the disk of this node has stalled"
+                                     : NULL;
+}
+
+static const char *check_data(const struct call *call)
+{
+    bool is_corrupt = call->node.divergence != DIVERGENCE_NONE || call->node.repairing;
+    return is_corrupt ? "alarm activated: CORRUPT" : NULL;
+}
+
+static const char *check_voter(const struct call *call)
+{
+    return call->node.learner ? "this node is a learner" : NULL;
+}
+
+static const struct check {
+    const char *path;
+    enum op_type op;
+    const char *(*why_failed)(const struct call *call);
+} checks[] = {
+    { "/livez/serializable_read", OP_STATUS, check_loop }, /* a restart would not end a catch-up */
+    { "/readyz/serializable_read", OP_STATUS, check_local_read },
+    { "/readyz/linearizable_read", OP_BARRIER, check_read },
+    { "/readyz/data_corruption", OP_STATUS, check_data },
+    { "/readyz/non_learner", OP_STATUS, check_voter },
+};
+
+static const struct check *check_of(const struct call *call)
+{
+    for (size_t i = 0; i < sizeof checks / sizeof checks[0]; i++)
+        if (slice_equal(http_request_path(call->http), slice_text(checks[i].path)))
+            return &checks[i];
+    return NULL;
+}
+
+static void check_done(struct call *call)
+{
+    const struct check *check = check_of(call);
+    const char *name = strrchr(check->path, '/') + 1, *why = check->why_failed(call);
+    char line[256];
+    if (why == NULL)
+        snprintf(line, sizeof line, "[+]%s ok\n", name);
+    else
+        snprintf(line, sizeof line, "[-]%s failed: %s\n", name, why);
+    reply_lines(call, why == NULL, line);
+}
+
+void health_check(struct call *call)
+{
+    const struct check *check = check_of(call);
+    if (check == NULL) {
+        call_reject(call, ERR_NO_ROUTE,
+                    "/livez has serializable_read; /readyz also has linearizable_read, "
+                    "data_corruption and non_learner",
+                    "there is no check %s", problem_quote(call_path_rest(call)).text);
+        return;
+    }
+    call_limit_timeout(call);
+    call_submit(call, check->op, check_done);
 }
 
 /* ---- /leader: for load balancers, which look at the status alone */

@@ -211,14 +211,26 @@ struct h2_stream *grpc_stream_of(const struct http_request *request)
     return request->stream != NULL && request->stream->is_grpc ? request->stream : NULL;
 }
 
+const char *grpc_header(const struct h2_stream *stream, const char *name)
+{
+    return request_find_header(slice_of(stream->headers, stream->headers_size), name);
+}
+
+static bool starts_early(const struct h2_stream *stream)
+{
+    const struct http_config *config = &h2_server_of(stream)->config;
+    return !stream->ended && !stream->input_ended && config->grpc_starts_early != NULL &&
+           config->grpc_starts_early(stream);
+}
+
 static void start_call(struct h2_stream *stream)
 {
     struct http_server *server = h2_server_of(stream);
-    struct slice headers = slice_of(stream->headers, stream->headers_size), body;
-    const char *path = request_find_header(headers, ":path");
+    struct slice headers = slice_of(stream->headers, stream->headers_size), body = slice_of("", 0);
+    const char *path = grpc_header(stream, ":path");
     if (stream->header_status != 0 || path == NULL) {
         refuse_call(stream, GRPC_INVALID_ARGUMENT, "the headers are invalid or too large");
-    } else if (peek(stream, &body)) {
+    } else if (peek(stream, &body) || starts_early(stream)) {
         stream->request = request_of_stream(stream->h2->connection, stream, path, headers, body);
         server->stats.requests++;
         server->handler(server->arg, stream->request);

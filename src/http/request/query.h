@@ -5,6 +5,7 @@
 #include <holdfast/blob.h>
 
 enum { QUERY_PARAMETERS_MAX = 32 };
+#define QUERY_LIST "exclude" /* the only one that may be repeated; etcd's probes do that */
 
 struct query_parameter {
     const char *name; /* decoded, NUL-terminated; holds no NUL itself */

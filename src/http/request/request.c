@@ -180,6 +180,15 @@ bool http_request_query(const struct http_request *request, const char *name, st
     return true;
 }
 
+bool http_request_query_has(const struct http_request *request, const char *name, const char *value)
+{
+    for (unsigned i = 0; i < request->query.n; i++)
+        if (strcmp(request->query.parameters[i].name, name) == 0 &&
+            slice_equal(request->query.parameters[i].value, slice_text(value)))
+            return true;
+    return false;
+}
+
 const char *http_request_unknown_query(const struct http_request *request, const char *const *known)
 {
     for (unsigned i = 0; i < request->query.n; i++) {

@@ -196,6 +196,8 @@ enum raft_status core_step(struct node *node, struct raft_event *event, const st
         return status;
     }
     node->term = u->term;
+    if (node->leader != 0 && u->leader == 0)
+        node->leader_lost_ms = event->now;
     node->leader = u->leader;
     node->role = u->role;
     node->commit = u->commit;

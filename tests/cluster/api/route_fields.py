@@ -11,7 +11,7 @@ import os
 import re
 
 from support.cluster import TOP
-from support.grpc_client import TYPES
+from support.grpc_client import TYPES, short_name
 
 
 def source(path):
@@ -119,7 +119,7 @@ FIELDS = {
     "key": KEY, "prefix": KEY, "start": KEY, "end": KEY, "value": VALUE, "TextRelation.*": VALUE,
     "lock": text(MAX["LOCK_NAME_MAX"]),
     "name": NAME, "role": NAME, "user": NAME, "token": NAME, "roles[]": NAME,
-    "member": ANY_NAME, "to": ANY_NAME, "replace": ANY_NAME, "file": ANY_NAME, "cursor": ANY_KEY,
+    "member": ANY_NAME, "to": ANY_NAME, "replace": ANY_NAME, "file": ANY_NAME, "check": ANY_NAME, "exclude": ANY_NAME, "cursor": ANY_KEY,
     "addMember.name": ANY_NAME, "http_addr": ANY_KEY, "raft_addr": address(), "id": choice(refused=["", "0" * 16, "f" * 17], others=["f" * 16]),
     "format_version": VERSION, "cluster_version": VERSION,
     "path.lease": ID, "query.lease": ID, "Operation.lease": ID,
@@ -278,7 +278,7 @@ def etcd_operations():
     assert len(rows) == table.count(" METHOD(") - 1, "all rows of methods.c are understood"
     for prefix, rest, gateway, kind in rows:
         path, message = "/" + prefixes.get(prefix, "") + rest, kind.title().replace("_", "")
-        name = path.split("/")[-1]
+        name = short_name(path)
         parts = {"headers": METADATA if name in WITH_ALL_HEADERS else {}, "body": {"$ref": "etcd." + message}}
         yield Operation(name, "POST", path, request_schema(parts), gateway, message)
 

@@ -100,6 +100,7 @@ REST = {
     "createToken": [lambda f: repeatable(body(name=fresh(), roles=["guest"]))],
     "deleteToken": [lambda f: repeatable({"path": {"token": f.user()}})],
     "isLeader": [lambda f: {"expect": 200 if f.node is f.leader_node else 503}],
+    **dict.fromkeys(["livezCheck", "readyzCheck"], [lambda f: {"path": {"check": "serializable_read"}}]),
     "GET /ui/{file}": [lambda f: {"path": {"file": "console.js"}}],
     "GET /raft/whois": [lambda f: {"expect": 404}], # not for clients
     **dict.fromkeys(["getCluster", "listMembers", "whoami", "listRoles", "listTokens", "getStatus", "getStats",
@@ -131,6 +132,7 @@ def user(f):
 
 ETCD = {
     "Range": [lambda f: body(key=f.key()), lambda f: body(key=f.key(), range_end="z", limit=1, sort_target=4, revision=0)],
+    "RangeStream": [lambda f: body(key=f.key(), range_end="z", limit=1)],
     "Put": [lambda f: body(key=fresh(), value="v")],
     "DeleteRange": [lambda f: body(key=f.key()), lambda f: body(key=f.key(), range_end="z", prev_kv=False)],
     "Txn": [lambda f: body(
@@ -152,6 +154,7 @@ ETCD = {
     "MemberPromote": [lambda f: {**body(ID=int(f.learner(), 16), peerURLs=["http://" + LEARNER]),
                                  "expect": FAILED_PRECONDITION}], # the leader says that it is not in sync
     "MoveLeader": [lambda f: body(targetID=int(f.ask("GET", "/status")["id"], 16))],
+    "Downgrade": [lambda f: {"expect": FAILED_PRECONDITION}],
     "Authenticate": [login],
     "UserAdd": [lambda f: body(name=fresh(), options={"no_password": True}), lambda f: body(name=fresh(), password="p")],
     "UserDelete": [user], "UserChangePassword": [user], "UserGet": [user],
@@ -167,11 +170,11 @@ ETCD = {
     "Proclaim": [lambda f: body(leader=elected(f))], "Resign": [lambda f: body(leader=elected(f))],
     "Leader": [lambda f: body(name=elected(f)["name"])], "Observe": [lambda f: body(name=elected(f)["name"])],
     **dict.fromkeys(["LeaseLeases", "MemberList", "Status", "Alarm", "Defragment", "Hash", "HashKV", "Snapshot", "Check",
-                     "AuthEnable", "AuthDisable", "UserList", "RoleList"], [plain]),
+                     "HealthWatch", "AuthStatus", "AuthEnable", "AuthDisable", "UserList", "RoleList"], [plain]),
 }
 # After these, the fixture restores the members and the leader.
 CHANGE_MEMBERS = {"addMember", "removeMember", "promoteMember", "replaceMember", "transferLeadership", "MemberAdd",
                   "MemberRemove", "MemberUpdate", "MemberPromote", "MoveLeader"}
 # Nothing has to be created again after these.
-USE_NOTHING_UP = {"Range", "Watch", "Leader", "Observe", "Proclaim", "Authenticate", "AuthEnable", "UserGet",
+USE_NOTHING_UP = {"Range", "RangeStream", "Watch", "Leader", "Observe", "Proclaim", "Authenticate", "AuthEnable", "UserGet",
                   "UserChangePassword", "MemberUpdate", "RoleGrantPermission"}

@@ -152,7 +152,7 @@ class Grpc:
         awaited = stream
         if operation.name == "Observe" and not wait_for_leader: # silent without a leader: wait for a later read instead
             awaited = self.channel.open(grpc_client.RANGE, **self.credential).send(key=b"k").end()
-        while awaited.status is None and not (operation.name in ("Watch", "Observe") and awaited.input):
+        while awaited.status is None and not (operation.name in ("Watch", "HealthWatch", "Observe") and awaited.input):
             self.channel.read_frame()
         if stream.status is None:
             stream.cancel()

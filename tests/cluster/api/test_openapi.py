@@ -131,6 +131,8 @@ class OpenApi(SharedCluster):
         call("promoteMember", member="node1")
         call("replaceMember", {"to": "nobody"}, 404, member=member)
         call("removeMember", member=member)
+        for probe in "livezCheck", "readyzCheck":
+            call(probe, check="serializable_read")
         call("transferLeadership", {"to": "node1"})
         call("deleteToken", token="t")
         call("deleteRole", role="r")

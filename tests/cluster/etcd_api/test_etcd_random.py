@@ -133,6 +133,13 @@ def outcome(channel, method, request):
     return response
 
 
+def gateway_outcome(response):
+    """etcd 3.4 repeats the message as `error`, and has 412 where later releases have 400."""
+    body = without_ids(json.loads(response.body))
+    body.pop("error", None)
+    return 400 if response.status == 412 else response.status, body
+
+
 def abridged(message):
     """With hashes for long keys and values, so that a difference is readable."""
     if isinstance(message, dict):
@@ -201,7 +208,7 @@ class SameAsEtcd(unittest.TestCase):
             ("/v3/lease/grant", '{"ID":"9007199254740993","TTL":5}'),
         ]:
             responses = [connection.request("POST", path, body) for connection in connections]
-            self.assertEqual(*((each.status, without_ids(json.loads(each.body))) for each in responses), body)
+            self.assertEqual(*map(gateway_outcome, responses), body)
         for connection in connections:
             connection.close()
 

@@ -21,6 +21,7 @@ CASES = [
     ("Range", (), {**BEYOND, "count_only": True}), ("Range", (), {**BEYOND, "limit": 1}),
     ("Range", READ, {**KEY, "serializable": True}), ("Range", READ, {**KEY, "revision": 2}),
     ("Range", ANY, {**KEY, "revision": 1 << 40}),
+    ("RangeStream", READ, RANGE), ("RangeStream", (), BEYOND),
     ("Put", WRITE, KEY), ("Put", BOTH, {**KEY, "prev_kv": True}),
     ("DeleteRange", WRITE, {**KEY, "range_end": b"l"}), ("DeleteRange", (), BEYOND),
     ("DeleteRange", BOTH, {**KEY, "prev_kv": True}),
@@ -42,6 +43,7 @@ CASES = [
     ("Campaign", BOTH, {"name": b"l", "lease": 1}), ("Proclaim", BOTH, LEADER),
     ("Resign", BOTH, LEADER), ("Leader", READ, {"name": b"l"}), ("Observe", READ, {"name": b"l"}),
     ("LeaseRevoke", WRITE, {"ID": 1}),
+    ("AuthStatus", ANY, {}), ("Downgrade", ANY, {}),
     ("MemberList", ANY, {}), ("Status", ANY, {}), ("Alarm", ANY, {}), ("Snapshot", {"backup"}, {}),
     *((name, {"members"}, {}) for name in
       ("MemberAdd", "MemberRemove", "MemberUpdate", "MemberPromote", "MoveLeader")),

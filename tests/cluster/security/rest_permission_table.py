@@ -61,6 +61,8 @@ ALLOWED = {
     "GET /health": ("GET", "/health", None, VALID),
     "GET /livez": ("GET", "/livez", None, EVERYBODY),
     "GET /readyz": ("GET", "/readyz", None, EVERYBODY),
+    "GET /livez/{check}": ("GET", "/livez/serializable_read", None, EVERYBODY),
+    "GET /readyz/{check}": ("GET", "/readyz/data_corruption", None, EVERYBODY),
     "GET /leader": ("GET", "/leader", None, EVERYBODY),
     "GET /version": ("GET", "/version", None, VALID),
     "GET /openapi.json": ("GET", "/openapi.json", None, VALID),

@@ -59,6 +59,7 @@ ROUTES = {
         (ANY_READ, ["GET /cluster/info", "GET /cluster/members", "GET /auth/whoami", "GET /status", "GET /stats",
                     "GET /metrics", "GET /health", "GET /version", "GET /openapi.json", "GET /"]),
         (OPEN, ["GET /livez", "GET /readyz", "GET /leader", "GET /ui"])] for route in routes},
+    **{f"GET /{probe}/{{check}}": (OPEN, f"/{probe}/serializable_read", None, {}) for probe in ("livez", "readyz")},
     "GET /ui/{file}": (OPEN, "/ui/console.js", None, {}),
 }
 
@@ -71,6 +72,7 @@ ONE_MEMBER = {"ID": int(ABSENT, 16)}, {"member": ABSENT}
 USER = {"name": b"u", "password": SECRET.encode()}, {"name": "u"}
 ROLE = {"role": b"r"}, {"role": "r"}
 METHODS = {
+    "RangeStream": (READ, RANGE, SHOWN_RANGE),
     "Range": (READ, RANGE, SHOWN_RANGE),
     "Put": (WRITE, {**PUT, "lease": int(LEASE, 16)}, {"key": "k", "lease": LEASE}),
     "Txn": (WRITE, {"success": [{"request_put": PUT}]}, {}, {"operations": ...}),
@@ -100,8 +102,8 @@ METHODS = {
     "Unlock": (WRITE, {"key": b"e/1"}, {"key": "e/1"}),
     **{name: (ADMIN, {}, {}) for name in
        ("Defragment", "Hash", "HashKV", "Snapshot", "AuthEnable", "AuthDisable", "UserList", "RoleList")},
-    **{name: (ANY_READ, {}, {}) for name in ("LeaseLeases", "MemberList", "Status", "Alarm")},
-    "Check": (OPEN, {}, {}),
+    **{name: (ANY_READ, {}, {}) for name in ("LeaseLeases", "MemberList", "Status", "Alarm", "AuthStatus", "Downgrade")},
+    "Check": (OPEN, {}, {}), "HealthWatch": (OPEN, {}, {}),
 }
 
 

@@ -11,7 +11,8 @@ from support.etcd_auth import (BAD_TOKEN, DENIED, FAILED, NO_USER, OK, TABLE, ad
                                by_grpc, call, login, start)
 from support.grpc_client import WATCH, Channel
 
-OPEN = {"Authenticate", "Check"}
+OPEN = {"Authenticate", "Check", "HealthWatch"}
+GATEWAY_CASES = [case for case in CASES if TABLE[case[0]][1]]
 
 
 class Permissions(unittest.TestCase):
@@ -33,7 +34,7 @@ class Permissions(unittest.TestCase):
     def walk(self, ask, *flags):
         node, tokens = self.prepare(*flags)
         forged = tokens["root"][:20] + "A" * 43
-        for name, allowed, message in CASES:
+        for name, allowed, message in CASES if ask is by_grpc else GATEWAY_CASES:
             with self.subTest(method=name, message=message):
                 self.assertEqual(ask(node, name, None, message), (NO_USER, ""))
                 for token in forged, "nonsense":
@@ -63,7 +64,7 @@ class Permissions(unittest.TestCase):
     def test_a_forged_token_is_refused_from_a_fresh_address(self):
         """After many wrong tokens the node verifies each one first, which would hide a leak."""
         node, tokens = self.prepare()
-        for i, (name, _, message) in enumerate(CASES):
+        for i, (name, _, message) in enumerate(GATEWAY_CASES):
             with self.subTest(method=name), contextlib.closing(node.connect()) as connection:
                 connection.http.source_address = (f"127.0.1.{i + 1}", 0)
                 method, path = TABLE[name]

@@ -7,7 +7,7 @@ import re
 
 from support.auth import ROOT, root_file
 from support.cluster import STABLE_LEADER, TOP, Cluster, wait_for
-from support.grpc_client import TYPES, Channel, Method, Status, encode, prefixed
+from support.grpc_client import TYPES, Channel, Method, Status, encode, prefixed, short_name
 
 OK = (0, "")
 DENIED = (7, "etcdserver: permission denied")
@@ -17,14 +17,14 @@ FAILED = (3, "etcdserver: authentication failed, invalid user ID or password")
 
 
 def read_table():
-    """By the last part of each method's name: the method, and its path in the gateway."""
+    """By the short name of each method: the method, and its path in the gateway."""
     text = pathlib.Path(TOP, "src/api/etcd/methods.c").read_text("ascii")
     prefixes = dict(re.findall(r'#define (\w+) "(.*)"', text))
     table = {}
     rows = re.findall(r'METHOD\((\w*) ?"(.*?)",\s+"(.*?)",\s+(\w+)', text)
     for prefix, name, path, request in rows:
         name = "/" + prefixes.get(prefix, "") + name
-        table[name.split("/")[-1]] = Method(name, request.title().replace("_", ""), None), path
+        table[short_name(name)] = Method(name, request.title().replace("_", ""), None), path
     assert len(table) == text.count("METHOD(") - 1, "every row was read"
     return table
 

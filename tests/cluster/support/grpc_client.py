@@ -17,6 +17,7 @@ from support.cluster import PATIENCE
 
 Method = collections.namedtuple("Method", "path request response")
 RANGE = Method("/etcdserverpb.KV/Range", "RangeRequest", "RangeResponse")
+RANGE_STREAM = Method("/etcdserverpb.KV/RangeStream", "RangeRequest", "RangeStreamResponse")
 PUT = Method("/etcdserverpb.KV/Put", "PutRequest", "PutResponse")
 DELETE = Method("/etcdserverpb.KV/DeleteRange", "DeleteRequest", "DeleteResponse")
 TXN = Method("/etcdserverpb.KV/Txn", "TxnRequest", "TxnResponse")
@@ -31,6 +32,12 @@ UNLOCK = Method("/v3lockpb.Lock/Unlock", "UnlockRequest", "Done")
 CAMPAIGN = Method("/v3electionpb.Election/Campaign", "LockRequest", "CampaignResponse")
 PROCLAIM = Method("/v3electionpb.Election/Proclaim", "ProclaimRequest", "Done")
 OBSERVE = Method("/v3electionpb.Election/Observe", "LockRequest", "LeaderResponse")
+
+
+def short_name(path):
+    """Unique among etcd's methods."""
+    return path.replace("Health/Watch", "/HealthWatch").split("/")[-1]
+
 
 # ---- protobuf
 

@@ -25,6 +25,19 @@ static void not_found(struct call *call, enum err err)
     call_read_auth(call, false, call->finish);
 }
 
+static void reply_auth_status(struct call *call)
+{
+    Etcd__AuthStatusResponse response = ETCD__AUTH_STATUS_RESPONSE__INIT;
+    response.enabled = call_needs_identity(call);
+    if (!rpc_failed(call, 0))
+        rpc_reply(call, &response);
+}
+
+void etcd_auth_status(struct call *call)
+{
+    call_submit(call, OP_BARRIER, reply_auth_status);
+}
+
 /* ---- users */
 
 static void reply_users(struct call *call)
@@ -132,6 +145,11 @@ static void reply_role(struct call *call)
     for (uint32_t i = 0; i < list->n_roles; i++) {
         if (!role_decode(blob_slice(list->roles[i]), &role) || !slice_equal(role.name, name))
             continue;
+        if (auth_name_is_root(name)) { /* it allows all, whatever it was granted */
+            role.permissions[0] =
+                (struct auth_permission){ .scope = GRANT_PREFIX, .access = ACCESS_WRITE };
+            role.n = 1;
+        }
         qsort(role.permissions, role.n, sizeof role.permissions[0], compare_permissions);
         for (uint32_t j = 0; j < role.n; j++)
             if (role.permissions[j].scope != GRANT_ADMIN) /* etcd has no such thing */

@@ -210,11 +210,20 @@ static void edit_permissions(struct call *call, enum auth_edit_kind kind, const 
         submit(call, edit);
 }
 
+static bool is_empty_range(const Etcd__Permission *permission)
+{
+    struct slice end = slice_of_field(permission->range_end);
+    return slice_compare(end, slice_of("", 1)) > 0 &&
+           slice_compare(slice_of_field(permission->key), end) >= 0;
+}
+
 void etcd_role_grant(struct call *call)
 {
     const Etcd__PermitRequest *request = call->rpc->request;
     if (request->perm == NULL)
         rpc_fail(call, ETCD_ERROR(INVALID_ARGUMENT, "permission not given"));
+    else if (is_empty_range(request->perm))
+        rpc_fail(call, INVALID);
     else
         edit_permissions(call, EDIT_GRANT_PERMISSION, request->name, request->perm);
 }

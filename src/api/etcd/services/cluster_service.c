@@ -97,11 +97,22 @@ static void reply_local_members(struct call *call)
     reply_members(call, members, n);
 }
 
-/* The latest list if there is a quorum; otherwise, and for unauthenticated clients, what this node
- * knows. */
+static void reply_latest_members(struct call *call)
+{
+    if (!rpc_failed(call, 0))
+        reply_local_members(call);
+}
+
+/* Without `linearizable`: the latest list if there is a quorum; otherwise, and for unauthenticated
+ * clients, what this node knows. */
 void etcd_member_list(struct call *call)
 {
+    const Etcd__MemberListRequest *request = call->rpc->request;
     bool latest = call_node(call)->leader != 0 && call->op.credential.kind != CREDENTIAL_NONE;
+    if (request->linearizable) {
+        read_members(call, OP_BARRIER, reply_latest_members);
+        return;
+    }
     call_limit_timeout(call);
     read_members(call, latest ? OP_BARRIER : OP_STATUS, reply_local_members);
 }

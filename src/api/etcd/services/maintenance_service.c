@@ -24,6 +24,9 @@ static void reply_status(struct call *call)
     if (rpc_failed(call, 0))
         return;
     response->version = field_of_text(ETCD_VERSION);
+    response->storageversion = field_of_text(ETCD_CLUSTER_VERSION);
+    response->downgradeinfo = MESSAGE_NEW(arena, downgrade_info);
+    response->dbsizequota = (int64_t)node->quota;
     const struct state_stats *state = &call->op.stats->state;
     response->dbsize = (int64_t)MAX(state->space.file_bytes, state->used_bytes);
     response->dbsizeinuse = (int64_t)state->used_bytes;
@@ -78,6 +81,13 @@ void etcd_alarm(struct call *call)
         call_submit(call, OP_STATUS, reply_alarms);
 }
 
+void etcd_downgrade(struct call *call)
+{
+    rpc_fail(call, (struct rpc_error){ GRPC_FAILED_PRECONDITION,
+                                       "this is Holdfast, which cannot be downgraded to a release "
+                                       "of etcd: docs/ETCD.md says how to move the data back" });
+}
+
 /* ---- defragmentation */
 
 static void reply_defragmented(struct call *call)
@@ -117,7 +127,8 @@ void etcd_hash(struct call *call)
 
 struct hashing {
     uint64_t hash;
-    uint64_t latest; /* the store's revision at the start */
+    uint64_t latest;   /* the store's revision at the start */
+    uint64_t revision; /* the one that is hashed */
 };
 
 static void hash_page(struct call *call);
@@ -144,6 +155,7 @@ static void hash_page(struct call *call)
     Etcd__HashResponse response = ETCD__HASH_RESPONSE__INIT;
     response.header = &header;
     response.hash = (uint32_t)hashing->hash;
+    response.hash_revision = (int64_t)hashing->revision;
     response.compact_revision = call->node.compacted > 0 ? (int64_t)call->node.compacted : -1;
     rpc_reply(call, &response);
 }
@@ -156,12 +168,13 @@ static void begin_hashing(struct call *call)
         return;
     hashing->hash = 1;
     hashing->latest = call->node.revision;
-    uint64_t revision = request->revision > 0 ? (uint64_t)request->revision : hashing->latest;
+    hashing->revision = request->revision > 0 ? (uint64_t)request->revision : hashing->latest;
     call->parameters.consistency = CONSISTENCY_STALE; /* that revision does not change */
-    if (revision > hashing->latest)
+    if (hashing->revision > hashing->latest)
         rpc_fail(call, error_of(ERR_OUT_OF_RANGE, NULL));
     else
-        call_list(call, &(struct list_query) { .limit = PAGE_KEYS_MAX }, revision, hash_page);
+        call_list(call, &(struct list_query) { .limit = PAGE_KEYS_MAX }, hashing->revision,
+                  hash_page);
 }
 
 void etcd_hash_keys(struct call *call)
@@ -193,4 +206,29 @@ void etcd_health(struct call *call)
         rpc_fail(call, (struct rpc_error){ GRPC_NOT_FOUND, "unknown service" });
     else
         call_submit(call, OP_STATUS, reply_health);
+}
+
+/* The status never changes, so there is one message.  The stream ends when the node stops. */
+static void send_health_once(struct call *call)
+{
+    const Etcd__HealthRequest *request = call->rpc->request;
+    Etcd__HealthResponse response = ETCD__HEALTH_RESPONSE__INIT;
+    bool *is_sent = call->rpc->state;
+    response.status = request->service[0] == '\0' ? ETCD__HEALTH_RESPONSE__STATUS__SERVING
+                                                  : ETCD__HEALTH_RESPONSE__STATUS__SERVICE_UNKNOWN;
+    if (!*is_sent)
+        stream_send(call, &response);
+    *is_sent = true;
+}
+
+static void open_health_stream(struct call *call)
+{
+    static const struct stream_events events = { .ready = send_health_once };
+    rpc_state(call, sizeof(bool));
+    stream_open(call, &events);
+}
+
+void etcd_health_watch(struct call *call)
+{
+    call_submit(call, OP_STATUS, open_health_stream);
 }

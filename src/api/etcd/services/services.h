@@ -11,6 +11,9 @@ void etcd_delete(struct call *call);
 void etcd_txn(struct call *call);
 void etcd_compact(struct call *call);
 
+/* range_stream.c */
+void etcd_range_stream(struct call *call);
+
 /* auth_login.c */
 void etcd_login(struct call *call);
 
@@ -28,6 +31,7 @@ void etcd_role_grant(struct call *call);
 void etcd_role_revoke(struct call *call);
 
 /* auth_queries.c */
+void etcd_auth_status(struct call *call);
 void etcd_user_get(struct call *call);
 void etcd_user_list(struct call *call);
 void etcd_role_get(struct call *call);
@@ -57,7 +61,9 @@ void etcd_alarm(struct call *call);
 void etcd_defragment(struct call *call);
 void etcd_hash(struct call *call);
 void etcd_hash_keys(struct call *call);
+void etcd_downgrade(struct call *call);
 void etcd_health(struct call *call);
+void etcd_health_watch(struct call *call);
 
 /* snapshot_service.c */
 void etcd_snapshot(struct call *call);

@@ -21,6 +21,7 @@ static void send_bytes(struct call *call, struct slice bytes)
     const struct transfer *transfer = call->rpc->state;
     Etcd__SnapshotResponse response = ETCD__SNAPSHOT_RESPONSE__INIT;
     response.remaining_bytes = transfer->left;
+    response.version = field_of_text(ETCD_CLUSTER_VERSION);
     response.blob = field_of(bytes);
     stream_send(call, &response);
 }

@@ -17,7 +17,6 @@
 
 enum {
     NO_WATCHER = -1,
-    NOTIFY_MS = 5000,             /* between notifications of an idle watcher that wants them */
     RESUMED_MAX = 16,             /* stalled watchers that resume at a time */
     HEAD_SIZE_MAX = 128,          /* of a response without its events */
 };
@@ -160,7 +159,8 @@ static void read_changes(struct watcher *watcher)
         watcher->resumed || watching->sender == watcher || watcher->next <= watching->progress;
     watcher->read_from = watcher->watch.next;
     atomic_store_explicit(&call->op.cancelled, false, memory_order_relaxed);
-    call->parameters.timeout_ms = watcher->notifies ? NOTIFY_MS : WATCH_WAIT_MAX_MS;
+    call->parameters.timeout_ms =
+        watcher->notifies ? call->worker->api->watch_progress_ms : WATCH_WAIT_MAX_MS;
     call_watch(call, &watcher->watch, on_changes);
 }
 
@@ -369,7 +369,7 @@ static struct watcher *new_watcher(struct call *call, const Etcd__WatchCreate *r
     /* The range of a single key is [key, key + NUL). */
     watcher->watch.upper = slice_of(watcher->bounds + lower.size, upper.size + !range.ranged);
     arena_clear(&arena);
-    watcher->next = request->start_revision > 0 ? (uint64_t)request->start_revision : 0;
+    watcher->next = (uint64_t)request->start_revision;
     watcher->watch.previous = request->prev_kv;
     watcher->notifies = request->progress_notify;
     watcher->format.fragments = request->fragment;
@@ -383,6 +383,8 @@ static struct watcher *new_watcher(struct call *call, const Etcd__WatchCreate *r
 static const char *why_refused(struct watching *watching, const Etcd__WatchCreate *request)
 {
     struct slice end = slice_of_field(request->range_end);
+    if (request->start_revision < 0)
+        return error_of(ERR_COMPACTED, NULL).text;
     if (slice_compare(end, slice_of("", 1)) > 0 &&
         slice_compare(slice_of_field(request->key), end) >= 0)
         return "mvcc: watcher range is empty";
