@@ -3,7 +3,8 @@
  *
  * Independent of HTTP and of the node: src/api calls it, and the node verifies the credentials
  * against the replicated roles and tokens (auth.h).  Thread-safe, except admission_open and
- * admission_close. The caller supplies the time, in milliseconds of a monotonic clock. */
+ * admission_close. The caller supplies the time, in milliseconds of a monotonic clock unless it is
+ * named `wall_ms`. */
 #ifndef HOLDFAST_ADMISSION_H
 #define HOLDFAST_ADMISSION_H
 
@@ -13,6 +14,7 @@
 struct admission_config {
     bool auth;                              /* requests need an identity */
     const char *root_token_file;            /* NULL or "": there is no root token */
+    uint64_t login_ttl_ms;                  /* see admission_login_expired */
     const char *audit_log;                  /* NULL or "": none is written */
     uint64_t request_rate, request_bytes;   /* per second, for all clients; 0: unlimited */
     uint64_t identity_rate, identity_bytes; /* per identity, or per anonymous address */
@@ -45,6 +47,13 @@ bool admission_identify(struct admission *admission, const char *authorization,
 bool admission_is_root(struct admission *admission, const struct credential *credential,
                        uint64_t now_ms);
 
+/* A login token expires on this node `login_ttl_ms` after it was issued or last used here.  Other
+ * credentials are not affected by these two.  Only renew a token that the cluster knows. */
+bool admission_login_expired(const struct admission *admission, const struct credential *credential,
+                             uint64_t wall_ms);
+void admission_renew_login(struct admission *admission, const struct credential *credential,
+                           uint64_t wall_ms);
+
 /* A random, nonzero id for a token or a lease. */
 uint64_t random_id(void);
 /* A new secret: fills in `id` and `digest`; the text is shown once and stored nowhere. */
@@ -56,9 +65,10 @@ void token_make(struct auth_token *token, char text[TOKEN_TEXT_SIZE + 1]);
 
 /* Fills in a new `salt`, and `digest`.  An empty password allows no login. */
 enum err password_set(struct auth_token *user, struct slice password);
-/* The user's token.  ERR_UNAUTHENTICATED: the password is wrong, or the user has none. */
-enum err password_check(const struct auth_token *user, struct slice password,
-                        char text[TOKEN_TEXT_SIZE + 1]);
+/* A new login token.  ERR_UNAUTHENTICATED: the password is wrong, or the user has none. */
+enum { LOGIN_TOKEN_SIZE = 159 };
+enum err password_check(const struct auth_token *user, struct slice password, uint64_t wall_ms,
+                        char text[LOGIN_TOKEN_SIZE + 1]);
 
 /* ---- rate limits */
 
@@ -89,7 +99,14 @@ uint64_t admission_lockout_ms(struct admission *admission, const char *address, 
  * out all users on its machine. */
 uint64_t admission_login_key(const struct admission *admission, const char *address,
                              struct slice name);
-void admission_count_bad_login(struct admission *admission, uint64_t login_key, uint64_t now_ms);
+/* Names one attempt to log in, for as long as the user keeps its password.  One that has failed
+ * before needs no hashing and is not counted again: repeating it is not a guess. */
+uint64_t admission_guess_key(const struct admission *admission, uint64_t login_key,
+                             struct slice name, const struct auth_token *user,
+                             struct slice password);
+bool admission_guess_has_failed(const struct admission *admission, uint64_t guess_key);
+void admission_count_bad_login(struct admission *admission, uint64_t login_key, uint64_t guess_key,
+                               uint64_t now_ms);
 bool admission_may_log_in(struct admission *admission, uint64_t login_key, uint64_t now_ms);
 
 /* ---- the audit log */

@@ -34,9 +34,10 @@ struct api_config {
     uint32_t connections_max;
     uint32_t request_size_max;       /* up to REQUEST_SIZE_MAX; 0: REQUEST_SIZE_DEFAULT */
     uint32_t http_threads;           /* up to HTTP_THREADS_MAX; 0: the main loop serves HTTP */
-    /* The next three are called on any of the server's threads. */
+    /* The next four are called on any of the server's threads. */
     uint64_t (*now_ms)(void *arg);   /* the node's clock */
     uint64_t (*now_us)(void *arg);   /* monotonic, for latencies only */
+    uint64_t (*wall_ms)(void *arg);  /* only for login tokens */
     uint64_t (*cpu_us)(void *arg);   /* processor time of the calling thread, for statistics only */
     /* Statistics of the peer network for /stats; or NULL. */
     void (*network_stats)(void *arg, struct network_stats *out);

@@ -24,10 +24,17 @@ enum credential_kind {
 };
 
 enum { AUTH_DIGEST_SIZE = 32, AUTH_SALT_SIZE = 16 };
+#define GENERATION_ANY UINT32_MAX /* of a credential that does not depend on the password */
 
 struct credential {
     enum credential_kind kind;
     uint32_t generation; /* of the token's password; set by the node */
+    /* The secret was valid earlier in this call.  From then on `id` is enough,
+     * so a watch or a stream of keepalives outlasts a change of the password. */
+    bool is_confirmed;
+    struct {
+        uint64_t key, issued_ms; /* key 0: it is not a login token */
+    } login;
     uint64_t id;
     unsigned char digest[AUTH_DIGEST_SIZE];
     char name[IDENTITY_NAME_MAX + 1];
@@ -68,6 +75,8 @@ struct auth_permission {
 
 /* Converts a range to the equivalent prefix, if any, so that edits recognise it. */
 void auth_simplify(struct auth_permission *permission);
+/* Its range ends where it begins, or earlier: granting it would have no effect. */
+bool auth_covers_no_key(const struct auth_permission *permission);
 
 struct auth_role {
     struct slice name;
@@ -95,8 +104,8 @@ struct auth_token {
 #define AUTH_ROOT "root"
 const struct auth_role *auth_root_role(void);
 
-/* A role or token name is 1..IDENTITY_NAME_MAX letters, digits and "-_.@+:/ ", with no leading or
- * trailing space.  It may not be "root", or 16 hexadecimal digits like a token id. */
+/* A role or token name is 1..IDENTITY_NAME_MAX bytes of UTF-8 without control characters.  It may
+ * not be "root". */
 bool auth_name_valid(struct slice name);
 bool auth_name_is_root(struct slice name);
 bool auth_name_storable(struct slice name); /* either of the two */
@@ -155,6 +164,10 @@ bool auth_allows_prefix(const struct auth_rights *rights, enum auth_access acces
  * cover it together. */
 bool auth_allows_range(const struct auth_rights *rights, enum auth_access access,
                        struct slice lower, struct slice upper);
+/* The access extends from `key` up to *end, excluded (size 0: no bound), and perhaps further.  *end
+ * is written to `buf`, which `key` may point into.  False: `key` itself is not allowed. */
+bool auth_allows_from(const struct auth_rights *rights, enum auth_access access, struct slice key,
+                      unsigned char buf[KEY_SIZE_MAX + 1], struct slice *end);
 /* All of these areas. */
 bool auth_allows_areas(const struct auth_rights *rights, uint32_t areas);
 

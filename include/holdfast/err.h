@@ -32,7 +32,7 @@ enum err {
     ERR_NO_ROLE,
     ERR_NO_TOKEN,
     ERR_TOKEN_EXISTS,
-    /* a lease does not exist, has expired, or belongs to another identity */
+    /* a lease does not exist, or has expired */
     ERR_NO_LEASE,
     ERR_LOCK_HELD,        /* another client has the lock */
     ERR_KEY_REUSED,  /* the idempotency key belongs to another request */

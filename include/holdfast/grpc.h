@@ -36,6 +36,7 @@ const char *grpc_header(const struct h2_stream *stream, const char *name); /* or
  * grpc_finish must still be called.  Without events, the server's cancel callback reports that.
  * False: it is gone already. */
 bool grpc_listen(struct h2_stream *stream, const struct http_stream_events *events);
+void h2_stream_allow_pause(struct h2_stream *stream); /* see http_stream_allow_pause */
 
 /* The next message, the first included; valid until the caller returns to the event loop or calls
  * this again.  False: none is complete. */

@@ -162,6 +162,8 @@ bool http_stream_send(struct http_stream *stream, struct blob *bytes);
 /* Ends the response and frees the stream.  If less than the announced size was sent, closes the
  * connection, so that the client notices. */
 void http_stream_end(struct http_stream *stream);
+/* The client may stop reading for any time, until its connection or its memory is needed. */
+void http_stream_allow_pause(struct http_stream *stream);
 void http_stream_abort(struct http_stream *stream); /* the same, but it always closes */
 
 /* Takes a connection over from HTTP: answers 101, followed by `first`.  From then on the handler

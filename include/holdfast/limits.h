@@ -30,8 +30,8 @@ enum {
     MEMBERS_MAX = 16,                   /* voters and learners */
     VOTERS_MAX = 7,
     NODE_NAME_MAX = 64,     /* the human name of a node */
-    IDENTITY_NAME_MAX = 64, /* of a token, a role, or a client certificate */
-    ROLES_MAX = 256,
+    IDENTITY_NAME_MAX = 128, /* of a token, a role, or a client certificate */
+    ROLES_MAX = 4096,
     ROLE_PERMISSIONS_MAX = 64, /* in one role */
     TOKENS_MAX = 4096,         /* new ones replace expired ones */
     PASSWORD_SIZE_MAX = 1024,

@@ -175,7 +175,6 @@ struct auth_list_op {
     struct auth_list *list; /* result */
 };
 
-/* An identity sees its own leases; administrators, and all clients if auth is off, see all. */
 struct lease_entry {
     struct lease_info info;
     uint64_t n_keys;
@@ -193,7 +192,8 @@ struct lease_get_op {
     struct list_result keys; /* only keys.  If it has `more`, see op_next_page */
 };
 
-/* Omits single-key leases.  Submitted again, it returns the next page. */
+/* Omits single-key leases.  An identity that cannot read all keys sees the leases that it granted,
+ * and those with keys that it may all read.  Submitted again, it returns the next page. */
 struct lease_list_op {
     /* request */
     uint64_t after; /* the leases with higher ids; the node advances it */
@@ -356,12 +356,14 @@ struct op {
  *   LIST                    read on the query's whole range
  *   HISTORY                 read on the key or the prefix
  *   LEASE_GET               read on each key of the page
- *   WATCH                   the same; checked on completion and whenever roles or tokens change
+ *   KEEPALIVE               write on all keys of the lease, unless `query_only`
+ *   WATCH                   read on its range; checked on completion and when roles change
  *   AUTH_LIST               AREA_AUTH; with `own`, any valid identity
  *   WRITE                   those of each operation, checked at apply time: a get needs read, a
  *                           prefix delete needs write on the prefix.  A transaction also needs
  *                           those of its comparisons and of the branch not taken.  AREA_AUTH if it
- *                           changes roles or tokens
+ *                           changes roles or tokens.  To end a lease or to bind a key to it, write
+ *                           on all its keys
  *   CHANGE                  AREA_MEMBERS
  *   BACKUP_OPEN and _READ   AREA_BACKUP
  *   DEFRAG                  AREA_OPERATE

@@ -33,6 +33,7 @@ struct options {
     char replace[ADDRESS_MAX + 1];    /* the member that this node replaces, or "" */
     char data_dir[OPTION_PATH_MAX];   /* the node's own directory is data_dir/id */
     size_t storage;                   /* enum storage_kind */
+    uint64_t auth_token_ttl_ms;
     bool open_discovery;
     bool redirect;
     char allow_hosts[OPTION_LIST_MAX];   /* names in Host that lead to this node, besides its own */

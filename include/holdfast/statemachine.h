@@ -371,8 +371,11 @@ void statemachine_lease_due(struct statemachine *sm, struct lease *lease, uint64
 MUST_CHECK enum err statemachine_lease_keys(struct statemachine *sm, uint64_t id,
                                             struct slice after, struct list_result *result,
                                             uint64_t *work);
-/* Whether this token may use the lease.  Token 0 is not checked. */
-bool statemachine_owns_lease(const struct lease *lease, uint64_t token);
+/* OK if the token has this access to every key of the lease, else ERR_FORBIDDEN or the store's
+ * error.  Token 0 is not checked.  Spends from *work, but always completes. */
+MUST_CHECK enum err statemachine_authorize_lease(struct statemachine *sm, uint64_t id,
+                                                 uint64_t token, enum auth_access access,
+                                                 uint64_t *work);
 
 /* ---- the configuration as of the applied index (meta row `configuration`, readable text)
  *

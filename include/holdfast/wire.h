@@ -248,7 +248,7 @@ bool command_has_type(struct slice command, enum command_type type); /* without 
 struct lease_info {
     uint64_t id;     /* random, not 0 */
     uint64_t ttl_ms; /* LEASE_TTL_MIN_MS..LEASE_TTL_MAX_MS */
-    uint64_t owner;  /* the only token that may use it; 0: none.  Set at apply time */
+    uint64_t owner;  /* the token whose share it counts for; 0: none.  Set at apply time */
     bool single;     /* created for one key with a time to live; deleted with that key */
     raft_index granted; /* the entry that granted it, since an id may be used again; or 0 */
 };

@@ -4,16 +4,18 @@
 
 #include "audit_writer.h"
 #include "credential.h"
+#include "login_token.h"
 #include "rate_limiter.h"
+#include "recent_keys.h"
 #include "root_tokens.h"
 #include "token_cache.h"
-#include "verified_tokens.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/limits.h>
 #include <holdfast/values.h>
 
 #include <arpa/inet.h>
+#include <sha256.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <xxhash.h>
@@ -29,11 +31,15 @@ enum {
 struct admission {
     bool auth;
     uint64_t seed;                   /* random, so that clients cannot construct hash collisions */
+    unsigned char secret[16];        /* the same, for secret_key_of */
+    uint64_t login_ttl_ms;
     struct root_tokens *root_tokens; /* these may be NULL */
     struct audit *audit;
     struct rate_limiter *requests, *bytes, *identity_requests, *identity_bytes;
     struct rate_limiter *failures, *refusals; /* refusals: lines about them in the audit log */
-    struct verified_tokens *verified;
+    struct recent_keys *verified;             /* tokens that the cluster has recognised */
+    struct recent_keys *logins;               /* login tokens, with the time of their last use */
+    struct recent_keys *bad_guesses;
     atomic_uint_fast64_t failures_until_ms;   /* all failures have expired by then */
     atomic_uint_fast64_t omitted, omitted_ms; /* count since the last report; its time */
 };
@@ -43,18 +49,27 @@ static bool given(const char *path)
     return path != NULL && path[0] != '\0';
 }
 
+static uint64_t max_u64(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
 bool admission_open(const struct admission_config *config, struct admission **out, char *why)
 {
     struct admission *admission = memory_new(sizeof *admission);
     admission->auth = config->auth;
     random_bytes(&admission->seed, sizeof admission->seed);
+    random_bytes(admission->secret, sizeof admission->secret);
+    admission->login_ttl_ms = config->login_ttl_ms;
     admission->requests = rate_limiter_new(config->request_rate, SECOND_MS, 1);
     admission->bytes = rate_limiter_new(config->request_bytes, SECOND_MS, 1);
     admission->identity_requests = rate_limiter_new(config->identity_rate, SECOND_MS, SENDERS_MAX);
     admission->identity_bytes = rate_limiter_new(config->identity_bytes, SECOND_MS, SENDERS_MAX);
     admission->failures = rate_limiter_new(FAILURES, FAILURES_MS, SENDERS_MAX);
     admission->refusals = rate_limiter_new(REFUSALS, REFUSALS_MS, SENDERS_MAX);
-    admission->verified = verified_tokens_new();
+    admission->verified = recent_keys_new();
+    admission->logins = recent_keys_new();
+    admission->bad_guesses = recent_keys_new();
     if ((!given(config->root_token_file) ||
          root_tokens_open(config->root_token_file, &admission->root_tokens, why)) &&
         (!given(config->audit_log) || audit_open(config->audit_log, &admission->audit, why))) {
@@ -77,7 +92,9 @@ void admission_close(struct admission *admission)
     rate_limiter_free(admission->identity_bytes);
     rate_limiter_free(admission->failures);
     rate_limiter_free(admission->refusals);
-    verified_tokens_free(admission->verified);
+    recent_keys_free(admission->verified);
+    recent_keys_free(admission->logins);
+    recent_keys_free(admission->bad_guesses);
     free(admission);
 }
 
@@ -115,6 +132,52 @@ bool admission_is_root(struct admission *admission, const struct credential *cre
            root_tokens_have(admission->root_tokens, credential->digest, now_ms);
 }
 
+/* A cryptographic hash, never 0, for keys whose collision would grant or deny access. */
+static uint64_t secret_key_of(const struct admission *admission, const struct slice *parts,
+                              size_t n)
+{
+    unsigned char digest[AUTH_DIGEST_SIZE];
+    SHA256_CTX sha256;
+    SHA256_Init(&sha256);
+    SHA256_Update(&sha256, admission->secret, sizeof admission->secret);
+    for (size_t i = 0; i < n; i++) {
+        SHA256_Update(&sha256, (const unsigned char *)&parts[i].size, sizeof parts[i].size);
+        SHA256_Update(&sha256, parts[i].data, parts[i].size);
+    }
+    SHA256_Final(digest, &sha256);
+    return max_u64(big_endian_get(digest, 8), 1);
+}
+
+/* The signature of a token that is in use has been checked before. */
+static bool is_login_token(const struct admission *admission, struct slice text,
+                           struct credential *out)
+{
+    if (!login_token_read(text, out))
+        return false;
+    uint64_t key = secret_key_of(admission, &text, 1);
+    if (recent_keys_get(admission->logins, key) != 0 || login_token_is_signed(text))
+        out->login.key = key;
+    return out->login.key != 0;
+}
+
+bool admission_login_expired(const struct admission *admission, const struct credential *credential,
+                             uint64_t wall_ms)
+{
+    if (credential->login.key == 0)
+        return false;
+    uint64_t used_ms = max_u64(credential->login.issued_ms,
+                               recent_keys_get(admission->logins, credential->login.key));
+    return wall_ms > used_ms && wall_ms - used_ms >= admission->login_ttl_ms;
+}
+
+/* A stream outlasts its token, and must not revive it. */
+void admission_renew_login(struct admission *admission, const struct credential *credential,
+                           uint64_t wall_ms)
+{
+    if (credential->login.key != 0 && !admission_login_expired(admission, credential, wall_ms))
+        recent_keys_set(admission->logins, credential->login.key, wall_ms);
+}
+
 bool admission_identify(struct admission *admission, const char *authorization,
                         const char *certificate, uint64_t now_ms, struct credential *out, char *why)
 {
@@ -133,7 +196,7 @@ bool admission_identify(struct admission *admission, const char *authorization,
     if (!credential_read(authorization, &parsed, why))
         return false;
     struct slice secret = slice_of(parsed.secret, parsed.size);
-    bool token = credential_is_token(secret, out);
+    bool token = credential_is_token(secret, out) || is_login_token(admission, secret, out);
     if (!token)
         credential_digest(secret, out->digest);
     bool root = !token && is_root_name(parsed.name) && admission_is_root(admission, out, now_ms);
@@ -187,7 +250,7 @@ void admission_set_verified(struct admission *admission, const struct credential
                             bool is_verified)
 {
     if (credential->kind == CREDENTIAL_TOKEN)
-        verified_tokens_set(admission->verified, hash_of_token(admission, credential), is_verified);
+        recent_keys_set(admission->verified, hash_of_token(admission, credential), is_verified);
 }
 
 uint64_t admission_client_key(const struct admission *admission,
@@ -199,7 +262,7 @@ uint64_t admission_client_key(const struct admission *admission,
         return hash_of(admission, credential->kind, "", 0);
     case CREDENTIAL_TOKEN:
         token = hash_of_token(admission, credential);
-        if (verified_tokens_contain(admission->verified, token))
+        if (recent_keys_get(admission->verified, token) != 0)
             return token;
         break;
     case CREDENTIAL_CERTIFICATE:
@@ -210,11 +273,6 @@ uint64_t admission_client_key(const struct admission *admission,
         break;
     }
     return hash_of_address(admission, address);
-}
-
-static uint64_t max_u64(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
 }
 
 uint64_t admission_admit(struct admission *admission, uint64_t client_key, size_t bytes,
@@ -275,8 +333,24 @@ uint64_t admission_login_key(const struct admission *admission, const char *addr
     return hash_of(admission, CREDENTIAL_NONE, both, sizeof both);
 }
 
-void admission_count_bad_login(struct admission *admission, uint64_t login_key, uint64_t now_ms)
+uint64_t admission_guess_key(const struct admission *admission, uint64_t login_key,
+                             struct slice name, const struct auth_token *user,
+                             struct slice password)
 {
+    const struct slice parts[] = { slice_of(&login_key, sizeof login_key), name,
+                                   slice_of(user->digest, sizeof user->digest), password };
+    return secret_key_of(admission, parts, sizeof parts / sizeof parts[0]);
+}
+
+bool admission_guess_has_failed(const struct admission *admission, uint64_t guess_key)
+{
+    return recent_keys_get(admission->bad_guesses, guess_key) != 0;
+}
+
+void admission_count_bad_login(struct admission *admission, uint64_t login_key, uint64_t guess_key,
+                               uint64_t now_ms)
+{
+    recent_keys_set(admission->bad_guesses, guess_key, max_u64(now_ms, 1));
     rate_limiter_charge(admission->failures, login_key, 1, now_ms);
 }
 

@@ -1,9 +1,11 @@
 /* credential.c - from a header to a name and a secret, and the form of the cluster's own tokens.
  *
  * A token is hf_ID_SECRET: the id finds it in the replicated state, where only the digest of SECRET
- * is stored. 32 random bytes need no salt and no slow hash.  A user's SECRET is scrypt of the
- * password: every node derives the same token at a login, and again only its digest is stored. */
+ * is stored. 32 random bytes need no salt and no slow hash.  A user has a password instead, whose
+ * scrypt hash signs its login tokens (login_token.c). */
 #include "credential.h"
+
+#include "login_token.h"
 
 #include <holdfast/base64.h>
 #include <holdfast/clock.h>
@@ -66,55 +68,49 @@ uint64_t random_id(void)
     return id >> 2 | UINT64_C(1) << 62; /* etcd's clients take ids as signed numbers */
 }
 
-static void write_token(uint64_t id, const unsigned char secret[SECRET_BYTES],
-                        char text[TOKEN_TEXT_SIZE + 1], unsigned char digest[AUTH_DIGEST_SIZE])
-{
-    snprintf(text, TOKEN_TEXT_SIZE + 1, "hf_%016" PRIx64 "_", id);
-    size_t size = base64_encode(BASE64_URL, slice_of(secret, SECRET_BYTES), text + SECRET_AT);
-    ASSERT(size == SECRET_SIZE);
-    text[TOKEN_TEXT_SIZE] = '\0';
-    credential_digest(slice_of(text + SECRET_AT, SECRET_SIZE), digest);
-}
-
 void token_make(struct auth_token *token, char text[TOKEN_TEXT_SIZE + 1])
 {
     unsigned char secret[SECRET_BYTES];
     token->id = random_id();
     random_bytes(secret, sizeof secret);
-    write_token(token->id, secret, text, token->digest);
+    snprintf(text, TOKEN_TEXT_SIZE + 1, "hf_%016" PRIx64 "_", token->id);
+    size_t size = base64_encode(BASE64_URL, slice_of(secret, SECRET_BYTES), text + SECRET_AT);
+    ASSERT(size == SECRET_SIZE);
+    text[TOKEN_TEXT_SIZE] = '\0';
+    credential_digest(slice_of(text + SECRET_AT, SECRET_SIZE), token->digest);
 }
 
 /* ---- passwords */
 
-static enum err derive(const struct auth_token *user, struct slice password,
-                       char text[TOKEN_TEXT_SIZE + 1], unsigned char digest[AUTH_DIGEST_SIZE])
+static enum err derive(const struct auth_token *user, struct slice password, uint64_t wall_ms,
+                       char text[LOGIN_TOKEN_SIZE + 1], unsigned char digest[AUTH_DIGEST_SIZE])
 {
     enum { N = 1 << 14, R = 8, P = 1 }; /* 16 MiB; stored digests depend on them */
-    unsigned char secret[SECRET_BYTES];
+    unsigned char secret[LOGIN_KEY_SIZE];
     if (password.size == 0)
         random_bytes(secret, sizeof secret);
     else if (EVP_PBE_scrypt(password.data, password.size, user->salt, sizeof user->salt, N, R, P, 0,
                             secret, sizeof secret) != 1)
         return ERR_OVERLOADED;
-    write_token(user->id, secret, text, digest);
+    bool made = login_token_make(user->id, secret, wall_ms, text, digest);
     explicit_bzero(secret, sizeof secret);
-    return OK;
+    return made ? OK : ERR_OVERLOADED;
 }
 
 enum err password_set(struct auth_token *user, struct slice password)
 {
-    char text[TOKEN_TEXT_SIZE + 1];
+    char text[LOGIN_TOKEN_SIZE + 1];
     random_bytes(user->salt, sizeof user->salt);
-    enum err err = derive(user, password, text, user->digest);
+    enum err err = derive(user, password, 0, text, user->digest);
     explicit_bzero(text, sizeof text);
     return err;
 }
 
-enum err password_check(const struct auth_token *user, struct slice password,
-                        char text[TOKEN_TEXT_SIZE + 1])
+enum err password_check(const struct auth_token *user, struct slice password, uint64_t wall_ms,
+                        char text[LOGIN_TOKEN_SIZE + 1])
 {
     unsigned char digest[AUTH_DIGEST_SIZE];
-    enum err err = derive(user, password, text, digest);
+    enum err err = derive(user, password, wall_ms, text, digest);
     return err != OK || auth_same_digest(digest, user->digest) ? err : ERR_UNAUTHENTICATED;
 }
 

@@ -123,6 +123,20 @@ static void record_token_validity(const struct call *call)
     bool is_known = call->op.identity != NULL && call->op.identity[0] != '\0';
     if (admission != NULL && (is_known || call->op.err == ERR_UNAUTHENTICATED))
         admission_set_verified(admission, &call->op.credential, is_known);
+    if (admission != NULL && is_known && call->op.credential.login.key != 0)
+        admission_renew_login(admission, &call->op.credential, call_wall_ms(call));
+}
+
+/* A read of the local state confirms nothing: that may still have a replaced password.  Watches are
+ * the exception, since they must also begin during an election.  Changes to roles and tokens always
+ * need the current password, or the old one could undo its replacement. */
+static void confirm_token(struct op *op)
+{
+    bool saw_latest =
+        (op_is_read(op) || op_is_write(op)) && op->read.consistency == CONSISTENCY_LINEARIZABLE;
+    if (op->err == OK && (saw_latest || op->type == OP_WATCH) && op->need.identity &&
+        (op->need.areas & AREA_AUTH) == 0)
+        op->credential.is_confirmed = true;
 }
 
 static void record_overload(const struct op *op)
@@ -147,8 +161,10 @@ static void on_returned(struct call *call)
         call->replayed = call->replayed || call->op.write.result->replayed;
     if (call->worker->has_thread && call->op.status != NULL)
         call->worker->node = call->node;
-    if (call->op.credential.kind == CREDENTIAL_TOKEN)
+    if (call->op.credential.kind == CREDENTIAL_TOKEN) {
         record_token_validity(call);
+        confirm_token(&call->op);
+    }
     bool allowed = call->op.err != ERR_UNAUTHENTICATED && call->op.err != ERR_FORBIDDEN;
     if (allowed || call->refused == NULL)
         call->finish(call);
@@ -334,6 +350,12 @@ uint64_t call_now_ms(const struct call *call)
 {
     const struct api_config *config = &call->worker->api->config;
     return config->now_ms(config->arg);
+}
+
+uint64_t call_wall_ms(const struct call *call)
+{
+    const struct api_config *config = &call->worker->api->config;
+    return config->wall_ms(config->arg);
 }
 
 struct slice call_path_rest(const struct call *call)

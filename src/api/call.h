@@ -158,6 +158,7 @@ struct blob *call_command(const struct call *call);
 /* Caps the timeout at one second, for probes and for queries that can do without the leader. */
 void call_limit_timeout(struct call *call);
 uint64_t call_now_ms(const struct call *call);
+uint64_t call_wall_ms(const struct call *call);
 struct slice call_path_rest(const struct call *call); /* what follows the route's prefix */
 /* Run `next` on the node's thread when called on `worker`'s, and vice versa. */
 void call_to_main(struct call *call, struct worker *worker, void (*next)(struct call *));

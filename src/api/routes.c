@@ -291,6 +291,12 @@ static void dispatch_with_deadline(struct call *call)
     call_dispatch(call);
 }
 
+static bool asks_for_websocket(const struct http_request *request)
+{
+    const char *upgrade = http_request_header(request, "Upgrade");
+    return upgrade != NULL && strcasecmp(upgrade, "websocket") == 0;
+}
+
 void route_request(struct call *call, bool from_node)
 {
     struct http_request *request = call->http;
@@ -309,6 +315,9 @@ void route_request(struct call *call, bool from_node)
         call_fail(call, &problem);
     else if (call->route == NULL && from_node)
         call_fail_err(call, ERR_NO_ROUTE, "this port is for the nodes of the cluster");
+    else if (call->route == NULL && is_etcd && asks_for_websocket(request))
+        call_fail_err(call, ERR_NO_ROUTE, "WebSocket is not supported; use gRPC, or send a POST "
+                                          "and read its response line by line");
     else if (call->route == NULL && is_etcd)
         call_fail_err(call, ERR_NO_ROUTE, "etcd's API has no such method; all methods use POST");
     else if (call->route == NULL)

@@ -88,20 +88,27 @@ static bool advance(const struct auth_rights *rights, enum auth_access access, s
     return any;
 }
 
+bool auth_allows_from(const struct auth_rights *rights, enum auth_access access, struct slice key,
+                      unsigned char buf[KEY_SIZE_MAX + 1], struct slice *end)
+{
+    struct reach reach;
+    if (!advance(rights, access, key, &reach))
+        return false;
+    *end = slice_of(memcpy(buf, reach.key, reach.size), reach.size);
+    return true;
+}
+
 bool auth_allows_range(const struct auth_rights *rights, enum auth_access access,
                        struct slice lower, struct slice upper)
 {
-    struct reach reach, next;
+    unsigned char buf[KEY_SIZE_MAX + 1];
     struct slice from = lower;
     if (upper.size > 0 && slice_compare(lower, upper) >= 0)
         return auth_allows_key(rights, access,
                                lower); /* an empty range needs access to its start */
-    while (advance(rights, access, from, &next)) {
-        reach = next;
-        from = slice_of(reach.key, reach.size);
-        if (reach.size == 0 || (upper.size > 0 && slice_compare(from, upper) >= 0))
+    while (auth_allows_from(rights, access, from, buf, &from))
+        if (from.size == 0 || (upper.size > 0 && slice_compare(from, upper) >= 0))
             return true;
-    }
     return false;
 }
 

@@ -70,7 +70,7 @@ enum err auth_edit_token(struct auth_token *token, const struct auth_edit *edit)
     uint32_t before = token->n_roles;
     if (edit->kind == EDIT_SET_PASSWORD) {
         token->certificate = false;
-        token->generation = token->generation % UINT32_MAX + 1;
+        token->generation = token->generation % (GENERATION_ANY - 1) + 1;
         memcpy(token->salt, edit->salt, sizeof token->salt);
         memcpy(token->digest, edit->digest, sizeof token->digest);
         return OK;

@@ -1,6 +1,8 @@
 /* validate.c - validation of roles and tokens, and the names of the areas. */
 #include <holdfast/auth.h>
 
+#include <holdfast/text.h>
+
 static const struct {
     const char *name;
     uint32_t area;
@@ -26,31 +28,15 @@ const char *auth_area_name(uint32_t area)
     return NULL;
 }
 
-static bool is_letter_or_digit(char c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
-}
-
-static bool looks_like_id(struct slice name)
-{
-    const char *text = name.data;
-    for (size_t i = 0; i < name.size; i++)
-        if (!(text[i] >= '0' && text[i] <= '9') && !(text[i] >= 'a' && text[i] <= 'f'))
-            return false;
-    return name.size == 16;
-}
-
 bool auth_name_valid(struct slice name)
 {
-    const char *text = name.data;
-    if (name.size == 0 || name.size > IDENTITY_NAME_MAX || text[0] == ' ' ||
-        text[name.size - 1] == ' ')
+    const unsigned char *bytes = name.data;
+    if (name.size == 0 || name.size > IDENTITY_NAME_MAX)
         return false;
-    for (size_t i = 0; i < name.size; i++)
-        if (!is_letter_or_digit(text[i]) &&
-            (text[i] == '\0' || strchr("-_.@+:/ ", text[i]) == NULL))
+    for (size_t at = 0, size; at < name.size; at += size)
+        if ((size = text_printable(bytes + at, name.size - at)) == 0)
             return false;
-    return !auth_name_is_root(name) && !looks_like_id(name);
+    return !auth_name_is_root(name);
 }
 
 bool auth_name_is_root(struct slice name)
@@ -84,6 +70,11 @@ bool auth_permission_valid(const struct auth_permission *permission)
            permission->access >= ACCESS_READ && permission->access <= ACCESS_WRITE_ONLY &&
            permission->areas == 0 && permission->key.size <= KEY_SIZE_MAX &&
            (permission->key.size > 0 || permission->scope != GRANT_KEY);
+}
+
+bool auth_covers_no_key(const struct auth_permission *permission)
+{
+    return permission->end.size > 0 && slice_compare(permission->key, permission->end) >= 0;
 }
 
 bool auth_role_valid(const struct auth_role *role)

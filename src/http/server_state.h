@@ -76,6 +76,7 @@ struct connection {
     uint64_t client;             /* that holds it and its bytes in the server's budgets */
     bool gives_way;              /* it closes after its next response, for other clients */
     bool trusted;                /* http_request_trust */
+    bool may_pause;                /* its stream has no write timeout */
     bool streaming;                /* it carries a live stream, or gRPC calls */
     bool cancelled;              /* HANDLING: the handler was asked to answer soon, and will */
 };

@@ -62,7 +62,7 @@ static bool has_hung_up(const struct connection *connection)
     return poll(&poll_fd, 1, 0) == 1;
 }
 
-/* A client may read slowly, but must read. */
+/* A client may read slowly, but must read, unless its stream may pause. */
 static void check_output(struct connection *connection)
 {
     struct http_server *server = connection->server;
@@ -76,7 +76,8 @@ static void check_output(struct connection *connection)
     } else if (progress != connection->unwritten || waits_for_us) {
         connection->unwritten = progress;
         connection->since_ms = server->now_ms;
-    } else if (server->now_ms - connection->since_ms > server->config.write_timeout_ms) {
+    } else if (!connection->may_pause &&
+               server->now_ms - connection->since_ms > server->config.write_timeout_ms) {
         abort_timed_out(connection);
     }
 }

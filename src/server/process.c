@@ -384,6 +384,7 @@ static int open_gate(struct process *process)
     const struct admission_config config = {
         .auth = options->auth,
         .root_token_file = options->root_token_file,
+        .login_ttl_ms = options->auth_token_ttl_ms,
         .audit_log = options->audit_log,
         .request_rate = options->request_rate,
         .request_bytes = options->request_bytes,
@@ -421,6 +422,7 @@ static int open_server(struct process *process)
         .request_size_max = (uint32_t)options->request_size_max,
         .now_ms = clocks.now_ms,
         .now_us = clocks.now_us,
+        .wall_ms = clocks.wall_ms,
         .cpu_us = cpu_us,
         .http_threads = (uint32_t)options->http_threads,
         .network_stats = network_statistics,

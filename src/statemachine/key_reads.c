@@ -60,6 +60,12 @@ enum err statemachine_lease_keys(struct statemachine *sm, uint64_t id, struct sl
     return end_read(sm, leases_list_keys(sm, id, after, PAGE_BYTES_MAX, result, work));
 }
 
+enum err statemachine_authorize_lease(struct statemachine *sm, uint64_t id, uint64_t token,
+                                      enum auth_access access, uint64_t *work)
+{
+    return end_read(sm, leases_authorize(sm, id, token, access, work));
+}
+
 /* ---- times */
 
 struct moment statemachine_oldest(const struct statemachine *sm)

@@ -89,6 +89,8 @@ void identities_apply(struct statemachine *sm, const struct record *entry,
 enum err identities_authorize(const struct statemachine *sm, uint64_t time_ms,
                               const struct command *command, uint32_t *failed_op);
 /* Moves the clock, once the entry has been applied. */
+/* Borrowed until the next apply.  An unknown token has none. */
+void identities_rights(const struct statemachine *sm, uint64_t token, struct auth_rights *out);
 void identities_applied(struct statemachine *sm, const struct record *entry);
 void identities_save_clock(struct statemachine *sm); /* with the next batch */
 
@@ -106,7 +108,11 @@ void leases_drop(struct statemachine *sm, uint64_t id); /* after its keys; fine 
 
 /* Before a KV_SET binds its key: checks the lease, or creates the one for its time to live.
  * ERR_NO_LEASE, ERR_TOO_LARGE, ERR_BAD_REQUEST. */
-enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t as);
+enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t as,
+                        uint64_t *work);
+/* See statemachine_authorize_lease. */
+MUST_CHECK enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
+                                     enum auth_access access, uint64_t *work);
 /* The key has gone from one lease to another; 0: none. */
 void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to);
 lease_undo_fn leases_undo_move; /* its `arg` is the state machine */

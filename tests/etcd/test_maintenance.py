@@ -122,8 +122,10 @@ class Maintenance(unittest.TestCase):
 
             def fill():
                 node.put(os.urandom(8).hex(), bytes(500_000), timeout=60)
-                return alarm in ctl("alarm", "list") and alarm in ctl("endpoint", "status")
-            wait_for("the alarm is raised", fill, 60)
+                disarmed = node.request("POST", "/v3/maintenance/alarm", '{"action":"DEACTIVATE","alarm":"NOSPACE"}')
+                return (alarm in ctl("alarm", "list") and alarm in ctl("endpoint", "status") and
+                        b"ends by itself" in disarmed.body)
+            wait_for("the alarm is raised, and cannot be disarmed", fill, 60)
             wait_for("only that fails /health", lambda: [node.request("GET", "/health?serializable" + more).status
                                                          for more in ("", "&exclude=NOSPACE")] == [503, 200], 60)
             ctl("del", "", "--prefix")

@@ -23,7 +23,8 @@ static void check_header(const char *header)
     if (!good)
         return;
     FUZZ_MUST(credential.kind == CREDENTIAL_TOKEN && credential_read(header, &parsed, why));
-    FUZZ_MUST(parsed.size == TOKEN_TEXT_SIZE && strlen(credential.name) <= IDENTITY_NAME_MAX);
+    FUZZ_MUST(parsed.size == (credential.login.key != 0 ? LOGIN_TOKEN_SIZE : TOKEN_TEXT_SIZE));
+    FUZZ_MUST(strlen(credential.name) <= IDENTITY_NAME_MAX);
     FUZZ_MUST(admission_identify(admission, header, NULL, 1, &again, why)); /* now it is a recent one */
     FUZZ_MUST(again.kind == credential.kind && again.id == credential.id && strcmp(again.name, credential.name) == 0 &&
               auth_same_digest(again.digest, credential.digest));

@@ -158,7 +158,7 @@ void rest_server_start(struct admission *admission)
                                     .idempotency_window_ms = 60 * 1000,
                                     .connections_max = 8,
                                     .now_ms = now_ms,
-                                    .now_us = now_us, .cpu_us = now_us,
+                                    .now_us = now_us, .wall_ms = now_ms, .cpu_us = now_us,
                                     .admission = admission,
                                     .storage = "memory" };
     char message[HTTP_MESSAGE_MAX];

@@ -67,6 +67,48 @@ START_TEST(an_authorization_header_of_any_length_is_read_or_refused)
 }
 END_TEST
 
+static bool identify_login(struct admission *admission, const char *text, struct credential *out)
+{
+    char header[8 + LOGIN_TOKEN_SIZE];
+    snprintf(header, sizeof header, "Bearer %s", text);
+    return admission_identify(admission, header, NULL, 1, out, why);
+}
+
+START_TEST(a_login_token_expires_when_unused_and_cannot_be_altered)
+{
+    struct auth_token user = { .id = 5 };
+    struct admission *admission, *other;
+    struct credential credential, altered;
+    char text[LOGIN_TOKEN_SIZE + 1];
+    ck_assert(admission_open(&(struct admission_config){ .login_ttl_ms = 300 }, &admission, why));
+    ck_assert(admission_open(&(struct admission_config){ .login_ttl_ms = 300 }, &other, why));
+    ck_assert_int_eq(password_set(&user, slice_text("right")), OK);
+    ck_assert_int_eq(password_check(&user, slice_text("right"), 1000, text), OK);
+    ck_assert(identify_login(admission, text, &credential));
+    ck_assert(credential.id == user.id && auth_same_digest(credential.digest, user.digest));
+    ck_assert(!admission_login_expired(admission, &credential, 0)); /* this clock is behind */
+    ck_assert(!admission_login_expired(admission, &credential, 1299));
+    ck_assert(admission_login_expired(admission, &credential, 1300));
+    admission_renew_login(admission, &credential, 1299);
+    ck_assert(!admission_login_expired(admission, &credential, 1598));
+    admission_renew_login(admission, &credential, 1599); /* too late */
+    ck_assert(admission_login_expired(admission, &credential, 1599));
+    ck_assert(identify_login(other, text, &credential));
+    ck_assert(!admission_login_expired(other, &credential, 1299));
+    ck_assert(admission_login_expired(other, &credential, 1300));
+    for (size_t i = 0; i < LOGIN_TOKEN_SIZE; i++) {
+        char original = text[i];
+        text[i] = original == '0' ? '4' : '0';
+        ck_assert_msg(!identify_login(admission, text, &altered), "character %zu is not signed", i);
+        text[i] = original;
+    }
+    text[TOKEN_TEXT_SIZE] = '\0'; /* its public key as the secret of a token that never expires */
+    ck_assert(!identify_login(admission, text, &altered) || !auth_same_digest(altered.digest, user.digest));
+    admission_close(admission);
+    admission_close(other);
+}
+END_TEST
+
 START_TEST(a_new_token_is_recognised_by_its_text)
 {
     struct auth_token token = { 0 }, other = { 0 };
@@ -347,6 +389,8 @@ int main(void)
     suite_add_tcase(suite, tests);
     tcase_add_test(tests, an_authorization_header_is_bearer_or_basic);
     tcase_add_test(tests, an_authorization_header_of_any_length_is_read_or_refused);
+    tcase_set_timeout(tests, 60);
+    tcase_add_test(tests, a_login_token_expires_when_unused_and_cannot_be_altered);
     tcase_add_test(tests, a_new_token_is_recognised_by_its_text);
     tcase_add_test(tests, root_tokens_can_be_rotated_without_downtime);
     tcase_add_test(tests, a_bad_root_token_file_is_refused_with_a_hint);

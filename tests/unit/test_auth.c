@@ -93,8 +93,9 @@ END_TEST
 
 START_TEST(role_and_token_names_are_validated)
 {
-    const char *const good[] = { "a", "billing", "web-1.example.org", "Jane Doe", "ops@example.org" };
-    const char *const bad[] = { "", "root", " a", "a ", "a\"b", "a\nb", "0123456789abcdef", "\xc3\xa4" };
+    const char *const good[] = { "a", "billing", "web-1.example.org", "Jane Doe", "ops@example.org",
+                                 " a ", "a\"b", "0123456789abcdef", "\xc3\xa4", "CN=*.a,O=b (c)" };
+    const char *const bad[] = { "", "root", "a\nb", "a\x7f", "\xc2\x9b", "\xe4", "a\xc3" };
     for (size_t i = 0; i < sizeof good / sizeof good[0]; i++)
         ck_assert_msg(auth_name_valid(slice_text(good[i])), "%s", good[i]);
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)

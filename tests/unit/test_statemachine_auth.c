@@ -248,6 +248,7 @@ START_TEST(a_password_change_refuses_later_entries_with_the_old_one)
         ck_assert_int_eq(edit(&m, password), OK);
         ck_assert_int_eq(as_user(&m, 1, old, batch_of(&write, 1)), ERR_UNAUTHENTICATED);
         ck_assert_int_eq(as_user(&m, 1, old + 1, batch_of(&write, 1)), OK);
+        ck_assert_int_eq(as_user(&m, 1, GENERATION_ANY, batch_of(&write, 1)), OK);
     }
     expect_verified(&m);
     machine_fini(&m);

@@ -244,25 +244,87 @@ static enum err as(struct machine *m, uint64_t token, struct blob *command)
     return machine_apply(m, as_token)->err;
 }
 
-START_TEST(a_lease_belongs_to_its_identity)
+static enum err bind_as(struct machine *m, uint64_t token, const char *key)
+{
+    const struct kv_op op = bound(op_set(key, "1"), 7, 0);
+    return as(m, token, batch_of(&op, 1));
+}
+
+START_TEST(a_lease_is_used_with_write_access_to_all_its_keys)
 {
     struct machine m;
     machine_init(&m);
     make_token(&m, 1, "one", "one/");
-    make_token(&m, 2, "two", "");
+    make_token(&m, 2, "all", "");
+    make_token(&m, 3, "two", "two/");
     struct lease_info lease = { .id = 7, .ttl_ms = 5000, .owner = 2 };
-    const struct kv_op ops[] = { bound(op_set("one/a", "1"), 7, 0), bound(op_set("b", "1"), 7, 0) };
-    ck_assert_int_eq(as(&m, 1, command_encode_lease(&lease)), OK);
-    ck_assert_uint_eq(statemachine_lease(m.sm, 7)->info.owner, 1);
-    ck_assert_int_eq(as(&m, 2, batch_of(&ops[0], 1)), ERR_NO_LEASE);
-    ck_assert_int_eq(as(&m, 1, batch_of(&ops[1], 1)), ERR_FORBIDDEN);
-    ck_assert_int_eq(as(&m, 1, batch_of(&ops[0], 1)), OK);
-    ck_assert_int_eq(as(&m, 2, command_encode_end_lease(7)), ERR_NO_LEASE);
-    ck_assert_int_eq(run(&m, &ops[1], 1), OK); /* by an administrator */
+    ck_assert_int_eq(as(&m, 3, command_encode_lease(&lease)), OK);
+    ck_assert_uint_eq(statemachine_lease(m.sm, 7)->info.owner, 3);
+    ck_assert_int_eq(bind_as(&m, 1, "b"), ERR_FORBIDDEN);
+    ck_assert_int_eq(bind_as(&m, 1, "one/a"), OK);
+    ck_assert_int_eq(bind_as(&m, 3, "two/a"), ERR_FORBIDDEN);
+    ck_assert_int_eq(as(&m, 3, command_encode_end_lease(7)), ERR_FORBIDDEN);
+    ck_assert_int_eq(bind_as(&m, 2, "one0"), OK);
+    ck_assert_int_eq(bind_as(&m, 1, "one/b"), ERR_FORBIDDEN);
     ck_assert_int_eq(as(&m, 1, command_encode_end_lease(7)), ERR_FORBIDDEN);
-    ck_assert_int_eq(end(&m, 7)->err, OK);
-    ck_assert_uint_eq(statemachine_keys(m.sm), 0);
+    ck_assert_uint_eq(statemachine_keys(m.sm), 2);
+    set(&m, "one0", "without a lease");
+    ck_assert_int_eq(as(&m, 1, command_encode_end_lease(7)), OK);
+    ck_assert_uint_eq(statemachine_keys(m.sm), 1);
     expect_verified(&m);
+    machine_fini(&m);
+}
+END_TEST
+
+/* Every set of these keys against a role with gaps, while the keys move from memory to the store. */
+START_TEST(a_lease_is_authorized_exactly_as_its_keys_are)
+{
+    static char longest[KEY_SIZE_MAX + 1], next[KEY_SIZE_MAX + 1];
+    memset(longest, 'l', KEY_SIZE_MAX);
+    memset(next, 'l', KEY_SIZE_MAX);
+    next[KEY_SIZE_MAX - 1] = 'm';
+    const char *const keys[] = { "b/1", "b/2", "d", longest, "z", "a", "b0", "d1", next };
+    enum { ALLOWED = 5, KEYS = sizeof keys / sizeof keys[0] };
+    const struct auth_role role = { slice_text("gaps"), 4, {
+        { GRANT_PREFIX, ACCESS_WRITE, .key = slice_text("b/") },
+        { GRANT_KEY, ACCESS_WRITE, .key = slice_text("d") },
+        { GRANT_KEY, ACCESS_WRITE, .key = slice_text(longest) },
+        { GRANT_RANGE, ACCESS_WRITE, .key = slice_text("x") } } };
+    struct machine m;
+    machine_init(&m);
+    make_token(&m, 1, "gaps", "");
+    ck_assert_int_eq(machine_apply(&m, command_encode_role(&role))->err, OK);
+    ck_assert_int_eq(as(&m, 1, command_encode_lease(&(struct lease_info){ .id = 7, .ttl_ms = 5000 })), OK);
+    for (unsigned step = 1, chosen = 0; step < 1u << KEYS; step++) { /* a Gray code */
+        unsigned i = (unsigned)__builtin_ctz(step);
+        uint64_t work = 0;
+        chosen ^= 1u << i;
+        const struct kv_op op = bound(op_set(keys[i], "1"), (chosen >> i & 1) != 0 ? 7 : 0, 0);
+        ck_assert_int_eq(run(&m, &op, 1), OK);
+        if (step % 3 == 0)
+            machine_flush(&m);
+        ck_assert_int_eq(statemachine_authorize_lease(m.sm, 7, 1, ACCESS_WRITE, &work),
+                         chosen >> ALLOWED == 0 ? OK : ERR_FORBIDDEN);
+    }
+    machine_fini(&m);
+}
+END_TEST
+
+START_TEST(authorizing_a_lease_costs_no_more_with_more_keys)
+{
+    uint64_t work[2] = { WORK_SLICE, WORK_SLICE };
+    struct machine m;
+    char key[16];
+    machine_init(&m);
+    make_token(&m, 1, "one", "one/");
+    ck_assert_int_eq(as(&m, 1, command_encode_lease(&(struct lease_info){ .id = 7, .ttl_ms = 5000 })), OK);
+    for (int i = 0; i < 500; i++) {
+        snprintf(key, sizeof key, "one/%d", i);
+        ck_assert_int_eq(bind_as(&m, 1, key), OK);
+        if (i == 0 || i == 499)
+            ck_assert_int_eq(statemachine_authorize_lease(m.sm, 7, 1, ACCESS_READ, &work[i > 0]), OK);
+    }
+    ck_assert_uint_eq(work[0], work[1]);
     machine_fini(&m);
 }
 END_TEST
@@ -277,7 +339,9 @@ int main(void)
         a_crash_forgets_no_key_of_a_lease,
         a_lease_has_any_number_of_keys_of_any_size,
         inconsistent_lease_rows_cause_no_crash,
-        a_lease_belongs_to_its_identity,
+        a_lease_is_used_with_write_access_to_all_its_keys,
+        a_lease_is_authorized_exactly_as_its_keys_are,
+        authorizing_a_lease_costs_no_more_with_more_keys,
     };
     return run_tests("leases", tests, sizeof tests / sizeof tests[0], 30);
 }

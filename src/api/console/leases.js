@@ -6,7 +6,7 @@ import { $, address, ask, button, countdown, counted, duration, empty, failureNo
 
 const LOCKS = "locks/", PAGE = 20, KEYS_SHOWN = 3, WAITERS_SHOWN = 3;
 
-// Null if the lease has ended, belongs to another identity, or has keys that the token may not read.
+// Null if the lease has ended, or has keys that the token may not read.
 async function readLease(id, signal) {
   const lease = await get(`leases/${encodeURIComponent(id)}`, {}, signal)
     .catch(failure => failure.status === 403 ? null : absent(failure));
@@ -99,7 +99,7 @@ export function showLeases(_, { lease: only, cursor, from }, signal) {
     signal.throwIfAborted();
     render($("leases"), leases.length > 0
       ? table(["Lease", "TTL", "Expires in", "Keys", "Actions.actions"], leases.map(lease => leaseRow(lease, only)))
-      : only ? empty("clock", "No such lease", "It has ended, or it belongs to another identity.")
+      : only ? empty("clock", "No such lease", "It has ended, or it has keys that you may not read.")
         : empty("clock", "No leases", "Leases that clients renew appear here. A key with a TTL of its own shows it under Keys."),
     pages(place, only ? "lease" : "cursor", page.cursor));
   }, failure => render($("leases"), failureNote(failure)));

@@ -3,6 +3,7 @@
 #include "rpc.h"
 
 #include "../client_budgets.h"
+#include "../handlers.h"
 #include "audit_fields.h"
 
 #include <holdfast/panic.h>
@@ -344,7 +345,8 @@ void rpc_handle(struct call *call)
     call->parameters.redirect = false; /* etcd's clients follow no redirects */
     if (rpc->grpc == NULL)
         rpc->json = http_request_body(call->http);
-    rpc->request = rpc_decode(call, &rpc->arena, &problem);
+    if (kv_body_is_plain(call, &problem))
+        rpc->request = rpc_decode(call, &rpc->arena, &problem);
     if (problem.err != OK)
         call_fail(call, &problem);
     else if (rpc->request == NULL && (rpc->grpc == NULL || !etcd_starts_early(rpc->grpc)))

@@ -337,10 +337,14 @@ static bool respond(struct call *call)
         rpc->json.data = arena_copy(&rpc->arena, rpc->json);
         rpc->stream->http =
             call_reply_stream(call, "application/json", NULL, 0, HTTP_STREAM_LIVE, &events);
+        if (rpc->stream->http != NULL && rpc->stream->events->may_pause)
+            http_stream_allow_pause(rpc->stream->http);
         return rpc->stream->http != NULL;
     }
     call_record_response(call, 200, 0);
     call_take_request(call);
+    if (rpc->stream->events->may_pause)
+        h2_stream_allow_pause(rpc->grpc);
     return grpc_listen(rpc->grpc, &events);
 }
 

@@ -35,7 +35,8 @@ static bool fail_with_retry_after(struct call *call, uint64_t wait_ms, const cha
                        call->retry_after_s);
 }
 
-/* Refuses an invalid credential.  An address with many failures gets a 429 instead. */
+/* Refuses an invalid credential.  An address with many failures gets a 429 instead, except in
+ * etcd's API, whose clients only log in again when they hear that their token is invalid. */
 static bool refuse_credential(struct call *call, const char *why, struct problem *problem)
 {
     struct admission *admission = call->worker->api->config.admission;
@@ -43,10 +44,11 @@ static bool refuse_credential(struct call *call, const char *why, struct problem
     uint64_t now_ms = call_now_ms(call);
     http_request_peer(call->http, address);
     uint64_t wait_ms = admission_lockout_ms(admission, address, now_ms);
-    if (wait_ms > 0)
+    if (wait_ms > 0 && call->dialect == NULL)
         return fail_with_retry_after(call, wait_ms, "too many wrong tokens from this address",
                                      problem);
-    admission_count_failure(admission, address, now_ms);
+    if (wait_ms == 0)
+        admission_count_failure(admission, address, now_ms);
     return problem_set(problem, ERR_UNAUTHENTICATED,
                        "the token may have expired or been deleted; ask an administrator for a "
                        "new one", "%s", why);
@@ -119,13 +121,24 @@ void call_explain_denial(const struct call *call, struct problem *problem)
 
 /* ---- before the request is parsed */
 
+static bool parse_credential(const struct call *call, const char *header, const char *certificate,
+                             struct credential *out, char *why)
+{
+    struct admission *admission = call->worker->api->config.admission;
+    if (!admission_identify(admission, header, certificate, call_now_ms(call), out, why))
+        return false;
+    if (out->login.key == 0 || !admission_login_expired(admission, out, call_wall_ms(call)))
+        return true;
+    *out = (struct credential){ .kind = CREDENTIAL_NONE };
+    return reject(why, "this login token was not used for --auth-token-ttl; log in again");
+}
+
 bool call_parse_token(const struct call *call, const char *token, struct credential *credential,
                       char *why)
 {
     char header[512] = "Bearer "; /* anything truncated is too long for a token anyway */
     strncat(header, token, sizeof header - sizeof "Bearer ");
-    return admission_identify(call->worker->api->config.admission, header, NULL, call_now_ms(call),
-                              credential, why);
+    return parse_credential(call, header, NULL, credential, why);
 }
 
 static bool read_credential(struct call *call, char *why)
@@ -134,9 +147,8 @@ static bool read_credential(struct call *call, char *why)
                                               : http_request_header(call->http, "Authorization");
     if (call->dialect != NULL && given != NULL && strchr(given, ' ') == NULL)
         return call_parse_token(call, given, &call->op.credential, why);
-    return admission_identify(call->worker->api->config.admission, given,
-                              http_request_certificate(call->http), call_now_ms(call),
-                              &call->op.credential, why);
+    return parse_credential(call, given, http_request_certificate(call->http), &call->op.credential,
+                            why);
 }
 
 /* Auth was enabled before this node knew it, so the credential was ignored. */

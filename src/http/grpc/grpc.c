@@ -171,7 +171,8 @@ static bool peek(struct h2_stream *stream, struct slice *message)
         return false;
     size_t size = big_endian_get(prefix + 1, PREFIX_SIZE - 1);
     if (prefix[0] != 0)
-        refuse_call(stream, GRPC_UNIMPLEMENTED, "compressed messages are not supported");
+        refuse_call(stream, GRPC_UNIMPLEMENTED,
+                    "compressed messages are not supported; turn compression off in the client");
     else if (size > h2_server_of(stream)->config.grpc_message_max)
         refuse_call(stream, GRPC_INVALID_ARGUMENT, h2_server_of(stream)->config.grpc_too_large);
     if (stream->ended || evbuffer_get_length(stream->input) < PREFIX_SIZE + size)

@@ -221,6 +221,7 @@ void h2_sweep(struct connection *connection)
     struct http_server *server = connection->server;
     struct h2 *h2 = connection->h2;
     struct h2_stream *stream;
+    bool may_pause = false;
     connection->streaming = !TAILQ_EMPTY(&h2->streams);
     if (connection->streaming)
         h2->last_active_ms = server->now_ms;
@@ -228,10 +229,11 @@ void h2_sweep(struct connection *connection)
     connection->since_ms = h2->last_active_ms;
     TAILQ_FOREACH (stream, &h2->streams, link) {
         uint64_t since_ms = h2_stream_sweep(stream);
+        may_pause |= stream->may_pause && !stream->ended;
         if (since_ms < connection->since_ms)
             connection->since_ms = since_ms;
     }
-    if (evbuffer_get_length(bufferevent_get_output(connection->bev)) > 0 &&
+    if (!may_pause && evbuffer_get_length(bufferevent_get_output(connection->bev)) > 0 &&
         server->now_ms - h2->written_ms > server->config.write_timeout_ms) {
         server->stats.timeouts++;
         connection_abort(connection);

@@ -57,6 +57,7 @@ struct h2_stream {
     bool input_ended;
     bool responding;  /* the response's headers are submitted */
     bool behind;
+    bool may_pause;   /* its output has no timeout, until it ends */
     bool ended;       /* the status is set; nothing more is sent or received */
     bool closed;      /* by nghttp2 */
     bool close_reported;

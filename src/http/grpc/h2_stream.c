@@ -172,6 +172,11 @@ void h2_stream_dispatch(struct h2_stream *stream)
         stream->protocol->start(stream);
 }
 
+void h2_stream_allow_pause(struct h2_stream *stream)
+{
+    stream->may_pause = true;
+}
+
 uint64_t h2_stream_sweep(struct h2_stream *stream)
 {
     struct http_server *server = h2_server_of(stream);
@@ -183,8 +188,10 @@ uint64_t h2_stream_sweep(struct h2_stream *stream)
     if (!sends && !receives) /* clients open streams long before they use them */
         return stream->request != NULL ? server->now_ms : stream->input_ms;
     uint64_t since_ms = sends ? stream->output_ms : stream->input_ms;
-    if (server->now_ms - since_ms >
-        (sends ? server->config.write_timeout_ms : server->config.body_timeout_ms)) {
+    if (sends && stream->may_pause && !stream->ended) {
+        stream->input_ms = server->now_ms; /* its handler takes no input meanwhile */
+    } else if (server->now_ms - since_ms >
+               (sends ? server->config.write_timeout_ms : server->config.body_timeout_ms)) {
         server->stats.timeouts++;
         nghttp2_submit_rst_stream(stream->h2->session, 0, stream->id, NGHTTP2_INTERNAL_ERROR);
         h2_wake(stream->h2);

@@ -11,6 +11,7 @@
 #include "../grpc/h2_http.h"
 #include "reply.h"
 
+#include <holdfast/grpc.h>
 #include <holdfast/panic.h>
 
 #include <stddef.h>
@@ -124,6 +125,14 @@ struct http_stream *http_reply_stream(struct http_request *request, const char *
     return stream;
 }
 
+void http_stream_allow_pause(struct http_stream *stream)
+{
+    if (stream->h2 != NULL)
+        h2_stream_allow_pause(stream->h2);
+    else
+        stream->request->connection->may_pause = true;
+}
+
 bool http_stream_fits(struct http_stream *stream, size_t size)
 {
     if (stream->h2 != NULL)
@@ -175,7 +184,7 @@ void http_stream_end(struct http_stream *stream)
     }
     struct connection *connection = stream->request->connection;
     connection->on_close = NULL;
-    connection->streaming = false;
+    connection->streaming = connection->may_pause = false;
     if (stream->missing > 0) {
         connection_abort(connection);
         reply_drop(stream->request);

@@ -108,7 +108,8 @@ enum err access_check(struct node *node, struct op *op)
     memcpy(credential->name, identity.token->name.data, identity.token->name.size);
     credential->name[identity.token->name.size] = '\0';
     credential->id = identity.token->id;
-    credential->generation = identity.token->generation;
+    bool needs_password = credential->kind == CREDENTIAL_TOKEN && !credential->is_confirmed;
+    credential->generation = needs_password ? identity.token->generation : GENERATION_ANY;
     op->identity = credential->name;
 
     char why[AUTH_WHY_MAX + 1];
@@ -170,9 +171,11 @@ void access_explain(struct op *op, uint32_t failed_op)
         auth_describe_prefix(access, failed->key, why);
     else
         auth_describe_key(access, failed->key, why);
-    char both[sizeof "read and " + AUTH_WHY_MAX];
-    snprintf(both, sizeof both, "read and %s", why);
-    op_set_why(op, reverts ? both : why);
+    bool binds = failed_op < command.n && failed->lease != 0 && failed->ttl_ms == 0;
+    char all[AUTH_WHY_MAX + 64];
+    snprintf(all, sizeof all, "%s%s%s", reverts ? "read and " : "", why,
+             binds ? " and on all keys of the lease" : "");
+    op_set_why(op, all);
 }
 
 /* ---- on submission */

@@ -94,8 +94,9 @@ struct write_estimate write_estimate_of(struct statemachine *sm, const struct co
         };
     if (command->type == COMMAND_END_LEASE) {
         const struct lease *lease = statemachine_lease(sm, command->lease.id);
-        totals.keys = lease != NULL && statemachine_owns_lease(lease, command->as) ? lease->n_keys
-                                                                                   : 0;
+        if (lease != NULL && statemachine_authorize_lease(sm, lease->info.id, command->as,
+                                                          ACCESS_WRITE, &totals.work) == OK)
+            totals.keys = lease->n_keys;
     }
     for (uint32_t i = 0; i < command->n; i++) {
         has_gets |= command->ops[i].type == KV_GET;

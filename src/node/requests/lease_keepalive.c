@@ -68,6 +68,8 @@ void leases_decode_keepalive(struct op *op)
         op->err = ERR_INTERNAL;
         op->outcome = OUTCOME_UNKNOWN;
     }
+    if (op->err == ERR_FORBIDDEN)
+        op_set_why(op, "write on all keys of the lease");
     op->keepalive.ttl_ms = op->err == OK ? result->results->version : 0;
     op->keepalive.remaining_ms = op->err == OK ? result->results->revision : 0;
 }
@@ -81,11 +83,15 @@ static enum err renew(struct node *node, const struct command *command, struct k
     if (!statemachine_admits(node->sm, command))
         return ERR_UNAUTHENTICATED;
     bool ends = lease != NULL && lease->ending == node->term;
-    if (lease == NULL || !statemachine_owns_lease(lease, command->as))
+    if (lease == NULL)
         return ERR_NO_LEASE;
     if (!command->readonly && (ends || lease->info.single)) /* only a PUT renews a key's TTL */
         return ERR_NO_LEASE;
     if (!command->readonly) {
+        enum err err = statemachine_authorize_lease(node->sm, lease->info.id, command->as,
+                                                    ACCESS_WRITE, &(uint64_t){ 0 });
+        if (err != OK)
+            return err;
         lease->term = node->term;
         statemachine_lease_due(node->sm, lease, now_ms + full_ms(lease));
         node_wake(node);

@@ -147,7 +147,7 @@ static bool get_lease(struct node *node, struct op *op, uint64_t *work, enum err
 {
     struct lease_get_op *get = &op->lease;
     const struct lease *lease = statemachine_lease(node->sm, get->id);
-    get->found = lease != NULL && statemachine_owns_lease(lease, token_of(op));
+    get->found = lease != NULL;
     if (!get->found || work == NULL)
         return !get->found;
     get->entry = (struct lease_entry) { lease->info, lease->n_keys };
@@ -159,20 +159,45 @@ static bool get_lease(struct node *node, struct op *op, uint64_t *work, enum err
     return *err != OK || get->keys.complete;
 }
 
-static void list_leases(struct node *node, struct lease_list_op *page, uint64_t token)
+static bool reads_all_keys(struct node *node, const struct op *op)
 {
+    struct auth_identity identity;
+    return statemachine_identify(node->sm, &op->credential, &identity) &&
+           auth_allows_prefix(&identity.rights, ACCESS_READ, slice_of("", 0));
+}
+
+/* Any identity can use a lease without keys, so the ids of those are not shown to everyone. */
+static enum err authorize_listing(struct node *node, const struct lease *lease, uint64_t token,
+                                  uint64_t *work)
+{
+    if (token == 0 || lease->info.owner == token)
+        return OK;
+    if (lease->n_keys == 0)
+        return ERR_FORBIDDEN;
+    return statemachine_authorize_lease(node->sm, lease->info.id, token, ACCESS_READ, work);
+}
+
+static enum err list_leases(struct node *node, struct op *op)
+{
+    struct lease_list_op *page = &op->leases;
+    uint64_t token = reads_all_keys(node, op) ? 0 : token_of(op), work = WORK_SLICE;
     const struct lease *lease;
     page->at = memory_new_array(page->limit, sizeof *page->at);
     for (int scanned = 0; (lease = statemachine_next_lease(node->sm, page->after)) != NULL;
          scanned++) {
-        if (page->n == page->limit || scanned == LEASES_SCANNED_MAX) {
-            page->more = true;
-            return;
-        }
+        page->more = page->n == page->limit || scanned == LEASES_SCANNED_MAX || work == 0;
+        if (page->more)
+            break;
         page->after = lease->info.id;
-        if (!lease->info.single && (token == 0 || lease->info.owner == token))
+        if (lease->info.single)
+            continue;
+        enum err err = authorize_listing(node, lease, token, &work);
+        if (err == OK)
             page->at[page->n++] = (struct lease_entry) { lease->info, lease->n_keys };
+        else if (err != ERR_FORBIDDEN)
+            return err;
     }
+    return OK;
 }
 
 /* ---- any read */
@@ -195,7 +220,7 @@ bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err
     case OP_LEASE_GET:
         return get_lease(node, op, work, err);
     case OP_LEASE_LIST:
-        list_leases(node, &op->leases, token_of(op));
+        *err = list_leases(node, op);
         return true;
     case OP_AUTH_LIST:
         list_auth(node, &op->auth, token_of(op));

@@ -535,14 +535,24 @@ bool statemachine_identify(const struct statemachine *sm, const struct credentia
         token = found ? all->tokens[i] : token;
         /* Compare even for an unknown token, so that timing reveals nothing. */
         bool same = auth_same_digest(token->token.digest, credential->digest);
-        valid = same && found && credential->kind == CREDENTIAL_TOKEN &&
-                !token->token.certificate &&
+        valid = (same || credential->is_confirmed) && found &&
+                credential->kind == CREDENTIAL_TOKEN && !token->token.certificate &&
                 (name.size == 0 || slice_equal(name, token->token.name));
     }
     if (!valid || has_expired(&token->token, all->clock_ms))
         return false;
     fill_identity(all, &token->token, out);
     return true;
+}
+
+void identities_rights(const struct statemachine *sm, uint64_t token, struct auth_rights *out)
+{
+    struct auth_identity identity = { 0 };
+    bool found;
+    uint32_t i = token_index(sm->identities, token, &found);
+    if (found)
+        fill_identity(sm->identities, &sm->identities->tokens[i]->token, &identity);
+    *out = identity.rights;
 }
 
 bool statemachine_admits(const struct statemachine *sm, const struct command *command)
@@ -553,7 +563,9 @@ bool statemachine_admits(const struct statemachine *sm, const struct command *co
         return all->enabled == NULL || command->vouched || command->type == COMMAND_ANNOUNCE ||
                command->type == COMMAND_TIME;
     uint32_t i = token_index(all, command->as, &found);
-    return found && !has_expired(&all->tokens[i]->token, all->clock_ms) &&
+    if (!found || has_expired(&all->tokens[i]->token, all->clock_ms))
+        return false;
+    return command->generation == GENERATION_ANY ||
            command->generation == all->tokens[i]->token.generation;
 }
 

@@ -192,15 +192,65 @@ static void bind_key(struct statemachine *sm, uint64_t id, struct slice key, int
                    change > 0 ? NO_ROW : empty, change > 0 ? empty : NO_ROW);
 }
 
+/* ---- permissions */
+
+/* The lease's first key from *key on, written to `buf`; size 0: there is none. */
+static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key,
+                         unsigned char buf[KEY_SIZE_MAX + 1], uint64_t *work)
+{
+    unsigned char lower[ID_SIZE + KEY_SIZE_MAX + 1], upper[ID_SIZE];
+    struct walk_range range = { .lower = row_key(id, *key, lower), .keys_only = true };
+    struct walk walk;
+    if (key->size > KEY_SIZE_MAX) { /* what follows a key of the largest size */
+        range.after = slice_of(lower, ID_SIZE + KEY_SIZE_MAX);
+        range.lower = slice_of(lower, ID_SIZE);
+    }
+    range.upper = slice_prefix_end(slice_of(lower, ID_SIZE), upper);
+    work_spend(work, WORK_LOOKUP + key_extra_work(*key));
+    enum err err = walk_open(&walk, &sm->mvcc.tables, TABLE_LEASE_KEYS, &range);
+    for (; err == OK && !walk.ended && walk.is_tombstone; work_spend(work, 1))
+        err = walk_next(&walk);
+    *key = slice_of(buf, 0);
+    if (err == OK && !walk.ended) {
+        key->size = walk.key.size - ID_SIZE;
+        if (walk.key.size <= ID_SIZE || key->size > KEY_SIZE_MAX)
+            err = ERR_CORRUPT;
+        else
+            memcpy(buf, (const char *)walk.key.data + ID_SIZE, key->size);
+    }
+    walk_close(&walk);
+    return err;
+}
+
+/* Skips all keys that one permission covers, so the cost does not grow with their number. */
+enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
+                          enum auth_access access, uint64_t *work)
+{
+    unsigned char buf[KEY_SIZE_MAX + 1];
+    struct slice key = slice_of(buf, 0);
+    struct auth_rights rights;
+    if (token == 0)
+        return OK;
+    identities_rights(sm, token, &rights);
+    do {
+        enum err err = seek_key(sm, id, &key, buf, work);
+        if (err != OK || key.size == 0)
+            return err;
+        if (!auth_allows_from(&rights, access, key, buf, &key))
+            return ERR_FORBIDDEN;
+    } while (key.size > 0);
+    return OK;
+}
+
 /* ---- for programs */
 
-enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t as)
+enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t as,
+                        uint64_t *work)
 {
     const struct entry *entry = find(sm, op->lease);
     if (op->ttl_ms == 0) {
-        bool usable = entry != NULL && !entry->lease.info.single &&
-                      statemachine_owns_lease(&entry->lease, as);
-        return usable ? OK : ERR_NO_LEASE;
+        bool usable = entry != NULL && !entry->lease.info.single;
+        return usable ? leases_authorize(sm, op->lease, as, ACCESS_WRITE, work) : ERR_NO_LEASE;
     }
     if (entry != NULL) /* only a repeated entry can have this id */
         return ERR_BAD_REQUEST;
@@ -318,7 +368,7 @@ void leases_grant(struct statemachine *sm, const struct command *command,
 enum err leases_check_end(const struct statemachine *sm, const struct command *command)
 {
     const struct entry *entry = find(sm, command->lease.id);
-    if (entry == NULL || !statemachine_owns_lease(&entry->lease, command->as))
+    if (entry == NULL)
         return ERR_NO_LEASE;
     if (command->if_unused && entry->lease.n_keys > 0)
         return ERR_CONDITION_FAILED;
@@ -430,11 +480,6 @@ void statemachine_lease_due(struct statemachine *sm, struct lease *lease, uint64
     RB_REMOVE(due_entries, &sm->leases->due, entry);
     lease->due_ms = due_ms;
     RB_INSERT(due_entries, &sm->leases->due, entry);
-}
-
-bool statemachine_owns_lease(const struct lease *lease, uint64_t token)
-{
-    return token == 0 || lease->info.owner == 0 || lease->info.owner == token;
 }
 
 /* ---- load and free */

@@ -59,7 +59,7 @@ static enum err put(const struct step *step, const struct version *before, struc
 static enum err set(const struct step *step, struct version *before)
 {
     const struct kv_op *op = step->op;
-    enum err err = op->lease != 0 ? leases_prepare(step->sm, op, step->as) : OK;
+    enum err err = op->lease != 0 ? leases_prepare(step->sm, op, step->as, step->work) : OK;
     if (err == OK && op->keep_value)
         err = mvcc_read_value(&step->sm->mvcc, op->key, before, step->work);
     if (err != OK)
@@ -93,15 +93,7 @@ static void delete_key(const struct step *step, struct slice key, const struct v
     step->result->deleted++;
 }
 
-static enum err may_delete(const struct step *step, struct slice key)
-{
-    struct kv_op op = { .type = KV_DELETE, .key = key };
-    const struct command command = { .type = COMMAND_PROGRAM, .as = step->as, .n = 1, .ops = &op };
-    uint32_t failed_op;
-    return step->as == 0 ? OK : identities_authorize(step->sm, 0, &command, &failed_op);
-}
-
-/* The keys in run->page.  Those of a lease have not been authorized yet. */
+/* The keys in run->page. */
 static enum err delete_page(const struct step *step, bool of_lease)
 {
     struct mvcc *mvcc = &step->sm->mvcc;
@@ -110,9 +102,7 @@ static enum err delete_page(const struct step *step, bool of_lease)
     enum err err = OK;
     mvcc->tables.open.dense = !of_lease;
     for (size_t at = 0; err == OK && kv_page_next(&step->run->page.items, &at, &item);) {
-        err = of_lease ? may_delete(step, item.key) : OK;
-        if (err == OK)
-            err = mvcc_find(mvcc, mvcc_end(mvcc), item.key, &before, step->work);
+        err = mvcc_find(mvcc, mvcc_end(mvcc), item.key, &before, step->work);
         if (err == OK)
             delete_key(step, item.key, &before);
     }
@@ -152,8 +142,13 @@ static enum err delete_named_keys(const struct step *step)
 enum err operation_end_lease(const struct step *step, uint64_t lease)
 {
     struct list_result *page = &step->run->page;
+    enum err err = step->run->in_range
+                       ? OK
+                       : leases_authorize(step->sm, lease, step->as, ACCESS_WRITE, step->work);
+    if (err != OK)
+        return err;
     list_result_continue(page);
-    enum err err = leases_list_keys(step->sm, lease, NO_ROW, PAGE_BYTES, page, step->work);
+    err = leases_list_keys(step->sm, lease, NO_ROW, PAGE_BYTES, page, step->work);
     step->run->in_range = !page->complete || page->more;
     return err == OK ? delete_page(step, true) : err;
 }

@@ -39,6 +39,7 @@ CASES = [
     ("LeaseKeepAlive", ANY, {"ID": 1}), ("LeaseKeepAlive", ANY, {}),
     ("LeaseTimeToLive", ANY, {"ID": 1}), ("LeaseTimeToLive", ANY, {}),
     ("Put", WRITE, {"key": b"m", "lease": 1}), ("LeaseTimeToLive", READ, {"ID": 1, "keys": True}),
+    ("LeaseKeepAlive", WRITE, {"ID": 1}),
     ("Lock", BOTH, {"name": b"lock", "lease": 1}), ("Unlock", WRITE, {"key": b"lock/1"}),
     ("Campaign", BOTH, {"name": b"l", "lease": 1}), ("Proclaim", BOTH, LEADER),
     ("Resign", BOTH, LEADER), ("Leader", READ, {"name": b"l"}), ("Observe", READ, {"name": b"l"}),

@@ -125,7 +125,7 @@ class Auth(unittest.TestCase):
             for node in nodes:
                 for method in "Put", "Range":
                     self.assertEqual(status_of(call, node, method, token, **KEY), BAD_TOKEN)
-            self.assertEqual(status_of(watch.receive), BAD_TOKEN)
+        self.assertEqual(status_of(watch.receive), BAD_TOKEN)
 
     def test_etcd_and_rest_share_users_and_roles(self):
         node = start(self, 1).nodes[0]
@@ -163,7 +163,7 @@ class Auth(unittest.TestCase):
         secret = login(node, b"the-name", b"the-password")[20:].encode()
         backup = node.request("GET", "/snapshot", timeout=60).body
         self.assertTrue(b"the-name" in backup)
-        for hidden in b"the-password", secret, base64.urlsafe_b64decode(secret + b"="):
+        for hidden in b"the-password", secret, base64.urlsafe_b64decode(secret + b"=")[:32]:
             self.assertFalse(hidden in backup)
 
     def test_a_certificates_common_name_identifies_the_user(self):

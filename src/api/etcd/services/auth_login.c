@@ -1,6 +1,6 @@
 /* auth_login.c - Authenticate: from a name and a password to a token.
  *
- * A login writes nothing: the token is derived from the password (admission.h).  A password that is
+ * A login writes nothing: the token is signed with the password (admission.h).  A password that is
  * itself a token of that name, or a root token, is returned as it is. */
 #include "../../client_budgets.h"
 #include "../../security/password_hasher.h"
@@ -16,8 +16,8 @@ struct login {
     struct credential claimed;     /* by the password, if it has the form of a token */
     struct auth_token user; /* zeros: there is none */
     char name[IDENTITY_NAME_MAX + 1]; /* "" if it is invalid */
-    uint64_t login_key;
-    char derived[TOKEN_TEXT_SIZE + 1];
+    uint64_t login_key, guess_key;
+    char derived[LOGIN_TOKEN_SIZE + 1];
     char *token;
 };
 
@@ -52,6 +52,12 @@ static bool may_log_in(struct call *call)
     return admission_may_log_in(config->admission, login->login_key, config->now_ms(config->arg));
 }
 
+static bool has_failed_before(const struct call *call)
+{
+    const struct login *login = call->rpc->state;
+    return admission_guess_has_failed(call->worker->api->config.admission, login->guess_key);
+}
+
 /* On the hasher's thread, one at a time, so that parallel guesses cannot pass the limit.  An
  * unknown name takes as long as a known one. */
 static enum err check_password(struct call *call)
@@ -59,11 +65,15 @@ static enum err check_password(struct call *call)
     const struct api_config *config = &call->worker->api->config;
     const Etcd__NameRequest *request = call->rpc->request;
     struct login *login = call->rpc->state;
+    if (has_failed_before(call))
+        return ERR_UNAUTHENTICATED;
     if (!may_log_in(call))
         return ERR_OVERLOADED;
-    enum err err = password_check(&login->user, slice_text(request->password), login->derived);
+    enum err err = password_check(&login->user, slice_text(request->password), call_wall_ms(call),
+                                  login->derived);
     if (err == ERR_UNAUTHENTICATED)
-        admission_count_bad_login(config->admission, login->login_key, config->now_ms(config->arg));
+        admission_count_bad_login(config->admission, login->login_key, login->guess_key,
+                                  config->now_ms(config->arg));
     return err;
 }
 
@@ -93,10 +103,15 @@ static void on_user_found(struct call *call)
     bool is_token = list->n_tokens > 0 && token_decode(blob_slice(list->tokens[0]), &login->user) &&
                     login->claimed.kind == CREDENTIAL_TOKEN &&
                     auth_same_digest(login->claimed.digest, login->user.digest);
+    login->guess_key =
+        admission_guess_key(call->worker->api->config.admission, login->login_key,
+                            slice_text(request->name), &login->user, slice_text(request->password));
     if (call->op.credential.kind == CREDENTIAL_UNCHECKED)
         rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "authentication is not enabled"));
     else if (is_token || is_root(call))
         verify_token(call, request->password);
+    else if (has_failed_before(call))
+        rpc_fail(call, FAILED);
     else if (!may_log_in(call))
         rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
     else

@@ -7,9 +7,7 @@
 #define INVALID ETCD_ERROR(INVALID_ARGUMENT, "invalid auth management")
 
 static const struct rpc_error bad_name = {
-    GRPC_INVALID_ARGUMENT,
-    "a name must have 1 to 64 letters, digits or characters from -_.@+:/, and must not be 16 "
-    "hexadecimal digits"
+    GRPC_INVALID_ARGUMENT, "a name must have 1 to 128 bytes of UTF-8, without control characters"
 };
 
 /* False: the name cannot be stored, and the call has ended. */
@@ -25,7 +23,7 @@ static void on_changed(struct call *call)
 {
     static const struct rpc_error too_many = {
         GRPC_INVALID_ARGUMENT,
-        "the limits are 4096 users with 16 roles each, and 256 roles with 64 permissions each"
+        "the limits are 4096 users with 16 roles each, and 4096 roles with 64 permissions each"
     };
     if (call->op.err == ERR_BAD_REQUEST)
         rpc_fail(call, INVALID);
@@ -78,7 +76,15 @@ void etcd_auth_enable(struct call *call)
 
 void etcd_auth_disable(struct call *call)
 {
-    submit(call, (struct auth_edit){ .kind = EDIT_DISABLE });
+    static const struct rpc_error required = {
+        GRPC_FAILED_PRECONDITION,
+        "this node requires authentication because of --auth: restart it without that flag first"
+    };
+    const struct admission *admission = call->worker->api->config.admission;
+    if (admission != NULL && admission_requires_auth(admission))
+        rpc_fail(call, required);
+    else
+        submit(call, (struct auth_edit){ .kind = EDIT_DISABLE });
 }
 
 /* ---- users */
@@ -206,15 +212,10 @@ static void edit_permissions(struct call *call, enum auth_edit_kind kind, const 
     if (!slice_equal(slice_of_field(given->range_end), slice_of("", 1))) /* a NUL: no bound */
         edit.permission.end = slice_of_field(given->range_end);
     auth_simplify(&edit.permission);
-    if (check_name(call, role, error_of(ERR_NO_ROLE, NULL)))
+    if (kind == EDIT_GRANT_PERMISSION && auth_covers_no_key(&edit.permission))
+        rpc_fail(call, INVALID);
+    else if (check_name(call, role, error_of(ERR_NO_ROLE, NULL)))
         submit(call, edit);
-}
-
-static bool is_empty_range(const Etcd__Permission *permission)
-{
-    struct slice end = slice_of_field(permission->range_end);
-    return slice_compare(end, slice_of("", 1)) > 0 &&
-           slice_compare(slice_of_field(permission->key), end) >= 0;
 }
 
 void etcd_role_grant(struct call *call)
@@ -222,8 +223,6 @@ void etcd_role_grant(struct call *call)
     const Etcd__PermitRequest *request = call->rpc->request;
     if (request->perm == NULL)
         rpc_fail(call, ETCD_ERROR(INVALID_ARGUMENT, "permission not given"));
-    else if (is_empty_range(request->perm))
-        rpc_fail(call, INVALID);
     else
         edit_permissions(call, EDIT_GRANT_PERMISSION, request->name, request->perm);
 }

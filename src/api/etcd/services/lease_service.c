@@ -84,6 +84,7 @@ static void on_renewed(struct call *child)
     unsigned *in_flight = call->rpc->state;
     call->node = child->node;
     call->has_node_status = true;
+    call->op.credential.is_confirmed |= op->credential.is_confirmed;
     if (op->err == OK)
         send_renewal(call, renewal->id, op->keepalive.ttl_ms);
     else if (op->err == ERR_NO_LEASE)
@@ -115,7 +116,7 @@ static void receive_keepalives(struct call *call)
 
 void etcd_lease_keepalive(struct call *call)
 {
-    static const struct stream_events events = { .ready = receive_keepalives };
+    static const struct stream_events events = { .ready = receive_keepalives, .may_pause = true };
     rpc_state(call, sizeof(unsigned));
     stream_open(call, &events);
 }

@@ -315,7 +315,7 @@ static void observe(struct call *call)
 
 void etcd_observe(struct call *call)
 {
-    static const struct stream_events events = { .ready = observe };
+    static const struct stream_events events = { .ready = observe, .may_pause = true };
     if (observer_new(call) != NULL)
         stream_open(call, &events);
 }

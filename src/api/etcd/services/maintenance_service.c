@@ -52,7 +52,16 @@ void etcd_status(struct call *call)
     call_submit(call, OP_STATUS, reply_status);
 }
 
-/* An alarm ends with its cause, so DEACTIVATE never has any to report as cleared. */
+/* An alarm ends with its cause, so one that is raised cannot be disarmed. */
+static const struct rpc_error cannot_disarm[] = {
+    [ETCD__ALARM_TYPE__NOSPACE] = { GRPC_FAILED_PRECONDITION,
+                                    "the alarm NOSPACE ends by itself once there is space: delete "
+                                    "keys and compact, or see `holdfast doctor`" },
+    [ETCD__ALARM_TYPE__CORRUPT] = { GRPC_FAILED_PRECONDITION,
+                                    "the alarm CORRUPT ends by itself once this node is repaired: "
+                                    "see `holdfast doctor`" },
+};
+
 static void reply_alarms(struct call *call)
 {
     const Etcd__AlarmRequest *request = call->rpc->request;
@@ -61,9 +70,13 @@ static void reply_alarms(struct call *call)
     if (rpc_failed(call, 0))
         return;
     for (unsigned type = ETCD__ALARM_TYPE__NOSPACE; type <= ETCD__ALARM_TYPE__CORRUPT; type++) {
-        if (request->action != ETCD__ALARM_REQUEST__ACTION__GET || !is_raised(&call->node, type) ||
+        if (!is_raised(&call->node, type) ||
             (request->alarm != ETCD__ALARM_TYPE__NONE && request->alarm != type))
             continue;
+        if (request->action == ETCD__ALARM_REQUEST__ACTION__DEACTIVATE) {
+            rpc_fail(call, cannot_disarm[type]);
+            return;
+        }
         Etcd__Alarm *alarm = MESSAGE_NEW(arena, alarm);
         alarm->memberid = call->node.id;
         alarm->alarm = type;

@@ -140,6 +140,10 @@ static void fail(struct watcher *watcher, enum err err, bool is_new)
     } else if (err == ERR_FORBIDDEN) {
         response.cancel_reason = field_of_text(
             "rpc error: code = PermissionDenied desc = etcdserver: permission denied");
+    } else if (err == ERR_UNAUTHENTICATED && is_new &&
+               watcher->stream->op.credential.is_confirmed) { /* the other watchers continue */
+        response.cancel_reason = field_of_text(
+            "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token");
     } else {
         rpc_fail(watcher->stream, error_of(err, NULL));
         return;
@@ -330,6 +334,7 @@ static void on_first_read(struct call *call)
         fail(watcher, call->op.err, true);
         return;
     }
+    watcher->stream->op.credential.is_confirmed |= call->op.credential.is_confirmed;
     respond(watcher->stream, call->node.revision,
             (Etcd__WatchResponse){ .watch_id = watcher->format.watch_id, .created = true });
     on_changes(call);
@@ -361,6 +366,7 @@ static struct watcher *new_watcher(struct call *call, const Etcd__WatchCreate *r
     size_t size = sizeof(struct watcher) + lower.size + upper.size + 1;
     struct call *child = stream_child(call, size);
     struct watcher *watcher = child->ctx;
+    child->op.credential.is_confirmed = false; /* an old password gets no new watchers */
     watcher->stream = call;
     watcher->call = child;
     watcher->cost = size + sizeof *child;
@@ -515,7 +521,8 @@ static void on_closed(struct call *call)
 
 void etcd_watch(struct call *call)
 {
-    static const struct stream_events events = { .ready = on_ready, .closed = on_closed };
+    static const struct stream_events events = { .ready = on_ready, .closed = on_closed,
+                                                 .may_pause = true };
     struct watching *watching = rpc_state(call, sizeof *watching);
     TAILQ_INIT(&watching->stalled);
     TAILQ_INIT(&watching->held);

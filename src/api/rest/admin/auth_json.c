@@ -90,6 +90,9 @@ static bool read_permission(const struct cJSON *object, const char *where,
         return problem_set(problem, ERR_BAD_REQUEST, "{\"prefix\":\"\"} means all keys",
                            "%sa key must have 1 to %d bytes; a prefix has the same maximum", where,
                            KEY_SIZE_MAX);
+    if (auth_covers_no_key(out))
+        return problem_set(problem, ERR_BAD_REQUEST, "omit \"end\" for all keys from \"start\" on",
+                           "%sthe range is empty: its end must sort after its start", where);
     auth_simplify(out);
     return read_access(&values[ACCESS], where, out, problem);
 }
@@ -197,8 +200,8 @@ bool token_check(const struct auth_token *token, struct problem *problem)
 {
     if (!auth_name_valid(token->name))
         return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "%s is not a valid token name: use 1 to %d letters, digits or "
-                           "characters from -_.@+:/, and not \"root\" or an id",
+                           "%s is not a valid token name: use 1 to %d bytes of UTF-8 without "
+                           "control characters, and not \"root\"",
                            problem_quote(token->name).text, IDENTITY_NAME_MAX);
     for (uint32_t i = 0; i < token->n_roles; i++) {
         struct slice role = token->roles[i];

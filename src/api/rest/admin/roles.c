@@ -13,7 +13,7 @@ static bool path_name(struct call *call, struct slice *name)
     bool root = slice_equal(*name, slice_text(AUTH_ROOT));
     call_reject(call, ERR_BAD_REQUEST, "",
                 root ? "the role root always exists, has all permissions and cannot be changed"
-                     : "a role name must have 1 to %d letters, digits or characters from -_.@+:/",
+                     : "a role name must have 1 to %d bytes of UTF-8, without control characters",
                 IDENTITY_NAME_MAX);
     return false;
 }

@@ -1,0 +1,15 @@
+/* recent_keys.h - a table of fixed size with a time for each key.  It is a cache: a new key may
+ * evict an older one.  Keys are hashes that clients cannot choose.  Thread-safe. */
+#ifndef ADMISSION_RECENT_KEYS_H
+#define ADMISSION_RECENT_KEYS_H
+
+#include <stdint.h>
+
+struct recent_keys;
+
+struct recent_keys *recent_keys_new(void);
+void recent_keys_free(struct recent_keys *recent);
+uint64_t recent_keys_get(const struct recent_keys *recent, uint64_t key); /* 0: it is absent */
+void recent_keys_set(struct recent_keys *recent, uint64_t key, uint64_t time_ms); /* 0 removes it */
+
+#endif
