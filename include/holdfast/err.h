@@ -46,6 +46,7 @@ enum err {
     ERR_NO_SPACE,
     ERR_SHUTTING_DOWN,
     ERR_STATE_DIFFERS,
+    ERR_IMPORTING,
     ERR_TIMEOUT,
     ERR_INTERNAL,
     /* storage and start-up; never sent over HTTP */

@@ -65,6 +65,7 @@ enum {
     REVERT_LISTED_MAX = 100,                /* keys that a revert's result names for each action, */
     REVERT_LISTED_BYTES = 48 * 1024,        /* until they have this size in all */
     REVERT_KEY_OVERHEAD = 80,               /* stored bytes besides the key and its value */
+    IMPORT_ITEMS_MAX = 2000,                /* changes or leases in one step of an import */
     WATCHES_MAX = 64 * 1024,                /* open watches on one node */
     WATCH_BYTES = 256 * 1024,               /* whole revisions delivered to a watch at a time */
     WATCH_REVISION_BYTES = 1024 * 1024,     /* delivered at a time from one larger revision */
@@ -78,6 +79,7 @@ enum {
 #define LEASE_TTL_UNKNOWN_MS (60 * 1000ULL)
 /* Of the revision after a restore.  Lua and JavaScript print numbers below it exactly. */
 #define JUMP_REVISION_MAX 99999999999999ULL
+#define IMPORT_REVISION_MAX (1ULL << 52) /* far below the last exact number in JSON */
 
 /* The HTTP body that carries a request of `size`: a JSON escape takes six bytes for one, and the
  * rest is for names and punctuation. */

@@ -286,6 +286,14 @@ MUST_CHECK enum err statemachine_restore(struct statemachine *sm, const struct r
 /* It was restored, and has applied no entry since.  No client may see it. */
 bool statemachine_awaits_jump(const struct statemachine *sm);
 
+/* ---- imports (src/statemachine/import_steps.c) */
+
+/* Until it is finished, clients must not see keys or leases, and no lease may expire. */
+bool statemachine_is_importing(const struct statemachine *sm);
+/* The oldest revision at which a new watch may begin.  That is the compaction revision, unless an
+ * import has loaded it: then its deletes are not known. */
+uint64_t statemachine_oldest_changes(const struct statemachine *sm);
+
 /* ---- roles and tokens (src/statemachine/auth/auth_store.c)
  *
  * Tokens expire by the state's clock: the latest time stamp of all entries since the first role or

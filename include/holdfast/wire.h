@@ -102,6 +102,7 @@ enum command_type {
     COMMAND_LEASE_TIME = 15,  /* advances the lease clock */
     COMMAND_BACKUP_VERIFIED = 16, /* a client has verified a backup, at the entry's time */
     COMMAND_JUMP = 17,        /* the revision jumps ahead, after `holdfast recover` */
+    COMMAND_IMPORT = 18,      /* a struct import_step */
 };
 
 /* A program is a flat list of operations, some of which skip those that follow.  Every write of
@@ -242,6 +243,7 @@ struct blob *command_encode_edit(const struct auth_edit *edit);
 struct blob *command_encode_as_user(uint64_t token, uint32_t generation, struct slice command);
 struct slice command_body(struct slice command); /* without the header, if there is a valid one */
 bool command_has_type(struct slice command, enum command_type type); /* without decoding it */
+bool command_uses_keys(struct slice command); /* a program, or a client's command for a lease */
 
 /* ---- leases */
 
@@ -268,6 +270,36 @@ struct blob *command_encode_lease_time(uint64_t elapsed_ms); /* 1..LEASE_TTL_MAX
 bool role_decode(struct slice bytes, struct auth_role *out);
 bool token_decode(struct slice bytes, struct auth_token *out);
 bool edit_decode(struct slice bytes, struct auth_edit *out); /* a COMMAND_EDIT_AUTH's `subject` */
+
+/* ---- imports (docs/internals/MVCC.md)
+ *
+ * Changes are items (kv_page_add_change) with the source's numbers.  A step has at most
+ * IMPORT_ITEMS_MAX changes or leases. */
+
+enum import_action {
+    IMPORT_BEGIN = 1, /* locks out clients, and any earlier session.  `revision` is the source's,
+                       * or 0 to only take over an import that is under way */
+    IMPORT_CLEAR,     /* removes some of the keys */
+    IMPORT_LOAD,      /* changes in any order, up to `revision`; the history ends there */
+    IMPORT_APPEND,    /* the copy is exact at `revision`; the changes are the next revisions */
+    IMPORT_RESET_LEASES, /* each lease lasts only as long as it has keys, unless it is set again */
+    IMPORT_SET_LEASES,
+    IMPORT_FINISH,    /* admits clients.  The copy must be exact at `revision`, or empty */
+};
+
+struct import_step {
+    enum import_action action;
+    uint64_t session; /* random, not 0 */
+    uint64_t source;  /* IMPORT_BEGIN: its cluster id */
+    uint64_t revision;
+    struct slice items;
+};
+struct blob *command_encode_import(const struct import_step *step);
+bool import_step_decode(struct slice bytes, struct import_step *out);
+void import_add_lease(struct kv_page *leases, const struct lease_info *lease); /* id and TTL */
+bool import_next_lease(struct slice *leases, struct lease_info *out); /* takes the first off */
+/* What a key adds to the digest of a copy, modulo 2^64.  Ignores item->value. */
+uint64_t import_digest(const struct kv_item *item, uint64_t value_checksum);
 
 /* ---- idempotency keys */
 
@@ -327,6 +359,7 @@ struct command {
     struct member_info member; /* announce */
     uint64_t revision;         /* compact; jump: the least one to jump to, or 0 */
     uint64_t elapsed_ms;       /* lease time */
+    struct import_step import;
     struct lease_info lease;   /* set lease; end, keep, renew: only the id */
     bool readonly;                 /* keep lease: does not renew it */
     bool if_unused;            /* end lease: only if no key is bound to it */
@@ -383,7 +416,9 @@ struct command_result {
                                * KV_SET (KV_DELETE).  COMMAND_KEEP_LEASE: one KV_SET, whose
                                * `version` is the time to live, and `revision` the remaining time,
                                * in ms.  COMMAND_SET_LEASE: one KV_SET, whose `revision` is the id.
-                               * COMMAND_END_LEASE: one KV_DELETE */
+                               * COMMAND_END_LEASE: one KV_DELETE.  COMMAND_IMPORT: one KV_SET,
+                               * `created` if the copy is exact, whose `revision` is its digest,
+                               * and `version` its number of keys and leases */
     struct kv_result *results;
 };
 

@@ -12,6 +12,7 @@ void list_get(struct call *call);             /* GET /kv: one key by ?key=, or a
 void past_history(struct call *call);
 void past_compact(struct call *call);
 void revert_post(struct call *call);
+void import_post(struct call *call);
 void batch_post(struct call *call);
 void txn_post(struct call *call);
 void lease_list(struct call *call);

@@ -292,6 +292,8 @@ static const char *default_hint(enum err err, enum outcome outcome)
                "space, and their logs say why; reads still work";
     case ERR_SHUTTING_DOWN:
         return "ask another node";
+    case ERR_IMPORTING:
+        return "holdfast etcd-import without --follow finishes it; with --abort it is undone";
     case ERR_STATE_DIFFERS:
         return "ask another node; this one must be replaced: see its log and /status";
     case ERR_TIMEOUT:

@@ -80,6 +80,8 @@ static const struct route table[] = {
           PARAMS_FORWARDED, backup_verified_post, FOR_CLIENTS, BACKUP),
     ROUTE(HTTP_POST, "/defrag", false, "POST /defrag", CLASS_OTHER,
           PARAM_TIMEOUT | PARAM_CONSISTENCY, defrag_post, FOR_CLIENTS, OPERATE),
+    ROUTE(HTTP_POST, "/import", false, "POST /import", CLASS_OTHER, PARAMS_WRITE, import_post,
+          FOR_CLIENTS, OPERATE),
     /* roles and tokens */
     ROUTE(READ_METHODS, "/auth/whoami", false, "GET /auth/whoami", CLASS_OTHER, PARAMS_READ,
           tokens_whoami, FOR_CLIENTS, IDENTITY),

@@ -50,6 +50,8 @@ static const struct {
     [ERR_SHUTTING_DOWN] = { "shutting_down", "this node is stopping", 503, true },
     [ERR_STATE_DIFFERS] = { "state_differs", "this node's data differs from the other members'",
                             503, true },
+    [ERR_IMPORTING] = { "importing", "the cluster serves no keys until its import is finished", 503,
+                        true },
     [ERR_TIMEOUT] = { "timeout", "the request did not finish in time", 504, true },
     [ERR_INTERNAL] = { "internal", "the node failed to serve the request", 500, false },
     [ERR_NOT_FOUND] = { "not_found", "there is no such record", 500, false },

@@ -21,7 +21,8 @@ static bool begins(const char *text, const char *prefix)
 
 static bool takes_key(const struct request *request)
 {
-    static const char *const paths[] = { "/kv", "/batch", "/txn", "/leases", "/locks/", "/auth/" };
+    static const char *const paths[] = { "/kv", "/batch", "/txn", "/leases", "/locks/", "/auth/",
+                                         "/import" };
     if (begins(request->target, "/leases/") && strcmp(request->method, "POST") == 0)
         return false; /* a keepalive */
     for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++)

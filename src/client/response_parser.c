@@ -95,6 +95,7 @@ static const struct {
     { "too_large", HOLDFAST_TOO_LARGE },
     { "overloaded", HOLDFAST_OVERLOADED },
     { "no_leader", HOLDFAST_NO_LEADER },
+    { "importing", HOLDFAST_OVERLOADED },
     { "too_stale", HOLDFAST_TOO_STALE },
     { "no_space", HOLDFAST_NO_SPACE },
     { "shutting_down", HOLDFAST_SHUTTING_DOWN },

@@ -23,6 +23,8 @@ static bool admit(struct statemachine *sm, const struct record *entry,
     else if (idempotency_is_given(&command->idempotency) &&
              idempotency_find(sm, entry, command, result))
         return false;
+    else if (statemachine_is_importing(sm) && command_uses_keys(entry->payload))
+        result->err = ERR_IMPORTING;
     else if (command->type == COMMAND_END_LEASE)
         result->err = leases_check_end(sm, command);
     if (result->err == OK && command->as != 0)
@@ -67,6 +69,8 @@ static enum err dispatch(struct statemachine *sm, const struct record *entry,
     case COMMAND_JUMP:
         jump_apply(sm, command->revision, entry->time_ms);
         return OK;
+    case COMMAND_IMPORT:
+        return import_apply(sm, &command->import, entry->time_ms, work, result);
     case COMMAND_BACKUP_VERIFIED:
         sm->last_backup_ms = entry->time_ms;
         return OK;

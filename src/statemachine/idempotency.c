@@ -232,6 +232,7 @@ void idempotency_applied(struct statemachine *sm, const struct record *entry,
     tick(sm, entry, now_ms);
     if (sm->idempotency.key.size > 0 && result->err != ERR_UNAUTHENTICATED &&
         result->err != ERR_KEY_REUSED && result->err != ERR_KEYS_FULL &&
+        result->err != ERR_IMPORTING &&
         result->err != ERR_NO_SPACE)
         remember(sm, result, now_ms);
     for (struct slice key; idempotency_next_done(&sm->idempotency.done, &key);)

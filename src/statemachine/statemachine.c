@@ -193,7 +193,7 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
     enum err (*const loaders[])(struct statemachine *) = {
         load_meta,   load_divergence,  members_load,       identities_load,
         leases_load, idempotency_load, configuration_load, jump_load,
-        load_last_backup,
+        load_last_backup, import_load,
     };
     struct statemachine *sm = memory_new(sizeof *sm);
     enum err err = OK;

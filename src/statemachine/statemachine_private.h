@@ -2,7 +2,7 @@
  *
  *   apply.c        entries to commands, commands to the modules below
  *   txn/           runs programs
- *   lease/, auth/, idempotency.c, members.c, configuration.c, revision_jump.c
+ *   lease/, auth/, idempotency.c, members.c, configuration.c, revision_jump.c, import_steps.c
  *                  each keeps its state in memory, and as rows in a table of its own
  *   mvcc/          keys and their history; the write buffer under all tables */
 #ifndef STATEMACHINE_STATEMACHINE_PRIVATE_H
@@ -17,6 +17,15 @@ struct member {
     raft_id id;
     struct blob *announcement;
     struct member_info info; /* slices of the announcement */
+};
+
+struct import_state {
+    uint64_t session; /* 0: no import is under way */
+    uint64_t source;
+    uint64_t digest;          /* sum of import_digest over the keys */
+    uint64_t loaded_revision; /* the last one whose changes are not all there */
+    uint64_t subs_used;       /* by all imports so far */
+    bool is_exact;            /* the keys are those of the source at this revision */
 };
 
 struct statemachine {
@@ -39,6 +48,7 @@ struct statemachine {
     bool awaits_jump;
     uint64_t jump_min_revision;   /* for that jump */
     uint64_t last_backup_ms;
+    struct import_state import;
 
     /* local to this node: no result may depend on it */
     bool sealed_out;           /* the sealed buffer's batch is in flight */
@@ -118,6 +128,12 @@ void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint6
 lease_undo_fn leases_undo_move; /* its `arg` is the state machine */
 /* The same for a finished revision: a lease that has ended since then is granted again. */
 lease_undo_fn leases_undo_past_move;
+/* For an import: the same as leases_move, but an unknown lease is created, and lasts as long as it
+ * has keys.  Setting a lease makes it an ordinary one, with its full time; resetting undoes that
+ * for all.  None of these checks LEASES_MAX. */
+void leases_move_imported(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to);
+void leases_set_imported(struct statemachine *sm, const struct lease_info *info);
+void leases_reset_imported(struct statemachine *sm);
 /* See statemachine_lease_keys; continues after result->last, if there is one. */
 MUST_CHECK enum err leases_list_keys(struct statemachine *sm, uint64_t id, struct slice after,
                                      size_t bytes_max, struct list_result *result, uint64_t *work);
@@ -142,6 +158,13 @@ void idempotency_drop_after(struct statemachine *sm, uint64_t revision);
 MUST_CHECK enum err jump_load(struct statemachine *sm);
 /* Between two revisions. */
 void jump_apply(struct statemachine *sm, uint64_t min_revision, uint64_t time_ms);
+
+/* ---- import_steps.c */
+
+MUST_CHECK enum err import_load(struct statemachine *sm);
+/* Returns only the errors of the store. */
+MUST_CHECK enum err import_apply(struct statemachine *sm, const struct import_step *step,
+                                 uint64_t time_ms, uint64_t *work, struct command_result *result);
 
 /* ---- configuration.c */
 

@@ -41,6 +41,7 @@ static const struct {
     { ERR_LOCK_HELD, 32 },
     { ERR_KEY_REUSED, 33 },
     { ERR_KEYS_FULL, 34 },
+    { ERR_IMPORTING, 35 },
 };
 
 enum { CODES = sizeof codes / sizeof codes[0], CODE_INTERNAL = 16 };

@@ -1,17 +1,25 @@
 #!/usr/bin/env python3
 """holdfast etcd-import, from a real etcd."""
-import base64
 import contextlib
+import itertools
 import os
 import pathlib
-import signal
+import select
+import socket
+import socketserver
 import subprocess
 import tempfile
+import threading
+import types
 import unittest
 
 from upstream import Etcdctl, real_etcd, running, single_node
 from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, main, wait_for
-from support.grpc_client import GRANT, PUT, TXN, Channel
+from support.grpc_client import (COMPACT, DELETE, GRANT, KEEP, PUT, RANGE, REVOKE, TIME_TO_LIVE, TXN, WATCH, Channel,
+                                 Status)
+
+ALL = {"key": b"\0", "range_end": b"\0"}
+UNAVAILABLE = 14
 
 
 def holdfast(*words):
@@ -19,21 +27,78 @@ def holdfast(*words):
                           timeout=180 * PATIENCE, check=False)
 
 
-def contents(ctl):
-    """All keys, with the rank of each revision instead of its number."""
-    items = ctl.json("get", "", "--prefix")["kvs"]
-    used = {item[name] for item in items for name in ("create_revision", "mod_revision")}
-    rank = {revision: i for i, revision in enumerate(sorted(used))}
-    return [(base64.b64decode(item["key"]), hash(item.get("value")), item.get("lease"),
-             rank[item["create_revision"]], rank[item["mod_revision"]]) for item in items]
+def address_of(url):
+    return "127.0.0.1", int(url.split(":")[2])
+
+
+def importing(etcd, *nodes):
+    return ["etcd-import", etcd.url, "--timeout=60s", f"--endpoints={','.join(node.url for node in nodes)}"]
+
+
+def contents(channel):
+    response = channel.call(RANGE, **ALL)
+    return response["header"]["revision"], [{**kv, "value": hash(kv.get("value"))} for kv in response.get("kvs", [])]
+
+
+def put_many(channel, prefix, n):
+    for first in range(0, n, 1000):
+        channel.call(TXN, success=[{"request_put": {"key": b"%s%d" % (prefix, i)}}
+                                   for i in range(first, min(n, first + 1000))])
+
+
+def revision_of(node):
+    return (node.status() or {}).get("revision", 0)
+
+
+@contextlib.contextmanager
+def interfering(etcd, hook):
+    """Another endpoint of etcd, which calls `hook` before it passes on anything from a client."""
+    lock = threading.Lock()
+
+    class Relay(socketserver.BaseRequestHandler):
+        def handle(self):
+            with contextlib.suppress(ConnectionError), socket.create_connection(address_of(etcd.url)) as server:
+                while data := (ready := select.select([self.request, server], [], [])[0][0]).recv(1 << 20):
+                    if ready is self.request:
+                        with lock:
+                            hook()
+                    (server if ready is self.request else self.request).sendall(data)
+
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Relay) as relay:
+        relay.daemon_threads = True
+        threading.Thread(target=relay.serve_forever, args=(0.05,)).start()
+        try:
+            yield types.SimpleNamespace(url=f"http://127.0.0.1:{relay.server_address[1]}")
+        finally:
+            relay.shutdown()
+            lock.acquire() # pylint: disable=consider-using-with
 
 
 class Import(unittest.TestCase):
+    def connect(self, url):
+        channel = Channel(address_of(url), timeout=120, flow_control=True)
+        return self.enterContext(contextlib.closing(channel))
+
     def start_etcd(self, *flags):
-        """The channel ignores flow control, so it is only for requests below 64 KiB."""
         ctl = Etcdctl(self.enterContext(real_etcd("--max-txn-ops=2000", *flags))).wait_ready()
-        channel = Channel(("127.0.0.1", int(ctl.url.split(":")[2])))
-        return ctl, self.enterContext(contextlib.closing(channel))
+        return ctl, self.connect(ctl.url)
+
+    def follow(self, etcd, *nodes):
+        return self.enterContext(running([PROGRAM, *importing(etcd, *nodes), "--follow"], text=True,
+                                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT))
+
+    def read_until(self, process, text):
+        lines = []
+        for line in process.stdout:
+            if text in line:
+                return
+            lines.append(line)
+        self.fail(f"it ended without {text!r}: {lines}")
+
+    def wait_level(self, node, source):
+        revision = source.call(RANGE, key=b"a")["header"]["revision"]
+        wait_for("the copy has caught up", lambda: revision_of(node) == revision, 120)
+        return revision
 
     def check(self, ran, status, *texts):
         self.assertEqual(ran.returncode, status, ran)
@@ -46,69 +111,146 @@ class Import(unittest.TestCase):
         etcd("snapshot", "save", f"{folder}/etcd.db")
         self.check(holdfast("restore", f"{folder}/etcd.db", f"--data-dir={folder}/data"), 2, "etcd-import")
 
-    def test_keys_their_order_and_leases_are_imported_although_the_leader_dies(self):
-        etcd, channel = self.start_etcd()
+    def test_keys_revisions_and_leases_are_imported_although_the_leader_dies(self):
+        etcd, source = self.start_etcd()
         for lease in -5, 7, (1 << 62) + 1:
-            channel.call(GRANT, ID=lease, TTL=5000)
+            source.call(GRANT, ID=lease, TTL=5000)
         for i in range(200):
-            channel.call(PUT, key=b"k%d" % (i * 37 % 80), value=b"%d" % i,
-                         lease=(0, -5, (1 << 62) + 1)[i % 3])
-        channel.call(TXN, success=[{"request_put": {"key": b"t%d" % i}} for i in range(900)])
-        channel.call(PUT, key=b"\0", value=b"\0\xff")
-        etcd("put", b"\xff" * 8192, stdin=os.urandom(1 << 19).hex())
+            source.call(PUT, key=b"k%d" % (i * 37 % 80), value=b"%d" % i, lease=(0, -5, (1 << 62) + 1)[i % 3])
+        put_many(source, b"t", 2900)
+        source.call(PUT, key=b"\0", value=b"\0\xff")
+        for i in range(8): # more than a page may have
+            source.call(PUT, key=b"\xff" * (8192 - i), value=os.urandom(1 << 20))
         with Cluster(3, "--timeout=30s", environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_leader()
             wait_for("it has caught up", lambda: leader.request("GET", "/readyz").status == 200)
-            command = ["etcd-import", etcd.url, "--timeout=60s",
-                       f"--endpoints={','.join(node.url for node in cluster.nodes)}"]
+            command = importing(etcd, *cluster.nodes)
             with running([PROGRAM, *command], stdout=subprocess.PIPE, text=True) as process:
-                wait_for("it writes", lambda: (leader.status() or {}).get("revision", 0) > 3, 60)
+                wait_for("it writes", lambda: revision_of(leader) > 3, 60)
                 leader.kill()
-                self.assertIn("imported 982 keys", process.communicate()[0])
+                self.assertIn("imported 2989 keys and 3 leases", process.communicate()[0])
             ours = Etcdctl(cluster.running()[0].url).wait_ready()
-            self.assertEqual(contents(ours), contents(etcd))
+            self.assertEqual(contents(self.connect(ours.url)), contents(source))
             self.assertIn("found 3 leases", ours("lease", "list"))
             self.assertIn("TTL(5000s)", ours("lease", "timetolive", "7"))
             self.check(holdfast(*command), 1, "the cluster has keys or leases")
 
-    def test_a_lease_that_expires_during_the_import_has_its_keys_deleted(self):
-        etcd, channel = self.start_etcd()
-        channel.call(GRANT, ID=7, TTL=5000)
-        for i in range(301):
-            channel.call(PUT, key=b"%d" % i, lease=0 if i % 3 else 7)
-        with single_node() as node, running([PROGRAM, "etcd-import", etcd.url, "--timeout=60s",
-                                             f"--endpoints={node.url}"]) as process:
-            ours = Etcdctl(node.url)
-            wait_for("it writes", lambda: node.get("0", timeout=60).status == 200, 60)
-            process.send_signal(signal.SIGSTOP)
-            ours("lease", "revoke", "7")
-            process.send_signal(signal.SIGCONT)
-            self.assertEqual(process.wait(), 0)
-            etcd("lease", "revoke", "7")
-            self.assertEqual(contents(ours), contents(etcd))
+    def check_refuses_clients(self, node, target):
+        for method, path in ("GET", "/kv/a"), ("PUT", "/kv/a"), ("GET", "/kv?consistency=stale"), \
+                            ("GET", "/watch"), ("GET", "/history?key=a"), ("GET", "/leases"):
+            response = node.request(method, path, b'{"value":""}' if method == "PUT" else None)
+            self.assertEqual((response.status, response.code()), (503, "importing"), path)
+        for method, request in (RANGE, ALL), (TXN, {}), (GRANT, {"TTL": 5}), (REVOKE, {"ID": 7}), (KEEP, {"ID": 7}), \
+                               (WATCH, {"create_request": ALL}):
+            with self.assertRaises(Status, msg=method.path) as caught:
+                target.open(method).send(**request).end().receive()
+            self.assertEqual(caught.exception.args[0], UNAVAILABLE, method.path)
 
-    def test_nothing_is_written_if_the_source_exceeds_a_limit(self):
-        etcd, channel = self.start_etcd()
+    def test_a_watcher_of_etcd_continues_in_the_cluster_after_the_cut_over(self):
+        etcd, source = self.start_etcd()
+        source.call(GRANT, ID=7, TTL=5000)
+        source.call(GRANT, ID=8, TTL=5000)
+        source.call(PUT, key=b"a", lease=7)
+        base = source.call(PUT, key=b"b", lease=8)["header"]["revision"]
+        node = self.enterContext(single_node())
+        follower = self.follow(etcd, node)
+        self.read_until(follower, "following etcd")
+        source.call(PUT, key=b"a", value=b"2", lease=7)
+        source.call(TXN, success=[{"request_put": {"key": b"z"}}, {"request_put": {"key": b"c"}}])
+        source.call(REVOKE, ID=8)
+        source.call(GRANT, ID=9, TTL=6000)
+        self.wait_level(node, source)
+        node.kill()
+        node.start()
+        source.call(PUT, key=b"b")
+        revision = self.wait_level(node, source)
+        target = self.connect(node.url)
+        self.check_refuses_clients(node, target)
+
+        self.check(holdfast(*importing(etcd, node)), 0, "continuing the copy", "imported 4 keys and 2 leases")
+        self.assertEqual(follower.wait(120), 0)
+        self.assertEqual(contents(target), contents(source))
+        self.assertEqual([target.call(TIME_TO_LIVE, ID=i).get("grantedTTL") for i in (7, 8, 9)], [5000, None, 6000])
+
+        def events(channel):
+            stream = channel.open(WATCH).send(create_request={**ALL, "start_revision": base + 1, "prev_kv": True})
+            found = []
+            while len(found) < 5:
+                found += stream.receive().get("events", [])
+            return found
+        self.assertEqual(events(target), events(source))
+        stream = target.open(WATCH).send(create_request={**ALL, "start_revision": base})
+        self.assertEqual([stream.receive().get("compact_revision") for _ in range(2)], [None, base + 1])
+        with self.assertRaisesRegex(Status, "compacted"):
+            target.call(RANGE, key=b"a", revision=base - 1)
+        self.assertEqual(target.call(PUT, key=b"a")["header"]["revision"], revision + 1)
+
+    def test_the_copy_survives_writes_compactions_and_huge_revisions(self):
+        etcd, source = self.start_etcd()
+        put_many(source, b"k", 9000)
+        node = self.enterContext(single_node())
+        numbers = itertools.count()
+
+        def change():
+            source.call(DELETE, key=b"k%d" % (next(numbers) * 977 % 9000))
+            source.call(PUT, key=b"k%d" % (next(numbers) * 983 % 9000), value=b"changed")
+            with contextlib.suppress(Status): # that is compacted already
+                source.call(COMPACT, revision=revision_of(node))
+        with interfering(etcd, change) as busy:
+            follower = self.follow(busy, node)
+            self.read_until(follower, "following etcd")
+        follower.kill()
+        follower = self.follow(etcd, node)
+        self.read_until(follower, "following etcd")
+        source.call(DELETE, key=b"k2", range_end=b"k5")
+        self.wait_level(node, source)
+        source.call(PUT, key=b"k3")
+        self.wait_level(node, source)
+        self.check(holdfast(*importing(etcd, node)), 0, "continuing the copy")
+        self.assertEqual(contents(self.connect(node.url)), contents(source))
+
+    def test_it_starts_over_if_etcd_has_compacted_what_it_has_missed(self):
+        etcd, source = self.start_etcd()
+        put_many(source, b"k", 2500)
+        node = self.enterContext(single_node())
+        follower = self.follow(etcd, node)
+        self.read_until(follower, "following etcd")
+        follower.kill()
+        follower.wait()
+        source.call(DELETE, key=b"k1")
+        source.call(COMPACT, revision=source.call(PUT, key=b"new")["header"]["revision"], physical=True)
+        self.check(holdfast(*importing(etcd, node)), 0, "starting over")
+        self.assertEqual(contents(self.connect(node.url)), contents(source))
+        node.stop()
+        self.check(holdfast("doctor", f"--data-dir={node.data}"), 0)
+
+    def test_there_is_no_cut_over_while_etcd_is_written_to_and_the_import_can_be_aborted(self):
+        etcd, source = self.start_etcd()
+        source.call(GRANT, ID=7, TTL=5000)
+        source.call(PUT, key=b"a", lease=7)
+        node = self.enterContext(single_node())
+        with interfering(etcd, lambda: source.call(PUT, key=b"b")) as busy:
+            self.check(holdfast(*importing(busy, node)), 4, "etcd is still being written to")
+        self.assertEqual(node.get("a").code(), "importing")
+        abort = ["etcd-import", "--abort", f"--endpoints={node.url}", "--timeout=60s"]
+        self.check(holdfast(*abort), 0, "the cluster is empty")
+        self.assertEqual(contents(self.connect(node.url))[1], [])
+        self.check(holdfast(*abort), 1, "no import is under way")
+        self.check(holdfast(*importing(self.start_etcd()[0], node)), 1, "ahead of etcd")
+        self.check(holdfast(*importing(etcd, node)), 0, "imported 2 keys and 1 lease,")
+
+    def test_what_exceeds_a_limit_is_named(self):
+        etcd, source = self.start_etcd("--max-request-bytes=3000000")
         self.check(holdfast("etcd-import", "--dry-run", etcd.url), 0, "has 0 keys")
-        channel.call(GRANT, ID=7, TTL=2_000_000)
-        channel.call(TXN, success=[{"request_put": {"key": b"%d" % i, "lease": 7}}
-                                   for i in range(1000)])
-        channel.call(PUT, key=b"l" * 8192, lease=7)
-        channel.call(PUT, key=b"k" * 8193)
-        with single_node() as node:
-            self.check(holdfast("etcd-import", etcd.url, f"--endpoints={node.url}",
-                                "--timeout=60s"), 1, "has 8193 bytes", "nothing was written")
-            self.assertEqual(Etcdctl(node.url)("get", "", "--prefix"), "")
-
-    def test_a_value_above_the_default_limit_needs_a_higher_one(self):
-        etcd, _ = self.start_etcd("--max-request-bytes=3000000")
-        etcd("put", "a", "small")
-        etcd("put", "big", stdin="x" * 2_000_000)
-        for flags, status, text in ([], 1, "--max-request-size"), (["--max-request-size=2MiB"], 0, "imported 2 keys"):
-            with Cluster(1, *flags) as cluster:
-                node = cluster.wait_leader()
-                self.check(holdfast("etcd-import", etcd.url, f"--endpoints={node.url}", "--timeout=60s"), status, text)
-                self.assertEqual(node.get("a").status, 404 if status else 200)
+        source.call(PUT, key=b"big", value=b"x" * 2_000_000)
+        source.call(PUT, key=b"l" * 8192)
+        source.call(PUT, key=b"k" * 8193)
+        self.check(holdfast("etcd-import", "--dry-run", etcd.url), 1, "has 8193 bytes")
+        source.call(DELETE, key=b"k" * 8193)
+        self.check(holdfast("etcd-import", "--dry-run", etcd.url), 0, "--max-request-size")
+        for flags, status, text in ([], 4, "--max-request-size"), (["--max-request-size=2MiB"], 0, "imported 2 keys"):
+            with single_node(*flags) as node:
+                self.check(holdfast(*importing(etcd, node)), status, text)
 
     def test_the_import_works_with_tls_and_credentials(self):
         folder = self.enterContext(tempfile.TemporaryDirectory())
@@ -118,7 +260,8 @@ class Import(unittest.TestCase):
         self.check(holdfast("keygen", secret), 0)
         password = pathlib.Path(secret).read_text("ascii").strip()
         url = self.enterContext(real_etcd(f"--cert-file={cert}", f"--key-file={key}",
-                                          f"--trusted-ca-file={ca}", scheme="https"))
+                                          f"--trusted-ca-file={ca}", "--client-cert-auth", # as kubeadm does
+                                          "--enable-grpc-gateway=false", scheme="https"))
         etcd = Etcdctl(url, f"--cacert={ca}", f"--cert={cert}", f"--key={key}").wait_ready()
         etcd("put", "a", "1")
         command = ["etcd-import", "--dry-run", url, f"--etcd-cacert={ca}"]
@@ -137,7 +280,7 @@ class Import(unittest.TestCase):
             wait_for("the node serves", lambda: holdfast("list", *ours).returncode == 0, 60)
             self.check(holdfast("etcd-import", etcd.url, *ours), 3, "user name is empty")
             self.check(holdfast("etcd-import", etcd.url, *ours, "--etcd-user=root",
-                                f"--etcd-password-file={secret}"), 0, "imported 1 key\n")
+                                f"--etcd-password-file={secret}"), 0, "imported 1 key ")
             self.check(holdfast("get", "a", *ours), 0, "1")
 
 

@@ -46,7 +46,7 @@ class LeaseLost(Error):
 _CLASSES: dict[str, type[Error]] = {
     "condition_failed": ConditionFailed, "compacted": Compacted, "locked": Locked,
     "no_such_lease": LeaseLost,
-    **dict.fromkeys(("no_leader", "overloaded", "request_timeout", "shutting_down",
+    **dict.fromkeys(("importing", "no_leader", "overloaded", "request_timeout", "shutting_down",
                      "state_differs", "timeout", "too_many_idempotency_keys", "too_stale"),
                     Unavailable),
 }

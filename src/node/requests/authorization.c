@@ -88,7 +88,7 @@ static enum err authorize_lease(const struct auth_rights *rights, const struct o
     return OK;
 }
 
-enum err access_check(struct node *node, struct op *op)
+static enum err check_permissions(struct node *node, struct op *op)
 {
     struct auth_identity identity;
     struct credential *credential = &op->credential;
@@ -128,6 +128,21 @@ enum err access_check(struct node *node, struct op *op)
     return err;
 }
 
+/* Of what an import has not finished, clients see nothing. */
+static bool uses_keys(const struct op *op)
+{
+    if (op_is_write(op))
+        return command_uses_keys(blob_slice(op->write.command));
+    return op->type == OP_WATCH ||
+           (op_is_read(op) && op->type != OP_BARRIER && op->type != OP_AUTH_LIST);
+}
+
+enum err access_check(struct node *node, struct op *op)
+{
+    enum err err = check_permissions(node, op);
+    return err == OK && statemachine_is_importing(node->sm) && uses_keys(op) ? ERR_IMPORTING : err;
+}
+
 /* ---- writes */
 
 /* The command carries the identity from now on, also to the leader. */
@@ -159,6 +174,8 @@ void access_explain(struct op *op, uint32_t failed_op)
     enum auth_access access = kv_op_writes(failed) || reverts ? ACCESS_WRITE : ACCESS_READ;
     if (command.type == COMMAND_END_LEASE)
         snprintf(why, sizeof why, "write on all keys of the lease");
+    else if (command.type == COMMAND_IMPORT)
+        auth_describe_prefix(ACCESS_WRITE, slice_text(""), why);
     else if (command.type == COMMAND_BACKUP_VERIFIED)
         auth_describe_areas(AREA_BACKUP, why);
     else if (command.type != COMMAND_PROGRAM)
@@ -192,7 +209,7 @@ static bool is_final(struct node *node, const struct op *op)
     bool reads = op_is_read(op);
     if (reads && op->read.consistency == CONSISTENCY_STALE)
         return op->read.min_revision <= statemachine_revision(node->sm);
-    return op->credential.kind == CREDENTIAL_ROOT ||
+    return (op->credential.kind == CREDENTIAL_ROOT && !statemachine_is_importing(node->sm)) ||
            !(reads || op_is_write(op) || op->type == OP_WATCH || op->type == OP_CHANGE);
 }
 

@@ -46,7 +46,7 @@ void leases_run(struct node *node, uint64_t now_ms)
 {
     struct lease *lease = statemachine_first_due(node->sm);
     bool suspended = is_suspended(node, now_ms);
-    if (node->role != RAFT_LEADER || node->stopping ||
+    if (node->role != RAFT_LEADER || node->stopping || statemachine_is_importing(node->sm) ||
         !lease_clock_run(node, leases_on_leadership(node, now_ms), now_ms) || suspended)
         return;
     for (int checked = 0, expired = 0; lease != NULL && lease->due_ms <= now_ms;
@@ -70,7 +70,7 @@ uint64_t leases_deadline(const struct node *node)
 {
     const struct lease *first = statemachine_first_due(node->sm);
     if (first == NULL || node->role != RAFT_LEADER || node->stopping ||
-        statemachine_applied_term(node->sm) != node->term)
+        statemachine_applied_term(node->sm) != node->term || statemachine_is_importing(node->sm))
         return UINT64_MAX;
     return min_u64(max_u64(first->due_ms, node->expiry->resume_ms), lease_clock_deadline(node));
 }

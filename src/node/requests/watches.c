@@ -128,7 +128,7 @@ static void done(struct node *node, struct op *op, enum err err)
     TAILQ_REMOVE(&node->watches->ops, op, link);
     node->watches->n--;
     op->err = err;
-    op->watch.oldest = statemachine_compacted(node->sm);
+    op->watch.oldest = statemachine_oldest_changes(node->sm);
     node->complete(node, op);
     node_damaged(node, err);
 }
@@ -235,7 +235,8 @@ void watches_submit(struct node *node, struct op *op)
     struct watches *all = node->watches;
     struct watch_cursor *cursor = op->watch.cursor;
     uint64_t compacted = statemachine_compacted(node->sm);
-    bool is_gone = cursor->previous_from == 0 && cursor->next.revision < compacted;
+    bool is_gone = cursor->previous_from == 0 &&
+                   cursor->next.revision < statemachine_oldest_changes(node->sm);
     if (cursor->previous_from == 0 && !is_gone) {
         cursor->previous_from = compacted + 1;
         skip_to(cursor, FIRST_CHANGE);

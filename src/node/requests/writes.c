@@ -86,6 +86,8 @@ static bool only_deletes(const struct command *command)
     if (command->type == COMMAND_EDIT_AUTH && edit_decode(command->subject, &edit))
         return edit.kind != EDIT_ADD_ROLE && edit.kind != EDIT_GRANT_ROLE &&
                edit.kind != EDIT_GRANT_PERMISSION;
+    if (command->type == COMMAND_IMPORT)
+        return command->import.items.size == 0;
     for (uint32_t i = 0; i < command->n; i++)
         if (command->ops[i].type == KV_SET || command->ops[i].type == KV_ADD)
             return false;

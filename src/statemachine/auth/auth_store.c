@@ -612,6 +612,11 @@ enum err identities_authorize(const struct statemachine *sm, uint64_t time_ms,
         return ERR_FORBIDDEN;
     if (command->type == COMMAND_BACKUP_VERIFIED)
         return auth_allows_areas(&identity.rights, AREA_BACKUP) ? OK : ERR_FORBIDDEN;
+    if (command->type == COMMAND_IMPORT)
+        return auth_allows_areas(&identity.rights, AREA_OPERATE) &&
+                       auth_allows_prefix(&identity.rights, ACCESS_WRITE, NO_ROW)
+                   ? OK
+                   : ERR_FORBIDDEN;
     if (command->type == COMMAND_COMPACT)
         return auth_allows_areas(&identity.rights, AREA_OPERATE) ? OK : ERR_FORBIDDEN;
     if (command->type != COMMAND_PROGRAM)

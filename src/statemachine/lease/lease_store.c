@@ -377,6 +377,46 @@ enum err leases_check_end(const struct statemachine *sm, const struct command *c
     return OK;
 }
 
+/* ---- imports */
+
+/* Keeps only its keys. */
+static void replace(struct statemachine *sm, const struct lease_info *info)
+{
+    struct entry *old = find(sm, info->id);
+    const struct lease lease = { .info = *info, .n_keys = old != NULL ? old->lease.n_keys : 0,
+                                 .renewed_term = sm->term };
+    save(sm, old != NULL ? &old->lease : NULL, &lease);
+    if (old != NULL)
+        forget(sm->leases, old);
+    keep(sm->leases, &lease);
+}
+
+static void set_placeholder(struct statemachine *sm, uint64_t id)
+{
+    replace(sm, &(struct lease_info){ .id = id, .ttl_ms = LEASE_TTL_UNKNOWN_MS, .single = true });
+}
+
+void leases_move_imported(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to)
+{
+    if (to != 0 && find(sm, to) == NULL)
+        set_placeholder(sm, to);
+    leases_move(sm, key, from, to);
+}
+
+void leases_set_imported(struct statemachine *sm, const struct lease_info *info)
+{
+    replace(sm, &(struct lease_info){ .id = info->id, .ttl_ms = info->ttl_ms,
+                                      .granted = sm->applied + 1 });
+}
+
+void leases_reset_imported(struct statemachine *sm)
+{
+    struct entry *entry, *next;
+    RB_FOREACH_SAFE (entry, entries, &sm->leases->all, next)
+        if (!entry->lease.info.single)
+            set_placeholder(sm, entry->lease.info.id);
+}
+
 /* ---- the lease clock */
 
 static void set_renewal(struct statemachine *sm, struct entry *entry, raft_term term,

@@ -152,6 +152,13 @@ MUST_CHECK enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, u
 void mvcc_doom(struct mvcc *mvcc, struct slice lower, struct slice upper);
 void mvcc_doom_lease(struct mvcc *mvcc, uint64_t lease); /* the same for the keys of a lease */
 void mvcc_commit(struct mvcc *mvcc); /* without a change, there is no new revision */
+/* For imports, when the latest revision is compacted: these put and delete a key without a new
+ * revision.  The key to load is absent, and has a revision up to the latest.  `sub` must be above
+ * that of every change so far. */
+MUST_CHECK enum err mvcc_load(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
+                              struct index_row *after, uint64_t *work);
+void mvcc_unload(struct mvcc *mvcc, struct slice key, const struct index_row *before, uint32_t sub,
+                 uint64_t *work);
 void mvcc_fini(struct mvcc *mvcc);
 
 /* ---- compaction.c */

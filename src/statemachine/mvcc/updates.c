@@ -101,6 +101,48 @@ void mvcc_delete(struct mvcc *mvcc, struct slice key, const struct index_row *be
     mvcc->last_delete = change.at;
 }
 
+/* ---- changes in the compacted past.  No view is before them, so they need no shortcut, and no row
+ * in TABLE_DELETED. */
+
+static void insert(struct mvcc *mvcc, struct change_row *change, uint64_t *work)
+{
+    unsigned char buf[POSITION_SIZE];
+    struct write_buffer *open = &mvcc->tables.open;
+    ASSERT(mvcc->sub == 0 && mvcc->horizon == mvcc->revision);
+    change->time_ms = mvcc->revision_ms;
+    change->offset = mvcc->offset;
+    open->scattered = true;
+    change_row_encode(change, buffer_put(open, TABLE_REVISIONS, position_encode(change->at, buf),
+                                         change_row_size(change), true));
+    open->scattered = false;
+    mvcc->compacted_offset = mvcc->offset += change_row_weight(change);
+    charge(change, work);
+}
+
+enum err mvcc_load(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
+                   struct index_row *after, uint64_t *work)
+{
+    struct change_row change = { .at = { item->revision, sub }, .key = item->key,
+                                 .value = item->value, .create_revision = item->create_revision,
+                                 .version = item->version, .lease = item->lease };
+    enum err err = take_deleted(mvcc, item->key, &(struct kv_position){ 0 });
+    if (err != OK)
+        return err;
+    insert(mvcc, &change, work);
+    *after = index_row_of(&change);
+    set_live(mvcc, item->key, NULL, after);
+    return OK;
+}
+
+/* The tombstone is only there for the sweep. */
+void mvcc_unload(struct mvcc *mvcc, struct slice key, const struct index_row *before, uint32_t sub,
+                 uint64_t *work)
+{
+    insert(mvcc, &(struct change_row){ .at = { mvcc->revision, sub }, .key = key,
+                                       .previous = before->at, .replaces = true }, work);
+    set_live(mvcc, key, before, NULL);
+}
+
 /* ---- rolling back */
 
 /* The tombstone may have been swept since the key was created again. */

@@ -116,12 +116,12 @@ static uint8_t page_share_of(const struct write_buffer *buffer, enum state_table
 {
     if (table != TABLE_REVISIONS)
         return buffer->dense ? 1 : PAGE_SHARES;
-    if (!node->tombstone)
+    if (!node->tombstone && !buffer->scattered)
         return 0;
     if (!has_neighbour(node))
         return PAGE_SHARES;
-    size_t bytes = buffer->swept_bytes < INLINE_ROW_MAX ? buffer->swept_bytes : 0;
-    return (uint8_t)(1 + bytes * PAGE_SHARES / INLINE_ROW_MAX);
+    size_t bytes = node->tombstone ? buffer->swept_bytes : node->row_size;
+    return (uint8_t)(1 + (bytes < INLINE_ROW_MAX ? bytes : 0) * PAGE_SHARES / INLINE_ROW_MAX);
 }
 
 struct buffer_usage buffer_usage_of(const struct write_buffer *buffer)

@@ -41,6 +41,7 @@ struct write_buffer { /* zeros: empty */
     uint64_t bytes, appended_bytes;
     /* Hints for the estimate of pages, set by the writer: */
     bool dense;         /* it changes neighbouring keys, which share pages */
+    bool scattered;     /* it inserts changes between older ones */
     size_t swept_bytes; /* about the size of the changes that it deletes */
 };
 

@@ -100,9 +100,11 @@ static uint64_t counted_pages(struct state_lmdb *state, struct lmdb_txn *txn,
         return 0; /* let the write fail */
     for (size_t i = 0; i < job->n; i++) {
         const struct state_change *change = &job->changes[i];
-        if (change->table != table || !is_counted(change))
+        if (change->table != table || !(is_counted(change) || table == TABLE_REVISIONS))
             continue;
         bool found = table_cursor_seek(&cursor, change->key, false) == 0;
+        if (!found && table == TABLE_REVISIONS) /* the rest is appended; imports also insert */
+            break;
         uintptr_t page = found ? (uintptr_t)cursor.key.data / PAGE_BYTES : 0;
         pages += page != last ? key_segments(change->key) : 0;
         last = page;

@@ -1,80 +1,48 @@
-/* import.h - holdfast etcd-import.  It reads one revision of etcd into memory, checks it against
- * our limits, and only then writes.  Both sides are reached through etcd's JSON gateway. */
+/* import.h - holdfast etcd-import.
+ *
+ *     import_main.c     flags, and what each mode does
+ *     import_copy.c     copies, follows, compares and cuts over
+ *     import_target.c   sends the steps of the import (wire.h) to the cluster
+ *     etcd_client.c     calls etcd, through etcd_channel.c
+ *
+ * Functions that return an int print why they have failed, and return the exit status. */
 #ifndef TOOLS_ETCD_IMPORT_IMPORT_H
 #define TOOLS_ETCD_IMPORT_IMPORT_H
 
+#include "etcd_client.h"
+
 #include <holdfast/connect.h>
-#include <holdfast/json.h>
+#include <holdfast/wire.h>
 
-#include <cjson/cJSON.h>
-
-/* ---- import_gateway.c */
-
-struct gateway {
-    char url[HOLDFAST_URL_MAX];
-    const char *cacert, *cert, *key;
-    char *authorization; /* the whole header; or NULL */
-    void *curl;
-    long status;         /* of the last response; 0: there was none */
-    char error[WHY_MAX]; /* of the last failure */
+enum {
+    IMPORT_REFUSED = 1,
+    IMPORT_INCOMPLETE = COMMAND_UNKNOWN,
+    /* not exit statuses: */
+    IMPORT_TAKEN_OVER = -2,   /* by another run of the command */
+    IMPORT_HISTORY_LOST = -3, /* etcd has compacted changes that were not copied yet */
 };
 
-/* Posts to /v3/`path`.  The caller deletes the response.  NULL: it failed. */
-cJSON *gateway_post(struct gateway *gateway, const char *path, struct slice body);
-void gateway_authorize(struct gateway *gateway, const char *scheme, const char *token);
-void gateway_close(struct gateway *gateway);
+/* ---- import_target.c */
 
-void gateway_write_bytes(struct json *out, const char *name, struct slice bytes);
-void gateway_write_number(struct json *out, const char *name, int64_t number);
-/* Absent fields are 0 or empty.  NULL: it is not base64. */
-int64_t gateway_number(const cJSON *object, const char *name);
-struct blob *gateway_bytes(const cJSON *object, const char *name);
-
-/* ---- import_data.c */
-
-struct import_lease {
-    int64_t id, ttl_s;
-    enum { LEASE_IS_READ, LEASE_IS_GRANTED, LEASE_IS_EXPIRED } state;
+struct target {
+    struct holdfast *db;
+    uint32_t timeout_ms;
+    uint64_t session; /* 0: the cluster is not locked by this run */
+    /* after the last step: */
+    uint64_t revision, digest, contents;
+    bool is_exact;
 };
 
-struct import_key {
-    struct blob *key, *value;
-    int64_t created, modified;
-    int64_t lease; /* 0: none */
-};
+int target_begin(struct target *target, uint64_t source, uint64_t revision);
+int target_step(struct target *target, enum import_action action, uint64_t revision,
+                struct slice items);
+int target_clear(struct target *target);
 
-struct import_data {
-    int64_t revision;
-    struct import_key *keys;
-    struct import_lease *leases; /* sorted by id */
-    size_t n_keys, n_leases;
-    uint64_t bytes;
-};
+/* ---- import_copy.c */
 
-void import_sort_leases(struct import_data *data);
-struct import_lease *import_lease_of(const struct import_data *data, const struct import_key *key);
-bool import_is_expired(const struct import_data *data, const struct import_key *key);
-/* Prints what exceeds a limit.  True: nothing does. */
-bool import_fits(struct import_data *data);
-void import_free(struct import_data *data);
-/* Prints a line every few seconds. */
-void import_progress(const char *what, size_t done, size_t total);
-
-/* ---- import_read.c: false with etcd->error */
-
-bool import_log_in(struct gateway *etcd, const char *user, const char *password);
-bool import_read(struct gateway *etcd, struct import_data *out);
-
-/* ---- import_write.c: false with target->gateway.error */
-
-struct import_target {
-    struct holdfast *db; /* finds a node that works */
-    struct gateway gateway;
-};
-
-bool import_is_empty(struct import_target *target, bool *empty);
-/* False: the largest value exceeds the node's --max-request-size.  Writes nothing. */
-bool import_target_fits(struct import_target *target, const struct import_data *data);
-bool import_write(struct import_target *target, struct import_data *data);
+int import_fail_etcd(const struct etcd *etcd);
+int import_check(struct etcd *etcd); /* lists what exceeds a limit */
+/* With `follow` it returns only if it fails or is taken over. */
+int import_run(struct etcd *etcd, struct target *target, bool follow);
 
 #endif

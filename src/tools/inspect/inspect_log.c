@@ -201,6 +201,8 @@ static const char *kind_name(const struct decoded *decoded)
         return "lease";
     if (type == COMMAND_BACKUP_VERIFIED)
         return "backup";
+    if (type == COMMAND_IMPORT)
+        return "import";
     if (type == COMMAND_COMPACT || type == COMMAND_TIME)
         return type == COMMAND_TIME ? "time" : "compact";
     return type == COMMAND_JUMP ? "jump" : kinds[decoded->kind];
@@ -245,6 +247,9 @@ static void write_auth(FILE *out, const struct command *command)
     case COMMAND_JUMP:
         fprintf(out, "revision jumps, to at least %" PRIu64, command->revision);
         break;
+    case COMMAND_IMPORT:
+        fprintf(out, "step of an import, %zu bytes", command->import.items.size);
+        break;
     case COMMAND_COMPACT:
         fprintf(out, "compact at revision %" PRIu64, command->revision);
         break;
@@ -260,6 +265,8 @@ static void write_auth_json(struct json *json, const struct command *command)
 {
     if (command->type == COMMAND_COMPACT)
         json_u64(json, "compact", command->revision);
+    else if (command->type == COMMAND_IMPORT)
+        json_u64(json, "import_bytes", command->import.items.size);
     else if (command->type == COMMAND_JUMP)
         json_u64(json, "min_revision", command->revision);
     else if (command->type == COMMAND_DELETE_ROLE || command->type == COMMAND_DELETE_TOKEN)

@@ -4,6 +4,7 @@
  * are part of the replicated behaviour: changing one needs a new command type. */
 #include "command_auth.h"
 #include "command_header.h"
+#include "command_import.h"
 #include "command_lease.h"
 #include "command_program.h"
 #include "../cursor.h"
@@ -127,6 +128,8 @@ static enum err decode_body(struct slice body, struct kv_op *ops, struct command
     case COMMAND_KEEP_LEASE:
     case COMMAND_RENEW_LEASE:
         return command_decode_lease(body, out);
+    case COMMAND_IMPORT:
+        return command_decode_import(body, out);
     case COMMAND_LEASE_TIME:
         return command_decode_lease_time(body, out);
     default:

@@ -120,6 +120,14 @@ bool command_has_type(struct slice command, enum command_type type)
     return body.size > 0 && *(const unsigned char *)body.data == type;
 }
 
+bool command_uses_keys(struct slice command)
+{
+    return command_has_type(command, COMMAND_PROGRAM) ||
+           command_has_type(command, COMMAND_SET_LEASE) ||
+           command_has_type(command, COMMAND_END_LEASE) ||
+           command_has_type(command, COMMAND_KEEP_LEASE);
+}
+
 bool command_is_idempotent(struct slice command)
 {
     struct command_header header;

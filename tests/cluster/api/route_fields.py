@@ -119,7 +119,7 @@ FIELDS = {
     "key": KEY, "prefix": KEY, "start": KEY, "end": KEY, "value": VALUE, "TextRelation.*": VALUE,
     "lock": text(MAX["LOCK_NAME_MAX"]),
     "name": NAME, "role": NAME, "user": NAME, "token": NAME, "roles[]": NAME,
-    "member": ANY_NAME, "to": ANY_NAME, "replace": ANY_NAME, "file": ANY_NAME, "check": ANY_NAME, "exclude": ANY_NAME, "cursor": ANY_KEY,
+    "member": ANY_NAME, "to": ANY_NAME, "replace": ANY_NAME, "file": ANY_NAME, "check": ANY_NAME, "exclude": ANY_NAME, "cursor": ANY_KEY, "step": ANY_KEY,
     "addMember.name": ANY_NAME, "http_addr": ANY_KEY, "raft_addr": address(), "id": choice(refused=["", "0" * 16, "f" * 17], others=["f" * 16]),
     "format_version": VERSION, "cluster_version": VERSION,
     "path.lease": ID, "query.lease": ID, "Operation.lease": ID,

@@ -76,6 +76,8 @@ REST = {
                lambda f: body(prefix="reverted", to="now", dry_run=True, if_unchanged_since=f.revision()),
                lambda f: body(prefix_b64="reverted", to="now")],
     "compact": [lambda f: body(to="now", dry_run=True)],
+    # takes over an import, but there is none
+    "importStep": [lambda f: {**repeatable(body(step_b64="\x12\x01" + "\0" * 6 + "\1" + "\0" * 23)), "expect": 412}],
     "listLeases": [plain],
     "grantLease": [lambda f: repeatable(body(ttl="1s"))],
     "getLease": [lambda f: {"path": {"lease": f.lease}}],

@@ -3,16 +3,18 @@
 
 Debian has no validator for OpenAPI 3.1. With HOLDFAST_NPM=1 (make check-long), npx fetches one.
 """
+import base64
 import json
 import os
 import re
 import shutil
+import struct
 import subprocess
 import sys
 import unittest
 import urllib.parse
 
-from support.cluster import SharedCluster, main
+from support.cluster import Cluster, SharedCluster, main
 from support.watcher import Watch
 
 SYSTEM_PYTHON = "/usr/bin/python3"
@@ -76,6 +78,11 @@ class OpenApi(SharedCluster):
                 Validator(media["schema"]).validate(reply.json())
                 return reply.json()
         return None
+
+    def begin_import(self, call):
+        self.node = self.enterContext(Cluster(1)).wait_leader(60) # an empty one
+        begin = struct.pack("<BB6xQQQ", 18, 1, 1, 0, 1)
+        call("importStep", {"step_b64": base64.b64encode(begin).decode()}, timeout="60s")
 
     def use_keys(self, call):
         revision = call("putKey", {"value": "1"}, key="a", ttl="1h")["revision"]
@@ -141,7 +148,7 @@ class OpenApi(SharedCluster):
         call("defrag")
 
     def test_each_operation_matches_the_openapi_document(self):
-        for part in self.use_keys, self.use_leases, self.administer:
+        for part in self.use_keys, self.use_leases, self.administer, self.begin_import:
             part(self.call)
         self.assertEqual(self.called, set(self.operations))
 

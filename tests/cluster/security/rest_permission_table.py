@@ -46,6 +46,7 @@ ALLOWED = {
     "POST /cluster/leader": ("POST", "/cluster/leader", {"to": "nobody"}, ["members", "root"]),
     "GET /snapshot": ("GET", "/snapshot", None, ["backup", "root"]),
     "POST /snapshot/verified": ("POST", "/snapshot/verified", None, ["backup", "root"]),
+    "POST /import": ("POST", "/import", {}, ["operate", "root"]),
     "POST /defrag": ("POST", "/defrag", None, ["operate", "root"]),
     "GET /auth/whoami": ("GET", "/auth/whoami", None, VALID),
     "GET /auth/roles": ("GET", "/auth/roles", None, ["auth", "root"]),

@@ -1,0 +1,87 @@
+/* import_step.c - POST /import: passes one step of `holdfast etcd-import` to the log. */
+#include "../../handlers.h"
+#include "../json_reader.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+static void reply(struct call *call, const struct command_result *result)
+{
+    struct json out;
+    char digest[17];
+    snprintf(digest, sizeof digest, "%016" PRIx64, result->results[0].revision);
+    json_init_object(&out);
+    json_u64(&out, "revision", result->revision);
+    json_bool(&out, "exact", result->results[0].created);
+    json_u64(&out, "contents", result->results[0].version);
+    json_text(&out, "digest", digest);
+    call_reply_object(call, 200, &out);
+}
+
+static void on_applied(struct call *call)
+{
+    const struct command_result *result = op_write_result(&call->op);
+    const enum import_action *action = call->ctx;
+    enum err err = result != NULL ? result->err : OK;
+    if (err == ERR_CONDITION_FAILED)
+        call_reject(call, err, "import into an empty cluster",
+                    "no import is under way, and none can begin if the cluster has keys or leases");
+    else if (err == ERR_OUT_OF_RANGE && *action == IMPORT_BEGIN)
+        call_reject(call, err, "start the nodes on empty data directories",
+                    "the cluster is at revision %" PRIu64 ", ahead of etcd", result->revision);
+    else if (err == ERR_OUT_OF_RANGE)
+        call_reject(call, err, "run holdfast etcd-import again",
+                    "this step does not continue the copy at revision %" PRIu64, result->revision);
+    else if (err == ERR_LOCK_HELD)
+        call_reject(call, err, "", "another etcd-import has taken over");
+    else if (err == ERR_TOO_LARGE)
+        call_reject(call, err, "revoke leases in etcd", "there are more than %d leases",
+                    LEASES_MAX);
+    else if (call->op.err == OK && result->n != 1)
+        call_fail_err(call, ERR_INTERNAL, "the result of the step is damaged");
+    else if (!call_op_failed(call))
+        reply(call, result);
+}
+
+/* A value that no client could write again must not get in this way. */
+static bool values_fit(const struct call *call, const struct import_step *step,
+                       struct problem *problem)
+{
+    struct slice changes = step->items;
+    struct kv_item change;
+    while (step->action != IMPORT_SET_LEASES && kv_items_next(&changes, &change))
+        if (!kv_request_fits(call, "a value has", change.value.size, problem))
+            return false;
+    return true;
+}
+
+static struct blob *read_step(struct call *call, const struct cJSON *tree, struct problem *problem)
+{
+    static const struct json_member_spec spec = { "step_b64", JSON_BASE64 };
+    struct json_value value;
+    struct import_step step;
+    if (!json_read_object(tree, &spec, 1, "", &value, problem))
+        return NULL;
+    if (!value.present || !import_step_decode(value.text, &step)) {
+        problem_set(problem, ERR_BAD_REQUEST, "use holdfast etcd-import of the nodes' version",
+                    "member \"step_b64\" must be a step of an import");
+        return NULL;
+    }
+    enum import_action *action = call->ctx = memory_new(sizeof *action);
+    *action = step.action;
+    return values_fit(call, &step, problem) ? blob_copy(value.text) : NULL;
+}
+
+void import_post(struct call *call)
+{
+    struct problem problem;
+    struct cJSON *tree = kv_body_is_plain(call, &problem)
+                             ? json_parse(http_request_body(call->http), &problem)
+                             : NULL;
+    struct blob *command = tree != NULL ? read_step(call, tree, &problem) : NULL;
+    json_free(tree);
+    if (command != NULL)
+        call_write(call, command, on_applied);
+    else
+        call_fail(call, &problem);
+}

@@ -1,0 +1,247 @@
+/* import_steps.c - takes over the keys of another store with their revisions (MVCC.md, "Imports").
+ *
+ * Between IMPORT_BEGIN and IMPORT_FINISH only the steps of one session change keys and leases.  A
+ * step is checked before it changes anything, and is small enough to be applied at once. */
+#include "statemachine_private.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+static const char IMPORT_ROW[] = "import";
+#define FIRST_SUB (UINT64_C(1) << 31) /* above the changes of any ordinary revision */
+enum { ROW_MAX = 128 };
+
+/* ---- its row in TABLE_META */
+
+static void save(struct statemachine *sm)
+{
+    const struct import_state *import = &sm->import;
+    char text[ROW_MAX];
+    snprintf(text, sizeof text, "%016" PRIx64 " %016" PRIx64 " %016" PRIx64 " %" PRIu64 " %" PRIu64
+             " %d", import->session, import->source, import->digest, import->loaded_revision,
+             import->subs_used, import->is_exact);
+    tables_put_text(&sm->mvcc.tables, IMPORT_ROW, slice_text(text));
+}
+
+enum err import_load(struct statemachine *sm)
+{
+    struct import_state *import = &sm->import;
+    struct slice row;
+    char text[ROW_MAX] = "";
+    int is_exact = 0;
+    enum err err = tables_get_text(&sm->mvcc.tables, IMPORT_ROW, &row);
+    if (err != OK)
+        return err == ERR_NOT_FOUND ? OK : err;
+    if (row.size < sizeof text)
+        slice_copy(text, row);
+    int n = sscanf(text, "%" SCNx64 " %" SCNx64 " %" SCNx64 " %" SCNu64 " %" SCNu64 " %d",
+                   &import->session, &import->source, &import->digest, &import->loaded_revision,
+                   &import->subs_used, &is_exact);
+    import->is_exact = is_exact != 0;
+    return n == 6 && import->subs_used < FIRST_SUB ? OK : ERR_CORRUPT;
+}
+
+bool statemachine_is_importing(const struct statemachine *sm)
+{
+    return sm->import.session != 0;
+}
+
+uint64_t statemachine_oldest_changes(const struct statemachine *sm)
+{
+    return sm->mvcc.compacted + (sm->mvcc.compacted > 0 &&
+                                 sm->mvcc.compacted == sm->import.loaded_revision);
+}
+
+/* ---- one key */
+
+static uint64_t digest_of(struct slice key, const struct index_row *row)
+{
+    const struct kv_item item = version_item(key, &(struct version){ .row = *row }, false);
+    return import_digest(&item, row->value_checksum);
+}
+
+/* Either row may be NULL. */
+static void note_change(struct statemachine *sm, struct slice key, const struct index_row *before,
+                        const struct index_row *after)
+{
+    sm->import.digest -= before != NULL ? digest_of(key, before) : 0;
+    sm->import.digest += after != NULL ? digest_of(key, after) : 0;
+    leases_move_imported(sm, key, before != NULL ? before->lease : 0,
+                         after != NULL ? after->lease : 0);
+}
+
+static uint32_t next_sub(struct statemachine *sm)
+{
+    return (uint32_t)(FIRST_SUB + sm->import.subs_used++);
+}
+
+static enum err load_change(struct statemachine *sm, const struct kv_item *change, uint64_t *work)
+{
+    struct mvcc *mvcc = &sm->mvcc;
+    struct version before;
+    struct index_row after;
+    enum err err = mvcc_find(mvcc, mvcc_end(mvcc), change->key, &before, work);
+    if (err == OK) {
+        mvcc_unload(mvcc, change->key, &before.row, next_sub(sm), work);
+        note_change(sm, change->key, &before.row, NULL);
+    }
+    if (is_store_error(err) || change->version == 0)
+        return is_store_error(err) ? err : OK;
+    err = mvcc_load(mvcc, change, next_sub(sm), &after, work);
+    if (err == OK)
+        note_change(sm, change->key, NULL, &after);
+    return err;
+}
+
+/* An exact copy arrives at the source's numbers by itself.  If not, the digests will differ. */
+static enum err append_change(struct statemachine *sm, const struct kv_item *change, uint64_t *work)
+{
+    struct mvcc *mvcc = &sm->mvcc;
+    struct version found;
+    struct index_row after;
+    enum err err = mvcc_find(mvcc, mvcc_end(mvcc), change->key, &found, work);
+    const struct index_row *before = err == OK ? &found.row : NULL;
+    if (is_store_error(err))
+        return err;
+    err = OK;
+    if (change->version != 0)
+        err = mvcc_put(mvcc, change->key, before, change->value, change->lease, &after, work);
+    else if (before != NULL)
+        mvcc_delete(mvcc, change->key, before, work);
+    if (err == OK)
+        note_change(sm, change->key, before, change->version != 0 ? &after : NULL);
+    return err;
+}
+
+/* ---- the steps that change keys */
+
+static void compact_all(struct statemachine *sm, uint64_t revision, uint64_t time_ms)
+{
+    mvcc_jump(&sm->mvcc, revision > sm->mvcc.revision ? revision : sm->mvcc.revision, time_ms);
+    sm->import.loaded_revision = sm->mvcc.revision;
+    sm->import.is_exact = false;
+}
+
+static enum err load(struct statemachine *sm, struct slice changes, uint64_t *work)
+{
+    struct kv_item change;
+    enum err err = OK;
+    while (err == OK && kv_items_next(&changes, &change))
+        err = load_change(sm, &change, work);
+    return err;
+}
+
+static enum err clear(struct statemachine *sm, uint64_t *work)
+{
+    const struct list_query query = { .keys_only = true, .limit = IMPORT_ITEMS_MAX };
+    struct list_result page = { 0 };
+    struct kv_item item;
+    enum err err =
+        mvcc_list(&sm->mvcc, mvcc_end(&sm->mvcc), &query, &page, &(uint64_t){ UINT64_MAX });
+    for (size_t at = 0; err == OK && kv_page_next(&page.items, &at, &item);)
+        err = load_change(sm, &(struct kv_item){ .key = item.key }, work);
+    list_result_clear(&page);
+    return err;
+}
+
+static enum err append(struct statemachine *sm, struct slice changes, uint64_t time_ms,
+                       uint64_t *work)
+{
+    struct kv_item change, next;
+    sm->import.is_exact = true;
+    mvcc_set_time(&sm->mvcc, time_ms);
+    for (bool more = kv_items_next(&changes, &next); more;) {
+        change = next;
+        more = kv_items_next(&changes, &next);
+        enum err err = append_change(sm, &change, work);
+        if (err != OK)
+            return err;
+        if (more && next.revision == change.revision)
+            continue;
+        mvcc_commit(&sm->mvcc);
+        if (sm->mvcc.revision != change.revision) /* it only deleted keys that were not there */
+            compact_all(sm, change.revision, time_ms);
+    }
+    return OK;
+}
+
+/* ---- any step */
+
+static uint64_t count_contents(const struct statemachine *sm)
+{
+    return sm->mvcc.keys + statemachine_count_leases(sm, &(uint64_t){ 0 });
+}
+
+static enum err check_begin(const struct statemachine *sm, const struct import_step *step)
+{
+    if (!statemachine_is_importing(sm) && (count_contents(sm) > 0 || step->revision == 0))
+        return ERR_CONDITION_FAILED;
+    return step->revision != 0 && step->revision < sm->mvcc.revision ? ERR_OUT_OF_RANGE : OK;
+}
+
+static enum err check(const struct statemachine *sm, const struct import_step *step)
+{
+    enum import_action action = step->action;
+    bool adds = action == IMPORT_LOAD || action == IMPORT_APPEND || action == IMPORT_SET_LEASES;
+    if (action == IMPORT_BEGIN)
+        return check_begin(sm, step);
+    if (step->session != sm->import.session)
+        return ERR_LOCK_HELD;
+    if ((action == IMPORT_APPEND || action == IMPORT_FINISH) && step->revision != sm->mvcc.revision)
+        return ERR_OUT_OF_RANGE;
+    if (action == IMPORT_FINISH && !sm->import.is_exact && count_contents(sm) > 0)
+        return ERR_OUT_OF_RANGE;
+    if ((adds || action == IMPORT_FINISH) &&
+        statemachine_count_leases(sm, &(uint64_t){ 0 }) > LEASES_MAX)
+        return ERR_TOO_LARGE;
+    return sm->import.subs_used + 2 * IMPORT_ITEMS_MAX >= FIRST_SUB ? ERR_TOO_LARGE : OK;
+}
+
+static enum err run(struct statemachine *sm, const struct import_step *step, uint64_t time_ms,
+                    uint64_t *work)
+{
+    struct import_state *import = &sm->import;
+    struct lease_info lease;
+    switch (step->action) {
+    case IMPORT_BEGIN:
+        if (!statemachine_is_importing(sm))
+            import->digest = 0;
+        import->is_exact &= statemachine_is_importing(sm) && import->source == step->source;
+        import->session = step->session;
+        import->source = step->source;
+        return OK;
+    case IMPORT_CLEAR:
+        compact_all(sm, 0, time_ms);
+        return clear(sm, work);
+    case IMPORT_LOAD:
+        compact_all(sm, step->revision, time_ms);
+        return load(sm, step->items, work);
+    case IMPORT_APPEND:
+        return append(sm, step->items, time_ms, work);
+    case IMPORT_RESET_LEASES:
+        leases_reset_imported(sm);
+        return OK;
+    case IMPORT_SET_LEASES:
+        for (struct slice leases = step->items; import_next_lease(&leases, &lease);)
+            leases_set_imported(sm, &lease);
+        return OK;
+    default:
+        import->session = 0;
+        return OK;
+    }
+}
+
+enum err import_apply(struct statemachine *sm, const struct import_step *step, uint64_t time_ms,
+                      uint64_t *work, struct command_result *result)
+{
+    result->err = check(sm, step);
+    if (result->err != OK)
+        return OK;
+    enum err err = run(sm, step, time_ms, work);
+    save(sm);
+    result->results[0] = (struct kv_result){ .type = KV_SET, .created = sm->import.is_exact,
+                                             .revision = sm->import.digest,
+                                             .version = count_contents(sm) };
+    result->n = 1;
+    return err;
+}

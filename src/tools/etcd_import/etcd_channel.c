@@ -1,0 +1,339 @@
+/* etcd_channel.c - gRPC over nghttp2 and a blocking socket. */
+#include "etcd_channel.h"
+
+#include <holdfast/kv.h>
+#include <holdfast/panic.h>
+#include <holdfast/percent.h>
+
+#include <errno.h>
+#include <netdb.h>
+#include <netinet/tcp.h>
+#include <nghttp2/nghttp2.h>
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+#include <openssl/x509v3.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum { PREFIX_SIZE = 5, IO_TIMEOUT_S = 30, WINDOW_BYTES = 1 << 30, NO_STATUS = -1 };
+
+struct channel {
+    const struct channel_config *config;
+    int fd; /* -1: not connected */
+    SSL *ssl;
+    nghttp2_session *session;
+
+    /* the call */
+    int32_t stream; /* 0: it has ended */
+    struct kv_page out, in;
+    size_t sent, taken; /* bytes of those */
+    struct channel_error status;
+};
+
+/* ---- the connection */
+
+static void disconnect(struct channel *channel)
+{
+    nghttp2_session_del(channel->session);
+    SSL_free(channel->ssl);
+    if (channel->fd >= 0)
+        close(channel->fd);
+    channel->session = NULL;
+    channel->ssl = NULL;
+    channel->fd = -1;
+    channel->stream = 0;
+}
+
+static bool fail(struct channel *channel, struct channel_error *error, const char *text)
+{
+    *error = (struct channel_error){ .code = GRPC_UNAVAILABLE };
+    reject(error->text, "%s", text);
+    disconnect(channel);
+    return false;
+}
+
+static bool fail_io(struct channel *channel, struct channel_error *error)
+{
+    const char *reason = ERR_reason_error_string(ERR_peek_error());
+    long verdict = channel->ssl != NULL ? SSL_get_verify_result(channel->ssl) : X509_V_OK;
+    char text[WHY_MAX];
+    if (verdict != X509_V_OK)
+        reject(text, "its certificate is not accepted: %s", X509_verify_cert_error_string(verdict));
+    else if (reason != NULL)
+        reject(text, "TLS: %s", reason);
+    else
+        reject(text, "%s", errno == 0 ? "the connection was closed"
+                           : errno == EAGAIN || errno == EINPROGRESS ? "it does not respond"
+                                                                     : strerror(errno));
+    ERR_clear_error();
+    return fail(channel, error, text);
+}
+
+static bool open_socket(struct channel *channel, struct channel_error *error)
+{
+    const struct addrinfo hints = { .ai_socktype = SOCK_STREAM };
+    const struct timeval timeout = { .tv_sec = IO_TIMEOUT_S };
+    struct addrinfo *all;
+    int code = getaddrinfo(channel->config->host, channel->config->port, &hints, &all);
+    if (code != 0)
+        return fail(channel, error, gai_strerror(code));
+    for (const struct addrinfo *one = all; one != NULL && channel->fd < 0; one = one->ai_next) {
+        int fd = socket(one->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+        setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+        setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+        setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
+        if (connect(fd, one->ai_addr, one->ai_addrlen) == 0)
+            channel->fd = fd;
+        else if (fd >= 0)
+            close(fd);
+    }
+    freeaddrinfo(all);
+    return channel->fd >= 0 || fail_io(channel, error);
+}
+
+static bool load_files(SSL_CTX *context, const struct channel_config *config)
+{
+    if ((config->cacert != NULL ? SSL_CTX_load_verify_locations(context, config->cacert, NULL)
+                                : SSL_CTX_set_default_verify_paths(context)) != 1)
+        return false;
+    return config->cert == NULL ||
+           (SSL_CTX_use_certificate_chain_file(context, config->cert) == 1 &&
+            SSL_CTX_use_PrivateKey_file(context, config->key != NULL ? config->key : config->cert,
+                                        SSL_FILETYPE_PEM) == 1);
+}
+
+static bool start_tls(struct channel *channel, struct channel_error *error)
+{
+    char host[sizeof channel->config->host];
+    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
+    require_memory(context != NULL);
+    SSL *ssl = channel->ssl = load_files(context, channel->config) ? SSL_new(context) : NULL;
+    SSL_CTX_free(context);
+    if (ssl == NULL) {
+        ERR_clear_error();
+        return fail(channel, error, "the certificates or the key for it cannot be loaded");
+    }
+    memcpy(host, channel->config->host, sizeof host);
+    SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
+    SSL_clear_mode(ssl, SSL_MODE_AUTO_RETRY); /* a session ticket must not make a read wait */
+    SSL_set_alpn_protos(ssl, (const unsigned char *)"\2h2", 3);
+    bool is_address = X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host) == 1;
+    ERR_clear_error();
+    errno = 0;
+    return ((is_address || (SSL_set1_host(ssl, host) && SSL_set_tlsext_host_name(ssl, host))) &&
+            SSL_set_fd(ssl, channel->fd) == 1 && SSL_connect(ssl) == 1) ||
+           fail_io(channel, error);
+}
+
+/* ---- HTTP/2 */
+
+static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const uint8_t *name,
+                     size_t name_size, const uint8_t *value, size_t size, uint8_t flags, void *arg)
+{
+    struct channel_error *status = &((struct channel *)arg)->status;
+    struct slice text = slice_of(value, size < WHY_MAX ? size : WHY_MAX - 1);
+    uint64_t code;
+    (void)session, (void)frame, (void)flags;
+    if (slice_equal(slice_of(name, name_size), slice_text("grpc-status")))
+        status->code = slice_number(text, &code) && code < 100 ? (int)code : GRPC_INTERNAL;
+    if (slice_equal(slice_of(name, name_size), slice_text("grpc-message")))
+        status->text[percent_decode(text, false, (unsigned char *)status->text, &size) ? size : 0] =
+            '\0';
+    return 0;
+}
+
+static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream, const uint8_t *data,
+                   size_t size, void *arg)
+{
+    (void)session, (void)flags, (void)stream;
+    kv_page_append(&((struct channel *)arg)->in, slice_of(data, size));
+    return 0;
+}
+
+static int on_close(nghttp2_session *session, int32_t stream, uint32_t code, void *arg)
+{
+    (void)session, (void)stream, (void)code;
+    ((struct channel *)arg)->stream = 0;
+    return 0;
+}
+
+static ssize_t read_request(nghttp2_session *session, int32_t stream, uint8_t *buf, size_t size,
+                            uint32_t *flags, nghttp2_data_source *source, void *arg)
+{
+    struct channel *channel = arg;
+    (void)session, (void)stream, (void)source;
+    if (size >= channel->out.size - channel->sent) {
+        size = channel->out.size - channel->sent;
+        *flags |= NGHTTP2_DATA_FLAG_EOF;
+    }
+    memcpy(buf, channel->out.bytes + channel->sent, size);
+    channel->sent += size;
+    return (ssize_t)size;
+}
+
+static void start_session(struct channel *channel)
+{
+    const nghttp2_settings_entry window = { NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, WINDOW_BYTES };
+    nghttp2_session_callbacks *callbacks;
+    require_memory(nghttp2_session_callbacks_new(&callbacks) == 0);
+    nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
+    nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data);
+    nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_close);
+    require_memory(nghttp2_session_client_new(&channel->session, callbacks, channel) == 0);
+    nghttp2_session_callbacks_del(callbacks);
+    nghttp2_submit_settings(channel->session, 0, &window, 1);
+    nghttp2_session_set_local_window_size(channel->session, 0, 0, WINDOW_BYTES);
+}
+
+/* False with errno or OpenSSL's error. */
+static bool send_frames(struct channel *channel)
+{
+    struct kv_page all = { 0 };
+    const uint8_t *frame;
+    bool sent = true;
+    for (ssize_t size; (size = nghttp2_session_mem_send(channel->session, &frame)) > 0;)
+        kv_page_append(&all, slice_of(frame, (size_t)size));
+    for (size_t at = 0; sent && at < all.size;) {
+        errno = 0;
+        ssize_t n = channel->ssl != NULL
+                        ? SSL_write(channel->ssl, all.bytes + at, (int)(all.size - at))
+                        : write(channel->fd, all.bytes + at, all.size - at);
+        at += n > 0 ? (size_t)n : 0;
+        sent = n > 0 || errno == EINTR;
+    }
+    kv_page_clear(&all);
+    return sent;
+}
+
+/* Sends what is due, and receives once. */
+static bool exchange(struct channel *channel, int timeout_ms, struct channel_error *error)
+{
+    unsigned char buf[64 * 1024];
+    struct pollfd readable = { .fd = channel->fd, .events = POLLIN };
+    SSL *ssl = channel->ssl;
+    /* If the server has closed the connection, its TLS alert says more than the failed write. */
+    bool sent = send_frames(channel);
+    ERR_clear_error();
+    if (sent && (ssl == NULL || SSL_pending(ssl) == 0) && poll(&readable, 1, timeout_ms) == 0) {
+        fail(channel, error, "it does not respond");
+        error->code = GRPC_DEADLINE_EXCEEDED;
+        return false;
+    }
+    errno = 0;
+    ssize_t n = ssl != NULL ? SSL_read(ssl, buf, sizeof buf) : read(channel->fd, buf, sizeof buf);
+    if (n <= 0 && sent &&
+        (errno == EINTR || (ssl != NULL && SSL_get_error(ssl, (int)n) == SSL_ERROR_WANT_READ)))
+        return true;
+    if (n <= 0 || !sent)
+        return fail_io(channel, error);
+    return (nghttp2_session_mem_recv(channel->session, buf, (size_t)n) == n &&
+            (channel->stream == 0 || nghttp2_session_want_read(channel->session))) ||
+           fail(channel, error, "it does not speak gRPC");
+}
+
+/* ---- calls */
+
+static nghttp2_nv header(const char *name, const char *value)
+{
+    return (nghttp2_nv){ (uint8_t *)(uintptr_t)name, (uint8_t *)(uintptr_t)value, strlen(name),
+                         strlen(value), 0 };
+}
+
+bool channel_call(struct channel *channel, const char *method, struct slice request,
+                  struct channel_error *error)
+{
+    const struct channel_config *config = channel->config;
+    char authority[sizeof config->host + 16];
+    unsigned char prefix[PREFIX_SIZE] = { 0 };
+    snprintf(authority, sizeof authority, strchr(config->host, ':') != NULL ? "[%s]:%s" : "%s:%s",
+             config->host, config->port);
+    const nghttp2_nv headers[] = {
+        header(":method", "POST"),   header(":scheme", config->tls ? "https" : "http"),
+        header(":path", method),     header(":authority", authority),
+        header("te", "trailers"),    header("content-type", "application/grpc"),
+        header("hasleader", "true"), header("token", config->token != NULL ? config->token : ""),
+    };
+    if (channel->stream != 0)
+        disconnect(channel);
+    if (channel->fd < 0) {
+        if (!open_socket(channel, error) || (config->tls && !start_tls(channel, error)))
+            return false;
+        start_session(channel);
+    }
+    channel->in.size = channel->out.size = channel->sent = channel->taken = 0;
+    channel->status = (struct channel_error){ .code = NO_STATUS };
+    big_endian_put(prefix + 1, request.size, 4);
+    kv_page_append(&channel->out, slice_of(prefix, sizeof prefix));
+    kv_page_append(&channel->out, request);
+    channel->stream = nghttp2_submit_request(
+        channel->session, NULL, headers, sizeof headers / sizeof *headers - (config->token == NULL),
+        &(nghttp2_data_provider){ .read_callback = read_request }, NULL);
+    if (channel->stream < 0)
+        return fail(channel, error, "the connection takes no more calls");
+    send_frames(channel); /* a failure shows when receiving */
+    return true;
+}
+
+static bool report_end(struct channel *channel, struct channel_error *error)
+{
+    if (channel->status.code <= GRPC_OK)
+        return fail(channel, error, "it ended a call without a response");
+    *error = channel->status;
+    return false;
+}
+
+bool channel_receive(struct channel *channel, size_t size_max, int timeout_ms,
+                     struct slice *message, struct channel_error *error)
+{
+    struct kv_page *in = &channel->in;
+    for (;;) {
+        size_t left = in->size - channel->taken;
+        size_t size = left >= PREFIX_SIZE ? big_endian_get(in->bytes + channel->taken + 1, 4) : 0;
+        if (size > size_max) {
+            fail(channel, error, "it sent a message that is too large");
+            error->code = GRPC_RESOURCE_EXHAUSTED;
+            error->size = size;
+            return false;
+        }
+        if (left >= PREFIX_SIZE + size) {
+            *message = slice_of(in->bytes + channel->taken + PREFIX_SIZE, size);
+            channel->taken += PREFIX_SIZE + size;
+            return true;
+        }
+        if (channel->stream == 0)
+            return report_end(channel, error);
+        if (channel->taken > 0)
+            memmove(in->bytes, in->bytes + channel->taken, left);
+        in->size = left;
+        channel->taken = 0;
+        if (!exchange(channel, timeout_ms, error))
+            return false;
+    }
+}
+
+bool channel_finish(struct channel *channel, int timeout_ms, struct channel_error *error)
+{
+    while (channel->stream != 0 && channel->in.size == channel->taken)
+        if (!exchange(channel, timeout_ms, error))
+            return false;
+    return channel->status.code == GRPC_OK || report_end(channel, error);
+}
+
+struct channel *channel_new(const struct channel_config *config)
+{
+    struct channel *channel = memory_new(sizeof *channel);
+    channel->config = config;
+    channel->fd = -1;
+    return channel;
+}
+
+void channel_free(struct channel *channel)
+{
+    if (channel == NULL)
+        return;
+    disconnect(channel);
+    kv_page_clear(&channel->in);
+    kv_page_clear(&channel->out);
+    free(channel);
+}

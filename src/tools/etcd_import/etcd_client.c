@@ -1,0 +1,349 @@
+/* etcd_client.c - etcd's calls on top of a channel: logins, retries, and pages of bounded size. */
+#include "etcd_client.h"
+
+#include <holdfast/clock.h>
+#include <holdfast/limits.h>
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+enum {
+    RESPONSE_TIMEOUT_MS = 60 * 1000,
+    RETRY_PAUSE_US = 200 * 1000,
+    MESSAGE_MAX = 2 * VALUE_SIZE_MAX,
+    /* etcd counts all remaining keys for each page, so pages must not be small. */
+    PAGE_BYTES = 3 * 1024 * 1024,
+    PAGE_KEYS_FIRST = 100,
+    PAGE_KEYS = 20 * 1000,
+};
+
+static uint8_t zero_byte[1];
+static const ProtobufCBinaryData ALL_KEYS = { 1, zero_byte }; /* as both ends of a range */
+
+/* ---- opening */
+
+static bool parse_endpoint(struct channel_config *config, const char *endpoint)
+{
+    const char *host = strstr(endpoint, "://");
+    if (host != NULL && strncmp(endpoint, "http://", 7) != 0 &&
+        strncmp(endpoint, "https://", 8) != 0)
+        return false;
+    config->tls =
+        host != NULL ? endpoint[4] == 's' : config->cacert != NULL || config->cert != NULL;
+    host = host != NULL ? host + 3 : endpoint;
+    bool is_bracketed = host[0] == '[';
+    size_t size = strcspn(host += is_bracketed, is_bracketed ? "]" : ":/,");
+    const char *rest = host + size + (is_bracketed && host[size] == ']');
+    size_t digits = rest[0] == ':' ? strspn(++rest, "0123456789") : 0;
+    if (size == 0 || size >= sizeof config->host || digits >= sizeof config->port)
+        return false;
+    memcpy(config->host, host, size);
+    memcpy(config->port, digits > 0 ? rest : "2379", digits > 0 ? digits : 4);
+    return rest[digits] == '\0' || strcmp(rest + digits, "/") == 0;
+}
+
+bool etcd_open(struct etcd *etcd, const char *endpoint)
+{
+    const struct channel_config *config = &etcd->config;
+    if (!parse_endpoint(&etcd->config, endpoint))
+        return false;
+    snprintf(etcd->url, sizeof etcd->url,
+             strchr(config->host, ':') != NULL ? "http%s://[%s]:%s" : "http%s://%s:%s",
+             config->tls ? "s" : "", config->host, config->port);
+    etcd->calls = channel_new(config);
+    etcd->watch = channel_new(config);
+    return true;
+}
+
+void etcd_close(struct etcd *etcd)
+{
+    channel_free(etcd->calls);
+    channel_free(etcd->watch);
+    free(etcd->config.token);
+}
+
+/* ---- calls */
+
+void etcd_free(void *response)
+{
+    protobuf_c_message_free_unpacked(response, NULL);
+}
+
+static bool fail_invalid(struct etcd *etcd)
+{
+    etcd->error = (struct channel_error){ GRPC_INTERNAL, "it sent an invalid response", 0 };
+    return false;
+}
+
+static bool send_request(struct etcd *etcd, struct channel *channel, const char *method,
+                         const void *request)
+{
+    char path[80];
+    uint8_t *bytes = memory_new(protobuf_c_message_get_packed_size(request) + 1);
+    struct slice packed = slice_of(bytes, protobuf_c_message_pack(request, bytes));
+    snprintf(path, sizeof path, "/etcdserverpb.%s", method);
+    bool sent = channel_call(channel, path, packed, &etcd->error);
+    free(bytes);
+    return sent;
+}
+
+static void *receive(struct etcd *etcd, struct channel *channel,
+                     const ProtobufCMessageDescriptor *type, size_t size_max)
+{
+    struct slice bytes;
+    if (!channel_receive(channel, size_max, RESPONSE_TIMEOUT_MS, &bytes, &etcd->error))
+        return NULL;
+    void *response = protobuf_c_message_unpack(type, NULL, bytes.size, bytes.data);
+    if (response == NULL)
+        fail_invalid(etcd);
+    return response;
+}
+
+static void *call_once(struct etcd *etcd, const char *method, const void *request,
+                       const ProtobufCMessageDescriptor *type, size_t size_max)
+{
+    void *response = send_request(etcd, etcd->calls, method, request)
+                         ? receive(etcd, etcd->calls, type, size_max)
+                         : NULL;
+    if (response == NULL || channel_finish(etcd->calls, RESPONSE_TIMEOUT_MS, &etcd->error))
+        return response;
+    etcd_free(response);
+    return NULL;
+}
+
+static bool log_in(struct etcd *etcd)
+{
+    Etcd__NameRequest request = ETCD__NAME_REQUEST__INIT;
+    if (etcd->user == NULL || etcd->config.token != NULL)
+        return true;
+    request.name = (char *)(uintptr_t)etcd->user;
+    request.password = (char *)(uintptr_t)etcd->password;
+    Etcd__LoginResponse *response = call_once(etcd, "Auth/Authenticate", &request,
+                                              &etcd__login_response__descriptor, MESSAGE_MAX);
+    etcd->config.token = response != NULL ? memory_strdup(response->token) : NULL;
+    etcd_free(response);
+    return etcd->config.token != NULL;
+}
+
+bool etcd_should_retry(struct etcd *etcd, uint64_t *since_ms)
+{
+    const struct channel_error *error = &etcd->error;
+    bool is_first = *since_ms == 0;
+    bool is_logged_out = etcd->config.token != NULL && (error->code == GRPC_UNAUTHENTICATED ||
+                                                        strstr(error->text, "auth store") != NULL);
+    if (is_first)
+        *since_ms = clock_monotonic_ms();
+    if (clock_monotonic_ms() - *since_ms >= etcd->retry_ms ||
+        !(is_logged_out || error->code == GRPC_UNAVAILABLE || error->code == GRPC_CANCELLED ||
+          error->code == GRPC_DEADLINE_EXCEEDED ||
+          strstr(error->text, "too many requests") != NULL))
+        return false;
+    if (is_logged_out) {
+        free(etcd->config.token);
+        etcd->config.token = NULL;
+    } else if (is_first) {
+        fprintf(stderr, "holdfast: etcd at %s: %s; retrying\n", etcd->url, error->text);
+    }
+    usleep(RETRY_PAUSE_US);
+    return true;
+}
+
+static void *call(struct etcd *etcd, const char *method, const void *request,
+                  const ProtobufCMessageDescriptor *type, size_t size_max)
+{
+    for (uint64_t since_ms = 0;;) {
+        void *response = log_in(etcd) ? call_once(etcd, method, request, type, size_max) : NULL;
+        if (response != NULL || !etcd_should_retry(etcd, &since_ms))
+            return response;
+    }
+}
+
+void *etcd_call(struct etcd *etcd, const char *method, const void *request,
+                const ProtobufCMessageDescriptor *response_type)
+{
+    return call(etcd, method, request, response_type, MESSAGE_MAX);
+}
+
+bool etcd_is_compacted(const struct etcd *etcd)
+{
+    return etcd->error.code == GRPC_OUT_OF_RANGE && strstr(etcd->error.text, "compacted") != NULL;
+}
+
+/* ---- keys */
+
+static bool has_revision(const Etcd__Header *header)
+{
+    return header != NULL && header->revision > 0 &&
+           (uint64_t)header->revision <= IMPORT_REVISION_MAX;
+}
+
+bool etcd_revision(struct etcd *etcd, uint64_t *out)
+{
+    Etcd__RangeRequest request = ETCD__RANGE_REQUEST__INIT;
+    request.key = ALL_KEYS;
+    request.count_only = true;
+    Etcd__RangeResponse *response =
+        etcd_call(etcd, "KV/Range", &request, &etcd__range_response__descriptor);
+    bool valid = response != NULL && (has_revision(response->header) || fail_invalid(etcd));
+    if (valid) {
+        *out = (uint64_t)response->header->revision;
+        etcd->cluster = response->header->cluster_id;
+    }
+    etcd_free(response);
+    return valid;
+}
+
+struct kv_item etcd_item(const Etcd__KeyValue *kv)
+{
+    return (struct kv_item){ .key = slice_of(kv->key.data, kv->key.len),
+                             .value = slice_of(kv->value.data, kv->value.len),
+                             .revision = (uint64_t)kv->mod_revision,
+                             .create_revision = (uint64_t)kv->create_revision,
+                             .version = (uint64_t)kv->version,
+                             .lease = (uint64_t)kv->lease };
+}
+
+/* A request limits only the number of keys.  A response with too many bytes is not read. */
+static Etcd__RangeResponse *read_page(struct etcd *etcd, struct etcd_scan *scan)
+{
+    Etcd__RangeRequest request = ETCD__RANGE_REQUEST__INIT;
+    request.key = scan->from != NULL ? (ProtobufCBinaryData){ scan->from->size, scan->from->data }
+                                     : ALL_KEYS;
+    request.range_end = ALL_KEYS;
+    request.revision = (int64_t)scan->revision;
+    for (;;) {
+        request.limit = (int64_t)scan->limit;
+        Etcd__RangeResponse *page = call(etcd, "KV/Range", &request,
+                                         &etcd__range_response__descriptor,
+                                         scan->limit > 1 ? 2 * PAGE_BYTES : MESSAGE_MAX);
+        if (page != NULL || etcd->error.code != GRPC_RESOURCE_EXHAUSTED || scan->limit == 1)
+            return page;
+        size_t size = etcd->error.size > 0 ? etcd->error.size : INT32_MAX; /* gRPC's own limit */
+        scan->limit = MAX(1, scan->limit * PAGE_BYTES / size);
+    }
+}
+
+const Etcd__RangeResponse *etcd_next_page(struct etcd *etcd, struct etcd_scan *scan)
+{
+    uint64_t bytes = 0;
+    etcd_free(scan->page);
+    scan->limit = scan->limit > 0 ? scan->limit : PAGE_KEYS_FIRST;
+    const Etcd__RangeResponse *page = scan->page = read_page(etcd, scan);
+    if (page == NULL ||
+        ((!has_revision(page->header) || (page->more && page->n_kvs == 0)) && !fail_invalid(etcd)))
+        return NULL;
+    for (size_t i = 0; i < page->n_kvs; i++)
+        bytes += page->kvs[i]->key.len + page->kvs[i]->value.len;
+    scan->keys += page->n_kvs;
+    scan->bytes += bytes;
+    scan->keys_left = (uint64_t)page->count - page->n_kvs;
+    scan->ended = !page->more;
+    if (scan->ended)
+        return page;
+    struct slice last = etcd_item(page->kvs[page->n_kvs - 1]).key;
+    blob_unref(scan->from);
+    scan->from = blob_new(last.size + 1);
+    *(char *)slice_copy(scan->from->data, last) = '\0';
+    scan->limit = MAX(1, MIN(MIN(4 * scan->limit, PAGE_KEYS), page->n_kvs * PAGE_BYTES / ++bytes));
+    return page;
+}
+
+void etcd_scan_clear(struct etcd_scan *scan)
+{
+    etcd_free(scan->page);
+    blob_unref(scan->from);
+    scan->page = NULL;
+    scan->from = NULL;
+}
+
+/* ---- leases */
+
+static int compare_ids(const void *one, const void *other)
+{
+    const uint64_t *a = one, *b = other;
+    return (*a > *b) - (*a < *b);
+}
+
+static void sort_ids(struct lease_ids *ids)
+{
+    size_t n = 0;
+    if (ids->n > 0)
+        qsort(ids->at, ids->n, sizeof *ids->at, compare_ids);
+    for (size_t i = 0; i < ids->n; i++)
+        if (n == 0 || ids->at[i] != ids->at[n - 1])
+            ids->at[n++] = ids->at[i];
+    ids->n = n;
+}
+
+void lease_ids_add(struct lease_ids *ids, uint64_t id)
+{
+    if (id == 0)
+        return;
+    if (ids->n == ids->capacity) {
+        sort_ids(ids);
+        ids->capacity = 2 * ids->n + 1024;
+        ids->at = memory_grow(ids->at, ids->capacity, sizeof *ids->at);
+    }
+    ids->at[ids->n++] = id;
+}
+
+bool etcd_add_leases(struct etcd *etcd, struct lease_ids *ids)
+{
+    const Etcd__Empty request = ETCD__EMPTY__INIT;
+    Etcd__LeasesResponse *response =
+        etcd_call(etcd, "Lease/LeaseLeases", &request, &etcd__leases_response__descriptor);
+    if (response == NULL)
+        return false;
+    for (size_t i = 0; i < response->n_leases; i++)
+        lease_ids_add(ids, (uint64_t)response->leases[i]->id);
+    etcd_free(response);
+    sort_ids(ids);
+    return true;
+}
+
+bool etcd_granted_ttl(struct etcd *etcd, uint64_t id, uint64_t *ttl_ms)
+{
+    Etcd__Lease request = ETCD__LEASE__INIT;
+    request.id = (int64_t)id;
+    Etcd__LeaseResponse *response =
+        etcd_call(etcd, "Lease/LeaseTimeToLive", &request, &etcd__lease_response__descriptor);
+    if (response == NULL)
+        return false;
+    *ttl_ms = 1000 * MIN((uint64_t)MAX(0, response->grantedttl), LEASE_TTL_MAX_MS / 1000);
+    etcd_free(response);
+    return true;
+}
+
+/* ---- the watch */
+
+bool etcd_open_watch(struct etcd *etcd, uint64_t from_revision)
+{
+    Etcd__WatchRequest request = ETCD__WATCH_REQUEST__INIT;
+    Etcd__WatchCreate create = ETCD__WATCH_CREATE__INIT;
+    create.key = create.range_end = ALL_KEYS;
+    create.start_revision = (int64_t)from_revision;
+    create.fragment = true;
+    request.create_request = &create;
+    return log_in(etcd) && send_request(etcd, etcd->watch, "Watch/Watch", &request);
+}
+
+Etcd__WatchResponse *etcd_next_changes(struct etcd *etcd)
+{
+    Etcd__WatchResponse *response =
+        receive(etcd, etcd->watch, &etcd__watch_response__descriptor, MESSAGE_MAX);
+    bool valid = response != NULL;
+    for (size_t i = 0; valid && i < response->n_events; i++)
+        valid = response->events[i]->kv != NULL || fail_invalid(etcd);
+    if (valid && !response->canceled)
+        return response;
+    if (valid && response->compact_revision != 0) {
+        etcd->error = (struct channel_error){ GRPC_OUT_OF_RANGE, "the changes are compacted", 0 };
+    } else if (valid) { /* etcd says "permission denied" also for a token that has expired */
+        etcd->error = (struct channel_error){ .code = GRPC_UNAUTHENTICATED };
+        reject(etcd->error.text, "it refuses to watch all keys: %.300s", response->cancel_reason);
+    }
+    etcd_free(response);
+    return NULL;
+}

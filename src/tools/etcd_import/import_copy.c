@@ -1,0 +1,458 @@
+/* import_copy.c - copies etcd while its clients write, and cuts over once they have stopped.
+ *
+ * A watch on all keys begins before the first page is read.  Each page shows the revision that is
+ * the latest at that moment, so no compaction can fail it, and the changes from the watch are
+ * loaded in between.  Both are idempotent.  So the copy is exact as soon as the watch has reached
+ * the revision of the last page.  From then on each revision is appended, and stays in the history:
+ *
+ *     etcd      ... 100 ..... 103 .... 107   108   109
+ *     pages         first     second   last
+ *     watch             101 ........... 107  108   109
+ *     steps         LOAD ...................  APPEND ... */
+#include "import.h"
+
+#include <holdfast/clock.h>
+#include <holdfast/text.h>
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum {
+    BATCH_BYTES = 1024 * 1024,
+    POLL_US = 250 * 1000,
+    QUIET_MIN_MS = 1000, /* without a put, before a cut-over */
+    PROGRESS_MS = 5000,
+    RETRY_MS = 60 * 1000,
+    COPIES_MAX = 3,
+    KEY_SHOWN_MAX = 100,
+};
+
+struct batch {
+    struct kv_page items;
+    uint32_t n;
+};
+
+struct copy {
+    struct etcd *etcd;
+    struct target *target;
+    uint64_t position; /* the watch has delivered all changes up to this revision */
+    uint64_t exact_at; /* changes up to this revision are loaded, later ones appended */
+    uint64_t latest;   /* of all revisions that were loaded */
+    struct batch batch;
+    struct batch partial; /* of the revision after `position`, if that is to be appended */
+    bool in_revision;     /* the watch has delivered a part of that revision */
+    uint64_t puts;        /* from the watch */
+};
+
+static const char *plural(uint64_t n)
+{
+    return n == 1 ? "" : "s";
+}
+
+static bool is_progress_due(void)
+{
+    static uint64_t last_ms;
+    uint64_t now_ms = clock_monotonic_ms();
+    bool is_due = last_ms != 0 && now_ms - last_ms >= PROGRESS_MS;
+    if (last_ms == 0 || is_due)
+        last_ms = now_ms;
+    return is_due;
+}
+
+static void show_progress(const char *verb, const struct etcd_scan *scan)
+{
+    if (is_progress_due())
+        fprintf(stderr, "%s %" PRIu64 " of %" PRIu64 " keys\n", verb, scan->keys,
+                scan->keys + scan->keys_left);
+}
+
+int import_fail_etcd(const struct etcd *etcd)
+{
+    const char *text = etcd->error.text, *advice = "";
+    if (strstr(text, "user name is empty") != NULL)
+        advice = "; give --etcd-user and --etcd-password-file";
+    else if (strstr(text, "alert") != NULL && etcd->config.cert == NULL)
+        advice = "; give --etcd-cert and --etcd-key";
+    else if (strstr(text, "is not accepted") != NULL && etcd->config.cacert == NULL)
+        advice = "; give --etcd-cacert";
+    else if (!etcd->config.tls && (strstr(text, "closed") != NULL || strstr(text, "reset") != NULL))
+        advice = "; if it uses TLS, give an https URL";
+    fprintf(stderr, "holdfast: etcd at %s: %s%s\n", etcd->url, text, advice);
+    return COMMAND_NO_CLUSTER;
+}
+
+/* ---- limits */
+
+static bool is_within(const char *subject, struct slice key, uint64_t n, const char *unit,
+                      uint64_t max)
+{
+    if (n <= max)
+        return true;
+    fputs(subject, stderr);
+    if (key.size > 0)
+        text_quote(stderr, key, KEY_SHOWN_MAX);
+    fprintf(stderr, " has %" PRIu64 " %s; the limit is %" PRIu64 "\n", n, unit, max);
+    return false;
+}
+
+static bool item_fits(const struct kv_item *item)
+{
+    return is_within("the key ", item->key, item->key.size, "bytes", KEY_SIZE_MAX) &&
+           is_within("the value of ", item->key, item->value.size, "bytes", VALUE_SIZE_MAX);
+}
+
+static int refuse_data(void)
+{
+    fputs("holdfast: change or delete that in etcd first\n", stderr);
+    return IMPORT_REFUSED;
+}
+
+/* ---- reading all of etcd, without copying it */
+
+struct survey {
+    struct etcd_scan scan;
+    struct lease_ids leases;
+    uint64_t digest;
+    size_t value_max;
+    bool exceeds_limit;
+};
+
+/* The leases that keys name are collected too: Holdfast, as a source, does not list the lease of a
+ * key that has its own time to live. */
+static bool take_survey(struct etcd *etcd, struct survey *out)
+{
+    for (const Etcd__RangeResponse *page;
+         !out->scan.ended && (page = etcd_next_page(etcd, &out->scan)) != NULL;) {
+        for (size_t i = 0; i < page->n_kvs; i++) {
+            const struct kv_item item = etcd_item(page->kvs[i]);
+            out->digest += import_digest(&item, checksum(0, item.value));
+            out->exceeds_limit |= !item_fits(&item);
+            out->value_max = item.value.size > out->value_max ? item.value.size : out->value_max;
+            lease_ids_add(&out->leases, item.lease);
+        }
+        show_progress("read", &out->scan);
+    }
+    etcd_scan_clear(&out->scan);
+    return out->scan.ended && etcd_add_leases(etcd, &out->leases);
+}
+
+int import_check(struct etcd *etcd)
+{
+    struct survey survey = { 0 };
+    char size[TEXT_SIZE_MAX];
+    bool is_read = take_survey(etcd, &survey);
+    free(survey.leases.at);
+    if (!is_read)
+        return import_fail_etcd(etcd);
+    text_size(survey.scan.bytes, size);
+    printf("etcd has %" PRIu64 " key%s (%s) and %zu lease%s\n", survey.scan.keys,
+           plural(survey.scan.keys), size, survey.leases.n, plural(survey.leases.n));
+    fflush(stdout);
+    if (!is_within("etcd", slice_text(""), survey.leases.n, "leases", LEASES_MAX) ||
+        survey.exceeds_limit)
+        return refuse_data();
+    puts(survey.value_max > REQUEST_SIZE_DEFAULT
+             ? "its largest value needs nodes with --max-request-size=10MiB"
+             : "all of it is within Holdfast's limits");
+    return COMMAND_OK;
+}
+
+/* ---- batches */
+
+static bool has_room(const struct batch *batch, uint32_t n, size_t bytes)
+{
+    return batch->n == 0 ||
+           (batch->n + n <= IMPORT_ITEMS_MAX && batch->items.size + bytes <= BATCH_BYTES);
+}
+
+static int send_batch(struct copy *copy, enum import_action action)
+{
+    uint64_t revision = action == IMPORT_LOAD ? copy->latest : copy->target->revision;
+    int status = target_step(copy->target, action, revision, kv_page_slice(&copy->batch.items));
+    copy->batch.items.size = copy->batch.n = 0;
+    return status;
+}
+
+static int load(struct copy *copy, const struct kv_item *change)
+{
+    size_t size = KV_ITEM_OVERHEAD + change->key.size + change->value.size;
+    int status = has_room(&copy->batch, 1, size) ? COMMAND_OK : send_batch(copy, IMPORT_LOAD);
+    kv_page_add(&copy->batch.items, change);
+    copy->batch.n++;
+    copy->latest = change->revision > copy->latest ? change->revision : copy->latest;
+    return status;
+}
+
+static int end_loading(struct copy *copy)
+{
+    copy->latest = copy->exact_at;
+    return send_batch(copy, IMPORT_LOAD);
+}
+
+static void take_partial(struct copy *copy)
+{
+    kv_page_append(&copy->batch.items, kv_page_slice(&copy->partial.items));
+    copy->batch.n += copy->partial.n;
+    copy->partial.items.size = copy->partial.n = 0;
+}
+
+/* ---- the watch */
+
+static int end_revision(struct copy *copy)
+{
+    int status = COMMAND_OK;
+    copy->in_revision = false;
+    if (++copy->position <= copy->exact_at)
+        return copy->position == copy->exact_at ? end_loading(copy) : COMMAND_OK;
+    if (!has_room(&copy->batch, copy->partial.n, copy->partial.items.size))
+        status = send_batch(copy, IMPORT_APPEND);
+    take_partial(copy);
+    return status;
+}
+
+/* A revision that does not fit into one step is loaded, which ends the history before it. */
+static int add_change(struct copy *copy, const struct kv_item *change)
+{
+    size_t size = KV_ITEM_OVERHEAD + change->key.size + change->value.size;
+    if (change->revision > copy->exact_at && !has_room(&copy->partial, 1, size)) {
+        int status = send_batch(copy, IMPORT_APPEND);
+        if (status != COMMAND_OK)
+            return status;
+        take_partial(copy);
+        copy->exact_at = copy->latest = change->revision;
+    }
+    if (change->revision <= copy->exact_at)
+        return load(copy, change);
+    kv_page_add(&copy->partial.items, change);
+    copy->partial.n++;
+    return COMMAND_OK;
+}
+
+static int on_event(struct copy *copy, const Etcd__Event *event)
+{
+    struct kv_item change = etcd_item(event->kv);
+    bool is_put = event->type == ETCD__EVENT__TYPE__PUT;
+    if (copy->in_revision && change.revision != copy->position + 1) {
+        int status = end_revision(copy);
+        if (status != COMMAND_OK)
+            return status;
+    }
+    if (change.revision != copy->position + 1) /* old releases lose deletes at a compaction */
+        return IMPORT_HISTORY_LOST;
+    copy->in_revision = true;
+    copy->puts += is_put;
+    if (is_put)
+        return item_fits(&change) ? add_change(copy, &change) : refuse_data();
+    change = (struct kv_item){ .key = change.key, .revision = change.revision };
+    return change.key.size <= KEY_SIZE_MAX ? add_change(copy, &change) : COMMAND_OK;
+}
+
+static bool open_watch(struct copy *copy)
+{
+    copy->partial.items.size = copy->partial.n = 0;
+    copy->in_revision = false;
+    return etcd_open_watch(copy->etcd, copy->position + 1);
+}
+
+/* Takes the changes up to this revision of etcd, and perhaps some more. */
+static int read_changes(struct copy *copy, uint64_t revision)
+{
+    int status = COMMAND_OK;
+    for (uint64_t failing_ms = 0; status == COMMAND_OK && copy->position < revision;) {
+        Etcd__WatchResponse *response = etcd_next_changes(copy->etcd);
+        if (response == NULL) {
+            do {
+                if (etcd_is_compacted(copy->etcd))
+                    return IMPORT_HISTORY_LOST;
+                if (!etcd_should_retry(copy->etcd, &failing_ms))
+                    return import_fail_etcd(copy->etcd);
+            } while (!open_watch(copy));
+            continue;
+        }
+        for (size_t i = 0; status == COMMAND_OK && i < response->n_events; i++)
+            status = on_event(copy, response->events[i]);
+        if (status == COMMAND_OK && copy->in_revision && response->n_events > 0 &&
+            !response->fragment)
+            status = end_revision(copy);
+        failing_ms = response->n_events > 0 ? 0 : failing_ms;
+        etcd_free(response);
+    }
+    return status;
+}
+
+/* Afterwards the cluster is an exact copy at `position`.  Even an empty step shows whether another
+ * run has taken over. */
+static int catch_up(struct copy *copy)
+{
+    uint64_t revision;
+    if (!etcd_revision(copy->etcd, &revision))
+        return import_fail_etcd(copy->etcd);
+    int status = read_changes(copy, revision);
+    while (status == COMMAND_OK && copy->position < copy->exact_at)
+        status = read_changes(copy, copy->exact_at);
+    return status == COMMAND_OK ? send_batch(copy, IMPORT_APPEND) : status;
+}
+
+/* ---- the first copy */
+
+static int load_page(struct copy *copy, struct etcd_scan *scan)
+{
+    const Etcd__RangeResponse *page = etcd_next_page(copy->etcd, scan);
+    int status = COMMAND_OK;
+    if (page == NULL)
+        return import_fail_etcd(copy->etcd);
+    uint64_t revision = (uint64_t)page->header->revision;
+    for (size_t i = 0; status == COMMAND_OK && i < page->n_kvs; i++) {
+        const struct kv_item item = etcd_item(page->kvs[i]);
+        status = item_fits(&item) ? load(copy, &item) : refuse_data();
+    }
+    show_progress("copied", scan);
+    if (scan->ended)
+        copy->exact_at = revision;
+    if (status == COMMAND_OK && copy->position == copy->exact_at)
+        return end_loading(copy);
+    return status == COMMAND_OK ? read_changes(copy, revision) : status;
+}
+
+static int load_all(struct copy *copy)
+{
+    struct etcd_scan scan = { 0 };
+    char size[TEXT_SIZE_MAX];
+    int status = target_clear(copy->target);
+    if (status != COMMAND_OK)
+        return status;
+    copy->batch.items.size = copy->batch.n = 0;
+    copy->exact_at = UINT64_MAX;
+    if (!etcd_revision(copy->etcd, &copy->position))
+        return import_fail_etcd(copy->etcd);
+    open_watch(copy); /* a failure shows when it is read */
+    while (status == COMMAND_OK && !scan.ended)
+        status = load_page(copy, &scan);
+    etcd_scan_clear(&scan);
+    text_size(scan.bytes, size);
+    if (status == COMMAND_OK)
+        printf("copied %" PRIu64 " key%s (%s) at revision %" PRIu64 "\n", scan.keys,
+               plural(scan.keys), size, copy->exact_at);
+    return status;
+}
+
+/* ---- following, and the cut-over */
+
+static int follow(struct copy *copy)
+{
+    int status = catch_up(copy);
+    uint64_t shown = copy->position;
+    if (status == COMMAND_OK)
+        printf("following etcd at revision %" PRIu64 "; to cut over, stop its clients and run this "
+               "command without --follow\n", shown);
+    while (status == COMMAND_OK) {
+        usleep(POLL_US);
+        status = catch_up(copy);
+        if (status == COMMAND_OK && copy->position != shown && is_progress_due())
+            fprintf(stderr, "at revision %" PRIu64 "\n", shown = copy->position);
+    }
+    return status;
+}
+
+/* Counts those that still exist. */
+static int copy_leases(struct copy *copy, const struct lease_ids *ids, uint64_t *n)
+{
+    int status = send_batch(copy, IMPORT_RESET_LEASES);
+    for (size_t i = 0; status == COMMAND_OK && i < ids->n; i++) {
+        struct lease_info lease = { .id = ids->at[i] };
+        if (!etcd_granted_ttl(copy->etcd, lease.id, &lease.ttl_ms))
+            return import_fail_etcd(copy->etcd);
+        if (lease.ttl_ms > 0)
+            import_add_lease(&copy->batch.items, &lease);
+        *n += lease.ttl_ms > 0;
+        if (++copy->batch.n == IMPORT_ITEMS_MAX || i + 1 == ids->n)
+            status = send_batch(copy, IMPORT_SET_LEASES);
+    }
+    return status;
+}
+
+static int compare(struct copy *copy, struct survey *survey)
+{
+    survey->scan.revision = copy->position;
+    if (!take_survey(copy->etcd, survey)) {
+        if (!etcd_is_compacted(copy->etcd))
+            return import_fail_etcd(copy->etcd);
+        fputs("holdfast: etcd has changed and was compacted during the comparison; stop its "
+              "clients\n", stderr);
+        return IMPORT_INCOMPLETE;
+    }
+    if (survey->digest == copy->target->digest)
+        return COMMAND_OK;
+    fprintf(stderr, "holdfast: the copy differs from etcd at revision %" PRIu64 "; was etcd "
+            "restored? Start over with --abort\n", copy->position);
+    return IMPORT_INCOMPLETE;
+}
+
+/* Leases go on expiring in etcd, so only a put shows that it still has clients. */
+static int check_quiet(struct copy *copy, uint64_t since_ms)
+{
+    while (clock_monotonic_ms() - since_ms < QUIET_MIN_MS)
+        usleep(POLL_US / 10);
+    int status = catch_up(copy);
+    if (status != COMMAND_OK || copy->puts == 0)
+        return status;
+    fputs("holdfast: etcd is still being written to; stop its clients\n", stderr);
+    return IMPORT_INCOMPLETE;
+}
+
+static int cut_over(struct copy *copy)
+{
+    struct survey survey = { 0 };
+    uint64_t leases = 0;
+    int status = catch_up(copy);
+    uint64_t since_ms = clock_monotonic_ms(), compared = copy->position;
+    copy->puts = 0;
+    if (status == COMMAND_OK)
+        status = compare(copy, &survey);
+    if (status == COMMAND_OK)
+        status = copy_leases(copy, &survey.leases, &leases);
+    free(survey.leases.at);
+    if (status == COMMAND_OK)
+        status = check_quiet(copy, since_ms);
+    if (status == COMMAND_OK)
+        status = send_batch(copy, IMPORT_FINISH);
+    if (status == COMMAND_OK)
+        printf("imported %" PRIu64 " key%s and %" PRIu64 " lease%s, equal to etcd at revision %"
+               PRIu64 "\nthe cluster serves clients, at revision %" PRIu64 "\n", survey.scan.keys,
+               plural(survey.scan.keys), leases, plural(leases), compared, copy->position);
+    return status;
+}
+
+static int run_once(struct copy *copy, bool resumes, bool follows)
+{
+    int status = COMMAND_OK;
+    if (resumes) {
+        copy->position = copy->exact_at = copy->target->revision;
+        printf("continuing the copy from revision %" PRIu64 "\n", copy->position);
+        open_watch(copy); /* a failure shows when it is read */
+    } else {
+        status = load_all(copy);
+    }
+    return status != COMMAND_OK ? status : follows ? follow(copy) : cut_over(copy);
+}
+
+int import_run(struct etcd *etcd, struct target *target, bool follows)
+{
+    struct copy copy = { .etcd = etcd, .target = target };
+    uint64_t revision;
+    if (!etcd_revision(etcd, &revision))
+        return import_fail_etcd(etcd);
+    etcd->retry_ms = follows ? UINT64_MAX : RETRY_MS;
+    int status = target_begin(target, etcd->cluster, revision);
+    if (status == COMMAND_OK)
+        status = run_once(&copy, target->is_exact, follows);
+    for (int copies = 0; status == IMPORT_HISTORY_LOST && (follows || copies < COPIES_MAX);
+         copies++) {
+        fputs("etcd has compacted changes that were not copied yet; starting over\n", stderr);
+        status = run_once(&copy, false, follows);
+    }
+    kv_page_clear(&copy.batch.items);
+    kv_page_clear(&copy.partial.items);
+    return status == IMPORT_HISTORY_LOST ? IMPORT_INCOMPLETE : status;
+}

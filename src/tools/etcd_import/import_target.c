@@ -1,0 +1,101 @@
+/* import_target.c - sends steps to POST /import.  The library finds the leader, and repeats a step
+ * under an idempotency key, so an import outlasts the failure of a node. */
+#include "import.h"
+
+#include <holdfast/base64.h>
+#include <holdfast/clock.h>
+#include <holdfast/text.h>
+
+#include <cjson/cJSON.h>
+#include <stdlib.h>
+
+enum { STEP_TIMEOUT_MIN_MS = 60 * 1000 };
+
+static struct holdfast_result *post(struct target *target, struct slice step, uint32_t timeout_ms)
+{
+    static const char head[] = "{\"step_b64\":\"", tail[] = "\"}";
+    const struct holdfast_call call = { .size = sizeof call, .timeout_ms = timeout_ms };
+    char *body = memory_new(sizeof head + BASE64_ENCODED_SIZE(step.size) + sizeof tail);
+    char *end = stpcpy(body, head);
+    end = stpcpy(end + base64_encode(BASE64_STANDARD, step, end), tail);
+    struct holdfast_result *result = holdfast_request(
+        target->db, "POST", "/import", holdfast_bytes(body, (size_t)(end - body)), &call);
+    free(body);
+    return result;
+}
+
+static uint64_t number_of(const cJSON *object, const char *name)
+{
+    double number = cJSON_GetNumberValue(cJSON_GetObjectItem(object, name));
+    return number >= 0 && number <= (double)IMPORT_REVISION_MAX ? (uint64_t)number : 0;
+}
+
+static int read_response(struct target *target, struct holdfast_bytes text)
+{
+    cJSON *response = cJSON_ParseWithLength(text.data, text.size);
+    const char *digest = cJSON_GetStringValue(cJSON_GetObjectItem(response, "digest"));
+    bool valid = digest != NULL && text_read_id(slice_text(digest), &target->digest);
+    target->revision = number_of(response, "revision");
+    target->contents = number_of(response, "contents");
+    target->is_exact = cJSON_IsTrue(cJSON_GetObjectItem(response, "exact"));
+    cJSON_Delete(response);
+    if (!valid)
+        fputs("holdfast: the cluster sent an invalid response\n", stderr);
+    return valid ? COMMAND_OK : COMMAND_NO_CLUSTER;
+}
+
+static int report(const struct holdfast_result *result)
+{
+    if (strcmp(result->code, "locked") == 0)
+        return IMPORT_TAKEN_OVER;
+    fprintf(stderr, "holdfast: %s%s%s\n", result->message, result->hint[0] != '\0' ? "; " : "",
+            result->hint);
+    return result->error == HOLDFAST_CONDITION_FAILED || result->error == HOLDFAST_CONFLICT ||
+                   result->error == HOLDFAST_TOO_LARGE
+               ? IMPORT_REFUSED
+               : COMMAND_NO_CLUSTER;
+}
+
+static int submit(struct target *target, const struct import_step *step, uint32_t timeout_ms)
+{
+    struct blob *command = command_encode_import(step);
+    if (command == NULL) {
+        fputs("holdfast: etcd sent a key with impossible revisions\n", stderr);
+        return COMMAND_NO_CLUSTER;
+    }
+    struct holdfast_result *result = post(target, blob_slice(command), timeout_ms);
+    int status =
+        result->error == HOLDFAST_OK ? read_response(target, result->json) : report(result);
+    if (result->error == HOLDFAST_OK || result->outcome == HOLDFAST_UNKNOWN)
+        target->session = step->action == IMPORT_FINISH && status == COMMAND_OK ? 0 : step->session;
+    holdfast_result_free(result);
+    blob_unref(command);
+    return status;
+}
+
+int target_begin(struct target *target, uint64_t source, uint64_t revision)
+{
+    struct import_step step = { .action = IMPORT_BEGIN, .source = source, .revision = revision };
+    while (step.session == 0)
+        random_bytes(&step.session, sizeof step.session);
+    return submit(target, &step, target->timeout_ms);
+}
+
+int target_step(struct target *target, enum import_action action, uint64_t revision,
+                struct slice items)
+{
+    const struct import_step step = { action, target->session, 0, revision, items };
+    return submit(target, &step, target->timeout_ms > STEP_TIMEOUT_MIN_MS ? target->timeout_ms
+                                                                          : STEP_TIMEOUT_MIN_MS);
+}
+
+int target_clear(struct target *target)
+{
+    const struct slice none = { 0 };
+    int status = COMMAND_OK;
+    if (target->contents > 0)
+        status = target_step(target, IMPORT_RESET_LEASES, 0, none);
+    while (status == COMMAND_OK && target->contents > 0)
+        status = target_step(target, IMPORT_CLEAR, 0, none);
+    return status;
+}
