@@ -165,6 +165,7 @@ class Sessions(unittest.TestCase):
 
     def test_what_would_have_no_effect_is_refused(self):
         self.assertIn("--auth", self.status("AuthDisable", ROOT)[1])
+        self.assertIn("another member", self.status("Alarm", ROOT, action=2, memberID=1, alarm=1)[1])
         self.root("RoleAdd", name=b"r")
         for end in b"a", b"b":
             self.assertEqual(self.status("RoleGrantPermission", ROOT, name=b"r", perm={"key": b"b", "range_end": end}),

@@ -88,8 +88,13 @@ static void reply_alarms(struct call *call)
 void etcd_alarm(struct call *call)
 {
     const Etcd__AlarmRequest *request = call->rpc->request;
+    bool is_own = request->memberid == 0 || request->memberid == call->worker->api->identity.id;
     if (request->action == ETCD__ALARM_REQUEST__ACTION__ACTIVATE)
         rpc_fail(call, (struct rpc_error){ GRPC_UNIMPLEMENTED, "clients cannot raise alarms" });
+    else if (request->action == ETCD__ALARM_REQUEST__ACTION__DEACTIVATE && !is_own)
+        rpc_fail(call, (struct rpc_error){ GRPC_FAILED_PRECONDITION,
+                                           "this is another member's alarm; it ends by itself "
+                                           "once its cause is gone: see `holdfast doctor`" });
     else
         call_submit(call, OP_STATUS, reply_alarms);
 }
