@@ -27,6 +27,7 @@ from support.cluster import STABLE_LEADER, main, wait_for
 from support.secure_cluster import SecureCluster
 
 SELECTED = re.compile(os.environ.get("HOLDFAST_ROUTES", ""))
+STAYS_CLOSED = "`auth enable` is undone" # the answer to AuthDisable with --auth
 ROOT_PASSWORD = "secret"
 GRPC_INVALID, GRPC_OUT_OF_RANGE, GRPC_INTERNAL, GRPC_DATA_LOSS = 3, 11, 13, 15
 # `status` is HTTP's or gRPC's.  `invalid`: refused for its form or size.  `fault`: what is wrong with the response.
@@ -268,7 +269,9 @@ class Fixture(SecureCluster):
     def clean_up(self, operation):
         if operation.name == "AuthEnable":
             token = self.etcd("auth/authenticate", name="root", password=ROOT_PASSWORD)["token"]
-            self.ask("POST", "/v3/auth/disable", Authorization=token)
+            response = self.admin.exchange("POST", "/v3/auth/disable", None, {"Authorization": token})
+            text = response.read()
+            assert response.status == 200 or STAYS_CLOSED.encode() in text, text
             self.wait_applied()
         if operation.name in CHANGE_MEMBERS:
             self.restore_members()
@@ -313,7 +316,7 @@ class EveryRoute(unittest.TestCase):
             return make(fixture)
         base = make(fixture)
         reply = self.send(client, where, operation, base, wait_for_leader=True)
-        if not (reply.status == base["expect"] if "expect" in base else reply.ok):
+        if not (reply.status == base["expect"] if "expect" in base else reply.ok or STAYS_CLOSED in str(reply.text)):
             self.faults.append(f"{where}: the valid request failed: {reply.status} {reply.text}")
         has_verdict, base = not reply.invalid, renew(base, reply)
         for location, value in changes:

@@ -14,6 +14,7 @@ from support.grpc_client import KEEP, WATCH, Channel, Status
 
 SECRET = "precious"
 LEASE, ABSENT = "0000000000abcdef", "0000000000000123" # no lease and no member has this id
+BOUND = "0000000000fedcba" # a lease with keys, which the guest may not renew
 GRANT = [{"prefix": "p/", "access": "read"}]
 # The identities that are refused, and whether a served request is logged.
 READ, WRITE = ({"anonymous", "guest"}, False), ({"anonymous", "guest"}, True)
@@ -24,7 +25,7 @@ SET = {"operations": [{"type": "set", "key": "k"}]}
 # Route: kind, target, body, what each line names, what is added once the identity is verified.
 ROUTES = {
     "GET /kv/{key}": (READ, "/kv/k", None, {"key": "k"}),
-    "PUT /kv/{key}": (WRITE, f"/kv/k?lease={LEASE}", {"value": SECRET}, {"key": "k", "lease": LEASE}),
+    "PUT /kv/{key}": (WRITE, f"/kv/k?lease={BOUND}", {"value": SECRET}, {"key": "k", "lease": BOUND}),
     "DELETE /kv/{key}": (WRITE, "/kv/k", None, {"key": "k"}),
     "GET /kv": (READ, "/kv?start=k&end=l", None, {"start": "k", "end": "l"}),
     "PUT /kv?key=": (WRITE, "/kv?key=k", {"value": SECRET}, {"key": "k"}),
@@ -65,7 +66,7 @@ ROUTES = {
 
 RANGE, SHOWN_RANGE = {"key": b"k", "range_end": b"l"}, {"key": "k", "end": "l"}
 PUT = {"key": b"k", "value": SECRET.encode()}
-LOCK = {"name": b"e", "lease": int(LEASE, 16)}, {"lock": "e", "lease": LEASE}
+LOCK = {"name": b"e", "lease": int(BOUND, 16)}, {"lock": "e", "lease": BOUND}
 LEADER = {"leader": {"name": b"e", "key": b"e/1", "rev": 1}}, {"lock": "e", "key": "e/1"}
 ONE_LEASE = {"ID": int(LEASE, 16)}, {"lease": LEASE}
 ONE_MEMBER = {"ID": int(ABSENT, 16)}, {"member": ABSENT}
@@ -74,7 +75,7 @@ ROLE = {"role": b"r"}, {"role": "r"}
 METHODS = {
     "RangeStream": (READ, RANGE, SHOWN_RANGE),
     "Range": (READ, RANGE, SHOWN_RANGE),
-    "Put": (WRITE, {**PUT, "lease": int(LEASE, 16)}, {"key": "k", "lease": LEASE}),
+    "Put": (WRITE, {**PUT, "lease": int(BOUND, 16)}, {"key": "k", "lease": BOUND}),
     "Txn": (WRITE, {"success": [{"request_put": PUT}]}, {}, {"operations": ...}),
     "DeleteRange": (WRITE, RANGE, SHOWN_RANGE),
     "Compact": (ADMIN, {"revision": 1}, {"revision": 1}),
@@ -120,7 +121,8 @@ class Audit(SharedCluster):
         cls.node = cls.cluster.start().wait_ready()
         expect_status(set_role(cls.node, "guest", {"prefix": "own/", "access": "write"}), 201)
         cls.tokens = {"anonymous": None, "guest": make_token(cls.node, "guest", "guest")["token"], "root": ROOT}
-        call(cls.node, "LeaseGrant", ROOT, ID=int(LEASE, 16), TTL=3600)
+        for lease in LEASE, BOUND:
+            call(cls.node, "LeaseGrant", ROOT, ID=int(lease, 16), TTL=3600)
         cls.markers = itertools.count()
 
     def setUp(self):

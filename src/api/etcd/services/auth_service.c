@@ -74,17 +74,23 @@ void etcd_auth_enable(struct call *call)
     submit(call, (struct auth_edit){ .kind = EDIT_ENABLE });
 }
 
-void etcd_auth_disable(struct call *call)
+/* The command is applied in any case, so that `auth enable` can be undone without a restart. */
+static void on_disabled(struct call *call)
 {
-    static const struct rpc_error required = {
+    static const struct rpc_error still_required = {
         GRPC_FAILED_PRECONDITION,
-        "this node requires authentication because of --auth: restart it without that flag first"
+        "`auth enable` is undone, but this node still requires authentication because of --auth"
     };
     const struct admission *admission = call->worker->api->config.admission;
-    if (admission != NULL && admission_requires_auth(admission))
-        rpc_fail(call, required);
+    if (call->op.err == OK && admission != NULL && admission_requires_auth(admission))
+        rpc_fail(call, still_required);
     else
-        submit(call, (struct auth_edit){ .kind = EDIT_DISABLE });
+        on_changed(call);
+}
+
+void etcd_auth_disable(struct call *call)
+{
+    call_write(call, command_encode_edit(&(struct auth_edit){ .kind = EDIT_DISABLE }), on_disabled);
 }
 
 /* ---- users */
