@@ -29,10 +29,13 @@ class Guide(unittest.TestCase):
 
     def test_the_guides_import_commands_work(self):
         etcd = Etcdctl(self.enterContext(real_etcd())).wait_ready()
-        etcd("put", "greeting", "hello")
-        self.assertEqual(self.node.request("DELETE", "/kv/ready").status, 200)
-        for command in blocks(PAGE, "Moving from etcd"):
-            self.paste(command.replace("http://etcd1:2379", etcd.url))
+        revision = self.node.request("DELETE", "/kv/ready").json()["revision"]
+        while etcd.json("put", "greeting", "hello")["header"]["revision"] < revision:
+            pass
+        check, follow, cut_over = (command.strip().replace("http://etcd1:2379", etcd.url)
+                                   for command in blocks(PAGE, "Moving from etcd"))
+        self.paste(check)
+        self.paste(f"{follow} | {{ grep -m1 'following etcd' && {cut_over} && cat; }}")
         self.assertEqual(self.node.get("greeting").body, b"hello")
 
 

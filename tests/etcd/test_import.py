@@ -1,15 +1,19 @@
 #!/usr/bin/env python3
 """holdfast etcd-import, from a real etcd."""
+import base64
 import contextlib
 import itertools
+import json
 import os
 import pathlib
 import select
 import socket
 import socketserver
+import struct
 import subprocess
 import tempfile
 import threading
+import time
 import types
 import unittest
 
@@ -238,6 +242,43 @@ class Import(unittest.TestCase):
         self.check(holdfast(*abort), 1, "no import is under way")
         self.check(holdfast(*importing(self.start_etcd()[0], node)), 1, "ahead of etcd")
         self.check(holdfast(*importing(etcd, node)), 0, "imported 2 keys and 1 lease,")
+
+    def test_the_way_back_keeps_values_and_leases_and_no_revision_goes_down(self):
+        etcd, theirs = self.start_etcd("--max-txn-ops=128")
+        node = self.enterContext(single_node())
+        ours = self.connect(node.url)
+        for lease in 7, 8:
+            ours.call(GRANT, ID=lease, TTL=5000)
+        put_many(ours, b"k", 300)
+        for key in b"a", b"b":
+            ours.call(PUT, key=key, value=os.urandom(1 << 20), lease=7)
+        revision, kvs = contents(ours)
+        back = [*importing(etcd, node), "--back"]
+        self.check(holdfast(*back), 1, "--bump-revision") # which etcd 3.4.23 lacks
+        while theirs.call(PUT, key=b"x")["header"]["revision"] < revision:
+            pass
+        self.check(holdfast(*back), 1, "must have no keys")
+        theirs.call(DELETE, key=b"x")
+        self.check(holdfast(*back), 0, "put 302 keys")
+        copied = contents(theirs)[1]
+        self.assertEqual(*([(kv["key"], kv["value"], kv.get("lease")) for kv in side] for side in (copied, kvs)))
+        self.assertGreater(min(kv["create_revision"] for kv in copied), revision)
+        self.assertEqual([theirs.call(TIME_TO_LIVE, ID=i)["grantedTTL"] for i in (7, 8)], [5000, 5000])
+
+    def test_no_lease_expires_before_the_cut_over(self):
+        node = self.enterContext(single_node())
+
+        def step(action, items=b""): # see src/wire/command/command_import.c
+            command = struct.pack("<BB6xQQQ", 18, action, 1, 0, 1) + items
+            body = json.dumps({"step_b64": base64.b64encode(command).decode()})
+            return node.request("POST", "/import", body, {}, 120).json()["contents"]
+        begin, append, set_leases, finish = 1, 4, 6, 7
+        step(begin)
+        step(set_leases, struct.pack("<QQ", 7, 1000))
+        time.sleep(1.5)
+        self.assertEqual((step(append), step(finish)), (1, 1))
+        target = self.connect(node.url)
+        wait_for("it expires", lambda: target.call(TIME_TO_LIVE, ID=7).get("TTL") == -1, 60)
 
     def test_what_exceeds_a_limit_is_named(self):
         etcd, source = self.start_etcd("--max-request-bytes=3000000")

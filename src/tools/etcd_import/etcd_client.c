@@ -131,8 +131,9 @@ bool etcd_should_retry(struct etcd *etcd, uint64_t *since_ms)
 {
     const struct channel_error *error = &etcd->error;
     bool is_first = *since_ms == 0;
-    bool is_logged_out = etcd->config.token != NULL && (error->code == GRPC_UNAUTHENTICATED ||
-                                                        strstr(error->text, "auth store") != NULL);
+    bool is_logged_out =
+        etcd->user != NULL && etcd->config.token != NULL &&
+        (error->code == GRPC_UNAUTHENTICATED || strstr(error->text, "auth store") != NULL);
     if (is_first)
         *since_ms = clock_monotonic_ms();
     if (clock_monotonic_ms() - *since_ms >= etcd->retry_ms ||

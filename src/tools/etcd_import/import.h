@@ -1,6 +1,7 @@
 /* import.h - holdfast etcd-import.
  *
  *     import_main.c     flags, and what each mode does
+ *     import_back.c     the way back, into an empty etcd
  *     import_copy.c     copies, follows, compares and cuts over
  *     import_target.c   sends the steps of the import (wire.h) to the cluster
  *     etcd_client.c     calls etcd, through etcd_channel.c
@@ -44,5 +45,9 @@ int import_fail_etcd(const struct etcd *etcd);
 int import_check(struct etcd *etcd); /* lists what exceeds a limit */
 /* With `follow` it returns only if it fails or is taken over. */
 int import_run(struct etcd *etcd, struct target *target, bool follow);
+
+/* ---- import_back.c */
+
+int import_back(struct etcd *cluster, struct etcd *etcd);
 
 #endif

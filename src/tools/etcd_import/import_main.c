@@ -13,7 +13,7 @@ struct import {
     const char *password_file;
     char password[PASSWORD_FILE_MAX + 1];
     uint64_t timeout_ms;
-    bool dry_run, follow, abort;
+    bool dry_run, follow, abort, back;
     struct etcd etcd;
     struct target target;
 };
@@ -25,6 +25,8 @@ static const struct flag flags[] = {
       AT(follow) },
     { "abort", NULL, "delete an unfinished import from the cluster; needs no etcd", flag_true,
       AT(abort) },
+    { "back", NULL, "copy the other way, from the cluster into an empty etcd", flag_true,
+      AT(back) },
     { "dry-run", NULL, "only check that etcd's data fits; needs no cluster", flag_true,
       AT(dry_run) },
     { "etcd-cacert", "FILE", "certificate of the authority that signed etcd's certificate",
@@ -70,15 +72,33 @@ static int abort_import(struct target *target)
     return status;
 }
 
-static int change_cluster(struct import *import)
+/* The cluster is read through etcd's API, at a node that the library trusts with the token. */
+static int copy_back(struct import *import)
+{
+    const struct connect *connect = &import->connect;
+    struct etcd cluster = { .config = { .cacert = connect->cacert, .cert = connect->cert,
+                                        .key = connect->key } };
+    struct holdfast_result *result = holdfast_status(import->target.db, NULL);
+    bool found = result->error == HOLDFAST_OK && etcd_open(&cluster, result->node);
+    if (!found)
+        fprintf(stderr, "holdfast: %s\n", result->message);
+    holdfast_result_free(result);
+    cluster.config.token = connect->token != NULL ? memory_strdup(connect->token) : NULL;
+    int status = found ? import_back(&cluster, &import->etcd) : COMMAND_NO_CLUSTER;
+    etcd_close(&cluster);
+    return status;
+}
+
+static int use_cluster(struct import *import)
 {
     struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
     struct target *target = &import->target;
     target->timeout_ms = options.timeout_ms = (uint32_t)import->timeout_ms;
     int status = connect_open(&import->connect, &options, &target->db);
     if (status == COMMAND_OK)
-        status = import->abort ? abort_import(target)
-                               : import_run(&import->etcd, target, import->follow);
+        status = import->abort  ? abort_import(target)
+                 : import->back ? copy_back(import)
+                                : import_run(&import->etcd, target, import->follow);
     if (status == IMPORT_TAKEN_OVER) {
         fputs("another etcd-import has taken over\n", import->follow ? stdout : stderr);
         return import->follow ? COMMAND_OK : IMPORT_INCOMPLETE;
@@ -106,12 +126,12 @@ int import_command(int argc, char **argv)
     int status = command_read(&usage, &argc, argv, &import);
     if (status != COMMAND_CONTINUE)
         return status;
-    if (import.follow + import.abort + import.dry_run > 1)
-        return usage_error("give at most one of --follow, --abort and --dry-run");
+    if (import.follow + import.abort + import.back + import.dry_run > 1)
+        return usage_error("give at most one of --follow, --abort, --back and --dry-run");
     setvbuf(stdout, NULL, _IOLBF, 0);
     status = import.abort ? COMMAND_OK : open_etcd(&import, argc > 0 ? argv[0] : NULL);
     if (status == COMMAND_OK)
-        status = import.dry_run ? import_check(&import.etcd) : change_cluster(&import);
+        status = import.dry_run ? import_check(&import.etcd) : use_cluster(&import);
     etcd_close(&import.etcd);
     holdfast_close(import.target.db);
     return status;

@@ -1,0 +1,139 @@
+/* import_back.c - the way back: puts the cluster's keys and leases into an empty etcd.
+ *
+ * etcd lets no client choose revisions.  So it must be ahead of the cluster already: then each key
+ * looks modified to a client that remembers a revision, and none is ignored as old. */
+#include "import.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { TXN_OPS = 128, TXN_BYTES = 1024 * 1024, RETRY_MS = 60 * 1000 }; /* within etcd's defaults */
+
+struct way_back {
+    struct etcd *cluster, *etcd;
+    uint64_t keys;
+};
+
+static bool failed_with(const struct etcd *etcd, const char *text)
+{
+    return strstr(etcd->error.text, text) != NULL;
+}
+
+/* *exists: it has not expired in the cluster. */
+static int grant(struct way_back *back, uint64_t id, bool *exists)
+{
+    Etcd__GrantRequest request = ETCD__GRANT_REQUEST__INIT;
+    uint64_t ttl_ms;
+    if (!etcd_granted_ttl(back->cluster, id, &ttl_ms))
+        return import_fail_etcd(back->cluster);
+    *exists = ttl_ms > 0;
+    if (!*exists)
+        return COMMAND_OK;
+    request.id = (int64_t)id;
+    request.ttl = (int64_t)(ttl_ms / 1000);
+    void *response =
+        etcd_call(back->etcd, "Lease/LeaseGrant", &request, &etcd__lease_response__descriptor);
+    bool is_granted = response != NULL || failed_with(back->etcd, "lease already exists");
+    etcd_free(response);
+    return is_granted ? COMMAND_OK : import_fail_etcd(back->etcd);
+}
+
+/* Leases are granted as late as possible, because their time runs from then on. */
+static int put_group(struct way_back *back, Etcd__KeyValue *const *kvs, size_t n)
+{
+    Etcd__PutRequest puts[TXN_OPS];
+    Etcd__RequestOp ops[TXN_OPS], *list[TXN_OPS];
+    Etcd__TxnRequest txn = ETCD__TXN_REQUEST__INIT;
+    bool exists = true;
+    txn.success = list;
+    for (size_t i = 0; i < n; i++) {
+        bool is_other = kvs[i]->lease != 0 && (i == 0 || kvs[i]->lease != kvs[i - 1]->lease);
+        int status = is_other ? grant(back, (uint64_t)kvs[i]->lease, &exists) : COMMAND_OK;
+        if (status != COMMAND_OK)
+            return status;
+        if (kvs[i]->lease != 0 && !exists)
+            continue;
+        etcd__put_request__init(&puts[i]);
+        puts[i].key = kvs[i]->key;
+        puts[i].value = kvs[i]->value;
+        puts[i].lease = kvs[i]->lease;
+        etcd__request_op__init(&ops[i]);
+        ops[i].request_put = &puts[i];
+        list[txn.n_success++] = &ops[i];
+    }
+    void *response = etcd_call(back->etcd, "KV/Txn", &txn, &etcd__txn_response__descriptor);
+    int status = response != NULL ? COMMAND_OK : import_fail_etcd(back->etcd);
+    etcd_free(response);
+    back->keys += txn.n_success;
+    return status;
+}
+
+static size_t group_size(Etcd__KeyValue *const *kvs, size_t left)
+{
+    size_t n = 0;
+    for (size_t bytes = 0; n < left && n < TXN_OPS; n++)
+        if ((bytes += kvs[n]->key.len + kvs[n]->value.len) > TXN_BYTES && n > 0)
+            break;
+    return n;
+}
+
+static int put_all(struct way_back *back, uint64_t revision)
+{
+    struct etcd_scan scan = { .revision = revision };
+    struct lease_ids leases = { 0 };
+    int status = COMMAND_OK;
+    while (status == COMMAND_OK && !scan.ended) {
+        const Etcd__RangeResponse *page = etcd_next_page(back->cluster, &scan);
+        status = page != NULL ? COMMAND_OK : import_fail_etcd(back->cluster);
+        for (size_t at = 0, n; status == COMMAND_OK && at < page->n_kvs; at += n) {
+            n = group_size(page->kvs + at, page->n_kvs - at);
+            status = put_group(back, page->kvs + at, n);
+        }
+    }
+    etcd_scan_clear(&scan);
+    if (status == COMMAND_OK && !etcd_add_leases(back->cluster, &leases))
+        status = import_fail_etcd(back->cluster);
+    for (size_t i = 0; status == COMMAND_OK && i < leases.n; i++)
+        status = grant(back, leases.at[i], &(bool){ false });
+    free(leases.at);
+    return status;
+}
+
+static int check_etcd(struct etcd *etcd, uint64_t revision)
+{
+    struct etcd_scan scan = { .limit = 1 };
+    const Etcd__RangeResponse *page = etcd_next_page(etcd, &scan);
+    uint64_t theirs = page != NULL ? (uint64_t)page->header->revision : 0;
+    etcd_scan_clear(&scan);
+    if (theirs == 0)
+        return import_fail_etcd(etcd);
+    if (scan.keys == 0 && theirs >= revision)
+        return COMMAND_OK;
+    fprintf(stderr, "holdfast: etcd must have no keys, and a revision of at least %" PRIu64 "; "
+            "restore the snapshot of an empty etcd with: etcdutl snapshot restore FILE "
+            "--bump-revision=%" PRIu64 " --mark-compacted\n", revision, revision + 1000000);
+    return IMPORT_REFUSED;
+}
+
+int import_back(struct etcd *cluster, struct etcd *etcd)
+{
+    struct way_back back = { cluster, etcd, 0 };
+    uint64_t revision, after;
+    if (!etcd_revision(cluster, &revision))
+        return import_fail_etcd(cluster);
+    int status = check_etcd(etcd, revision);
+    if (status != COMMAND_OK)
+        return status;
+    cluster->retry_ms = etcd->retry_ms = RETRY_MS;
+    if (put_all(&back, revision) != COMMAND_OK) {
+        fputs("holdfast: the copy is incomplete; delete etcd's keys and try again\n", stderr);
+        return IMPORT_INCOMPLETE;
+    }
+    printf("put %" PRIu64 " key%s of revision %" PRIu64 " into etcd\n", back.keys,
+           back.keys == 1 ? "" : "s", revision);
+    if (etcd_revision(cluster, &after) && after > revision)
+        fprintf(stderr, "holdfast: the cluster is now at revision %" PRIu64 "; unless only leases "
+                "have expired, stop its clients and repeat the copy\n", after);
+    return COMMAND_OK;
+}
