@@ -182,7 +182,7 @@ void node_status(const struct node *node, struct node_status *out);
 struct node_stats {
     uint64_t elections_started, terms_led, step_downs, leader_changes;
     uint64_t leaders_seen;     /* changes other than the loss of a leader */
-    uint64_t proposals_failed; /* by a timeout, or for lack of a leader */
+    uint64_t proposals_failed; /* by a timeout, by overload or for lack of a leader */
     uint64_t msgs_in[RAFT_MSG_TYPES], msgs_out[RAFT_MSG_TYPES];
     uint64_t proposals, proposal_batches, reads, read_rounds, forwarded_out, forwarded_in;
     uint64_t applied_entries, flushes, digests_agreed;

@@ -21,7 +21,7 @@ const struct metric etcd_metrics_table[] = {
     ROW("server_proposals_pending", GAUGE, ONE, node.proposals_waiting,
         "As holdfast_proposals_waiting."),
     ROW("server_proposals_failed_total", COUNTER, ONE, node.proposals_failed,
-        "Writes that timed out or found no leader."),
+        "Writes that failed by a timeout, by overload or for lack of a leader."),
     ROW("server_quota_backend_bytes", GAUGE, ONE, etcd.quota_bytes,
         "Size at which the state is full, by the quota, the disk or the map size."),
     ROW("mvcc_db_total_size_in_bytes", GAUGE, ONE, etcd.size_bytes,

@@ -63,7 +63,8 @@ static void done(struct node *node, struct op *op, enum err err, enum outcome ou
         err = node->stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
         outcome = OUTCOME_UNKNOWN;
     }
-    node->stats.proposals_failed += err == ERR_TIMEOUT || err == ERR_NO_LEADER;
+    node->stats.proposals_failed +=
+        err == ERR_TIMEOUT || err == ERR_NO_LEADER || err == ERR_OVERLOADED;
     op->err = err;
     op->outcome = outcome;
     if (err == ERR_FORBIDDEN && op->write.result != NULL)
