@@ -4,8 +4,14 @@
 #   kubectl create secret generic holdfast-cluster-key --from-file=cluster.key
 #   kubectl apply -f holdfast.yaml
 #
+# The image is never pulled: build it from the Containerfile and load it on each machine, or name your
+# own registry in both places below and remove imagePullPolicy.  The pods meet the "restricted" level.
+#
 # Clients in the same namespace use http://holdfast:8001.  To grow the cluster, raise `replicas`: new nodes
-# join by themselves.  Before you lower it, remove the members: holdfast member remove holdfast-4
+# join by themselves.  So does a pod that has lost its volume, or that was removed earlier.
+# To shrink it, lower `replicas` by one, and then remove that member:
+#
+#   kubectl exec holdfast-0 -- holdfast member remove holdfast-3
 apiVersion: v1
 kind: Service
 metadata:
@@ -57,6 +63,7 @@ spec:
         runAsNonRoot: true
         runAsUser: 1000
         fsGroup: 1000
+        seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -65,7 +72,8 @@ spec:
                 matchLabels: { app: holdfast }
       containers:
         - name: holdfast
-          image: holdfast:latest
+          image: localhost/holdfast:latest
+          imagePullPolicy: Never
           args:
             - server
             - --id=$(POD_NAME)
@@ -73,9 +81,10 @@ spec:
             - --raft-listen=0.0.0.0:9001
             - --http-addr=$(POD_NAME).holdfast-peers.$(POD_NAMESPACE).svc.cluster.local:8001
             - --http-listen=0.0.0.0:8001
-            - --allow-host=.svc.cluster.local
+            - --allow-host=holdfast.$(POD_NAMESPACE)
             - --discover=dns:holdfast-peers.$(POD_NAMESPACE).svc.cluster.local:9001
             - --expect=3
+            - --rejoin
             - --cluster-key-file=/etc/holdfast/cluster.key
             - --data-dir=/data
           env:
@@ -138,10 +147,15 @@ spec:
       template:
         spec:
           restartPolicy: Never
-          securityContext: { runAsNonRoot: true, runAsUser: 1000, fsGroup: 1000 }
+          securityContext:
+            runAsNonRoot: true
+            runAsUser: 1000
+            fsGroup: 1000
+            seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
-              image: holdfast:latest
+              image: localhost/holdfast:latest
+              imagePullPolicy: Never
               # Old backups are deleted only after the new one is verified.
               args: [backup, /backups, --keep=7, --timeout=60s, "--endpoints=http://holdfast:8001"]
               resources:

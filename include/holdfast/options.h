@@ -31,6 +31,7 @@ struct options {
     char dns_server[ADDRESS_MAX + 1]; /* IP:port, or "" */
     bool learner;                     /* joins as a permanent learner */
     char replace[ADDRESS_MAX + 1];    /* the member that this node replaces, or "" */
+    bool rejoin;                      /* returns as a new member after a loss or a removal */
     char data_dir[OPTION_PATH_MAX];   /* the node's own directory is data_dir/id */
     size_t storage;                   /* enum storage_kind */
     uint64_t auth_token_ttl_ms;

@@ -47,10 +47,9 @@ static bool may_restart(void)
     return clock_monotonic_ms() >= watch.restart_from_ms;
 }
 
-static void restart(void)
+void server_restart(void)
 {
     sigset_t none;
-    log_error("restarting to check the data directory", "path=%s", watch.path);
     log_flush();
     sigemptyset(&none);
     pthread_sigmask(SIG_SETMASK, &none, NULL);
@@ -61,8 +60,10 @@ static void restart(void)
 static void on_panic(enum exit_status status)
 {
     if (status != EXIT_STATUS_REFUSED && data_directory_request_check(watch.path) &&
-        status == EXIT_STATUS_CORRUPT && may_restart())
-        restart();
+        status == EXIT_STATUS_CORRUPT && may_restart()) {
+        log_error("restarting to check the data directory", "path=%s", watch.path);
+        server_restart();
+    }
 }
 
 enum startup_check server_watch_damage(const struct process *process, const char *path)

@@ -74,6 +74,8 @@ static bool check_bootstrap(const struct options *out, char *why)
                  out->expect > 0 ? "expect" : "dns-server");
     else if (!enters && special)
         snprintf(why, WHY_MAX, "%s requires join or discover", word);
+    else if (out->rejoin && (!enters || out->storage == STORAGE_MEMORY))
+        snprintf(why, WHY_MAX, "rejoin requires join or discover, and a data directory");
     else if (out->expect > 0 && special)
         snprintf(why, WHY_MAX, "a node with %s cannot create a cluster: remove expect", word);
     else if (enters && out->storage == STORAGE_MEMORY && out->replace[0] != '\0')

@@ -153,6 +153,8 @@ const struct flag options_table[] = {
       .fallback = "false", .groups = OPTION_BOOTSTRAP },
     { "replace", "MEMBER", "join and replace this member (name, id or raft address)", read_member,
       AT(replace), .groups = OPTION_BOOTSTRAP },
+    { "rejoin", NULL, "return as a new member after a removal or the loss of the data", flag_true,
+      AT(rejoin), .fallback = "false", .groups = OPTION_BOOTSTRAP },
     { "data-dir", "DIR", "parent of the nodes' data directories", read_path, AT(data_dir),
       .fallback = "./data", .groups = OPTION_RESTORE | OPTION_RECOVER },
     { "config", "FILE", "read options from this file, as name = value lines", read_path, AT(config),

@@ -218,6 +218,10 @@ static int check_removed(struct process *process)
     char text[META_TEXT_MAX];
     if (process->log->ops->meta_get(process->log, "removed", text) != OK)
         return EXIT_STATUS_OK;
+    if (process->options.rejoin) {
+        process->after_removal = REMOVAL_REJOIN;
+        return EXIT_STATUS_REFUSED;
+    }
     char *command = server_rejoin_command(process, NULL, NULL);
     fprintf(stderr,
             "holdfast: this node was removed from its cluster; to become a member again: %s\n",
@@ -310,6 +314,14 @@ static void refused(void *arg, const char *why)
 static void removed(void *arg, const char *why)
 {
     struct process *process = process_of(arg);
+    struct node_status status;
+    node_status(process->node, &status);
+    if (process->options.rejoin && process->stop_deadline_ms == 0) {
+        process->after_removal = status.catching_up ? REMOVAL_REJOIN : REMOVAL_WAIT;
+        log_warn("this node was removed from the cluster", "why=\"%s\"", why);
+        begin_stop(process, REMOVED_STOP_MS);
+        return;
+    }
     char *command = server_rejoin_command(process, NULL, NULL);
     log_warn("this node was removed from the cluster and is stopping; its data directory can be "
              "deleted",
@@ -598,6 +610,8 @@ int server_command(int argc, char **argv)
         if (status == EXIT_STATUS_OK && !process->stopped_early)
             run(process);
         close_all(process);
+        if (process->after_removal != REMOVAL_EXIT)
+            status = server_after_removal(process);
         if (status == EXIT_STATUS_CORRUPT)
             server_damage_at_start();
         if (status == EXIT_STATUS_OK)

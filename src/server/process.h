@@ -10,6 +10,8 @@
 
 struct cJSON;
 
+enum { DATA_PATH_MAX = OPTION_PATH_MAX + NODE_NAME_MAX + 2, ASIDE_PATH_MAX = DATA_PATH_MAX + 16 };
+
 struct process {
     int argc;
     char **argv; /* as it was started */
@@ -48,6 +50,7 @@ struct process {
     char stored_raft_addr[ADDRESS_MAX + 1]; /* as stored in the directory */
     bool may_move;                /* from there: with join or discover, not by a mistyped address */
     unsigned idle_checks;                   /* how often in a row there was nothing left to do */
+    enum { REMOVAL_EXIT, REMOVAL_WAIT, REMOVAL_REJOIN } after_removal; /* see rejoin.c */
 
     /* cluster_log.c */
     struct event *watch_timer;
@@ -92,6 +95,10 @@ _Noreturn void server_refused(const struct process *process, const char *why);
  * the cluster, NULL: those that this node knows; `replace`: the member to replace, or NULL.  The
  * caller frees it. */
 char *server_rejoin_command(const struct process *process, const char *join, const char *replace);
+/* An unused name to which the data directory `path` can be moved. */
+void server_aside_path(const char *path, char out[ASIDE_PATH_MAX]);
+/* Carries out process->after_removal, once everything is closed.  Returns the exit status. */
+int server_after_removal(const struct process *process);
 /* Warns if this node has a cluster of its own, although its flags name other nodes. */
 void server_warn_if_alone(const struct process *process);
 
@@ -100,6 +107,8 @@ void server_warn_if_alone(const struct process *process);
 enum startup_check server_watch_damage(const struct process *process, const char *path);
 /* The start has failed with EXIT_STATUS_CORRUPT.  Restarts with a check, unless it had one. */
 void server_damage_at_start(void);
+/* Executes the program again, with the same arguments.  Returns only if that fails. */
+void server_restart(void);
 /* Whether damage restarts the process, instead of ending it. */
 void server_allow_restart(const struct process *process);
 void server_forbid_restart(void);

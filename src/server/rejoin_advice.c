@@ -41,19 +41,17 @@ static void print_others(FILE *out, const struct process *process)
         fputs("ADDRESS", out);
 }
 
-/* Where the old directory can be put: `mv` would put it into one that is there. */
-static void print_free_path(FILE *out, const char *path)
+/* `mv` would put the directory into one that is there. */
+void server_aside_path(const char *path, char out[ASIDE_PATH_MAX])
 {
-    char free_path[OPTION_PATH_MAX + NODE_NAME_MAX + 20];
-    snprintf(free_path, sizeof free_path, "%s.old", path);
-    for (unsigned n = 2; access(free_path, F_OK) == 0; n++)
-        snprintf(free_path, sizeof free_path, "%s.old%u", path, n);
-    print_word(out, free_path);
+    snprintf(out, ASIDE_PATH_MAX, "%s.old", path);
+    for (unsigned n = 2; access(out, F_OK) == 0; n++)
+        snprintf(out, ASIDE_PATH_MAX, "%s.old%u", path, n);
 }
 
 char *server_rejoin_command(const struct process *process, const char *join, const char *replace)
 {
-    char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], *text = NULL;
+    char path[DATA_PATH_MAX], aside[ASIDE_PATH_MAX], *text = NULL;
     size_t size;
     FILE *out = open_memstream(&text, &size);
     if (out == NULL)
@@ -61,7 +59,8 @@ char *server_rejoin_command(const struct process *process, const char *join, con
     server_data_path(&process->options, path, sizeof path);
     fputs("mv", out);
     print_word(out, path);
-    print_free_path(out, path);
+    server_aside_path(path, aside);
+    print_word(out, aside);
     fputs(" && holdfast server", out);
     for (int i = 1; i < process->argc; i++) {
         const char *value;
@@ -113,6 +112,10 @@ void server_refused(const struct process *process, const char *why)
 {
     const char *by =
         process->node != NULL ? node_address(process->node, process->refused_by) : NULL;
+    if (process->options.rejoin) /* not by itself: this may be the only good copy of the data */
+        log_error("to rejoin the cluster, restart this node without its data directory",
+                  "in_kubernetes=\"kubectl delete pvc/data-%s pod/%s\"", process->options.id,
+                  process->options.id);
     char *command = server_rejoin_command(process, by, process->options.id);
     log_error(
         "to rejoin the cluster and fetch all data from the other members, run this",

@@ -42,6 +42,8 @@ static void write_request(struct json *json, const struct process *process)
     json_u64(json, "cluster_version", cluster_version_supported());
     if (options->learner)
         json_bool(json, "learner", true);
+    if (options->rejoin)
+        json_bool(json, "rejoin", true);
     if (options->replace[0] != '\0')
         json_text(json, "replace", options->replace);
     json_close(json, '}');
@@ -213,6 +215,10 @@ static enum joining ask_member(struct process *process, unsigned key, const char
                      "--peer-key and --peer-ca if the others have them");
             result = JOINING_REFUSED;
         } else if (is_final(refusal, unknown)) {
+            if (process->must_discover && !process->options.rejoin &&
+                strstr(refusal->message, "--replace") != NULL)
+                log_info("with --rejoin, a node that has lost its data replaces the member of its "
+                         "own name and address by itself", "");
             snprintf(why, WHY_MAX, "the cluster refuses this node: %s%s%s", refusal->message,
                      refusal->hint[0] != '\0' ? "; " : "", refusal->hint);
             result = JOINING_REFUSED;

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""The example for Kubernetes: its own arguments start a cluster that grows, on addresses that stand for its pods."""
+"""The example for Kubernetes: its own arguments start a cluster that grows and heals, on addresses that stand for its pods."""
+import http.client
 import os
 import re
+import shutil
 import subprocess
 import unittest
 
@@ -44,7 +46,7 @@ class Pod(Node):
 
 
 class Kubernetes(unittest.TestCase):
-    def test_the_manifest_starts_a_cluster_and_a_fourth_pod_joins(self):
+    def test_the_manifest_starts_a_cluster_and_pods_join_and_return(self):
         with Dns() as dns, Cluster(0, environment=STABLE_LEADER) as cluster:
             hosts = [f"127.0.9.{i}" for i in range(1, 5)]
             cluster.http_port, cluster.raft_port = free_on(hosts), free_on(hosts)
@@ -62,12 +64,39 @@ class Kubernetes(unittest.TestCase):
             wait_for("three pods are a cluster", lambda: members() == [pod.name for pod in pods], 40)
             for path in re.findall(r"path: (/\w+),", manifest()):
                 self.assertEqual(pods[1].request("GET", path).status, 200, path)
-            name = {"Host": "holdfast.default.svc.cluster.local"}
+            name = {"Host": "holdfast.default"}
             self.assertEqual(pods[2].request("PUT", "/kv/a?raw", b"1", name).status, 200)
             dns.addresses[DOMAIN] = hosts
             pods.append(Pod(cluster, 3, dns).start())
             wait_for("the fourth pod is a voter", lambda: members() == [pod.name for pod in pods], 40)
             self.assertEqual(pods[3].get("a").body, b"1")
+            self.returns(pods[2], pods[2].kill, lambda: shutil.rmtree(pods[2].data))
+            self.returns(pods[3], pods[3].stop, lambda: self.remove(pods[0], pods[3]))
+            self.assertTrue(os.path.isdir(pods[3].data + ".old"))
+
+            def remove_while_running():
+                self.remove(pods[0], pods[3])
+                wait_for("the pod does not exit", lambda: "waiting to be stopped" in pods[3].log(), 40)
+                self.assertEqual(pods[3].stop(), 0)
+            self.returns(pods[3], remove_while_running)
+            wait_for("there are four voters", lambda: members() == [pod.name for pod in pods], 40)
+
+    @staticmethod
+    def remove(other, pod):
+        wait_for("it is removed", lambda: other.request("DELETE", f"/cluster/members/{pod.member_id}").status == 200, 40)
+
+    def returns(self, pod, *steps):
+        """After the steps, the pod is started with the same flags and becomes a new member."""
+        def votes():
+            try:
+                return pod.status()["id"] != pod.member_id and pod.votes() and pod.get("a").body == b"1"
+            except (OSError, TypeError, http.client.HTTPException): # it is restarting
+                return False
+        pod.member_id = wait_for("it has an id", pod.status)["id"]
+        for step in steps:
+            step()
+        pod.start()
+        wait_for(f"{pod.name} votes under a new id", votes, 60, 0.1)
 
 
 if __name__ == "__main__":

@@ -151,7 +151,7 @@ static void on_changed(struct call *call)
 }
 
 enum { BODY_ID, BODY_NAME, BODY_RAFT_ADDR, BODY_HTTP_ADDR, BODY_LEARNER, BODY_REPLACE, BODY_FORCE,
-       BODY_TO, BODY_FORMAT_VERSION, BODY_CLUSTER_VERSION, BODY_MEMBERS };
+       BODY_TO, BODY_FORMAT_VERSION, BODY_CLUSTER_VERSION, BODY_REJOIN, BODY_MEMBERS };
 static const struct json_member_spec body_specs[BODY_MEMBERS] = {
     [BODY_ID] = { "id", JSON_STRING },
     [BODY_NAME] = { "name", JSON_STRING },
@@ -163,6 +163,7 @@ static const struct json_member_spec body_specs[BODY_MEMBERS] = {
     [BODY_TO] = { "to", JSON_STRING },
     [BODY_FORMAT_VERSION] = { "format_version", JSON_COUNT },
     [BODY_CLUSTER_VERSION] = { "cluster_version", JSON_COUNT },
+    [BODY_REJOIN] = { "rejoin", JSON_BOOL },
 };
 
 /* An empty body is equivalent to {}. */
@@ -236,6 +237,19 @@ static bool find_unnamed_self(const struct node_cluster *cluster, const struct j
     return false;
 }
 
+/* The voter that the joining node was before it lost its data; 0: none. */
+static raft_id find_former_self(const struct node_cluster *cluster, const struct json_value *name,
+                                const char *raft_addr, raft_id new_id)
+{
+    for (uint32_t i = 0; name->present && i < cluster->n; i++) {
+        const struct node_member *member = &cluster->at[i];
+        if (member->voter && member->id != new_id && strcmp(member->raft_addr, raft_addr) == 0 &&
+            (member->name[0] == '\0' || slice_equal(name->text, slice_text(member->name))))
+            return member->id;
+    }
+    return 0;
+}
+
 static bool read_add(const struct node_cluster *cluster, const struct json_value *values,
                      struct member_change *change, struct problem *problem)
 {
@@ -245,13 +259,15 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
     if (values[BODY_ID].present && !parse_id(values[BODY_ID].text, &id))
         return problem_set(problem, ERR_BAD_REQUEST, "omit it to get a random id",
                            "an id must be 16 hexadecimal digits");
-    change->type = values[BODY_REPLACE].present ? MEMBER_REPLACE : MEMBER_ADD;
+    if (values[BODY_REJOIN].count != 0 && !values[BODY_REPLACE].present)
+        change->id = find_former_self(cluster, &values[BODY_NAME], change->raft_addr, id);
+    change->type = values[BODY_REPLACE].present || change->id != 0 ? MEMBER_REPLACE : MEMBER_ADD;
     change->stay_learner = values[BODY_LEARNER].count != 0;
     if (change->type == MEMBER_ADD)
         change->id = id;
     else
         change->new_id = id;
-    if (change->type == MEMBER_REPLACE &&
+    if (values[BODY_REPLACE].present &&
         !find_member(cluster, values[BODY_REPLACE].text, &change->id, problem) &&
         !find_unnamed_self(cluster, values, change)) {
         /* A replacement that lost its disk restarts with a stale --replace: report the current

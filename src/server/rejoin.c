@@ -1,0 +1,51 @@
+/* rejoin.c - what a node with --rejoin does once it is removed from its cluster.
+ *
+ * Its supervisor restarts it with the same flags and the same volume.  If it was removed while it
+ * was down, its start means that it is wanted again: it moves its data directory aside, and begins
+ * as a new node.  If it was removed while it ran, an exit would undo the removal in that way, so it
+ * waits to be stopped. */
+#include "process.h"
+
+#include <holdfast/command_line.h>
+#include <holdfast/log.h>
+#include <holdfast/panic.h>
+
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+
+static int wait_for_stop(void)
+{
+    sigset_t stops;
+    int number;
+    sigemptyset(&stops);
+    sigaddset(&stops, SIGTERM);
+    sigaddset(&stops, SIGINT);
+    signal(SIGHUP, SIG_IGN);
+    pthread_sigmask(SIG_BLOCK, &stops, NULL);
+    log_info("waiting to be stopped; at its next start this node joins as a new member", "");
+    sigwait(&stops, &number);
+    return EXIT_STATUS_OK;
+}
+
+static int start_anew(const struct process *process)
+{
+    char path[DATA_PATH_MAX], aside[ASIDE_PATH_MAX];
+    server_data_path(&process->options, path, sizeof path);
+    server_aside_path(path, aside);
+    if (rename(path, aside) != 0)
+        return usage_error("this node was removed from its cluster, and cannot move %s aside to "
+                           "join again: %s; delete its contents",
+                           path, strerror(errno));
+    log_warn("this node was removed from the cluster and joins as a new member; its old data can "
+             "be deleted",
+             "old_data=%s", aside);
+    server_restart();
+    return EXIT_STATUS_IO;
+}
+
+int server_after_removal(const struct process *process)
+{
+    return process->after_removal == REMOVAL_WAIT ? wait_for_stop() : start_anew(process);
+}
