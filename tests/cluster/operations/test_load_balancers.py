@@ -1,54 +1,12 @@
 #!/usr/bin/env python3
 """The example configurations work: a cluster behind a real load balancer serves while its leader dies."""
-import os
-import re
 import shutil
-import subprocess
 import time
 import unittest
 
-from support.cluster import STABLE_LEADER, Cluster, Connection, Ports, main, wait_for
+from support.balancer import Balancer, serve_with_tls
+from support.cluster import STABLE_LEADER, Cluster, main, wait_for
 from support.watcher import Watch
-
-EXAMPLES = os.path.join(os.environ.get("top_srcdir", "."), "examples", "load-balancers")
-
-
-class Balancer:
-    """The program with its example configuration, which names our nodes and a free port instead."""
-
-    def __init__(self, cluster, example, command):
-        self.ports = Ports()
-        self.port = self.http_port = self.ports.take()
-        with open(os.path.join(EXAMPLES, example), encoding="utf-8") as file:
-            text = file.read()
-        for node in cluster.nodes:
-            text = text.replace(f"{node.name}.example.net:8001", node.http_addr)
-        text, n = re.subn(r"(bind :|listen )8000", rf"\g<1>{self.port}", text)
-        assert n == 1 and "example.net" not in text
-        folders = "".join(f"{kind}_temp_path {kind}; " # nginx's own belong to root
-                          for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-        text = text.replace("\nhttp {", "\nhttp { access_log off; " + folders)
-        path = os.path.join(cluster.directory, example)
-        with open(path, "w", encoding="utf-8") as file:
-            file.write(text)
-        self.ports.close()
-        self.log = open(path + ".log", "wb")
-        self.process = subprocess.Popen([*command, path], stdout=self.log, stderr=self.log, cwd=cluster.directory)
-
-    def connect(self, timeout=10.0):
-        return Connection(self.port, timeout)
-
-    def request(self, method, path, body=None):
-        connection = self.connect()
-        try:
-            return connection.request(method, path, body)
-        finally:
-            connection.close()
-
-    def close(self):
-        self.process.terminate()
-        self.process.wait()
-        self.log.close()
 
 
 class LoadBalancers(unittest.TestCase):
@@ -59,6 +17,7 @@ class LoadBalancers(unittest.TestCase):
             leader = cluster.wait_ready()
             balancer = Balancer(cluster, example, command)
             try:
+                balancer.check_all_protocols(self)
                 self.outlive_the_leader(cluster, leader, balancer)
             finally:
                 balancer.close()
@@ -104,6 +63,11 @@ class LoadBalancers(unittest.TestCase):
 
     def test_haproxy_serves_through_a_failover(self):
         self.serve("haproxy.cfg", ["haproxy", "-db", "-f"])
+
+    def test_haproxy_passes_all_protocols_with_tls(self):
+        if shutil.which("haproxy") is None:
+            self.skipTest("haproxy is not installed")
+        serve_with_tls(self, "haproxy-tls.cfg", ["haproxy", "-db", "-f"])
 
     def test_nginx_serves_through_a_failover(self):
         self.serve("nginx.conf", ["nginx", "-g", "daemon off; pid nginx.pid; error_log stderr;", "-p", ".", "-c"])
