@@ -28,6 +28,9 @@ uint64_t memory_detect(void);
 /* Before any thread is started.  Without this call, memory is ample. */
 void memory_set_limit(uint64_t bytes);
 
+/* Returns freed memory to the system.  Any thread may call it. */
+void memory_trim(void);
+
 /* The size, in this process, of a budget that has `ample_bytes` if memory is ample. */
 uint64_t memory_budget(uint64_t ample_bytes);
 

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 #include <malloc.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
@@ -129,6 +130,19 @@ void memory_set_limit(uint64_t bytes)
         mallopt(M_ARENA_MAX, 1);
     if (bytes < MEMORY_AMPLE / 4)
         mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD); /* large blocks return to the system at once */
+#endif
+}
+
+/* One thread at a time: where another allocator has replaced glibc's, as a sanitizer or jemalloc
+ * does, this call is what initializes glibc's, and that is not thread-safe. */
+void memory_trim(void)
+{
+#ifdef __GLIBC__
+    static atomic_flag is_trimming = ATOMIC_FLAG_INIT;
+    if (atomic_flag_test_and_set(&is_trimming))
+        return;
+    malloc_trim(0);
+    atomic_flag_clear(&is_trimming);
 #endif
 }
 

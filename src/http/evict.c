@@ -11,9 +11,8 @@
 
 #include "connection.h"
 
+#include <holdfast/memory_limit.h>
 #include <holdfast/overload.h>
-
-#include <malloc.h>
 
 enum {
     EVICT_FRACTION = 16, /* at most 1 in this many connections is closed at a time */
@@ -220,7 +219,5 @@ void evict_trim(struct http_server *server)
     if (!after_burst && !was_quiet(server))
         return;
     server->buffered_peak = used;
-#ifdef __GLIBC__
-    malloc_trim(0);
-#endif
+    memory_trim();
 }
