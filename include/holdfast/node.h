@@ -145,6 +145,7 @@ struct node_status {
     enum state_divergence divergence;
     bool repairing;             /* its state was damaged; it serves no clients until it has a new
                                  * one and has caught up */
+    bool stateless;             /* it is repairing, and has no new state yet */
     uint64_t repairs;           /* completed, since the data directory was made */
     bool repaired;              /* since this node was started */
     bool scrubbing;

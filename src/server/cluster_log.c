@@ -117,7 +117,7 @@ static uint64_t heard_window_ms(const struct process *process)
 struct voter_count {
     uint32_t voters, seen, needed;
     bool bootstrapping;
-    bool stateless;   /* under repair: it knows no voters until it has a new state */
+    bool stateless;   /* under repair: it needs one other member, not a majority */
     char silent[600]; /* addresses of the others */
 };
 
@@ -138,7 +138,7 @@ static void count_voters(const struct process *process, struct voter_count *out)
     }
     node_status(process->node, &status);
     out->bootstrapping = status.bootstrapping;
-    out->stateless = status.repairing && out->voters == 0;
+    out->stateless = status.stateless;
     out->needed = status.bootstrapping ? out->voters : out->voters / 2 + 1;
 }
 

@@ -36,6 +36,13 @@ static int refuse_start(const char *sentence)
     return usage_error("%s", sentence);
 }
 
+/* The exit status tells damaged data from wrong settings. */
+static int refuse_start_for(enum err err, const char *sentence)
+{
+    int status = refuse_start(sentence);
+    return err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : status;
+}
+
 /* ---- signals */
 
 static void on_stop_timer(int fd, short what, void *arg)
@@ -137,10 +144,7 @@ static int open_lmdb(struct process *process, struct storage_options *options)
     if (err == OK)
         err = snapshot_lmdb_open(process->directory, process->state, options, &process->snapshots,
                                  message);
-    if (err == OK)
-        return EXIT_STATUS_OK;
-    refuse_start(message);
-    return err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE;
+    return err == OK ? EXIT_STATUS_OK : refuse_start_for(err, message);
 }
 
 static int open_stores(struct process *process)
@@ -312,10 +316,7 @@ static int open_node(struct process *process)
         err = node_new(&process->config, &host, process->log, process->state, process->snapshots,
                        transport_network(process->transport), &process->node, message);
     }
-    if (err == OK)
-        return EXIT_STATUS_OK;
-    refuse_start(message);
-    return err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE;
+    return err == OK ? EXIT_STATUS_OK : refuse_start_for(err, message);
 }
 
 static uint64_t cpu_us(void *arg)
@@ -537,8 +538,9 @@ int server_command(int argc, char **argv)
     uint64_t asked_bytes = process->options.memory_bytes;
     process->memory_bytes = asked_bytes > 0 ? asked_bytes : memory_detect();
     memory_set_limit(process->memory_bytes);
-    if (status == COMMAND_CONTINUE && !server_identity(process, why))
-        status = refuse_start(why);
+    enum err err = status == COMMAND_CONTINUE ? server_identity(process, why) : OK;
+    if (err != OK)
+        status = refuse_start_for(err, why);
     if (status == COMMAND_CONTINUE) {
         log_setup((enum log_level)process->options.log_level,
                   (enum log_format)process->options.log_format, process->options.id);

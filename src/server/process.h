@@ -58,9 +58,9 @@ struct process {
     uint64_t former_logged_ms;                    /* that a peer was recovered into a new cluster */
 };
 
-/* Fills process->config from the options: ids, members, identity without incarnation.  False
- * with a message in `why` (WHY_MAX bytes). */
-bool server_identity(struct process *process, char *why);
+/* Fills process->config from the options: ids, members, identity without incarnation.  An error
+ * comes with a message in `why` (WHY_MAX bytes); ERR_CORRUPT: the log is damaged. */
+enum err server_identity(struct process *process, char *why);
 
 /* The part of it for a node that bootstraps a cluster, alone or with --peers. */
 bool server_bootstrap(struct process *process, char *why);

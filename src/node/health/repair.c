@@ -201,6 +201,7 @@ bool repair_refuses(const struct node *node, const struct op *op)
 void repair_status(const struct node *node, struct node_status *out)
 {
     out->repairing = node->repair->in_progress;
+    out->stateless = node->stateless;
     out->repairs = node->repair->completed;
     out->repaired = node->repair->completed > node->repair->completed_at_start;
 }

@@ -147,7 +147,7 @@ static bool clear_if_unused(struct process *process, const char *path, bool *cle
 
 /* The identity comes from the data directory, regardless of --peers.  A node without one that joins
  * gets it from the cluster.  *known is false if it comes from the first configuration instead. */
-static bool join_identity(struct process *process, bool *known, char *why)
+static bool join_identity(struct process *process, bool *known, bool *damaged, char *why)
 {
     const struct options *options = &process->options;
     struct identity *identity = &process->config.identity;
@@ -157,6 +157,7 @@ static bool join_identity(struct process *process, bool *known, char *why)
     server_data_path(options, path, sizeof path);
     if (options->storage == STORAGE_LMDB)
         err = data_directory_identity(path, identity, message);
+    *damaged = err == ERR_CORRUPT;
     if (err != OK && err != ERR_NOT_FOUND)
         return reject(why, "%s", message);
     bool cleared = false;
@@ -213,9 +214,11 @@ bool server_bootstrap(struct process *process, char *why)
     return server_first_members(&process->options, &process->config, why);
 }
 
-bool server_identity(struct process *process, char *why)
+enum err server_identity(struct process *process, char *why)
 {
-    bool known;
+    bool known, damaged;
     take_settings(process);
-    return join_identity(process, &known, why) && (known || server_bootstrap(process, why));
+    if (join_identity(process, &known, &damaged, why) && (known || server_bootstrap(process, why)))
+        return OK;
+    return damaged ? ERR_CORRUPT : ERR_BAD_REQUEST;
 }

@@ -1,6 +1,4 @@
-"""A damaged state is found, never served or copied, and repaired from another member.
-
-HOLDFAST_PAGES: how many pages of each file are zeroed in turn (6; all in check-long)."""
+"""A damaged state is found, never served or copied, and repaired from another member."""
 import http.client
 import os
 import shutil
@@ -9,8 +7,8 @@ import subprocess
 import time
 import unittest
 
-from support.chaos_cluster import ChaosCluster, seeded, some_of
-from support.cluster import PATIENCE, PROGRAM, SEED, Cluster, env_int, main, metrics, series, wait_for
+from support.chaos_cluster import ChaosCluster
+from support.cluster import PATIENCE, PROGRAM, Cluster, main, metrics, series, wait_for
 from support.disk_faults import flip
 
 CORRUPT = 65
@@ -255,8 +253,8 @@ class SingleNode(unittest.TestCase):
             self.assertEqual(node.stop(), 0)
             sound = shutil.copytree(node.data, os.path.join(cluster.directory, "sound"))
             for name in ("state", "log"):
-                pages = range(2, os.path.getsize(os.path.join(sound, name, "data.mdb")) // 4096)
-                for page in some_of(seeded(SEED, name), pages, env_int("HOLDFAST_PAGES", 6)):
+                data = read_file(os.path.join(sound, name, "data.mdb"))
+                for page in (page for page in range(2, len(data) // 4096) if any(data[page * 4096:][:4096])):
                     shutil.rmtree(node.data)
                     shutil.copytree(sound, node.data)
                     with open(os.path.join(node.data, name, "data.mdb"), "r+b") as file:
@@ -268,7 +266,7 @@ class SingleNode(unittest.TestCase):
                         node.kill()
                     else:
                         self.assertEqual(exit_status(node), CORRUPT, f"page {page} of the {name}")
-                        self.assertIn("replace this member", node.log().splitlines()[-1])
+                        self.assertRegex(node.log().splitlines()[-1], "move the data directory away.*holdfast restore")
 
 
 if __name__ == "__main__":
