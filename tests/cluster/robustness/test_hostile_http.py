@@ -24,6 +24,8 @@ def put(key, length, more=b""):
 
 
 class Attacks(SharedCluster):
+    ENVIRONMENT = STABLE_LEADER # a long election timeout would hide a starved leader
+
     @classmethod
     def setUpClass(cls):
         super().setUpClass()

@@ -5,7 +5,7 @@ HOLDFAST_OVERLOAD_SECONDS: the length of each attack (2)."""
 import time
 
 from support import overload
-from support.cluster import SharedCluster, env_int, main, wait_for
+from support.cluster import STABLE_LEADER, SharedCluster, env_int, main, wait_for
 from support.hostile import Bystander
 
 KEYS = env_int("HOLDFAST_OVERLOAD_KEYS", 200_000)
@@ -13,6 +13,8 @@ SECONDS = env_int("HOLDFAST_OVERLOAD_SECONDS", 2)
 
 
 class Overload(SharedCluster):
+    ENVIRONMENT = STABLE_LEADER # a long election timeout would hide a starved leader
+
     def test_overload_neither_starves_a_normal_client_nor_causes_an_election(self):
         leader = self.cluster.wait_leader()
         connection = leader.connect(timeout=60)

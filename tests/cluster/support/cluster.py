@@ -39,8 +39,12 @@ PATIENCE = float(os.environ.get("HOLDFAST_PATIENCE", "1"))
 if PATIENCE > 1:
     os.environ.setdefault("HOLDFAST_ELECTION_TIMEOUT", f"{150 * PATIENCE:.0f}-{300 * PATIENCE:.0f}ms")
     os.environ.setdefault("HOLDFAST_HEARTBEAT_INTERVAL", f"{50 * PATIENCE:.0f}ms")
-# The environment for tests that are not about elections.
+# The environment for tests that cause few elections, or ride them out.
 STABLE_LEADER = {"HOLDFAST_ELECTION_TIMEOUT": f"{600 * PATIENCE:.0f}-{1000 * PATIENCE:.0f}ms"}
+# For tests that count on the leader to stay and on each request to succeed, even if a process or a disk stalls for
+# seconds.  Each election among several nodes takes three seconds, also the first.
+PATIENT = {"HOLDFAST_ELECTION_TIMEOUT": f"{max(3000, 600 * PATIENCE):.0f}-{max(4000, 1000 * PATIENCE):.0f}ms",
+           "HOLDFAST_TIMEOUT": "30s"}
 
 
 def env_int(name, default):
@@ -185,6 +189,14 @@ class Node:
     def resume(self):
         self.process.send_signal(signal.SIGCONT)
 
+    def may_hang(self):
+        """Whether a fault may keep it from responding: it is paused, or behind a network that can be cut."""
+        try:
+            with open(f"/proc/{self.process.pid}/stat", encoding="utf-8") as file:
+                return bool(self.inside) or file.read().rpartition(")")[2].split()[0] == "T"
+        except (OSError, AttributeError): # not running, or not started by us
+            return True
+
     def log(self):
         with open(self.log_path, encoding="utf-8", errors="replace") as file:
             return file.read()
@@ -195,10 +207,13 @@ class Node:
 
     # ---- requests, each on a connection of its own
 
-    def connect(self, timeout=10.0):
+    def connect(self, timeout=None):
+        """By default, it waits longer than the node's own deadline."""
+        if timeout is None:
+            timeout = 40.0 if "HOLDFAST_TIMEOUT" in self.cluster.environment else 10.0
         return Connection(self.http_port, timeout, self.host, self.cluster.tls)
 
-    def request(self, method, path, body=None, headers=None, timeout=10.0):
+    def request(self, method, path, body=None, headers=None, timeout=None):
         connection = self.connect(timeout)
         if self.cluster.token is not None:
             headers = {"Authorization": f"Bearer {self.cluster.token}", **(headers or {})}
@@ -207,17 +222,17 @@ class Node:
         finally:
             connection.close()
 
-    def put(self, key, value, query="", timeout=10.0):
+    def put(self, key, value, query="", timeout=None):
         return self.request("PUT", path_of(key) + query, value,
                             {"Content-Type": "application/octet-stream"}, timeout)
 
-    def get(self, key, query="?raw", timeout=10.0):
+    def get(self, key, query="?raw", timeout=None):
         return self.request("GET", path_of(key) + query, timeout=timeout)
 
     def status(self):
         """The node's /status, or None if it does not respond."""
         try:
-            response = self.request("GET", "/status", timeout=2.0)
+            response = self.request("GET", "/status", timeout=2.0 if self.may_hang() else 6.0)
             return response.json() if response.status == 200 else None
         except (OSError, http.client.HTTPException, ValueError):
             return None
@@ -332,11 +347,20 @@ class Cluster:
                         status.get("catching_up"):
                     return None
             try:
-                response = leader.put("ready", b"", timeout=2.0 + 4 * self.commit_s)
+                response = leader.put("ready", b"", timeout=(2.0 if leader.may_hang() else 6.0) + 4 * self.commit_s)
             except (OSError, http.client.HTTPException):
                 return None
             return leader if response.status == 200 else None
         return wait_for("all nodes follow one leader that takes writes", ready, seconds)
+
+    def wait_announced(self, seconds=30.0):
+        """As wait_ready, and each node knows the names and client addresses of all.  These come through the log."""
+        def announced(node):
+            members = node.request("GET", "/cluster/members").json().get("members", [])
+            return {each.name for each in self.running()} <= {member["name"] for member in members}
+        leader = self.wait_ready(seconds)
+        wait_for("each node knows the name of each", lambda: all(map(announced, self.running())), seconds)
+        return leader
 
     def followers(self):
         leader = self.wait_leader()
@@ -356,6 +380,7 @@ class Cluster:
 class SharedCluster(unittest.TestCase):
     """Tests that share one running cluster; its files are kept if one of them failed."""
     NODES = 3
+    ENVIRONMENT = PATIENT
 
     @classmethod
     def start(cls):
@@ -363,10 +388,10 @@ class SharedCluster(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(cls.NODES, environment=STABLE_LEADER)
+        cls.cluster = Cluster(cls.NODES, environment=cls.ENVIRONMENT)
         try:
             cls.start()
-            cls.cluster.wait_ready()
+            cls.cluster.wait_announced()
         except BaseException:
             cls.cluster.keep = True
             cls.cluster.print_logs()

@@ -85,7 +85,7 @@ class Load:
     def acknowledged(self):
         return sum(len(writer.acknowledged) for writer in self.writers)
 
-    def wait_progress(self, writes=50, seconds=20.0):
+    def wait_progress(self, writes=50, seconds=60.0):
         """Waits until `writes` more writes are acknowledged."""
         target = self.acknowledged() + writes
         wait_for(f"{writes} more writes are acknowledged", lambda: self.acknowledged() >= target, seconds)

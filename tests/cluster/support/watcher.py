@@ -7,7 +7,7 @@ import urllib.parse
 class Watch:
     """with Watch(node, prefix="a/") as watch: watch.next()"""
 
-    def __init__(self, node, headers=None, timeout=10.0, **parameters):
+    def __init__(self, node, headers=None, timeout=None, **parameters):
         query = urllib.parse.urlencode({name: value for name, value in parameters.items() if value is not None})
         self.connection = node.connect(timeout)
         http = self.connection.http
