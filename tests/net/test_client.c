@@ -13,7 +13,7 @@ static void expect_bytes(struct holdfast_bytes bytes, const void *data, size_t s
 START_TEST(get_returns_value_and_revisions)
 {
     fake_respond(a, 200, "Holdfast-Revision: 61\r\n", GET_DONE);
-    open_a(2000);
+    open_a(PATIENT_MS);
     struct holdfast_result *r = get("k");
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
     ck_assert_uint_eq(r->n_kvs, 1);
@@ -35,7 +35,7 @@ START_TEST(get_decodes_base64_values)
     fake_respond(a, 200, NULL, "{\"key_b64\":\"AAE=\",\"value_b64\":\"/wAQ\",\"revision\":2}");
     fake_respond(a, 200, NULL, "{\"key\":\"k\",\"value_b64\":\"\",\"revision\":2}");
     fake_respond(a, 200, NULL, "{\"key\":\"k\",\"value_b64\":\"=wAQ\",\"revision\":2}");
-    open_a(2000);
+    open_a(PATIENT_MS);
     struct holdfast_result *r = get("k");
     expect_bytes(r->kvs[0].key, "\x00\x01", 2);
     expect_bytes(r->kvs[0].value, "\xff\x00\x10", 3);
@@ -53,7 +53,7 @@ START_TEST(put_sends_the_bytes_and_the_condition)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
     fake_respond(a, 200, NULL, PUT_DONE);
-    open_a(1000);
+    open_a(PATIENT_MS);
     call.conditional = true;
     call.if_revision = 57;
     struct holdfast_result *r =
@@ -75,7 +75,7 @@ END_TEST
 START_TEST(an_empty_value_is_put)
 {
     fake_respond(a, 200, NULL, PUT_DONE);
-    open_a(2000);
+    open_a(PATIENT_MS);
     struct holdfast_result *r = holdfast_put(db, holdfast_text("k"), holdfast_bytes(NULL, 0), NULL);
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
     holdfast_result_free(r);
@@ -105,7 +105,7 @@ static const struct {
 START_TEST(any_key_reaches_the_server_unchanged)
 {
     fake_respond(a, 200, NULL, GET_DONE);
-    open_a(2000);
+    open_a(PATIENT_MS);
     struct holdfast_result *r =
         holdfast_get(db, holdfast_bytes(key_cases[_i].key, key_cases[_i].size), NULL);
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
@@ -119,7 +119,7 @@ END_TEST
 START_TEST(invalid_keys_are_rejected_before_sending)
 {
     static const char long_key[HOLDFAST_KEY_MAX + 1] = "x";
-    open_a(1000);
+    open_a(PATIENT_MS);
     struct holdfast_result *r = get("");
     expect_end(r, HOLDFAST_BAD_ARGUMENT, HOLDFAST_NOT_APPLIED);
     holdfast_result_free(r);
@@ -147,7 +147,7 @@ START_TEST(list_returns_a_page_and_its_cursor)
                 "{\"key_b64\":\"/w==\",\"value\":\"\",\"revision\":5}],"
                 "\"count\":2,\"more\":true,\"cursor\":\"c+1\",\"revision\":61}");
     fake_respond(a, 200, NULL, "{\"kvs\":[],\"count\":0,\"more\":false,\"revision\":61}");
-    open_a(2000);
+    open_a(PATIENT_MS);
     range.prefix = holdfast_text("app/&");
     range.limit = 2;
     range.descending = true;
@@ -201,7 +201,7 @@ START_TEST(a_batch_is_encoded_and_its_response_decoded)
         "\"revision\":63},{\"type\":\"get\",\"key_b64\":\"/w==\",\"ok\":true,\"found\":false},"
         "{\"type\":\"delete\",\"key\":\"b\",\"ok\":true,\"deleted\":1},"
         "{\"type\":\"set\",\"key\":\"c\",\"ok\":true,\"revision\":63}]}");
-    open_a(2000);
+    open_a(PATIENT_MS);
     struct holdfast_result *r = holdfast_batch(db, ops, 4, NULL);
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
     ck_assert_str_eq(
@@ -229,7 +229,7 @@ START_TEST(errors_carry_code_hint_and_revision)
         a, 404, NULL,
         "{\"error\":{\"code\":\"key_not_found\",\"message\":\"no such key\",\"retryable\":false,"
         "\"outcome\":\"not_applied\"}}");
-    open_a(2000);
+    open_a(PATIENT_MS);
     struct holdfast_result *r = put("k", "v");
     expect_end(r, HOLDFAST_CONDITION_FAILED, HOLDFAST_NOT_APPLIED);
     ck_assert_str_eq(r->code, "condition_failed");
@@ -255,7 +255,7 @@ START_TEST(status_and_info_are_parsed)
     fake_set_info(a, "{\"members\":[{\"id\":\"1\",\"name\":\"node1\",\"role\":\"leader\","
                      "\"raft_addr\":\"h:1\",\"http_addr\":\"127.0.0.1:65001\"},{\"id\":\"2\","
                      "\"role\":\"voter\"}]}");
-    open_a(2000);
+    open_a(PATIENT_MS);
     struct holdfast_result *r = holdfast_status(db, NULL);
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
     ck_assert_str_eq(r->status->id, "18446744073709551615");
@@ -277,7 +277,7 @@ START_TEST(raw_response_bodies_are_returned_unchanged)
 {
     fake_respond(a, 503, NULL, "[-]leader none\n");
     fake_respond(a, 200, NULL, "ok\n");
-    open_a(1000);
+    open_a(PATIENT_MS);
     struct holdfast_result *r = holdfast_document(db, "/readyz?verbose", NULL);
     expect_end(r, HOLDFAST_SERVER_ERROR, HOLDFAST_NOT_APPLIED);
     ck_assert_int_eq(r->http_status, 503);
@@ -387,7 +387,7 @@ END_TEST
 
 START_TEST(auth_failures_have_their_own_error_codes)
 {
-    open_a(2000);
+    open_a(PATIENT_MS);
     fake_respond(a, 401, NULL,
                 "{\"error\":{\"code\":\"unauthenticated\",\"message\":\"m\",\"retryable\":false,"
                 "\"outcome\":\"not_applied\"}}");

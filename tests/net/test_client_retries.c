@@ -26,7 +26,7 @@ START_TEST(a_write_is_retried_when_it_was_not_applied)
     fake_respond(a, 503, "Retry-After: 1\r\n", NO_LEADER);
     fake_respond(a, 503, NULL, NO_LEADER);
     fake_respond(a, 200, NULL, PUT_DONE);
-    open_a(4000);
+    open_a(PATIENT_MS);
     struct holdfast_result *r = put("k", "v");
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
     ck_assert_uint_eq(r->attempts, 3);
@@ -42,7 +42,7 @@ START_TEST(a_refused_connection_leads_to_the_next_endpoint)
     snprintf(both, sizeof(both), "%s,%s", dead, fake_url(a));
     fake_respond(a, 200, NULL, PUT_DONE);
     fake_respond(a, 200, NULL, PUT_DONE);
-    open_db(both, 2000);
+    open_db(both, PATIENT_MS);
     struct holdfast_result *r = put("k", "v");
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
     ck_assert_uint_eq(r->attempts, 2);
@@ -79,7 +79,7 @@ START_TEST(a_read_is_retried_when_the_connection_breaks)
     fake_add(a, (struct fake_step) { .kind = FAKE_CUT, .status = 200, .body = GET_DONE });
     fake_respond(a, 200, NULL, "garbage {");
     fake_respond(a, 200, NULL, GET_DONE);
-    open_a(3000);
+    open_a(PATIENT_MS);
     struct holdfast_result *r = get("k");
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
     ck_assert_uint_eq(fake_count(a), 4);
@@ -130,7 +130,7 @@ START_TEST(an_idempotency_key_is_acknowledged_only_with_no_attempt_in_flight)
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
     fake_respond(a, 504, NULL, TIMEOUT_UNKNOWN);
     fake_add(a, (struct fake_step) { .status = 200, .body = PUT_DONE, .forever = true });
-    open_a(20000);
+    open_a(PATIENT_MS);
     for (int i = 0; i < 4; i++)
         expect_put(i == 2 ? "mine" : NULL, HOLDFAST_APPLIED);
     ck_assert_str_eq(sent(0, "Idempotency-Key"), sent(2, "Idempotency-Key"));
@@ -149,7 +149,7 @@ START_TEST(json_that_only_reads_is_sent_without_an_idempotency_key)
         "{\"then\":[{\"type\":\"list\",\"prefix\":\"\"}],\"else\":[{\"type\":\"add\",\"key\":\"a\"}]}",
         "no JSON",
     };
-    open_a(20000);
+    open_a(PATIENT_MS);
     for (unsigned i = 0; i < 3; i++) {
         fake_respond(a, 200, NULL, "{\"succeeded\":true,\"revision\":1,\"results\":[]}");
         holdfast_result_free(holdfast_txn_json(db, holdfast_text(bodies[i]), NULL));
@@ -160,7 +160,7 @@ END_TEST
 
 START_TEST(a_refused_idempotency_key_is_dropped_only_if_that_is_safe)
 {
-    open_a(20000);
+    open_a(PATIENT_MS);
     fake_add(a, key_refusal);
     expect_put("mine", HOLDFAST_NOT_APPLIED);
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
@@ -182,7 +182,7 @@ START_TEST(a_write_whose_connection_broke_has_an_unknown_outcome_and_no_retry)
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
     fake_respond(b, 200, NULL, PUT_DONE);
-    open_a_b(1000);
+    open_a_b(PATIENT_MS);
     struct holdfast_result *r = put("k", "v");
     expect_end(r, HOLDFAST_BROKEN_ANSWER, HOLDFAST_UNKNOWN);
     holdfast_result_free(r);
@@ -199,7 +199,7 @@ START_TEST(a_write_on_a_reused_connection_that_breaks_is_sent_once)
     fake_add(a, (struct fake_step) { .kind = FAKE_CLOSE });
     fake_respond(a, 200, NULL, PUT_DONE);
     fake_respond(b, 200, NULL, PUT_DONE);
-    open_a(1000);
+    open_a(PATIENT_MS);
     struct holdfast_result *r = put("k", "1");
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
     holdfast_result_free(r);
@@ -229,7 +229,7 @@ START_TEST(a_write_with_unknown_outcome_is_not_retried)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_respond(a, 504, NULL, TIMEOUT_UNKNOWN);
-    open_a_b(1000);
+    open_a_b(PATIENT_MS);
     struct holdfast_result *r = put("k", "v");
     expect_end(r, HOLDFAST_TIMEOUT, HOLDFAST_UNKNOWN);
     ck_assert_uint_eq(r->attempts, 1);
@@ -253,7 +253,7 @@ START_TEST(a_write_answered_with_garbage_has_an_unknown_outcome)
 {
     db_flags = HOLDFAST_NO_IDEMPOTENCY_KEYS;
     fake_respond(a, _i % 2 == 0 ? 200 : 502, NULL, garbage[_i / 2]);
-    open_a_b(1000);
+    open_a_b(PATIENT_MS);
     struct holdfast_result *r = put("k", "v");
     expect_end(r, HOLDFAST_BROKEN_ANSWER, HOLDFAST_UNKNOWN);
     ck_assert_uint_eq(r->attempts, 1);
@@ -296,7 +296,7 @@ START_TEST(retry_after_is_honoured)
                 "{\"error\":{\"code\":\"overloaded\",\"message\":\"too many writes wait\","
                 "\"retryable\":true,\"outcome\":\"not_applied\"}}");
     fake_respond(a, 200, NULL, PUT_DONE);
-    open_a(4000);
+    open_a(PATIENT_MS);
     uint64_t before = now_ms();
     struct holdfast_result *r = put("k", "v");
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
@@ -312,7 +312,7 @@ START_TEST(a_node_without_a_leader_does_not_delay_a_request)
     fake_set_ready(a, 503);
     fake_add(a, (struct fake_step) { .kind = FAKE_SILENT, .forever = true });
     fake_add(b, (struct fake_step) { .status = 200, .body = PUT_DONE, .forever = true });
-    open_a_b(20000);
+    open_a_b(PATIENT_MS);
     for (int i = 0; i < 3; i++) {
         struct holdfast_result *r = put("k", "v");
         expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
@@ -396,7 +396,7 @@ START_TEST(the_leader_named_in_a_response_gets_the_next_request)
     snprintf(leader, sizeof(leader), "Holdfast-Leader: %s\r\n", fake_url(b));
     fake_respond(a, 200, leader, PUT_DONE);
     fake_respond(b, 200, leader, PUT_DONE);
-    open_a(2000); /* b is no endpoint */
+    open_a(PATIENT_MS); /* b is no endpoint */
     struct holdfast_result *r = put("k", "1");
     ck_assert_str_eq(r->leader, fake_url(b));
     holdfast_result_free(r);
@@ -414,7 +414,7 @@ START_TEST(a_leader_that_is_gone_is_forgotten)
     snprintf(leader, sizeof(leader), "Holdfast-Leader: %s\r\n", dead);
     fake_respond(a, 200, leader, PUT_DONE);
     fake_respond(a, 200, NULL, PUT_DONE);
-    open_a(2000);
+    open_a(PATIENT_MS);
     holdfast_result_free(put("k", "1"));
     struct holdfast_result *r = put("k", "2");
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
@@ -430,7 +430,7 @@ START_TEST(a_redirect_is_followed_with_method_body_and_our_own_path)
     snprintf(location, sizeof(location), "Location: %s/kv/other?raw\r\n", fake_url(b));
     fake_respond(a, 307, location, "");
     fake_respond(b, 200, NULL, PUT_DONE);
-    open_a(2000);
+    open_a(PATIENT_MS);
     struct holdfast_result *r = put("mine", "v");
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
     holdfast_result_free(r);
@@ -487,7 +487,7 @@ START_TEST(a_client_fails_over_when_its_only_configured_endpoint_dies)
     fake_respond(a, 200, NULL, GET_DONE);
     fake_respond(a, 200, NULL, GET_DONE);
     fake_respond(b, 200, NULL, PUT_DONE);
-    open_a(2000);
+    open_a(PATIENT_MS);
     holdfast_result_free(get("k"));
     ck_assert_uint_eq(fake_info_count(a), 0); /* one call, one request */
     holdfast_result_free(get("k"));
@@ -525,7 +525,7 @@ START_TEST(a_call_for_one_node_goes_to_no_other)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;
     fake_respond(b, 200, NULL, "{\"state\":\"follower\"}");
-    open_a(1000);
+    open_a(PATIENT_MS);
     call.node = fake_url(b);
     struct holdfast_result *r = holdfast_status(db, &call);
     expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
@@ -538,7 +538,7 @@ END_TEST
 START_TEST(connections_are_reused)
 {
     fake_add(a, (struct fake_step) { .status = 200, .body = PUT_DONE, .forever = true });
-    open_a(2000);
+    open_a(PATIENT_MS);
     for (int i = 0; i < 50; i++) {
         struct holdfast_result *r = put("k", "v");
         expect_end(r, HOLDFAST_OK, HOLDFAST_APPLIED);
@@ -571,7 +571,7 @@ START_TEST(many_threads_share_a_client)
     fake_add(a, (struct fake_step) {
                     .status = 200, .headers = leader, .forever = true, .body = GET_DONE });
     fake_add(b, (struct fake_step) { .status = 200, .body = GET_DONE, .forever = true });
-    open_a_b(5000);
+    open_a_b(PATIENT_MS);
     for (int i = 0; i < THREADS; i++)
         ck_assert_int_eq(pthread_create(&threads[i], NULL, run_requests, &good[i]), 0);
     for (int i = 0; i < THREADS; i++) {

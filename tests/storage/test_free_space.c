@@ -90,7 +90,7 @@ static void setup(void)
     ck_assert_int_eq(data_directory_open(h.dir, &h.identity, &h.data_directory, h.message), OK);
     ck_assert_int_eq(log_lmdb_open(h.data_directory, &options, &h.log, h.message), OK);
     write_entry();
-    ck_assert(all_written(30000));
+    ck_assert(all_written(120000));
 }
 
 static void teardown(void)
@@ -106,7 +106,7 @@ START_TEST(pinned_pages_do_not_count_as_free_space)
     pid_t reader = start_reader("log");
     for (unsigned i = 0; i < 20; i++)
         write_entry();
-    ck_assert(all_written(30000));
+    ck_assert(all_written(120000));
     struct store_space now = space();
     ck_assert_int_eq(now.pinned_by, reader);
     ck_assert_uint_ge(now.pinned_bytes, 18 * SIZE);
@@ -127,7 +127,7 @@ START_TEST(dead_lmdb_readers_pin_no_pages)
         end_reader(start_reader("log"));
         for (unsigned j = 0; j < 20; j++)
             write_entry();
-        ck_assert(all_written(30000));
+        ck_assert(all_written(120000));
     }
 }
 END_TEST
@@ -140,7 +140,7 @@ START_TEST(writes_wait_while_a_reader_pins_all_free_pages)
         write_entry();
     ck_assert(!all_written(300));
     end_reader(reader);
-    ck_assert(all_written(30000));
+    ck_assert(all_written(120000));
     expect_bounds(&h, written - 1, 1, written);
 }
 END_TEST

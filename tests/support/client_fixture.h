@@ -15,6 +15,8 @@
 #define GET_DONE                                                                                   \
     "{\"key\":\"k\",\"value\":\"world\",\"revision\":58,\"create_revision\":12,\"version\":3}"
 
+enum { PATIENT_MS = 20000 }; /* for calls that do not wait for their deadline */
+
 static struct fake *a, *b;
 static struct holdfast *db;
 static uint64_t db_flags;

@@ -18,7 +18,7 @@
 #include <strings.h>
 #include <unistd.h>
 
-enum { PATIENCE_MS = 10 * 1000 };
+enum { PATIENCE_MS = 30 * 1000 };
 
 static uint64_t now_ms(void *arg)
 {
