@@ -105,6 +105,8 @@ static int change_keys(struct bench *bench, struct session *session, struct prog
         }
         for (size_t i = 0; result != NULL && i < result->n_ops; i++)
             bench->deleted += !creates && result->ops[i].ok;
+        if (creates && result != NULL)
+            bench->preload_revision = result->revision;
         holdfast_result_free(result);
         done += n;
         bench->keys_created = creates ? done : bench->keys_created;

@@ -26,6 +26,7 @@ struct bench {
     bool forced; /* others may have keys under the prefix */
     bool interrupted;
     uint64_t keys_created, preload_us; /* before the measurement */
+    uint64_t preload_revision;         /* has all created keys */
     uint64_t deleted;
 };
 

@@ -199,12 +199,16 @@ static bool next_request(struct load *load, uint64_t *request, uint64_t *due_us)
 }
 
 /* The load starts once every client has connected and found the leader, so that setup is not
- * measured.  False: the load was stopped first. */
+ * measured, and its node has the keys, or stale reads would fail.  False: the load was stopped
+ * first. */
 static bool warm_up(struct client *client)
 {
     struct load *load = client->load;
-    holdfast_result_free(holdfast_info(client->db, &load->bench->call));
-    holdfast_result_free(holdfast_get(client->db, load->bench->prefix, &load->bench->call));
+    struct holdfast_call call = load->bench->call;
+    holdfast_result_free(holdfast_info(client->db, &call));
+    if (call.min_revision < load->bench->preload_revision)
+        call.min_revision = load->bench->preload_revision;
+    holdfast_result_free(holdfast_get(client->db, load->bench->prefix, &call));
     pthread_mutex_lock(&load->mutex);
     if (++load->ready == load->bench->plan.clients && load->end_us == UINT64_MAX) {
         load->start_us = clock_monotonic_us();
