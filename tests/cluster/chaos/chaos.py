@@ -34,7 +34,7 @@ from chaos_revisions import Revisions
 from chaos_watchers import Watchers
 from support import disk_faults as disk, machine as machines, namespaces
 from support.chaos_cluster import ChaosCluster, Proxy, seeded
-from support.cluster import PATIENCE, SEED, wait_for
+from support.cluster import PATIENCE, SEED, ask, wait_for
 
 LINEAR = os.environ.get("HOLDFAST_LINEAR", os.path.join(disk.BUILD, "tests", "linear", "holdfast-linear"))
 BEFORE_FIRST_FAULT = 300
@@ -169,10 +169,14 @@ class Run:
         min_rounds = max(min(ROUNDS_MIN, self.seconds / 4), self.seconds / 8 / PATIENCE) / self.round_scale
         while not self.problems and not self.pool.shared.problems:
             passed = time.monotonic() - begun
-            if passed > self.seconds and (self.rounds >= min_rounds or passed > 4 * self.seconds):
+            if passed > self.seconds and (self.rounds >= min_rounds and self.enough_leaders() or passed > 4 * self.seconds):
                 return
             self.abandon_lease()
             self.round()
+
+    def enough_leaders(self):
+        """The faults are random: many in a row may spare the leader."""
+        return self.terms() >= 1 + self.rounds / 5
 
     def abandon_lease(self):
         """Puts a key with a lease that is never renewed, if the cluster happens to work."""
@@ -249,14 +253,14 @@ class Run:
 
     def last_write(self):
         for node in self.cluster.nodes:
-            response = node.put("the-last-write", node.name.encode(), timeout=30)
+            response = ask(node, "PUT", "/kv/the-last-write", {"value": node.name})
             if response.status != 200:
                 self.problem(f"after all is healed a write through {node.name} fails: {response}")
 
     def listing(self, node, how):
         found, cursor = {}, ""
         while True:
-            response = node.request("GET", f"/kv?limit=1000{how}{cursor}")
+            response = ask(node, "GET", f"/kv?limit=1000{how}{cursor}")
             if response.status != 200:
                 raise AssertionError(f"list at {node.name}: {response}")
             page = response.json()
@@ -274,12 +278,15 @@ class Run:
             statuses = [node.status() for node in self.cluster.nodes]
             return all(statuses) and len({(s["applied_index"], s["commit_index"], s["revision"], s["keys"],
                                        s["log_last_index"]) for s in statuses}) == 1 and statuses
-        statuses = wait_for("all nodes have applied the same entries", same_index, 60)
         lasting = {"clock_wrong", "network_slow"} # clocks stay wrong, and recovery takes time
         if any(node.faults.get(disk.WALL_MS) for node in self.cluster.nodes):
             lasting.add("certificate_expires")
         if self.cluster.machine.flush_ms > SLOW_FLUSH_MS:
             lasting.add("disk_slow")
+        with contextlib.suppress(AssertionError): # they are reported below
+            wait_for("the alarms of the faults end", lambda: all(
+                set((node.status() or {}).get("alarms", ())) <= lasting for node in self.cluster.nodes), 30, 0.2)
+        statuses = wait_for("all nodes have applied the same entries", same_index, 60)
         if len({s["digest"] for s in statuses}) != 1 or any(set(s["alarms"]) - lasting for s in statuses):
             self.problem(f"at entry {statuses[0]['applied_index']} the nodes report these digests and alarms: "
                          f"{[(s['name'], s['digest'], s['alarms']) for s in statuses]}")
@@ -385,7 +392,7 @@ class Run:
         wanted = [
             (self.rounds >= self.seconds / 8 / PATIENCE / self.round_scale, "enough rounds of faults"),
             (outcomes["ok"] >= 40 * self.seconds / PATIENCE / self.request_scale, "enough requests are answered"),
-            (terms >= 1 + self.rounds / 5, "enough leader changes"),
+            (self.enough_leaders(), "enough leader changes"),
             (self.serves(), "most requests are answered after healing"),
             (outcomes["unknown"] + outcomes["failed"] > 0, "some requests meet a fault"),
             (outcomes["condition"] > 0, "some conditions fail"),

@@ -11,7 +11,7 @@ from support import grpc_client
 from support.chaos_cluster import seeded
 from support.cluster import PATIENCE
 
-TIMEOUT_S = 0.2
+TIMEOUT_S, STRETCH_MAX = 0.2, 10
 KEYS = 10
 # Operations with an unknown outcome stay open forever, and the checker must try each at every position. So the
 # clients move to fresh keys after this many operations.
@@ -119,6 +119,7 @@ class Client(threading.Thread):
         self.connections = [self.connection_class(node) for node in nodes]
         self.revisions = {} # what was last seen of a key
         self.writes = 0
+        self.stretch = 1 # of the timeout
         self.path = f"{shared.directory}/history.{number}.jsonl"
 
     def run(self):
@@ -171,7 +172,13 @@ class Client(threading.Thread):
             self.txn()
 
     def timeout_s(self):
-        return TIMEOUT_S * PATIENCE + 5 * self.shared.cluster.commit_s
+        return self.stretch * TIMEOUT_S * PATIENCE + 5 * self.shared.cluster.commit_s
+
+    def adapt_timeout(self, took_s):
+        """It grows while most requests are slow, but not for one node in three.  Each timeout costs a new connection, so
+        on a busy machine a fixed one would keep all clients in TLS handshakes."""
+        factor = 1.4 if took_s > 0.6 * self.timeout_s() else 0.8
+        self.stretch = min(max(self.stretch * factor, 1), STRETCH_MAX)
 
     def time_limit(self):
         """Half of the time the server is to give up before the client does."""
@@ -198,6 +205,7 @@ class Client(threading.Thread):
         except OSError:
             record["outcome"] = "failed" if method == "GET" else "unknown"
             record["return"] = time.monotonic_ns()
+        self.adapt_timeout((record["return"] - record["call"]) / 1e9)
         if record["outcome"] == "unknown":
             record.pop("return", None)
         self.shared.count(record["op"], record["outcome"])

@@ -9,7 +9,7 @@ import threading
 import time
 
 from chaos_faults import Fault
-from support.cluster import PATIENCE, wait_for
+from support.cluster import PATIENCE, ask, wait_for
 
 REMOVED_STATUSES = (0, 77) # removed while running; or restarted after its removal
 FINISH_S = 60.0
@@ -371,7 +371,7 @@ class SnapshotCut(Background):
 def write_large_values(node):
     """Writes enough data that a snapshot transfer takes a while."""
     for i in range(LARGE_KEYS):
-        response = node.put(f"ballast/{i}", bytes([97 + i]) * LARGE_VALUE_SIZE)
+        response = ask(node, "PUT", f"/kv/ballast/{i}", {"value": chr(97 + i) * LARGE_VALUE_SIZE})
         if response.status != 200:
             raise AssertionError(f"ballast {i}: {response}")
 

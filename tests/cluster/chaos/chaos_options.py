@@ -1,13 +1,12 @@
 """The options of a chaos run's nodes.  Features that work alone can fail together, so each run draws its own set."""
 import argparse
 import contextlib
-import json
 import os
 import ssl
 import subprocess
 
 from support.chaos_cluster import seeded
-from support.cluster import PROGRAM
+from support.cluster import PROGRAM, ask
 from support.otlp_collector import Collector
 
 
@@ -86,8 +85,11 @@ def admit_clients(cluster, leader):
     if cluster.token is None:
         return
     role = {"permissions": [{"prefix": "", "access": "write"}]}
-    response = leader.request("PUT", "/auth/roles/client", json.dumps(role))
+    response = ask(leader, "PUT", "/auth/roles/client", role)
     assert response.status < 300, response
-    response = leader.request("POST", "/auth/tokens", json.dumps({"name": "client", "roles": ["client"]}))
+    for number in range(10): # a request whose response was lost may have taken the name
+        response = ask(leader, "POST", "/auth/tokens", {"name": f"client{number}", "roles": ["client"]})
+        if response.status != 409:
+            break
     assert response.status < 300, response
     cluster.client_headers = {"authorization": f"Bearer {response.json()['token']}"}
