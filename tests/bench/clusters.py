@@ -13,6 +13,7 @@ import time
 import urllib.request
 
 HERE = os.path.dirname(os.path.abspath(__file__))
+HELD, HELD_MAX = [], 32
 
 
 class BenchError(Exception):
@@ -20,22 +21,24 @@ class BenchError(Exception):
 
 
 def free_ports(count):
-    sockets = [socket.socket() for _ in range(count)]
-    for s in sockets:
-        s.bind(("127.0.0.1", 0))
-    ports = [s.getsockname()[1] for s in sockets]
-    for s in sockets:
-        s.close()
+    """The latest ones stay bound, without listening, so that no other program gets the port of a node that is down."""
+    for _ in range(count):
+        HELD.append(socket.socket())
+        HELD[-1].setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        HELD[-1].bind(("127.0.0.1", 0))
+    ports = [holder.getsockname()[1] for holder in HELD[-count:]]
+    while len(HELD) > HELD_MAX:
+        HELD.pop(0).close()
     return ports
 
 
-def get_json(url, data=None, timeout=2.0):
+def get_json(url, data=None, timeout=10.0):
     with urllib.request.urlopen(urllib.request.Request(url, data=data), timeout=timeout) as response:
         return json.load(response)
 
 
 def post_json(url, what):
-    return get_json(url, json.dumps(what).encode(), timeout=5)
+    return get_json(url, json.dumps(what).encode())
 
 
 def run_wrk(url, target, load, connections, seconds, **environment):

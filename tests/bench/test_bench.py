@@ -8,14 +8,20 @@ import sys
 import tempfile
 import unittest
 
+from support import ram_disk
+from support.cluster import STABLE_LEADER
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 BUILD = os.environ.get("top_builddir", ".")
 HOLDFAST = os.path.abspath(os.path.join(BUILD, "holdfast"))
 
+setUpModule = ram_disk.use_in_module
+
 
 def run(program, *flags, **environment):
     return subprocess.run([sys.executable, os.path.join(HERE, program), "--holdfast", HOLDFAST, *flags],
-                          capture_output=True, text=True, timeout=300, check=False, env={**os.environ, **environment})
+                          capture_output=True, text=True, timeout=300, check=False,
+                          env={**os.environ, **STABLE_LEADER, **environment})
 
 
 class Bench(unittest.TestCase):

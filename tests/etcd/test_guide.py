@@ -3,10 +3,13 @@
 import unittest
 
 from upstream import Etcdctl, need, real_etcd
+from support import ram_disk
 from support.cluster import main, wait_for
 from support.guides import ReadmeCluster, blocks
 
 PAGE = "docs/ETCD.md"
+
+setUpModule = ram_disk.use_in_module
 
 
 class Guide(unittest.TestCase):

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Operating a cluster with etcd's tools: members, snapshots, hashes, alarms and health."""
 import contextlib
+import json
 import os
 import pathlib
 import shutil
@@ -8,12 +9,15 @@ import subprocess
 import unittest
 
 from upstream import Etcdctl, single_node
+from support import ram_disk
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Node, main, wait_for
 from support.commands import Program, restore
 from support.grpc_client import Channel, Method, Status
 
 SNAPSHOT = Method("/etcdserverpb.Maintenance/Snapshot", "Empty", "SnapshotResponse")
 HEALTH = Method("/grpc.health.v1.Health/Check", "HealthRequest", "HealthResponse")
+
+setUpModule = ram_disk.use_in_module
 
 
 def channel_to(node, **options):
@@ -33,7 +37,8 @@ class Maintenance(unittest.TestCase):
             cluster.nodes.append(new)
 
             def listed():
-                return next((member for member in ctl.json("member", "list")["members"]
+                text = wait_for("the members are listed", lambda: ctl.run("member", "list", "-w", "json").stdout, 60)
+                return next((member for member in json.loads(text)["members"]
                              if member["peerURLs"] == [f"http://{new.raft_addr}"]), {})
 
             def repeat(command, done): # an election may interrupt any change
@@ -140,6 +145,7 @@ class Maintenance(unittest.TestCase):
 
     def test_the_grpc_health_check_responds(self):
         with single_node() as node, channel_to(node) as channel:
+            Etcdctl(node.url).wait_ready()
             self.assertEqual(channel.call(HEALTH), {"status": 1})
             with self.assertRaisesRegex(Status, "unknown service"):
                 channel.call(HEALTH, service=b"other")

@@ -1,11 +1,14 @@
 #!/usr/bin/env python3
 """What the scripts do before they build: ask, refuse services, and cope with the user's tree."""
+import fcntl
 import os
 import pty
 import shutil
 import subprocess
 import tempfile
 import unittest
+
+from support import ram_disk
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 NOBODY = 65534
@@ -74,7 +77,10 @@ class Building(InACopy):
     def test_the_scripts_work_after_a_manual_build(self):
         self.copy("autogen.sh", "configure.ac", "Makefile.am", "include", "scripts", "src", "tests")
         self.shell("./autogen.sh && ./configure --disable-hardening CFLAGS=-O0")
-        self.shell("scripts/demo --tour")
+        self.shell("scripts/demo --nodes=0", status=2) # builds the program
+        with open(f"{TOP}/scripts/demo", "rb") as script, ram_disk.used():
+            fcntl.flock(script, fcntl.LOCK_EX) # test_demo.py needs the same ports
+            self.shell(f"TMPDIR={tempfile.gettempdir()} HOLDFAST_ELECTION_TIMEOUT=2s-3s scripts/demo --tour")
         self.assertTrue(os.path.exists(f"{self.top}/holdfast"))
 
         # libevent_core lacks the function by which configure recognizes the fixes of 2.1.12.

@@ -9,7 +9,10 @@ import unittest
 
 import chaos
 import chaos_faults
+from support import ram_disk
 from support.cluster import SEED, env_int, main
+
+setUpModule = ram_disk.use_in_module
 
 
 class Chaos(unittest.TestCase):

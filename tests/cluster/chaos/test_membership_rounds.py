@@ -4,12 +4,16 @@ killed and links are cut.  The history must be linearizable, and the cluster as 
 HOLDFAST_MEMBER_ROUNDS: rounds of add, promote, remove (3; 100 in the long form).
 HOLDFAST_MEMBER_REPLACEMENTS: dead nodes that are replaced by one command (2; 20)."""
 import http.client
+import itertools
 import json
+import os
 import threading
 import time
 import unittest
 
 import chaos
+from chaos_members import addresses
+from support import ram_disk
 from support.chaos_cluster import seeded, some_of
 from support.cluster import PATIENCE, SEED, env_int, main, wait_for
 
@@ -17,6 +21,8 @@ ROUNDS = env_int("HOLDFAST_MEMBER_ROUNDS", 3)
 REPLACEMENTS = env_int("HOLDFAST_MEMBER_REPLACEMENTS", 2)
 LOG_KEEP = 300
 FINISH_S = 60.0
+
+setUpModule = ram_disk.use_in_module
 
 
 class Disruptor(threading.Thread):
@@ -51,8 +57,7 @@ class Disruptor(threading.Thread):
             node.kill()
             self.run_of_chaos.count("nodes killed")
         self.stopping.wait(self.rng.uniform(0, 0.7) * PATIENCE)
-        if node in self.cluster.nodes and not node.running():
-            node.start()
+        self.cluster.revive(node)
 
     def cut_one(self):
         a, b = some_of(self.rng, self.cluster.nodes, 2)
@@ -102,7 +107,9 @@ class Rounds(chaos.Run):
         # Replacements come among the rounds.
         order = ["round"] * ROUNDS + ["replacement"] * REPLACEMENTS
         self.rng.shuffle(order)
-        for what in order:
+        # A change may be complete before its first fault.
+        more = ("round" for _ in range(10) if not self.enough_faults() or not self.enough_requests())
+        for what in itertools.chain(order, more):
             begun = time.monotonic()
             getattr(self, what)()
             self.count(what + "s")
@@ -110,6 +117,12 @@ class Rounds(chaos.Run):
                      f"{' '.join(node.name for node in self.cluster.nodes)}")
             if self.problems or self.pool.shared.problems:
                 return
+
+    def enough_faults(self):
+        return self.counts["nodes killed"] + self.counts["links cut"] >= 1 + ROUNDS // 2
+
+    def enough_requests(self):
+        return self.pool.shared.outcomes["ok"] >= 300 * (ROUNDS + REPLACEMENTS) / PATIENCE
 
     def guarded(self, change, *arguments):
         """Runs a change under faults. It must complete after they are healed."""
@@ -160,20 +173,33 @@ class Rounds(chaos.Run):
     def remove_at_once(self, leader, nodes):
         """Those whose removal was accepted."""
         connections = [leader.connect(timeout=20) for _ in nodes]
-        for connection in connections:
-            connection.http.connect()
+        before = [connection.request("GET", "/status").json() for connection in connections][0]
+        leader.pause() # or the first change could be complete before the second is sent
+        os.waitid(os.P_PID, leader.process.pid, os.WSTOPPED)
         for connection, node in zip(connections, nodes):
             connection.http.request("DELETE", f"/cluster/members/{node.raft_addr}?timeout=15s")
-        accepted = []
+        leader.resume()
+        accepted, interrupted = [], []
         for connection, node in zip(connections, nodes):
             response = connection.http.getresponse()
             reply = json.loads(response.read())
             connection.close()
             if response.status == 200:
                 accepted.append(node)
+            elif response.status in (503, 504) and not self.still_leads(leader, before["term"]):
+                interrupted.append(node)
             elif (response.status, reply["error"]["code"]) != (409, "change_under_way"):
                 self.problem(f"of two changes one was answered {response.status} {reply}")
+        if interrupted:
+            self.membership.settle(self.rng)
+            members = addresses(wait_for("the members are known", self.membership.roles))
+            accepted += [node for node in interrupted if node.raft_addr not in members]
         return accepted
+
+    @staticmethod
+    def still_leads(node, term):
+        status = node.status() or {}
+        return (status.get("state"), status.get("term")) == ("leader", term)
 
     def replacement(self):
         """The voters are those before, then both in one joint step, then those after: never fewer."""
@@ -192,11 +218,11 @@ class Rounds(chaos.Run):
         outcomes = self.pool.shared.outcomes
         self.log(f"{sum(outcomes.values())} operations: {outcomes}")
         self.log(f"{dict(self.counts)}; {self.snapshots_installed()} snapshots installed")
-        for good, what in ((self.counts["rounds"] == ROUNDS, "all rounds"),
+        for good, what in ((self.counts["rounds"] >= ROUNDS, "all rounds"),
                            (self.counts["replacements"] == REPLACEMENTS, "all replacements"),
                            (self.serves(), "requests answered after healing"),
-                           (outcomes["ok"] >= 300 * (ROUNDS + REPLACEMENTS) / PATIENCE, "enough requests"),
-                           (self.counts["nodes killed"] + self.counts["links cut"] >= 1 + ROUNDS // 2, "faults"),
+                           (self.enough_requests(), "enough requests"),
+                           (self.enough_faults(), "faults"),
                            (self.snapshots_installed() > 0, "a snapshot")):
             if not good:
                 self.problem(f"this run proves nothing, it lacks: {what}")

@@ -10,14 +10,18 @@ import subprocess
 import time
 import unittest
 
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, main, wait_for
+from support import ram_disk
+from support.chaos_cluster import ChaosCluster
+from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, main, wait_for
 
 LATENCIES = ("requests", "mean_us", "p50_us", "p90_us", "p99_us", "p999_us", "max_us")
+
+setUpModule = ram_disk.use_in_module
 
 
 def command(cluster, *flags):
     endpoints = ",".join(node.url for node in cluster.nodes)
-    return [PROGRAM, "bench", f"--endpoints={endpoints}", "--clients=8", "--keys=500", *flags]
+    return [PROGRAM, "bench", f"--endpoints={endpoints}", "--clients=8", "--keys=500", "--timeout=60s", *flags]
 
 
 def begin(test, cluster, *flags, **more):
@@ -34,7 +38,20 @@ def bench(cluster, *flags):
 
 
 def count(node, prefix=""):
-    return node.request("GET", f"/kv?prefix={prefix}&count_only=1").json()["count"]
+    return ask(node, "GET", f"/kv?prefix={prefix}&count_only=1&timeout=60s").json()["count"]
+
+
+def wait_writes(node, n):
+    """Waits for n more revisions."""
+    def revision():
+        return ask(node, "GET", "/kv?prefix=none&count_only=1").json()["revision"]
+    target = revision() + n
+    wait_for(f"{n} more writes are applied", lambda: revision() >= target, 60)
+
+
+def has_pending_signal(process):
+    with open(f"/proc/{process.pid}/status", encoding="ascii") as file:
+        return re.search(r"ShdPnd:\s+0+\n", file.read()) is None
 
 
 class ResultChecks:
@@ -128,8 +145,9 @@ class Loads(SharedCluster, ResultChecks):
             return [node.request("GET", "/stats").json()["latency_us"]["read"]["count"]
                     for node in self.cluster.nodes]
         before = reads()
-        # The split depends on each node's speed: clients take the next request when they are free.
-        self.run_json("--load=get", "--requests=3000", "--clients=9", "--consistency=stale")
+        # Clients take the next request when they are free.  Without a rate, two nodes could serve all of them
+        # while the third waits for a processor.
+        self.run_json("--load=get", "--requests=3000", "--rate=1000", "--clients=9", "--consistency=stale")
         for had, has in zip(before, reads()):
             self.assertGreater(has - had, 100)
 
@@ -230,13 +248,13 @@ class Loads(SharedCluster, ResultChecks):
                 self.assertIn(output, ran.stderr)
 
     def test_cleanup_handles_many_keys(self):
-        result = self.run_json("--load=get", "--keys=150001", "--value-size=0", "--requests=1", "--timeout=30s")
+        result = self.run_json("--load=get", "--keys=150001", "--value-size=0", "--requests=1")
         self.assertEqual((result["keys_made"], result["keys_deleted"]), (150001, 150001))
 
     def test_bench_runs_in_the_shell(self):
         endpoints = ",".join(node.url for node in self.cluster.nodes)
         ran = subprocess.run([PROGRAM, "shell", f"--endpoints={endpoints}"], capture_output=True, text=True,
-                             input="bench --requests=50 --keys=10\nget a\n", timeout=60 * PATIENCE)
+                             input="bench --requests=50 --keys=10 --timeout=60s\nget a\n", timeout=120 * PATIENCE)
         self.assertEqual(ran.returncode, 0, ran.stderr)
         self.assertIn("50 requests succeeded", ran.stdout)
         self.assertTrue(ran.stdout.endswith("keys\na\n"), ran.stdout)
@@ -311,12 +329,11 @@ class Failures(unittest.TestCase, ResultChecks):
     def test_the_load_continues_when_the_leader_dies(self):
         with Cluster(3) as cluster:
             leader = cluster.wait_ready()
-            process = begin(self, cluster, "--seconds=6", "--load=mixed", "--reads=50", "--output=json",
-                            "--timeout=3s")
-            other = next(node for node in cluster.nodes if node is not leader)
-            wait_for("the keys are made", lambda: count(other, "bench/") == 500)
-            time.sleep(1)
-            leader.kill()
+            process = begin(self, cluster, "--seconds=600", "--load=mixed", "--reads=50", "--output=json")
+            wait_writes(leader, 100)
+            cluster.wait_leader().kill()
+            wait_writes(cluster.running()[0], 200)
+            process.send_signal(signal.SIGINT)
             out, err = process.communicate(timeout=60 * PATIENCE)
             result = json.loads(out)
             print({name: result[name] for name in ("succeeded", "failures", "retries")}, result["latency"])
@@ -324,8 +341,6 @@ class Failures(unittest.TestCase, ResultChecks):
             self.assertEqual(process.returncode == 1, result["failed"] > 0)
             self.check(result)
             self.assertGreater(result["retries"] + result["failed"], 0, "the clients saw no failover")
-            # The seconds before it died are not all that succeeded.
-            self.assertGreaterEqual(result["elapsed_us"], 6000000)
             self.assertGreater(result["succeeded"], 200)
             cluster.wait_ready()
             self.assertEqual(count(cluster.running()[0], "bench/"), 0)
@@ -333,15 +348,22 @@ class Failures(unittest.TestCase, ResultChecks):
     def test_preloading_continues_when_the_leader_dies(self):
         with Cluster(3) as cluster:
             leader = cluster.wait_ready()
-            process = begin(self, cluster, "--load=get", "--keys=100000", "--requests=1000", "--output=json",
-                            "--timeout=10s")
-            other = next(node for node in cluster.nodes if node is not leader)
-            wait_for("keys are made", lambda: count(other, "bench/") > 1000)
-            leader.kill()
+            before = ask(leader, "GET", "/kv?count_only=1").json()["revision"]
+            process = begin(self, cluster, "--load=get", "--keys=100000", "--requests=1000", "--output=json")
+            wait_for("keys are made", lambda: (leader.status() or {}).get("revision", 0) > before + 1)
+            cluster.wait_leader().kill()
             out, err = process.communicate(timeout=60 * PATIENCE)
             self.assertIn(process.returncode, (0, 1), err)
             result = json.loads(out)
             self.assertEqual((result["keys_made"], result["keys_deleted"]), (100000, 100000))
+
+    def test_stale_reads_begin_when_the_node_has_the_keys(self):
+        with ChaosCluster(3) as cluster:
+            leader = cluster.wait_ready()
+            behind = next(node for node in cluster.nodes if node is not leader)
+            cluster.network.command(f"rate {leader.number} {behind.number} 1000") # kB/s
+            ran = bench(cluster, "--load=get", "--consistency=stale", "--keys=5000", "--requests=300")
+            self.assertEqual(ran.returncode, 0, ran.stdout)
 
     def test_a_second_interrupt_exits_immediately(self):
         with Cluster(1) as cluster:
@@ -350,6 +372,7 @@ class Failures(unittest.TestCase, ResultChecks):
             wait_for("the load runs", lambda: count(cluster.nodes[0], "bench/") > 20)
             cluster.nodes[0].pause()
             process.send_signal(signal.SIGINT)
+            wait_for("the signal is delivered, or it would absorb the next", lambda: not has_pending_signal(process))
             with self.assertRaises(subprocess.TimeoutExpired):
                 process.wait(0.5)  # for the responses to what is under way
             process.send_signal(signal.SIGINT)
@@ -361,8 +384,7 @@ class Failures(unittest.TestCase, ResultChecks):
     def test_a_stall_shows_in_the_latency_at_a_fixed_rate(self):
         with Cluster(3, environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
-            process = begin(self, cluster, "--seconds=4", "--rate=200", "--output=json", "--timeout=20s",
-                            "--clients=4")
+            process = begin(self, cluster, "--seconds=4", "--rate=200", "--output=json", "--clients=4")
             wait_for("the load runs", lambda: count(cluster.nodes[0], "bench/") > 20)
             for node in cluster.nodes:
                 node.pause()

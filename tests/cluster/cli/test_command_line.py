@@ -4,7 +4,10 @@ import re
 import subprocess
 import unittest
 
+from support import ram_disk
 from support.cluster import PATIENCE, PROGRAM, TOP, SharedCluster, main
+
+setUpModule = ram_disk.use_in_module
 
 
 def run(*arguments, stdin="", environment=None):

@@ -1,4 +1,5 @@
 """`holdfast demo`: the tour, a killed leader, Ctrl-C, a directory that is kept."""
+import fcntl
 import os
 import re
 import shutil
@@ -10,8 +11,15 @@ import unittest
 import urllib.error
 import urllib.request
 
+from support import ram_disk
 from support.browser import Browser
-from support.cluster import PATIENCE, PROGRAM, main, wait_for
+from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, TOP, main, wait_for
+
+
+def setUpModule():
+    ram_disk.use_in_module()
+    # A demo takes the README's ports while they are free, so this takes turns with tests/scripts/test_scripts.py.
+    fcntl.flock(unittest.enterModuleContext(open(f"{TOP}/scripts/demo", "rb")), fcntl.LOCK_EX)
 
 
 class Demo:
@@ -90,10 +98,10 @@ class DemoTest(unittest.TestCase):
                 return wait_for("a leader is shown", leaders, 30)[0]
 
             def click(name, action):
-                browser.click(browser.find(f"#{name} [data-action={action}]"))
+                browser.press(f"#{name} [data-action={action}]")
             first = wait_leader()
             wait_for("a write is acknowledged", lambda: "acknowledged after" in browser.text("#written")
-                     or browser.click(browser.find("#write")), 30, 0.3)
+                     or browser.press("#write"), 30, 0.3)
             click(first, "kill")
             wait_role(first, "stopped")
             wait_for("another node leads", lambda: len(leaders()) == 1 and leaders() != [first], 30)
@@ -118,13 +126,13 @@ class DemoTest(unittest.TestCase):
             for headers in ({"Origin": "http://evil.example"}, {"Host": "evil.example:8000"}):
                 request = urllib.request.Request(f"{page}/nodes/node1/kill", method="POST", headers=headers)
                 with self.assertRaises(urllib.error.HTTPError) as refused:
-                    urllib.request.urlopen(request, timeout=10)
+                    urllib.request.urlopen(request, timeout=10 * PATIENCE)
                 self.assertEqual(refused.exception.code, 403)
             self.assertEqual(demo.interrupt(), 0, demo.output)
 
     def test_the_demo_tour_runs_and_cleans_up(self):
         ran = subprocess.run([PROGRAM, "demo", "--tour"], capture_output=True, text=True,
-                             timeout=120 * PATIENCE, check=False)
+                             timeout=120 * PATIENCE, check=False, env={**os.environ, **STABLE_LEADER})
         self.assertEqual(ran.returncode, 0, ran.stdout + ran.stderr)
         self.assertIn("nothing lost", ran.stdout)
         directory = re.search(r"their data is in (\S+)", ran.stdout).group(1)
@@ -134,7 +142,7 @@ class DemoTest(unittest.TestCase):
         with Demo() as demo:
             nodes = demo.nodes()
             self.assertEqual(len(nodes), 3)
-            http("PUT", nodes["node1"][0] + "/kv/hello", b'{"value":"world"}')
+            wait_for("a key is written", lambda: self.writes(nodes["node1"][0]))
             os.kill(nodes[demo.leader()][1], signal.SIGKILL)
             demo.wait_output(f"{demo.leader()} was restarted")
             for url, _ in nodes.values():
@@ -144,6 +152,13 @@ class DemoTest(unittest.TestCase):
             self.assertFalse(os.path.exists(directory))
             for name, (_, pid) in nodes.items():
                 self.assertTrue(gone(pid), f"{name} was left behind")
+
+    @staticmethod
+    def writes(url):
+        try:
+            return http("PUT", url + "/kv/hello", b'{"value":"world"}')
+        except OSError:
+            return False
 
     @staticmethod
     def reads(url):
@@ -156,7 +171,7 @@ class DemoTest(unittest.TestCase):
         folder = tempfile.mkdtemp(prefix="holdfast-test-")
         self.addCleanup(shutil.rmtree, folder, ignore_errors=True)
         with Demo("--dir", folder, "--nodes=1") as demo:
-            http("PUT", demo.nodes()["node1"][0] + "/kv/hello", b'{"value":"world"}')
+            wait_for("a key is written", lambda: self.writes(demo.nodes()["node1"][0]))
             self.assertEqual(demo.interrupt(signal.SIGHUP), 0)
             self.assertIn(f"kept in {folder}", demo.output)
         with Demo("--dir", folder, "--nodes=1") as demo:

@@ -9,11 +9,14 @@ import tempfile
 import threading
 import unittest
 
+from support import ram_disk
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Node, main, wait_for
 from support.disk_faults import flip
 from support.peer_protocol import xxhash
 
 ROWS = "VERSION=3\nformat=print\ntype=btree\nHEADER=END\n {}\n {}\nDATA=END\n"
+
+setUpModule = ram_disk.use_in_module
 
 
 def doctor(*arguments, expect=0):
@@ -162,7 +165,7 @@ class Directory(unittest.TestCase):
 
             def write():
                 i = 0
-                while not done.is_set():
+                while not done.wait(0.002):
                     i += 1
                     node.put(f"key{i % 97}", bytes(i * 7919 % 50000))
 
@@ -176,7 +179,7 @@ class Directory(unittest.TestCase):
                     digests.update(f[2] for f in found if "the digest matches" in f[2])
                     return len(digests) >= 10
 
-                wait_for("ten different states are verified", check)
+                wait_for("ten different states are verified", check, 60)
             finally:
                 done.set()
                 writer.join()

@@ -6,7 +6,10 @@ import subprocess
 import tempfile
 import unittest
 
+from support import ram_disk
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, main
+
+setUpModule = ram_disk.use_in_module
 
 
 class Bundle(unittest.TestCase):
@@ -18,7 +21,7 @@ class Bundle(unittest.TestCase):
         with open(os.open(token, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="utf-8") as file:
             file.write(cluster.token)
         with cluster:
-            cluster.wait_ready().put("private-key", b"private-value")
+            cluster.wait_announced().put("private-key", b"private-value")
             dead = cluster.followers()[0]
             dead.kill()
             command = [PROGRAM, "doctor", "--bundle", path, f"--token-file={token}", "--timeout=4s",

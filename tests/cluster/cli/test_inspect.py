@@ -7,11 +7,14 @@ import subprocess
 import tempfile
 import unittest
 
-from support.cluster import PROGRAM, STABLE_LEADER, Cluster, main, wait_for
+from support import ram_disk
+from support.cluster import PROGRAM, PATIENT, Cluster, main, wait_for
 from support.overload import put_leased
 from support.disk_faults import flip
 
 BINARY = b'\x00\xff"key'
+
+setUpModule = ram_disk.use_in_module
 
 
 def holdfast(*arguments, expect=0):
@@ -32,7 +35,7 @@ def lines(*arguments, expect=0):
 class NodeWithKeys(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(1, "--flush-interval=100ms", environment=STABLE_LEADER).start()
+        cls.cluster = Cluster(1, "--flush-interval=100ms", environment=PATIENT).start()
         cls.node = cls.cluster.wait_ready()
         cls.where = f"--data-dir={os.path.dirname(cls.node.data)}"
         for i in range(5):

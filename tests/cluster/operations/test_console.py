@@ -9,6 +9,7 @@ import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
+from support import ram_disk
 from support.browser import Browser
 from support.cluster import STABLE_LEADER, Cluster, SharedCluster, ask, env_int, main, wait_for
 
@@ -67,6 +68,7 @@ browser = None
 
 def setUpModule():
     global browser
+    ram_disk.use_in_module()
     browser = Browser()
     unittest.addModuleCleanup(browser.close)
     browser.devtools("Emulation.setScrollbarsHidden", hidden=bool(os.environ.get("HOLDFAST_PICTURES")))
@@ -426,7 +428,9 @@ class Tokens(Page):
         self.review("sign-in")
         self.sign_in(self.ROOT)
         self.see_all("#cluster-view button", ["Download a backup", "Remove"])
+        browser.run("window.signedIn = true")
         browser.press("#sign-out")
+        wait_for("the page is loaded again", lambda: not browser.run("return window.signedIn"), 60)
 
     def use_as_limited_token(self):
         self.as_root("PUT", "/auth/roles/billing", {"permissions": [

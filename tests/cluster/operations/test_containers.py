@@ -9,7 +9,7 @@ import signal
 import subprocess
 import unittest
 
-from support import auth, commands, overload
+from support import auth, commands, overload, ram_disk
 from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, ask, main, metrics, series, wait_for
 
 MIB = 1 << 20
@@ -47,6 +47,9 @@ def catch_up_by_snapshot(cluster):
 
 @unittest.skipIf(SANITIZED, "sanitizers need terabytes of address space")
 class AddressSpace(unittest.TestCase):
+    def setUp(self):
+        self.enterContext(ram_disk.used())
+
     def test_snapshots_backups_and_tools_work_under_a_limit(self):
         for mib in (16384, 512):
             limit = ["prlimit", f"--as={mib * MIB}"]
@@ -57,7 +60,7 @@ class AddressSpace(unittest.TestCase):
                 follower = catch_up_by_snapshot(cluster)
                 self.assertEqual(len(follower.get("large9").body), 500_000)
                 file, restored = f"{cluster.directory}/backup", f"--data-dir={cluster.directory}/restored"
-                for words in (["backup", file, f"--endpoints={follower.http_addr}"],
+                for words in (["backup", file, f"--endpoints={follower.http_addr}", "--timeout=60s"],
                               ["doctor", f"--data-dir={follower.data}"], ["restore", file, restored],
                               ["inspect", "state", restored]):
                     status, output = run(*limit, PROGRAM, *words)
@@ -157,7 +160,8 @@ class GroupVolume(unittest.TestCase):
             self.cluster.wait_ready()
             write(self.node, str(user), b"value")
             self.assertEqual(self.node.get("5001").body, b"value")
-            self.assertEqual(commands.backup(self.node, f"{self.cluster.directory}/{user}").returncode, 0)
+            backup = commands.backup(self.node, f"{self.cluster.directory}/{user}", "--timeout=60s")
+            self.assertEqual(backup.returncode, 0, backup.stderr)
             self.node.kill()
         self.assertEqual(run("find", self.node.data, "-perm", "/007"), (0, ""))
         self.start_as(5004, 5999)
@@ -218,7 +222,9 @@ class Mounts(unittest.TestCase):
                                 (("--memory=192MiB", "--cache-size=8MiB"),
                                  f"memory={192 * MIB} cache_size={8 * MIB} max_connections=768")):
             with Cluster(1, *flags, wrapper=wrapper) as cluster:
-                self.assertIn(expected, cluster.wait_ready().log())
+                node = cluster.wait_ready()
+                wait_for("the sizes are logged", lambda: "max_connections=" in node.log())
+                self.assertIn(expected, node.log())
 
 
 @unittest.skipUnless(works(*OWN_PIDS), "needs pid namespaces")

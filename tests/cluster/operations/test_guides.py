@@ -5,10 +5,13 @@ import json
 import os
 import unittest
 
+from support import ram_disk
 from support.cluster import main, wait_for
 from support.guides import ReadmeCluster, blocks
 
 CLIENTS, OPERATIONS, UNDO = "docs/CLIENTS.md", "docs/OPERATIONS.md", "docs/UNDO.md"
+
+setUpModule = ram_disk.use_in_module
 
 
 class Guides(unittest.TestCase):

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The example configurations work: a cluster behind a real load balancer serves while its leader dies."""
+import http.client
 import os
 import re
 import shutil
@@ -7,10 +8,13 @@ import subprocess
 import time
 import unittest
 
-from support.cluster import STABLE_LEADER, Cluster, Connection, Ports, main, wait_for
+from support import ram_disk
+from support.cluster import PATIENCE, STABLE_LEADER, Cluster, Connection, Ports, main, wait_for
 from support.watcher import Watch
 
 EXAMPLES = os.path.join(os.environ.get("top_srcdir", "."), "examples", "load-balancers")
+
+setUpModule = ram_disk.use_in_module
 
 
 class Balancer:
@@ -31,7 +35,6 @@ class Balancer:
         path = os.path.join(cluster.directory, example)
         with open(path, "w", encoding="utf-8") as file:
             file.write(text)
-        self.ports.close()
         self.log = open(path + ".log", "wb")
         self.process = subprocess.Popen([*command, path], stdout=self.log, stderr=self.log, cwd=cluster.directory)
 
@@ -49,6 +52,7 @@ class Balancer:
         self.process.terminate()
         self.process.wait()
         self.log.close()
+        self.ports.close()
 
 
 class LoadBalancers(unittest.TestCase):
@@ -67,7 +71,7 @@ class LoadBalancers(unittest.TestCase):
         def put(key):
             try:
                 return balancer.request("PUT", f"/kv/{key}?raw", key.encode())
-            except OSError:
+            except (OSError, http.client.HTTPException):
                 return None
 
         def serves():
@@ -88,7 +92,7 @@ class LoadBalancers(unittest.TestCase):
         self.assertEqual(get("a%2Fb").status, 404)
         wait_for("a change passes the balancer at once", watches)
         acknowledged = ["first"]
-        killed, deadline = False, time.monotonic() + 60
+        killed, deadline = False, time.monotonic() + 60 * PATIENCE
         while len(acknowledged) < 300 and time.monotonic() < deadline:
             key = f"key{len(acknowledged)}"
             response = put(key)

@@ -10,11 +10,14 @@ import tempfile
 import unittest
 import urllib.parse
 
-from support.cluster import STABLE_LEADER, Cluster, Connection, Ports, main, metrics, series, wait_for
+from support import ram_disk
+from support.cluster import PATIENT, STABLE_LEADER, Cluster, Connection, Ports, main, metrics, series, wait_for
 from support.watcher import Watch
 
 TOP = os.environ.get("top_srcdir", ".")
 EXAMPLES = os.path.join(TOP, "examples", "monitoring")
+
+setUpModule = ram_disk.use_in_module
 
 
 def families(text):
@@ -47,7 +50,6 @@ class Prometheus:
         config = os.path.join(cluster.directory, "prometheus.yml")
         with open(config, "w", encoding="utf-8") as file:
             file.write(text)
-        self.ports.close()
         self.log = open(config + ".log", "wb")
         self.process = subprocess.Popen(
             ["prometheus", f"--config.file={config}", f"--web.listen-address=127.0.0.1:{self.port}",
@@ -70,11 +72,12 @@ class Prometheus:
         self.process.terminate()
         self.process.wait()
         self.log.close()
+        self.ports.close()
 
 
 class Metrics(unittest.TestCase):
     def test_every_series_exists_from_the_start_and_is_documented(self):
-        with Cluster(3, environment=STABLE_LEADER) as cluster:
+        with Cluster(3, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             wait_for("all members have a name", lambda: 'member="127.' not in metrics(leader))
             first = metrics(leader)

@@ -5,7 +5,10 @@ import socket
 import subprocess
 import unittest
 
+from support import ram_disk
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, main, wait_for
+
+setUpModule = ram_disk.use_in_module
 
 
 def events(node):
@@ -78,6 +81,7 @@ class Logs(unittest.TestCase):
     def test_json_logs_have_one_valid_object_per_line(self):
         with Cluster(3, "--log-format=json", "--log-level=debug", environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
+            wait_for("the leader's log has been written", lambda: "peer reachable" in leader.log())
             leader.kill()
             cluster.wait_ready()
             for node in cluster.running():

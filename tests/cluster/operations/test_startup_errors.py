@@ -8,14 +8,18 @@ import subprocess
 import tempfile
 import unittest
 
-from support.cluster import PATIENCE, PROGRAM, Cluster, Node, main, wait_for
+from support import ram_disk
+from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, Node, Ports, main, wait_for
 from support.commands import failed_start
+
+setUpModule = ram_disk.use_in_module
 
 
 class StartupErrors(unittest.TestCase):
     def setUp(self):
         self.folder = tempfile.mkdtemp(prefix="holdfast-test-")
         self.addCleanup(shutil.rmtree, self.folder, ignore_errors=True)
+        self.ports = self.enterContext(contextlib.closing(Ports()))
         # No test here gets as far as listening, so the ports do not matter.
         self.base = ["--http-addr=127.0.0.1:1", "--raft-addr=127.0.0.1:2", f"--data-dir={self.folder}"]
 
@@ -60,21 +64,14 @@ class StartupErrors(unittest.TestCase):
             other.listen()
             taken = f"127.0.0.1:{other.getsockname()[1]}"
             for flag in ("--http-addr", "--raft-addr"):
-                flags = {"--http-addr": "127.0.0.1:0", "--raft-addr": "127.0.0.1:0"}
-                with socket.socket() as free:
-                    free.bind(("127.0.0.1", 0))
-                    flags = dict.fromkeys(flags, f"127.0.0.1:{free.getsockname()[1]}")
+                flags = dict.fromkeys(("--http-addr", "--raft-addr"), f"127.0.0.1:{self.ports.take()}")
                 flags[flag] = taken
                 self.refused(*(f"{name}={value}" for name, value in flags.items()),
                              f"--data-dir={self.folder}", expected_text=f"{flag}: the address {taken} is in use")
             self.assertEqual(os.listdir(self.folder), [], "nothing was left behind")
 
     def free_addresses(self):
-        with socket.socket() as a, socket.socket() as b:
-            a.bind(("127.0.0.1", 0))
-            b.bind(("127.0.0.1", 0))
-            return [f"--http-addr=127.0.0.1:{a.getsockname()[1]}",
-                    f"--raft-addr=127.0.0.1:{b.getsockname()[1]}"]
+        return [f"--{kind}-addr=127.0.0.1:{self.ports.take()}" for kind in ("http", "raft")]
 
     def test_a_data_directory_that_cannot_be_created_is_reported(self):
         self.refused(*self.free_addresses(), "--data-dir=/proc/holdfast", expected_text="/proc/holdfast")
@@ -153,7 +150,7 @@ class Conflicts(unittest.TestCase):
             cluster.wait_ready() # a node with data knows its members: the flag is ignored
 
     def test_mismatched_peer_lists_are_logged_on_both_sides(self):
-        with Cluster(3) as cluster:
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
             # A new node lists some of them in its --peers.
             first, second, _ = cluster.nodes
@@ -170,7 +167,7 @@ class Conflicts(unittest.TestCase):
             self.assertEqual(first.put("k", b"v").status, 200, "the cluster goes on")
 
     def test_a_restarted_node_with_memory_storage_is_refused(self):
-        with Cluster(3, "--storage=memory") as cluster:
+        with Cluster(3, "--storage=memory", environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
             cluster.wait_applied()
             follower = cluster.followers()[0]
@@ -183,7 +180,7 @@ class Conflicts(unittest.TestCase):
             self.assertEqual(follower.process.wait(20 * PATIENCE), 77)
 
     def test_a_wiped_directory_is_refused(self):
-        with Cluster(3) as cluster:
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
             cluster.wait_ready()
             cluster.wait_applied()
             wiped = cluster.followers()[0]

@@ -5,7 +5,7 @@ import re
 import subprocess
 import unittest
 
-from support import npm
+from support import npm, ram_disk
 from support.cluster import STABLE_LEADER, Cluster, main, wait_for
 from support.otlp_collector import Collector
 
@@ -24,6 +24,8 @@ if (type.verify(decoded)) throw type.verify(decoded);
 const plain = type.toObject(decoded, { longs: String, bytes: String });
 console.log(JSON.stringify(plain, ids("base64", "hex")));
 """
+
+setUpModule = ram_disk.use_in_module
 
 
 class Tracing(unittest.TestCase):

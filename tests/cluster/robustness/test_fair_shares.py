@@ -10,18 +10,20 @@ import socket
 import threading
 import unittest
 
-from support import auth, commands, grpc_client as g
-from support.cluster import PATIENCE, STABLE_LEADER, Cluster, main, metrics, series, wait_for
+from support import auth, commands, grpc_client as g, ram_disk
+from support.cluster import PATIENCE, PATIENT, Cluster, main, metrics, series, wait_for
 from support.hostile import CHECK_MEMORY, MIB
 from support.watcher import Watch
 
 OTHER = "127.0.0.2" # the greedy client's address, where there are no identities
 LARGE = bytes(500_000)
 
+setUpModule = ram_disk.use_in_module
+
 
 class Shares(unittest.TestCase):
     def start(self, *flags, n=1, secured=False):
-        self.cluster = Cluster(n, environment=STABLE_LEADER)
+        self.cluster = Cluster(n, environment=PATIENT)
         self.cluster.extra = "--memory=64MiB", *flags
         if secured:
             self.cluster.extra += "--auth", f"--root-token-file={auth.root_file(self.cluster)}"
@@ -60,7 +62,7 @@ class Shares(unittest.TestCase):
         wait_for("the log names the limit and its flag",
                  lambda: any(f"limit={limit} " in line and flag in line for line in self.node.log().splitlines()))
         token = [f"--token-file={auth.root_file(self.cluster)}"] if self.cluster.token else []
-        self.assertRegex(commands.run("doctor", f"--endpoints={self.node.http_addr}", *token).stdout,
+        self.assertRegex(commands.run("doctor", f"--endpoints={self.node.http_addr}", "--timeout=60s", *token).stdout,
                          rf"(?s)has turned clients away.*{flag}")
 
 

@@ -8,6 +8,7 @@ import subprocess
 import time
 import unittest
 
+from support import ram_disk
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, SharedCluster, env_int, main
 from support.hostile import (BODY_MAX, MIB, Bystander, cpu_seconds, descriptors, dial, drain, many, push,
                              reset, response_statuses, send_raw, with_descriptors)
@@ -17,6 +18,8 @@ SECONDS = env_int("HOLDFAST_HOSTILE_SECONDS", 1)
 HOST = b"Host: a\r\n"
 GET = b"GET /kv/well/1?raw HTTP/1.1\r\n" + HOST + b"\r\n"
 CHUNKED = b"PUT /kv/hostile HTTP/1.1\r\n" + HOST + b"Transfer-Encoding: chunked\r\n\r\n"
+
+setUpModule = ram_disk.use_in_module
 
 
 def put(key, length, more=b""):

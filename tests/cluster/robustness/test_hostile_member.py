@@ -4,16 +4,20 @@ crash, exceed their memory limit, or fail to restart.
 HOLDFAST_HOSTILE_SECONDS: the length of each attack (2); HOLDFAST_SEED repeats one."""
 import os
 import subprocess
+import tempfile
 import threading
 import time
 import unittest
 
+from support import ram_disk
 from support.cluster import PATIENCE, PROGRAM, SEED, STABLE_LEADER, Cluster, env_int, main, wait_for
 from support.hostile import CHECK_MEMORY, MIB, memory_bound, private_bytes
 from support.load import Load
 
 SECONDS = env_int("HOLDFAST_HOSTILE_SECONDS", 2)
 HOSTILE = os.path.join(os.environ.get("top_builddir", "."), "tests/cluster/robustness/hostile-member")
+
+setUpModule = ram_disk.use_in_module
 
 
 class Memory(threading.Thread):
@@ -54,14 +58,18 @@ class HostileMember(unittest.TestCase):
         status = node.status()
         return status is not None and not {"state_undecided", "state_differs"} & set(status["alarms"])
 
-    def restart(self, nodes):
+    @staticmethod
+    def was_removed(node):
+        return not node.running() and "this node was removed" in node.log()
+
+    def restart(self, nodes, may_be_removed=False):
         for node in nodes:
             if node.running():
                 node.stop()
         for node in nodes:
             node.start()
         for node in nodes:
-            wait_for(f"{node.name} starts again", node.status)
+            wait_for(f"{node.name} starts again", lambda: node.status() or may_be_removed and self.was_removed(node))
 
     def test_the_other_members_keep_serving_despite_a_hostile_one(self):
         with Cluster(3, environment=STABLE_LEADER) as cluster:
@@ -88,27 +96,19 @@ class HostileMember(unittest.TestCase):
                 leader.put(f"key{i}", b"value")
             honest = self.attack(cluster, "--lies")
             for node in honest: # what it commits may remove a member
-                removed = not node.running() and "this node was removed" in node.log()
-                self.assertTrue(node.running() or removed, f"{node.name} has ended: {node.process.poll()}")
-            self.restart([node for node in honest if node.running()])
+                self.assertTrue(node.running() or self.was_removed(node), f"{node.name} has ended: {node.process.poll()}")
+            self.restart([node for node in honest if node.running()], may_be_removed=True)
 
     def test_a_hostile_member_with_the_cluster_key_crashes_no_node(self):
-        with Cluster(3, environment=STABLE_LEADER) as cluster:
-            key = os.path.join(cluster.directory, "cluster.key")
-            subprocess.run([PROGRAM, "keygen", key], check=True, timeout=30)
-            flag = f"--cluster-key-file={key}"
-            self.restart_with(cluster, flag)
+        key = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "cluster.key")
+        subprocess.run([PROGRAM, "keygen", key], check=True, timeout=30)
+        flag = f"--cluster-key-file={key}"
+        with Cluster(3, flag, environment=STABLE_LEADER) as cluster:
+            cluster.wait_ready()
             honest = self.attack(cluster, flag)
             cluster.wait_ready()
             for node in honest:
                 self.assertTrue(node.running(), f"{node.name} has ended")
-
-    def restart_with(self, cluster, *extra):
-        for node in cluster.nodes:
-            node.kill()
-        cluster.extra = extra
-        cluster.start()
-        cluster.wait_ready()
 
 
 if __name__ == "__main__":

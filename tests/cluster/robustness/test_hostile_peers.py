@@ -9,6 +9,7 @@ import struct
 import time
 import unittest
 
+from support import ram_disk
 from support.chaos_cluster import ChaosCluster, seeded
 from support.cluster import SEED, STABLE_LEADER, env_int, main, wait_for
 from support.hostile import (CHECK_MEMORY, MIB, Bystander, dial, drain, many, private_bytes, push,
@@ -20,6 +21,8 @@ from support.peer_protocol import (BODY_MAX, Body, damaged, exchange, handshake,
 SECONDS = env_int("HOLDFAST_HOSTILE_SECONDS", 2)
 PAUSE_S = 0.001 # between replayed bodies; any faster, and the attack itself would use up the CPUs
 LINES_MAX = 100 # log lines that an attack of any length may cause
+
+setUpModule = ram_disk.use_in_module
 
 
 def replay(ports, exchanges, seed, stopping):
@@ -57,13 +60,14 @@ class Peers(unittest.TestCase):
         os.mkdir(cls.folder)
         cls.cluster.network.command(f"record {cls.folder}")
         cls.cluster.start()
-        cls.leader = cls.cluster.wait_ready()
+        cls.cluster.wait_ready()
         with Load(cls.cluster, writers=4) as load: # produces entries, forwarded writes and reads
             load.wait_progress(200)
         cls.cluster.network.command("record")
         cls.exchanges = recorded(cls.folder)
         cls.bodies = [body for _, _, body in cls.exchanges]
         cls.bystander = Bystander(cls.cluster)
+        cls.leader = cls.bystander.leader
         cls.port = cls.leader.raft_port
 
     @classmethod

@@ -4,12 +4,14 @@ HOLDFAST_OVERLOAD_KEYS: keys in the store (200,000).
 HOLDFAST_OVERLOAD_SECONDS: the length of each attack (2)."""
 import time
 
-from support import overload
+from support import overload, ram_disk
 from support.cluster import STABLE_LEADER, SharedCluster, env_int, main, wait_for
 from support.hostile import Bystander
 
 KEYS = env_int("HOLDFAST_OVERLOAD_KEYS", 200_000)
 SECONDS = env_int("HOLDFAST_OVERLOAD_SECONDS", 2)
+
+setUpModule = ram_disk.use_in_module
 
 
 class Overload(SharedCluster):

@@ -22,19 +22,18 @@ class Browser:
     def __init__(self, width=1100, height=1000, dark=False):
         if shutil.which("chromedriver") is None or shutil.which("chromium") is None:
             raise unittest.SkipTest("chromium is not installed (Debian: chromium, chromium-driver)")
-        ports = Ports()
-        self.port = ports.take()
-        ports.close()
+        self.ports = Ports()
+        self.port = self.ports.take()
         self.process = subprocess.Popen(["chromedriver", f"--port={self.port}", "--silent"],
                                         stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         self.session = ""
         try:
-            wait_for("chromedriver answers", self.is_ready)
+            wait_for("chromedriver answers", self.is_ready, 60)
             flags = ["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
                      "--force-prefers-reduced-motion", "--disable-features=BackForwardCache",
                      f"--window-size={width},{height}", *(["--force-dark-mode"] if dark else [])]
             capabilities = {"goog:chromeOptions": {"binary": shutil.which("chromium"), "args": flags},
-                            "goog:loggingPrefs": {"browser": "ALL"}}
+                            "goog:loggingPrefs": {"browser": "ALL"}, "timeouts": {"script": 120_000}}
             made = self.command("POST", "session", {"capabilities": {"alwaysMatch": capabilities}})
             self.session = f"session/{made['sessionId']}"
         except BaseException:
@@ -54,7 +53,7 @@ class Browser:
             return False
 
     def command(self, method, path, body=None):
-        connection = Connection(self.port, timeout=60)
+        connection = Connection(self.port, timeout=120)
         try:
             response = connection.request(method, "/" + "/".join(part for part in (self.session, path) if part),
                                         None if method == "GET" else json.dumps(body or {}).encode())
@@ -78,19 +77,6 @@ class Browser:
 
     def find(self, selector):
         return self.command("POST", "element", {"using": "css selector", "value": selector})[ELEMENT]
-
-    def find_text(self, selector, text):
-        """The first element whose text contains this one, once there is one."""
-        return wait_for(f"{selector} shows {text}", lambda: self.run(
-            "return [...document.querySelectorAll(arguments[0])].find(e => e.textContent.includes(arguments[1]))",
-            selector, text))[ELEMENT]
-
-    def click(self, element):
-        self.command("POST", f"element/{element}/click")
-
-    def write(self, element, text):
-        self.command("POST", f"element/{element}/clear")
-        self.command("POST", f"element/{element}/value", {"text": text})
 
     def focus(self, selector, text=""):
         """Focuses the first visible element that contains `text`, once there is one that takes the
@@ -146,3 +132,4 @@ class Browser:
         finally:
             self.process.terminate()
             self.process.wait()
+            self.ports.close()

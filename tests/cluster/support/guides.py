@@ -29,7 +29,7 @@ class ReadmeCluster(Cluster):
         try:
             for line in blocks("README.md", "Start three nodes")[0].splitlines():
                 self.start_node(line)
-            self.wait_ready()
+            self.wait_announced() # commands learn the other nodes from any one
         except BaseException:
             self.print_logs()
             self.close()
@@ -56,6 +56,7 @@ class ReadmeCluster(Cluster):
         with open(os.path.join(self.directory, ".curlrc"), "w", encoding="ascii") as file:
             file.write("fail-with-body\nsilent\nshow-error\n")
         environment = {**os.environ, "PATH": PATH, "CURL_HOME": self.directory,
+                       "ETCDCTL_DIAL_TIMEOUT": "60s", "ETCDCTL_COMMAND_TIMEOUT": "60s",
                        "HOLDFAST_ENDPOINTS": self.localize("localhost:8001")}
         return subprocess.Popen(["bash", "-euo", "pipefail", "-c", self.localize(script)], cwd=self.directory, env=environment,
                                 text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)

@@ -211,10 +211,16 @@ class Bystander:
         self.process.start()
         time.sleep(0.2)
         self.collect()
-        time.sleep(usual_s * PATIENCE) # the length of the baseline sample
-        latencies, errors, _ = self.collect()
-        if errors or len(latencies) < 20:
-            raise AssertionError(f"{len(latencies)} requests before the attack; {errors[:3]}")
+        latencies = []
+
+        def sampled():
+            time.sleep(usual_s * PATIENCE) # the length of a sample
+            more, errors, _ = self.collect()
+            latencies.extend(more)
+            if errors:
+                raise AssertionError(f"requests fail before the attack: {errors[:3]}")
+            return len(latencies) >= 20
+        wait_for("the usual latency is known", sampled)
         self.usual = percentile99(latencies)
         self.own = private_bytes(self.node.process.pid)
         self.figures = []

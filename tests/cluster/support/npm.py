@@ -18,7 +18,8 @@ def package(name, version):
         if os.path.getsize(stamp.name) == 0:
             try:
                 subprocess.run(["npm", "install", "--ignore-scripts", "--no-audit", "--no-fund",
-                                "--fetch-retries=0", f"--prefix={prefix}", f"{name}@{version}"],
+                                "--prefer-offline", "--fetch-retries=2", "--fetch-retry-maxtimeout=2000",
+                                "--fetch-retry-mintimeout=1000", f"--prefix={prefix}", f"{name}@{version}"],
                                capture_output=True, timeout=600, check=True)
             except (OSError, subprocess.SubprocessError):
                 raise unittest.SkipTest(f"{name} is not installed: npm cannot fetch it") from None
