@@ -96,10 +96,10 @@ static void check_pending_request(struct connection *connection, uint64_t passed
         connection_abort(connection);
 }
 
-static void check_deadline(struct connection *connection)
+static void check_deadline(struct connection *connection, uint64_t at_ms)
 {
     const struct http_config *config = &connection->server->config;
-    uint64_t passed = connection->server->now_ms - connection->since_ms;
+    uint64_t passed = at_ms > connection->since_ms ? at_ms - connection->since_ms : 0;
     switch (connection->phase) {
     case PHASE_IDLE:
     case PHASE_TUNNEL:
@@ -135,10 +135,14 @@ void sweep(evutil_socket_t fd, short what, void *arg)
 {
     struct http_server *server = arg;
     struct connection *next;
+    uint64_t previous_ms = server->now_ms;
     (void)fd;
     (void)what;
     sweep_tick(server);
     server->sweeps++;
+    /* What arrived while the loop stalled is not read yet: that time counts only from the next
+     * sweep on. */
+    bool is_late = server->now_ms - previous_ms > 2 * (uint64_t)sweep_interval_ms(&server->config);
     for (struct connection *c = TAILQ_FIRST(&server->connections); c != NULL; c = next) {
         next = TAILQ_NEXT(c, entry);
         if (c->is_deferred)
@@ -146,7 +150,7 @@ void sweep(evutil_socket_t fd, short what, void *arg)
         if (c->secure && !connection_tls_is_valid(c))
             connection_abort(c);
         else
-            check_deadline(c);
+            check_deadline(c, is_late ? previous_ms : server->now_ms);
     }
     evict_overdraft(server);
     evict_trim(server);

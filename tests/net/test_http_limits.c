@@ -173,13 +173,24 @@ static uint64_t drip(int fd, char byte)
     return clock_monotonic_ms() - start;
 }
 
+/* A deadline counts from the last sweep, so it has a certain lower bound only from this time. */
+static uint64_t restart_ms(void)
+{
+    fixture_teardown();
+    uint64_t now_ms = clock_monotonic_ms();
+    fixture_setup();
+    return now_ms;
+}
+
 START_TEST(slow_headers_time_out)
 {
+    uint64_t begun_ms = restart_ms();
     int fd = tool_connect(port);
     ck_assert(tool_send_text(base, fd, "GET /a HTTP/1.1\r\n"));
     uint64_t ms = drip(fd, 'a');
     check_status("slow headers", 408);
-    ck_assert_msg(ms >= HEADERS_MS && ms < HEADERS_MS * 3, "after %llu ms", (unsigned long long)ms);
+    ck_assert_uint_ge(clock_monotonic_ms() - begun_ms, HEADERS_MS);
+    ck_assert_uint_lt(ms, HEADERS_MS * 3);
     ck_assert_uint_eq(stats().timeouts, 1);
     close(fd);
 }
@@ -187,11 +198,13 @@ END_TEST
 
 START_TEST(slow_bodies_time_out)
 {
+    uint64_t begun_ms = restart_ms();
     int fd = tool_connect(port);
     ck_assert(tool_send_text(base, fd, "PUT /a HTTP/1.1\r\n" HOST "Content-Length: 1000\r\n\r\n"));
     uint64_t ms = drip(fd, 'a');
     check_status("slow body", 408);
-    ck_assert_msg(ms >= BODY_MS && ms < BODY_MS * 3, "after %llu ms", (unsigned long long)ms);
+    ck_assert_uint_ge(clock_monotonic_ms() - begun_ms, BODY_MS);
+    ck_assert_uint_lt(ms, BODY_MS * 3);
     close(fd);
     fd = tool_connect(port);
     ck_assert(tool_send_text(base, fd, "PUT /a HTTP/1.1\r\n" HOST
@@ -472,7 +485,7 @@ START_TEST(trusted_connections_are_exempt_from_the_memory_limit)
     int n = snprintf(head, sizeof head, "PUT /a HTTP/1.1\r\n" HOST "Content-Length: %d\r\n\r\n", BODY_MAX);
     ck_assert(tool_send(base, fd, head, (size_t)n));
     ck_assert(tool_send(base, fd, body, BODY_MAX));
-    tool_read(base, fd, got, sizeof got, NULL, 500, NULL);
+    tool_read(base, fd, got, sizeof got, "\r\n\r\n", WAIT_MS, NULL);
     check_status("trusted", 200);
     free(body);
     close(fd);

@@ -1,13 +1,14 @@
 """HTTPS for clients: reloading certificates, client certificates, and the plain port for probes."""
 import http.client
 import os
+import select
 import signal
 import socket
 import ssl
 import subprocess
 import unittest
 
-from support.cluster import PATIENCE, PROGRAM, main, wait_for
+from support.cluster import PATIENCE, PATIENT, PROGRAM, main, wait_for
 from support.commands import failed_start
 from support.secure_cluster import RELOADED, SecureCluster
 
@@ -22,7 +23,7 @@ class Https(unittest.TestCase):
     threads = 0
 
     def setUp(self):
-        self.cluster = SecureCluster(1, own, f"--http-threads={self.threads}")
+        self.cluster = SecureCluster(1, own, f"--http-threads={self.threads}", environment=PATIENT)
         self.cluster.plain_port = self.cluster.ports.take()
         self.addCleanup(self.cluster.close)
         self.cluster.make("cert", "init", ".")
@@ -38,7 +39,7 @@ class Https(unittest.TestCase):
         self.cluster.make("cert", "issue", name, *more)
 
     def plain(self, path):
-        connection = http.client.HTTPConnection("127.0.0.1", self.cluster.plain_port, timeout=10)
+        connection = http.client.HTTPConnection("127.0.0.1", self.cluster.plain_port, timeout=10 * PATIENCE)
         try:
             connection.request("GET", path)
             response = connection.getresponse()
@@ -53,7 +54,7 @@ class Https(unittest.TestCase):
         context = ssl.create_default_context(cafile=self.cluster.path("ca.crt"))
         if name:
             context.load_cert_chain(self.cluster.path(f"{name}.crt"), self.cluster.path(f"{name}.key"))
-        connection = http.client.HTTPSConnection("127.0.0.1", self.node.http_port, timeout=10, context=context)
+        connection = http.client.HTTPSConnection("127.0.0.1", self.node.http_port, timeout=40 * PATIENCE, context=context)
         connection.connect()
         self.addCleanup(connection.close)
         return connection
@@ -88,7 +89,7 @@ class Https(unittest.TestCase):
         wait_for("it warns", lambda: "a certificate expires soon" in self.node.log())
 
     def test_reload_reports_an_invalid_file(self):
-        command = [PROGRAM, "reload", f"--endpoints=https://127.0.0.1:{self.node.http_port}",
+        command = [PROGRAM, "reload", "--timeout=60s", f"--endpoints=https://127.0.0.1:{self.node.http_port}",
                    f"--cacert={self.cluster.path('ca.crt')}"]
         ran = subprocess.run(command, capture_output=True, text=True, check=False)
         self.assertEqual((ran.returncode, ran.stdout), (0, f"127.0.0.1:{self.node.http_port}: read tls-cert\n"), ran.stderr)
@@ -119,6 +120,19 @@ class Https(unittest.TestCase):
         for idle_client in idle_clients:
             self.assertIn(idle_client.recv(1), (b"", b"H"))
             idle_client.close()
+
+    def test_a_probe_that_arrives_during_a_stall_is_answered(self):
+        def stalled_with_open_connection():
+            self.node.resume()
+            connection = self.enterContext(socket.create_connection(("127.0.0.1", self.cluster.plain_port), 10 * PATIENCE))
+            self.plain("/livez") # it has accepted both
+            self.node.pause()
+            wait_for("it is paused", self.node.may_hang)
+            return not select.select([connection], [], [], 0.6)[0] and connection # beyond this port's timeout
+        probe = wait_for("the node stalls before it closes the idle connection", stalled_with_open_connection)
+        probe.sendall(b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        self.node.resume()
+        self.assertIn(b" 200 ", probe.recv(1000))
 
     def test_the_plain_http_port_exposes_no_stored_data(self):
         for path in ("/livez", "/readyz", "/leader", "/health", "/metrics"):

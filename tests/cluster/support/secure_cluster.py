@@ -22,8 +22,8 @@ class SecureNode(Node):
 
 
 class SecureCluster(Cluster):
-    def __init__(self, n, secure, *extra):
-        super().__init__(0, *extra)
+    def __init__(self, n, secure, *extra, **more):
+        super().__init__(0, *extra, **more)
         self.secure = secure
         for i in range(n):
             self.nodes.append(SecureNode(self, f"node{i + 1}", self.ports.take(), self.ports.take()))
