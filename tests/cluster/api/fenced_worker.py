@@ -23,4 +23,4 @@ def work(db, resource, ttl):
 
 if __name__ == "__main__":
     with socket.create_connection(("127.0.0.1", int(sys.argv[1]))) as connection:
-        work(holdfast.Client(), connection.makefile("rwb"), float(sys.argv[2]))
+        work(holdfast.Client(timeout=600), connection.makefile("rwb"), float(sys.argv[2]))

@@ -23,7 +23,7 @@ from route_fields import (ACCEPTED, MAX, OPENAPI, REFUSED, etcd_operations, fres
                           variations, vary)
 from route_requests import CHANGE_MEMBERS, ETCD, LEARNER, REST, USE_NOTHING_UP
 from support import grpc_client
-from support.cluster import STABLE_LEADER, main, wait_for
+from support.cluster import PATIENT, main, wait_for
 from support.secure_cluster import SecureCluster
 
 SELECTED = re.compile(os.environ.get("HOLDFAST_ROUTES", ""))
@@ -178,8 +178,8 @@ class Fixture(SecureCluster):
     """A cluster with all features or none, and what requests need in it."""
 
     def __init__(self, secure):
-        super().__init__(3, lambda node: self.features(node) if secure else [], "--timeout=30s", "--history-size=16MiB")
-        self.environment, self.everything = STABLE_LEADER, secure
+        super().__init__(3, lambda node: self.features(node) if secure else [], "--history-size=16MiB", environment=PATIENT)
+        self.everything = secure
         self.leader_node = self.node = self.admin = self.lease = self.guest = self.collector = None
         if secure:
             self.collector = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Collector)
@@ -204,7 +204,7 @@ class Fixture(SecureCluster):
         return context
 
     def prepare(self):
-        self.leader_node = self.node = self.wait_ready()
+        self.leader_node = self.node = self.wait_announced()
         self.admin = Rest(self.leader_node, self.token)
         wait_for("all members support roles", lambda: self.leader_node.request(
             "PUT", "/auth/roles/guest", '{"permissions":[{"key":"k","access":"read"}]}').status < 300)

@@ -16,8 +16,7 @@ import time
 import unittest
 import concurrent.futures
 
-from support.cluster import (PATIENCE, STABLE_LEADER, Cluster, SharedCluster, ask, env_int, holdfast, main,
-                             wait_for)
+from support.cluster import PATIENCE, PATIENT, Cluster, SharedCluster, ask, env_int, holdfast, main, wait_for
 from support.commands import output_of
 
 INCREMENTS = env_int("HOLDFAST_INCREMENTS", 1000)
@@ -144,7 +143,7 @@ class Counting(SharedCluster):
 class Renewing(unittest.TestCase):
     def test_a_lease_is_renewed_until_it_is_lost(self):
         ttl_ms = int(8000 * PATIENCE)
-        with Cluster(1, environment=STABLE_LEADER) as cluster:
+        with Cluster(1, environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             first, second = (start(self, CLIENT, node.url, "hold", k, str(ttl_ms)) for k in "ab")
             leases = ["/leases/" + each.stdout.readline().strip() for each in (first, second)]

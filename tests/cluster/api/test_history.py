@@ -13,7 +13,7 @@ import unittest
 
 from support import disk_faults
 from support.auth import ROOT, expect_status, make_token, root_file, set_role
-from support.cluster import STABLE_LEADER, Cluster, SharedCluster, ask, env_int, main, wait_for
+from support.cluster import PATIENT, Cluster, SharedCluster, ask, env_int, main, wait_for
 from support.commands import run, run_on_terminal
 
 import holdfast # support.cluster has set the path
@@ -186,7 +186,7 @@ class History(SharedCluster):
 
 class OneNode(unittest.TestCase):
     def test_the_history_needs_permission_for_all_its_keys(self):
-        cluster = Cluster(1)
+        cluster = Cluster(1, environment=PATIENT)
         cluster.token, cluster.extra = ROOT, ["--auth", f"--root-token-file={root_file(cluster)}"]
         with cluster:
             node = cluster.wait_ready()
@@ -201,7 +201,7 @@ class OneNode(unittest.TestCase):
                 self.assertEqual(ask(node, "GET", path, headers=token).status, status, path)
 
     def test_the_audit_log_tells_a_compaction_from_its_dry_run(self):
-        cluster = Cluster(1)
+        cluster = Cluster(1, environment=PATIENT)
         path = os.path.join(cluster.directory, "audit")
         cluster.extra = [f"--audit-log={path}"]
         with cluster, cluster.client() as db:
@@ -240,7 +240,7 @@ class OneNode(unittest.TestCase):
             self.assertLess(db.history("k")[0].time, ahead.time - HOUR)
 
     def test_a_long_history_comes_in_bounded_pages(self):
-        with Cluster(1, environment=STABLE_LEADER) as cluster, cluster.client() as db:
+        with Cluster(1, environment=PATIENT) as cluster, cluster.client() as db:
             node = cluster.wait_ready()
             rare = db.put("rare", "1")
             for _ in range(17): # more than a page examines

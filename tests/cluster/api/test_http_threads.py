@@ -6,7 +6,7 @@ import signal
 import threading
 import unittest
 
-from support.cluster import PATIENCE, STABLE_LEADER, Cluster, main, wait_for
+from support.cluster import PATIENCE, PATIENT, Cluster, main, wait_for
 from support.commands import failed_start
 from support.hostile import dial, drain, many, push, raise_descriptor_limit
 from support.load import Load
@@ -35,7 +35,7 @@ def pipeline(port, stop):
 
 class HttpThreads(unittest.TestCase):
     def test_a_pipelining_client_does_not_starve_others(self):
-        with Cluster(1, "--http-threads=1") as cluster:
+        with Cluster(1, "--http-threads=1", "--storage=memory") as cluster: # only the clients can delay it
             node, stop = cluster.wait_ready(), threading.Event()
             greedy = [threading.Thread(target=pipeline, args=(node.http_port, stop)) for _ in range(8)]
             for thread in greedy:
@@ -81,6 +81,7 @@ class HttpThreads(unittest.TestCase):
                 leader.kill()
                 load.wait_progress(200)
                 leader.start()
+                wait_for("it serves, and so handles signals", leader.status)
                 load.wait_progress(200)
                 for node in cluster.nodes:
                     self.assertEqual(node.stop(), 0)
@@ -93,7 +94,7 @@ class HttpThreads(unittest.TestCase):
     def test_writes_are_visible_on_every_http_worker(self):
         """An acknowledged write is visible on every connection of every node, and Holdfast-Revision is never behind
         it."""
-        with Cluster(3, FLAG, environment=STABLE_LEADER) as cluster:
+        with Cluster(3, FLAG, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             stacks = [connections(node, 8) for node in cluster.nodes]
             all_connections = [c for _, some in stacks for c in some]
@@ -111,7 +112,7 @@ class HttpThreads(unittest.TestCase):
                 stack.close()
 
     def test_counters_are_summed_over_http_workers(self):
-        with Cluster(1, FLAG) as cluster:
+        with Cluster(1, FLAG, environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             before = node.request("GET", "/stats").json()["requests"]["by_route"]
             stack, some = connections(node, 12)
@@ -131,9 +132,10 @@ class HttpThreads(unittest.TestCase):
                      lambda: node.request("GET", "/stats").json()["connections"]["open"] <= 2)
 
     def test_routes_that_need_the_main_thread_work(self):
-        with Cluster(3, FLAG, environment=STABLE_LEADER) as cluster:
-            leader = cluster.wait_ready()
+        with Cluster(3, FLAG, environment=PATIENT) as cluster:
+            leader = cluster.wait_announced()
             for node in cluster.nodes:
+                cluster.wait_applied() # /health waits only briefly for that
                 for path in ("/status", "/stats", "/cluster/info", "/cluster/members", "/health", "/livez",
                              "/readyz?verbose", "/version", "/"):
                     response = node.request("GET", path)
@@ -148,7 +150,7 @@ class HttpThreads(unittest.TestCase):
                              200)
 
     def test_backups_succeed_while_clients_connect_and_disconnect(self):
-        with Cluster(1, FLAG) as cluster:
+        with Cluster(1, FLAG, environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             for i in range(200):
                 self.assertEqual(node.put(f"k{i}", bytes(10000)).status, 200)
@@ -163,7 +165,7 @@ class HttpThreads(unittest.TestCase):
             load.verify(self)
 
     def test_large_values_round_trip(self):
-        with Cluster(1, FLAG) as cluster:
+        with Cluster(1, FLAG, environment=PATIENT) as cluster:
             node = cluster.wait_ready()
 
             def round_trip(i):
@@ -175,7 +177,7 @@ class HttpThreads(unittest.TestCase):
                 list(pool.map(round_trip, range(32)))
 
     def test_a_second_process_cannot_bind_the_same_address(self):
-        with Cluster(1, FLAG) as cluster:
+        with Cluster(1, FLAG, environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             port = cluster.ports.take()
             code, output = failed_start("--id=second", f"--http-addr={node.http_addr}", f"--raft-addr=127.0.0.1:{port}",

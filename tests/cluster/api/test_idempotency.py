@@ -5,7 +5,7 @@ import os
 import time
 import unittest
 
-from support.cluster import STABLE_LEADER, Cluster, SharedCluster, ask, main, wait_for
+from support.cluster import PATIENT, STABLE_LEADER, Cluster, SharedCluster, ask, main, wait_for
 from support.commands import output_of
 
 
@@ -109,7 +109,7 @@ class Repetitions(SharedCluster):
 
 class SeparateClusters(unittest.TestCase):
     def test_each_identity_has_its_own_idempotency_keys(self):
-        cluster = Cluster(1, environment=STABLE_LEADER)
+        cluster = Cluster(1, environment=PATIENT)
         cluster.token, path = "the-root-token-of-this-test", os.path.join(cluster.directory, "root")
         with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as file:
             file.write(cluster.token)

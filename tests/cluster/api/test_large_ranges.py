@@ -74,8 +74,8 @@ class LargeRanges(SharedCluster):
             self.assertEqual((failed.status, failed.json()["error"]["outcome"]), (412, "not_applied"))
             self.assertEqual(entries(), before)
         for arguments, text in ((["get", "read"], ""), (["-"], json.dumps(batch))):
-            subprocess.run([PROGRAM, "batch", *arguments, f"--endpoints={leader.url}"], input=text, text=True,
-                           check=True, capture_output=True, timeout=60)
+            subprocess.run([PROGRAM, "batch", *arguments, f"--endpoints={leader.url}", "--timeout=60s"], input=text,
+                           text=True, check=True, capture_output=True, timeout=70)
         self.assertEqual(entries(), before)
 
         first = post(leader, "/batch", batch, {"Idempotency-Key": "read"}).json()

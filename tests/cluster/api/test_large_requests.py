@@ -10,7 +10,7 @@ import unittest
 import urllib.parse
 
 from support import grpc_client as g
-from support.cluster import PROGRAM, STABLE_LEADER, Cluster, SharedCluster, main, wait_for
+from support.cluster import PATIENT, PROGRAM, Cluster, SharedCluster, main, wait_for
 
 MIB = 1024 * 1024
 KEY_MAX, REQUEST_MAX, TTL_MAX = 8192, 1536 * 1024, 9_000_000_000
@@ -139,8 +139,8 @@ class Defaults(SharedCluster):
 class Raised(unittest.TestCase):
     def test_one_follower_with_a_higher_limit_writes_the_largest_value_for_all(self):
         key, value = b"k" * KEY_MAX, os.urandom(10 * MIB)
-        with Cluster(3, "--timeout=30s", "--log-keep=10", "--flush-interval=100ms", environment=STABLE_LEADER) as cluster:
-            leader = cluster.wait_leader()
+        with Cluster(3, "--log-keep=10", "--flush-interval=100ms", environment=PATIENT) as cluster:
+            leader = cluster.wait_ready()
             raised, other = cluster.followers()
             raised.stop()
             raised.start("--max-request-size=10MiB")

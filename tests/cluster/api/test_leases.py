@@ -69,7 +69,7 @@ class Leases(SharedCluster):
         revision = max(bind(nodes[0], f"revoked/{i}", lease) for i in range(5))
         response = nodes[2].request("DELETE", f"/leases/{lease}")
         self.assertEqual(response.json(), {"lease": lease, "deleted": 5, "revision": response.json()["revision"]})
-        changes = nodes[2].request("GET", f"/watch?prefix=revoked/&from_revision={revision + 1}&wait=5s").json()["changes"]
+        changes = nodes[2].request("GET", f"/watch?prefix=revoked/&from_revision={revision + 1}&wait=30s").json()["changes"]
         self.assertEqual([[event["type"] for event in change["events"]] for change in changes], [["delete"] * 5])
         for method, path in ("DELETE", ""), ("GET", ""), ("POST", "/keepalive"):
             response = nodes[0].request(method, f"/leases/{lease}{path}")

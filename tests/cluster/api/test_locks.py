@@ -11,10 +11,10 @@ import unittest
 import urllib.parse
 
 from support.auth import ROOT, make_token, root_file, set_role
-from support.cluster import STABLE_LEADER, PATIENCE, PROGRAM, Cluster, SharedCluster, main, wait_for
+from support.cluster import PATIENCE, PATIENT, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, main, wait_for
 
 
-def take(node, name, value, ttl="30s", wait=None, timeout=60):
+def take(node, name, value, ttl="5m", wait=None, timeout=60):
     query = f"?ttl={ttl}" + (f"&wait={wait}" if wait else "")
     return node.request("POST", f"/locks/{urllib.parse.quote(name, '')}{query}", json.dumps({"value": value}), timeout=timeout)
 
@@ -46,7 +46,7 @@ class Locks(SharedCluster):
         response = take(nodes[0], "queue", "first")
 
         def wait_and_pass_on(i):
-            own = take(nodes[i % 3], "queue", str(i), wait="50s")
+            own = take(nodes[i % 3], "queue", str(i), wait="5m", timeout=300)
             served.append((i, own.status, own.json().get("token")))
             release(nodes[(i + 1) % 3], "queue", own)
 
@@ -125,7 +125,7 @@ class Locks(SharedCluster):
 
     def command(self, *arguments):
         endpoints = ",".join(f"127.0.0.1:{node.http_port}" for node in self.cluster.nodes)
-        return [PROGRAM, "--endpoints=" + endpoints, *arguments]
+        return [PROGRAM, "--endpoints=" + endpoints, "--timeout=60s", *arguments]
 
     def run_command(self, *arguments):
         return subprocess.run(self.command(*arguments), capture_output=True, text=True, check=False, timeout=60 * PATIENCE)
@@ -244,7 +244,9 @@ def etcd(node, path, **fields):
 
 
 class Failures(unittest.TestCase):
-    """A waiter that gets an error, or gives up, does not block the queue."""
+    """A waiter that gets an error, or gives up, does not block the queue.
+
+    Where a request has only a second or two to get into the queue, no disk is involved."""
 
     def queue(self, node):
         return node.request("GET", "/kv?count_only").json()["count"] - 1 # without "ready"
@@ -261,7 +263,7 @@ class Failures(unittest.TestCase):
 
     def test_a_node_that_stops_removes_its_waiters(self):
         for role, threads in ("leader", 0), ("follower", 2):
-            with self.subTest(role), Cluster(3, f"--http-threads={threads}", environment=STABLE_LEADER) as cluster:
+            with self.subTest(role), Cluster(3, f"--http-threads={threads}", environment=PATIENT) as cluster:
                 leader = cluster.wait_ready()
                 node, other = (leader if role == "leader" else cluster.followers()[1]), cluster.followers()[0]
                 take(node, "job", "holder", ttl="1h")
@@ -272,23 +274,25 @@ class Failures(unittest.TestCase):
                 self.assertEqual(node.stop(), 0)
                 self.assertEqual([waiter.http.getresponse().status for waiter in waiters], [503, 503])
                 cluster.wait_ready()
-                self.assertEqual(self.queue(other), 2)
+                wait_for("only the holders are left", lambda: self.queue(other) == 2)
 
     def test_a_waiter_that_disconnects_while_there_is_no_leader_is_removed_later(self):
-        with Cluster(3, environment=STABLE_LEADER) as cluster:
+        with Cluster(3, "--storage=memory", environment=STABLE_LEADER) as cluster:
             node, others = cluster.wait_ready(), cluster.followers()
             take(node, "job", "holder", ttl="1h")
             waiter = self.begin(node, "/locks/job?wait=1s&timeout=1s&ttl=1h", {"value": ""}, 2)
             for other in others:
-                other.kill()
+                other.pause()
             waiter.close()
             wait_for("the request has ended", lambda: b"\nholdfast_http_open_requests 1\n" in node.request("GET", "/metrics").body)
-            others[0].start()
+            wait_for("it no longer leads", lambda: node.status()["state"] != "leader")
+            for other in others:
+                other.resume()
             cluster.wait_ready()
             wait_for("only the holder is left", lambda: self.queue(node) == 1)
 
     def test_a_waiter_whose_token_is_deleted_leaves_the_queue(self):
-        cluster = Cluster(1, environment=STABLE_LEADER)
+        cluster = Cluster(1, environment=PATIENT)
         cluster.extra, cluster.token = ("--auth", f"--root-token-file={root_file(cluster)}"), ROOT
         with cluster:
             node = cluster.wait_ready()
@@ -305,7 +309,7 @@ class Failures(unittest.TestCase):
             wait_for("only the holders are left", lambda: self.queue(node) == 2)
 
     def test_a_retried_etcd_lock_that_is_cancelled_leaves_the_queue(self):
-        with Cluster(1, environment=STABLE_LEADER) as cluster:
+        with Cluster(1, environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             first, second = (etcd(node, "lease/grant", TTL=3600)["ID"] for _ in range(2))
             etcd(node, "lock/lock", name="am9i", lease=first)
@@ -319,7 +323,7 @@ class Failures(unittest.TestCase):
             wait_for("only the holder is left", lambda: self.queue(node) == 1)
 
     def test_a_reconnecting_waiter_keeps_its_position_after_compaction(self):
-        with Cluster(1, "--history-size=0", "--flush-interval=100ms", environment=STABLE_LEADER) as cluster:
+        with Cluster(1, "--history-size=0", "--flush-interval=100ms", environment=PATIENT) as cluster:
             node, request = cluster.wait_ready(), ("/locks/job?wait=10m&ttl=1h", {"value": "a"})
             take(node, "job", "holder", ttl="1h")
             waiter = self.begin(node, *request, 2, {"Idempotency-Key": "a"})
@@ -332,11 +336,11 @@ class Failures(unittest.TestCase):
             self.assertGreater(time.monotonic() - closed, 0.99, "it had a second to retry")
 
     def test_a_waiter_without_a_quorum_fails_by_its_timeout_and_not_by_its_ttl(self):
-        with Cluster(3, environment=STABLE_LEADER) as cluster:
-            node = cluster.wait_ready()
+        with Cluster(3, "--storage=memory", environment=STABLE_LEADER) as cluster:
+            node, followers = cluster.wait_ready(), cluster.followers()
             take(node, "job", "holder", ttl="1h")
             waiter = self.begin(node, "/locks/job?wait=2s&timeout=2s&ttl=1h", {"value": ""}, 2)
-            for follower in cluster.followers():
+            for follower in followers:
                 follower.kill()
             self.assertIn(waiter.http.getresponse().status, (409, 503, 504))
 

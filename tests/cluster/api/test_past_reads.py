@@ -4,7 +4,7 @@ import base64
 import json
 import unittest
 
-from support.cluster import STABLE_LEADER, Cluster, main
+from support.cluster import PATIENT, Cluster, main
 
 LARGE = "abcdefgh"  # keys with 900 kB each
 
@@ -16,7 +16,7 @@ def encode(text):
 class PastReads(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cluster = Cluster(1, environment=STABLE_LEADER)
+        cluster = Cluster(1, environment=PATIENT)
         cls.addClassCleanup(cluster.close)
         cluster.start()
         cls.node = cluster.wait_ready()

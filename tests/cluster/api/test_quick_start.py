@@ -67,6 +67,7 @@ class QuickStart(SharedCluster):
             self.assertEqual((rest["count"], rest["more"]), (1, False))
 
     def test_status_routes_return_json_objects(self):
+        self.cluster.wait_applied() # /health waits only briefly for that
         for node in self.each():
             for path in ("/cluster/info", "/status", "/stats", "/health", "/version"):
                 response = node.request("GET", path)

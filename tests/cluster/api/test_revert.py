@@ -6,7 +6,7 @@ import subprocess
 import unittest
 
 from support.auth import ROOT, expect_status, make_token, root_file, set_role
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, holdfast, main, wait_for
+from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, SharedCluster, ask, holdfast, main, wait_for
 from support.commands import run
 
 
@@ -208,7 +208,7 @@ class Revert(SharedCluster):
 
 class Quota(unittest.TestCase):
     def test_a_revert_that_does_not_fit_changes_nothing_and_a_smaller_one_works(self):
-        with Cluster(1, environment=STABLE_LEADER) as cluster, cluster.client() as db:
+        with Cluster(1, environment=PATIENT) as cluster, cluster.client() as db:
             node = cluster.wait_ready()
             before = [db.put(f"big/{i}", b"v" * 250_000) for i in range(24)][-1]
             wait_for("it is flushed", lambda: (status := node.status()) and status["durable_index"] == status["applied_index"], 60)

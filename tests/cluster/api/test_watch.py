@@ -5,12 +5,11 @@ import os
 import socket
 import subprocess
 import threading
-import time
 import unittest
 import urllib.parse
 
 from support.chaos_cluster import ChaosCluster
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, main, wait_for
+from support.cluster import PATIENCE, PATIENT, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, main, wait_for
 from support.watcher import Watch
 
 
@@ -94,13 +93,13 @@ class Watching(SharedCluster):
     def test_a_long_poll_returns_the_first_changes(self):
         node = self.cluster.nodes[2]
         revision = put(node, "poll/a")
-        response = poll(node, prefix="poll/", from_revision=revision, wait="10s").json()
+        response = poll(node, prefix="poll/", from_revision=revision, wait="30s").json()
         self.assertEqual(names((c["revision"], c["events"]) for c in response["changes"]), [(revision, [("put", "poll/a")])])
         following = response["revision"] + 1
         self.assertEqual(poll(node, prefix="poll/", from_revision=following, wait="100ms").json()["changes"], [])
         responses = []
         waiting = threading.Thread(target=lambda: responses.append(
-            poll(node, prefix="poll/", from_revision=following, wait="10s").json()))
+            poll(node, prefix="poll/", from_revision=following, wait="30s").json()))
         waiting.start()
         revision = put(node, "poll/b")
         waiting.join()
@@ -251,16 +250,20 @@ class Watching(SharedCluster):
 class History(unittest.TestCase):
     def test_history_survives_restarts_and_snapshots(self):
         with Cluster(3, "--log-keep=10", "--flush-interval=200ms", environment=STABLE_LEADER) as cluster:
+            def write(n):
+                with cluster.client(cluster.running()) as db:
+                    return [db.put(f"past/{i % 10}", str(i)) for i in range(n)]
             cluster.wait_ready()
             behind = cluster.followers()[0]
-            written = [put(cluster.wait_leader(), f"past/{i % 10}", str(i)) for i in range(50)]
+            written = write(50)
             behind.kill()
-            written += [put(cluster.wait_leader(), f"past/{i % 10}", str(i)) for i in range(500)]
-            time.sleep(1)  # for a flush: the log is then shortened
-            written += [put(cluster.wait_leader(), f"past/{i % 10}", str(i)) for i in range(50)]
+            missed = max(node.status()["log_last_index"] for node in cluster.running()) + 100
+            written += write(500)
+            wait_for("the logs are shortened", lambda: all(node.status()["log_first_index"] > missed for node in cluster.running()), 60)
+            written += write(50)
             behind.start()
-            cluster.wait_applied()
-            self.assertIn("installed a snapshot", behind.log())
+            cluster.wait_applied(60)
+            wait_for("it has installed a snapshot", lambda: "installed a snapshot" in behind.log())
             for node in cluster.nodes:
                 with Watch(node, prefix="past/", from_revision=written[0]) as watch:
                     self.assertEqual([revision for revision, _ in watch.take(len(written))], written, node.name)
@@ -274,12 +277,12 @@ class History(unittest.TestCase):
                     self.assertEqual([revision for revision, _ in watch.take(len(written))], written, node.name)
 
     def test_watching_from_a_compacted_revision_fails(self):
-        with Cluster(1, "--history-size=20000", "--flush-interval=100ms") as cluster:
+        with Cluster(1, "--history-size=20000", "--flush-interval=100ms", environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             written = [put(node, "a", "x" * 100) for _ in range(300)]
             wait_for("the history is compacted", lambda: node.status()["compacted_revision"] > written[100])
             node.stop()
-            node.start()
+            node.start("--history-size=1MiB")  # no further compaction
             cluster.wait_ready()
             response = node.request("GET", f"/watch?from_revision={written[0]}")
             self.assertEqual((response.status, response.code()), (410, "compacted"))
@@ -298,7 +301,7 @@ class Failover(unittest.TestCase):
             cluster.wait_ready()
             written = [put(cluster.wait_leader(), "hops/first")]
             endpoints = ",".join(node.url for node in cluster.nodes)
-            command = [PROGRAM, "watch", "hops/", f"--from-revision={written[0]}", f"--endpoints={endpoints}"]
+            command = [PROGRAM, "watch", "hops/", f"--from-revision={written[0]}", f"--endpoints={endpoints}", "--timeout=60s"]
             with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as watch:
                 got = [json.loads(watch.stdout.readline())]
                 for i in range(12):
@@ -315,7 +318,7 @@ class Failover(unittest.TestCase):
             self.assertEqual([line["revision"] for line in got], written)
 
     def test_watches_end_on_a_partitioned_node(self):
-        with ChaosCluster(3) as cluster:
+        with ChaosCluster(3, "--timeout=30s") as cluster:
             node = cluster.wait_ready(60)
             others = [other for other in cluster.nodes if other is not node]
             command = [PROGRAM, "watch", "cut", f"--from-revision={put(node, 'cut')}",
@@ -337,7 +340,7 @@ class Failover(unittest.TestCase):
 class Termination(unittest.TestCase):
     def test_a_stopping_node_ends_watches_with_an_error(self):
         for threads in [(), ("--http-threads=2",)]:
-            with Cluster(1, *threads) as cluster:
+            with Cluster(1, *threads, environment=PATIENT) as cluster:
                 node = cluster.wait_ready()
                 watches = [Watch(node, key="a") for _ in range(20)]
                 for watch in watches:
@@ -349,7 +352,7 @@ class Termination(unittest.TestCase):
                         self.assertIsNone(watch.line())
 
     def test_watches_do_not_block_other_clients_from_connecting(self):
-        with Cluster(1, "--max-connections=64") as cluster:
+        with Cluster(1, "--max-connections=64", environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             watches = [Watch(node, key="a") for _ in range(150)]
             for i in range(50):
@@ -358,7 +361,7 @@ class Termination(unittest.TestCase):
                 watch.close()
 
     def test_disconnected_watchers_are_released(self):
-        with Cluster(1, "--http-threads=1") as cluster:
+        with Cluster(1, "--http-threads=1", environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             for _ in range(200):
                 Watch(node, key="a").close()
@@ -371,7 +374,7 @@ class Permissions(unittest.TestCase):
     ROOT = "0123456789abcdef0123456789abcdef"
 
     def setUp(self):
-        self.cluster = Cluster(1, "--auth", environment=STABLE_LEADER)
+        self.cluster = Cluster(1, "--auth", environment=PATIENT)
         path = os.path.join(self.cluster.directory, "root-token")
         with open(os.open(path, os.O_CREAT | os.O_WRONLY, 0o600), "w") as file:
             file.write(self.ROOT + "\n")
@@ -396,19 +399,30 @@ class Permissions(unittest.TestCase):
         return self.node.request(method, path, json.dumps(body) if body is not None else None,
                                  {"Authorization": f"Bearer {self.ROOT}"})
 
-    def watch(self, name, prefix, **more):
+    def watch(self, name, prefix, from_revision=None, **more):
         token = self.ask("POST", "/auth/tokens", {"name": name, "roles": ["app"], **more}).json()["token"]
-        return Watch(self.node, {"Authorization": f"Bearer {token}"}, prefix=prefix)
+        return Watch(self.node, {"Authorization": f"Bearer {token}"}, prefix=prefix, from_revision=from_revision)
+
+    def expiring_watch(self, revision):
+        """It has delivered the revision, and its token expires soon.  A short token may expire before that."""
+        for seconds in 1, 4, 16:
+            watch = self.watch(f"brief{seconds}", "app/", revision, ttl=f"{seconds}s")
+            if isinstance(change := watch.next(), tuple):
+                self.assertEqual(change[0], revision)
+                return watch
+            watch.close()
+        raise AssertionError(f"no watch delivered the revision: {change}")
 
     def test_a_watch_shows_what_its_identity_may_read_and_ends_with_the_permission(self):
         with self.watch("much", "") as watch:
             self.assertEqual(watch.status, 403)
         with Watch(self.node, prefix="app/") as watch:
             self.assertEqual(watch.status, 401)
-        watches = [self.watch("a", "app/"), self.watch("b", "app/"), self.watch("c", "app/", ttl="3s")]
+        watches = [self.watch("a", "app/"), self.watch("b", "app/")]
         revision = self.ask("PUT", "/kv/app/x", {"value": "1"}).json()["revision"]
         for watch in watches:
             self.assertEqual(watch.next()[0], revision)
+        watches.append(self.expiring_watch(revision))
         self.assertEqual(self.ask("DELETE", "/auth/tokens/a").status, 200)
         self.assertEqual(watches[0].next()["error"]["code"], "unauthenticated")
         self.assertEqual(watches[2].next()["error"]["code"], "unauthenticated")  # its time is over

@@ -8,7 +8,7 @@ import subprocess
 import time
 import unittest
 
-from support.cluster import PATIENCE, PROGRAM, Cluster, env_int, main, wait_for
+from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, env_int, main, wait_for
 
 ROUNDS = env_int("HOLDFAST_ROUNDS", 3)
 
@@ -68,8 +68,8 @@ class Client(unittest.TestCase):
         self.assertGreaterEqual(ends.count("applied"), len(ends) * 9 // 10)
 
     def test_a_client_fails_over_when_its_only_configured_endpoint_dies(self):
-        with Cluster(3) as cluster:
-            leader = cluster.wait_ready()
+        with Cluster(3, environment=PATIENT) as cluster:
+            leader = cluster.wait_announced()
             first = next(node for node in cluster.nodes if node is not leader)
             shell = Shell(first.url)
             self.assertEqual(shell.put("a", "1"), "applied")
@@ -85,8 +85,8 @@ class Client(unittest.TestCase):
         lonely = Cluster(3)
         self.addCleanup(lonely.close)
         lonely.nodes[0].start() # waits for the other two, and has no leader
-        with Cluster(3) as cluster:
-            leader = cluster.wait_ready()
+        with Cluster(3, environment=PATIENT) as cluster:
+            leader = cluster.wait_announced()
             wait_for("the lonely node serves", lonely.nodes[0].status)
             paused = cluster.followers()[0]
             for first in (lonely.nodes[0], paused):
@@ -103,8 +103,8 @@ class Client(unittest.TestCase):
             paused.resume()
 
     def test_redirects_lead_to_the_leader(self):
-        with Cluster(3, "--redirect") as cluster:
-            leader = cluster.wait_ready()
+        with Cluster(3, "--redirect", environment=PATIENT) as cluster:
+            leader = cluster.wait_announced()
             follower = next(node for node in cluster.nodes if node is not leader)
             wait_for("a follower redirects", lambda: follower.put("x", "1").status == 307)
             shell = Shell(follower.url)
@@ -116,7 +116,7 @@ class Client(unittest.TestCase):
         with Cluster(3) as cluster:
             cluster.wait_ready()
             for node in cluster.nodes:
-                ran = subprocess.run([PROGRAM, "put", "k", node.name, "--only-endpoints",
+                ran = subprocess.run([PROGRAM, "put", "k", node.name, "--only-endpoints", "--timeout=60s",
                                       f"--endpoints={node.url}"], capture_output=True, text=True,
                                      env={**os.environ, "http_proxy": "http://127.0.0.1:1"})
                 self.assertEqual(ran.returncode, 0, ran.stderr)

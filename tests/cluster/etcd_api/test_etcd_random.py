@@ -3,12 +3,13 @@ event must be the same.
 
 HOLDFAST_ETCD_REQUESTS: how many (1,500).  A tenth as many are on long keys, large values and many keys."""
 import json
+import os
 import random
 import shutil
 import subprocess
 import unittest
 
-from support.cluster import Cluster, Connection, env_int, main, wait_for
+from support.cluster import PATIENT, Cluster, Connection, env_int, main, wait_for
 from support.grpc_client import COMPACT, DELETE, GRANT, PUT, RANGE, REVOKE, TIME_TO_LIVE, TXN, WATCH, Channel, Status
 
 REQUESTS = env_int("HOLDFAST_ETCD_REQUESTS", 1500)
@@ -158,7 +159,8 @@ class SameAsEtcd(unittest.TestCase):
         url, peer = (f"http://127.0.0.1:{each}" for each in (port, cluster.ports.take()))
         etcd = subprocess.Popen(
             ["etcd", f"--data-dir={cluster.directory}/etcd", f"--listen-client-urls={url}",
-             f"--advertise-client-urls={url}", f"--listen-peer-urls={peer}"], stderr=subprocess.DEVNULL)
+             f"--advertise-client-urls={url}", f"--listen-peer-urls={peer}"], stderr=subprocess.DEVNULL,
+            env={**os.environ, "ETCD_UNSAFE_NO_FSYNC": "true"}) # a slow disk would time its requests out
         self.addCleanup(etcd.wait)
         self.addCleanup(etcd.kill)
         wait_for("etcd serves", lambda: subprocess.call(["curl", "-fso/dev/null", f"{url}/health"]) == 0, 60)
@@ -206,7 +208,7 @@ class SameAsEtcd(unittest.TestCase):
             connection.close()
 
     def test_random_requests_get_the_same_responses_and_events_as_from_etcd(self):
-        with Cluster(3, "--election-timeout=3000-4000ms", "--timeout=30s") as cluster:
+        with Cluster(3, environment=PATIENT) as cluster:
             ports = [self.start_etcd(cluster), cluster.followers()[0].http_port][::-1]
             channels = [Channel(("127.0.0.1", port), flow_control=True) for port in ports]
             for channel in channels:

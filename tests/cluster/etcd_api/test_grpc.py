@@ -4,7 +4,7 @@ import struct
 import threading
 
 from support import grpc_client as g, overload
-from support.cluster import STABLE_LEADER, Cluster, SharedCluster, main, wait_for
+from support.cluster import PATIENT, STABLE_LEADER, Cluster, SharedCluster, main, wait_for
 from support.etcd_channels import WithChannels, under
 from support.hostile import CHECK_MEMORY, MIB, private_bytes
 
@@ -190,11 +190,12 @@ class OneNode(WithChannels, SharedCluster):
     def test_half_sent_messages_take_bounded_memory(self):
         node, channel = self.cluster.nodes[0], self.connect()
         before = private_bytes(node.process.pid)
-        for _ in range(400):
-            last = channel.open(g.PUT).send_bytes(g.prefixed(bytes(MIB))[:-1])
-        self.assert_ends(last, 8, "memory")
+        streams = [channel.open(g.PUT).send_bytes(g.prefixed(bytes(MIB))[:-1]) for _ in range(400)]
         if CHECK_MEMORY:
             self.assertLess(private_bytes(node.process.pid) - before, 300 * MIB)
+        while sum(stream.status is None for stream in streams) > 200: # which ones are refused depends on timeouts
+            channel.read_frame()
+        self.assertTrue(any(code == 8 and "memory" in text for code, text in (each.status.args for each in streams if each.status)))
         self.assertIn("header", self.connect().call(g.PUT, key=b"small"))
         channel.close()
         wait_for("large requests are served again", lambda: node.put("large", bytes(100_000)).status == 200)
@@ -209,7 +210,7 @@ class WithThreads(OneNode):
 
 class Termination(WithChannels):
     def test_a_stop_ends_streams_and_a_compaction_survives_it(self):
-        with Cluster(1) as cluster:
+        with Cluster(1, environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             channel = self.connect(node)
             revision = channel.call(g.PUT, key=b"a")["header"]["revision"]

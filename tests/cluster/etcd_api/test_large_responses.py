@@ -8,7 +8,7 @@ import random
 import subprocess
 
 from support import grpc_client as g
-from support.cluster import PATIENCE, PROGRAM, Cluster, SharedCluster, env_int, main, wait_for
+from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, SharedCluster, env_int, main, wait_for
 from support.commands import run
 from support.etcd_channels import WithChannels, under
 from support.hostile import CHECK_MEMORY, MIB, private_bytes
@@ -217,7 +217,7 @@ class WithThreads(OneNode):
 
 class Interruptions(Streaming):
     def start(self, *flags):
-        self.cluster = self.enterContext(Cluster(1, *flags))
+        self.cluster = self.enterContext(Cluster(1, *flags, environment=PATIENT))
         self.cluster.wait_ready()
         return self.connect()
 
@@ -266,7 +266,8 @@ class Interruptions(Streaming):
         channel = self.start()
         fill(channel, b"old", 1500, 500)
         endpoints = f"--endpoints={self.cluster.nodes[0].url}"
-        with subprocess.Popen([PROGRAM, "list", endpoints], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as listing:
+        with subprocess.Popen([PROGRAM, "list", endpoints, "--timeout=60s"], stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                              text=True) as listing:
             listing.stdout.readline() # the rest of the first page exceeds the pipe
             channel.call(g.PUT, key=b"later")
             channel.call(g.COMPACT, revision=channel.call(g.PUT, key=b"later")["header"]["revision"])
@@ -301,7 +302,8 @@ class Interruptions(Streaming):
         self.assertEqual(self.cluster.nodes[0].process.wait(20 * PATIENCE), 0)
 
     def test_without_memory_a_response_waits_until_its_deadline(self):
-        self.start(f"--timeout={1000 * PATIENCE:.0f}ms").call(g.PUT, key=b"tail", value=bytes(MIB))
+        # In memory: the writes have the same short deadline.
+        self.start(f"--timeout={1000 + 1000 * PATIENCE:.0f}ms", "--storage=memory").call(g.PUT, key=b"tail", value=bytes(MIB))
         channel, unread = self.connect(window=NARROW), []
         while len(unread) < 200 and begun(stream := channel.start(g.RANGE, key=b"tail")).status is None:
             unread.append(stream)

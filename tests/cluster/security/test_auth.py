@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Authentication in a running cluster: a rolling switch to --auth, immediate revocation on all nodes, and rate
 limits."""
+import contextlib
 import http.client
 import json
 import os
@@ -11,7 +12,7 @@ import threading
 import time
 import unittest
 
-from support.cluster import STABLE_LEADER, Cluster, Connection, main, wait_for
+from support.cluster import PATIENT, Cluster, main, wait_for
 from support.watcher import Watch
 
 ROOT = "0123456789abcdef0123456789abcdef"
@@ -26,7 +27,11 @@ def root_file(cluster):
 
 
 def ready(cluster):
-    """Waits until the cluster is ready, using the root token."""
+    """Waits until the node is ready, using the root token.  Polling /status until then would use up a rate limit."""
+    def serves():
+        with contextlib.suppress(OSError):
+            return cluster.nodes[0].request("GET", "/readyz").status == 200
+    wait_for("the node serves", serves, 60)
     cluster.headers = AS_ROOT
     cluster.wait_ready()
     cluster.headers = {}
@@ -65,7 +70,7 @@ class Writer(threading.Thread):
 
 class Rollout(unittest.TestCase):
     def test_auth_is_enabled_by_a_rolling_restart(self):
-        with Cluster(3, environment=STABLE_LEADER) as cluster:
+        with Cluster(3, environment=PATIENT) as cluster:
             cluster.wait_ready()
             first = cluster.nodes[0]
             wait_for("all members are known to support roles", lambda: first.request(
@@ -97,7 +102,7 @@ class Rollout(unittest.TestCase):
 
 class Revocation(unittest.TestCase):
     def test_a_revocation_applies_to_the_next_request_on_every_node(self):
-        cluster = Cluster(3, environment=STABLE_LEADER)
+        cluster = Cluster(3, environment=PATIENT)
         cluster.extra = root_file(cluster)
         with cluster:
             cluster.headers = AS_ROOT
@@ -128,7 +133,7 @@ class Revocation(unittest.TestCase):
 
 class RootTokenRotation(unittest.TestCase):
     def test_a_watch_ends_with_its_root_token(self):
-        cluster = Cluster(1)
+        cluster = Cluster(1, environment=PATIENT)
         cluster.extra = root_file(cluster)
         new = {"Authorization": "Bearer another-root-token-0123456789"}
         with cluster:
@@ -146,7 +151,7 @@ class RootTokenRotation(unittest.TestCase):
 
 class Limits(unittest.TestCase):
     def statuses(self, node, n, headers=None, path="/kv/ready?raw", method="GET", body=None):
-        connection = Connection(node.http_port)
+        connection = node.connect()
         responses = [connection.request(method, path, body, headers) for _ in range(n)]
         connection.close()
         for response in responses:
@@ -156,7 +161,7 @@ class Limits(unittest.TestCase):
         return [response.status for response in responses]
 
     def test_each_identity_has_its_own_rate_limit(self):
-        cluster = Cluster(1)
+        cluster = Cluster(1, environment=PATIENT)
         cluster.extra = [*root_file(cluster), "--identity-rate=20"]
         with cluster:
             node = cluster.nodes[0]
@@ -171,7 +176,7 @@ class Limits(unittest.TestCase):
 
     def test_forged_tokens_are_rate_limited_by_client_address(self):
         """Rate-limited requests are only counted in the audit log, and the Host check comes after the limit."""
-        cluster = Cluster(1)
+        cluster = Cluster(1, environment=PATIENT)
         audit = os.path.join(cluster.directory, "audit.log")
         cluster.extra = [*root_file(cluster), "--identity-rate=20", "--request-rate=100", f"--audit-log={audit}"]
         with cluster:
@@ -181,7 +186,7 @@ class Limits(unittest.TestCase):
                 "PUT", "/auth/roles/app", '{"permissions":[{"prefix":"","access":"write"}]}', AS_ROOT).status == 201)
             valid = make_token(node, "valid", "app")
             self.assertEqual(node.request("GET", "/kv/a", headers=valid).status, 404)
-            connection = Connection(node.http_port)
+            connection = node.connect()
             found = [connection.request("DELETE", "/kv/" + "%01" * 1000, headers={
                 "Authorization": f"Bearer hf_{random.getrandbits(64):016x}_{random.getrandbits(170):043x}"}).status
                 for _ in range(500)]
@@ -193,16 +198,15 @@ class Limits(unittest.TestCase):
             time.sleep(1.1)
             self.assertEqual(node.request("DELETE", "/kv/a", headers=valid).status, 404)
 
-            def lines():
+            def left_out():
                 with open(audit, encoding="utf-8") as file:
-                    found = [json.loads(line) for line in file if line.endswith("\n")]
-                return found if "refusals_left_out" in found[-1] else None
-            left_out = sum(line.get("refusals_left_out", 0) for line in wait_for("the last are counted", lines))
-            self.assertGreater(left_out, 300)
+                    return sum(json.loads(line).get("refusals_left_out", 0) for line in file if line.endswith("\n"))
+            wait_for("the audit log counts what it left out", lambda: left_out() > 300)
+            self.assertEqual(node.stop(), 0) # the log is complete
             self.assertLess(os.path.getsize(audit), 400 * 1000)
 
     def test_a_client_that_resets_its_connection_is_audited_by_address(self):
-        cluster = Cluster(1)
+        cluster = Cluster(1, environment=PATIENT)
         audit = os.path.join(cluster.directory, "audit.log")
         cluster.extra = [f"--audit-log={audit}"]
         with cluster:
@@ -224,7 +228,8 @@ class Limits(unittest.TestCase):
             self.assertGreater(len(found), 1)
 
     def test_a_global_rate_limit_applies_to_all_clients(self):
-        with Cluster(1, "--request-rate=20", "--request-bytes=100KiB") as cluster:
+        # In memory, or the large write could be paid for before the disk has stored it.
+        with Cluster(1, "--request-rate=20", "--request-bytes=100KiB", "--storage=memory") as cluster:
             node = cluster.nodes[0]
             ready(cluster)
             self.assertIn(429, self.statuses(node, 200))
@@ -234,7 +239,7 @@ class Limits(unittest.TestCase):
             wait_for("it is paid for", lambda: node.request("GET", "/kv/a").status == 404)
 
     def test_wrong_tokens_are_slowed_down_and_valid_ones_are_not(self):
-        cluster = Cluster(1)
+        cluster = Cluster(1, environment=PATIENT)
         cluster.extra = root_file(cluster)
         with cluster:
             node = cluster.nodes[0]

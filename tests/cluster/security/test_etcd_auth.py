@@ -12,7 +12,7 @@ import concurrent.futures
 
 from etcd_permission_table import KEY
 from support.auth import ROOT, expect_status, make_token, set_role
-from support.cluster import PROGRAM, Cluster, main, wait_for
+from support.cluster import PATIENT, PROGRAM, Cluster, main, wait_for
 from support.etcd_auth import (BAD_TOKEN, DENIED, FAILED, NO_USER, OK, TABLE, add_user, by_grpc, call, login,
                                start)
 from support.grpc_client import PUT, WATCH, Channel, Status
@@ -65,12 +65,12 @@ class Auth(unittest.TestCase):
 
     @unittest.skipUnless(shutil.which("etcd") and shutil.which("etcdctl"), "etcd or etcdctl is not installed")
     def test_etcdctl_prints_the_same_as_with_etcd(self):
-        cluster = self.enterContext(Cluster(1))
+        cluster = self.enterContext(Cluster(1, environment=PATIENT))
         url, peer = (f"http://127.0.0.1:{cluster.ports.take()}" for _ in range(2))
         etcd = self.enterContext(subprocess.Popen(
             ["etcd", f"--data-dir={cluster.directory}/etcd", f"--listen-client-urls={url}",
              f"--advertise-client-urls={url}", f"--listen-peer-urls={peer}", "--bcrypt-cost=4"],
-            stderr=subprocess.DEVNULL))
+            stderr=subprocess.DEVNULL, env={**os.environ, "ETCD_UNSAFE_NO_FSYNC": "true"})) # a slow disk would time its requests out
         self.addCleanup(etcd.kill)
         node = cluster.wait_ready()
         wait_for("etcd takes writes", lambda: etcdctl(url, "put ready 1")[0] == 0, 60)
@@ -190,7 +190,7 @@ class Auth(unittest.TestCase):
 
     def test_a_flood_of_logins_does_not_block_writes(self):
         for threads in 0, 1:
-            node = start(self, 1, "--auth", f"--http-threads={threads}").nodes[0]
+            node = start(self, 1, "--auth", f"--http-threads={threads}", "--storage=memory").nodes[0] # no disk delays the write
             channel = self.channel(node)
             flood = [channel.start(LOGIN, name=b"root", password=b"pw") for _ in range(1000)]
             while not any(one.status and one.status.args == TOO_MANY for one in flood):

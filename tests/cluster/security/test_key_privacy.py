@@ -109,7 +109,7 @@ class KeyPrivacy(SharedCluster):
     def test_doctor_reports_when_it_may_not_compare_state_digests(self):
         for name, finding in ("guest", "needs the permission admin:backup"), ("backup", "have the same digest"):
             self.cluster.wait_applied()
-            ran = run("doctor", f"--endpoints={self.leader.http_addr}", env={"HOLDFAST_TOKEN": self.tokens[name]})
+            ran = run("doctor", f"--endpoints={self.leader.http_addr}", "--timeout=60s", env={"HOLDFAST_TOKEN": self.tokens[name]})
             self.assertIn(finding, ran.stdout)
 
 

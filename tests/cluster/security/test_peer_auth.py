@@ -7,7 +7,7 @@ import ssl
 import time
 import unittest
 
-from support.cluster import main
+from support.cluster import STABLE_LEADER, main, wait_for
 from support.commands import failed_start
 from support.load import Writer
 from support.members import Joiner, wait_members
@@ -24,14 +24,14 @@ def by_certificate(node):
 
 
 def keyed(n=3, *extra):
-    cluster = SecureCluster(n, by_key, *extra)
+    cluster = SecureCluster(n, by_key, *extra, environment=STABLE_LEADER)
     cluster.make("keygen", "cluster.key")
     cluster.distribute("cluster.key")
     return cluster
 
 
 def certified(n=3, *extra):
-    cluster = SecureCluster(n, by_certificate, *extra)
+    cluster = SecureCluster(n, by_certificate, *extra, environment=STABLE_LEADER)
     cluster.make("cert", "init", ".")
     cluster.make("cert", "issue", "node", "127.0.0.1")
     for name in ("node.crt", "node.key", "ca.crt"):
@@ -108,7 +108,8 @@ class Joining(unittest.TestCase):
     def check_joining(self, cluster, good, bad):
         cluster.wait_ready()
         for i in range(300):
-            cluster.nodes[i % 3].put(f"k{i}", b"x" * 1000)
+            with cluster.nodes[i % 3].client() as db:
+                db.put(f"k{i}", b"x" * 1000)
         first = cluster.nodes[0].raft_addr
         for expected_text, flags in bad.items():
             code, output = failed_start("--id=outsider", f"--raft-addr=127.0.0.1:{cluster.ports.take()}",
@@ -121,7 +122,7 @@ class Joining(unittest.TestCase):
         joiner.start()
         wait_members(cluster, ["node1", "node2", "node3", "node4"])
         cluster.wait_applied()
-        self.assertIn("snapshot", joiner.log()) # which also came by the encrypted links
+        wait_for("it got a snapshot, also by the encrypted links", lambda: "snapshot" in joiner.log())
         self.assertEqual(joiner.get("k299").body, b"x" * 1000)
 
     def test_joining_needs_the_cluster_key(self):

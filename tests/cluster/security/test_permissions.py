@@ -14,7 +14,7 @@ import unittest
 import http.client
 
 from rest_permission_table import ALLOWED, EVERYBODY, INVALID, ROLES
-from support.cluster import PROGRAM, Cluster, Response, main, wait_for
+from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, Response, main, wait_for
 
 ROOT = "0123456789abcdef0123456789abcdef"
 
@@ -24,7 +24,7 @@ class Permissions(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(1)
+        cls.cluster = Cluster(1, environment=PATIENT)
         cls.node = cls.cluster.nodes[0]
         cls.connections, cls.tokens = {}, {"root": ROOT}
         files = cls.files = cls.cluster.directory
@@ -37,7 +37,7 @@ class Permissions(unittest.TestCase):
                        f"--tls-cert={files}/node1.crt", f"--tls-key={files}/node1.key",
                        f"--tls-client-ca={files}/ca.crt", *cls.FLAGS)
         try:
-            wait_for("the node leads", cls.leads)
+            wait_for("the node is ready", cls.is_ready)
             cls.make_identities()
         except BaseException:
             cls.cluster.keep = True
@@ -52,9 +52,9 @@ class Permissions(unittest.TestCase):
         cls.cluster.close_and_check_logs()
 
     @classmethod
-    def leads(cls):
+    def is_ready(cls):
         try:
-            return cls.ask("none", "GET", "/leader").status == 200
+            return cls.ask("none", "GET", "/readyz").status == 200
         except OSError:
             return False
 
@@ -90,14 +90,14 @@ class Permissions(unittest.TestCase):
         context = ssl.create_default_context(cafile=f"{cls.files}/ca.crt")
         if identity == "certificate":
             context.load_cert_chain(f"{cls.files}/auditor.crt", f"{cls.files}/auditor.key")
-        return http.client.HTTPSConnection("127.0.0.1", cls.node.http_port, context=context, timeout=30)
+        return http.client.HTTPSConnection("127.0.0.1", cls.node.http_port, context=context, timeout=40 * PATIENCE)
 
     @classmethod
     def ask(cls, identity, method, path, body=None, headers=None):
         """On a connection that is kept, unless the node has closed it."""
         data = json.dumps(body) if body is not None else None
         for again in True, False:
-            connection = cls.connections.setdefault(identity, cls.connect(identity))
+            connection = cls.connections[identity] = cls.connections.get(identity) or cls.connect(identity)
             try:
                 connection.request(method, path, data, {**cls.headers_of(identity), **(headers or {})})
                 return Response(connection.getresponse())

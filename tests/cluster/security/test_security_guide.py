@@ -11,7 +11,7 @@ import threading
 import unittest
 
 from support import namespaces
-from support.cluster import PATIENCE, PROGRAM, main, wait_for
+from support.cluster import PATIENCE, PATIENT, PROGRAM, main, wait_for
 from support.guides import PATH, blocks
 from support.namespaces import ip
 
@@ -62,7 +62,7 @@ class SecureCluster(unittest.TestCase):
         for n, (line, inside) in enumerate(zip(lines.strip().splitlines(), self.machines[first:]), first):
             with open(f"{self.dir}/node{n + 1}.log", "w", encoding="utf-8") as log:
                 node = subprocess.Popen([*inside, *line.split()], cwd=self.dir, stdout=log, stderr=log,
-                                        env={"PATH": PATH})
+                                        env={"PATH": PATH, **PATIENT})
             self.addCleanup(self.stop, node, signal.SIGTERM)
 
     def listen(self):

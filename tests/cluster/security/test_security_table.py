@@ -8,7 +8,7 @@ import subprocess
 import time
 import unittest
 
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, TOP, Cluster, Node, main, wait_for
+from support.cluster import PATIENCE, PATIENT, PROGRAM, TOP, Cluster, Node, main, wait_for
 from support.peer_protocol import FORMAT_VERSION, envelope, handshake
 
 SECRET = "the-secret-value"
@@ -47,7 +47,7 @@ def http_request(method, path, body=b"", **headers):
 class Table(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(3, environment=STABLE_LEADER)
+        cls.cluster = Cluster(3, environment=PATIENT)
         cls.dir = cls.cluster.directory
         for command in ("init", "issue node 127.0.0.1 localhost", "issue guest", "issue old 127.0.0.1 --ttl=1s",
                         "init other", "issue --dir=other node 127.0.0.1"):
@@ -62,10 +62,12 @@ class Table(unittest.TestCase):
         cls.environment = {
             "HOLDFAST_ENDPOINTS": ",".join(f"https://{node.http_addr}" for node in cls.cluster.nodes),
             "HOLDFAST_CACERT": f"{cls.dir}/ca.crt", "HOLDFAST_TOKEN_FILE": f"{cls.dir}/root.token"}
-        wait_for("the cluster serves", lambda: cls.try_command("put", "secret", SECRET).returncode == 0, 60, 0.2)
-        cls.run_command("role", "set", "app", "write:", "admin:backup")
-        cls.run_command("role", "set", "guest", "read:guest/")
-        cls.tokens = {name: cls.run_command("token", "create", name, f"--role={name}").strip() for name in ("app", "guest")}
+        cls.cluster.tls, cls.cluster.token = ssl.create_default_context(cafile=f"{cls.dir}/ca.crt"), "the-first-administrator"
+        cls.cluster.wait_announced(60)
+        cls.run_client("put", "secret", SECRET)
+        cls.run_client("role", "set", "app", "write:", "admin:backup")
+        cls.run_client("role", "set", "guest", "read:guest/")
+        cls.tokens = {name: cls.run_client("token", "create", name, f"--role={name}").strip() for name in ("app", "guest")}
         time.sleep(max(0, expired_s - time.monotonic()))
 
     @classmethod
@@ -79,15 +81,15 @@ class Table(unittest.TestCase):
             file.write(text + "\n")
 
     @classmethod
-    def try_command(cls, *arguments):
-        return subprocess.run([os.path.abspath(PROGRAM), *arguments], capture_output=True, text=True, cwd=cls.dir,
-                              timeout=60 * PATIENCE, env={**os.environ, **getattr(cls, "environment", {})})
-
-    @classmethod
     def run_command(cls, *arguments):
-        ran = cls.try_command(*arguments)
+        ran = subprocess.run([os.path.abspath(PROGRAM), *arguments], capture_output=True, text=True, cwd=cls.dir,
+                             timeout=60 * PATIENCE, env={**os.environ, **getattr(cls, "environment", {})})
         assert ran.returncode == 0, (arguments, ran.stdout, ran.stderr)
         return ran.stdout
+
+    @classmethod
+    def run_client(cls, *arguments):
+        return cls.run_command(*arguments, "--timeout=40s")
 
     @classmethod
     def peer_flags(cls, name):
@@ -102,7 +104,7 @@ class Table(unittest.TestCase):
             context.load_cert_chain(f"{self.dir}/{cert}.crt", f"{self.dir}/{cert}.key")
         response = b""
         try:
-            with socket.create_connection(("127.0.0.1", port), timeout=10 * PATIENCE) as plain:
+            with socket.create_connection(("127.0.0.1", port), timeout=40 * PATIENCE) as plain:
                 with context.wrap_socket(plain, server_hostname="localhost") as tls:
                     tls.sendall(text)
                     while b"\r\n\r\n" not in response:
@@ -127,14 +129,14 @@ class Table(unittest.TestCase):
         return self.cell(*self.ask(port, http_request(method, path, body, **headers), cert))
 
     def follower(self):
-        info = json.loads(self.run_command("info", "--output=json"))
+        info = json.loads(self.run_client("info", "--output=json"))
         leader = next(member for member in info["members"] if member["role"] == "leader")
         return next(node for node in self.cluster.nodes if node.http_addr != leader["http_addr"])
 
     # ---- the raft port, where an attacker impersonates a member
 
     def open_stream(self, lane, cert):
-        info = json.loads(self.run_command("info", "--output=json"))
+        info = json.loads(self.run_client("info", "--output=json"))
         to, name = self.cluster.nodes[0], self.cluster.nodes[1].raft_addr
         ids = {member["raft_addr"]: int(member["id"], 16) for member in info["members"]}
         head = envelope(int(info["cluster_id"], 16), ids[name], ids[to.raft_addr], bytes(16))
@@ -163,9 +165,9 @@ class Table(unittest.TestCase):
     def a_member_joins(self):
         """By its certificate; it gets all data as a snapshot, and everything else on the same port."""
         node = self.join("node4", self.cluster, *self.cluster.extra)
-        wait_for("it is a voter", lambda: re.search(r"node4 +\w+ +voter", self.run_command("member", "list")), 60, 0.2)
+        wait_for("it is a voter", lambda: re.search(r"node4 +\w+ +voter", self.run_client("member", "list")), 60, 0.2)
         wait_for("it has installed a snapshot", lambda: "installed a snapshot" in node.log(), 60, 0.2)
-        out = self.run_command("get", "secret", "--consistency=stale", "--only-endpoints", f"--endpoints=https://{node.http_addr}")
+        out = self.run_client("get", "secret", "--consistency=stale", "--only-endpoints", f"--endpoints=https://{node.http_addr}")
         self.assertEqual(out.strip(), SECRET)
         self.assertEqual(self.discover("node"), "served")
         return ["served"] * 4
@@ -174,7 +176,7 @@ class Table(unittest.TestCase):
         """A cluster with a key: a node with another one, and one without, get no further than the handshake."""
         for name in ("right.key", "wrong.key"):
             self.run_command("keygen", name)
-        with Cluster(1, f"--cluster-key-file={self.dir}/right.key", environment=STABLE_LEADER) as cluster:
+        with Cluster(1, f"--cluster-key-file={self.dir}/right.key", environment=PATIENT) as cluster:
             member = cluster.wait_ready()
             log_size = len(member.log())
             node = self.join("outsider", cluster, f"--cluster-key-file={self.dir}/wrong.key")
@@ -197,7 +199,7 @@ class Table(unittest.TestCase):
             cells += (self.nodes_with_another_key() if peer == "key" else
                       self.a_member_joins() if peer == "node" else self.nodes_with_certificates(peer))
             found[row] = cells
-            members = len(re.findall(r"(?m)^.*127\.0\.0\.1", self.run_command("member", "list")))
+            members = len(re.findall(r"(?m)^.*127\.0\.0\.1", self.run_client("member", "list")))
             self.assertEqual(members, 4 if peer == "node" else 3, "an unauthorized node has joined")
         lines = [f"| {row} | {' | '.join(cells)} |" for row, cells in found.items()]
         self.assertEqual(documented(), found, "found this:\n" + "\n".join(lines))

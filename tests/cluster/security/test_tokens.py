@@ -5,7 +5,7 @@ import shutil
 import unittest
 
 from support.auth import ROOT, expect_status, make_token, root_file, set_role
-from support.cluster import STABLE_LEADER, Cluster, main, wait_for
+from support.cluster import PATIENT, Cluster, main, wait_for
 from support.commands import backup, restore
 
 
@@ -21,7 +21,7 @@ class Tokens(unittest.TestCase):
     def test_tokens_work_during_a_rolling_switch_to_auth(self):
         """Tokens are created while auth is off. Their holders see no errors; anonymous clients are refused in the
         end."""
-        with Cluster(3, environment=STABLE_LEADER) as cluster:
+        with Cluster(3, environment=PATIENT) as cluster:
             cluster.wait_ready()
             expect_status(set_role(cluster.nodes[1], "app", {"prefix": "app/", "access": "write"}), 201)
             app = make_token(cluster.nodes[2], "app", "app")["token"]
@@ -52,12 +52,12 @@ class Tokens(unittest.TestCase):
         cluster.token = ROOT
 
     def test_a_backup_contains_roles_and_tokens(self):
-        with Cluster(3, environment=STABLE_LEADER) as cluster:
+        with Cluster(3, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             expect_status(set_role(leader, "app", {"key": "a", "access": "write"}), 201)
             app = make_token(leader, "app", "app")["token"]
             file = os.path.join(cluster.directory, "backup.mdb")
-            taken = backup(leader, file)
+            taken = backup(leader, file, "--timeout=60s")
             self.assertEqual(taken.returncode, 0, taken.stderr)
             for node in cluster.nodes:
                 node.stop()
@@ -71,7 +71,7 @@ class Tokens(unittest.TestCase):
                 self.assertEqual((put(node, "a", app), put(node, "b", app)), (200, 403))
 
     def test_a_token_expires_in_an_idle_cluster(self):
-        with Cluster(3, environment=STABLE_LEADER) as cluster:
+        with Cluster(3, environment=PATIENT) as cluster:
             cluster.token = ROOT
             cluster.wait_ready()
             for node in cluster.nodes:

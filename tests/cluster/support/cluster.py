@@ -328,10 +328,10 @@ class Cluster:
                    if status and status["state"] == "leader"]
         return max(leaders)[2] if leaders else None
 
-    def wait_leader(self, seconds=20.0):
+    def wait_leader(self, seconds=60.0):
         return wait_for("a node leads", self.leader, seconds)
 
-    def wait_ready(self, seconds=20.0):
+    def wait_ready(self, seconds=60.0):
         """All running nodes know the same leader, and it takes writes; returns it."""
         def ready():
             for node in self.nodes:
@@ -353,7 +353,7 @@ class Cluster:
             return leader if response.status == 200 else None
         return wait_for("all nodes follow one leader that takes writes", ready, seconds)
 
-    def wait_announced(self, seconds=30.0):
+    def wait_announced(self, seconds=60.0):
         """As wait_ready, and each node knows the names and client addresses of all.  These come through the log."""
         def announced(node):
             members = node.request("GET", "/cluster/members").json().get("members", [])

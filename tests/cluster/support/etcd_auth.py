@@ -6,7 +6,7 @@ import pathlib
 import re
 
 from support.auth import ROOT, root_file
-from support.cluster import STABLE_LEADER, TOP, Cluster, wait_for
+from support.cluster import PATIENT, TOP, Cluster, wait_for
 from support.grpc_client import TYPES, Channel, Method, Status, encode, prefixed
 
 OK = (0, "")
@@ -102,7 +102,7 @@ def add_user(node, name, *permissions):
 
 def start(test, n, *flags):
     """A cluster with the user root and a root token; auth is not enabled yet."""
-    cluster = Cluster(n, environment=STABLE_LEADER if n > 1 else None)
+    cluster = Cluster(n, environment=PATIENT)
     cluster.extra = (f"--root-token-file={root_file(cluster)}", *flags)
     cluster.token = ROOT
     add_user(test.enterContext(cluster).wait_ready(), b"root")
