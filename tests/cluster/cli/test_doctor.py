@@ -10,7 +10,7 @@ import threading
 import unittest
 
 from support import ram_disk
-from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Node, main, wait_for
+from support.cluster import PATIENT, PROGRAM, STABLE_LEADER, Cluster, Node, main, wait_for
 from support.disk_faults import flip
 from support.peer_protocol import xxhash
 
@@ -215,7 +215,7 @@ class Lone(Node):
 
 class Online(unittest.TestCase):
     def setUp(self):
-        self.cluster = Cluster(3, environment=STABLE_LEADER)
+        self.cluster = Cluster(3, environment=PATIENT)
 
     def ask(self, expect, *nodes):
         return doctor("--endpoints=" + ",".join(node.url for node in nodes or self.cluster.nodes), expect=expect)
@@ -227,7 +227,7 @@ class Online(unittest.TestCase):
 
     def test_quorum_is_reported_as_nodes_fail(self):
         with self.cluster as cluster:
-            leader = cluster.wait_ready()
+            cluster.wait_announced()
             cluster.wait_applied()
             wait_for("one endpoint is enough to find the cluster healthy", self.is_healthy)
             found = self.ask(0)
@@ -249,7 +249,7 @@ class Online(unittest.TestCase):
             self.assertIn("one more failure stops the cluster", "".join(f[2] for f in found if f[1] == "quorum"))
             self.assertIn(("ok", "leader"), [f[:2] for f in found])
 
-            leader.kill()
+            cluster.wait_leader().kill()
             found = self.ask(1)
             self.assertIn(("problem", "leader"), [f[:2] for f in found])
             self.assertIn("1 of 3 voters are up, 2 are needed",
