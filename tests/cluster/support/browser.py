@@ -1,8 +1,10 @@
 """A real browser: Debian's chromium, driven through chromedriver by the WebDriver protocol."""
 import base64
 import json
+import os
 import shutil
 import subprocess
+import tempfile
 import unittest
 
 from support import npm
@@ -24,7 +26,9 @@ class Browser:
             raise unittest.SkipTest("chromium is not installed (Debian: chromium, chromium-driver)")
         self.ports = Ports()
         self.port = self.ports.take()
+        self.folder = tempfile.mkdtemp(prefix="holdfast-test-") # chromium leaves files behind
         self.process = subprocess.Popen(["chromedriver", f"--port={self.port}", "--silent"],
+                                        env={**os.environ, "TMPDIR": self.folder},
                                         stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         self.session = ""
         try:
@@ -133,3 +137,4 @@ class Browser:
             self.process.terminate()
             self.process.wait()
             self.ports.close()
+            shutil.rmtree(self.folder, ignore_errors=True)
