@@ -251,6 +251,25 @@ START_TEST(a_leader_that_is_removed_transfers_leadership_first)
 }
 END_TEST
 
+/* As a follower does when it learns of a new leader late. */
+START_TEST(a_removal_can_be_repeated_at_any_moment)
+{
+    for (uint64_t ms = 0; ms < 100; ms++) {
+        struct cluster *cluster = reliable_cluster(3, 7);
+        uint32_t leader = must_lead(cluster);
+        struct member_change wish = about(MEMBER_REMOVE, cluster, (leader + 1) % 3);
+        struct client_op first, second;
+        client_change(cluster, leader, &first, &wish, 5000);
+        cluster_run(cluster, ms);
+        ck_assert_msg(change(cluster, leader, &wish, &second) == OK, "after %u ms: %s", (unsigned)ms,
+                      second.why);
+        client_wait(&first);
+        ck_assert_int_eq(first.err, OK);
+        cluster_free(cluster);
+    }
+}
+END_TEST
+
 /* Its clients may go on to the next node at once, with the same write. */
 START_TEST(a_removed_node_refuses_writes_as_safe_to_retry)
 {
@@ -549,6 +568,7 @@ int main(void)
         a_removed_node_learns_of_its_removal_and_records_it,
         a_node_removed_while_down_learns_of_it_on_restart,
         a_leader_that_is_removed_transfers_leadership_first,
+        a_removal_can_be_repeated_at_any_moment,
         a_removed_node_refuses_writes_as_safe_to_retry,
         a_dead_node_is_replaced_in_one_step,
         a_replacement_is_finished_by_the_next_leader,

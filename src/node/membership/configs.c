@@ -52,6 +52,14 @@ bool configs_is_leaving(const struct node *node)
            configuration_slot(configs_current(node), self) < 0;
 }
 
+bool configs_is_recent_member(const struct node *node, raft_id id)
+{
+    for (uint32_t i = 0; i < node->configs->n; i++)
+        if (configuration_slot(&node->configs->at[i].configuration, id) >= 0)
+            return true;
+    return false;
+}
+
 bool configs_single(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;

@@ -37,6 +37,8 @@ uint32_t configs_voters(const struct configuration *configuration);
 bool configs_bootstrapping(const struct node *node);
 /* The log holds a configuration without this node, which was a member until then. */
 bool configs_is_leaving(const struct node *node);
+/* One of the configurations since the applied index lists it. */
+bool configs_is_recent_member(const struct node *node, raft_id id);
 bool configs_is_voter(const struct node *node, raft_id id);
 bool configs_single(const struct node *node); /* this node is the only voter */
 /* The data directory that the log records for this member; 0: none. */

@@ -209,7 +209,7 @@ static enum err remove_member(struct node *node, struct plan *plan, raft_id id)
     int i = configuration_slot(c, id);
     if (i < 0)
         return satisfied_if(plan, statemachine_was_removed(node->sm, id) ||
-                                      configuration_slot(configs_current(node), id) >= 0, id);
+                                      configs_is_recent_member(node, id), id);
     if (c->members.at[i].voter && configs_voters(c) == 1)
         return refuse(plan, ERR_QUORUM_AT_RISK,
                       "this is the last voter of the cluster: stop it instead, or add another "
