@@ -171,6 +171,14 @@ static void wait_for_disk(void)
         continue;
 }
 
+static void hold_state(void)
+{
+    int64_t next = FAULT_HOLD_NEXT;
+    atomic_compare_exchange_strong(&slots[FAULT_STATE_HOLD], &next, FAULT_HOLD_WAITING);
+    while (setting(FAULT_STATE_HOLD) == FAULT_HOLD_WAITING)
+        nanosleep(&(struct timespec){ .tv_nsec = 2000000 }, NULL);
+}
+
 /* ---- what is written and not yet flushed */
 
 static void write_undo(int undo, const void *bytes, size_t size)
@@ -241,6 +249,8 @@ static ssize_t before_write(int fd, int file, const struct iovec *parts, int n, 
         return syscall(SYS_pwrite64, fd, parts[0].iov_base, half, offset);
     }
     occupy_disk(size);
+    if (meta && file == FAULT_FILE_STATE)
+        hold_state();
     if (meta)
         wait_for_disk();
     return -2;

@@ -30,7 +30,15 @@ enum fault_slot {
     FAULT_FLUSH_US,     /* is added to FAULT_SYNC_DELAY_MS */
     FAULT_HICCUPS,      /* per mille of the flushes take twice FAULT_FLUSH_US, and 100 ms more */
     FAULT_BYTES_PER_MS, /* not 0: a flush also waits for all that was written to either file */
+    FAULT_STATE_HOLD,   /* enum fault_hold */
     FAULT_SLOTS = 32,
+};
+
+/* Stops the state file between two commits.  The log is not affected. */
+enum fault_hold {
+    FAULT_HOLD_NONE,
+    FAULT_HOLD_NEXT, /* the next commit changes this to FAULT_HOLD_WAITING, */
+    FAULT_HOLD_WAITING, /* and waits until the test changes it again */
 };
 
 enum fault_call {

@@ -34,7 +34,7 @@ class ChaosNode(Node):
         return super().launch(command)
 
     def environment(self):
-        return self.faults.environment(self.routes)
+        return {**super().environment(), **self.faults.environment(self.routes)}
 
     def lose_power(self, rng, chance):
         """Simulates a power loss: kill -9, and each unflushed page is lost with this probability."""

@@ -89,7 +89,7 @@ def doctor_problems(node):
 
 def backup(node, file, *flags):
     return run("backup", file, f"--endpoints={node.http_addr}", "--only-endpoints",
-               "--output=json", *flags)
+               "--output=json", "--timeout=60s", *flags)
 
 
 def restore(cluster, file, *flags):

@@ -13,9 +13,10 @@ PROXY = os.path.join(BUILD, "tests", "faults", "holdfast-proxy")
 SLOTS = 32
 (SYNC_DELAY_MS, CALLS, FILES, ERRNO, SKIP, SHORT, SIZE_LIMIT, WALL_MS, UNDO, LIE,
  SYNCS, PAGE_WRITES, META_WRITES, FAILED, WALL_READS, CONNECTS, SUSPENDED_MS,
- FLUSH_US, HICCUPS, BYTES_PER_MS) = range(20)
+ FLUSH_US, HICCUPS, BYTES_PER_MS, STATE_HOLD) = range(21)
 CALL_SYNC, CALL_PAGES, CALL_META, CALL_READ, CALL_RANGE = 1, 2, 4, 8, 16
 FILE_LOG, FILE_STATE = 1, 2
+HOLD_NONE, HOLD_NEXT, HOLD_WAITING = range(3)
 
 
 class Faults:
@@ -62,6 +63,25 @@ class Faults:
         for slot, value in ((FILES, files), (ERRNO, code), (SKIP, skip), (SHORT, int(short))):
             self.set(slot, value)
         self.set(CALLS, calls)
+
+    # ---- a state file that advances only when the test says so
+
+    def hold_state(self):
+        """The next commit of the state file waits.  One that is waiting goes ahead."""
+        self.set(STATE_HOLD, HOLD_NEXT)
+
+    def release_state(self):
+        self.set(STATE_HOLD, HOLD_NONE)
+
+    def step_state_until(self, condition):
+        """For wait_for, after hold_state: lets commits pass one by one, and holds the file where the condition is
+        true."""
+        if self.get(STATE_HOLD) != HOLD_WAITING:
+            return False
+        if condition():
+            return True
+        self.hold_state()
+        return False
 
     # ---- power loss
 

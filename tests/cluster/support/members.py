@@ -1,4 +1,5 @@
-"""Adds nodes to a running cluster and waits for its membership."""
+"""Adds nodes to a running cluster, waits for its members, and chooses its leader."""
+import json
 import os
 
 from support.cluster import Node, wait_for
@@ -31,12 +32,47 @@ def members(cluster):
 
 
 def wait_members(cluster, voters, seconds=30.0):
-    """Waits until exactly these nodes are members, all of them voters."""
+    """Waits until exactly these nodes are members, all of them voters, and those that run answer."""
     def as_wanted():
         found = members(cluster)
         return found is not None and sorted(found) == sorted(voters) and \
-            all(role in ("leader", "voter") for role in found.values())
+            all(role in ("leader", "voter") for role in found.values()) and \
+            all(node.status() for node in cluster.running() if node.name in voters)
     try:
         wait_for(f"the members are {voters}", as_wanted, seconds)
     except AssertionError as problem:
         raise AssertionError(f"{problem}; they are {members(cluster)}") from None
+
+
+def wait_stored(cluster):
+    """Every running node has on its disk what is in the leader's log now.  A node may apply an entry before that."""
+    last = cluster.wait_leader().status()["log_last_index"]
+    addresses = {node.raft_addr for node in cluster.running()}
+
+    def stored():
+        info = cluster.wait_leader().request("GET", "/cluster/info").json()
+        return info.get("from_leader") and all(
+            (member["match_index"] or 0) >= min(last, info["log_last_index"])
+            for member in info["members"] if member["raft_addr"] in addresses)
+    wait_for("every node has stored the leader's log", stored, 30)
+
+
+def settle(cluster):
+    """Waits until all members have announced their names, and have stored and applied the whole log.  Returns the
+    leader and then its followers."""
+    cluster.wait_ready()
+    wait_members(cluster, [node.name for node in cluster.running()])
+    wait_stored(cluster)
+    cluster.wait_applied()
+    leader = cluster.wait_leader()
+    return [leader, *(node for node in cluster.running() if node is not leader)]
+
+
+def lead(cluster, node):
+    """Makes this node the leader.  A transfer may time out."""
+    def leads():
+        leader = cluster.wait_leader()
+        if leader is not node:
+            leader.request("POST", "/cluster/leader", json.dumps({"to": node.name}))
+        return cluster.leader() is node
+    wait_for(f"{node.name} leads", leads, 30, 0.1)
