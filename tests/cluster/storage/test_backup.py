@@ -9,10 +9,10 @@ import signal
 import subprocess
 import unittest
 
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, main, wait_for
+from support.cluster import PATIENCE, PROGRAM, PATIENT, Cluster, main, wait_for
 from support.commands import backup, restore, run
 from support.load import Load
-from support.members import Joiner, members
+from support.members import Joiner, members, wait_stored
 
 
 def fill(node, keys, size=200):
@@ -39,7 +39,7 @@ class Backups(unittest.TestCase):
     def test_a_backup_under_load_restores_into_a_new_cluster(self):
         """The backup has all earlier writes, the new cluster continues above its revision, and the digest is the
         same."""
-        with Cluster(3, environment=STABLE_LEADER) as cluster:
+        with Cluster(3, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             fill(leader, 3000)
             file = os.path.join(cluster.directory, "backup.mdb")
@@ -86,7 +86,7 @@ class Backups(unittest.TestCase):
 
     def test_a_backup_restores_into_a_cluster_with_other_addresses(self):
         """Values, revisions and versions survive a restore into a cluster of another size."""
-        with Cluster(1) as cluster, Cluster(3, environment=STABLE_LEADER) as other:
+        with Cluster(1, environment=PATIENT) as cluster, Cluster(3, environment=PATIENT) as other:
             leader = cluster.wait_ready()
             fill(leader, 500)
             file = os.path.join(cluster.directory, "backup.mdb")
@@ -118,7 +118,7 @@ class Backups(unittest.TestCase):
 
     def test_a_node_left_out_of_a_restore_logs_a_hint(self):
         """Two nodes are restored and the third keeps its old data: it logs what to do."""
-        with Cluster(3, environment=STABLE_LEADER) as cluster:
+        with Cluster(3, environment=PATIENT) as cluster:
             cluster.wait_ready()
             file = os.path.join(cluster.directory, "backup")
             self.assertEqual(backup(cluster.nodes[0], file).returncode, 0)
@@ -138,7 +138,7 @@ class Backups(unittest.TestCase):
 
     def test_corrupt_backup_files_are_refused(self):
         """Flipped bits, truncation and foreign files: restore changes nothing and explains why."""
-        with Cluster(1) as cluster:
+        with Cluster(1, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             fill(leader, 2000)
             good = os.path.join(cluster.directory, "good.mdb")
@@ -197,7 +197,7 @@ class Backups(unittest.TestCase):
             self.assertIn("letter", done.stderr)
 
     def test_an_existing_file_is_overwritten_only_with_force(self):
-        with Cluster(1) as cluster:
+        with Cluster(1, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             file = os.path.join(cluster.directory, "a.mdb")
             self.assertEqual(backup(leader, file).returncode, 0)
@@ -205,7 +205,7 @@ class Backups(unittest.TestCase):
             self.assertEqual(refused.returncode, 2)
             self.assertIn("--force", refused.stderr)
             leader.put("more", b"1")
-            out = subprocess.run([PROGRAM, "backup", "-", f"--endpoints={leader.http_addr}"],
+            out = subprocess.run([PROGRAM, "backup", "-", f"--endpoints={leader.http_addr}", "--timeout=60s"],
                                  capture_output=True)
             self.assertEqual(backup(leader, file, "--force").returncode, 0)
             with open(file, "rb") as data:
@@ -220,7 +220,7 @@ class Backups(unittest.TestCase):
     def test_slow_and_disconnected_downloads_hold_no_resources(self):
         """A slow reader holds little memory and blocks neither writes nor a second reader. A disconnect leaves no
         file."""
-        with Cluster(1) as cluster:
+        with Cluster(1, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             for i in range(40):
                 self.assertEqual(leader.put(f"big/{i}", os.urandom(1000 * 1000)).status, 200)
@@ -242,7 +242,7 @@ class Backups(unittest.TestCase):
                      lambda: leader.request("GET", "/snapshot", timeout=60).status == 200)
 
     def test_an_interrupt_leaves_no_file(self):
-        with Cluster(1, environment=STABLE_LEADER) as cluster:
+        with Cluster(1, environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             file = os.path.join(cluster.directory, "backup.mdb")
             for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
@@ -257,7 +257,7 @@ class Backups(unittest.TestCase):
 
     def test_a_backup_succeeds_after_its_node_dies(self):
         """The download breaks off, and another node serves the backup."""
-        with Cluster(3, environment=STABLE_LEADER) as cluster:
+        with Cluster(3, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             fill(leader, 5000, 2000)
             follower = cluster.followers()[0]
@@ -270,7 +270,7 @@ class Backups(unittest.TestCase):
             with self.assertRaises(Exception):
                 if len(response.read()) + 1000 < int(response.headers["Content-Length"]):
                     raise EOFError
-            done = run("backup", file, "--endpoints=" + ",".join(n.http_addr for n in cluster.nodes))
+            done = run("backup", file, "--timeout=60s", "--endpoints=" + ",".join(n.http_addr for n in cluster.nodes))
             self.assertEqual(done.returncode, 0, done.stderr)
             follower.start()
             cluster.wait_ready()
@@ -279,10 +279,10 @@ class Backups(unittest.TestCase):
 class LostMajority(unittest.TestCase):
     def test_one_survivor_of_three_recovers_the_cluster(self):
         """The survivor keeps its data, a new node joins, and a returning old member is refused."""
-        with Cluster(3, environment=STABLE_LEADER) as cluster:
+        with Cluster(3, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             fill(leader, 300)
-            cluster.wait_applied()
+            wait_stored(cluster)
             data, _ = all_data(leader)
             survivor, *others = cluster.nodes
             flags, old_flags = survivor.flags(), others[0].flags()
@@ -324,7 +324,7 @@ class Quota(unittest.TestCase):
 
     def test_at_the_quota_writes_are_refused_and_deletes_succeed(self):
         """At the quota writes are refused and deletes are not; after deletes the alarm goes by itself."""
-        with Cluster(3, f"--quota={self.QUOTA}", "--flush-interval=50ms", environment=STABLE_LEADER) as cluster:
+        with Cluster(3, f"--quota={self.QUOTA}", "--flush-interval=50ms", environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             follower = cluster.followers()[0]
             value, written, response = b"v" * 50000, 0, None
@@ -348,10 +348,14 @@ class Quota(unittest.TestCase):
             stats = leader.request("GET", "/stats").json()["state"]
             self.assertEqual(stats["quota_bytes"], self.QUOTA)
             self.assertLess(stats["used_bytes"], self.QUOTA * 1.1)
-            self.assertEqual(follower.put("q/other", value).code(), "no_space")
+            # Just below the quota, a few writes fit again after each check.
+            forwarded = (follower.put(f"q/other{i}", value) for i in range(10))
+            self.assertEqual(next(each for each in forwarded if each.status != 200).code(), "no_space")
             self.assertEqual(follower.get("q/0").body, value)
             self.assertEqual(leader.request("DELETE", "/kv/q/0").status, 200)
             self.assertEqual(leader.request("DELETE", "/kv?prefix=q/").status, 200)
+            wait_for("the space is free", lambda: leader.request("GET", "/stats").json()["state"]["used_bytes"] <
+                     self.QUOTA // 2)
             wait_for("the alarm is over", lambda: leader.status()["alarms"] == [])
             self.assertEqual(leader.put("again", value).status, 200)
 

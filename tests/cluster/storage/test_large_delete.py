@@ -12,11 +12,11 @@ import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from support import disk_faults as disk
 from support.chaos_cluster import ChaosCluster
-from support.cluster import PROGRAM, STABLE_LEADER, Cluster, env_int, main, wait_for
+from support.cluster import PATIENT, PROGRAM, STABLE_LEADER, Cluster, env_int, main, wait_for
 from support.commands import backup, restore
 from support.hostile import private_bytes
+from support.members import settle
 from support.overload import put_leased
 
 KEYS = env_int("HOLDFAST_DELETE_KEYS", 150_000)
@@ -46,7 +46,7 @@ class LargeDelete(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.source = Cluster(1, environment=STABLE_LEADER).start()
+        cls.source = Cluster(1, environment=PATIENT).start()
         cls.addClassCleanup(cls.source.close_and_check_logs)
         node = cls.source.wait_ready()
         cls.lease = node.request("POST", "/leases", json.dumps({"ttl": "10h"})).json()["lease"]
@@ -57,19 +57,20 @@ class LargeDelete(unittest.TestCase):
         node.stop()
 
     @contextlib.contextmanager
-    def cluster(self):
+    def cluster(self, environment=STABLE_LEADER):
+        """Yields the cluster, its leader and the followers.  Their state files stand still until a test moves them."""
         with contextlib.ExitStack() as stack:
-            cluster = ChaosCluster(3, *FLAGS, "--election-timeout=" + STABLE_LEADER["HOLDFAST_ELECTION_TIMEOUT"])
+            cluster = ChaosCluster(3, *FLAGS, environment=environment)
             stack.push(cluster)
             restore(cluster, self.file)
-            leader = cluster.start().wait_ready()
-            cluster.wait_applied()
-            self.before = leader.status()["revision"]
-            for node in cluster.nodes:  # so that the middle lasts long enough to be met
-                node.faults.set(disk.SYNC_DELAY_MS, 2)
+            nodes = settle(cluster.start())
+            self.before = nodes[0].status()["revision"]
             stack.enter_context(self.bounded_heap(cluster))
             self.pool = stack.enter_context(ThreadPoolExecutor())
-            yield cluster
+            for node in nodes:
+                node.faults.hold_state()
+                stack.callback(node.faults.release_state)
+            yield cluster, *nodes
 
     @contextlib.contextmanager
     def bounded_heap(self, cluster):
@@ -101,13 +102,17 @@ class LargeDelete(unittest.TestCase):
         return self.begin(node, f"/leases/{self.lease}?")
 
     def wait_middle(self, node):
-        wait_for(f"{node.name} has flushed a part", lambda: is_half_done(node.data + "/state"), SECONDS, 0.005)
+        """The node's state file stays there."""
+        wait_for(f"{node.name} has flushed a part",
+                 lambda: node.faults.step_state_until(lambda: is_half_done(node.data + "/state")), SECONDS)
 
     def kill_in_the_middle(self, nodes):
-        self.wait_middle(nodes[0])
+        for node in nodes:
+            self.wait_middle(node)
         for node in nodes:
             node.kill()
-        self.assertTrue(is_half_done(nodes[0].data + "/state"))
+            node.faults.release_state()
+            self.assertTrue(is_half_done(node.data + "/state"))
 
     def expect_deleted(self, cluster):
         for node in cluster.nodes:
@@ -119,8 +124,7 @@ class LargeDelete(unittest.TestCase):
         self.assertEqual(len({node.status()["digest"] for node in cluster.nodes}), 1)
 
     def reads_continue(self, begin):
-        with self.cluster() as cluster:
-            leader = cluster.wait_leader()
+        with self.cluster(PATIENT if KEYS < 1_000_000 else STABLE_LEADER) as (cluster, leader, *_):
             term = leader.status()["term"]
             deleting = begin(leader)
 
@@ -132,8 +136,10 @@ class LargeDelete(unittest.TestCase):
                     self.assertEqual(node.get("ready", f"?{LONG}", SECONDS).status, 200)
                     self.assertEqual(node.get(f"many/{KEYS - 1:07}", f"?{LONG}", SECONDS).status, 404)
                     if not is_half_done(node.data + "/state", most=KEYS * 3 // 4):  # the rest is more than a buffer
+                        node.faults.release_state()
                         return reads
                     reads += 1
+                    node.faults.hold_state()  # one more flush
             reads = list(self.pool.map(read, cluster.nodes))
             print("linearizable reads in the middle:", reads)
             self.assertNotIn(0, reads)
@@ -150,11 +156,10 @@ class LargeDelete(unittest.TestCase):
 
     def survives_crashes(self, begin):
         """First one node is killed, then all are, while that one applies the entry again."""
-        with self.cluster() as cluster:
-            leader = cluster.wait_leader()
-            first, second = cluster.followers()
+        with self.cluster() as (cluster, leader, first, second):
             deleting = begin(leader)
             self.kill_in_the_middle([first])
+            first.faults.hold_state()
             first.start()
             self.kill_in_the_middle([second, leader, first])
             with contextlib.suppress(OSError, http.client.HTTPException):
@@ -171,7 +176,7 @@ class LargeDelete(unittest.TestCase):
 
     def expect_restored(self, file, keys, *flags):
         with contextlib.ExitStack() as stack:
-            cluster = Cluster(1, *FLAGS, environment=STABLE_LEADER)
+            cluster = Cluster(1, *FLAGS, environment=PATIENT)
             stack.push(cluster)
             restore(cluster, file, *flags)
             node = cluster.start().wait_ready(SECONDS)
@@ -183,18 +188,18 @@ class LargeDelete(unittest.TestCase):
 
         A backup waits for an entry that its node is applying.  So the stale one comes from a node that was killed
         in the middle, and restarts alone: it does not know that the entry is committed."""
-        with self.cluster() as cluster:
+        with self.cluster() as (cluster, leader, first, second):
             def take(node, consistency):
                 file = os.path.join(cluster.directory, consistency)
-                self.wait_middle(node)
                 taken = backup(node, file, f"--{LONG}", f"--consistency={consistency}")
                 self.assertEqual(taken.returncode, 0, taken.stderr)
                 return file
-            leader = cluster.wait_leader()
-            first, second = cluster.followers()
             begin(leader)
+            self.wait_middle(second)
             taking = self.pool.submit(take, second, "linearizable")
             self.kill_in_the_middle([first])
+            leader.faults.release_state()
+            second.faults.release_state()
             linearizable = taking.result()
             leader.kill()
             second.kill()

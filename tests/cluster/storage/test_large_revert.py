@@ -10,7 +10,6 @@ import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from support import disk_faults as disk
 from support.chaos_cluster import ChaosCluster
 from support.cluster import Cluster, env_int, holdfast, main, wait_for
 from support.commands import run
@@ -119,15 +118,15 @@ class LargeRevert(unittest.TestCase):
             slow = cluster.followers()[0]
             wait_for("it has flushed the delete", lambda: (status := slow.status()) and status["revision"] > before and
                      status["durable_index"] == status["applied_index"], SECONDS)
-            slow.faults.set(disk.SYNC_DELAY_MS, 400)  # so that the middle lasts long enough to be met
+            slow.faults.hold_state()
             first = pool.submit(db.revert, prefix="many/", to=before, idempotency_key="undo")
-            wait_for("it has flushed a part", lambda: is_half_done(slow), SECONDS)
+            wait_for("it has flushed a part", lambda: slow.faults.step_state_until(lambda: is_half_done(slow)), SECONDS)
             slow.kill()
             self.assertTrue(is_half_done(slow))
             done = first.result()
             wait_for("the source is compacted",
                      lambda: (cluster.wait_leader().status() or {}).get("compacted_revision", 0) > before, SECONDS)
-            slow.faults.set(disk.SYNC_DELAY_MS, 0)
+            slow.faults.release_state()
             slow.start()
             self.expect_restored(cluster)
 

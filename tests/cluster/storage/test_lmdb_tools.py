@@ -4,7 +4,7 @@ import signal
 import subprocess
 import unittest
 
-from support.cluster import PROGRAM, STABLE_LEADER, Cluster, SharedCluster, main, wait_for
+from support.cluster import PROGRAM, PATIENT, Cluster, SharedCluster, main, wait_for
 
 
 @unittest.skipUnless(shutil.which("mdb_stat"), "lmdb-utils is not installed")
@@ -46,7 +46,7 @@ class Readers(unittest.TestCase):
 
     def setUp(self):
         self.cluster = Cluster(1, "--log-map-size=64MiB", "--state-map-size=64MiB", "--flush-interval=100ms",
-                               environment=STABLE_LEADER).start()
+                               environment=PATIENT).start()
         self.addCleanup(self.cluster.close_and_check_logs)
         self.node = self.cluster.wait_ready()
         for i in range(8): # more than a pipe holds, so that a tool blocks halfway
@@ -87,7 +87,7 @@ class Readers(unittest.TestCase):
                 response = next(a for a in map(self.write, range(2000)) if a.status != 200)
                 self.assertEqual((response.code(), response.outcome()), ("no_space", "not_applied"))
                 self.assertIn(f"process {reader.pid} ", response.json()["error"]["message"])
-                self.assertIn(f"pid={reader.pid}", self.node.log())
+                wait_for("the log names it", lambda: f"pid={reader.pid}" in self.node.log())
                 for i in range(50): # it goes on refusing, and serving
                     self.assertIn(self.node.put("small", b"%d" % i).status, (200, 503))
                 self.assertEqual(self.node.status()["pinned_by"], reader.pid)

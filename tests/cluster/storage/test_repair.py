@@ -8,8 +8,9 @@ import time
 import unittest
 
 from support.chaos_cluster import ChaosCluster
-from support.cluster import PATIENCE, PROGRAM, Cluster, main, metrics, series, wait_for
+from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, main, metrics, series, wait_for
 from support.disk_faults import flip
+from support.members import settle
 
 CORRUPT = 65
 FLAGS = ("--flush-interval=100ms", "--log-keep=0")
@@ -191,9 +192,8 @@ class Repair(unittest.TestCase):
             self.expect_repaired(node, 1)
 
     def test_a_damaged_state_becomes_neither_a_backup_nor_a_snapshot(self):
-        with Cluster(3, *FLAGS) as cluster:
-            cluster.wait_ready()
-            behind = cluster.followers()[0]
+        with Cluster(3, *FLAGS, environment=PATIENT) as cluster: # only the leader is asked for a snapshot
+            _, behind, _ = settle(cluster)
             behind.kill()
             leader = fill(cluster)
             wait_log_dropped(leader)
@@ -236,7 +236,7 @@ class SingleNode(unittest.TestCase):
             sound = read_file(state_file(node))
             flip(state_file(node), b"value-0011")
             backup = os.path.join(cluster.directory, "backup.mdb")
-            self.assertNotEqual(holdfast(node, "backup", backup, "--timeout=1s").returncode, 0)
+            self.assertNotEqual(holdfast(node, "backup", backup, f"--timeout={2 * PATIENCE:.0f}s").returncode, 0)
             self.assertFalse(os.path.exists(backup))
             self.assertEqual(exit_status(node), CORRUPT)
             self.assertRegex(node.log().splitlines()[-1], "move the data directory away.*holdfast restore")

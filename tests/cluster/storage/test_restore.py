@@ -10,7 +10,7 @@ import unittest
 from support import disk_faults as disk
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, ask, holdfast, main, series, metrics, wait_for
 from support.commands import Program, backup, output_of, restore, run
-from support.members import Joiner
+from support.members import Joiner, settle
 
 DAY_MS = 24 * 3600 * 1000
 LIMIT = 10**14
@@ -22,7 +22,7 @@ def revision_clock():
 
 def save(node, name):
     file = os.path.join(node.cluster.directory, name)
-    taken = backup(node, file, "--timeout=60s")
+    taken = backup(node, file)
     assert taken.returncode == 0, taken.stderr
     return file
 
@@ -143,8 +143,7 @@ class Revisions(unittest.TestCase):
 
     def test_a_recovered_node_jumps_and_a_new_member_follows_through_the_log(self):
         with Cluster(3, environment=STABLE_LEADER) as cluster:
-            cluster.wait_ready()
-            cluster.wait_applied()
+            settle(cluster)
             survivor, *others = cluster.nodes
             flags = survivor.flags()
             survivor.kill()

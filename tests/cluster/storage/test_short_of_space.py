@@ -4,7 +4,8 @@ import os
 import subprocess
 import unittest
 
-from support.cluster import STABLE_LEADER, Cluster, main, wait_for
+from support.cluster import PATIENT, Cluster, main, wait_for
+from support.members import lead
 from support.overload import fill
 
 MIB = 1 << 20
@@ -24,7 +25,7 @@ class SpaceTest(unittest.TestCase):
     def cluster(self, n, *flags, small=0, disk="48m"):
         """The last `small` nodes have a small disk, or the smallest map if `disk` is None.  The first node leads."""
         with contextlib.ExitStack() as stack:
-            cluster = Cluster(n, *flags, environment=STABLE_LEADER)
+            cluster = Cluster(n, *flags, environment=PATIENT)
             stack.push(cluster)
             for i, node in enumerate(cluster.nodes):
                 if i >= n - small and disk is not None:
@@ -34,13 +35,9 @@ class SpaceTest(unittest.TestCase):
                         self.skipTest("a small disk cannot be mounted: needs root")
                     stack.callback(subprocess.run, ["umount", "-l", node.data], check=True)
                 node.start(*(["--state-map-size=64MiB"] if i >= n - small and disk is None else []))
-
-            def first_leads():
-                leader = cluster.wait_ready()
-                if leader is not cluster.nodes[0]:
-                    leader.request("POST", "/cluster/leader", '{"to": "node1"}')
-                return leader is cluster.nodes[0]
-            wait_for("the first node leads", first_leads, every=0.3)
+            cluster.wait_ready()
+            lead(cluster, cluster.nodes[0])
+            cluster.wait_ready()
             yield cluster
             self.assertEqual(len(cluster.running()), n, "no node ended")
 

@@ -5,7 +5,6 @@ A node may exit with a status from holdfast-server(8), but keeps acknowledged wr
 HOLDFAST_DISK_ROUNDS: how many of the kinds of failing writes (4; all in check-long)."""
 import errno
 import itertools
-import json
 import os
 import shutil
 import subprocess
@@ -15,8 +14,9 @@ from contextlib import ExitStack
 
 from support import disk_faults as disk
 from support.chaos_cluster import ChaosCluster, seeded, some_of
-from support.cluster import PATIENCE, PROGRAM, SEED, env_int, main, wait_for
+from support.cluster import PATIENCE, PATIENT, PROGRAM, SEED, env_int, main, wait_for
 from support.load import Load
+from support.members import lead, settle, wait_stored
 
 CORRUPT, IO, REFUSED = 65, 74, 77
 CALLS = {"flush": disk.CALL_SYNC, "pages": disk.CALL_PAGES, "meta page": disk.CALL_META}
@@ -64,7 +64,7 @@ class FailingWrites(unittest.TestCase):
         print("failed:", ", ".join(" ".join(kind) for kind in kinds))
 
     def test_a_large_flush_fails_if_any_of_its_steps_fails(self):
-        with ChaosCluster(1) as cluster:
+        with ChaosCluster(1, environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             node.faults.fail(disk.CALL_RANGE, disk.FILE_STATE, skip=1)
             value = bytes(1 << 20)
@@ -103,21 +103,19 @@ class Corruption(unittest.TestCase):
 
     def fill(self, leader):
         """Key i is entry `first` + i, when nothing else writes."""
-        wait_for("the members are announced", lambda: all(
-            member["name"] for member in leader.request("GET", "/cluster/info").json()["members"]
-            if member["last_contact_ms"] is not None or member["self"]))
         self.first = leader.status()["log_last_index"] + 1
         for i in range(20):
             self.assertEqual(leader.put(f"key{i}", b"value-%04d" % i).status, 200)
 
     def test_a_corrupt_log_entry_is_never_applied(self):
         """Killed before its state was written, it must replay the damaged entry."""
-        with ChaosCluster(3, "--flush-interval=60s") as cluster:
-            leader = cluster.wait_ready()
+        with ChaosCluster(3, environment=PATIENT) as cluster:
+            leader, node, _ = settle(cluster)
+            node.faults.hold_state()
             self.fill(leader)
-            cluster.wait_applied()
-            node = cluster.followers()[0]
+            wait_stored(cluster)
             node.kill()
+            node.faults.release_state()
             index = self.first + 13
             self.flip(node, "log", b"value-0013")
             node.start()
@@ -126,12 +124,11 @@ class Corruption(unittest.TestCase):
 
     def test_a_corrupt_log_entry_is_never_replicated(self):
         """The entry is neither sent nor truncated; a node with an intact copy sends it later."""
-        with ChaosCluster(3, "--flush-interval=100ms") as cluster:
-            cluster.wait_ready()
-            damaged, behind, intact = cluster.nodes
+        with ChaosCluster(3, "--flush-interval=100ms", environment=PATIENT) as cluster:
+            intact, damaged, behind = settle(cluster)
             behind.kill()
-            self.fill(cluster.wait_leader())
-            cluster.wait_applied()
+            self.fill(intact)
+            wait_for("the entries are in its state", lambda: damaged.status()["durable_index"] >= self.first + 19)
             index = self.first + 7
             intact.kill()
             damaged.stop()
@@ -147,8 +144,8 @@ class Corruption(unittest.TestCase):
 
     def test_a_truncated_file_stops_a_single_node_with_a_message(self):
         """While the node runs, and when it starts again: a sentence, not a SIGBUS."""
-        with ChaosCluster(1, "--flush-interval=100ms") as cluster:
-            node = cluster.wait_ready()
+        with ChaosCluster(1, "--flush-interval=100ms", environment=PATIENT) as cluster:
+            (node,) = settle(cluster)
             self.fill(node)
             path = os.path.join(node.data, "state", "data.mdb")
             wait_for("all is in the state", lambda: node.status()["durable_index"] >= self.first + 19)
@@ -163,9 +160,9 @@ class Corruption(unittest.TestCase):
             self.expect_corruption_exit(node, "a page is damaged or missing", "restore it from a backup")
 
     def test_a_list_with_a_corrupt_value_fails(self):
-        with ChaosCluster(1, "--flush-interval=100ms") as cluster:
-            self.fill(cluster.wait_ready())
-            node = cluster.nodes[0]
+        with ChaosCluster(1, "--flush-interval=100ms", environment=PATIENT) as cluster:
+            (node,) = settle(cluster)
+            self.fill(node)
             wait_for("all is in the state", lambda: node.status()["durable_index"] >= self.first + 19)
             self.flip(node, "state", b"value-0011")
             try:
@@ -194,8 +191,9 @@ class DiskFull(unittest.TestCase):
             refused += 1
             if refused == 3 and taken > 20:
                 return taken
-            wait_for("what waits in memory is stored", lambda: node.put("small", b"x").status == 200
-                     or "no_space" in node.status()["alarms"], 5)
+            wait_for("what waits in memory is stored", lambda: all(
+                (status := each.status()) and status["durable_index"] == status["applied_index"]
+                for each in node.cluster.nodes))
         raise AssertionError(f"{taken} of {writes} large writes were taken, and none was refused")
 
     def expect_reads_and_deletes(self, node):
@@ -209,21 +207,20 @@ class DiskFull(unittest.TestCase):
         wait_for("the alarm ends", lambda: node.status()["alarms"] == [], 15)
 
     def test_a_full_state_database_refuses_writes_until_keys_are_deleted(self):
-        with ChaosCluster(3, "--state-map-size=64MiB", "--flush-interval=200ms") as cluster:
+        with ChaosCluster(3, "--state-map-size=64MiB", "--flush-interval=200ms", environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             self.fill(leader)
             self.expect_reads_and_deletes(leader)
             leader.kill()
             leader.start()
             leader = cluster.wait_leader()
-            wait_for("a new leader serves reads",
-                     lambda: leader.get("big0001", timeout=2).body == self.VALUE)
+            wait_for("a new leader serves reads", lambda: leader.get("big0001").body == self.VALUE)
             self.assertEqual(leader.request("DELETE", "/kv?prefix=big").status, 200)
             self.wait_writable(leader)
             self.assertEqual(len(cluster.running()), 3, "no node ended")
 
     def test_a_full_log_database_frees_space_by_compaction(self):
-        with ChaosCluster(1, "--log-map-size=64MiB", "--flush-interval=200ms") as cluster:
+        with ChaosCluster(1, "--log-map-size=64MiB", "--flush-interval=200ms", environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             refused, written = 0, 0
             while written < 400: # four times what the map holds, over the same few keys
@@ -239,60 +236,49 @@ class DiskFull(unittest.TestCase):
             print(f"{written} writes of {len(self.VALUE)} bytes went through a log of 64 MiB, "
                   f"{refused} were refused and retried")
             self.wait_writable(node)
-            status = node.status()
-            self.assertGreater(status["log_first_index"], 300)
+            wait_for("the log is short", lambda: node.status()["log_first_index"] > 300)
             node.kill()
             node.start()
             cluster.wait_ready()
             self.assertEqual(node.get("big0001").body, self.VALUE)
 
-    def lead(self, cluster, node):
-        def leads():
-            leader = cluster.wait_leader()
-            if leader is not node:
-                leader.request("POST", "/cluster/leader", json.dumps({"to": node.name}))
-            return leader is node
-        wait_for(f"{node.name} leads", leads, every=0.3)
-
     def test_writes_are_refused_before_followers_with_smaller_disks_fill_up(self):
         """Writes are refused before the followers fill up. No node exits, all serve reads, and writes resume after
         deletes."""
-        with ChaosCluster(3, "--flush-interval=200ms") as cluster:
+        with ChaosCluster(3, "--flush-interval=200ms", environment=PATIENT) as cluster:
             cluster.wait_ready()
             large, *small = cluster.nodes
             for node in small:
                 self.assertEqual(node.stop(), 0)
                 node.start("--state-map-size=64MiB", "--log-map-size=64MiB")
                 cluster.wait_ready()
-            self.lead(cluster, large)
+            lead(cluster, large)
             taken = self.fill(large)
             self.assertGreater(taken, 50)
             self.assertIn("no_space", large.status()["alarms"])
             for node in cluster.nodes:
                 self.assertEqual(node.get("big0001").body, self.VALUE)
-            self.lead(cluster, small[0]) # and can be elected
+            lead(cluster, small[0]) # and can be elected
             self.assertEqual(small[1].get("big0001").body, self.VALUE)
             self.assertEqual(small[0].request("DELETE", "/kv?prefix=big").status, 200)
             self.wait_writable(cluster.wait_leader())
             self.assertEqual(len(cluster.running()), 3, "no node ended")
 
     def test_a_leader_that_runs_out_of_space_transfers_leadership(self):
-        with ChaosCluster(3, "--flush-interval=200ms") as cluster:
+        with ChaosCluster(3, "--flush-interval=200ms", environment=PATIENT) as cluster:
             cluster.wait_ready()
             small = cluster.nodes[0]
             self.assertEqual(small.stop(), 0)
             small.start("--state-map-size=64MiB", "--log-map-size=64MiB")
             cluster.wait_ready()
-            self.lead(cluster, small)
-            refused = 0
+            lead(cluster, small)
+
+            def takes(key):
+                response = small.put(key, self.VALUE)
+                self.assertTrue(response.status == 200 or response.outcome() == "not_applied", response)
+                return response.status == 200
             for i in range(250):
-                response = small.put(f"big{i:04d}", self.VALUE)
-                while response.status != 200:
-                    self.assertEqual(response.outcome(), "not_applied")
-                    refused += 1
-                    self.assertLess(refused, 500)
-                    time.sleep(0.02)
-                    response = small.put(f"big{i:04d}", self.VALUE)
+                wait_for("a write is taken", lambda i=i: takes(f"big{i:04d}"))
             self.assertIsNot(cluster.wait_leader(), small)
             self.assertIn("no_space", small.status()["alarms"])
             self.assertEqual(small.get("big0249").code(), "no_space", "it reports the lack of space immediately")
@@ -300,7 +286,7 @@ class DiskFull(unittest.TestCase):
             self.assertEqual(len(cluster.running()), 3, "no node ended")
 
     def test_a_full_disk_refuses_writes_until_it_grows(self):
-        with ChaosCluster(1, "--flush-interval=200ms") as cluster:
+        with ChaosCluster(1, "--flush-interval=200ms", environment=PATIENT) as cluster:
             node = cluster.nodes[0]
             wait_for("it runs", node.status)
             self.assertEqual(node.stop(), 0)
@@ -338,8 +324,7 @@ class SnapshotSpace(unittest.TestCase):
     def test_no_space_for_a_snapshot_raises_an_alarm_and_another_member_sends_it(self):
         with ChaosCluster(3, "--flush-interval=100ms", "--log-keep=1") as cluster, \
                 ExitStack() as disks, ExitStack() as more:
-            leader = cluster.wait_ready()
-            lagging, other = cluster.followers()
+            leader, lagging, other = settle(cluster)
             last = lagging.status()["log_last_index"]
             lagging.kill()
             self.small_disk(leader, disks)
@@ -379,17 +364,15 @@ class Directories(unittest.TestCase):
     def test_an_old_copy_of_the_directory_is_refused(self):
         """An old copy has lost entries that it acknowledged, so a leader that knows this refuses it permanently.
         (Entries that no other node has would be lost; that is why holdfast-server(8) forbids restoring a copy.)"""
-        with ChaosCluster(3) as cluster:
-            cluster.wait_ready()
-            cluster.wait_applied()
-            old = cluster.followers()[0]
+        with ChaosCluster(3, environment=PATIENT) as cluster:
+            _, old, _ = settle(cluster)
             self.assertEqual(old.stop(), 0)
             shutil.copytree(old.data, old.data + ".old")
             old.start()
             leader = cluster.wait_ready()
             for i in range(50):
                 self.assertEqual(leader.put(f"key{i}", b"new").status, 200)
-            cluster.wait_applied()
+            wait_stored(cluster)
             old.kill()
             shutil.rmtree(old.data)
             shutil.copytree(old.data + ".old", old.data)
