@@ -4,8 +4,8 @@ import http.client
 import json
 import unittest
 
-from support.cluster import PATIENCE, Cluster, Node, main, wait_for
-from support.dns import Dns, free_on
+from support.cluster import PATIENCE, Cluster, Node, ask, main, wait_for
+from support.dns import Dns
 from support.members import members, wait_members
 
 NAME = "holdfast.test"
@@ -46,7 +46,7 @@ def hosts(*numbers):
 
 def empty_cluster(dns):
     cluster = Cluster(0)
-    cluster.raft_port = free_on(hosts(*range(1, 7)))
+    cluster.raft_port = cluster.ports.take()
     dns.addresses[NAME] = []
     return cluster
 
@@ -65,15 +65,15 @@ class Discover(unittest.TestCase):
                 dns.addresses[NAME] = addresses
                 for number, host in enumerate(addresses, 1):
                     DiscoveringNode(cluster, f"node{number}", host, dns).start()
-                self.assertEqual(cluster.wait_ready(40).put(addresses[0], b"").status, 200)
-            self.assertEqual(cluster.wait_leader().get(hosts(1)[0]).status, 200)
+                self.assertEqual(ask(cluster.wait_ready(40), "PUT", f"/kv/{addresses[0]}", {"value": ""}).status, 200)
+            self.assertEqual(ask(cluster.nodes[0], "GET", f"/kv/{hosts(1)[0]}").status, 200)
 
     def test_three_nodes_bootstrap_a_fourth_joins_and_all_restart_without_dns(self):
         with Dns() as dns, empty_cluster(dns) as cluster:
             dns.addresses[NAME] = hosts(1, 2, 3)
             first = [DiscoveringNode(cluster, f"node{i}", f"127.0.7.{i}", dns).start() for i in (1, 2, 3)]
             wait_members(cluster, ["node1", "node2", "node3"])
-            self.assertEqual(first[0].put("key", b"value").status, 200)
+            self.assertEqual(ask(first[0], "PUT", "/kv/key", {"value": "value"}).status, 200)
             dns.addresses[NAME] = hosts(1, 2, 3, 4)
             fourth = DiscoveringNode(cluster, "node4", "127.0.7.4", dns).start()
             wait_members(cluster, ["node1", "node2", "node3", "node4"])
@@ -85,7 +85,7 @@ class Discover(unittest.TestCase):
             for node in cluster.nodes:
                 node.start()
             wait_members(cluster, ["node1", "node2", "node3", "node4"])
-            self.assertEqual(fourth.get("key").body, b"value")
+            self.assertEqual(ask(fourth, "GET", "/kv/key?raw").body, b"value")
 
     def test_too_few_nodes_wait_and_log_why(self):
         with Dns() as dns, empty_cluster(dns) as cluster:
@@ -143,7 +143,7 @@ class Discover(unittest.TestCase):
 
     def test_srv_records_supply_the_ports(self):
         with Dns() as dns, empty_cluster(dns) as cluster:
-            ports = [free_on(hosts(1)) for _ in range(3)]
+            ports = [cluster.ports.take() for _ in range(3)]
             dns.addresses["one.test"] = hosts(1)
             dns.services["_raft._tcp.holdfast.test"] = [("one.test", port) for port in ports]
             for i, port in enumerate(ports):
@@ -177,7 +177,8 @@ class Discover(unittest.TestCase):
             self.assertNotEqual(lost.process.wait(30 * PATIENCE), 0)
             lost.wait_logged("the cluster refuses this node")
             cluster.nodes.remove(lost)
-            self.assertEqual(sorted(members(cluster)), ["node1", "node2", "node3"])
+            listed = wait_for("a leader lists the members", lambda: members(cluster))
+            self.assertEqual(sorted(listed), ["node1", "node2", "node3"])
 
 
 if __name__ == "__main__":

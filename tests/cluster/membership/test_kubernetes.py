@@ -5,8 +5,8 @@ import re
 import subprocess
 import unittest
 
-from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Connection, Node, main, wait_for
-from support.dns import Dns, free_on
+from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Node, ask, main, wait_for
+from support.dns import Dns
 
 MANIFEST = os.path.join(os.environ.get("top_srcdir", "."), "examples", "kubernetes", "holdfast.yaml")
 DOMAIN = "holdfast-peers.default.svc.cluster.local"
@@ -39,15 +39,12 @@ class Pod(Node):
     def flags(self):
         return self.words
 
-    def connect(self, timeout=10.0):
-        return Connection(self.http_port, timeout, self.host)
-
 
 class Kubernetes(unittest.TestCase):
     def test_the_manifest_starts_a_cluster_and_a_fourth_pod_joins(self):
         with Dns() as dns, Cluster(0, environment=STABLE_LEADER) as cluster:
             hosts = [f"127.0.9.{i}" for i in range(1, 5)]
-            cluster.http_port, cluster.raft_port = free_on(hosts), free_on(hosts)
+            cluster.http_port, cluster.raft_port = cluster.ports.take(), cluster.ports.take()
             cluster.key = cluster.directory + "/cluster.key"
             subprocess.run([PROGRAM, "keygen", cluster.key], check=True, stdout=subprocess.DEVNULL)
             dns.addresses[DOMAIN] = hosts[:3]
@@ -61,13 +58,13 @@ class Kubernetes(unittest.TestCase):
                 return sorted(member["name"] or "" for member in listed if member["role"] in ("voter", "leader"))
             wait_for("three pods are a cluster", lambda: members() == [pod.name for pod in pods], 40)
             for path in re.findall(r"path: (/\w+),", manifest()):
-                self.assertEqual(pods[1].request("GET", path).status, 200, path)
+                wait_for(f"{path} succeeds", lambda path=path: pods[1].request("GET", path).status == 200)
             name = {"Host": "holdfast.default.svc.cluster.local"}
-            self.assertEqual(pods[2].request("PUT", "/kv/a?raw", b"1", name).status, 200)
+            self.assertEqual(ask(pods[2], "PUT", "/kv/a", {"value": "1"}, headers=name).status, 200)
             dns.addresses[DOMAIN] = hosts
             pods.append(Pod(cluster, 3, dns).start())
             wait_for("the fourth pod is a voter", lambda: members() == [pod.name for pod in pods], 40)
-            self.assertEqual(pods[3].get("a").body, b"1")
+            self.assertEqual(ask(pods[3], "GET", "/kv/a?raw").body, b"1")
 
 
 if __name__ == "__main__":

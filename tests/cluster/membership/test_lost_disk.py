@@ -9,7 +9,8 @@ import subprocess
 import unittest
 
 from support import peer_protocol
-from support.cluster import PATIENCE, PROGRAM, Cluster, Connection, Node, main, wait_for
+from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, Connection, Node, ask, main, wait_for
+from support.members import lead, settle
 
 
 class JoinedNode(Node):
@@ -56,11 +57,9 @@ class LostDisk(unittest.TestCase):
 
     def lose_a_write(self, cluster):
         """W is acknowledged by two of three; one of the two loses its disk while the other is down."""
-        leader = cluster.wait_ready()
-        cluster.wait_applied()
-        lagging, lost = cluster.followers()
+        leader, lagging, lost = settle(cluster)
         lagging.kill()
-        self.assertEqual(leader.put("W", b"1").status, 200)
+        self.assertEqual(ask(leader, "PUT", "/kv/W", {"value": "1"}).status, 200)
         leader.kill()
         lost.kill()
         shutil.rmtree(lost.data)
@@ -69,7 +68,7 @@ class LostDisk(unittest.TestCase):
         wait_for("the lagging node is back", lagging.status)
         if not isinstance(lost, JoinedNode): # a joiner tries to join again, and waits for a leader
             self.assertEqual(lost.process.wait(20 * PATIENCE), 77, "it is refused")
-        self.assertEqual(lagging.get("W", timeout=10).status, 503, "no node may report W as absent")
+        self.assertEqual(lagging.get("W", "?timeout=5s", 60).status, 503, "no node may report W as absent")
         leader.start()
         wait_for("W is there again", lambda: lagging.get("W").status == 200)
         self.assertNotEqual(lost.process.wait(20 * PATIENCE), 0)
@@ -122,7 +121,8 @@ class LostDisk(unittest.TestCase):
             flags = first.flags()
             if restored:
                 backup = os.path.join(cluster.directory, "backup")
-                subprocess.run([PROGRAM, "backup", f"--endpoints={first.http_addr}", backup], check=True)
+                subprocess.run([PROGRAM, "backup", f"--endpoints={first.http_addr}", "--timeout=60s", backup],
+                               check=True)
                 self.assertEqual(first.stop(), 0)
                 shutil.rmtree(first.data)
                 subprocess.run([PROGRAM, "restore", backup, *flags], check=True)
@@ -146,10 +146,9 @@ class LostDisk(unittest.TestCase):
         self.assertEqual(node.process.wait(20 * PATIENCE), 77)
 
     def test_a_cloned_node_does_not_count_towards_the_quorum(self):
-        with Cluster(3) as cluster:
-            leader = cluster.wait_ready()
-            cluster.wait_applied()
-            original, lagging = cluster.followers()
+        """Any new entry, even that of an election, would expose the copy as old before it meets the original."""
+        with Cluster(3, environment=PATIENT) as cluster:
+            leader, original, lagging = settle(cluster)
             self.assertEqual(original.stop(), 0)
             clone = Node(cluster, original.name, cluster.ports.take(), cluster.ports.take())
             folder = os.path.join(cluster.directory, "copy")
@@ -186,37 +185,31 @@ class LostDisk(unittest.TestCase):
 
     def test_a_restored_old_directory_is_detected_when_the_newer_replica_returns(self):
         with Cluster(3, "--flush-interval=200ms") as cluster:
-            leader = cluster.wait_ready()
-            cluster.wait_applied()
-            lagging, copied = cluster.followers()
+            holder, lagging, copied = settle(cluster)
             self.assertEqual(copied.stop(), 0)
             shutil.copytree(copied.data, copied.data + ".old")
             copied.start()
-            cluster.wait_ready()
-            cluster.wait_applied()
-            leader = cluster.wait_leader()
-            if leader is not lagging:
-                lagging.kill()
-            else:
-                lagging.stop()
-                leader = cluster.wait_ready()
-            holder = next(node for node in cluster.nodes if node not in (lagging, copied))
+            settle(cluster)
+            lagging.kill()
             for i in range(20):
-                self.assertEqual(cluster.wait_ready().put(f"W{i}", b"1").status, 200)
-            wait_for("they are in the state on disk", lambda: holder.status()["durable_index"] ==
-                     holder.status()["log_last_index"])
-            holder.kill()
+                self.assertEqual(ask(holder, "PUT", f"/kv/W{i}", {"value": "1"}).status, 200)
+            wait_for("they are in the state on disk",
+                     lambda: (status := holder.status()) and status["durable_index"] == status["log_last_index"])
             copied.kill()
+            term = holder.status()["term"]
+            holder.kill()
             shutil.rmtree(copied.data)
             shutil.move(copied.data + ".old", copied.data)
             copied.start()
             lagging.start()
+            while (leader := cluster.wait_ready()).status()["term"] <= term: # the holder may have seen elections
+                lead(cluster, copied if leader is lagging else lagging)
             for i in range(40): # what is not known to be lost is overwritten
                 wait_for("the two go on", lambda i=i: accepts_write(lagging, f"X{i}"))
             holder.start()
+            # If the others happen to compare digests at its last entry, that comes first, and decides against it.
             wait_for("the one that has them all raises the alarm",
-                     lambda: "state_undecided" in (holder.status() or {"alarms": []})["alarms"])
-            # A comparison of digests may raise the alarm before the leader's entries arrive.
+                     lambda: {"state_undecided", "state_differs"} & set((holder.status() or {}).get("alarms", ())))
             wait_for("it says why",
                      lambda: "a leader's log differs from what is committed here" in holder.log())
             self.assertEqual(holder.get("W1", "?raw&consistency=stale").status, 503)

@@ -7,10 +7,10 @@ import subprocess
 import threading
 import unittest
 
-from support.cluster import PATIENCE, PROGRAM, Cluster, Node, env_int, main, wait_for
+from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, Node, ask, env_int, main, wait_for
 from support.hostile import send_raw
 from support.load import Load
-from support.members import Joiner, wait_members
+from support.members import Joiner, settle, wait_members
 
 ROUNDS = env_int("HOLDFAST_ROUNDS", 3)
 
@@ -37,7 +37,7 @@ def command(cluster, *words, first=None):
     """Runs `holdfast WORDS` against the running nodes; returns its exit status and output."""
     endpoints = ",".join(node.http_addr for node in sorted(cluster.running(), key=lambda node: node is not first))
     run = subprocess.run([PROGRAM, *words, f"--endpoints={endpoints}",
-                          f"--timeout={10 * PATIENCE:.0f}s"], capture_output=True, text=True)
+                          "--timeout=60s"], capture_output=True, text=True)
     return run.returncode, run.stdout + run.stderr
 
 
@@ -103,9 +103,9 @@ class Members(unittest.TestCase):
                 wait_members(cluster, [node.name for node in remaining[1:]])
                 cluster.wait_ready()
                 load.wait_progress(100)
+                wait_for("the client has written often", lambda: cli_writer.done > 20)
             print(f"{cli_writer.done} writes by the client, {cli_writer.repeated} asked once more")
             self.assertEqual(cli_writer.problems, [], "no request fails that a client's repetition does not cover")
-            self.assertGreater(cli_writer.done, 20)
             problems = [problem for writer in load.writers for problem in writer.problems]
             self.assertEqual(problems, [])
             acknowledged = sum(len(writer.acknowledged) for writer in load.writers)
@@ -114,7 +114,7 @@ class Members(unittest.TestCase):
             for node in remaining[1:]:
                 for writer in load.writers:
                     for i in writer.acknowledged[::max(1, len(writer.acknowledged) // 50)]:
-                        response = node.get(writer.key(i))
+                        response = ask(node, "GET", f"/kv/{writer.key(i)}?raw")
                         self.assertEqual((response.status, response.body), (200, writer.value(i)))
             # A removed node refuses to start.
             again = subprocess.run([PROGRAM, "server", *leader.flags()], capture_output=True, text=True,
@@ -129,15 +129,14 @@ class Members(unittest.TestCase):
 
     def test_a_dead_node_is_replaced_by_one_command(self):
         with Cluster(3) as cluster:
-            cluster.wait_ready()
-            cluster.nodes[0].put("kept", b"1")
-            old = cluster.wait_leader()
+            old, *_ = settle(cluster)
+            ask(old, "PUT", "/kv/kept", {"value": "1"})
             for _ in range(ROUNDS):
                 old.kill()
                 cluster.wait_ready()
                 new = join(cluster, f"--replace={old.name}")
                 wait_members(cluster, [node.name for node in cluster.running()])
-                self.assertEqual(new.get("kept").body, b"1")
+                self.assertEqual(ask(new, "GET", "/kv/kept?raw").body, b"1")
                 # It loses its disk and restarts with the same flags, whose --replace names a former member.
                 new.kill()
                 shutil.rmtree(new.data)
@@ -170,7 +169,7 @@ class Members(unittest.TestCase):
         """A node that has data ignores --peers, so the others of that list wait for it in vain."""
         with one_node() as cluster:
             first = cluster.wait_ready()
-            self.assertEqual(first.put("k", b"v").status, 200)
+            self.assertEqual(ask(first, "PUT", "/kv/k", {"value": "v"}).status, 200)
             second = Founder(cluster, "node2", cluster.ports.take(), cluster.ports.take())
             second.start(f"--peers={first.raft_addr}")
             wait_for("it waits", lambda: "waiting_for" in (second.status() or {}))
@@ -178,7 +177,7 @@ class Members(unittest.TestCase):
             second.start(f"--join={first.raft_addr}")
             cluster.nodes.append(second)
             wait_members(cluster, ["node1", "node2"])
-            self.assertEqual(second.get("k").body, b"v")
+            self.assertEqual(ask(second, "GET", "/kv/k?raw").body, b"v")
 
     def test_a_replacement_waits_until_its_target_is_known(self):
         with Cluster(3) as cluster:
@@ -192,13 +191,14 @@ class Members(unittest.TestCase):
             self.assertEqual(late.process.wait(20 * PATIENCE), 0)
 
     def test_one_of_two_concurrent_changes_is_refused(self):
-        with Cluster(5) as cluster:
-            leader = cluster.wait_ready()
-            a, b = [node for node in cluster.nodes if node is not leader][:2]
+        with Cluster(5, environment=PATIENT) as cluster:
+            leader, a, b, *_ = settle(cluster)
             accepted = refused = 0
             connections = [node.connect() for node in (leader, leader)]
+            leader.pause() # so that both arrive before one is done
             for connection, node in zip(connections, (a, b)):
                 connection.http.request("DELETE", f"/cluster/members/{node.name}")
+            leader.resume()
             for connection, node in zip(connections, (a, b)):
                 response = connection.http.getresponse()
                 body = json.loads(response.read())
@@ -215,9 +215,7 @@ class Members(unittest.TestCase):
 
     def test_unsafe_changes_are_refused_with_a_working_hint(self):
         with Cluster(3) as cluster:
-            leader = cluster.wait_ready()
-            wait_members(cluster, [node.name for node in cluster.nodes]) # until then a name may be taken
-            dead, other = [node for node in cluster.nodes if node is not leader]
+            leader, dead, other = settle(cluster)
             # The name of a running member: the error must not suggest replacing it.
             response = leader.request("POST", "/cluster/members", json.dumps(
                 {"name": other.name, "raft_addr": f"127.0.0.1:{cluster.ports.take()}"}))
@@ -286,12 +284,8 @@ class Members(unittest.TestCase):
             cluster.wait_ready()
 
     def test_leadership_transfer_reaches_its_target(self):
-        with Cluster(3) as cluster:
-            cluster.wait_ready()
-            wait_for("every member has announced its name", lambda: all(
-                member["name"]
-                for member in cluster.wait_leader().request("GET", "/cluster/info").json()["members"]))
-            cluster.wait_applied()
+        with Cluster(3, environment=PATIENT) as cluster:
+            settle(cluster)
             for node in cluster.nodes:
                 status, output = command(cluster, "leader", "transfer", node.name)
                 self.assertEqual(status, 0, output)

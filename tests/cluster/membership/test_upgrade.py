@@ -12,8 +12,8 @@ import threading
 import unittest
 
 from support import peer_protocol
-from support.cluster import (PATIENCE, PROGRAM, STABLE_LEADER, Cluster, Connection, Node, holdfast, main,
-                             wait_for)
+from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, Connection, Node, holdfast, main, wait_for
+from support.members import lead, wait_stored
 
 NEWER = os.path.join(os.environ.get("top_builddir", "."), "tests/cluster/membership/holdfast-newer")
 IMPORT = re.compile(r"run: holdfast (etcd-import \S+ \S+)")
@@ -87,7 +87,7 @@ class Versions(unittest.TestCase):
 
 class ClusterVersion(Versions):
     def test_the_cluster_version_rises_when_the_last_member_is_upgraded(self):
-        with Cluster(3, environment=STABLE_LEADER) as cluster:
+        with Cluster(3, environment=PATIENT) as cluster:
             cluster.wait_ready()
             last = cluster.nodes[-1]
             with Writer(cluster) as writer:
@@ -101,6 +101,7 @@ class ClusterVersion(Versions):
                     cluster.wait_ready()
                     writer.wait_more()
                 wait_for("the cluster version is 2", lambda: versions(cluster) == {2})
+                wait_stored(cluster)
                 last.kill()  # the new version is in its log, but not yet in its state file
                 status, output = run("server", *last.flags())
                 self.assertNotEqual(status, 0)
@@ -136,14 +137,13 @@ class ClusterVersion(Versions):
         self.assertIsNone(node.status()["leader"])
 
     def test_a_member_can_be_downgraded_before_the_version_rises(self):
-        with Cluster(3, environment=STABLE_LEADER) as cluster:
-            leader = cluster.wait_ready()
+        with Cluster(3, environment=PATIENT) as cluster:
+            cluster.wait_ready()
             node = cluster.followers()[0]
             self.assertEqual(node.stop(), 0)
             start_newer(node)
             cluster.wait_ready()
-            leader.request("POST", "/cluster/leader", json.dumps({"to": node.name}))
-            wait_for("the newer node leads", lambda: cluster.leader() is node)
+            lead(cluster, node)
             self.wait_for_heartbeats(node)
             self.assertEqual(node.stop(), 0)
             node.start()
@@ -169,12 +169,12 @@ class ClusterVersion(Versions):
 class FormatVersion(Versions):
     @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
     def test_old_formats_are_refused_and_the_suggested_fix_works(self):
-        with Cluster(1) as old, Cluster(1) as new:
+        with Cluster(1, environment=PATIENT) as old, Cluster(1, environment=PATIENT) as new:
             node = old.wait_ready()
             node.put("kept", b"value")
             node.put("expires", b"later", "?ttl=1h")
             good, file = old.directory + "/good.mdb", old.directory + "/data/old.mdb"
-            self.assertEqual(run("backup", good, f"--endpoints={node.url}")[0], 0)
+            self.assertEqual(run("backup", good, f"--endpoints={node.url}", "--timeout=60s")[0], 0)
             self.assertEqual(node.stop(), 0)
             shutil.copy(good, file)
             shutil.copytree(node.data, node.data + ".good")

@@ -5,6 +5,7 @@ import unittest
 
 from support.cluster import PROGRAM, ask, main, wait_for
 from support.commands import doctor_problems, output_of
+from support.members import settle, wait_stored
 from support.secure_cluster import SecureCluster
 
 
@@ -35,7 +36,7 @@ def issue(node, *hosts):
 def write_and_kill_all(cluster):
     cluster.wait_ready()
     assert ask(cluster.nodes[0], "PUT", "/kv/kept", {"value": "value"}).status == 200
-    cluster.wait_applied()
+    wait_stored(cluster)
     for node in cluster.nodes:
         node.kill()
 
@@ -47,7 +48,7 @@ def start_with_join(node, *extra):
 
 class NewAddresses(unittest.TestCase):
     def check_data(self, cluster):
-        self.assertEqual(cluster.wait_ready().get("kept").body, b"value")
+        self.assertEqual(ask(cluster.wait_ready(), "GET", "/kv/kept?raw").body, b"value")
 
     def test_the_cluster_returns_on_new_and_on_exchanged_addresses(self):
         with keyed_cluster() as cluster:
@@ -106,9 +107,7 @@ class NewAddresses(unittest.TestCase):
 
     def test_log_and_doctor_name_a_wrong_key(self):
         with keyed_cluster() as cluster:
-            leader = cluster.wait_ready()
-            cluster.wait_applied()
-            node = cluster.followers()[0]
+            leader, node, _ = settle(cluster)
             node.kill()
             cluster.make("keygen", "other")
             shutil.copy(cluster.path("other"), node.file("key"))
@@ -125,9 +124,7 @@ class NewAddresses(unittest.TestCase):
 
     def test_a_new_address_that_does_not_resolve_is_the_one_reported(self):
         with keyed_cluster() as cluster:
-            leader = cluster.wait_ready()
-            cluster.wait_applied()
-            node = cluster.followers()[0]
+            leader, node, _ = settle(cluster)
             node.kill()
             address = "nosuch.invalid:" + node.raft_addr.rpartition(":")[2]
             start_with_join(node, f"--raft-addr={address}", f"--raft-listen={node.raft_addr}")

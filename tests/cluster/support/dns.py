@@ -62,19 +62,3 @@ class Dns(threading.Thread):
                 return
             if not self.silent:
                 self.socket.sendto(self.respond(query), sender)
-
-
-def free_on(hosts):
-    """A port that is free on all of these addresses."""
-    while True:
-        held = [socket.socket() for _ in hosts]
-        try:
-            held[0].bind((hosts[0], 0))
-            for holder, host in zip(held[1:], hosts[1:]):
-                holder.bind((host, held[0].getsockname()[1]))
-            return held[0].getsockname()[1]
-        except OSError:
-            continue
-        finally:
-            for holder in held:
-                holder.close()
