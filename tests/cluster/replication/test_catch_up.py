@@ -8,12 +8,12 @@ import threading
 import time
 import unittest
 
-from support.cluster import Cluster, env_int, main, wait_for
+from support.cluster import PATIENCE, Cluster, env_int, main, wait_for
 from support.load import Load
 
 WRITES = env_int("HOLDFAST_WRITES", 8000)
-TIMEOUTS = () if env_int("HOLDFAST_STRICT", 0) else ("--election-timeout=1s-2s",
-                                                    "--heartbeat-interval=100ms")
+TIMEOUTS = () if env_int("HOLDFAST_STRICT", 0) else (f"--election-timeout={PATIENCE:.0f}s-{PATIENCE + 1:.0f}s",
+                                                    "--heartbeat-interval=100ms", "--timeout=20s")
 CONNECTIONS = 16  # each write is an entry; several at a time, or it would take long
 
 
@@ -42,14 +42,13 @@ class CatchUp(unittest.TestCase):
     def test_a_lagging_follower_catches_up_without_an_election(self):
         with Cluster(3, *TIMEOUTS) as cluster:
             leader = cluster.wait_ready()
-            term = leader.status()["term"]
             lagging = cluster.followers()[0]
             self.assertEqual(lagging.stop(), 0)
             self.assertEqual(write_many(leader, WRITES), [])
             missed = leader.status()["commit_index"]
             with Load(cluster, writers=2, pause=0.002) as load:
                 load.wait_progress(10)
-                began = time.monotonic()
+                term, began = cluster.wait_leader().status()["term"], time.monotonic()
                 lagging.start()
 
                 def caught_up():

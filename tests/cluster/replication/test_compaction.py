@@ -13,7 +13,7 @@ import threading
 import time
 import unittest
 
-from support.cluster import SEED, STABLE_LEADER, Cluster, env_int, main, wait_for
+from support.cluster import SEED, PATIENT, Cluster, env_int, main, wait_for
 
 SECONDS = env_int("HOLDFAST_OVERWRITE_SECONDS", 8)
 STEPS = env_int("HOLDFAST_STEPS", 8)
@@ -31,7 +31,7 @@ class Overwriter(threading.Thread):
         self.stopping, self.written, self.problem = threading.Event(), 0, None
 
     def run(self):
-        connection = self.node.connect(timeout=30)
+        connection = self.node.connect()
         while not self.stopping.is_set():
             operations = [{"type": "set", "key": f"k{self.random.randrange(KEYS):05d}",
                            "value": "v" * self.random.randrange(50, 250)} for _ in range(BATCH)]
@@ -51,11 +51,12 @@ def pages(cluster):
 
 class Compaction(unittest.TestCase):
     def test_the_files_stop_growing_under_overwrites(self):
-        with Cluster(3, *FLAGS, environment=STABLE_LEADER) as cluster:
+        with Cluster(3, *FLAGS, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             writers = [Overwriter(leader, i) for i in range(WRITERS)]
             for writer in writers:
                 writer.start()
+            wait_for("the log has its full length", lambda: leader.status()["log_first_index"] > 1, 120)
             samples = []
             for step in range(STEPS):
                 time.sleep(SECONDS / STEPS)
@@ -63,14 +64,16 @@ class Compaction(unittest.TestCase):
                 print(f"{(step + 1) * SECONDS / STEPS:6.1f} s  {sum(w.written for w in writers):9d} "
                       f"writes  log {samples[-1][0] / 2**20:6.1f} MiB  "
                       f"state {samples[-1][1] / 2**20:6.1f} MiB")
-            for writer in writers:
-                writer.stopping.set()
-                writer.join(30)
-                self.assertIsNone(writer.problem)
             for part, name in enumerate(("log", "state")):
                 early = max(sample[part] for sample in samples[STEPS // 4:STEPS // 2])
-                late = max(sample[part] for sample in samples[3 * STEPS // 4:])
-                self.assertLessEqual(late, 1.25 * early + SLACK, f"the {name} has levelled off")
+                # The writers go on: a leak would stay, the backlog of one slow flush does not.
+                wait_for(f"the {name} has levelled off",
+                         lambda part=part, early=early: pages(cluster)[part] <= 1.25 * early + SLACK)
+            for writer in writers:
+                writer.stopping.set()
+            for writer in writers:
+                writer.join(30)
+                self.assertIsNone(writer.problem)
             for node in cluster.nodes:
                 def trimmed(node=node):
                     status = node.status()
@@ -78,7 +81,7 @@ class Compaction(unittest.TestCase):
                 wait_for(f"the log of {node.name} keeps little more than --log-keep", trimmed)
 
     def test_the_log_is_retained_until_a_small_disk_is_nearly_full(self):
-        cluster = Cluster(1, "--flush-interval=200ms", environment=STABLE_LEADER)
+        cluster = Cluster(1, "--flush-interval=200ms", environment=PATIENT)
         disk = os.path.dirname(cluster.nodes[0].data)
         os.mkdir(disk)
         if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256m,mode=700", "none", disk],

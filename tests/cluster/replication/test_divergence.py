@@ -4,14 +4,14 @@ import os
 import subprocess
 import unittest
 
-from support.cluster import STABLE_LEADER, Cluster, main, wait_for
+from support.cluster import PATIENT, Cluster, main, wait_for
 
 LOSE_KEY = os.path.join(os.environ.get("top_builddir", "."), "tests/cluster/replication/lose-key")
 
 
 class Divergence(unittest.TestCase):
     def setUp(self):
-        self.cluster = Cluster(3, environment=STABLE_LEADER)
+        self.cluster = Cluster(3, environment=PATIENT)
 
     def agreed(self):
         """Waits until all running nodes have the same digest at the same index, and no alarm."""
@@ -31,7 +31,7 @@ class Divergence(unittest.TestCase):
         wait_for(f"{node.name} finds that its data differs",
                  lambda: "state_differs" in (node.status() or {"alarms": ()})["alarms"])
         self.expect_no_service(node)
-        self.assertIn("this node's data differs", node.log())
+        wait_for("it logs why", lambda: "this node's data differs" in node.log())
 
     def expect_no_service(self, node):
         for query in ("?raw", "?raw&consistency=lease", "?raw&consistency=stale"):
@@ -47,6 +47,8 @@ class Divergence(unittest.TestCase):
         self.assertNotEqual(node.status()["state"], "leader")
 
     def expect_service(self, node):
+        """Until a majority has compared its digests, a sound node may refuse too."""
+        wait_for(f"{node.name} serves", lambda: node.status() and node.get("kept").status == 200)
         self.assertEqual(node.put("kept", b"v").status, 200)
         self.assertEqual(node.get("kept").body, b"v")
 
@@ -71,7 +73,6 @@ class Divergence(unittest.TestCase):
             # With one node down, the quorum needs the diverged node's log and vote.
             leader.kill()
             self.assertIs(cluster.wait_leader(), other)
-            wait_for("the last one serves", lambda: other.put("kept", b"v").status == 200)
             self.expect_service(other)
             self.expect_no_service(diverged)
             leader.start()

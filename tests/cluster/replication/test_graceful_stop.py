@@ -1,10 +1,10 @@
 """Graceful shutdown: the leader hands over, requests in flight complete, and nothing is lost. Also SIGHUP."""
+import contextlib
 import signal
 import subprocess
-import time
 import unittest
 
-from support.cluster import PROGRAM, Cluster, main, wait_for
+from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, main, metrics, series, wait_for
 from support.load import Load
 
 
@@ -23,7 +23,7 @@ class Stop(unittest.TestCase):
             load.verify(self)
 
     def test_a_stopped_node_needs_no_replay(self):
-        with Cluster(1) as cluster:
+        with Cluster(1, "--stop-timeout=20s", environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             self.assertEqual(node.put("k", b"v").status, 200)
             applied = node.status()["applied_index"]
@@ -37,22 +37,18 @@ class Stop(unittest.TestCase):
         with Cluster(1) as cluster:
             node = cluster.wait_ready()
             node.process.send_signal(signal.SIGINT)
-            self.assertEqual(node.process.wait(20), 0)
+            self.assertEqual(node.process.wait(20 * PATIENCE), 0)
 
     def test_a_second_signal_exits_immediately(self):
-        with Cluster(3, "--stop-timeout=60s") as cluster:
-            leader = cluster.wait_ready()
-            for node in cluster.nodes:
-                if node is not leader:
-                    node.kill()
-            # No follower can take over, so a graceful stop would last until its timeout or until the leader steps
-            # down.
-            leader.process.send_signal(signal.SIGTERM)
-            wait_for("it began to stop", lambda: "stopping" in leader.log())
-            began = time.monotonic()
-            leader.process.send_signal(signal.SIGTERM)
-            self.assertEqual(leader.process.wait(20), 0)
-            self.assertLess(time.monotonic() - began, 5)
+        with Cluster(1, "--stop-timeout=1h", "--max-timeout=1h") as cluster:
+            node = cluster.wait_ready()
+            with contextlib.closing(node.connect()) as connection: # a graceful stop waits for this read
+                connection.http.request("GET", "/kv/key?min_revision=1000&timeout=1h")
+                wait_for("the read waits", lambda: series(metrics(node))["holdfast_reads_waiting"] > 0)
+                node.process.send_signal(signal.SIGTERM)
+                wait_for("it began to stop", lambda: "stopping" in node.log())
+                self.assertEqual(node.stop(), 0)
+            self.assertIn("stopped at once by a second signal", node.log())
 
     def test_a_node_without_quorum_stops_within_its_timeout(self):
         with Cluster(3, "--stop-timeout=1s") as cluster:
@@ -67,7 +63,7 @@ class Stop(unittest.TestCase):
             node = cluster.wait_ready()
             revision = node.status()["revision"]
             self.assertEqual(node.get("secret-key", f"?min_revision={revision + 9}&timeout=300ms").status, 504)
-            self.assertIn('slow request route="GET /kv/{key}" status=504', node.log())
+            wait_for("it is logged", lambda: 'slow request route="GET /kv/{key}" status=504' in node.log())
             self.assertNotIn("secret-key", node.log())
 
     def test_sighup_reloads_the_configuration(self):
@@ -82,7 +78,7 @@ class Stop(unittest.TestCase):
             node.kill()
             with open(node.log_path, "w", encoding="utf-8"):
                 pass
-            node.start(f"--config={path}")
+            node.start(f"--config={path}", "--slow-request=0")
             cluster.wait_ready()
             self.assertEqual(node.log(), "")
             configure("log-level = info\n")

@@ -9,7 +9,7 @@ import time
 import unittest
 
 from support.chaos_cluster import seeded
-from support.cluster import PATIENCE, SEED, Cluster, env_int, main, wait_for
+from support.cluster import PATIENCE, SEED, Cluster, ask, env_int, main, wait_for
 from support.disk_faults import SUSPENDED_MS, Faults
 
 ROUNDS = env_int("HOLDFAST_PAUSED_ROUNDS", 5)
@@ -78,7 +78,7 @@ class PausedLeader(unittest.TestCase):
     def round(self, cluster, suspended, rng, i, counts):
         key, old, new = f"key{i % 3}", 2 * i, 2 * i + 1
         leader = cluster.wait_ready()
-        self.assertEqual(leader.put(key, str(old)).status, 200)
+        self.assertEqual(ask(leader, "PUT", f"/kv/{key}", {"value": str(old)}).status, 200)
         term = leader.status()["term"]
         stop = suspended if i % 2 else None
         stop.pause(leader) if stop else leader.pause()
@@ -117,12 +117,12 @@ class PausedLeader(unittest.TestCase):
             for i in range(ROUNDS):
                 leader = cluster.wait_ready()
                 follower = next(node for node in cluster.nodes if node is not leader)
-                self.assertEqual(leader.put("key", str(2 * i)).status, 200)
+                self.assertEqual(ask(leader, "PUT", "/kv/key", {"value": str(2 * i)}).status, 200)
                 wait_for("the follower has it", lambda: follower.get("key", "?raw&consistency=stale").body
                          == str(2 * i).encode())
                 follower.pause()
                 try:
-                    self.assertEqual(leader.put("key", str(2 * i + 1)).status, 200)
+                    self.assertEqual(ask(leader, "PUT", "/kv/key", {"value": str(2 * i + 1)}).status, 200)
                     consistency = f"stale&max_stale={int(1000 * MAX_STALE)}ms"
                     time.sleep(2 * MAX_STALE)
                     readings = [Reading(follower, "key", consistency, 2 * i + 1) for _ in range(4)]

@@ -27,7 +27,7 @@ class Restart(unittest.TestCase):
     def crash_with_unflushed_writes(self, cluster):
         """Kills all nodes, and starts one.  Returns it and the revision that it has shown."""
         leader = cluster.wait_ready()
-        revision = leader.put("key", b"last").json()["revision"]
+        revision = leader.put("key", b"last", "?timeout=30s", 40).json()["revision"]
         for node in cluster.nodes:
             node.kill()
         wait_for("it runs", leader.start().status)

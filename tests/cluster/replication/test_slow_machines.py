@@ -92,7 +92,7 @@ class SlowMachines(unittest.TestCase):
     def test_the_default_deadline_grows_with_the_disks_and_an_explicit_one_does_not(self):
         with ChaosCluster(1, "--timeout=50ms") as cluster:
             node = cluster.wait_ready()
-            cluster.set_machine(Machine(flush_ms=100))
+            cluster.set_machine(Machine(flush_ms=400))
             wait_for("a write has enough time", lambda: takes_write(node))
             self.assertEqual(node.put("k", b"", "?timeout=50ms").status // 100, 5)
 

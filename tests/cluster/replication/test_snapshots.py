@@ -11,7 +11,7 @@ import threading
 import time
 import unittest
 
-from support.cluster import STABLE_LEADER, Cluster, env_int, main, wait_for
+from support.cluster import PATIENT, Cluster, env_int, main, wait_for
 from support.load import read_all
 
 MISSED = env_int("HOLDFAST_MISSED", 20000)
@@ -86,7 +86,7 @@ def write_keys(node, first, count, batch=BATCH, round_number=0):
     problems = []
 
     def worker(begin, end):
-        connection = node.connect(timeout=30)
+        connection = node.connect()
         for i in range(begin, end, batch):
             operations = [{"type": "set", "key": f"w{k:08d}", "value": value_of(k, round_number)}
                           for k in range(i, min(i + batch, end))]
@@ -140,7 +140,7 @@ class Snapshots(unittest.TestCase):
 
     def test_a_follower_behind_the_compacted_log_receives_a_snapshot(self):
         flags = (f"--log-keep={KEEP}", "--flush-interval=200ms")
-        with Cluster(3, *flags, environment=STABLE_LEADER) as cluster:
+        with Cluster(3, *flags, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             lagging = cluster.followers()[0]
             self.assertEqual(lagging.stop(), 0)
@@ -174,7 +174,7 @@ class Snapshots(unittest.TestCase):
 
     def test_a_snapshot_transfer_survives_kills_at_any_moment(self):
         flags = (f"--log-keep={KEEP}", "--flush-interval=100ms", "--snapshot-rate=4MiB")
-        with Cluster(3, *flags, environment=STABLE_LEADER) as cluster:
+        with Cluster(3, *flags, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             total, again, resumed, interrupted = 10000, 3000, 0, 0
             self.assertEqual(write_keys(leader, 0, total), [])
@@ -211,7 +211,7 @@ class Snapshots(unittest.TestCase):
         if MISSED <= 20000:
             self.skipTest("only in the long form, for it needs a large state: HOLDFAST_MISSED")
         flags = (f"--log-keep={KEEP}", "--flush-interval=200ms", "--snapshot-rate=24MiB")
-        with Cluster(3, *flags, environment=STABLE_LEADER) as cluster:
+        with Cluster(3, *flags, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             lagging = cluster.followers()[0]
             lagging.kill()
