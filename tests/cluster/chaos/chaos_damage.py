@@ -49,11 +49,15 @@ class BitsFlip(Background):
     @staticmethod
     def damage(node, texts):
         """False if the first text is not in the file yet.  The node is paused, or it could reuse a page between
-        the search and the flip."""
-        node.pause()
+        the search and the flip; but only once the text is there, or on a busy machine it would hardly run."""
+        path = os.path.join(node.data, "state", "data.mdb")
         try:
+            with open(path, "rb") as file:
+                if texts[0] not in file.read():
+                    return False
+            node.pause()
             for text in texts:
-                flip(os.path.join(node.data, "state", "data.mdb"), text)
+                flip(path, text)
             return True
         except (AssertionError, FileNotFoundError):
             return False

@@ -2,6 +2,7 @@
 
 Each runs in its own thread, concurrently with other faults.  A change is retried until it takes effect,
 and must complete within a bounded time after healing."""
+import faulthandler
 import http.client
 import json
 import random
@@ -192,6 +193,7 @@ class Background(Fault):
             self.cluster.heal_all() # the thread may have isolated a node just now
             self.run.check_processes()
         if self.thread.is_alive():
+            faulthandler.dump_traceback() # shows what it waits for
             self.run.membership.over.set()
             self.run.problem(f"'{self!r}' has not completed after healing; "
                              f"members: {self.run.membership.roles()}")
