@@ -2,6 +2,7 @@
 
 Each runs in its own thread, concurrently with other faults.  A change is retried until it takes effect,
 and must complete within a bounded time after healing."""
+import faulthandler
 import http.client
 import json
 import random
@@ -9,7 +10,7 @@ import threading
 import time
 
 from chaos_faults import Fault
-from support.cluster import PATIENCE, wait_for
+from support.cluster import PATIENCE, ask, wait_for
 
 REMOVED_STATUSES = (0, 77) # removed while running; or restarted after its removal
 FINISH_S = 60.0
@@ -192,6 +193,7 @@ class Background(Fault):
             self.cluster.heal_all() # the thread may have isolated a node just now
             self.run.check_processes()
         if self.thread.is_alive():
+            faulthandler.dump_traceback() # shows what it waits for
             self.run.membership.over.set()
             self.run.problem(f"'{self!r}' has not completed after healing; "
                              f"members: {self.run.membership.roles()}")
@@ -371,7 +373,7 @@ class SnapshotCut(Background):
 def write_large_values(node):
     """Writes enough data that a snapshot transfer takes a while."""
     for i in range(LARGE_KEYS):
-        response = node.put(f"ballast/{i}", bytes([97 + i]) * LARGE_VALUE_SIZE)
+        response = ask(node, "PUT", f"/kv/ballast/{i}", {"value": chr(97 + i) * LARGE_VALUE_SIZE})
         if response.status != 200:
             raise AssertionError(f"ballast {i}: {response}")
 

@@ -1,12 +1,16 @@
 #!/usr/bin/env python3
 """The example configurations work: a cluster behind a real load balancer serves while its leader dies."""
+import http.client
 import shutil
 import time
 import unittest
 
+from support import ram_disk
 from support.balancer import Balancer, serve_with_tls
-from support.cluster import STABLE_LEADER, Cluster, main, wait_for
+from support.cluster import PATIENCE, STABLE_LEADER, Cluster, main, wait_for
 from support.watcher import Watch
+
+setUpModule = ram_disk.use_in_module
 
 
 class LoadBalancers(unittest.TestCase):
@@ -26,7 +30,7 @@ class LoadBalancers(unittest.TestCase):
         def put(key):
             try:
                 return balancer.request("PUT", f"/kv/{key}?raw", key.encode())
-            except OSError:
+            except (OSError, http.client.HTTPException):
                 return None
 
         def serves():
@@ -47,7 +51,7 @@ class LoadBalancers(unittest.TestCase):
         self.assertEqual(get("a%2Fb").status, 404)
         wait_for("a change passes the balancer at once", watches)
         acknowledged = ["first"]
-        killed, deadline = False, time.monotonic() + 60
+        killed, deadline = False, time.monotonic() + 60 * PATIENCE
         while len(acknowledged) < 300 and time.monotonic() < deadline:
             key = f"key{len(acknowledged)}"
             response = put(key)

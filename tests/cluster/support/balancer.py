@@ -37,7 +37,6 @@ class Balancer:
         path = os.path.join(cluster.directory, example)
         with open(path, "w", encoding="utf-8") as file:
             file.write(text)
-        self.ports.close()
         self.log = open(path + ".log", "wb")
         self.process = subprocess.Popen([*command, path, *re.findall(r"--entrypoints\S+", text)],
                                         stdout=self.log, stderr=self.log, cwd=cluster.directory)
@@ -94,6 +93,7 @@ class Balancer:
         self.process.terminate()
         self.process.wait()
         self.log.close()
+        self.ports.close()
 
 
 def serve_with_tls(test, example, command):
