@@ -171,7 +171,8 @@ enum raft_event_type {
                        * another is under way, or nothing of this term is committed yet (B29).
                        * RAFT_INVALID: no voter, too many (old and new ones together), an id twice,
                        * or nothing would change.  The core fills in the incarnations from the
-                       * members' replies; RAFT_BUSY: a future voter has not replied yet */
+                       * members' replies; RAFT_BUSY: a future voter has not replied yet.  A learner
+                       * that has not replied gets the one that is given, if none is recorded */
     RAFT_COMPACTED,   /* the log up to `last` <= commit is being dropped; from now on the core does
                        * not ask for it.  RAFT_INVALID: not committed; already dropped: RAFT_OK */
     RAFT_INSTALLED,   /* a verified, durable snapshot shall replace state and log.  RAFT_INVALID: it

@@ -295,6 +295,7 @@ struct identity {
     uint64_t cluster;
     raft_id id;
     unsigned char incarnation[INCARNATION_SIZE]; /* random; generated at creation */
+    bool incarnation_chosen; /* a joining node has generated it already.  Not stored */
     char name[NODE_NAME_MAX + 1];
     char raft_addr[ADDRESS_MAX + 1];
     char members[META_TEXT_MAX]; /* initial raft addresses, sorted and comma-separated */

@@ -493,6 +493,9 @@ struct member_change {
     raft_id id;                       /* ADD: the new member; else the affected member */
     raft_id new_id;                 /* REPLACE */
     char raft_addr[ADDRESS_MAX + 1];  /* ADD, REPLACE: the new member's; MOVE: the new one */
+    /* ADD, REPLACE: of the new member, if it asks itself; else 0.  It then takes over a learner
+     * that was added for its address and has never started, with that learner's id. */
+    raft_incarnation incarnation;
     bool stay_learner;
     bool force;                       /* even if a learner is unresponsive or lagging */
 };

@@ -35,7 +35,8 @@ static bool members_differ(const struct raft_members *a, const struct raft_membe
 {
     for (uint32_t i = 0; i < a->n; i++) {
         uint32_t k = members_find(b, a->at[i].id);
-        if (k == b->n || a->at[i].voter != b->at[k].voter)
+        if (k == b->n || a->at[i].voter != b->at[k].voter ||
+            a->at[i].incarnation != b->at[k].incarnation)
             return true;
     }
     return a->n != b->n || a->version != b->version;
@@ -86,7 +87,9 @@ static bool add_incarnations(const struct raft *r, struct raft_members *members)
 {
     for (uint32_t i = 0; i < members->n; i++) {
         struct raft_member *member = &members->at[i];
-        member->incarnation = incarnation_of(r, member->id);
+        raft_incarnation known = incarnation_of(r, member->id);
+        if (known != 0 || member->voter)
+            member->incarnation = known;
         if (member->incarnation == 0 && member->voter && r->config.incarnation != 0)
             return false;
     }

@@ -158,7 +158,9 @@ static void watch_signals(struct process *process)
 static int open_memory(struct process *process, const struct storage_options *options)
 {
     struct identity *identity = &process->config.identity;
-    random_bytes(identity->incarnation, sizeof identity->incarnation);
+    if (!identity->incarnation_chosen)
+        random_bytes(identity->incarnation, sizeof identity->incarnation);
+    identity->incarnation_chosen = false;
     process->disk = memory_disk_new(identity);
     process->log = log_memory_open(process->disk, options);
     process->state = state_memory_open(process->disk, options);

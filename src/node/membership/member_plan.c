@@ -141,8 +141,8 @@ bool plan_has_learner_at(const struct node *node, const char *raft_addr)
     return false;
 }
 
-/* A node may rejoin after losing its directory, or join at the address of an expected learner.  It
- * then replaces the unresponsive learner at that address and inherits its plan. */
+/* A learner may rejoin after losing its directory.  It then replaces the unresponsive learner at
+ * its address and inherits its plan. */
 static enum err resolve_address_conflict(struct node *node, struct plan *plan,
                                          const struct member_change *change, uint32_t newcomer)
 {
@@ -172,6 +172,34 @@ static enum err resolve_address_conflict(struct node *node, struct plan *plan,
     return OK;
 }
 
+/* The learner that was added for a joining node, or that an earlier copy of its request has made;
+ * -1: there is none.  Each node that joins is recorded with its incarnation, so a learner without
+ * one has never had a data directory. */
+static int find_own_learner(const struct node *node, const struct configuration *c,
+                            const struct member_change *change, raft_id replaces)
+{
+    for (uint32_t i = 0; change->incarnation != 0 && i < c->members.n; i++) {
+        const struct raft_member *at = &c->members.at[i];
+        if (at->voter || at->id == replaces || strcmp(c->raft_addr[i], change->raft_addr) != 0)
+            continue;
+        if (at->incarnation == change->incarnation ||
+            (at->incarnation == 0 && !heard_since(node, at->id, 0)))
+            return (int)i;
+    }
+    return -1;
+}
+
+static void claim_learner(struct plan *plan, int i, const struct member_change *change,
+                          raft_id replaces)
+{
+    struct configuration *c = &plan->to;
+    plan->satisfied = c->members.at[i].incarnation != 0;
+    c->members.at[i].incarnation = change->incarnation;
+    c->stays[i] = c->stays[i] || change->stay_learner;
+    if (replaces != 0)
+        c->replaces[i] = replaces;
+}
+
 static enum err add(struct node *node, struct plan *plan, const struct member_change *change,
                     raft_id id, raft_id replaces)
 {
@@ -183,13 +211,19 @@ static enum err add(struct node *node, struct plan *plan, const struct member_ch
                       id);
     if (!address_valid(slice_text(change->raft_addr)))
         return refuse(plan, ERR_BAD_REQUEST, "a new member needs a raft address, host:port");
+    int own = find_own_learner(node, c, change, replaces);
+    if (own >= 0) {
+        claim_learner(plan, own, change, replaces);
+        return OK;
+    }
     for (uint32_t i = 0; c->members.n == MEMBERS_MAX && i < MEMBERS_MAX; i++)
         if (strcmp(c->raft_addr[i], change->raft_addr) == 0 && !c->members.at[i].voter)
             plan_remove(c, c->members.at[i].id); /* replaces the learner expected there */
     if (c->members.n == MEMBERS_MAX)
         return refuse(plan, ERR_TOO_LARGE, "a cluster has at most %d members", MEMBERS_MAX);
     uint32_t i = c->members.n++;
-    c->members.at[i] = (struct raft_member){ .id = id != 0 ? id : new_member_id(node) };
+    c->members.at[i] = (struct raft_member){ .id = id != 0 ? id : new_member_id(node),
+                                             .incarnation = change->incarnation };
     memcpy(c->raft_addr[i], change->raft_addr, sizeof c->raft_addr[i]);
     c->stays[i] = change->stay_learner;
     c->replaces[i] = replaces;

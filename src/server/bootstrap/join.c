@@ -1,6 +1,8 @@
 /* join.c - joins an existing cluster.  The request goes to the raft port of any member, and the
  * response contains the cluster's id and initial configuration.
  *
+ * The node proposes an id; if a learner was added for its address beforehand, it gets that id.
+ *
  * The request can be retried.  A node that crashes between the response and its first start joins
  * again from the same raft address with a new id, and replaces the member that never started. */
 #include "../process.h"
@@ -35,6 +37,8 @@ static void write_request(struct json *json, const struct process *process)
     const struct options *options = &process->options;
     json_open(json, NULL, '{');
     json_id(json, "id", process->config.identity.id);
+    if (process->config.identity.incarnation_chosen)
+        json_id(json, "incarnation", raft_incarnation_of(process->config.identity.incarnation));
     json_text(json, "name", options->id);
     json_text(json, "raft_addr", options->raft_addr);
     json_text(json, "http_addr", options->http_addr);
@@ -76,6 +80,8 @@ static bool read_response(struct process *process, struct slice text)
     cJSON *json = cJSON_ParseWithLength(text.data, text.size);
     const cJSON *member;
     bool good = server_read_id(json, "cluster_id", &config->identity.cluster);
+    if (config->identity.incarnation_chosen)
+        good = good && server_read_id(json, "id", &config->identity.id) && config->identity.id != 0;
     config->n_members = 0;
     cJSON_ArrayForEach(member, cJSON_GetObjectItemCaseSensitive(json, "first_members")) good =
         good && config->n_members < MEMBERS_MAX &&
@@ -260,8 +266,12 @@ bool server_join(struct process *process, char *why)
     if (!names_others(&process->options))
         return reject(why,
                       "--join lists only this node: give another member's raft address");
-    if (process->config.identity.id == 0)
-        random_bytes(&process->config.identity.id, sizeof process->config.identity.id);
+    struct identity *identity = &process->config.identity;
+    if (identity->id == 0) {
+        random_bytes(&identity->id, sizeof identity->id);
+        random_bytes(identity->incarnation, sizeof identity->incarnation);
+        identity->incarnation_chosen = true;
+    }
     struct json body;
     json_init(&body);
     write_request(&body, process);

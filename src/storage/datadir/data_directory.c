@@ -225,7 +225,9 @@ static enum err recover_or_create(struct data_directory *dir, struct identity *i
         return err;
     if (found.log)
         return recover(dir, identity, found.state, check, message);
-    random_bytes(identity->incarnation, INCARNATION_SIZE);
+    if (!identity->incarnation_chosen)
+        random_bytes(identity->incarnation, INCARNATION_SIZE);
+    identity->incarnation_chosen = false; /* it is for one directory only */
     dir->created = true;
     return create_environments(path, &(struct creation) { .identity = identity }, message);
 }

@@ -2,7 +2,7 @@
 #include "../error_codes.h"
 #include "frame.h"
 
-enum { CHANGE_SIZE = 32, REPLY_HEADER_SIZE = 8, FLAG_STAY = 1 << 0, FLAG_FORCE = 1 << 1 };
+enum { CHANGE_SIZE = 40, REPLY_HEADER_SIZE = 8, FLAG_STAY = 1 << 0, FLAG_FORCE = 1 << 1 };
 
 size_t frame_change_size(const struct frame *frame)
 {
@@ -22,6 +22,7 @@ void frame_change_write(struct writer *writer, const struct frame *frame)
     write_u64(writer, frame->change.term);
     write_u64(writer, change->id);
     write_u64(writer, change->new_id);
+    write_u64(writer, change->incarnation);
     write_slice(writer, address);
 }
 
@@ -35,6 +36,7 @@ bool frame_change_read(struct reader *reader, struct frame *out)
     out->change.term = read_u64(reader);
     change->id = read_u64(reader);
     change->new_id = read_u64(reader);
+    change->incarnation = read_u64(reader);
     struct slice address = read_slice(reader, size);
     if (reader->bad || type < MEMBER_ADD || type > MEMBER_LEAD ||
         (flags & ~(FLAG_STAY | FLAG_FORCE)) != 0 || size > ADDRESS_MAX)

@@ -162,6 +162,11 @@ static bool take_address(struct call *call, char **urls, size_t n)
     const char *address = strncmp(url, "http://", 7) == 0    ? url + 7
                           : strncmp(url, "https://", 8) == 0 ? url + 8
                                                              : "";
+    if (n > 1) {
+        rpc_fail(call, (struct rpc_error){ GRPC_INVALID_ARGUMENT,
+                                           "a member has one peer URL: its raft address" });
+        return false;
+    }
     if (strlen(address) > ADDRESS_MAX || !address_valid(slice_text(address))) {
         rpc_fail(call, ETCD_ERROR(INVALID_ARGUMENT, "given member URLs are invalid"));
         return false;
@@ -229,14 +234,22 @@ void etcd_member_promote(struct call *call)
     read_members(call, OP_BARRIER, promote);
 }
 
-/* Only checks that the move is possible.  A member announces its new address when it is restarted
- * there, and stays reachable at the old one until then. */
+/* A member's address is where it runs, and only the member itself announces it. */
 static void update(struct call *call)
 {
+    static const struct rpc_error restart_instead = {
+        GRPC_FAILED_PRECONDITION,
+        "a member announces its own address: restart it with the new --raft-addr and with --join; "
+        "if it has never started, remove it and add it again"
+    };
     const Etcd__MemberRequest *request = call->rpc->request;
-    if (take_member(call, MEMBER_MOVE) != NULL &&
-        take_address(call, request->peerurls, request->n_peerurls))
+    const struct node_member *member = take_member(call, MEMBER_MOVE);
+    if (member == NULL || !take_address(call, request->peerurls, request->n_peerurls))
+        return;
+    if (strcmp(member->raft_addr, change_of(call)->raft_addr) == 0)
         reply_local_members(call);
+    else
+        rpc_fail(call, restart_instead);
 }
 
 void etcd_member_update(struct call *call)

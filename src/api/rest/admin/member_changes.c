@@ -121,10 +121,13 @@ static void write_configuration(struct json *out, const char *name,
     json_close(out, ']');
 }
 
-/* The id of the affected member.  An id that the leader generated is looked up by address. */
+/* The id of the affected member.  An id that the leader chose is looked up. */
 static raft_id subject_of(const struct member_change *change, const struct configuration *now)
 {
     raft_id id = change->type == MEMBER_REPLACE ? change->new_id : change->id;
+    for (uint32_t i = 0; change->incarnation != 0 && i < now->members.n; i++)
+        if (now->members.at[i].incarnation == change->incarnation)
+            id = now->members.at[i].id;
     for (uint32_t i = 0; id == 0 && i < now->members.n; i++)
         if (strcmp(now->raft_addr[i], change->raft_addr) == 0)
             id = now->members.at[i].id;
@@ -150,10 +153,12 @@ static void on_changed(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-enum { BODY_ID, BODY_NAME, BODY_RAFT_ADDR, BODY_HTTP_ADDR, BODY_LEARNER, BODY_REPLACE, BODY_FORCE,
-       BODY_TO, BODY_FORMAT_VERSION, BODY_CLUSTER_VERSION, BODY_REJOIN, BODY_MEMBERS };
+enum { BODY_ID, BODY_INCARNATION, BODY_NAME, BODY_RAFT_ADDR, BODY_HTTP_ADDR, BODY_LEARNER,
+       BODY_REPLACE, BODY_FORCE, BODY_TO, BODY_FORMAT_VERSION, BODY_CLUSTER_VERSION, BODY_REJOIN,
+       BODY_MEMBERS };
 static const struct json_member_spec body_specs[BODY_MEMBERS] = {
     [BODY_ID] = { "id", JSON_STRING },
+    [BODY_INCARNATION] = { "incarnation", JSON_STRING },
     [BODY_NAME] = { "name", JSON_STRING },
     [BODY_RAFT_ADDR] = { "raft_addr", JSON_STRING },
     [BODY_HTTP_ADDR] = { "http_addr", JSON_STRING },
@@ -256,6 +261,10 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
     raft_id id = 0;
     if (!read_address(&values[BODY_RAFT_ADDR], change, problem))
         return false;
+    if (values[BODY_INCARNATION].present &&
+        !parse_id(values[BODY_INCARNATION].text, &change->incarnation))
+        return problem_set(problem, ERR_BAD_REQUEST, "omit it: only a joining node has one",
+                           "an incarnation must be 16 hexadecimal digits");
     if (values[BODY_ID].present && !parse_id(values[BODY_ID].text, &id))
         return problem_set(problem, ERR_BAD_REQUEST, "omit it to get a random id",
                            "an id must be 16 hexadecimal digits");
