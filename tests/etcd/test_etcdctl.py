@@ -106,7 +106,7 @@ def maintenance(s):
         s.note(" ".join(sorted(re.split(r'[\s,"]+', re.sub(r"[0-9a-f]{10,}", "ID", text)))) + "\n")
     new = added.split()[1]
     s.fail(f"{add}; member promote {new}")
-    s.run(f"member update {new} --peer-urls=http://127.0.0.1:2; member remove {new}; member list")
+    s.run(f"member update {new} --peer-urls=http://127.0.0.1:1; member remove {new}; member list")
 
 
 def record(url):

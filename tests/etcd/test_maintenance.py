@@ -51,15 +51,17 @@ class Maintenance(unittest.TestCase):
 
             repeat(f"member add new --learner --peer-urls=http://{new.raft_addr}",
                    lambda _: listed())
-            start()
-            self.assertTrue(listed()["isLearner"])
             member = f"{listed()['ID']:x}"
+            start()
+            self.assertEqual((f"{listed()['ID']:x}", listed()["isLearner"]), (member, True))
             repeat(f"member promote {member}", lambda _: "isLearner" not in listed())
             new.raft_addr = f"127.0.0.1:{cluster.ports.take()}"
             repeat(f"member update {member} --peer-urls=http://{new.raft_addr}",
-                   lambda ran: ran.returncode == 0)
+                   lambda ran: "restart it with the new --raft-addr" in ran.stderr)
             new.stop()
             start()
+            repeat(f"member update {member} --peer-urls=http://{new.raft_addr}",
+                   lambda ran: ran.returncode == 0)
             everyone = ",".join(node.url for node in cluster.nodes)
             repeat(f"move-leader {member} --endpoints={everyone}",
                    lambda _: cluster.leader() is new)

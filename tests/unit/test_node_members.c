@@ -501,6 +501,35 @@ START_TEST(a_repeated_join_replaces_the_learner_at_the_same_address)
 }
 END_TEST
 
+static bool lists(struct cluster *cluster, uint32_t at, raft_id id)
+{
+    struct node_member members[MEMBERS_MAX];
+    for (uint32_t i = node_members(cluster_node(cluster, at), members); i-- > 0;)
+        if (members[i].id == id)
+            return true;
+    return false;
+}
+
+START_TEST(only_one_incarnation_takes_over_an_added_id)
+{
+    struct cluster *cluster = reliable_cluster(3, 46);
+    uint32_t leader = must_lead(cluster), follower = (leader + 1) % 3;
+    struct member_change add = { .type = MEMBER_ADD, .id = 90, .raft_addr = "nowhere.test:1" };
+    must_change(cluster, leader, add);
+    add.id = 91;
+    add.incarnation = 1;
+    for (int copy = 0; copy < 2; copy++) {
+        must_change(cluster, follower, add);
+        ck_assert(lists(cluster, leader, 90) && !lists(cluster, leader, 91));
+    }
+    add.id = 92;
+    add.incarnation = 2;
+    must_change(cluster, follower, add);
+    ck_assert(lists(cluster, leader, 92) && !lists(cluster, leader, 90));
+    cluster_free(cluster);
+}
+END_TEST
+
 START_TEST(a_learner_that_lost_its_disk_can_rejoin_immediately)
 {
     struct cluster *cluster = reliable_cluster(3, 45);
@@ -580,6 +609,7 @@ int main(void)
         a_voters_address_and_a_removed_id_cannot_be_reused,
         a_learner_that_never_connected_is_dropped,
         a_repeated_join_replaces_the_learner_at_the_same_address,
+        only_one_incarnation_takes_over_an_added_id,
         a_learner_that_lost_its_disk_can_rejoin_immediately,
         a_member_can_restart_at_a_new_address,
         leadership_is_transferred_to_the_requested_member,

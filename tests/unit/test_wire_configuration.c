@@ -221,6 +221,7 @@ static void expect_change(const struct member_change *change)
     ck_assert_int_eq(back.change.change.type, change->type);
     ck_assert_uint_eq(back.change.change.id, change->id);
     ck_assert_uint_eq(back.change.change.new_id, change->new_id);
+    ck_assert_uint_eq(back.change.change.incarnation, change->incarnation);
     ck_assert_str_eq(back.change.change.raft_addr, change->raft_addr);
     ck_assert_int_eq(back.change.change.stay_learner, change->stay_learner);
     ck_assert_int_eq(back.change.change.force, change->force);
@@ -230,7 +231,7 @@ static void expect_change(const struct member_change *change)
 START_TEST(membership_changes_round_trip)
 {
     expect_change(&(struct member_change){ .type = MEMBER_ADD, .id = 5, .stay_learner = true,
-                                           .raft_addr = "a:1" });
+                                           .raft_addr = "a:1", .incarnation = 77 });
     expect_change(&(struct member_change){ .type = MEMBER_REPLACE, .id = 5, .new_id = UINT64_MAX,
                                            .raft_addr = "[::1]:65535", .force = true });
     expect_change(&(struct member_change){ .type = MEMBER_LEAD });

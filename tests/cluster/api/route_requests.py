@@ -159,7 +159,7 @@ ETCD = {
     "Downgrade": [lambda f: {"expect": FAILED_PRECONDITION}],
     "Authenticate": [login],
     "UserAdd": [lambda f: body(name=fresh(), options={"no_password": True}), lambda f: body(name=fresh(), password="p")],
-    "UserDelete": [user], "UserChangePassword": [user], "UserGet": [user],
+    "UserDelete": [user], "UserChangePassword": [lambda f: body(name=f.user())], "UserGet": [user],
     "UserGrantRole": [lambda f: body(user=f.user(), role="guest")],
     "UserRevokeRole": [lambda f: body(name=f.user(), role="guest")],
     "RoleAdd": [lambda f: body(name=fresh(), options={})],

@@ -152,6 +152,9 @@ class Auth(WithChannels):
                 self.assertEqual(gateway(node, "RoleGrantPermission", None, {"name": b"root", "perm": {
                     "key": b"z", "range_end": end}})[0], (3, "etcdserver: invalid auth management"))
             call(node, "UserAdd", name=b"root", password=b"pw")
+            for method in "UserAdd", "UserChangePassword":
+                with self.assertRaisesRegex(g.Status, "send `password`"):
+                    call(node, method, name=b"root", hashedPassword=b"JDJhJDEwJA==")
             call(node, "UserGrantRole", user=b"root", role=b"root")
             call(node, "AuthEnable")
             token = call(node, "Authenticate", name=b"root", password=b"pw")["token"]

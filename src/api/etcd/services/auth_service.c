@@ -95,17 +95,29 @@ void etcd_auth_disable(struct call *call)
 
 /* ---- users */
 
+/* rpc->state, while a password is hashed. */
+struct new_password {
+    struct auth_token user; /* first: the hash is stored here */
+    const char *text;
+};
+
 static enum err hash(struct call *call)
 {
-    const Etcd__NameRequest *request = call->rpc->request;
-    return password_set(call->rpc->state, slice_text(request->password));
+    struct new_password *password = call->rpc->state;
+    return password_set(&password->user, slice_text(password->text));
 }
 
-/* Into the struct auth_token in rpc->state. */
-static void hash_password(struct call *call, void (*finish)(struct call *))
+/* As in etcd, a password takes precedence over a hash. */
+static void hash_password(struct call *call, const char *text, const char *bcrypt_hash,
+                          void (*finish)(struct call *))
 {
-    const Etcd__NameRequest *request = call->rpc->request;
-    if (strlen(request->password) > PASSWORD_SIZE_MAX)
+    static const struct rpc_error no_bcrypt = {
+        GRPC_INVALID_ARGUMENT, "Holdfast hashes with scrypt: send `password`, not `hashedPassword`"
+    };
+    ((struct new_password *)call->rpc->state)->text = text;
+    if (text[0] == '\0' && bcrypt_hash[0] != '\0')
+        rpc_fail(call, no_bcrypt);
+    else if (strlen(text) > PASSWORD_SIZE_MAX)
         rpc_fail(call, ETCD_TOO_LARGE);
     else
         hasher_submit(call, hash, finish);
@@ -122,7 +134,7 @@ static void add_user(struct call *call)
 void etcd_user_add(struct call *call)
 {
     const Etcd__NameRequest *request = call->rpc->request;
-    struct auth_token *user = rpc_state(call, sizeof *user);
+    struct auth_token *user = rpc_state(call, sizeof(struct new_password));
     if (!check_name(call, request->name, request->name[0] == '\0' ? ETCD_NO_USER : bad_name))
         return;
     user->id = random_id();
@@ -132,7 +144,7 @@ void etcd_user_add(struct call *call)
     if (user->certificate)
         add_user(call);
     else
-        hash_password(call, add_user);
+        hash_password(call, request->password, request->hashedpassword, add_user);
 }
 
 static void set_password(struct call *call)
@@ -149,11 +161,11 @@ static void set_password(struct call *call)
 
 void etcd_password(struct call *call)
 {
-    const Etcd__NameRequest *request = call->rpc->request;
-    struct auth_token *user = rpc_state(call, sizeof *user);
+    const Etcd__PasswordRequest *request = call->rpc->request;
+    struct auth_token *user = rpc_state(call, sizeof(struct new_password));
     user->name = slice_text(request->name);
     if (check_name(call, request->name, error_of(ERR_NO_TOKEN, NULL)))
-        hash_password(call, set_password);
+        hash_password(call, request->password, request->hashedpassword, set_password);
 }
 
 void etcd_user_delete(struct call *call)
