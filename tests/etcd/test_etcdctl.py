@@ -18,7 +18,7 @@ VARYING = [
     ("member ID already exist", "Peer URLs already exists"),
     (r"127\.0\.0\.1:\d+", "ADDRESS"),
     (r"took = .*|remaining\(\d{3,}s\)", "TIME"),
-    (r"[\d.]+ [kM]?B, (\w+, \w+), \d+, \d+, \d+", r"SIZE, \1, INDEXES"),
+    (r"3\.\d\.\d+, [\d.]+ [kM]?B, (\w+, \w+), \d+, \d+, \d+", r"VERSION, SIZE, \1, INDEXES"),
 ]
 
 
