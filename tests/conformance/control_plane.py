@@ -1,11 +1,16 @@
 """A Kubernetes control plane without kubelets, with the certificates and flags that kubeadm writes,
-and three Holdfast nodes for it.  The test must run in its own network namespace."""
+and three Holdfast nodes for it.  The test must run in its own network namespace.
+
+HOLDFAST_PODS: pods of 7 kB (10,000).  HOLDFAST_SECRETS_MB: megabytes of Secrets (100).
+"""
 import base64
+import concurrent.futures
 import contextlib
 import http.client
 import itertools
 import json
 import pathlib
+import random
 import re
 import shutil
 import ssl
@@ -15,10 +20,12 @@ import time
 
 from go_suite import folder_for, go_compile
 from programs import HERE, run
-from support.cluster import PROGRAM, Cluster, Node, Response, wait_for
+from support.cluster import PROGRAM, Cluster, Node, Response, env_int, wait_for
 from upstream import need
 
 HOST = "192.0.2.1" # of the control plane, and of etcd
+PODS, SECRETS_MB = env_int("HOLDFAST_PODS", 10_000), env_int("HOLDFAST_SECRETS_MB", 100)
+BULK = "/api/v1/namespaces/bulk"
 MAPS = "/api/v1/namespaces/default/configmaps"
 CONTROLLERS = "kube-controller-manager", "kube-scheduler"
 
@@ -129,6 +136,8 @@ class ControlPlane(Cluster):
     def close(self):
         for name in list(self.processes):
             self.kill(name)
+        if hasattr(self.connections, "http"):
+            self.connections.http.close()
         super().close()
 
     def print_logs(self):
@@ -174,6 +183,26 @@ class ControlPlane(Cluster):
     def count(self, path):
         page = self.get(f"{path}?limit=1").json()
         return len(page["items"]) + page["metadata"].get("remainingItemCount", 0)
+
+    def create_pod(self, number):
+        self.create(f"{BULK}/pods", f"pod-{number}", spec={
+            "schedulingGates": [{"name": "example.com/test"}],
+            "containers": [{"name": "c", "image": "none", "args": [random.randbytes(3000).hex()]}]})
+
+    def create_secret(self, number):
+        self.create(f"{BULK}/secrets", f"secret-{number}",
+                          data={"value": base64.b64encode(random.randbytes(500_000)).decode()})
+
+    def fill(self):
+        self.create("/api/v1/namespaces", "bulk")
+        self.create(f"{BULK}/serviceaccounts", "default")
+        with concurrent.futures.ThreadPoolExecutor(16) as pool:
+            list(pool.map(self.create_pod, range(PODS)))
+            list(pool.map(self.create_secret, range(2 * SECRETS_MB)))
+
+    def filled(self):
+        """How many of fill's pods and Secrets exist."""
+        return self.count(f"{BULK}/pods"), self.count(f"{BULK}/secrets")
 
     def deploy(self, name):
         """Waits until the controllers have made a deployment's pods, and the scheduler has placed them."""

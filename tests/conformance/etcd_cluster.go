@@ -137,7 +137,7 @@ func (m *member) Launch() error {
 	log := must(os.OpenFile(os.Getenv("NODE_LOG"), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600))
 	defer log.Close()
 	m.process = exec.Command(os.Getenv("HOLDFAST"), "server", "--id="+m.Name, "--data-dir="+m.DataDir,
-		"--http-addr="+m.client, "--raft-addr="+m.raft, "--http-plain="+m.plain)
+		"--http-addr="+m.client, "--raft-addr="+m.raft)
 	m.process.Args = append(m.process.Args, m.flags...)
 	m.process.Env = append(os.Environ(), "LD_PRELOAD=faults.so",
 		"HOLDFAST_FAULTS_ROUTES="+strings.Join(m.routes, ","))
@@ -233,7 +233,12 @@ func (c *ClusterV3) askProxy(words ...any) string {
 
 func (c *ClusterV3) newMember(raft string) *member {
 	m := &member{cluster: c, number: len(c.Members), flags: c.config.flags(),
-		client: newAddress(), raft: raft, plain: newAddress(), bridged: newAddress()}
+		client: newAddress(), raft: raft, bridged: newAddress()}
+	m.plain = m.client
+	if c.config.ClientTLS != nil {
+		m.plain = newAddress()
+		m.flags = append(m.flags, "--http-plain="+m.plain)
+	}
 	m.Name = fmt.Sprint("m", m.number)
 	m.DataDir = filepath.Join(c.folder, m.Name)
 	m.PeerURLs = types.MustNewURLs([]string{"http://" + raft})

@@ -1,22 +1,16 @@
 #!/usr/bin/env python3
 """A real Kubernetes control plane on three nodes.
 
-HOLDFAST_PODS: pods of 7 kB (10,000).  HOLDFAST_SECRETS_MB: megabytes of Secrets (100).
+HOLDFAST_PODS, HOLDFAST_SECRETS_MB: see control_plane.py.
 """
-import base64
-import concurrent.futures
-import random
 import re
 import shutil
 import subprocess
 import time
 
-from control_plane import MAPS, ControlPlane, Informer, Writers
+from control_plane import MAPS, PODS, SECRETS_MB, ControlPlane, Informer, Writers
 from programs import main_isolated, report, run
-from support.cluster import PROGRAM, SharedCluster, env_int, series, wait_for
-
-PODS, SECRETS_MB = env_int("HOLDFAST_PODS", 10_000), env_int("HOLDFAST_SECRETS_MB", 100)
-BULK = "/api/v1/namespaces/bulk"
+from support.cluster import PROGRAM, SharedCluster, series, wait_for
 
 
 class Kubernetes(SharedCluster):
@@ -97,27 +91,14 @@ class Kubernetes(SharedCluster):
         self.plane.deploy("after-restore")
         report("after a restore the informer listed again, with no restart of the API server")
 
-    def create_pod(self, number):
-        self.plane.create(f"{BULK}/pods", f"pod-{number}", spec={
-            "schedulingGates": [{"name": "example.com/test"}],
-            "containers": [{"name": "c", "image": "none", "args": [random.randbytes(3000).hex()]}]})
-
-    def create_secret(self, number):
-        self.plane.create(f"{BULK}/secrets", f"secret-{number}",
-                          data={"value": base64.b64encode(random.randbytes(500_000)).decode()})
-
     def test_5_the_api_server_restarts_with_many_pods_and_secrets(self):
-        self.plane.create("/api/v1/namespaces", "bulk")
-        self.plane.create(f"{BULK}/serviceaccounts", "default")
-        with concurrent.futures.ThreadPoolExecutor(16) as pool:
-            list(pool.map(self.create_pod, range(PODS)))
-            list(pool.map(self.create_secret, range(2 * SECRETS_MB)))
+        self.plane.fill()
         pod_size = len(self.plane.wait_leader().get("/registry/pods/bulk/pod-0").body)
         self.assertGreaterEqual(pod_size, 7000)
         self.plane.kill("kube-apiserver")
         began = time.monotonic()
         self.plane.start_api_server()
-        counts = self.plane.count(f"{BULK}/pods"), self.plane.count(f"{BULK}/secrets")
+        counts = self.plane.filled()
         seconds = time.monotonic() - began
         self.assertEqual(counts, (PODS, 2 * SECRETS_MB))
         self.plane.deploy("after-restart")
