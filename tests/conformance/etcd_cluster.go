@@ -4,6 +4,7 @@ package integration
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -24,6 +25,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/config"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3rpc"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 )
@@ -80,7 +82,8 @@ func (c *ClusterConfig) flags() []string {
 	if c.MaxRequestBytes > 0 {
 		flags = append(flags, fmt.Sprint("--max-request-size=", c.MaxRequestBytes))
 	}
-	if interval := c.WatchProgressNotifyInterval; interval > 0 {
+	// Some tests set the interval in a variable of etcd's server.
+	if interval := cmp.Or(c.WatchProgressNotifyInterval, v3rpc.GetProgressReportInterval()); interval < time.Minute {
 		flags = append(flags, fmt.Sprintf("--watch-progress-interval=%dms", interval.Milliseconds()))
 	}
 	if tls := c.ClientTLS; tls != nil {
@@ -199,7 +202,7 @@ func (m *member) InjectPartition(_ testutil.TB, others ...*member) {
 
 func (m *member) connect(endpoints ...string) *clientv3.Client {
 	c := m.cluster.config
-	options := clientv3.Config{Endpoints: endpoints, DialTimeout: time.Minute, Logger: zap.NewNop(),
+	options := clientv3.Config{Endpoints: endpoints, DialTimeout: 5 * time.Second, Logger: zap.NewNop(),
 		DialOptions:        []grpc.DialOption{grpc.WithBlock()},
 		MaxCallSendMsgSize: c.ClientMaxCallSendMsgSize, MaxCallRecvMsgSize: c.ClientMaxCallRecvMsgSize}
 	if c.ClientTLS != nil {

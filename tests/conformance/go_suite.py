@@ -32,7 +32,7 @@ class GoTest:
         with tempfile.TemporaryDirectory(prefix="holdfast-") as scratch:
             log = pathlib.Path(scratch, "nodes.log")
             ran = subprocess.run(
-                isolated(self.program, f"-test.run=^{self.name}$", "-test.v", "-test.timeout=5m"),
+                isolated(self.program, f"-test.run=^{self.name}$", "-test.v", "-test.timeout=4m"),
                 cwd=self.folder, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace",
                 env={**os.environ, **environment, "HOLDFAST": os.path.abspath(PROGRAM),
                      "TMPDIR": scratch, "NODE_LOG": log}, check=False)

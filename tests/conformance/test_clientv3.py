@@ -6,7 +6,7 @@ import tempfile
 import unittest
 
 from go_suite import compile_tests, run_tests
-from programs import HERE, report
+from programs import HERE, report, unpacked
 from support import disk_faults
 from support.cluster import main
 
@@ -21,6 +21,7 @@ class Clientv3(unittest.TestCase):
         exceptions = {line for line in (HERE / "clientv3_exceptions.txt").read_text("utf-8").splitlines()
                       if line.startswith(("Test", "Example"))}
         self.assertEqual(exceptions - {test.name for test in tests}, set(), "these exceptions name no test")
+        unpacked("usr/share/gocode/src/go.etcd.io/etcd/tests/fixtures/server.key.insecure").chmod(0o600)
         # The library only routes the nodes' connections through the proxy: its faults stay off.
         faults = self.enterContext(tempfile.NamedTemporaryFile())
         faults.truncate(4096)
