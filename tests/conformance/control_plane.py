@@ -51,7 +51,7 @@ class ControlPlane(Cluster):
     """As a Cluster it is the store; its other processes are in `processes`, by name."""
 
     def __init__(self):
-        need("kubeadm", "kube-apiserver", *CONTROLLERS)
+        need("etcd", "kubeadm", "kube-apiserver", *CONTROLLERS)
         super().__init__(0)
         self.nodes = [StoreNode(self, number) for number in (1, 2, 3)]
         self.root = pathlib.Path(self.directory)
@@ -72,13 +72,14 @@ class ControlPlane(Cluster):
     # ---- kubeadm
 
     def configuration(self, name="control-plane", host=HOST, on_holdfast=False, pki="/etc/kubernetes/pki"):
+        local = {"imageTag": run("etcd", "--version").split()[2]} # etcd's flags depend on its version
         external = {"endpoints": [node.url for node in self.nodes], "caFile": f"{pki}/etcd/ca.crt",
                     "certFile": f"{pki}/apiserver-etcd-client.crt", "keyFile": f"{pki}/apiserver-etcd-client.key"}
         documents = [
             {"kind": "InitConfiguration", "localAPIEndpoint": {"advertiseAddress": host},
              "nodeRegistration": {"name": name, "criSocket": "unix:///nowhere"}},
             {"kind": "ClusterConfiguration", "kubernetesVersion": self.version,
-             "etcd": {"external": external} if on_holdfast else {"local": {}}}]
+             "etcd": {"external": external} if on_holdfast else {"local": local}}]
         path = self.root / "kubeadm.yaml"
         path.write_text("\n---\n".join(json.dumps({"apiVersion": "kubeadm.k8s.io/v1beta4", **each}) for each in documents))
         return path

@@ -9,7 +9,6 @@ import unittest
 from control_plane import CONTROLLERS, HOST, PODS, SECRETS_MB, ControlPlane, Informer, Writers
 from programs import main_isolated, report, run
 from support.cluster import wait_for
-from upstream import need
 
 # With the default of ten seconds they would exit while the API server starts on a busy machine,
 # and the test could not show that running controllers continue.
@@ -18,7 +17,6 @@ PATIENT = "--leader-elect-lease-duration=15m", "--leader-elect-renew-deadline=10
 
 class Move(unittest.TestCase):
     def test_only_the_api_server_is_restarted(self):
-        need("etcd")
         with ControlPlane() as plane:
             plane.kubeadm("etcd local")
             plane.start_pod("etcd")
