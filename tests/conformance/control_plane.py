@@ -67,7 +67,7 @@ class ControlPlane(Cluster):
         (self.root / "admin.pem").write_bytes(b"".join(map(base64.b64decode, pems)))
         self.admin_tls = ssl.create_default_context(cafile=self.pki / "ca.crt")
         self.admin_tls.load_cert_chain(self.root / "admin.pem")
-        self.connections = threading.local()
+        self.connections = {} # by thread
 
     # ---- kubeadm
 
@@ -137,8 +137,8 @@ class ControlPlane(Cluster):
     def close(self):
         for name in list(self.processes):
             self.kill(name)
-        if hasattr(self.connections, "http"):
-            self.connections.http.close()
+        for connection in self.connections.values():
+            connection.close()
         super().close()
 
     def print_logs(self):
@@ -156,14 +156,14 @@ class ControlPlane(Cluster):
 
     def request(self, method, path, body=None):
         """The response, or None if the connection failed.  Each thread keeps a connection."""
-        if not hasattr(self.connections, "http"):
-            self.connections.http = http.client.HTTPSConnection(HOST, 6443, timeout=120, context=self.admin_tls)
+        connection = self.connections.setdefault(
+            threading.get_ident(), http.client.HTTPSConnection(HOST, 6443, timeout=120, context=self.admin_tls))
         try:
-            self.connections.http.request(method, path, body and json.dumps(body), {
+            connection.request(method, path, body and json.dumps(body), {
                 "Content-Type": "application/merge-patch+json" if method == "PATCH" else "application/json"})
-            return Response(self.connections.http.getresponse())
+            return Response(connection.getresponse())
         except (OSError, http.client.HTTPException):
-            self.connections.http.close()
+            connection.close()
             return None
 
     def attempt(self, method, path, body=None):
