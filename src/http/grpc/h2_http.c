@@ -14,6 +14,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+enum { REFUSALS_MAX = 16 }; /* unread on one connection, while memory is short */
+
 /* ---- the response */
 
 static ssize_t read_output(nghttp2_session *session, int32_t id, uint8_t *out, size_t size,
@@ -145,6 +147,8 @@ static void refuse_request(struct h2_stream *stream, const struct refusal *refus
     h2_http_reply(stream, &response, slice_of(error.body, is_head ? 0 : error.body_size));
 }
 
+/* A refusal has a body, so a client that withholds its window keeps the stream beyond the limit.
+ * A reset needs no window. */
 static void refuse_memory_limit(struct h2_stream *stream)
 {
     struct refusal refusal;
@@ -153,7 +157,18 @@ static void refuse_memory_limit(struct h2_stream *stream)
     refusal_set(&refusal, 429, "overloaded",
                 "large requests and responses in flight have reached the memory limit of %zu bytes",
                 h2_server_of(stream)->config.buffered_max);
-    refuse_request(stream, &refusal);
+    stream->is_over_limit = true;
+    if (++stream->h2->refusals <= REFUSALS_MAX) {
+        refuse_request(stream, &refusal);
+    } else {
+        h2_server_of(stream)->stats.rejected_requests++;
+        nghttp2_submit_rst_stream(stream->h2->session, 0, stream->id, NGHTTP2_REFUSED_STREAM);
+        h2_http_end(stream, false);
+    }
+    free(stream->headers);
+    stream->headers = NULL;
+    stream->headers_size = 0;
+    h2_stream_recount(stream);
 }
 
 static void add_input(struct h2_stream *stream, struct slice bytes)

@@ -31,6 +31,7 @@ struct h2 {
     struct event *run_event;      /* delivers those events, then writes */
     bool is_scheduled;
     size_t bytes;        /* of all streams */
+    unsigned refusals;   /* streams with is_over_limit */
     uint64_t last_active_ms;    /* when it last had a stream */
     uint64_t written_ms; /* when the socket's output was last filled */
 };
@@ -65,6 +66,7 @@ struct h2_stream {
     enum http_method method; /* 0: the head is not checked yet */
     uint64_t content_length; /* UINT64_MAX: not announced */
     bool body_too_large;
+    bool is_over_limit; /* it only remains to say that memory is short */
     bool aborted; /* it is reset after the queued output */
     /* grpc.c */
     enum grpc_code code;

@@ -81,8 +81,10 @@ void h2_stream_free(struct h2_stream *stream)
     count_as(stream, 0);
     if (stream->h2 != NULL && stream->is_pending)
         TAILQ_REMOVE(&stream->h2->pending, stream, pending_link);
-    if (stream->h2 != NULL)
+    if (stream->h2 != NULL) {
         TAILQ_REMOVE(&stream->h2->streams, stream, link);
+        stream->h2->refusals -= stream->is_over_limit;
+    }
     evbuffer_free(stream->input);
     evbuffer_free(stream->output);
     free(stream->headers);
@@ -99,6 +101,8 @@ void h2_stream_add_header(struct h2_stream *stream, struct slice name, struct sl
         return;
     if (slice_equal(name, slice_text("content-type")))
         stream->is_grpc = slice_has_prefix(value, slice_text("application/grpc"));
+    if (stream->header_status != 0) /* each further byte may refer to a header of 4 KiB */
+        return;
     if (stream->path_size == 0 && slice_equal(name, slice_text(":path")))
         stream->path_size = value.size; /* nghttp2 limits it to 64 KiB */
     if (size > h2_server_of(stream)->config.headers_max + stream->path_size)

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """REST and etcd's gateway over HTTP/2, which proxies use for everything once they have chosen it for gRPC."""
+import contextlib
 import json
 import os
 import socket
@@ -13,6 +14,16 @@ from support.secure_cluster import SecureCluster
 
 def begin(channel, method, path, **headers):
     return channel.open(g.PUT._replace(path=path), **{":method": method, "content-type": None, **headers})
+
+
+def begin_with_large_headers(channel, n, before=b""):
+    """With `n` headers of 4 kB.  All but the first on a connection take one byte each."""
+    first = b"\x40\x01x\x7f" + g.varint(4000 - 127) + b"v" * 4000 if channel.next_id == 1 else b"\xbe"
+    stream = channel.streams[channel.next_id] = g.Stream(channel, None, channel.next_id)
+    channel.next_id += 2
+    head = g.head("/livez", {":method": "GET", "content-type": None})
+    channel.write(g.HEADERS, g.END_HEADERS | g.END_STREAM, stream.id, head + before + first + b"\xbe" * (n - 1))
+    return stream
 
 
 def finish(stream):
@@ -77,6 +88,26 @@ class Http2(unittest.TestCase):
             self.assertEqual(got, status, (path, headers, text))
             self.assertEqual(json.loads(text)["error"]["outcome"], "not_applied")
         self.assertEqual(ask(channel, "GET", "/kv/a")[0], 404)
+
+    def test_headers_are_examined_only_up_to_the_first_fault(self):
+        channel = self.connect()
+        self.assertEqual(finish(begin_with_large_headers(channel, 3))[0], 200)
+        self.assertEqual(finish(begin_with_large_headers(channel, 10_000))[0], 431)
+        invalid, too_large = b"\x00\x01X\x01v", b"\x00\x01y\x7f" + g.varint(10_000 - 127) + b"v" * 10_000
+        self.assertEqual(finish(begin_with_large_headers(channel, 1, b"\xbe" * 3 + invalid + too_large))[0], 400)
+
+    def test_a_client_without_a_window_cannot_pile_up_refusals(self):
+        with Cluster(1, "--memory=256MiB") as cluster:
+            node = cluster.wait_ready()
+            channel, streams = self.connect(node, window=0), []
+            with contextlib.suppress(ConnectionError): # it may be closed for exceeding its share
+                for _ in range(40):
+                    streams += [begin_with_large_headers(channel, 3) for _ in range(100)]
+                    while not streams[-1].headers and streams[-1].status is None:
+                        channel.read_frame()
+            waiting = [stream for stream in streams if stream.headers.get(":status") == "429" and stream.status is None]
+            self.assertLessEqual(len(waiting), 16)
+            self.assertEqual(ask(self.connect(node), "GET", "/livez")[0], 200)
 
     def test_a_slow_watcher_gets_every_event_and_delays_no_other_stream(self):
         channel = self.connect(window=1000)
