@@ -153,6 +153,7 @@ struct node_status {
     bool defragmenting;
     uint64_t last_backup_ms;    /* statemachine_last_backup_ms */
     uint64_t file_bytes, unused_bytes; /* of log and state: on the disk, and in free pages */
+    bool importing;             /* statemachine_is_importing */
     bool has_identities;        /* roles or tokens */
     bool auth_enabled;
     uint64_t wall_ms;           /* this node's wall clock */

@@ -58,6 +58,7 @@ void node_status(const struct node *node, struct node_status *out)
         .divergence = statemachine_divergence(node->sm),
         .auth_enabled = node->auth_enabled,
         .has_identities = statemachine_has_identities(node->sm),
+        .importing = statemachine_is_importing(node->sm),
         .heartbeat_ms = node->config.heartbeat_ms,
         .wall_ms = node->host.wall_ms(node->host.arg),
         .clock_ms = statemachine_clock(node->sm),

@@ -236,10 +236,16 @@ class Import(unittest.TestCase):
         with interfering(etcd, lambda: source.call(PUT, key=b"b")) as busy:
             self.check(holdfast(*importing(busy, node)), 4, "etcd is still being written to")
         self.assertEqual(node.get("a").code(), "importing")
+        self.assertIn("importing", node.status()["alarms"])
+        self.assertIn("alarm importing: an import", holdfast("doctor", f"--endpoints={node.url}", "--timeout=60s").stdout)
+        self.check(holdfast(*importing(etcd, node), "--back"), 3, "the cluster at")
         abort = ["etcd-import", "--abort", f"--endpoints={node.url}", "--timeout=60s"]
         self.check(holdfast(*abort), 0, "the cluster is empty")
+        self.assertNotIn("importing", node.status()["alarms"])
         self.assertEqual(contents(self.connect(node.url))[1], [])
-        self.check(holdfast(*abort), 1, "no import is under way")
+        self.check(holdfast(*abort), 1, "no import is under way", "cannot be aborted")
+        self.assertNotIn("refuses clients", holdfast("etcd-import", "--abort", f"--endpoints={etcd.url}",
+                                                     "--timeout=1s").stderr)
         self.check(holdfast(*importing(self.start_etcd()[0], node)), 1, "ahead of etcd")
         self.check(holdfast(*importing(etcd, node)), 0, "imported 2 keys and 1 lease,")
 
@@ -257,7 +263,7 @@ class Import(unittest.TestCase):
         self.check(holdfast(*back), 1, "--bump-revision") # which etcd 3.4.23 lacks
         while theirs.call(PUT, key=b"x")["header"]["revision"] < revision:
             pass
-        self.check(holdfast(*back), 1, "must have no keys")
+        self.check(holdfast(*back), 1, "must have no keys", "--from-key")
         theirs.call(DELETE, key=b"x")
         self.check(holdfast(*back), 0, "put 302 keys")
         copied = contents(theirs)[1]

@@ -90,6 +90,7 @@ const ADVICE = {
   state_damaged: "It repairs itself from another member. Check its disk and memory.",
   certificate_expires: "Replace the certificate, then: holdfast reload",
   auth_open: "Restart it with --auth.",
+  importing: "Cut over with holdfast etcd-import, or undo it with --abort.",
 };
 const DEGRADED_ALARMS = { disk: "disk_slow", network: "network_slow", clock: "clock_wrong" };
 const alarmLine = (name, alarm) =>

@@ -24,6 +24,7 @@ const char *alarm_name(enum alarm alarm)
         [ALARM_STATE_UNDECIDED] = "state_undecided",
         [ALARM_CERTIFICATE_EXPIRES] = "certificate_expires",
         [ALARM_AUTH_OPEN] = "auth_open",
+        [ALARM_IMPORTING] = "importing",
     };
     return names[alarm];
 }
@@ -46,4 +47,5 @@ void alarms_of(const struct api *api, const struct node_status *status, bool rai
         tls_status_days_left(api, status->wall_ms) < CERTIFICATE_WARN_DAYS;
     raised[ALARM_AUTH_OPEN] = status->has_identities && !status->auth_enabled &&
                               (admission == NULL || !admission_requires_auth(admission));
+    raised[ALARM_IMPORTING] = status->importing;
 }

@@ -520,6 +520,8 @@ static void check_alarms(struct report *report, const struct observed_node *node
           "the cluster has roles or tokens, but this node gives all clients full "
           "access",
           "start it with --auth, or protect all nodes with: etcdctl auth enable" },
+        { "importing", "an import from etcd is not finished: it serves no keys",
+          "cut over with holdfast etcd-import URL, or undo it with holdfast etcd-import --abort" },
     };
     char alarms[sizeof node->alarms], *save, *alarm;
     memcpy(alarms, node->alarms, sizeof alarms);

@@ -57,6 +57,11 @@ bool etcd_open(struct etcd *etcd, const char *endpoint)
     return true;
 }
 
+const char *etcd_label(const struct etcd *etcd)
+{
+    return etcd->is_holdfast ? "the cluster" : "etcd";
+}
+
 void etcd_close(struct etcd *etcd)
 {
     channel_free(etcd->calls);
@@ -145,7 +150,8 @@ bool etcd_should_retry(struct etcd *etcd, uint64_t *since_ms)
         free(etcd->config.token);
         etcd->config.token = NULL;
     } else if (is_first) {
-        fprintf(stderr, "holdfast: etcd at %s: %s; retrying\n", etcd->url, error->text);
+        fprintf(stderr, "holdfast: %s at %s: %s; retrying\n", etcd_label(etcd), etcd->url,
+                error->text);
     }
     usleep(RETRY_PAUSE_US);
     return true;

@@ -13,6 +13,7 @@ struct etcd {
     struct channel_config config;
     const char *user, *password; /* NULL: no login */
     uint64_t retry_ms;           /* how long a call is repeated while etcd is unavailable */
+    bool is_holdfast;            /* the cluster, read through etcd's API */
     char url[300];
     uint64_t cluster; /* its id, after etcd_revision */
     struct channel_error error;
@@ -22,6 +23,7 @@ struct etcd {
 /* Takes the endpoint, but does not connect yet.  False: it is not a URL. */
 bool etcd_open(struct etcd *etcd, const char *endpoint);
 void etcd_close(struct etcd *etcd);
+const char *etcd_label(const struct etcd *etcd); /* for messages */
 void etcd_free(void *response); /* NULL is fine */
 
 /* Any unary call that may be repeated. */

@@ -110,9 +110,13 @@ static int check_etcd(struct etcd *etcd, uint64_t revision)
         return import_fail_etcd(etcd);
     if (scan.keys == 0 && theirs >= revision)
         return COMMAND_OK;
-    fprintf(stderr, "holdfast: etcd must have no keys, and a revision of at least %" PRIu64 "; "
-            "restore the snapshot of an empty etcd with: etcdutl snapshot restore FILE "
-            "--bump-revision=%" PRIu64 " --mark-compacted\n", revision, revision + 1000000);
+    if (theirs >= revision)
+        fprintf(stderr, "holdfast: etcd must have no keys; if they are from an earlier --back, "
+                "delete them with: etcdctl --endpoints=%s del \"\" --from-key\n", etcd->url);
+    else
+        fprintf(stderr, "holdfast: etcd must have no keys, and a revision of at least %" PRIu64
+                "; restore the snapshot of an empty etcd with: etcdutl snapshot restore FILE "
+                "--bump-revision=%" PRIu64 " --mark-compacted\n", revision, revision + 1000000);
     return IMPORT_REFUSED;
 }
 

@@ -78,7 +78,7 @@ int import_fail_etcd(const struct etcd *etcd)
         advice = "; give --etcd-cacert";
     else if (!etcd->config.tls && (strstr(text, "closed") != NULL || strstr(text, "reset") != NULL))
         advice = "; if it uses TLS, give an https URL";
-    fprintf(stderr, "holdfast: etcd at %s: %s%s\n", etcd->url, text, advice);
+    fprintf(stderr, "holdfast: %s at %s: %s%s\n", etcd_label(etcd), etcd->url, text, advice);
     return COMMAND_NO_CLUSTER;
 }
 

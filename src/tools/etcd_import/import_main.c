@@ -77,7 +77,8 @@ static int copy_back(struct import *import)
 {
     const struct connect *connect = &import->connect;
     struct etcd cluster = { .config = { .cacert = connect->cacert, .cert = connect->cert,
-                                        .key = connect->key } };
+                                        .key = connect->key },
+                            .is_holdfast = true };
     struct holdfast_result *result = holdfast_status(import->target.db, NULL);
     bool found = result->error == HOLDFAST_OK && etcd_open(&cluster, result->node);
     if (!found)
@@ -105,8 +106,12 @@ static int use_cluster(struct import *import)
     }
     if (target->session == 0)
         return status;
-    fputs("holdfast: the import is incomplete, and the cluster refuses clients; run the command "
-          "again to continue, or with --abort\n", stderr);
+    if (target->revision == 0) /* no step was answered */
+        fputs("holdfast: it is unknown whether the import has begun; check --endpoints, and run "
+              "the command again\n", stderr);
+    else
+        fputs("holdfast: the import is incomplete, and the cluster refuses clients; run the "
+              "command again to continue, or with --abort\n", stderr);
     return IMPORT_INCOMPLETE;
 }
 

@@ -21,13 +21,15 @@ static void reply(struct call *call, const struct command_result *result)
 static void on_applied(struct call *call)
 {
     const struct command_result *result = op_write_result(&call->op);
-    const enum import_action *action = call->ctx;
+    const struct import_step *step = call->ctx;
     enum err err = result != NULL ? result->err : OK;
-    if (err == ERR_CONDITION_FAILED)
+    if (err == ERR_CONDITION_FAILED && step->revision == 0) /* --abort */
+        call_reject(call, err, "after the cut-over it cannot be aborted", "no import is under way");
+    else if (err == ERR_CONDITION_FAILED)
         call_reject(call, err, "import into an empty cluster",
                     "no import is under way, and none can begin if the cluster has keys or leases");
-    else if (err == ERR_OUT_OF_RANGE && *action == IMPORT_BEGIN)
-        call_reject(call, err, "start the nodes on empty data directories",
+    else if (err == ERR_OUT_OF_RANGE && step->action == IMPORT_BEGIN)
+        call_reject(call, err, "check etcd's URL, or start the nodes on empty data directories",
                     "the cluster is at revision %" PRIu64 ", ahead of etcd", result->revision);
     else if (err == ERR_OUT_OF_RANGE)
         call_reject(call, err, "run holdfast etcd-import again",
@@ -67,8 +69,8 @@ static struct blob *read_step(struct call *call, const struct cJSON *tree, struc
                     "member \"step_b64\" must be a step of an import");
         return NULL;
     }
-    enum import_action *action = call->ctx = memory_new(sizeof *action);
-    *action = step.action;
+    struct import_step *kept = call->ctx = memory_new(sizeof *kept);
+    *kept = (struct import_step){ .action = step.action, .revision = step.revision };
     return values_fit(call, &step, problem) ? blob_copy(value.text) : NULL;
 }
 
