@@ -4,7 +4,7 @@ import unittest
 
 from upstream import Etcdctl, need, real_etcd
 from support import ram_disk
-from support.cluster import main, wait_for
+from support.cluster import ask, main, wait_for
 from support.guides import ReadmeCluster, blocks
 
 PAGE = "docs/ETCD.md"
@@ -32,14 +32,14 @@ class Guide(unittest.TestCase):
 
     def test_the_guides_import_commands_work(self):
         etcd = Etcdctl(self.enterContext(real_etcd())).wait_ready()
-        revision = self.node.request("DELETE", "/kv/ready").json()["revision"]
+        revision = ask(self.node, "DELETE", "/kv/ready", key="delete").json()["revision"]
         while etcd.json("put", "greeting", "hello")["header"]["revision"] < revision:
             pass
         check, follow, cut_over = (command.strip().replace("http://etcd1:2379", etcd.url)
                                    for command in blocks(PAGE, "Moving from etcd"))
         self.paste(check)
         self.paste(f"{follow} | {{ grep -m1 'following etcd' && {cut_over} && cat; }}")
-        self.assertEqual(self.node.get("greeting").body, b"hello")
+        self.assertEqual(ask(self.node, "GET", "/kv/greeting?raw").body, b"hello")
 
 
 if __name__ == "__main__":

@@ -18,12 +18,15 @@ import types
 import unittest
 
 from upstream import Etcdctl, real_etcd, running, single_node
+from support import ram_disk
 from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, main, wait_for
 from support.grpc_client import (COMPACT, DELETE, GRANT, KEEP, PUT, RANGE, REVOKE, TIME_TO_LIVE, TXN, WATCH, Channel,
                                  Status)
 
 ALL = {"key": b"\0", "range_end": b"\0"}
 UNAVAILABLE = 14
+
+setUpModule = ram_disk.use_in_module
 
 
 def holdfast(*words):

@@ -130,11 +130,10 @@ class Maintenance(unittest.TestCase):
             def fill():
                 node.put(os.urandom(8).hex(), bytes(500_000), timeout=60)
                 disarmed = node.request("POST", "/v3/maintenance/alarm", '{"action":"DEACTIVATE","alarm":"NOSPACE"}')
+                health = [node.request("GET", "/health?serializable" + more).status for more in ("", "&exclude=NOSPACE")]
                 return (alarm in ctl("alarm", "list") and alarm in ctl("endpoint", "status") and
-                        b"ends by itself" in disarmed.body)
-            wait_for("the alarm is raised, and cannot be disarmed", fill, 60)
-            wait_for("only that fails /health", lambda: [node.request("GET", "/health?serializable" + more).status
-                                                         for more in ("", "&exclude=NOSPACE")] == [503, 200], 60)
+                        b"ends by itself" in disarmed.body and health == [503, 200])
+            wait_for("the alarm is raised, cannot be disarmed, and alone fails /health", fill, 60)
             ctl("del", "", "--prefix")
             wait_for("the alarm ends", lambda: ctl("alarm", "list") == "", 60)
 

@@ -8,8 +8,11 @@ import ssl
 import unittest
 
 from support import grpc_client as g
+from support import ram_disk
 from support.cluster import Cluster, main, metrics, series, wait_for
 from support.secure_cluster import SecureCluster
+
+setUpModule = ram_disk.use_in_module
 
 
 def begin(channel, method, path, **headers):

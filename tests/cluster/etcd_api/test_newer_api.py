@@ -4,13 +4,16 @@ import signal
 import time
 
 from support import grpc_client as g
-from support.cluster import PATIENCE, STABLE_LEADER, Cluster, SharedCluster, main, wait_for
+from support import ram_disk
+from support.cluster import PATIENCE, PATIENT, Cluster, SharedCluster, main, wait_for
 from support.etcd_auth import call, gateway
 from support.etcd_channels import WithChannels, under
 
 HEALTH_WATCH = g.Method("/grpc.health.v1.Health/Watch", "HealthRequest", "HealthResponse")
 SNAPSHOT = g.Method("/etcdserverpb.Maintenance/Snapshot", "Empty", "SnapshotResponse")
 MEMBERS = g.Method("/etcdserverpb.Cluster/MemberList", "MemberListRequest", "MembersResponse")
+
+setUpModule = ram_disk.use_in_module
 
 
 def chunks_of(stream):
@@ -132,11 +135,11 @@ class OneNode(WithChannels, SharedCluster):
     def test_probes_take_the_parameters_and_checks_of_etcd(self):
         for path in ("/health?serializable=true&exclude=NOSPACE&exclude=CORRUPT", "/livez?exclude=serializable_read",
                      "/readyz?exclude=data_corruption&exclude=unknown"):
-            self.assertEqual(probe(self.node, path)[0], 200, path)
+            wait_for(path, lambda: probe(self.node, path)[0] == 200) # the read has only a second
         for path in ("/livez/serializable_read", "/readyz/serializable_read", "/readyz/linearizable_read",
                      "/readyz/data_corruption", "/readyz/non_learner"):
             expected = (200, f"[+]{path.split('/')[-1]} ok\n")
-            wait_for(path, lambda: probe(self.node, path + "?verbose") == expected) # the read has only a second
+            wait_for(path, lambda: probe(self.node, path + "?verbose") == expected)
         self.assertEqual(probe(self.node, "/livez/linearizable_read")[0], 404)
 
 
@@ -163,7 +166,7 @@ class Auth(WithChannels):
 
 class Leaders(WithChannels):
     def test_a_stopping_leader_hands_over_and_a_lost_one_ends_unused_streams(self):
-        with Cluster(3, environment=STABLE_LEADER) as cluster:
+        with Cluster(3, "--timeout=5s", environment=PATIENT) as cluster:
             old = cluster.wait_ready()
             cluster.wait_applied()
             survivor, other = (node for node in cluster.nodes if node is not old)

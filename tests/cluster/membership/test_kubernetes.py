@@ -7,11 +7,14 @@ import shutil
 import subprocess
 import unittest
 
+from support import ram_disk
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Node, ask, main, wait_for
 from support.dns import Dns
 
 MANIFEST = os.path.join(os.environ.get("top_srcdir", "."), "examples", "kubernetes", "holdfast.yaml")
 DOMAIN = "holdfast-peers.default.svc.cluster.local"
+
+setUpModule = ram_disk.use_in_module
 
 
 def manifest():
@@ -54,7 +57,7 @@ class Kubernetes(unittest.TestCase):
 
             def members():
                 try:
-                    listed = pods[0].request("GET", "/cluster/members").json()["members"]
+                    listed = pods[0].request("GET", "/cluster/members").json().get("members", [])
                 except OSError:
                     return None
                 return sorted(member["name"] or "" for member in listed if member["role"] in ("voter", "leader"))
@@ -80,7 +83,13 @@ class Kubernetes(unittest.TestCase):
 
     @staticmethod
     def remove(other, pod):
-        wait_for("it is removed", lambda: other.request("DELETE", f"/cluster/members/{pod.member_id}").status == 200, 40)
+        def removed():
+            """A removal that timed out may have taken effect."""
+            other.request("DELETE", f"/cluster/members/{pod.member_id}")
+            found = other.request("GET", "/cluster/members").json()
+            return found.get("from_leader") and not found["change_under_way"] and all(
+                member["id"] != pod.member_id for member in found["members"])
+        wait_for("it is removed", removed, 40)
 
     def returns(self, pod, *steps):
         """After the steps, the pod is started with the same flags and becomes a new member."""

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """GET /metrics, and what examples/monitoring does with it in a real Prometheus."""
+import contextlib
 import json
 import os
 import re
@@ -143,19 +144,21 @@ class Metrics(unittest.TestCase):
             self.assertRaises(g.Status, channel.call, g.PUT, key=b"a", lease=7)
             stream = channel.open(g.WATCH).send(create_request={"key": b"a"})
             stream.receive()
-            now = series(metrics(node))
             expected = {"grpc_server_started_total{" + put: 3, "grpc_server_handling_seconds_count{" + put: 3,
                         'grpc_server_handled_total{grpc_code="OK",' + put: 2,
                         'grpc_server_handled_total{grpc_code="NotFound",' + put: 1,
                         "grpc_server_started_total{" + watch: 1, "grpc_server_handling_seconds_count{" + watch: 0,
-                        "etcd_server_has_leader": 1, "etcd_server_quota_backend_bytes": 64 << 20,
-                        "etcd_server_leader_changes_seen_total": now["holdfast_terms_led_total"]}
+                        "etcd_server_has_leader": 1, "etcd_server_quota_backend_bytes": 64 << 20}
+            with contextlib.suppress(AssertionError): # the difference is shown below
+                wait_for("each thread has counted", lambda: expected.items() <= series(metrics(node)).items())
+            now = series(metrics(node))
             self.assertEqual({name: now[name] for name in expected}, expected)
+            self.assertEqual(now["etcd_server_leader_changes_seen_total"], now["holdfast_terms_led_total"])
             self.assertGreaterEqual(now["etcd_mvcc_db_total_size_in_bytes"], now["etcd_mvcc_db_total_size_in_use_in_bytes"])
             self.assertGreater(now["etcd_disk_wal_fsync_duration_seconds_count"], 0)
             stream.cancel()
             wait_for("the end of the stream is counted",
-                     lambda: series(metrics(node))['grpc_server_handled_total{grpc_code="Canceled",' + watch] == 1)
+                     lambda: series(metrics(node)).get('grpc_server_handled_total{grpc_code="Canceled",' + watch) == 1)
 
     def test_etcd_series_show_a_lost_member_and_a_lost_quorum(self):
         with Cluster(2) as cluster:

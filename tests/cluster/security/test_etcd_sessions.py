@@ -6,13 +6,16 @@ import json
 import os
 import unittest
 
+from support import ram_disk
 from support.auth import ROOT, expect_status, root_file
-from support.cluster import Cluster, main
+from support.cluster import PATIENT, Cluster, main
 from support.disk_faults import SUSPENDED_MS, WALL_MS, Faults
 from support.etcd_auth import BAD_TOKEN, DENIED, FAILED, OK, add_user, by_grpc, call, login
 from support.grpc_client import KEEP, RANGE, WATCH, Channel, Status
 
 HOUR_MS = 3600_000
+
+setUpModule = ram_disk.use_in_module
 
 
 def prefix(name, kind=2):
@@ -21,12 +24,12 @@ def prefix(name, kind=2):
 
 class Sessions(unittest.TestCase):
     def setUp(self):
-        cluster = Cluster(1)
+        cluster = Cluster(1, environment=PATIENT)
         cluster.extra = (f"--root-token-file={root_file(cluster)}", "--auth", "--auth-token-ttl=3h")
         cluster.token = ROOT
         self.node = cluster.nodes[0]
         self.faults = Faults(os.path.join(cluster.directory, "faults"))
-        self.node.environment = self.faults.environment
+        self.node.environment = lambda: {**cluster.environment, **self.faults.environment()}
         self.enterContext(cluster).wait_ready()
 
     def user(self, name, *permissions):
