@@ -109,7 +109,7 @@ class Run:
                 continue
             expected = node.expected_status or ()
             if status not in expected:
-                self.problem(f"{node.name} ended with status {status}")
+                self.problem(f"{node.name} ended with status {status}: {''.join(node.log().splitlines()[-1:])}")
             else:
                 self.count(f"ended with status {status}")
             process.ended_by_us = True # report it only once

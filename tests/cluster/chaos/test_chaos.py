@@ -3,6 +3,7 @@
 HOLDFAST_CHAOS_SECONDS: how long on three nodes (28); HOLDFAST_CHAOS_SECONDS_FIVE: on five (0: not);
 HOLDFAST_CHAOS_SECONDS_NAMESPACES: on three in network namespaces (0: not)."""
 import os
+import re
 import subprocess
 import sys
 import unittest
@@ -13,6 +14,10 @@ from support import ram_disk
 from support.cluster import SEED, env_int, main
 
 setUpModule = ram_disk.use_in_module
+
+# A node finds its files damaged, or a client sees that something which was acknowledged is gone.
+LOST_DATA = re.compile(r"ended with status 65|but not Holdfast's|holdfast-linear, status 1|shows revision \d+ after|"
+                       r"sent other changes|two writes have the revision|began after revision")
 
 
 class Chaos(unittest.TestCase):
@@ -38,9 +43,14 @@ class Chaos(unittest.TestCase):
         self.assertEqual(status, 0)
 
     def test_disks_that_ignore_fsync_are_detected(self):
-        """Proves that a power loss here loses what was not flushed."""
-        problems = chaos.execute(3, 15, SEED, (chaos_faults.PowerAll,), lying=True, keep=False)
-        self.assertTrue(problems, "all nodes lost flushed data, and the checker missed it")
+        """Proves that a power loss here loses what was not flushed.  A run ends at its first problem, and a timeout or a
+        crash on the damaged files does not prove that."""
+        for seed in range(SEED, SEED + 5):
+            problems = chaos.execute(3, 15, seed, (chaos_faults.PowerAll,), lying=True, keep=False)
+            self.assertTrue(problems, "all nodes lost flushed data, and the checker missed it")
+            if any(map(LOST_DATA.search, problems)):
+                return
+        self.fail(f"no problem shows lost data: {problems}")
 
 
 if __name__ == "__main__":
