@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import select
 import signal
 import subprocess
 import threading
@@ -11,7 +12,7 @@ import unittest
 import urllib.parse
 
 from support.auth import ROOT, make_token, root_file, set_role
-from support.cluster import PATIENCE, PATIENT, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, main, wait_for
+from support.cluster import PATIENCE, PATIENT, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, main, wait_for
 
 
 def take(node, name, value, ttl="5m", wait=None, timeout=60):
@@ -249,7 +250,7 @@ class Failures(unittest.TestCase):
     Where a request has only a second or two to get into the queue, no disk is involved."""
 
     def queue(self, node):
-        return node.request("GET", "/kv?count_only").json()["count"] - 1 # without "ready"
+        return ask(node, "GET", "/kv?count_only").json()["count"] - 1 # without "ready"
 
     def begin(self, node, path, body, size, headers=None):
         """Sends a request, and waits until it has written its key."""
@@ -260,6 +261,30 @@ class Failures(unittest.TestCase):
         wait_for("it is queued", lambda: node.request("GET", "/kv?count_only").json()["revision"] > revision)
         self.assertEqual(self.queue(node), size)
         return connection
+
+    def begin_without_quorum(self, node, path):
+        """Pauses the other nodes while a request waits behind the holder.  One whose short wait ends before that is
+        sent again."""
+        others = [other for other in node.cluster.nodes if other is not node]
+
+        def attempt():
+            def is_answered():
+                return select.select([waiter.http.sock], [], [], 0)[0]
+            wait_for("only the holder is there", lambda: node.status()["keys"] == 2) # and "ready"
+            waiter = node.connect(60)
+            self.addCleanup(waiter.close)
+            waiter.http.request("POST", path, json.dumps({"value": ""}))
+            wait_for("it is queued", lambda: node.status()["keys"] == 3 or is_answered())
+            for other in others:
+                other.pause()
+            if node.status()["keys"] == 3 and not is_answered():
+                return waiter
+            for other in others:
+                other.resume()
+            return None
+        holder = ask(node, "POST", "/locks/job?ttl=1h", {"value": "holder"}, key="holder")
+        self.assertEqual(holder.status, 200, holder)
+        return wait_for("a request waits when the quorum is lost", attempt, 60), others
 
     def test_a_node_that_stops_removes_its_waiters(self):
         for role, threads in ("leader", 0), ("follower", 2):
@@ -278,11 +303,8 @@ class Failures(unittest.TestCase):
 
     def test_a_waiter_that_disconnects_while_there_is_no_leader_is_removed_later(self):
         with Cluster(3, "--storage=memory", environment=STABLE_LEADER) as cluster:
-            node, others = cluster.wait_ready(), cluster.followers()
-            take(node, "job", "holder", ttl="1h")
-            waiter = self.begin(node, "/locks/job?wait=1s&timeout=1s&ttl=1h", {"value": ""}, 2)
-            for other in others:
-                other.pause()
+            node = cluster.wait_ready()
+            waiter, others = self.begin_without_quorum(node, "/locks/job?wait=1s&timeout=1s&ttl=1h")
             waiter.close()
             wait_for("the request has ended", lambda: b"\nholdfast_http_open_requests 1\n" in node.request("GET", "/metrics").body)
             wait_for("it no longer leads", lambda: node.status()["state"] != "leader")
@@ -337,11 +359,9 @@ class Failures(unittest.TestCase):
 
     def test_a_waiter_without_a_quorum_fails_by_its_timeout_and_not_by_its_ttl(self):
         with Cluster(3, "--storage=memory", environment=STABLE_LEADER) as cluster:
-            node, followers = cluster.wait_ready(), cluster.followers()
-            take(node, "job", "holder", ttl="1h")
-            waiter = self.begin(node, "/locks/job?wait=2s&timeout=2s&ttl=1h", {"value": ""}, 2)
-            for follower in followers:
-                follower.kill()
+            waiter, others = self.begin_without_quorum(cluster.wait_ready(), "/locks/job?wait=2s&timeout=2s&ttl=1h")
+            for other in others:
+                other.kill()
             self.assertIn(waiter.http.getresponse().status, (409, 503, 504))
 
 

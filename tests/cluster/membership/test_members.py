@@ -183,9 +183,13 @@ class Members(unittest.TestCase):
         with Cluster(3) as cluster:
             cluster.wait_ready()
             new = Joiner(cluster, "node5", "--replace=node4").start()
+            self.addCleanup(new.kill)
+            wait_for("it waits", lambda: "waiting to join" in new.log(), 60)
+            new.pause() # it gives up after twenty tries, and a join may take longer
             late = join(cluster)
-            self.assertEqual(late.name, "node4")
+            wait_members(cluster, ["node1", "node2", "node3", "node4"], 60)
             cluster.nodes.append(new)
+            new.resume()
             wait_members(cluster, ["node1", "node2", "node3", "node5"])
             late.process.ended_by_us = True
             self.assertEqual(late.process.wait(20 * PATIENCE), 0)
@@ -214,14 +218,17 @@ class Members(unittest.TestCase):
             self.assertEqual(gone.process.wait(20 * PATIENCE), 0)
 
     def test_unsafe_changes_are_refused_with_a_working_hint(self):
-        with Cluster(3) as cluster:
+        with Cluster(3, environment=PATIENT) as cluster:
             leader, dead, other = settle(cluster)
             # The name of a running member: the error must not suggest replacing it.
-            response = leader.request("POST", "/cluster/members", json.dumps(
-                {"name": other.name, "raft_addr": f"127.0.0.1:{cluster.ports.take()}"}))
-            self.assertEqual(response.code(), "member_exists")
-            self.assertIn("is running", response.json()["error"]["message"])
-            self.assertNotIn("replace", response.body.decode())
+            namesake = json.dumps({"name": other.name, "raft_addr": f"127.0.0.1:{cluster.ports.take()}"})
+
+            def refused_as_running():
+                """A member counts as running if it has been heard within a second."""
+                response = leader.request("POST", "/cluster/members", namesake)
+                self.assertEqual(response.code(), "member_exists")
+                return "is running" in response.json()["error"]["message"] and response
+            self.assertNotIn("replace", wait_for("the error says that it runs", refused_as_running).body.decode())
             dead.kill()
             cluster.wait_ready()
             # Only the leader would be left of two.

@@ -8,12 +8,14 @@ import http.client
 import os
 import unittest
 
-from support import disk_faults
+from support import disk_faults, ram_disk
 from support.chaos_cluster import ChaosCluster
 from support.cluster import env_int, main, wait_for
 from support.machine import Machine
 
 SLOW_DISK = Machine(flush_ms=env_int("HOLDFAST_FLUSH_MS", 200))
+
+setUpModule = ram_disk.use_in_module
 
 
 def stalls(cluster):

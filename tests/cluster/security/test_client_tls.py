@@ -12,8 +12,9 @@ import threading
 import time
 import unittest
 
-from support.cluster import PATIENCE, PROGRAM, main
+from support.cluster import PATIENCE, PROGRAM, main, wait_for
 
+PROBE_S = 0.5 # PROBE_MS in src/client/internal.h
 RESPONSE = {"key": "k", "value": "hello", "revision": 5, "create_revision": 5, "version": 1}
 
 
@@ -127,8 +128,17 @@ class ClientTls(unittest.TestCase):
     def test_the_wrong_scheme_gets_a_hint(self):
         tls, plain = self.serve("node1"), self.serve()
         self.assertIn(f"write https://localhost:{tls.port}", self.get(f"http://localhost:{tls.port}", expect=2))
-        out = self.holdfast("put", "k", "v", f"--endpoints=http://localhost:{tls.port}", expect=2)
-        self.assertIn("expects TLS", out)
+
+        def put():
+            """If the client's probe for TLS times out, it cannot know that the write was not applied."""
+            began = time.monotonic()
+            try:
+                return self.holdfast("put", "k", "v", f"--endpoints=http://localhost:{tls.port}", expect=2)
+            except AssertionError as error:
+                if "status 4," not in str(error) or time.monotonic() - began < PROBE_S:
+                    raise
+                return None
+        self.assertIn("expects TLS", wait_for("a probe is answered in time", put, 60))
         self.assertIn(f"write http://localhost:{plain.port}",
                       self.get(f"https://localhost:{plain.port}", "--cacert=ca.crt", expect=2))
 

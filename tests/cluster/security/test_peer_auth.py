@@ -7,11 +7,14 @@ import ssl
 import time
 import unittest
 
-from support.cluster import STABLE_LEADER, main, wait_for
+from support import ram_disk
+from support.cluster import PATIENT, STABLE_LEADER, main, wait_for
 from support.commands import failed_start
 from support.load import Writer
 from support.members import Joiner, wait_members
 from support.secure_cluster import SECONDS, SecureCluster
+
+setUpModule = ram_disk.use_in_module
 
 
 def by_key(node):
@@ -23,15 +26,15 @@ def by_certificate(node):
             f"--peer-ca={node.file('ca.crt')}"]
 
 
-def keyed(n=3, *extra):
-    cluster = SecureCluster(n, by_key, *extra, environment=STABLE_LEADER)
+def keyed(n=3, *extra, environment=None):
+    cluster = SecureCluster(n, by_key, *extra, environment=environment or STABLE_LEADER)
     cluster.make("keygen", "cluster.key")
     cluster.distribute("cluster.key")
     return cluster
 
 
-def certified(n=3, *extra):
-    cluster = SecureCluster(n, by_certificate, *extra, environment=STABLE_LEADER)
+def certified(n=3, *extra, environment=None):
+    cluster = SecureCluster(n, by_certificate, *extra, environment=environment or STABLE_LEADER)
     cluster.make("cert", "init", ".")
     cluster.make("cert", "issue", "node", "127.0.0.1")
     for name in ("node.crt", "node.key", "ca.crt"):
@@ -41,8 +44,11 @@ def certified(n=3, *extra):
 
 class Rotation(unittest.TestCase):
     def check_undisturbed(self, cluster, steps):
-        """No write fails, and the leader stays."""
-        leader = cluster.wait_ready()
+        """No write fails, the leader stays, and no node loses a peer even for a moment."""
+        def losses():
+            return [line for node in cluster.nodes for line in node.log().splitlines() if "peer unreachable" in line]
+        leader = cluster.wait_announced()
+        at_start = losses()
         writers = [Writer(cluster, f"w{i}", pause=0.002) for i in range(3)]
         for writer in writers:
             writer.start()
@@ -56,16 +62,17 @@ class Rotation(unittest.TestCase):
             self.assertGreater(len(writer.acknowledged), 10)
             self.assertEqual((writer.unknown, writer.refused, writer.problems), ([], [], []))
         self.assertIs(cluster.leader(), leader)
+        self.assertEqual(losses(), at_start)
 
     def test_the_cluster_key_rotates_under_load(self):
-        with keyed() as cluster:
+        with keyed(environment=PATIENT) as cluster:
             def add():
                 cluster.make("keygen", "--add", "cluster.key")
                 cluster.distribute("cluster.key")
 
             def use_everywhere():
-                """A node whose first key was refused by another one tries it again after ten seconds."""
-                time.sleep(12)
+                """A node whose first key was refused by another one tries it again after about eleven seconds."""
+                time.sleep(20) # as docs/SECURITY.md says
 
             def remove():
                 with open(cluster.path("cluster.key"), "r+", encoding="utf-8") as file:
@@ -77,7 +84,7 @@ class Rotation(unittest.TestCase):
             self.check_undisturbed(cluster, [add, use_everywhere, remove])
 
     def test_certificates_and_their_ca_rotate_under_load(self):
-        with certified() as cluster:
+        with certified(environment=PATIENT) as cluster:
             both = cluster.path("both")
 
             def trust_both():
