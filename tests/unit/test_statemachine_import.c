@@ -75,6 +75,22 @@ START_TEST(an_import_keeps_its_numbers_and_leaves_no_rows_whenever_a_node_sweeps
 }
 END_TEST
 
+START_TEST(clearing_frees_the_values_without_a_later_compaction)
+{
+    struct machine m;
+    machine_init(&m);
+    ck_assert_int_eq(step(&m, 1, IMPORT_BEGIN, 5), OK);
+    add("a", 2, 2, 1, 0), add("b", 3, 4, 2, 0);
+    ck_assert_int_eq(step(&m, 1, IMPORT_LOAD, 5), OK);
+    restart_if(true, &m);
+    ck_assert_int_eq(step(&m, 1, IMPORT_CLEAR, 0), OK);
+    restart_if(true, &m);
+    machine_flush(&m);
+    ck_assert_uint_eq(count_rows(m.store, TABLE_REVISIONS), 2); /* their tombstones */
+    machine_fini(&m);
+}
+END_TEST
+
 START_TEST(only_the_latest_session_changes_keys_and_only_in_order)
 {
     struct machine m;
@@ -104,6 +120,7 @@ int main(void)
 {
     const TTest *const tests[] = {
         an_import_keeps_its_numbers_and_leaves_no_rows_whenever_a_node_sweeps,
+        clearing_frees_the_values_without_a_later_compaction,
         only_the_latest_session_changes_keys_and_only_in_order,
     };
     return run_tests("imports", tests, sizeof tests / sizeof tests[0], 300);

@@ -68,10 +68,11 @@ enum err mvcc_compact(struct mvcc *mvcc, uint64_t revision)
 void mvcc_jump(struct mvcc *mvcc, uint64_t revision, uint64_t time_ms)
 {
     ASSERT(mvcc->sub == 0 && revision >= mvcc->revision);
+    if (revision != mvcc->horizon)
+        mvcc->sweep_at = (struct kv_position){ mvcc->swept, 0 };
     mvcc->revision = mvcc->compacted = mvcc->horizon = revision;
     mvcc->compacted_offset = mvcc->offset;
     mvcc->revision_ms = mvcc->compacted_ms = time_ms;
-    mvcc->sweep_at = (struct kv_position){ mvcc->swept, 0 };
     mvcc->unswept_bytes = 0;
 }
 
@@ -127,6 +128,15 @@ void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision)
     mvcc->horizon = revision;
     mvcc->sweep_at = (struct kv_position){ mvcc->swept, 0 };
     mvcc->unswept_bytes = 0;
+}
+
+void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added)
+{
+    ASSERT(added.revision == mvcc->horizon && mvcc->horizon > 0);
+    if (mvcc->swept < mvcc->horizon) /* the sweep under way will get there */
+        return;
+    mvcc->swept--;
+    mvcc->sweep_at = added;
 }
 
 /* Unless the key has been created since. */

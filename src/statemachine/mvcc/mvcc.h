@@ -172,6 +172,9 @@ void mvcc_jump(struct mvcc *mvcc, uint64_t revision, uint64_t time_ms);
 /* The last change of the latest revision.  ERR_NOT_FOUND: it has none. */
 MUST_CHECK enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out);
 void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision);
+/* A change was added after all others of the horizon's revision.  Sweeps for it without waiting
+ * for a later compaction, which a full store may never get. */
+void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added);
 MUST_CHECK enum err mvcc_sweep(struct mvcc *mvcc, uint64_t *work);
 
 #endif

@@ -138,9 +138,11 @@ enum err mvcc_load(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
 void mvcc_unload(struct mvcc *mvcc, struct slice key, const struct index_row *before, uint32_t sub,
                  uint64_t *work)
 {
-    insert(mvcc, &(struct change_row){ .at = { mvcc->revision, sub }, .key = key,
-                                       .previous = before->at, .replaces = true }, work);
+    struct change_row change = { .at = { mvcc->revision, sub }, .key = key,
+                                 .previous = before->at, .replaces = true };
+    insert(mvcc, &change, work);
     set_live(mvcc, key, before, NULL);
+    mvcc_extend_sweep(mvcc, change.at);
 }
 
 /* ---- rolling back */
