@@ -9,7 +9,8 @@
 #
 # Clients in the same namespace use http://holdfast:8001.  To grow the cluster, raise `replicas`: new nodes
 # join by themselves.  So does a pod that has lost its volume, or that was removed earlier.
-# To shrink it, lower `replicas` by one, and then remove that member:
+# To shrink it, lower `replicas` by one, and then remove that member.  (A removed pod that still
+# runs fails its liveness probe, is restarted, and joins again.)
 #
 #   kubectl exec holdfast-0 -- holdfast member remove holdfast-3
 apiVersion: v1

@@ -19,7 +19,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/param.h>
 #include <unistd.h>
 
 enum {
@@ -106,7 +105,8 @@ static void begin_stop(struct process *process, uint64_t timeout_ms)
     struct node_status status;
     process->stop_deadline_ms = clock_monotonic_ms() + timeout_ms + STOP_GRACE_MS;
     server_forbid_restart();
-    systemd_notify("STOPPING=1");
+    if (process->after_removal == REMOVAL_EXIT)
+        systemd_notify("STOPPING=1");
     node_status(process->node, &status);
     if (status.role == RAFT_LEADER && has_other_voter(process))
         hand_over(process, timeout_ms);
@@ -323,7 +323,9 @@ static void removed(void *arg, const char *why)
     struct node_status status;
     node_status(process->node, &status);
     if (process->options.rejoin && process->stop_deadline_ms == 0) {
-        process->after_removal = status.catching_up ? REMOVAL_REJOIN : REMOVAL_WAIT;
+        bool is_new = process->must_join || process->must_discover;
+        bool was_down = status.catching_up && !is_new; /* at the time of its removal */
+        process->after_removal = was_down ? REMOVAL_REJOIN : REMOVAL_WAIT;
         log_warn("this node was removed from the cluster", "why=\"%s\"", why);
         begin_stop(process, REMOVED_STOP_MS);
         return;

@@ -6,6 +6,9 @@
  * waits to be stopped. */
 #include "process.h"
 
+#include "systemd_notify.h"
+
+#include <holdfast/clock.h>
 #include <holdfast/command_line.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
@@ -18,14 +21,14 @@
 static int wait_for_stop(void)
 {
     sigset_t stops;
-    int number;
     sigemptyset(&stops);
     sigaddset(&stops, SIGTERM);
     sigaddset(&stops, SIGINT);
     signal(SIGHUP, SIG_IGN);
     pthread_sigmask(SIG_BLOCK, &stops, NULL);
     log_info("waiting to be stopped; at its next start this node joins as a new member", "");
-    sigwait(&stops, &number);
+    while (sigtimedwait(&stops, NULL, &(struct timespec){ .tv_sec = 1 }) < 0)
+        systemd_watchdog(clock_monotonic_ms());
     return EXIT_STATUS_OK;
 }
 

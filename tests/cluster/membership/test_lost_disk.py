@@ -55,6 +55,20 @@ class LostDisk(unittest.TestCase):
             cluster.nodes.append(node.start("--replace=node2"))
             wait_voters(first, 2)
 
+    def test_with_rejoin_a_new_member_that_is_removed_while_it_catches_up_stays_away(self):
+        with Cluster(1, "--log-keep=1", "--flush-interval=100ms", "--snapshot-rate=1MiB") as cluster:
+            first = cluster.wait_ready()
+            for i in range(8):
+                self.assertEqual(ask(first, "PUT", f"/kv/{i}", {"value": "x" * 500000}).status, 200)
+            wait_for("a new member needs a snapshot",
+                     lambda: accepts_write(first, "a") and first.status()["log_first_index"] > 1, every=0.1)
+            node = JoinedNode(cluster, "node2", cluster.ports.take(), cluster.ports.take())
+            cluster.nodes.append(node.start("--rejoin", "--learner"))
+            path = "/cluster/members/" + wait_for("it has joined", node.status)["id"]
+            wait_for("it is removed", lambda: first.request("DELETE", path).status == 200)
+            wait_for("it does not join again", lambda: "waiting to be stopped" in node.log(), 40)
+            self.assertEqual(node.stop(), 0)
+
     def lose_a_write(self, cluster):
         """W is acknowledged by two of three; one of the two loses its disk while the other is down."""
         leader, lagging, lost = settle(cluster)
