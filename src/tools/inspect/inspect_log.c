@@ -197,7 +197,8 @@ static const char *const kinds[] = { "noop",    "program", "announce", "auth",
 static const char *kind_name(const struct decoded *decoded)
 {
     unsigned type = decoded->kind == OTHER ? decoded->command.type : 0;
-    if (type == COMMAND_SET_LEASE || type == COMMAND_END_LEASE)
+    if (type == COMMAND_SET_LEASE || type == COMMAND_END_LEASE || type == COMMAND_RENEW_LEASE ||
+        type == COMMAND_LEASE_TIME)
         return "lease";
     if (type == COMMAND_BACKUP_VERIFIED)
         return "backup";
@@ -255,6 +256,12 @@ static void write_auth(FILE *out, const struct command *command)
         break;
     case COMMAND_BACKUP_VERIFIED:
         fputs("a backup was verified", out);
+        break;
+    case COMMAND_RENEW_LEASE:
+        fputs("first keepalive of a lease in this term", out);
+        break;
+    case COMMAND_LEASE_TIME:
+        fputs("clock update for lease expiry", out);
         break;
     default:
         fputs("clock update for token expiry", out);
