@@ -11,7 +11,7 @@ from rest_permission_table import ALLOWED
 from support.auth import JSON, ROOT, expect_status, make_token, root_file, set_role
 from support.cluster import SharedCluster, main, wait_for
 from support.commands import run
-from support.etcd_auth import DENIED, OK, gateway
+from support.etcd_auth import DENIED, OK, TABLE, by_grpc, gateway
 from support.grpc_client import TXN, Channel
 
 NAME, VALUE = "secret/hidden-name", "hidden-value"
@@ -92,8 +92,8 @@ class KeyPrivacy(SharedCluster):
         secrets = [form for text in (NAME, VALUE) for form in (text, base64.b64encode(text.encode()).decode())]
         requests = [(rest, identity, method, path, body) for identity in ("guest", "operator")
                     for method, path, body, _ in ALLOWED.values() if method == "GET"]
-        requests += [(gateway, self.leader, name, self.tokens[identity], message) for identity in ("guest", "operator")
-                     for name, _, message in CASES if name != "LeaseGrant"]
+        requests += [(gateway if TABLE[name][1] else by_grpc, self.leader, name, self.tokens[identity], message)
+                     for identity in ("guest", "operator") for name, _, message in CASES if name != "LeaseGrant"]
         for request in requests:
             with self.subTest(request=request[1:]):
                 output, digest = str(request[0](*request[1:])), self.leader.status()["digest"]

@@ -124,7 +124,7 @@ class LargeDelete(unittest.TestCase):
         self.assertEqual(len({node.status()["digest"] for node in cluster.nodes}), 1)
 
     def reads_continue(self, begin):
-        with self.cluster(PATIENT if KEYS < 1_000_000 else STABLE_LEADER) as (cluster, leader, *_):
+        with self.cluster(PATIENT if KEYS < 1_000_000 else STABLE_LEADER) as (cluster, leader, *followers):
             term = leader.status()["term"]
             deleting = begin(leader)
 
@@ -140,7 +140,9 @@ class LargeDelete(unittest.TestCase):
                         return reads
                     reads += 1
                     node.faults.hold_state()  # one more flush
-            reads = list(self.pool.map(read, cluster.nodes))
+            # The leader last: once it has finished it appends further entries, and those wait for the delete.
+            self.wait_middle(leader)
+            reads = [*self.pool.map(read, followers), read(leader)]
             print("linearizable reads in the middle:", reads)
             self.assertNotIn(0, reads)
             done = deleting.result().json()
