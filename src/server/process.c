@@ -36,7 +36,7 @@ static int refuse_start(const char *sentence)
     return usage_error("%s", sentence);
 }
 
-/* The exit status tells damaged data from wrong settings. */
+/* Corrupt data and invalid settings have different exit statuses. */
 static int refuse_start_for(enum err err, const char *sentence)
 {
     int status = refuse_start(sentence);

@@ -173,7 +173,7 @@ static enum err resolve_address_conflict(struct node *node, struct plan *plan,
 }
 
 /* The learner that was added for a joining node, or that an earlier copy of its request has made;
- * -1: there is none.  Each node that joins is recorded with its incarnation, so a learner without
+ * -1 if not found.  Each node that joins is recorded with its incarnation, so a learner without
  * one has never had a data directory. */
 static int find_own_learner(const struct node *node, const struct configuration *c,
                             const struct member_change *change, raft_id replaces)

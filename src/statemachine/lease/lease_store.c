@@ -194,7 +194,7 @@ static void bind_key(struct statemachine *sm, uint64_t id, struct slice key, int
 
 /* ---- permissions */
 
-/* The lease's first key from *key on, written to `buf`; size 0: there is none. */
+/* Writes the lease's first key at or after *key to `buf`.  The size is 0 if none is left. */
 static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key,
                          unsigned char buf[KEY_SIZE_MAX + 1], uint64_t *work)
 {
