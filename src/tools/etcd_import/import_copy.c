@@ -160,7 +160,7 @@ int import_check(struct etcd *etcd)
 
 /* ---- batches */
 
-static bool has_room(const struct batch *batch, uint32_t n, size_t bytes)
+static bool can_hold(const struct batch *batch, uint32_t n, size_t bytes)
 {
     return batch->n == 0 ||
            (batch->n + n <= IMPORT_ITEMS_MAX && batch->items.size + bytes <= BATCH_BYTES);
@@ -177,7 +177,7 @@ static int send_batch(struct copy *copy, enum import_action action)
 static int load(struct copy *copy, const struct kv_item *change)
 {
     size_t size = KV_ITEM_OVERHEAD + change->key.size + change->value.size;
-    int status = has_room(&copy->batch, 1, size) ? COMMAND_OK : send_batch(copy, IMPORT_LOAD);
+    int status = can_hold(&copy->batch, 1, size) ? COMMAND_OK : send_batch(copy, IMPORT_LOAD);
     kv_page_add(&copy->batch.items, change);
     copy->batch.n++;
     copy->latest = change->revision > copy->latest ? change->revision : copy->latest;
@@ -205,7 +205,7 @@ static int end_revision(struct copy *copy)
     copy->in_revision = false;
     if (++copy->position <= copy->exact_at)
         return copy->position == copy->exact_at ? end_loading(copy) : COMMAND_OK;
-    if (!has_room(&copy->batch, copy->partial.n, copy->partial.items.size))
+    if (!can_hold(&copy->batch, copy->partial.n, copy->partial.items.size))
         status = send_batch(copy, IMPORT_APPEND);
     take_partial(copy);
     return status;
@@ -215,7 +215,7 @@ static int end_revision(struct copy *copy)
 static int add_change(struct copy *copy, const struct kv_item *change)
 {
     size_t size = KV_ITEM_OVERHEAD + change->key.size + change->value.size;
-    if (change->revision > copy->exact_at && !has_room(&copy->partial, 1, size)) {
+    if (change->revision > copy->exact_at && !can_hold(&copy->partial, 1, size)) {
         int status = send_batch(copy, IMPORT_APPEND);
         if (status != COMMAND_OK)
             return status;
