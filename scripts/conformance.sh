@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154 # lib.sh sets the variables
-# Provides the programs and sources for tests/conformance; sourced by scripts/check.
+# Provides the programs and sources for tests/conformance; sourced by scripts/check and scripts/bench.
 #
 # Debian's stable release lacks them, so they come from Debian unstable and from conda-forge, as
 # listed in scripts/packages.  Nothing is installed: all of it is unpacked in one folder, about 6 GB
@@ -23,7 +23,7 @@ fetch_unstable() {
     apt_open
     # shellcheck disable=SC2016 # apt expands it
     mirror=$(apt-get -c "$apt/apt.conf" indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1)
-    [ -n "$mirror" ] || die "--conformance needs a mirror of Debian among apt's sources"
+    [ -n "$mirror" ] || die "apt's sources have no mirror of Debian, from which to fetch: $*"
     echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror unstable main" \
         >"$apt/unstable.list"
     cat >>"$apt/apt.conf" <<END

@@ -6,21 +6,13 @@ started in turn, A B A B, for each row of the table, and driven by the same wrk 
 rounds; ratios are what travels to other machines.  Needs wrk, and etcd-server unless --no-etcd.
 """
 import argparse
-import fnmatch
 import json
 import time
 
-from clusters import Echo, BenchError, add_flags, run, progress, systems
+from clusters import Echo, add_flags, choose, run, progress, systems
 from limits import measure_limits, show_limits
 from report import table
 from rows import ROWS
-
-
-def choose(names):
-    chosen = [row for row in ROWS if any(fnmatch.fnmatch(row.name, name) for name in names.split(","))]
-    if not chosen:
-        raise BenchError(f"no row is called {names}; there are: {' '.join(row.name for row in ROWS)}")
-    return chosen
 
 
 def measure(args, rows, made):
@@ -59,7 +51,7 @@ def parse():
 
 def main():
     args = parse()
-    results = measure(args, choose(args.rows), systems(args))
+    results = measure(args, choose(ROWS, args.rows), systems(args))
     limits = measure_limits(args) if args.limits else None
     print(table(results, args.markdown))
     if limits:

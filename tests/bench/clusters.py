@@ -1,4 +1,5 @@
 """Clusters to be measured: processes on free ports of this machine, in a directory of their own."""
+import fnmatch
 import json
 import os
 import re
@@ -14,6 +15,7 @@ import urllib.request
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 HELD, HELD_MAX = [], 32
+HISTORY_BYTES = 256 << 20 # the default of --history-size
 
 
 class BenchError(Exception):
@@ -53,7 +55,7 @@ def run_wrk(url, target, load, connections, seconds, **environment):
 def parse_result(text, why=""):
     match = re.search(r"RESULT (.*)", text)
     if match is None:
-        raise BenchError(f"wrk printed no result: {text} {why}")
+        raise BenchError(f"the load generator printed no result: {text} {why}")
     return {name: float(value) for name, value in (pair.split("=") for pair in match.group(1).split())}
 
 
@@ -142,6 +144,26 @@ class Cluster:
             total += (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
         return total
 
+    def written_bytes(self):
+        """What any program has written to the nodes' disk; 0 if they have none. The counts of /proc/PID/io are useless: where
+        the page cache has large folios, changing 4 KiB of one counts as writing all of it."""
+        device = os.stat(self.directory).st_dev
+        try:
+            with open(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat", encoding="ascii") as stat:
+                return int(stat.read().split()[6]) * 512
+        except FileNotFoundError:
+            return 0
+
+    def grpc_load(self, program, load, clients, keys, size, limit):
+        """Runs grpc_load.c against the leader; its RESULT line, as numbers."""
+        port = self.urls[self.await_leader()].rsplit(":", 1)[1]
+        ran = subprocess.run([program, port, load, *map(str, (clients, keys, size, limit))], capture_output=True, text=True,
+                             check=False)
+        result = parse_result(ran.stdout, ran.stderr)
+        if result["refused"]:
+            raise BenchError(f"{self.name} refused {result['refused']:.0f} calls of the load `{load}`")
+        return result
+
     def loop_cpu_us(self, _i):
         """CPU time of the main loop; None if the system does not report it."""
         return None
@@ -198,7 +220,7 @@ class Etcd(Cluster):
         return ["etcd", "--name", f"n{i}", "--data-dir", f"{self.directory}/n{i}", "--listen-peer-urls", peer[i],
                 "--initial-advertise-peer-urls", peer[i], "--listen-client-urls", self.urls[i],
                 "--advertise-client-urls", self.urls[i], "--initial-cluster", everyone, "--initial-cluster-state", "new",
-                "--logger", "zap", "--log-level", "error"]
+                "--quota-backend-bytes", str(8 << 30), "--logger", "zap", "--log-level", "error"]
 
     def status(self, i):
         return get_json(f"{self.urls[i]}/v3/maintenance/status", data=b"{}")
@@ -255,11 +277,19 @@ def add_flags(parser, rounds=3):
     parser.add_argument("--holdfast-flags", default="", metavar="'FLAGS'", help="more flags for its nodes")
     parser.add_argument("--against", metavar="PROGRAM", help="another build of Holdfast, in turn with the first")
     parser.add_argument("--against-flags", default="", metavar="'FLAGS'")
+    parser.add_argument("--grpc-load", default="tests/bench/grpc_load", metavar="PROGRAM")
     parser.add_argument("--no-etcd", action="store_true")
     parser.add_argument("--seconds", type=int, default=10, help="of each run; as many kills for fail-over")
     parser.add_argument("--rounds", type=int, default=rounds)
     parser.add_argument("--directory", default=".", help="where the data lives: on the disk that is meant")
     parser.add_argument("--markdown", action="store_true")
+
+
+def choose(rows, names):
+    chosen = [row for row in rows if any(fnmatch.fnmatch(row.name, name) for name in names.split(","))]
+    if not chosen:
+        raise BenchError(f"no row is called {names}; there are: {' '.join(row.name for row in rows)}")
+    return chosen
 
 
 def systems(args, *, etcd=True):
