@@ -86,6 +86,8 @@ PKG_CHECK_MODULES([CURL], [libcurl >= 7.80], [],
   [AC_MSG_ERROR([libcurl 7.80 or newer is needed (Debian: libcurl4-openssl-dev)])])
 PKG_CHECK_MODULES([XXHASH], [libxxhash >= 0.8.0], [],
   [AC_MSG_ERROR([xxHash 0.8 or newer is needed (Debian: libxxhash-dev)])])
+AC_CHECK_LIB([xxhash], [XXH3_64bits_withSeed_dispatch],
+  [AC_CHECK_HEADER([xxh_x86dispatch.h], [HOLDFAST_CFLAGS="$HOLDFAST_CFLAGS -DHAVE_XXH_DISPATCH"])])
 PKG_CHECK_MODULES([EDIT], [libedit], [],
   [AC_MSG_ERROR([libedit is needed (Debian: libedit-dev)])])
 PKG_CHECK_MODULES([MD], [libmd], [],

@@ -57,6 +57,8 @@ struct blob *record_encode(const struct record *record);
 
 /* ERR_CORRUPT if the checksum, the kind or a size is wrong. */
 MUST_CHECK enum err record_decode(raft_index index, struct slice bytes, struct record *out);
+/* For bytes that record_decode has accepted, or that this process has encoded. */
+struct record record_parse(raft_index index, struct slice bytes);
 
 /* ---- configurations: the payload of a RAFT_MEMBERS entry */
 

@@ -10,12 +10,15 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdlib.h>
+#include <sys/ioctl.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 
 enum {
     INPUT_SLACK = 4 * 1024, /* above headers_max: what a client may send ahead */
     IO_SIZE = 64 * 1024,    /* one read or write of a client's connection */
     IO_SIZE_LARGE = 1024 * 1024,
+    LIBEVENT_READ_MAX = 4096,
     UNSENT_MAX = 32 * 1024, /* in the kernel; a client that does not read gets about twice that */
 };
 
@@ -32,6 +35,31 @@ void connection_limit_input(struct connection *connection, uint64_t body_size)
     size_t high = connection->server->config.headers_max + INPUT_SLACK + (size_t)body_size;
     connection->watermark_raised = body_size > 0;
     bufferevent_setwatermark(connection->bev, EV_READ, 0, high);
+}
+
+/* libevent 2.1 reads 4 KiB for each poll, whatever bufferevent_set_max_single_read allows.  An
+ * error will be seen by its next read. */
+size_t connection_read_more(struct connection *connection, size_t added)
+{
+    struct evbuffer *input = bufferevent_get_input(connection->bev);
+    struct evbuffer_iovec space;
+    size_t high, held = evbuffer_get_length(input);
+    int waiting;
+    if (added != LIBEVENT_READ_MAX || connection->secure)
+        return 0;
+    bufferevent_getwatermark(connection->bev, EV_READ, NULL, &high);
+    if (held >= high || ioctl(connection->fd, FIONREAD, &waiting) != 0 || waiting <= 0)
+        return 0;
+    size_t most = (size_t)bufferevent_get_max_single_read(connection->bev);
+    size_t size = MIN(MIN((size_t)waiting, most), high - held);
+    if (evbuffer_reserve_space(input, (ev_ssize_t)size, &space, 1) != 1)
+        return 0;
+    ssize_t received = recv(connection->fd, space.iov_base, size, MSG_DONTWAIT);
+    space.iov_len = received > 0 ? (size_t)received : 0;
+    connection->editing = true;
+    require_memory(evbuffer_commit_space(input, &space, 1) == 0);
+    connection->editing = false;
+    return space.iov_len;
 }
 
 void connection_drain(struct connection *connection)

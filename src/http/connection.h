@@ -15,6 +15,9 @@ void connection_opened(struct connection *connection);
 void connection_set_phase(struct connection *connection, enum phase phase);
 /* Lets the input grow to a head and a body of this size, and little more. */
 void connection_limit_input(struct connection *connection, uint64_t body_size);
+/* While libevent reports that it has read `added` bytes: reads what else is waiting, and returns
+ * how many bytes that were. */
+size_t connection_read_more(struct connection *connection, size_t added);
 /* Discards all input. */
 void connection_drain(struct connection *connection);
 /* Counts bytes of a large body or response until connection_release. */

@@ -3,6 +3,9 @@
 #include <holdfast/wire.h>
 
 #include <xxhash.h>
+#ifdef HAVE_XXH_DISPATCH
+#include <xxh_x86dispatch.h> /* the same functions, with the processor's widest vectors */
+#endif
 
 uint64_t checksum(uint64_t seed, struct slice bytes)
 {

@@ -36,25 +36,36 @@ struct blob *record_encode(const struct record *record)
     return blob;
 }
 
+static struct record read_record(raft_index index, struct reader *reader, uint64_t *sum)
+{
+    struct record record = { .index = index, .term = read_u64(reader) };
+    record.kind = (enum raft_kind)read_u8(reader);
+    read_zeros(reader, 7);
+    record.time_ms = read_u64(reader);
+    *sum = read_u64(reader);
+    record.payload = read_slice(reader, reader->left);
+    return record;
+}
+
+struct record record_parse(raft_index index, struct slice bytes)
+{
+    struct reader reader = reader_of(bytes);
+    struct record record = read_record(index, &reader, &(uint64_t){ 0 });
+    ASSERT(!reader.bad);
+    return record;
+}
+
 enum err record_decode(raft_index index, struct slice bytes, struct record *out)
 {
     if (index == 0 || bytes.size < RECORD_HEADER_SIZE || bytes.size > RECORD_SIZE_MAX)
         return ERR_CORRUPT;
-
+    uint64_t sum;
     struct reader reader = reader_of(bytes);
-    raft_term term = read_u64(&reader);
-    uint8_t kind = read_u8(&reader);
-    read_zeros(&reader, 7);
-    uint64_t time_ms = read_u64(&reader);
-    uint64_t sum = read_u64(&reader);
-    struct slice payload = read_slice(&reader, reader.left);
-
-    if (reader.bad || sum != record_checksum(index, bytes.data, payload))
+    struct record record = read_record(index, &reader, &sum);
+    bool is_empty = record.kind == RAFT_NOOP && record.payload.size == 0;
+    if (reader.bad || sum != record_checksum(index, bytes.data, record.payload) ||
+        record.term == 0 || !(is_empty || record.kind == RAFT_DATA || record.kind == RAFT_MEMBERS))
         return ERR_CORRUPT;
-    if (term == 0 || (kind != RAFT_NOOP && kind != RAFT_DATA && kind != RAFT_MEMBERS))
-        return ERR_CORRUPT;
-    if (kind == RAFT_NOOP && payload.size > 0)
-        return ERR_CORRUPT;
-    *out = (struct record){ index, term, (enum raft_kind)kind, time_ms, payload };
+    *out = record;
     return OK;
 }

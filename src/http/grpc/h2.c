@@ -157,11 +157,15 @@ static void on_read(struct bufferevent *bev, void *arg)
 {
     struct h2 *h2 = arg;
     struct evbuffer *input = bufferevent_get_input(bev);
-    size_t size = evbuffer_get_length(input);
-    if (size == 0)
+    struct evbuffer_iovec part;
+    ssize_t used = 0;
+    if (evbuffer_get_length(input) == 0)
         return;
-    ssize_t used = nghttp2_session_mem_recv(h2->session, evbuffer_pullup(input, -1), size);
-    evbuffer_drain(input, size);
+    while (used >= 0 && evbuffer_get_length(input) > 0) {
+        evbuffer_peek(input, -1, NULL, &part, 1);
+        used = nghttp2_session_mem_recv(h2->session, part.iov_base, part.iov_len);
+        evbuffer_drain(input, part.iov_len);
+    }
     if (!TAILQ_EMPTY(&h2->pending))
         h2->last_active_ms = h2->connection->server->now_ms;
     if (used < 0 || is_flooding(h2)) {

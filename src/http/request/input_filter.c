@@ -225,8 +225,9 @@ static void on_input(struct evbuffer *input, const struct evbuffer_cb_info *info
         return;
     if (connection->opening)
         connection_opened(connection);
-    connection->server->stats.bytes_in += info->n_added;
-    filter_input(connection, info->n_added);
+    size_t added = info->n_added + connection_read_more(connection, info->n_added);
+    connection->server->stats.bytes_in += added;
+    filter_input(connection, added);
 }
 
 void input_filter_attach(struct connection *connection)

@@ -46,12 +46,6 @@ void apply_start(struct node *node)
                                           .applied_ms = node_now(node) };
 }
 
-static void storage_failed(enum err err, const char *what)
-{
-    panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
-          "%s: %s; stopping and leaving the data untouched", what, err_text(err));
-}
-
 static bool apply_one(void *arg, raft_index index, struct slice bytes)
 {
     struct node *node = arg;
@@ -60,15 +54,14 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
     if (index > node->commit || granted == 0)
         return false;
     bool done;
-    struct record record;
-    enum err err = record_decode(index, bytes, &record);
-    if (err != OK)
-        storage_failed(err, "a log entry is damaged");
+    struct record record = record_parse(index, bytes);
     struct command_result result = { 0 };
-    err = statemachine_apply_part(node->sm, &record, &work, &result, &done);
+    enum err err = statemachine_apply_part(node->sm, &record, &work, &result, &done);
     applying->work -= granted - work;
     if (err != OK)
-        storage_failed(err, "the state cannot be read");
+        panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
+              "the state cannot be read: %s; stopping and leaving the data untouched",
+              err_text(err));
     if (done) {
         publish_auth(node);
         node->stats.applied_entries++;

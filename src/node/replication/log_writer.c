@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 enum {
-    TAIL_BYTES_MAX = 32 * 1024 * 1024,
+    TAIL_BYTES_MAX = 8 * 1024 * 1024,
     TAIL_ENTRIES_MAX = 64 * 1024,
     SMOOTHING = 8, /* each new sample has weight 1/SMOOTHING */
     RECENT_MS = 60 * 1000,

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { CACHE_BYTES_DEFAULT = 128 * 1024 * 1024 };
+enum { CACHE_BYTES_DEFAULT = 64 * 1024 * 1024 };
 
 static int by_address(const void *a, const void *b)
 {

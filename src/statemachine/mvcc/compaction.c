@@ -2,13 +2,19 @@
  *
  * A sweep to revision C reads the changes up to C.  Each of them has replaced the key's previous
  * change, which therefore goes; so does a tombstone itself.  All changes *of* C stay, because a
- * watch may start there.  That is why the next sweep begins with C again.  Deleting is idempotent,
- * so after a crash a sweep simply starts over. */
+ * watch may start there.  That is why the next sweep begins with C again.
+ *
+ * Previous changes lie all over the table, so they are queued and deleted in the order of their
+ * positions: then a page is rewritten once, not by every flush.  That order also deletes a change
+ * only after the one that it links to.  So after a crash a sweep simply starts over. */
 #include "mvcc.h"
 
 #include <holdfast/panic.h>
 
-enum { WORK_SWEEP = 16 }; /* the deletes for one change */
+enum {
+    WORK_SWEEP = 8,               /* to queue one change, or to delete one */
+    SWEEP_QUEUE_MAX = 256 * 1024, /* 4 MiB; beyond that, the oldest are deleted early */
+};
 
 /* The first change between two positions, in this direction.  ERR_NOT_FOUND. */
 static enum err read_first(struct mvcc *mvcc, struct kv_position from, struct kv_position to,
@@ -65,11 +71,17 @@ enum err mvcc_compact(struct mvcc *mvcc, uint64_t revision)
     return OK;
 }
 
+static void restart_sweep(struct mvcc *mvcc)
+{
+    mvcc->sweep_at = (struct kv_position){ mvcc->swept, 0 };
+    sweep_queue_clear(&mvcc->obsolete);
+}
+
 void mvcc_jump(struct mvcc *mvcc, uint64_t revision, uint64_t time_ms)
 {
     ASSERT(mvcc->sub == 0 && revision >= mvcc->revision);
     if (revision != mvcc->horizon)
-        mvcc->sweep_at = (struct kv_position){ mvcc->swept, 0 };
+        restart_sweep(mvcc);
     mvcc->revision = mvcc->compacted = mvcc->horizon = revision;
     mvcc->compacted_offset = mvcc->offset;
     mvcc->revision_ms = mvcc->compacted_ms = time_ms;
@@ -126,7 +138,7 @@ void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision)
     if (revision <= mvcc->horizon)
         return;
     mvcc->horizon = revision;
-    mvcc->sweep_at = (struct kv_position){ mvcc->swept, 0 };
+    restart_sweep(mvcc);
     mvcc->unswept_bytes = 0;
 }
 
@@ -140,40 +152,74 @@ void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added)
 }
 
 /* Unless the key has been created since. */
-static enum err forget_deleted(struct mvcc *mvcc, const struct change_row *tombstone)
+static enum err forget_deleted(struct mvcc *mvcc, struct slice position, uint64_t *work)
 {
-    unsigned char buf[POSITION_SIZE];
+    struct change_row tombstone;
     struct slice row;
-    enum err err = tables_get(&mvcc->tables, TABLE_DELETED, tombstone->key, &row);
-    if (err == OK && slice_equal(row, position_encode(tombstone->at, buf)))
-        buffer_delete(&mvcc->tables.open, TABLE_DELETED, tombstone->key);
+    enum err err = tables_get(&mvcc->tables, TABLE_REVISIONS, position, &row);
+    if (err != OK || !change_row_decode(position, row, &tombstone))
+        return err == OK || err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
+    work_spend(work, WORK_LOOKUP + key_extra_work(tombstone.key) +
+                         tombstone.key.size / WORK_BUFFER_BYTES);
+    err = tables_get(&mvcc->tables, TABLE_DELETED, tombstone.key, &row);
+    /* Many tombstones in a revision are those of a range. */
+    mvcc->tables.open.dense = tombstone.at.sub > 0;
+    if (err == OK && slice_equal(row, position))
+        buffer_delete(&mvcc->tables.open, TABLE_DELETED, tombstone.key);
+    mvcc->tables.open.dense = false;
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
-/* Sweeps for the walk's current change, and advances the walk. */
-static enum err sweep_change(struct mvcc *mvcc, struct walk *walk, uint64_t *work)
+static enum err delete_oldest(struct mvcc *mvcc, uint64_t *work)
+{
+    unsigned char buf[POSITION_SIZE];
+    struct obsolete_change change = sweep_queue_pop(&mvcc->obsolete);
+    struct slice position =
+        position_encode((struct kv_position){ change.revision, change.sub }, buf);
+    work_spend(work, WORK_SWEEP);
+    enum err err = change.is_tombstone ? forget_deleted(mvcc, position, work) : OK;
+    mvcc->tables.open.swept_bytes = change.size;
+    if (err == OK)
+        buffer_delete(&mvcc->tables.open, TABLE_REVISIONS, position);
+    else
+        sweep_queue_push(&mvcc->obsolete, change);
+    return err;
+}
+
+static void queue(struct mvcc *mvcc, struct kv_position at, size_t size, bool is_tombstone)
+{
+    sweep_queue_push(&mvcc->obsolete, (struct obsolete_change){ at.revision, at.sub,
+                                                                size & INT32_MAX, is_tombstone });
+}
+
+/* Queues what the walk's current change has made obsolete. */
+static enum err sweep_change(struct mvcc *mvcc, const struct walk *walk, uint64_t *work)
 {
     unsigned char buf[VERSION_KEY_MAX];
-    struct write_buffer *open = &mvcc->tables.open;
     struct change_row change;
     if (!change_row_decode(walk->key, walk->row, &change))
         return ERR_CORRUPT;
-    work_spend(work, WORK_SWEEP + key_extra_work(change.key) +
-                         change.key.size / WORK_BUFFER_BYTES + change.value.size / WORK_READ_BYTES);
-    open->swept_bytes = walk->row.size; /* versions of a key are similar */
+    work_spend(work, WORK_SWEEP + walk->row.size / WORK_READ_BYTES);
     if (change.replaces && change.previous.revision < mvcc->horizon)
-        buffer_delete(open, TABLE_REVISIONS, position_encode(change.previous, buf));
-    if (change_row_is_indexed(&change))
-        buffer_delete(open, TABLE_VERSIONS, version_key(change.key, change.at, buf));
+        queue(mvcc, change.previous, walk->row.size, false); /* versions of a key are similar */
     bool goes_itself = change.version == 0 && change.at.revision < mvcc->horizon;
-    open->dense = change.at.sub > 0; /* many tombstones in a revision are those of a range */
-    enum err err = goes_itself ? forget_deleted(mvcc, &change) : OK;
-    open->dense = false;
-    if (err == OK)
-        err = walk_next(walk);
-    if (err == OK && goes_itself)
-        buffer_delete(open, TABLE_REVISIONS, position_encode(change.at, buf));
-    return err;
+    if (goes_itself)
+        queue(mvcc, change.at, walk->row.size, true);
+    if (change_row_is_indexed(&change)) {
+        work_spend(work, WORK_SWEEP + change.key.size / WORK_BUFFER_BYTES);
+        buffer_delete(&mvcc->tables.open, TABLE_VERSIONS, version_key(change.key, change.at, buf));
+    }
+    return OK;
+}
+
+static enum err step(struct mvcc *mvcc, struct walk *walk, uint64_t *work)
+{
+    work_spend(work, 1);
+    enum err err = walk->is_tombstone ? OK : sweep_change(mvcc, walk, work);
+    if (err != OK || !position_decode(walk->key, &mvcc->sweep_at))
+        return err != OK ? err : ERR_CORRUPT;
+    mvcc->sweep_at.sub++;
+    return walk_next(walk);
 }
 
 enum err mvcc_sweep(struct mvcc *mvcc, uint64_t *work)
@@ -185,14 +231,13 @@ enum err mvcc_sweep(struct mvcc *mvcc, uint64_t *work)
     if (mvcc->swept == mvcc->horizon)
         return OK;
     enum err err = walk_open(&walk, &mvcc->tables, TABLE_REVISIONS, &range);
-    while (err == OK && !walk.ended && *work > 0) {
-        work_spend(work, 1);
-        err = walk.is_tombstone ? walk_next(&walk) : sweep_change(mvcc, &walk, work);
-    }
-    if (err == OK && walk.ended)
+    while (err == OK && *work > 0 && (!walk.ended || mvcc->obsolete.n > 0))
+        err = walk.ended || mvcc->obsolete.n >= SWEEP_QUEUE_MAX - 1 ? delete_oldest(mvcc, work)
+                                                                    : step(mvcc, &walk, work);
+    if (err == OK && walk.ended && mvcc->obsolete.n == 0) {
         mvcc->swept = mvcc->horizon;
-    else if (err == OK && !position_decode(walk.key, &mvcc->sweep_at))
-        err = ERR_CORRUPT;
+        sweep_queue_clear(&mvcc->obsolete);
+    }
     walk_close(&walk);
     return err;
 }

@@ -19,6 +19,7 @@
 #define STATEMACHINE_MVCC_MVCC_H
 
 #include "rows.h"
+#include "sweep_queue.h"
 #include "tables.h"
 
 struct mvcc {
@@ -39,6 +40,7 @@ struct mvcc {
     uint64_t doomed_lease;                    /* see mvcc_doom_lease; or 0 */
     uint64_t horizon, swept;     /* targets of the latest sweep, and of the last one to finish */
     struct kv_position sweep_at; /* the next change that it looks at */
+    struct sweep_queue obsolete; /* what it has found and not deleted yet */
     uint64_t unswept_bytes;
 };
 

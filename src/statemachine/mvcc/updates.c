@@ -228,6 +228,7 @@ void mvcc_commit(struct mvcc *mvcc)
 void mvcc_fini(struct mvcc *mvcc)
 {
     forget_doomed(mvcc);
+    sweep_queue_clear(&mvcc->obsolete);
     buffer_clear(&mvcc->tables.open);
     buffer_clear(&mvcc->tables.sealed);
 }

@@ -17,7 +17,7 @@ enum {
 
 /* Zero padding can make the heads of a shorter and a longer key equal.  The sizes then decide, as
  * for any common prefix. */
-static int node_compare(const struct buffer_node *a, const struct buffer_node *b)
+static inline int node_compare(const struct buffer_node *a, const struct buffer_node *b)
 {
     for (int i = 0; i < BUFFER_HEAD; i++)
         if (a->head[i] != b->head[i])
@@ -56,13 +56,48 @@ static bool is_after_last(const struct buffer_table *table, const struct buffer_
     return table->last == NULL || node_compare(table->last, probe) < 0;
 }
 
-static struct buffer_node *find(struct buffer_table *table, struct buffer_node *probe)
+/* Where a key is (order 0), or the node whose left (< 0) or right (> 0) child it would become. */
+struct place {
+    struct buffer_node *node; /* NULL: the tree is empty */
+    int order;
+};
+
+/* A write often follows a read of its key, and sweeps and ranges go in ascending order. */
+static bool locate_nearby(struct buffer_node *finger, const struct buffer_node *probe,
+                          struct place *out)
 {
+    *out = (struct place){ finger, node_compare(probe, finger) };
+    if (out->order == 0)
+        return true;
+    bool backward = out->order < 0;
+    struct buffer_node *next = buffer_step(finger, backward);
+    int next_order = next != NULL ? node_compare(probe, next) : -out->order;
+    if (next_order != 0 && (next_order < 0) == backward)
+        return false;
+    if (next_order == 0 || (backward ? RB_LEFT(finger, link) : RB_RIGHT(finger, link)) != NULL)
+        *out = (struct place){ next, next_order };
+    return true;
+}
+
+static struct place locate(struct buffer_table *table, const struct buffer_node *probe)
+{
+    struct place place = { table->last, 1 };
     if (is_after_last(table, probe))
-        return NULL;
-    if (table->found == NULL || node_compare(table->found, probe) != 0)
-        table->found = RB_FIND(buffer_tree, &table->tree, probe);
-    return table->found;
+        return place;
+    if (table->finger == NULL || !locate_nearby(table->finger, probe, &place)) {
+        struct buffer_node *node = RB_ROOT(&table->tree);
+        do {
+            place = (struct place){ node, node_compare(probe, node) };
+            node = place.order < 0 ? RB_LEFT(node, link) : RB_RIGHT(node, link);
+        } while (place.order != 0 && node != NULL);
+    }
+    table->finger = place.node;
+    return place;
+}
+
+static struct buffer_node *node_at(struct place place)
+{
+    return place.order == 0 ? place.node : NULL;
 }
 
 struct buffer_node *buffer_find(struct write_buffer *buffer, enum state_table table,
@@ -71,7 +106,7 @@ struct buffer_node *buffer_find(struct write_buffer *buffer, enum state_table ta
     if (buffer->tables[table].last == NULL)
         return NULL;
     struct buffer_node probe = probe_of(key);
-    return find(&buffer->tables[table], &probe);
+    return node_at(locate(&buffer->tables[table], &probe));
 }
 
 struct buffer_node *buffer_step(struct buffer_node *node, bool backward)
@@ -135,28 +170,30 @@ struct buffer_usage buffer_usage_of(const struct write_buffer *buffer)
 
 /* ---- changing */
 
-static void insert(struct buffer_table *table, struct buffer_node *node)
+static void insert(struct buffer_table *table, struct buffer_node *node, struct place place)
 {
-    if (!is_after_last(table, node)) {
-        ASSERT(RB_INSERT(buffer_tree, &table->tree, node) == NULL);
-        return;
-    }
-    RB_SET(node, table->last, link);
-    if (table->last != NULL)
-        RB_RIGHT(table->last, link) = node;
-    else
+    ASSERT(place.order != 0);
+    RB_SET(node, place.node, link);
+    if (place.node == NULL)
         RB_ROOT(&table->tree) = node;
+    else if (place.order < 0)
+        RB_LEFT(place.node, link) = node;
+    else
+        RB_RIGHT(place.node, link) = node;
     buffer_tree_RB_INSERT_COLOR(&table->tree, node);
-    table->last = node;
+    if (place.node == table->last && place.order > 0)
+        table->last = node;
+    else
+        table->finger = node;
 }
 
 static void remove_node(struct write_buffer *buffer, enum state_table table,
                         struct buffer_node *node)
 {
     struct buffer_table *rows = &buffer->tables[table];
+    rows->finger = buffer_step(node, true);
     if (node == rows->last)
-        rows->last = buffer_step(node, true);
-    rows->found = NULL;
+        rows->last = rows->finger;
     RB_REMOVE(buffer_tree, &rows->tree, node);
     account(buffer, table, node, -1);
     free(node);
@@ -164,15 +201,17 @@ static void remove_node(struct write_buffer *buffer, enum state_table table,
 
 /* `wanted` is a probe with the flags and the row size of the new node. */
 static struct buffer_node *add_node(struct write_buffer *buffer, enum state_table table,
-                                    const struct buffer_node *wanted, struct buffer_node *old)
+                                    const struct buffer_node *wanted, struct place place)
 {
     struct buffer_node *node =
         memory_grow(NULL, 1, sizeof *node + wanted->key_size + wanted->row_size);
     *node = *wanted;
     node->key = memcpy(node->bytes, wanted->key, wanted->key_size);
-    if (old != NULL)
-        remove_node(buffer, table, old);
-    insert(&buffer->tables[table], node);
+    if (place.order == 0) {
+        remove_node(buffer, table, place.node);
+        place = locate(&buffer->tables[table], node);
+    }
+    insert(&buffer->tables[table], node, place);
     node->page_share = page_share_of(buffer, table, node);
     account(buffer, table, node, 1);
     return node;
@@ -181,24 +220,28 @@ static struct buffer_node *add_node(struct write_buffer *buffer, enum state_tabl
 unsigned char *buffer_put(struct write_buffer *buffer, enum state_table table, struct slice key,
                           size_t row_size, bool is_new)
 {
-    struct buffer_node probe = probe_of(key), *node = find(&buffer->tables[table], &probe);
+    struct buffer_node probe = probe_of(key);
+    struct place place = locate(&buffer->tables[table], &probe);
+    struct buffer_node *node = node_at(place);
     ASSERT(key.size > 0 && key.size <= UINT16_MAX && row_size <= UINT32_MAX);
     if (node == NULL || node->tombstone || node->row_size != row_size) {
         probe.row_size = (uint32_t)row_size;
         probe.is_new = node != NULL ? node->is_new : is_new;
-        node = add_node(buffer, table, &probe, node);
+        node = add_node(buffer, table, &probe, place);
     }
     return node->bytes + node->key_size;
 }
 
 void buffer_delete(struct write_buffer *buffer, enum state_table table, struct slice key)
 {
-    struct buffer_node probe = probe_of(key), *node = find(&buffer->tables[table], &probe);
+    struct buffer_node probe = probe_of(key);
+    struct place place = locate(&buffer->tables[table], &probe);
+    struct buffer_node *node = node_at(place);
     probe.tombstone = true;
     if (node != NULL && node->is_new)
         remove_node(buffer, table, node);
     else if (node == NULL || !node->tombstone)
-        add_node(buffer, table, &probe, node);
+        add_node(buffer, table, &probe, place);
 }
 
 /* ---- as a whole */

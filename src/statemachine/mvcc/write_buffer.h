@@ -30,8 +30,8 @@ struct buffer_node {
 
 struct buffer_table {
     RB_HEAD(buffer_tree, buffer_node) tree;
-    struct buffer_node *last;  /* the greatest; keys that arrive in order need no search */
-    struct buffer_node *found; /* by the latest search; a write often follows a read */
+    struct buffer_node *last;   /* the greatest; keys that arrive in order need no search */
+    struct buffer_node *finger; /* where the latest search ended; the next one often ends nearby */
     uint64_t page_shares;
 };
 

@@ -33,6 +33,19 @@ MDB_dbi lmdb_txn_database(struct lmdb_txn *txn, const char *name, unsigned flags
     return dbi;
 }
 
+/* Changes come in the order of their keys, and a cursor stays on its page without a search from
+ * the root.  NULL after a failure. */
+static MDB_cursor *cursor_on(struct lmdb_txn *txn, MDB_dbi dbi)
+{
+    if (txn->code == 0 && txn->cursor != NULL && mdb_cursor_dbi(txn->cursor) != dbi) {
+        mdb_cursor_close(txn->cursor);
+        txn->cursor = NULL;
+    }
+    if (txn->code == 0 && txn->cursor == NULL)
+        check(txn, mdb_cursor_open(txn->txn, dbi, &txn->cursor));
+    return txn->code == 0 ? txn->cursor : NULL;
+}
+
 void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, struct slice value,
                   unsigned flags)
 {
@@ -45,20 +58,24 @@ void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, struct sl
 unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
                                 bool last)
 {
-    if (txn->code != 0)
+    MDB_cursor *cursor = cursor_on(txn, dbi);
+    if (cursor == NULL)
         return NULL;
     MDB_val k = val_of(key), v = { .mv_size = size };
-    int code = last ? mdb_put(txn->txn, dbi, &k, &v, MDB_RESERVE | MDB_APPEND) : MDB_KEYEXIST;
-    check(txn, code == MDB_KEYEXIST ? mdb_put(txn->txn, dbi, &k, &v, MDB_RESERVE) : code);
+    int code = last ? mdb_cursor_put(cursor, &k, &v, MDB_RESERVE | MDB_APPEND) : MDB_KEYEXIST;
+    check(txn, code == MDB_KEYEXIST ? mdb_cursor_put(cursor, &k, &v, MDB_RESERVE) : code);
     return txn->code == 0 ? v.mv_data : NULL;
 }
 
 void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key)
 {
-    if (txn->code != 0)
+    MDB_cursor *cursor = cursor_on(txn, dbi);
+    if (cursor == NULL)
         return;
     MDB_val k = val_of(key);
-    int code = mdb_del(txn->txn, dbi, &k, NULL);
+    int code = mdb_cursor_get(cursor, &k, NULL, MDB_SET);
+    if (code == 0)
+        code = mdb_cursor_del(cursor, 0);
     check(txn, code == MDB_NOTFOUND ? 0 : code);
 }
 

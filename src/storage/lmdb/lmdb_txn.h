@@ -15,6 +15,7 @@ struct lmdb_txn {
     MDB_txn *txn; /* NULL once it has failed or ended */
     int code;     /* of the first failure; 0: none */
     bool written; /* the commit has begun to write */
+    MDB_cursor *cursor; /* at the latest change, or NULL; ends with the transaction */
 };
 
 void lmdb_txn_begin(struct lmdb_txn *txn, MDB_env *env);
