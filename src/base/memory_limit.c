@@ -11,7 +11,11 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-enum { LINE_SIZE = 4096, MMAP_THRESHOLD = 256 * 1024 };
+enum {
+    LINE_SIZE = 4096,
+    MMAP_THRESHOLD = 256 * 1024,
+    KEPT_FREE_BYTES = 16 * 1024 * 1024, /* at the top of an arena */
+};
 
 static uint64_t limit_bytes = MEMORY_AMPLE;
 
@@ -128,8 +132,12 @@ void memory_set_limit(uint64_t bytes)
     /* Each thread's arena reserves 64 MiB of address space, and keeps what it has freed. */
     if (bytes < MEMORY_AMPLE)
         mallopt(M_ARENA_MAX, 1);
-    if (bytes < MEMORY_AMPLE / 4)
+    if (bytes < MEMORY_AMPLE / 4) {
         mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD); /* large blocks return to the system at once */
+    } else { /* or each batch and each page of a list would fault its memory in again */
+        mallopt(M_MMAP_THRESHOLD, KEPT_FREE_BYTES / 4);
+        mallopt(M_TRIM_THRESHOLD, (int)memory_budget(KEPT_FREE_BYTES));
+    }
 #endif
 }
 

@@ -154,11 +154,13 @@ class Cluster:
         except FileNotFoundError:
             return 0
 
-    def grpc_load(self, program, load, clients, keys, size, limit):
-        """Runs grpc_load.c against the leader; its RESULT line, as numbers."""
-        port = self.urls[self.await_leader()].rsplit(":", 1)[1]
-        ran = subprocess.run([program, port, load, *map(str, (clients, keys, size, limit))], capture_output=True, text=True,
-                             check=False)
+    def grpc_command(self, program, load, *numbers):
+        """Runs grpc_load.c against the leader."""
+        return [program, self.urls[self.await_leader()].rsplit(":", 1)[1], load, *map(str, numbers)]
+
+    def grpc_load(self, program, load, *numbers):
+        """Its RESULT line, as numbers."""
+        ran = subprocess.run(self.grpc_command(program, load, *numbers), capture_output=True, text=True, check=False)
         result = parse_result(ran.stdout, ran.stderr)
         if result["refused"]:
             raise BenchError(f"{self.name} refused {result['refused']:.0f} calls of the load `{load}`")

@@ -1,13 +1,14 @@
 /* A light client that puts load on etcd's gRPC API, of Holdfast or of etcd.
  *
- *   grpc_load PORT LOAD CLIENTS KEYS VALUE-SIZE LIMIT
+ *   grpc_load PORT LOAD CLIENTS KEYS VALUE-SIZE LIMIT [FIRST]
  *
  * Each client sends its next call to 127.0.0.1:PORT when the last one has been answered.  Eight
  * clients share a connection.  Keys are named key-00000000 and so on.
  *
  *   put, get      a random key, for LIMIT seconds
  *   page, count   500 keys from a random one on, or the number of all keys, for LIMIT seconds
- *   fill          LIMIT puts in transactions: each key once, in order, and then random ones
+ *   fill          puts FIRST to LIMIT, in transactions: each key in order, then random ones
+ *   list          keys FIRST to LIMIT, in ranges of 256 MiB
  *
  * Prints one line like load.lua.  A call counts as refused if it has a status other than 0, or if
  * its response is too short to hold the values.  SIGTERM ends the run early. */
@@ -26,6 +27,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 enum {
@@ -33,6 +35,7 @@ enum {
     CLIENTS_PER_CONNECTION = 8,
     KEY_SIZE = 12,
     PAGE_KEYS = 500,
+    LIST_BYTES = 256 << 20,
     TXN_PUTS_MAX = 100,
     MESSAGE_MAX = 1 << 20,
     WINDOW = 1 << 30,
@@ -40,8 +43,8 @@ enum {
     FRAMING_MAX = 32, /* protobuf's tags and lengths around one put */
 };
 
-enum load { PUT, GET, PAGE, COUNT, FILL, LOADS };
-static const char *const load_names[LOADS] = { "put", "get", "page", "count", "fill" };
+enum load { PUT, GET, PAGE, COUNT, FILL, LIST, LOADS };
+static const char *const load_names[LOADS] = { "put", "get", "page", "count", "fill", "list" };
 
 struct connection {
     int fd;
@@ -53,13 +56,13 @@ struct connection {
 struct client {
     struct connection *connection;
     uint8_t *message; /* values are never written: they are whatever is there */
-    size_t size, sent, received;
+    size_t size, sent, received, expected;
     uint64_t began_us;
     bool ok;
 };
 
 static enum load load;
-static uint64_t keys, value_size, limit, filled, end_us, refused, in_flight;
+static uint64_t keys, value_size, limit, next, end_us, refused, in_flight;
 static struct histogram latency_us;
 static volatile sig_atomic_t stopped;
 
@@ -115,13 +118,11 @@ static uint64_t random_below(uint64_t bound)
 static uint8_t *add_transaction(uint8_t *at)
 {
     size_t put_size = 2 + KEY_SIZE + 1 + varint_size(value_size) + value_size;
-    uint64_t puts = MESSAGE_MAX / (put_size + FRAMING_MAX);
-    puts = puts < TXN_PUTS_MAX ? puts : TXN_PUTS_MAX;
-    puts = puts < keys ? puts : keys;
+    uint64_t puts = MIN(MIN(MESSAGE_MAX / (put_size + FRAMING_MAX), TXN_PUTS_MAX), keys);
     /* A transaction must not name a key twice. */
-    bool creating = filled < keys;
-    uint64_t first = creating ? filled : random_below(keys), step = creating ? 1 : keys / puts;
-    for (uint64_t i = 0; i < puts && filled < limit; i++, filled++) {
+    bool creating = next < keys;
+    uint64_t first = creating ? next : random_below(keys), step = creating ? 1 : keys / puts;
+    for (uint64_t i = 0; i < puts && next < limit; i++, next++) {
         at = add_length(at, 2, 1 + varint_size(put_size) + put_size);
         at = add_put(add_length(at, 2, put_size), (first + i * step) % keys);
     }
@@ -141,7 +142,14 @@ static const char *make_message(struct client *client)
         path = "/etcdserverpb.KV/Txn";
     } else if (load == GET) {
         end = add_key(body, 1, random_below(keys));
+        client->expected = value_size;
+    } else if (load == LIST) {
+        uint64_t first = next;
+        next = MIN(limit, first + LIST_BYTES / value_size);
+        end = add_key(add_key(body, 1, first), 2, next);
+        client->expected = (next - first) * value_size;
     } else if (load == PAGE) {
+        client->expected = PAGE_KEYS * value_size;
         end = add_key(add_key(body, 1, random_below(keys - PAGE_KEYS + 1)), 2, keys);
         end = add_number(end, 3, PAGE_KEYS);
     } else {
@@ -176,7 +184,7 @@ static nghttp2_nv header(const char *name, const char *value)
 
 static void call(struct client *client, uint64_t now_us)
 {
-    if (stopped || (load == FILL ? filled >= limit : now_us >= end_us))
+    if (stopped || (load == FILL || load == LIST ? next >= limit : now_us >= end_us))
         return;
     nghttp2_nv headers[] = { header(":method", "POST"),
                              header(":scheme", "http"),
@@ -217,8 +225,8 @@ static int on_close(nghttp2_session *session, int32_t stream, uint32_t error, vo
 {
     (void)error, (void)arg;
     struct client *client = nghttp2_session_get_stream_user_data(session, stream);
-    uint64_t now_us = clock_monotonic_us(), values = load == GET ? 1 : load == PAGE ? PAGE_KEYS : 0;
-    if (client->ok && client->received > values * value_size)
+    uint64_t now_us = clock_monotonic_us();
+    if (client->ok && client->received > client->expected)
         histogram_add(&latency_us, now_us - client->began_us);
     else
         refused++;
@@ -309,16 +317,17 @@ int main(int argc, char **argv)
 {
     static struct client clients[CLIENTS_MAX];
     static struct connection *connections[CLIENTS_MAX];
-    if (argc != 7)
-        fail("usage: grpc_load PORT put|get|page|count|fill CLIENTS KEYS VALUE-SIZE LIMIT");
+    if (argc != 7 && argc != 8)
+        fail("usage: grpc_load PORT LOAD CLIENTS KEYS VALUE-SIZE LIMIT [FIRST]");
     while (load < LOADS && strcmp(argv[2], load_names[load]) != 0)
         load++;
     size_t count = strtoul(argv[3], NULL, 10), connected = 0;
     keys = strtoull(argv[4], NULL, 10);
     value_size = strtoull(argv[5], NULL, 10);
     limit = strtoull(argv[6], NULL, 10);
+    next = argc == 8 ? strtoull(argv[7], NULL, 10) : 0;
     if (load == LOADS || count > CLIENTS_MAX || keys < (load == PAGE ? PAGE_KEYS : 1) ||
-        value_size > MESSAGE_MAX / 2)
+        value_size == 0 || value_size > MESSAGE_MAX / 2)
         fail("an argument is out of range");
     signal(SIGTERM, stop);
     srand48(getpid());
@@ -335,9 +344,10 @@ int main(int argc, char **argv)
         call(&clients[i], began_us);
     run(connections, connected);
 
+    double seconds = (double)(clock_monotonic_us() - began_us) / 1e6;
     printf("RESULT requests=%" PRIu64 " rate=%.1f p50_us=%" PRIu64 " p99_us=%" PRIu64
            " max_us=%" PRIu64 " refused=%" PRIu64 "\n",
-           latency_us.count, (double)latency_us.count * 1e6 / (double)(clock_monotonic_us() - began_us),
+           latency_us.count, (double)latency_us.count / seconds,
            histogram_quantile(&latency_us, 500), histogram_quantile(&latency_us, 990),
            latency_us.max, refused);
     return 0;

@@ -14,6 +14,7 @@ from support.cluster import STABLE_LEADER
 HERE = os.path.dirname(os.path.abspath(__file__))
 BUILD = os.environ.get("top_builddir", ".")
 HOLDFAST = os.path.abspath(os.path.join(BUILD, "holdfast"))
+GRPC_LOAD = os.path.abspath(os.path.join(BUILD, "tests/bench/grpc_load"))
 
 setUpModule = ram_disk.use_in_module
 
@@ -70,11 +71,16 @@ class Bench(unittest.TestCase):
         table = self.check(run("far.py", *self.flags, "--wire", wire, "--connections", "4"))
         self.assertIn("both far", table)
 
-    def test_the_many_keys_benchmark_runs(self):
-        maker = os.path.join(BUILD, "tests/bench/make_state")
-        table = self.check(run("scale.py", *self.flags, "--make-state", maker, "--keys", "20000", "--few", "100",
-                               "--rest", "0"))
-        self.assertIn("rate with 20,000 keys / with 100: ", table)
+    def test_the_grpc_benchmark_runs(self):
+        table = self.check(run("grpc_table.py", *self.flags, "--grpc-load", GRPC_LOAD, "--rows", "put-64KiB,page,count",
+                               "--shrink", "100"))
+        self.assertRegex(table, r"(?m)^a count of them +holdfast +\d")
+
+    def test_the_growth_benchmark_runs(self):
+        table = self.check(run("growth.py", *self.flags, "--grpc-load", GRPC_LOAD, "--series", "keys", "--keys", "12000",
+                               "--caches", "cold", "--holdfast-flags=--log-keep=10 --flush-interval=1s"))
+        self.assertRegex(table, r"(?m)^12,000 keys +\d")
+        self.assertRegex(table, r"(?m)^a new member +cold +\d")
 
     def test_a_missing_program_or_workload_is_reported(self):
         ran = run("bench.py", *self.flags, PATH="/nonexistent")

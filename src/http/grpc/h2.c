@@ -299,6 +299,7 @@ void h2_start(struct connection *connection)
     connection->on_close = on_close;
     connection->on_close_arg = h2;
     connection_set_phase(connection, PHASE_H2);
+    connection_limit_input(connection, WINDOW); /* all input is taken as it arrives */
     bufferevent_setcb(connection->bev, on_read, on_written, on_event, h2);
     bufferevent_set_timeouts(connection->bev, NULL, NULL);
     bufferevent_disable(connection->bev, EV_WRITE);
