@@ -140,10 +140,19 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
         statemachine_begin_sweep(node->sm, min_u64(retention->target, held));
 }
 
+static bool is_sweep_urgent(const struct node *node)
+{
+    return statemachine_compacted(node->sm) > statemachine_horizon(node->sm) ||
+           node->demanded_sweep > statemachine_swept(node->sm) || space_is_tight(node);
+}
+
+/* Until it is urgent, a sweep takes short turns, and leaves the write buffer to writes during a
+ * flush.  The end of the flush wakes the node. */
 static void sweep(struct node *node)
 {
-    uint64_t work = space_buffer_work(node, WORK_SLICE);
-    if (work == 0) /* the end of the flush wakes the node */
+    bool is_urgent = is_sweep_urgent(node);
+    uint64_t work = space_buffer_work(node, is_urgent ? WORK_SLICE : WORK_SLICE / 8);
+    if (work == 0 || (!is_urgent && statemachine_sealed(node->sm)))
         return;
     enum err err = statemachine_sweep(node->sm, &work);
     node_damaged(node, err);
