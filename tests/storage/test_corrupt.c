@@ -206,8 +206,9 @@ static void expect_open_error(enum err expected, const char *part)
 START_TEST(a_hole_in_the_log_is_corruption)
 {
     harness_init(&h, KIND_LMDB);
-    submit(&h, job_entries(1, 1, 9, 1, 100));
-    wait_log(&h, 1);
+    for (raft_index index = 1; index <= 5; index++) /* a row for each */
+        submit(&h, job_entries(index, index, 1, 1, 100));
+    wait_log(&h, 5);
     harness_close(&h);
     edit("log", "log", make_hole);
     expect_open_error(ERR_CORRUPT, "has a gap");

@@ -204,11 +204,12 @@ START_TEST(a_log_that_does_not_start_after_the_compacted_index_is_refused)
     };
     struct storage_options options = { 0 };
     harness_init(&h, KIND_LMDB);
-    submit(&h, job_entries(1, 1, 10, 1, 50));
-    submit(&h, job_base(2, 3, 1));
+    submit(&h, job_entries(1, 1, 4, 1, 50));
+    submit(&h, job_entries(2, 5, 6, 1, 50));
+    submit(&h, job_base(3, 3, 1));
     struct state_change applied = set_text(TABLE_META, "applied_index", "999");
     flush(&h, &applied, 1);
-    wait_log(&h, 2);
+    wait_log(&h, 3);
     for (size_t i = 0; i < sizeof damages / sizeof *damages; i++) {
         harness_close(&h);
         edit_log(damages[i].key, damages[i].text, damages[i].erased);

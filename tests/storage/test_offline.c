@@ -281,8 +281,8 @@ START_TEST(a_log_can_be_opened_read_only)
     ck_assert_uint_eq(number, 40);
     ck_assert(!readonly_number(log, "no such row", &number));
     ck_assert(!readonly_number(log, "format", &number)); /* no number */
-    ck_assert_int_eq(readonly_bounds(log, &first, &last, &count), OK);
-    ck_assert(first == 41 && last == 50 && count == 10);
+    ck_assert_int_eq(readonly_bounds(log, &first, &last), OK);
+    ck_assert(first == 41 && last == 50);
     ck_assert_int_eq(readonly_entries(log, 1, on_entry, &some), OK);
     ck_assert_uint_eq(some.first, 41);
     ck_assert_uint_eq(some.last, 45); /* the callback stopped it */

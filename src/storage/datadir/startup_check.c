@@ -5,6 +5,7 @@
  * such as missing permissions or another format, are left to the code that opens the files. */
 #include "startup_check.h"
 #include "../files.h"
+#include "../lmdb/log_row.h"
 #include "../snapshot/page_check.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../snapshot/verify_lmdb.h"
@@ -77,10 +78,16 @@ static void on_database(void *arg, struct slice name)
 static void on_row(void *arg, struct slice key, struct slice stored)
 {
     struct log_scan *scan = arg;
-    struct record record;
-    raft_index index = index_of_key(val_of(key));
-    if (scan->in_entries && scan->damaged == 0 && record_decode(index, stored, &record) != OK)
-        scan->damaged = index;
+    struct log_row row;
+    if (!scan->in_entries || scan->damaged != 0)
+        return;
+    if (!log_row_decode(key, stored, &row)) {
+        scan->damaged = index_of_key(val_of(key));
+        return;
+    }
+    for (raft_index index = row.first; index <= row.last && scan->damaged == 0; index++)
+        if (record_decode(index, log_row_take(&row), &(struct record){ 0 }) != OK)
+            scan->damaged = index;
 }
 
 enum err startup_check_log(const char *path, enum startup_check check, char *message)

@@ -46,13 +46,12 @@ static MDB_cursor *cursor_on(struct lmdb_txn *txn, MDB_dbi dbi)
     return txn->code == 0 ? txn->cursor : NULL;
 }
 
-void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, struct slice value,
-                  unsigned flags)
+void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, struct slice value)
 {
     if (txn->code != 0)
         return;
     MDB_val k = val_of(key), v = val_of(value);
-    check(txn, mdb_put(txn->txn, dbi, &k, &v, flags));
+    check(txn, mdb_put(txn->txn, dbi, &k, &v, 0));
 }
 
 unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
@@ -79,18 +78,23 @@ void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key)
     check(txn, code == MDB_NOTFOUND ? 0 : code);
 }
 
-bool lmdb_txn_has_prefix(struct lmdb_txn *txn, MDB_dbi dbi, struct slice prefix)
+bool lmdb_txn_seek(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *key, struct slice *value)
 {
-    MDB_cursor *cursor = NULL;
-    MDB_val key = val_of(prefix), value;
-    if (txn->code == 0)
-        check(txn, mdb_cursor_open(txn->txn, dbi, &cursor));
-    if (txn->code != 0)
+    MDB_cursor *cursor = cursor_on(txn, dbi);
+    if (cursor == NULL)
         return false;
-    int code = mdb_cursor_get(cursor, &key, &value, MDB_SET_RANGE);
-    mdb_cursor_close(cursor);
+    MDB_val k = val_of(*key), v = { 0 };
+    int code = mdb_cursor_get(cursor, &k, &v, MDB_SET_RANGE);
     check(txn, code == MDB_NOTFOUND ? 0 : code);
-    return code == 0 && slice_has_prefix(slice_of_val(key), prefix);
+    *key = slice_of_val(k);
+    *value = slice_of_val(v);
+    return code == 0;
+}
+
+void lmdb_txn_fail(struct lmdb_txn *txn, int code)
+{
+    if (txn->code == 0)
+        check(txn, code);
 }
 
 void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi)
@@ -101,7 +105,7 @@ void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi)
 
 void lmdb_txn_put_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row)
 {
-    lmdb_txn_put(txn, dbi, slice_text(row->key), slice_text(row->text), 0);
+    lmdb_txn_put(txn, dbi, slice_text(row->key), slice_text(row->text));
 }
 
 void lmdb_txn_put_state_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row)

@@ -3,9 +3,9 @@
  * After a call has failed, the following ones do nothing, so the caller checks only the commit:
  *
  *     lmdb_txn_begin(&txn, env);
- *     lmdb_txn_put(&txn, dbi, key, value, 0);    fails with MDB_MAP_FULL
- *     lmdb_txn_delete(&txn, dbi, other);         does nothing
- *     code = lmdb_txn_commit(&txn);              returns MDB_MAP_FULL */
+ *     lmdb_txn_put(&txn, dbi, key, value);    fails with MDB_MAP_FULL
+ *     lmdb_txn_delete(&txn, dbi, other);      does nothing
+ *     code = lmdb_txn_commit(&txn);           returns MDB_MAP_FULL */
 #ifndef STORAGE_LMDB_LMDB_TXN_H
 #define STORAGE_LMDB_LMDB_TXN_H
 
@@ -21,15 +21,16 @@ struct lmdb_txn {
 void lmdb_txn_begin(struct lmdb_txn *txn, MDB_env *env);
 /* `flags` of mdb_dbi_open; 0 after a failure. */
 MDB_dbi lmdb_txn_database(struct lmdb_txn *txn, const char *name, unsigned flags);
-void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, struct slice value,
-                  unsigned flags);
+void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, struct slice value);
 /* Reserves a buffer for a value, to be filled before the next call; NULL after a failure.  `last`:
  * the key is probably greater than all others; then pages get full, which saves half of them. */
 unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
                                 bool last);
 void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key); /* need not exist */
-/* Whether a key starts with `prefix`; false after a failure. */
-bool lmdb_txn_has_prefix(struct lmdb_txn *txn, MDB_dbi dbi, struct slice prefix);
+/* Moves *key to the first key that is not below it.  Both results last until the next change.
+ * False if there is none, and after a failure. */
+bool lmdb_txn_seek(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *key, struct slice *value);
+void lmdb_txn_fail(struct lmdb_txn *txn, int code); /* unless it has failed before */
 void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi); /* deletes all its keys */
 void lmdb_txn_put_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row);
 /* The same for the state, whose rows have a checksum. */

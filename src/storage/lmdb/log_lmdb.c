@@ -1,4 +1,4 @@
-/* log_lmdb.c - the log in an LMDB environment: the databases `log` (index -> record) and `meta`.
+/* log_lmdb.c - the log in an LMDB environment: the databases `log` (log_row.h) and `meta`.
  *
  * The writer thread owns the write transaction, and commits all queued jobs together.  A job
  * completes only after its commit is on the disk.  The loop thread reads durable data, in a fresh
@@ -6,6 +6,7 @@
 #include "commit_stats.h"
 #include "lmdb_txn.h"
 #include "log_rewrite.h"
+#include "log_row.h"
 #include "../meta_rows.h"
 #include "../term_runs.h"
 #include "../crash_point.h"
@@ -31,6 +32,7 @@ enum { COMMIT_BYTES = 64 * 1024 };
 struct bounds {
     raft_index compacted;   /* the base */
     raft_index first, last; /* first > last: empty, last == compacted */
+    uint32_t next_row;      /* its number */
 };
 
 struct rewrite {
@@ -81,8 +83,14 @@ static void erase_from(struct log_lmdb *log, struct lmdb_txn *txn, raft_index fi
         erase_all(log, txn);
         return;
     }
-    for (; log->bounds.last >= first; log->bounds.last--)
-        lmdb_txn_delete(txn, log->log, slice_of(&log->bounds.last, sizeof log->bounds.last));
+    struct log_row row;
+    raft_index last = log->bounds.last;
+    for (; last >= first && log_row_find(txn, log->log, last, &row); last = row.first - 1) {
+        log_row_cut(txn, log->log, row, 0, first - 1);
+        log->bounds.next_row = row.number + (row.first < first);
+    }
+    if (log->bounds.last >= first)
+        log->bounds.last = first - 1;
 }
 
 /* Compacts the log.  New entries reuse the freed pages. */
@@ -100,8 +108,11 @@ static void move_base(struct log_lmdb *log, struct lmdb_txn *txn, const struct l
         erase_all(log, txn);
         return;
     }
-    for (; log->bounds.first <= job->base; log->bounds.first++)
-        lmdb_txn_delete(txn, log->log, slice_of(&log->bounds.first, sizeof log->bounds.first));
+    struct log_row row;
+    raft_index first = log->bounds.first;
+    for (; first <= job->base && log_row_find(txn, log->log, first, &row); first = row.last + 1)
+        log_row_cut(txn, log->log, row, job->base + 1, UINT64_MAX);
+    log->bounds.first = job->base + 1;
     crash_point("log: head erased");
 }
 
@@ -110,12 +121,11 @@ static size_t write_entries(struct log_lmdb *log, struct lmdb_txn *txn, const st
     size_t bytes = 0;
     erase_from(log, txn, job->first);
     ASSERT(job->first == log->bounds.last + 1);
-    for (uint32_t i = 0; i < job->n; i++) {
-        raft_index index = job->first + i;
-        lmdb_txn_put(txn, log->log, slice_of(&index, sizeof index), job->entries[i].record,
-                     MDB_APPEND);
+    for (uint32_t i = 0; i < job->n;)
+        i += log_row_append(txn, log->log, log->bounds.next_row++, job->first + i, job->entries + i,
+                            job->n - i);
+    for (uint32_t i = 0; i < job->n; i++)
         bytes += job->entries[i].record.size;
-    }
     log->bounds.last = job->first + job->n - 1;
     return bytes;
 }
@@ -302,34 +312,37 @@ static enum err begin(struct log_lmdb *log)
     return lmdb_err(code);
 }
 
-static enum err decode(const struct log_lmdb *log, raft_index index, MDB_val value,
-                       struct record *record)
+static enum err damaged(const struct log_lmdb *log, raft_index index)
 {
-    enum err err = record_decode(index, slice_of_val(value), record);
-    if (err != OK)
-        log_error("a log entry does not match its checksum", "path=%s index=%llu", log->path,
-                  (unsigned long long)index);
-    return err;
+    log_error("a log entry does not match its checksum", "path=%s index=%llu", log->path,
+              (unsigned long long)index);
+    return ERR_CORRUPT;
 }
 
 static enum err read_from(struct log_lmdb *log, raft_index first, log_read_fn *fn, void *arg)
 {
     MDB_val key = { sizeof first, &first }, value;
-    int code = mdb_cursor_get(log->cursor, &key, &value, MDB_SET_KEY);
-    if (code != 0)
-        return lmdb_err(code);
-    for (raft_index index = first; code == 0; index++) {
-        struct record record;
-        if (index_of_key(key) != index) /* a hole */
+    raft_index index = first;
+    int code = mdb_cursor_get(log->cursor, &key, &value, MDB_SET_RANGE);
+    for (; code == 0; code = mdb_cursor_get(log->cursor, &key, &value, MDB_NEXT)) {
+        struct log_row row;
+        if (!log_row_decode(slice_of_val(key), slice_of_val(value), &row))
+            return damaged(log, index);
+        if (index == first && row.first > first)
+            return ERR_NOT_FOUND;
+        while (index == first && row.first < first && row.first <= row.last)
+            log_row_take(&row);
+        if (row.first != index) /* a hole */
             return ERR_CORRUPT;
-        enum err err = decode(log, index, value, &record);
-        if (err != OK)
-            return err;
-        if (!fn(arg, index, slice_of_val(value)))
-            return OK;
-        code = mdb_cursor_get(log->cursor, &key, &value, MDB_NEXT);
+        for (; index <= row.last; index++) {
+            struct slice bytes = log_row_take(&row);
+            if (record_decode(index, bytes, &(struct record){ 0 }) != OK)
+                return damaged(log, index);
+            if (!fn(arg, index, bytes))
+                return OK;
+        }
     }
-    return code == MDB_NOTFOUND ? OK : lmdb_err(code);
+    return code == MDB_NOTFOUND && index > first ? OK : lmdb_err(code);
 }
 
 static enum err log_read(struct log_store *store, raft_index first, log_read_fn *fn, void *arg)
@@ -343,20 +356,16 @@ static enum err log_read(struct log_store *store, raft_index first, log_read_fn 
     return err;
 }
 
-static enum err term_at(void *arg, raft_index index, raft_term *term)
+static bool take_term(void *term, raft_index index, struct slice bytes)
 {
-    struct log_lmdb *log = arg;
-    MDB_val key = { sizeof index, &index }, value;
-    int code = mdb_cursor_get(log->cursor, &key, &value, MDB_SET_KEY);
-    if (code == MDB_NOTFOUND)
-        return ERR_CORRUPT; /* a hole */
-    if (code != 0)
-        return lmdb_err(code);
-    struct record record;
-    enum err err = decode(log, index, value, &record);
-    if (err == OK)
-        *term = record.term;
-    return err;
+    *(raft_term *)term = record_parse(index, bytes).term;
+    return false;
+}
+
+static enum err term_at(void *log, raft_index index, raft_term *term)
+{
+    enum err err = read_from(log, index, take_term, term);
+    return err == ERR_NOT_FOUND ? ERR_CORRUPT : err; /* a hole */
 }
 
 static enum err get_text(struct log_lmdb *log, const char *key, char out[META_TEXT_MAX])
@@ -390,26 +399,14 @@ static enum err get_base(struct log_lmdb *log, raft_index *base, raft_term *base
 
 /* Finds the first and last entry, and checks that there is no gap after the base. */
 static enum err find_bounds(struct log_lmdb *log, raft_index base, raft_index *first,
-                            raft_index *last)
+                            raft_index *last, uint32_t *next_row)
 {
-    MDB_val key, value;
-    MDB_stat stat;
     *first = base + 1;
     *last = base;
-    int code = mdb_cursor_get(log->cursor, &key, &value, MDB_FIRST);
-    if (code == 0) {
-        *first = index_of_key(key);
-        code = mdb_cursor_get(log->cursor, &key, &value, MDB_LAST);
-        *last = index_of_key(key);
-    }
-    if (code == MDB_NOTFOUND) /* empty */
-        code = 0;
-    if (code == 0)
-        code = mdb_stat(log->reader.txn, log->log, &stat);
-    if (code != 0)
+    int code = log_rows_bounds(log->cursor, first, last, next_row);
+    if (code != 0 && code != MDB_NOTFOUND)
         return lmdb_err(code);
-    bool contiguous = *first == base + 1 && *last >= base && stat.ms_entries == *last - base;
-    return contiguous ? OK : ERR_CORRUPT;
+    return *first == base + 1 && *last >= base ? OK : ERR_CORRUPT;
 }
 
 static enum err boot_within(struct log_lmdb *log, struct log_boot *out)
@@ -425,7 +422,7 @@ static enum err boot_within(struct log_lmdb *log, struct log_boot *out)
     if (err == OK)
         err = get_base(log, &out->base, &out->base_term);
     if (err == OK)
-        err = find_bounds(log, out->base, &out->first, &out->last);
+        err = find_bounds(log, out->base, &out->first, &out->last, &(uint32_t){ 0 });
     if (err == OK)
         err = term_runs_find(out, term_at, log);
     return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
@@ -518,7 +515,8 @@ static enum err load(struct log_lmdb *log, char *message)
     raft_term base_term;
     err = get_base(log, &log->bounds.compacted, &base_term);
     if (err == OK)
-        err = find_bounds(log, log->bounds.compacted, &log->bounds.first, &log->bounds.last);
+        err = find_bounds(log, log->bounds.compacted, &log->bounds.first, &log->bounds.last,
+                          &log->bounds.next_row);
     lmdb_reader_end(&log->reader);
     if (err != OK)
         return storage_fail(message, err,

@@ -137,7 +137,8 @@ static MDB_dbi database_at(const MDB_dbi *dbis, enum state_table table, size_t d
 
 static bool has_children(struct lmdb_txn *txn, const MDB_dbi *dbis, const unsigned char *id)
 {
-    return lmdb_txn_has_prefix(txn, dbis[DATABASE_LONG_KEYS], slice_of(id, ID_SIZE));
+    struct slice key = slice_of(id, ID_SIZE), value;
+    return lmdb_txn_seek(txn, dbis[DATABASE_LONG_KEYS], &key, &value) && is_child(val_of(key), id);
 }
 
 unsigned char *table_reserve(struct lmdb_txn *txn, const MDB_dbi *dbis, enum state_table table,
@@ -152,7 +153,7 @@ unsigned char *table_reserve(struct lmdb_txn *txn, const MDB_dbi *dbis, enum sta
         depth--;
     for (; depth < path.leaf; depth++) /* the missing links */
         lmdb_txn_put(txn, database_at(dbis, table, depth), path_row(&path, depth),
-                     slice_of(path.ids[depth + 1], ID_SIZE), 0);
+                     slice_of(path.ids[depth + 1], ID_SIZE));
     unsigned char *leaf = lmdb_txn_reserve(txn, dbis[DATABASE_LONG_KEYS], path_row(&path, depth),
                                            LEAF_HEADER_SIZE + key.size + size, false);
     if (leaf == NULL)

@@ -3,6 +3,7 @@
  * the scan. */
 #include "../files.h"
 #include "../format_version.h"
+#include "log_row.h"
 #include "long_keys.h"
 #include "../meta_rows.h"
 #include "state_env.h"
@@ -228,47 +229,46 @@ bool readonly_number(struct readonly *readonly, const char *key, uint64_t *out)
 /* ---- the log */
 
 struct entries_visit {
+    raft_index first;
     readonly_entry_fn *fn;
     void *arg;
 };
 
-static bool visit_entry(void *arg, MDB_val key, MDB_val value)
+static bool visit_entries(void *arg, MDB_val key, MDB_val value)
 {
     struct entries_visit *visit = arg;
-    struct readonly_entry entry = { .index = index_of_key(key), .bytes = slice_of_val(value) };
-    entry.err = record_decode(entry.index, entry.bytes, &entry.record);
-    return visit->fn(visit->arg, &entry);
+    struct readonly_entry entry = { index_of_key(key), slice_of_val(value), ERR_CORRUPT, { 0 } };
+    struct log_row row;
+    if (!log_row_decode(slice_of_val(key), slice_of_val(value), &row))
+        return visit->fn(visit->arg, &entry);
+    while (row.first <= row.last) {
+        entry = (struct readonly_entry){ .index = row.first };
+        entry.bytes = log_row_take(&row);
+        if (entry.index < visit->first)
+            continue;
+        entry.err = record_decode(entry.index, entry.bytes, &entry.record);
+        if (!visit->fn(visit->arg, &entry))
+            return false;
+    }
+    return true;
 }
 
 enum err readonly_entries(struct readonly *readonly, raft_index first, readonly_entry_fn *fn,
                           void *arg)
 {
-    struct entries_visit visit = { fn, arg };
+    struct entries_visit visit = { first, fn, arg };
     return visit_all(readonly, readonly->dbis[LOG_DATABASE], slice_of(&first, sizeof first),
-                     visit_entry, &visit);
+                     visit_entries, &visit);
 }
 
-enum err readonly_bounds(struct readonly *readonly, raft_index *first, raft_index *last,
-                         uint64_t *count)
+enum err readonly_bounds(struct readonly *readonly, raft_index *first, raft_index *last)
 {
     MDB_cursor *cursor;
-    MDB_val key, value;
-    MDB_stat stat;
-    *first = *last = *count = 0;
+    *first = *last = 0;
     int code = mdb_cursor_open(readonly->txn, readonly->dbis[LOG_DATABASE], &cursor);
     if (code != 0)
         return lmdb_err(code);
-    code = mdb_cursor_get(cursor, &key, &value, MDB_FIRST);
-    if (code == 0) {
-        *first = index_of_key(key);
-        code = mdb_cursor_get(cursor, &key, &value, MDB_LAST);
-    }
-    if (code == 0) {
-        *last = index_of_key(key);
-        code = mdb_stat(readonly->txn, readonly->dbis[LOG_DATABASE], &stat);
-    }
-    if (code == 0)
-        *count = stat.ms_entries;
+    code = log_rows_bounds(cursor, first, last, &(uint32_t){ 0 });
     mdb_cursor_close(cursor);
     return code == MDB_NOTFOUND ? OK : lmdb_err(code);
 }

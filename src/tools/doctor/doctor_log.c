@@ -64,10 +64,10 @@ static bool on_entry(void *arg, const struct readonly_entry *entry, raft_index e
 static void on_view(void *arg, struct readonly *readonly)
 {
     struct log_check *check = arg;
-    struct readonly_stats stats;
+    raft_index first, last;
     readonly_number(readonly, "term", &check->term_max);
-    if (readonly_stats(readonly, &stats) == OK)
-        check->all = stats.entries[1];
+    if (readonly_bounds(readonly, &first, &last) == OK)
+        check->all = last - first + 1;
 }
 
 static void conclude(struct log_check *check)

@@ -451,19 +451,19 @@ static bool find_range(const struct inspect *inspect, struct readonly *readonly,
                        int *status)
 {
     raft_index first;
-    uint64_t count, base = 0;
+    uint64_t base = 0;
     char holds[80] = "is empty";
-    if (readonly_bounds(readonly, &first, last, &count) != OK)
+    if (readonly_bounds(readonly, &first, last) != OK)
         return true; /* the walk will hit the same error */
     readonly_number(readonly, "base_index", &base);
     *status = COMMAND_OK;
-    if (count == 0 && inspect->from == 0 && inspect->to == UINT64_MAX)
+    if (*last == 0 && inspect->from == 0 && inspect->to == UINT64_MAX)
         return false; /* nothing was ever written, or all is in the state */
-    if (count > 0 && inspect->from <= *last && inspect->to > base) {
+    if (*last > 0 && inspect->from <= *last && inspect->to > base) {
         *last = inspect->to < *last ? inspect->to : *last;
         return true;
     }
-    if (count > 0)
+    if (*last > 0)
         snprintf(holds, sizeof holds, "holds entries %" PRIu64 " to %" PRIu64, first, *last);
     *status = usage_error("the log %s; choose --from and --to in that range%s", holds,
                           base > 0 ? " (earlier entries are in the state)" : "");

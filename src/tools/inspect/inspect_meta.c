@@ -114,7 +114,8 @@ static int show(struct inspect *inspect, enum readonly_env which)
     if (err == OK)
         err = readonly_stats(readonly, &facts.stats);
     if (err == OK && which == READONLY_LOG)
-        err = readonly_bounds(readonly, &facts.first, &facts.last, &facts.count);
+        err = readonly_bounds(readonly, &facts.first, &facts.last);
+    facts.count = facts.last > 0 ? facts.last - facts.first + 1 : 0;
     if (err == OK && which == READONLY_STATE)
         readonly_number(readonly, "keys", &facts.keys);
     if (err == OK)
