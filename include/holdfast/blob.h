@@ -60,6 +60,17 @@ static inline void *slice_copy(void *out, struct slice bytes)
     return (char *)memcpy(out, bytes.data, bytes.size) + bytes.size;
 }
 
+static inline bool slice_equal(struct slice a, struct slice b)
+{
+    return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
+}
+
+static inline bool slice_has_prefix(struct slice bytes, struct slice prefix)
+{
+    return bytes.size >= prefix.size &&
+           (prefix.size == 0 || memcmp(bytes.data, prefix.data, prefix.size) == 0);
+}
+
 /* Numbers of up to 8 bytes, at any alignment. */
 static inline uint64_t little_endian_get(const void *bytes, size_t size)
 {
@@ -89,8 +100,6 @@ static inline void big_endian_put(void *out, uint64_t number, size_t size)
 
 /* Bytewise order, with a prefix sorting first: LMDB's default key order. */
 int slice_compare(struct slice a, struct slice b);
-bool slice_equal(struct slice a, struct slice b);
-bool slice_has_prefix(struct slice bytes, struct slice prefix);
 /* The smallest key above all keys with `prefix`, written to `out` (prefix.size bytes).  Size 0 if
  * no such key exists, as for a prefix of only 0xff bytes. */
 struct slice slice_prefix_end(struct slice prefix, unsigned char *out);

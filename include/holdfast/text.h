@@ -28,6 +28,19 @@ void text_size(uint64_t bytes, char out[TEXT_SIZE_MAX]);
 enum { TEXT_DURATION_MAX = 32 };
 void text_duration(uint64_t us, char out[TEXT_DURATION_MAX]);
 
+/* Decimal digits, at the end of `out` and followed by a NUL. */
+enum { TEXT_NUMBER_MAX = 21 };
+static inline struct slice text_number(uint64_t number, char out[TEXT_NUMBER_MAX])
+{
+    char *end = out + TEXT_NUMBER_MAX - 1, *at = end;
+    *end = '\0';
+    do {
+        *--at = (char)('0' + number % 10);
+        number /= 10;
+    } while (number > 0);
+    return slice_of(at, (size_t)(end - at));
+}
+
 /* A decimal number without leading zeros; 16 hexadecimal digits in lower case.  False: it is
  * something else. */
 bool text_read_number(struct slice text, uint64_t *out);

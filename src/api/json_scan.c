@@ -17,7 +17,7 @@
 
 /* Advances to a quote, a backslash, a control character or the end.  Returns the skipped bytes from
  * the first that is not ASCII. */
-static struct slice skip_unescaped(struct json_scan *s)
+static inline struct slice skip_unescaped(struct json_scan *s)
 {
     const unsigned char *first = s->at + json_plain_prefix(s->at, (size_t)(s->end - s->at));
     s->at = first;

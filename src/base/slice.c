@@ -10,17 +10,6 @@ int slice_compare(struct slice a, struct slice b)
     return (a.size > b.size) - (a.size < b.size);
 }
 
-bool slice_equal(struct slice a, struct slice b)
-{
-    return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
-}
-
-bool slice_has_prefix(struct slice bytes, struct slice prefix)
-{
-    return bytes.size >= prefix.size &&
-           (prefix.size == 0 || memcmp(bytes.data, prefix.data, prefix.size) == 0);
-}
-
 bool slice_number(struct slice text, uint64_t *number)
 {
     const unsigned char *digits = text.data;

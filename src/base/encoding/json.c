@@ -3,6 +3,7 @@
 #include <holdfast/base64.h>
 #include <holdfast/json.h>
 #include <holdfast/panic.h>
+#include <holdfast/text.h>
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -30,7 +31,7 @@ struct slice json_slice(const struct json *json)
     return slice_of(json->data, json->size);
 }
 
-static void grow(struct json *json, size_t more)
+static __attribute__((noinline)) void grow(struct json *json, size_t more)
 {
     bool was_small = json->data == json->small;
     while (json->capacity - json->size < more)
@@ -66,24 +67,29 @@ static void append_char(struct json *json, char c)
     json->size++;
 }
 
-/* Writes what precedes a value: a comma, and the member's name with `suffix`. */
-static void begin_value(struct json *json, const char *name, const char *suffix)
+/* Writes what precedes a value: a comma, and the member's name.  Returns where up to `more` bytes
+ * may follow; end_at then takes the end of those. */
+static char *begin_value(struct json *json, const char *name, size_t more)
 {
+    size_t size = name != NULL ? strlen(name) : 0;
+    char *at = reserve(json, size + sizeof ",\"\":" + more);
     if (json->comma)
-        append_char(json, ',');
+        *at++ = ',';
     json->comma = true;
     if (name == NULL)
-        return;
-    append_char(json, '"');
-    append(json, name, strlen(name));
-    append(json, suffix, strlen(suffix));
-    append(json, "\":", 2);
+        return at;
+    *at++ = '"';
+    return mempcpy(mempcpy(at, name, size), "\":", 2);
+}
+
+static void end_at(struct json *json, const char *end)
+{
+    json->size = (size_t)(end - json->data);
 }
 
 void json_open(struct json *json, const char *name, char bracket)
 {
-    begin_value(json, name, "");
-    append_char(json, bracket);
+    end_at(json, mempcpy(begin_value(json, name, 1), &bracket, 1));
     json->comma = false;
 }
 
@@ -123,25 +129,18 @@ void json_u64_or_null(struct json *json, const char *name, bool known, uint64_t 
 
 void json_digits(struct json *json, const char *name, struct slice digits)
 {
-    begin_value(json, name, "");
-    append(json, digits.data, digits.size);
+    end_at(json, slice_copy(begin_value(json, name, digits.size), digits));
 }
 
 void json_u64(struct json *json, const char *name, uint64_t number)
 {
-    char digits[20];
-    size_t at = sizeof digits;
-
-    do {
-        digits[--at] = (char)('0' + number % 10);
-        number /= 10;
-    } while (number > 0);
-    json_digits(json, name, slice_of(digits + at, sizeof digits - at));
+    char digits[TEXT_NUMBER_MAX];
+    json_digits(json, name, text_number(number, digits));
 }
 
 void json_bool(struct json *json, const char *name, bool value)
 {
-    json_digits(json, name, slice_text(value ? "true" : "false"));
+    json_digits(json, name, value ? slice_text("true") : slice_text("false"));
 }
 
 void json_null(struct json *json, const char *name)
@@ -166,19 +165,21 @@ static bool is_plain(unsigned char c)
     return c >= 0x20 && c < 0x80 && c != '"' && c != '\\';
 }
 
-/* Eight bytes at a time: a byte's top bit in `odd` is set if that byte is not plain, or
- * (harmlessly) if one below it in the word is not. */
+/* Sixteen bytes at a time.  As signed numbers, those above ASCII are below the space.  Flipping
+ * bit 1 swaps the space with the quote, so one comparison finds all but the backslash. */
 size_t json_plain_prefix(const unsigned char *bytes, size_t size)
 {
-    const uint64_t ones = 0x0101010101010101u, tops = 0x8080808080808080u;
+    signed char __attribute__((vector_size(16))) block;
+    uint64_t odd[2];
     size_t at = 0;
 
-    for (uint64_t word; size - at >= sizeof word; at += sizeof word) {
-        memcpy(&word, bytes + at, sizeof word);
-        uint64_t quote = word ^ (ones * '"'), slash = word ^ (ones * '\\');
-        uint64_t odd = word | (word - ones * 0x20) | (quote - ones) | (slash - ones);
-        if ((odd & tops) != 0)
-            break;
+    for (; at < size - size % sizeof block; at += sizeof block) {
+        memcpy(&block, bytes + at, sizeof block);
+        block = ((block ^ 2) <= ' ') | (block == '\\');
+        memcpy(odd, &block, sizeof odd);
+        if ((odd[0] | odd[1]) != 0)
+            return at + (odd[0] == 0 ? 8 : 0) +
+                   (size_t)__builtin_ctzll(le64toh(odd[0] == 0 ? odd[1] : odd[0])) / 8;
     }
     while (at < size && is_plain(bytes[at]))
         at++;
@@ -223,20 +224,30 @@ static void append_utf8(struct json *json, const unsigned char *from, size_t siz
     append(json, from + run, size - run);
 }
 
+/* Writes the plain bytes at the front of a string, and returns the others. */
+static struct slice begin_string(struct json *json, const char *name, struct slice text,
+                                 size_t plain)
+{
+    char *at = begin_value(json, name, plain + 1);
+    *at++ = '"';
+    end_at(json, slice_copy(at, slice_of(text.data, plain)));
+    return slice_of(plain < text.size ? (const char *)text.data + plain : NULL, text.size - plain);
+}
+
 void json_string(struct json *json, const char *name, struct slice text)
 {
-    const unsigned char *at = text.data, *invalid;
-    size_t left = text.size;
+    struct slice rest = begin_string(json, name, text, json_plain_prefix(text.data, text.size));
+    const unsigned char *at = rest.data, *invalid;
+    size_t left = rest.size;
 
-    begin_value(json, name, "");
-    append_char(json, '"');
     while (left > 0 && (invalid = u8_check(at, left)) != NULL) {
         append_utf8(json, at, (size_t)(invalid - at));
         append(json, "\\ufffd", 6);
         left -= (size_t)(invalid - at) + 1;
         at = invalid + 1;
     }
-    append_utf8(json, at, left);
+    if (left > 0)
+        append_utf8(json, at, left);
     append_char(json, '"');
 }
 
@@ -245,27 +256,41 @@ void json_text(struct json *json, const char *name, const char *text)
     json_string(json, name, slice_text(text));
 }
 
-/* Such bytes survive a round trip through any JSON parser. */
-bool json_is_text(struct slice bytes)
+/* Such bytes survive a round trip through any JSON parser.  The first `plain` are known to. */
+static bool is_text(struct slice bytes, size_t plain)
 {
-    if (bytes.size == 0)
-        return true;
     const unsigned char *from = bytes.data;
-    size_t plain = json_plain_prefix(from, bytes.size), rest = bytes.size - plain;
+    size_t rest = bytes.size - plain;
     return rest == 0 ||
            (memchr(from + plain, 0, rest) == NULL && u8_check(from + plain, rest) == NULL);
 }
 
+bool json_is_text(struct slice bytes)
+{
+    return is_text(bytes, json_plain_prefix(bytes.data, bytes.size));
+}
+
+static void write_base64(struct json *json, const char *name, struct slice bytes)
+{
+    char *at = begin_value(json, name, sizeof "_b64\"\"" + BASE64_ENCODED_SIZE(bytes.size));
+    if (name != NULL) /* over the quote and the colon */
+        at = stpcpy(at - 2, "_b64\":");
+    *at++ = '"';
+    at += base64_encode(BASE64_STANDARD, bytes, at);
+    *at++ = '"';
+    end_at(json, at);
+}
+
 void json_bytes(struct json *json, const char *name, struct slice bytes)
 {
-    bool text = json_is_text(bytes);
-    begin_value(json, name, text ? "" : "_b64");
-    append_char(json, '"');
-    if (text)
-        append_utf8(json, bytes.data, bytes.size);
-    else
-        json->size +=
-            base64_encode(BASE64_STANDARD, bytes, reserve(json, BASE64_ENCODED_SIZE(bytes.size)));
+    size_t plain = json_plain_prefix(bytes.data, bytes.size);
+    if (!is_text(bytes, plain)) {
+        write_base64(json, name, bytes);
+        return;
+    }
+    struct slice rest = begin_string(json, name, bytes, plain);
+    if (rest.size > 0)
+        append_utf8(json, rest.data, rest.size);
     append_char(json, '"');
 }
 

@@ -6,7 +6,12 @@ bool percent_decode(struct slice in, bool plus, unsigned char *out, size_t *size
 {
     const unsigned char *at = in.data;
     size_t n = 0;
-    for (size_t i = 0; i < in.size; i++) {
+    if (in.size > 0 && !plus) {
+        const unsigned char *escape = memchr(at, '%', in.size);
+        n = escape != NULL ? (size_t)(escape - at) : in.size;
+        memmove(out, at, n);
+    }
+    for (size_t i = n; i < in.size; i++) {
         if (at[i] == '%') {
             int high = i + 2 < in.size ? hex_digit_value(at[i + 1]) : -1;
             int low = i + 2 < in.size ? hex_digit_value(at[i + 2]) : -1;
