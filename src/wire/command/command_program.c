@@ -106,13 +106,13 @@ static bool comparison_valid(const struct kv_op *op)
 }
 
 /* `left` of the program's `n` operations follow it. */
-static bool op_valid(const struct kv_op *op, uint32_t left, uint32_t n)
+static bool op_valid(const struct kv_op *op, unsigned fields, uint32_t left, uint32_t n)
 {
     bool single = op->scope == SCOPE_KEY;
     if (op->type < KV_SET || op->type > KV_REVERT || op->scope > SCOPE_RANGE ||
         op->condition > CONDITION_EXISTS)
         return false;
-    if ((fields_of(op) & ~(fields_allowed(op) | FIELD_OPTIONS)) != 0)
+    if ((fields & ~(fields_allowed(op) | FIELD_OPTIONS)) != 0)
         return false;
     if (op->type == KV_GUARD && !comparison_valid(op))
         return false;
@@ -136,11 +136,10 @@ static size_t width(unsigned fields, unsigned field, size_t size)
     return fields & field ? size : 0;
 }
 
-static size_t op_size(const struct kv_op *op)
+static size_t op_size(const struct kv_op *op, unsigned fields)
 {
-    unsigned fields = fields_of(op);
     size_t size = OP_HEADER_SIZE + op->key.size + op->end.size + op->value.size;
-    for (unsigned field = FIELD_NUMBER; field <= FIELD_OPTIONS; field <<= 1)
+    for (unsigned field = FIELD_NUMBER; field <= (fields & FIELDS_IN_MASK); field <<= 1)
         size += width(fields, field, field <= FIELD_AS_OF ? 8 : 2);
     return size;
 }
@@ -172,7 +171,8 @@ static void write_op(struct writer *writer, const struct kv_op *op)
     write_slice(writer, op->value);
 }
 
-static bool read_op(struct reader *reader, struct kv_op *op)
+/* False unless it is valid; `left` and `n` as for op_valid. */
+static bool read_op(struct reader *reader, struct kv_op *op, uint32_t left, uint32_t n)
 {
     unsigned first = read_u8(reader), mask = read_u8(reader);
     size_t key_size = read_u16(reader), value_size = read_u32(reader);
@@ -199,7 +199,8 @@ static bool read_op(struct reader *reader, struct kv_op *op)
     op->value = read_slice(reader, value_size);
 
     unsigned fields = fields_of(op);
-    return !reader->bad && mask == (fields & FIELDS_IN_MASK) && options == options_of(op, fields);
+    return !reader->bad && mask == (fields & FIELDS_IN_MASK) && options == options_of(op, fields) &&
+           op_valid(op, fields, left, n);
 }
 
 /* ---- programs */
@@ -211,7 +212,9 @@ struct blob *command_encode_program(const struct kv_op *ops, uint32_t n)
     if (n > PROGRAM_OPS_MAX)
         return NULL;
     for (uint32_t i = 0; i < n; i++) {
-        if (!op_valid(&ops[i], n - i - 1, n) || (size += op_size(&ops[i])) > COMMAND_SIZE_MAX)
+        unsigned fields = fields_of(&ops[i]);
+        size += op_size(&ops[i], fields);
+        if (!op_valid(&ops[i], fields, n - i - 1, n) || size > COMMAND_SIZE_MAX)
             return NULL;
         writes |= kv_op_writes(&ops[i]);
     }
@@ -258,7 +261,7 @@ enum err command_decode_program(struct slice body, struct kv_op *ops, struct com
     if (ops == NULL || n > PROGRAM_OPS_MAX)
         return ERR_CORRUPT;
     for (uint32_t i = 0; i < n; i++) {
-        if (!read_op(&reader, &ops[i]) || !op_valid(&ops[i], n - i - 1, n))
+        if (!read_op(&reader, &ops[i], n - i - 1, n))
             return ERR_CORRUPT;
         writes |= kv_op_writes(&ops[i]);
     }
@@ -274,8 +277,8 @@ struct blob *command_limit_revert(struct slice command, uint64_t bytes)
     bool is_program = read_u8(&reader) == COMMAND_PROGRAM;
     read_u8(&reader);
     bytes += bytes == 0; /* a field of 0 is not encoded, and no key fits in either */
-    if (!is_program || read_u16(&reader) != 1 || !read_op(&reader, &op) || op.type != KV_REVERT ||
-        op.number <= bytes)
+    if (!is_program || read_u16(&reader) != 1 || !read_op(&reader, &op, 0, 1) ||
+        op.type != KV_REVERT || op.number <= bytes)
         return NULL;
     op.number = bytes;
     struct blob *copy = blob_copy(command);
