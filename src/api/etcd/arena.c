@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-enum { FIRST_SIZE = 960, BLOCK_SIZE = 8 * 1024, ALIGNMENT = sizeof(uint64_t) };
+enum { FIRST_SIZE = 1152, BLOCK_SIZE = 8 * 1024, ALIGNMENT = sizeof(uint64_t) };
 
 struct arena_block {
     struct arena_block *older;

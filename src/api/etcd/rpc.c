@@ -41,8 +41,8 @@ static void free_rpc(struct call *call)
         event_free(rpc->timer);
     if (rpc->clear_state != NULL)
         rpc->clear_state(rpc->state);
-    arena_clear(&rpc->arena);
-    free(rpc);
+    struct arena arena = rpc->arena; /* which holds `rpc` */
+    arena_clear(&arena);
 }
 
 /* ---- responses */
@@ -264,9 +264,10 @@ static void describe(struct call *call, struct audit_line *line)
 void rpc_begin(struct call *call, const struct method *method)
 {
     static const struct dialect etcd = { fail_with, free_rpc, credential_of, describe };
-    call->rpc = memory_new(sizeof *call->rpc);
-    call->rpc->method = method;
-    call->rpc->grpc = grpc_stream_of(call->http);
+    struct arena arena = { 0 };
+    call->rpc = arena_take(&arena, sizeof *call->rpc);
+    *call->rpc =
+        (struct rpc){ .method = method, .grpc = grpc_stream_of(call->http), .arena = arena };
     call->dialect = &etcd;
 }
 
