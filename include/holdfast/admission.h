@@ -78,7 +78,8 @@ void admission_set_verified(struct admission *admission, const struct credential
 /* The rate-limit key of a request: an identity or an address.  A token counts against its address
  * until the cluster has recognised it, since any client can make up tokens. */
 uint64_t admission_client_key(const struct admission *admission,
-                              const struct credential *credential, const char *address);
+                              const struct credential *credential, uint64_t address_key);
+uint64_t admission_address_key(const struct admission *admission, const char *address);
 /* Milliseconds that this client must wait; 0: the request is admitted and charged `bytes`. */
 uint64_t admission_admit(struct admission *admission, uint64_t client_key, size_t bytes,
                          uint64_t now_ms);

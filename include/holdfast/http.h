@@ -114,6 +114,8 @@ struct slice http_request_body(struct http_request *request);
 struct blob *http_request_body_blob(const struct http_request *request);
 /* A header's value or NULL.  Names are case-insensitive. */
 const char *http_request_header(const struct http_request *request, const char *name);
+/* The Host header, or else HTTP/2's :authority; or NULL. */
+const char *http_request_host(const struct http_request *request);
 /* The common name in the client's verified certificate, or NULL: it has none. */
 const char *http_request_certificate(const struct http_request *request);
 /* Whether the client's certificate names this host.  True for connections without certificates:
@@ -190,6 +192,8 @@ void http_tunnel_close(struct http_tunnel *tunnel);
  * bodies are closed if necessary.  False: the connection will be closed after its response.
  * http_reply does not check this itself. */
 bool http_reply_fits(struct http_request *request, size_t size);
+/* What config.client_of returned for the request's address. */
+uint64_t http_request_address_client(const struct http_request *request);
 /* From now on the request's connection counts against this client. */
 void http_request_set_client(struct http_request *request, uint64_t client);
 /* Marks the connection as a cluster member's: limits of memory do not apply, and it is the last to

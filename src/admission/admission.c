@@ -220,7 +220,7 @@ static uint64_t hash_of(const struct admission *admission, enum credential_kind 
 }
 
 /* The IPv4 address, or the IPv6 network, since one customer usually gets a whole network. */
-static uint64_t hash_of_address(const struct admission *admission, const char *address)
+uint64_t admission_address_key(const struct admission *admission, const char *address)
 {
     static const unsigned char mapped[12] = { [10] = 0xff, [11] = 0xff };
     unsigned char ip[16];
@@ -254,7 +254,7 @@ void admission_set_verified(struct admission *admission, const struct credential
 }
 
 uint64_t admission_client_key(const struct admission *admission,
-                              const struct credential *credential, const char *address)
+                              const struct credential *credential, uint64_t address_key)
 {
     uint64_t token;
     switch (credential->kind) {
@@ -272,7 +272,7 @@ uint64_t admission_client_key(const struct admission *admission,
     case CREDENTIAL_NODE:
         break;
     }
-    return hash_of_address(admission, address);
+    return address_key;
 }
 
 uint64_t admission_admit(struct admission *admission, uint64_t client_key, size_t bytes,
@@ -315,12 +315,13 @@ void admission_count_failure(struct admission *admission, const char *address, u
 {
     atomic_store_explicit(&admission->failures_until_ms, now_ms + 2 * FAILURES_MS,
                           memory_order_relaxed);
-    rate_limiter_charge(admission->failures, hash_of_address(admission, address), 1, now_ms);
+    rate_limiter_charge(admission->failures, admission_address_key(admission, address), 1, now_ms);
 }
 
 uint64_t admission_lockout_ms(struct admission *admission, const char *address, uint64_t now_ms)
 {
-    return rate_limiter_wait_ms(admission->failures, hash_of_address(admission, address), now_ms);
+    return rate_limiter_wait_ms(admission->failures, admission_address_key(admission, address),
+                                now_ms);
 }
 
 /* Names fall into a few groups, so that inventing names gains little. */
@@ -328,7 +329,7 @@ uint64_t admission_login_key(const struct admission *admission, const char *addr
                              struct slice name)
 {
     enum { GROUPS = 16 };
-    const uint64_t both[] = { hash_of_address(admission, address),
+    const uint64_t both[] = { admission_address_key(admission, address),
                               hash_of(admission, CREDENTIAL_NONE, name.data, name.size) % GROUPS };
     return hash_of(admission, CREDENTIAL_NONE, both, sizeof both);
 }

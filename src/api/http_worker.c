@@ -114,8 +114,7 @@ static uint64_t client_of(void *arg, const char *address)
 {
     const struct worker *worker = arg;
     const struct admission *admission = worker->api->config.admission;
-    const struct credential anonymous = { .kind = CREDENTIAL_NONE };
-    return admission != NULL ? admission_client_key(admission, &anonymous, address) : 0;
+    return admission != NULL ? admission_address_key(admission, address) : 0;
 }
 
 enum err worker_listen(struct worker *worker, const struct worker *port_owner, char *message)

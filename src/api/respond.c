@@ -75,16 +75,9 @@ static const char *consistency_name(enum consistency consistency)
     return names[consistency];
 }
 
-/* Decimal digits and a NUL; returns where they begin. */
-static const char *digits_of(uint64_t number, char out[21])
+static const char *digits_of(uint64_t number, char out[TEXT_NUMBER_MAX])
 {
-    size_t at = 20;
-    out[at] = '\0';
-    do {
-        out[--at] = (char)('0' + number % 10);
-        number /= 10;
-    } while (number > 0);
-    return out + at;
+    return text_number(number, out).data;
 }
 
 static void add(struct reply_headers *h, const char *name, const char *value)
@@ -121,12 +114,8 @@ static void add_call_headers(const struct call *call, int status, struct reply_h
         }
     }
     if (call->etag > 0) {
-        char digits[21];
-        const char *begin = digits_of(call->etag, digits);
-        size_t size = strlen(begin);
-        h->etag[0] = '"';
-        memcpy(h->etag + 1, begin, size);
-        memcpy(h->etag + 1 + size, "\"", 2);
+        char digits[TEXT_NUMBER_MAX];
+        stpcpy(slice_copy(stpcpy(h->etag, "\""), text_number(call->etag, digits)), "\"");
         add(h, "ETag", h->etag);
     }
     if (call->replayed)

@@ -256,7 +256,7 @@ static bool check_origin(struct call *call, struct problem *problem)
 {
     const struct browser_rules *rules = &call->worker->api->browsers;
     const struct browser_headers headers = {
-        .host = http_request_header(call->http, "Host"),
+        .host = http_request_host(call->http),
         .origin = http_request_header(call->http, "Origin"),
         .fetch_site = http_request_header(call->http, "Sec-Fetch-Site"),
         .fetch_mode = http_request_header(call->http, "Sec-Fetch-Mode"),

@@ -27,11 +27,23 @@ void connection_set_phase(struct connection *connection, enum phase phase)
     connection->since_ms = connection->server->now_ms;
 }
 
+/* With a watermark, libevent re-arms the socket's event for each line that evhttp takes.  So it is
+ * set only while it is reached.  TLS needs it always, for the size of its reads. */
+void connection_update_watermark(struct connection *connection)
+{
+    size_t length = evbuffer_get_length(bufferevent_get_input(connection->bev));
+    size_t high = connection->secure || length >= connection->input_max ? connection->input_max : 0;
+    if (high == connection->watermark)
+        return;
+    connection->watermark = high;
+    bufferevent_setwatermark(connection->bev, EV_READ, 0, high);
+}
+
 void connection_limit_input(struct connection *connection, uint64_t body_size)
 {
-    size_t high = connection->server->config.headers_max + INPUT_SLACK + (size_t)body_size;
-    connection->watermark_raised = body_size > 0;
-    bufferevent_setwatermark(connection->bev, EV_READ, 0, high);
+    size_t headers_max = connection->server->config.headers_max;
+    connection->input_max = headers_max + INPUT_SLACK + (size_t)body_size;
+    connection_update_watermark(connection);
 }
 
 void connection_drain(struct connection *connection)
@@ -150,6 +162,7 @@ static void on_gone(struct evhttp_connection *evcon, void *arg)
     budget_remove(server->connection_budget, connection->client, 1);
     server->stats.connections_open--;
     accept_resume(server);
+    header_list_clear(&connection->headers);
     free(connection->partial);
     free(connection);
     if (on_close != NULL)
@@ -182,7 +195,8 @@ static void identify_by_address(struct connection *connection)
     ev_uint16_t port;
     evhttp_connection_get_peer(connection->evcon, &address, &port);
     if (server->config.client_of != NULL && address != NULL)
-        connection_set_client(connection, server->config.client_of(server->arg, address));
+        connection->address_client = server->config.client_of(server->arg, address);
+    connection_set_client(connection, connection->address_client);
 }
 
 static void adopt(struct connection *connection)

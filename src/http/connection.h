@@ -15,6 +15,8 @@ void connection_opened(struct connection *connection);
 void connection_set_phase(struct connection *connection, enum phase phase);
 /* Lets the input grow to a head and a body of this size, and little more. */
 void connection_limit_input(struct connection *connection, uint64_t body_size);
+/* After a change of input_max or of the input's length. */
+void connection_update_watermark(struct connection *connection);
 /* Discards all input. */
 void connection_drain(struct connection *connection);
 /* Counts bytes of a large body or response until connection_release. */

@@ -241,6 +241,7 @@ void http_server_free(struct http_server *server)
         request->server = NULL;
         request->ev = NULL;
         request->target = slice_of(NULL, 0);
+        header_list_clear(&request->headers);
     }
     evhttp_free(server->evhttp);
     ASSERT(TAILQ_EMPTY(&server->connections));
@@ -253,6 +254,7 @@ void http_server_free(struct http_server *server)
     *link = server->next;
     budget_free(server->connection_budget);
     budget_free(server->byte_budget);
+    free(server->writer.head);
     free(server->by_fd);
     free(server);
 }

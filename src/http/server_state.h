@@ -14,6 +14,7 @@
 
 #include "request/head_parser.h"
 #include "request/query.h"
+#include "response/response_writer.h"
 
 #include <holdfast/budget.h>
 #include <holdfast/http.h>
@@ -62,17 +63,20 @@ struct connection {
     bool editing;     /* we change the input ourselves */
     bool shut;        /* CLOSING: the last response is sent */
     bool input_closed;     /* CLOSING: the client sends no more, but may still read */
-    bool watermark_raised; /* the read watermark is raised for a body */
+    size_t input_max;      /* reading pauses at this length of the input */
+    size_t watermark;      /* libevent's: input_max, or 0 */
     uint64_t unwritten; /* WRITING: output left at the last sweep; TLS: bytes written until then */
 
     unsigned char *partial; /* an incomplete head, hidden from evhttp */
     size_t partial_size;
     struct head head;            /* of the current request; head.target is not valid */
+    struct header_list headers;  /* of that request, until its body is complete */
     uint64_t body_left;          /* BODY, with a length */
     struct chunk_scanner chunks; /* BODY, chunked */
     uint64_t body_size;          /* received so far, plus a large head */
     uint64_t body_grew_ms;       /* when that last passed a multiple of SMALL_BODY_MAX */
     size_t buffered;                 /* its bytes in server->buffered */
+    uint64_t address_client;     /* what config.client_of returned */
     uint64_t client;             /* that holds it and its bytes in the server's budgets */
     bool gives_way;              /* it closes after its next response, for other clients */
     bool trusted;                /* http_request_trust */
@@ -111,7 +115,7 @@ struct http_server {
     struct event *sweep; /* the one timer */
     uint64_t now_ms;     /* of the last sweep: precise enough for deadlines */
     unsigned sweeps;
-    char date[40];       /* the Date header's value, of the last sweep */
+    struct response_writer writer; /* with the date of the last sweep */
     uint64_t handshake_logged_ms; /* when a failed one was logged last, and how many failed since */
     uint32_t handshakes_failed;
     uint32_t pending;
@@ -128,11 +132,13 @@ struct http_request {
     struct http_server *server;    /* NULL once the server was freed */
     struct connection *connection; /* NULL once it is gone */
     struct evhttp_request *ev;     /* NULL once the server was freed */
-    struct h2_stream *stream;    /* instead of `ev`, with the next two; or NULL */
-    struct slice headers, body;
+    struct h2_stream *stream;      /* instead of `ev`, with `body`; or NULL */
+    struct slice body;
+    struct header_list headers;    /* borrowed from `stream`, if there is one */
     enum http_method method;
     struct slice target, path;
     char peer[HTTP_PEER_MAX]; /* the client's address, which stays when the connection is gone */
+    uint64_t address_client;
     void *user;
     struct query query;
     unsigned char space[]; /* decoded path and query */

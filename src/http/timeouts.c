@@ -37,7 +37,7 @@ uint32_t sweep_interval_ms(const struct http_config *config)
 void sweep_tick(struct http_server *server)
 {
     server->now_ms = clock_monotonic_ms();
-    evutil_date_rfc1123(server->date, sizeof server->date, NULL);
+    evutil_date_rfc1123(server->writer.date, sizeof server->writer.date, NULL);
 }
 
 static void refuse_timed_out(struct connection *connection, const char *what, uint32_t limit_ms)

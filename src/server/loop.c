@@ -24,6 +24,7 @@
 
 #include <errno.h>
 #include <event2/event.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
@@ -185,6 +186,9 @@ static struct event_base *new_base(void)
 
 bool loop_init(struct loop *loop)
 {
+    /* With these set, libevent uses malloc and memset instead of calloc, which in glibc bypasses
+     * the thread's cache of free blocks.  evhttp allocates six such blocks for each request. */
+    event_set_mem_functions(malloc, realloc, free);
     memset(loop, 0, sizeof *loop);
     loop->armed_ms = UINT64_MAX;
     loop->storage_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);

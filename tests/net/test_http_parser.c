@@ -124,9 +124,67 @@ static int parse_head(const char *text, size_t size, struct head *head, struct r
     case SCAN_END:
         break;
     }
-    return head_parse((const unsigned char *)text, end, BODY_MAX, head, refusal) ? 0
-                                                                                 : refusal->status;
+    struct header_list headers = { 0 };
+    char framing[FRAMING_SIZE_MAX];
+    bool valid = head_parse((const unsigned char *)text, end, BODY_MAX, head, &headers, refusal);
+    header_list_clear(&headers);
+    ck_assert(!valid || head_write_framing(head, framing) <= end);
+    return valid ? 0 : refusal->status;
 }
+
+START_TEST(the_framing_of_a_head_is_kept_without_its_other_headers)
+{
+    static const char *const cases[][2] = {
+        { "GET /kv/a HTTP/1.1\r\nHost: a\r\nAccept: b\r\n\r\n", "GET / HTTP/1.1\r\n\r\n" },
+        { "GET / HTTP/1.0\r\n\r\n", "GET / HTTP/1.0\r\n\r\n" },
+        { "GET / HTTP/1.0\r\nConnection:keep-alive\r\n\r\n", "GET / HTTP/1.1\r\n\r\n" },
+        { "PUT / HTTP/1.0\r\nContent-Length:5\r\n\r\n",
+          "PUT / HTTP/1.0\r\nContent-Length:5\r\n\r\n" },
+        { "HEAD / HTTP/1.1\r\nHost:\r\nContent-Length:5\r\n\r\n", "GET / HTTP/1.1\r\n\r\n" },
+        { "POST / HTTP/1.1\r\nHost:\r\nTransfer-Encoding:chunked\r\nExpect:100-continue\r\n"
+          "Connection:close\r\n\r\n",
+          "PUT / HTTP/1.1\r\nConnection:close\r\nExpect:100-continue\r\n"
+          "Transfer-Encoding:chunked\r\n\r\n" },
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct head head;
+        struct refusal refusal;
+        char framing[FRAMING_SIZE_MAX];
+        ck_assert_int_eq(parse_head(cases[i][0], strlen(cases[i][0]), &head, &refusal), 0);
+        ck_assert_uint_eq(head_write_framing(&head, framing), strlen(cases[i][1]));
+        ck_assert_str_eq(framing, cases[i][1]);
+    }
+}
+END_TEST
+
+START_TEST(a_header_name_has_only_token_characters)
+{
+    for (int c = 1; c < 256; c++) {
+        struct head head;
+        struct refusal refusal;
+        char text[] = "GET / HTTP/1.0\r\n_a: b\r\n\r\n";
+        *strchr(text, '_') = (char)c;
+        bool is_token = c > ' ' && c < 0x7f && strchr("\"(),/:;<=>?@[\\]{}", c) == NULL;
+        ck_assert_msg((parse_head(text, strlen(text), &head, &refusal) == 0) == is_token, "%d", c);
+    }
+}
+END_TEST
+
+START_TEST(the_first_header_of_a_name_is_found_in_any_case)
+{
+    struct header_list list = { 0 };
+    char name[16];
+    ck_assert_ptr_null(header_list_find(&list, "Host"));
+    for (int i = 0; i < 200; i++) {
+        snprintf(name, sizeof name, "x-%d", i % 100);
+        header_list_add(&list, slice_text(name), slice_text(i < 100 ? name : "again"));
+    }
+    ck_assert_str_eq(header_list_find(&list, "X-7"), "x-7");
+    ck_assert_str_eq(header_list_find(&list, "x-99"), "x-99");
+    ck_assert_ptr_null(header_list_find(&list, "x-a"));
+    header_list_clear(&list);
+}
+END_TEST
 
 START_TEST(a_plain_request_passes)
 {
@@ -384,6 +442,9 @@ int main(void)
     tcase_add_test(tcase, query_decoding_stays_within_its_buffer);
     tcase_add_test(tcase, a_malformed_query_is_refused);
     tcase_add_test(tcase, a_plain_request_passes);
+    tcase_add_test(tcase, the_framing_of_a_head_is_kept_without_its_other_headers);
+    tcase_add_test(tcase, a_header_name_has_only_token_characters);
+    tcase_add_test(tcase, the_first_header_of_a_name_is_found_in_any_case);
     tcase_add_test(tcase, malformed_request_heads_are_refused);
     tcase_add_test(tcase, unusual_but_valid_request_heads_pass);
     tcase_add_test(tcase, a_nul_byte_is_refused_at_any_position);

@@ -231,7 +231,8 @@ END_TEST
 
 static uint64_t sender_at(struct admission *admission, const char *address)
 {
-    return admission_client_key(admission, &(struct credential){ .kind = CREDENTIAL_NONE }, address);
+    return admission_client_key(admission, &(struct credential){ .kind = CREDENTIAL_NONE },
+                                admission_address_key(admission, address));
 }
 
 START_TEST(addresses_of_one_subnet_share_a_rate_limit)
@@ -257,19 +258,20 @@ START_TEST(an_unknown_token_is_rate_limited_by_client_address)
     uint64_t address = sender_at(admission, "10.0.0.1");
     token_make(&token, text);
     ck_assert(credential_is_token(slice_text(text), &verified));
-    ck_assert(admission_client_key(admission, &verified, "10.0.0.1") == address);
+    ck_assert(admission_client_key(admission, &verified, address) == address);
     admission_set_verified(admission, &verified, true);
-    uint64_t own = admission_client_key(admission, &verified, "10.0.0.1");
-    ck_assert(own != address && own == admission_client_key(admission, &verified, "10.0.0.2"));
+    uint64_t own = admission_client_key(admission, &verified, address);
+    ck_assert(own != address);
+    ck_assert(own == admission_client_key(admission, &verified, sender_at(admission, "10.0.0.2")));
     for (int i = 0; i < 50000; i++) { /* and pushes nobody out */
         token_make(&invented, text);
         ck_assert(credential_is_token(slice_text(text), &unknown));
         admission_set_verified(admission, &unknown, false);
-        ck_assert(admission_client_key(admission, &unknown, "10.0.0.1") == address);
+        ck_assert(admission_client_key(admission, &unknown, address) == address);
     }
-    ck_assert(admission_client_key(admission, &verified, "10.0.0.1") == own);
+    ck_assert(admission_client_key(admission, &verified, address) == own);
     admission_set_verified(admission, &verified, false);
-    ck_assert(admission_client_key(admission, &verified, "10.0.0.1") == address);
+    ck_assert(admission_client_key(admission, &verified, address) == address);
     admission_close(admission);
 }
 END_TEST
@@ -284,7 +286,7 @@ START_TEST(every_verified_token_has_its_own_rate_limit)
     for (int again = 0; again < 2; again++)
         for (unsigned i = 0; i < TOKENS_MAX; i++) {
             memcpy(credential.digest, &i, sizeof i);
-            own += admission_client_key(admission, &credential, "10.0.0.1") != address;
+            own += admission_client_key(admission, &credential, address) != address;
             admission_set_verified(admission, &credential, true);
         }
     ck_assert_uint_ge(own, TOKENS_MAX - 20);

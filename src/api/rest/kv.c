@@ -144,7 +144,7 @@ static void hint_put_example(const struct call *call, struct problem *problem)
 {
     struct slice target = http_request_target(call->http);
     bool plain = target.size > 0 && target.size < 80;
-    const char *host = http_request_header(call->http, "Host");
+    const char *host = http_request_host(call->http);
 
     for (size_t i = 0; i < target.size && plain; i++) {
         char c = ((const char *)target.data)[i];

@@ -309,7 +309,8 @@ static void record(struct call *call, int status)
     if (!is_refusal(status) ||
         (!call->is_over_limit &&
          admission_may_audit(admission,
-                             admission_client_key(admission, &call->op.credential, call->address),
+                             admission_client_key(admission, &call->op.credential,
+                                                  admission_address_key(admission, call->address)),
                              now_ms)))
         write_line(call, status);
     else

@@ -211,10 +211,9 @@ static bool identify(struct call *call, struct problem *problem)
 /* Budgets and rate limits count for the identity, or without one for the address. */
 static void set_client(struct call *call)
 {
-    char address[HTTP_PEER_MAX];
-    http_request_peer(call->http, address);
     call->client_key =
-        admission_client_key(call->worker->api->config.admission, &call->op.credential, address);
+        admission_client_key(call->worker->api->config.admission, &call->op.credential,
+                             http_request_address_client(call->http));
     call->has_client = true;
     http_request_set_client(call->http, call->client_key);
 }

@@ -96,7 +96,7 @@ static void on_action(struct playground *playground, struct http_request *reques
 static bool is_own_page(const struct playground *playground, const struct http_request *request)
 {
     const char *authority = playground->url + strlen("http://");
-    const char *host = http_request_header(request, "Host");
+    const char *host = http_request_host(request);
     const char *origin = http_request_header(request, "Origin");
     return host != NULL && strcmp(host, authority) == 0 &&
            (origin == NULL || strcmp(origin, playground->url) == 0);

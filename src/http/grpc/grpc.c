@@ -4,6 +4,7 @@
 #include "../request/request.h"
 
 #include <holdfast/panic.h>
+#include <holdfast/text.h>
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,12 +24,11 @@ static char *encode_message(const char *text)
 /* As trailers; if no message was sent, they are the response's only headers. */
 static void submit_status(struct h2_stream *stream)
 {
-    char code[12] = "0";
-    if (stream->code != GRPC_OK)
-        snprintf(code, sizeof code, "%d", stream->code);
+    char digits[TEXT_NUMBER_MAX];
+    const char *code = text_number(stream->code, digits).data;
     const char *message = stream->message != NULL ? stream->message : "";
-    const nghttp2_nv headers[] = { HEADER(":status", "200"),
-                                   HEADER("content-type", "application/grpc"),
+    const nghttp2_nv headers[] = { CONSTANT_HEADER(":status", "200"),
+                                   CONSTANT_HEADER("content-type", "application/grpc"),
                                    HEADER("grpc-status", code), HEADER("grpc-message", message) };
     if (stream->responding)
         nghttp2_submit_trailer(stream->h2->session, stream->id, headers + 2, *message ? 2 : 1);
@@ -51,8 +51,8 @@ static ssize_t read_output(nghttp2_session *session, int32_t id, uint8_t *out, s
 
 static void resume_output(struct h2_stream *stream)
 {
-    const nghttp2_nv headers[] = { HEADER(":status", "200"),
-                                   HEADER("content-type", "application/grpc") };
+    const nghttp2_nv headers[] = { CONSTANT_HEADER(":status", "200"),
+                                   CONSTANT_HEADER("content-type", "application/grpc") };
     const nghttp2_data_provider body = { .source.ptr = stream, .read_callback = read_output };
     if (evbuffer_get_length(stream->output) == 0)
         stream->output_ms = h2_server_of(stream)->now_ms;
@@ -214,7 +214,7 @@ struct h2_stream *grpc_stream_of(const struct http_request *request)
 
 const char *grpc_header(const struct h2_stream *stream, const char *name)
 {
-    return request_find_header(slice_of(stream->headers, stream->headers_size), name);
+    return header_list_find(&stream->headers, name);
 }
 
 static bool starts_early(const struct h2_stream *stream)
@@ -227,12 +227,13 @@ static bool starts_early(const struct h2_stream *stream)
 static void start_call(struct h2_stream *stream)
 {
     struct http_server *server = h2_server_of(stream);
-    struct slice headers = slice_of(stream->headers, stream->headers_size), body = slice_of("", 0);
+    struct slice body = slice_of("", 0);
     const char *path = grpc_header(stream, ":path");
     if (stream->header_status != 0 || path == NULL) {
         refuse_call(stream, GRPC_INVALID_ARGUMENT, "the headers are invalid or too large");
     } else if (peek(stream, &body) || starts_early(stream)) {
-        stream->request = request_of_stream(stream->h2->connection, stream, path, headers, body);
+        stream->request =
+            request_of_stream(stream->h2->connection, stream, path, stream->headers, body);
         server->stats.requests++;
         server->handler(server->arg, stream->request);
     } else if (stream->input_ended) {

@@ -42,7 +42,7 @@ static void submit_head(struct h2_stream *stream, const struct response *respons
     snprintf(status, sizeof status, "%d", response->status);
     snprintf(length, sizeof length, "%zu", response->body_size);
     headers[n++] = (nghttp2_nv)HEADER(":status", status);
-    headers[n++] = (nghttp2_nv)HEADER("date", h2_server_of(stream)->date);
+    headers[n++] = (nghttp2_nv)HEADER("date", h2_server_of(stream)->writer.date);
     if (response_has_body(response->status) && response->content_type != NULL)
         headers[n++] = (nghttp2_nv)HEADER("content-type", response->content_type);
     if (response_has_body(response->status) && has_length)
@@ -123,14 +123,9 @@ bool h2_http_is_behind(const struct h2_stream *stream)
 
 /* ---- the request */
 
-static struct slice headers_of(const struct h2_stream *stream)
-{
-    return slice_of(stream->headers, stream->headers_size);
-}
-
 static const char *header(const struct h2_stream *stream, const char *name)
 {
-    const char *value = request_find_header(headers_of(stream), name);
+    const char *value = header_list_find(&stream->headers, name);
     return value != NULL ? value : "";
 }
 
@@ -165,9 +160,7 @@ static void refuse_memory_limit(struct h2_stream *stream)
         nghttp2_submit_rst_stream(stream->h2->session, 0, stream->id, NGHTTP2_REFUSED_STREAM);
         h2_http_end(stream, false);
     }
-    free(stream->headers);
-    stream->headers = NULL;
-    stream->headers_size = 0;
+    header_list_clear(&stream->headers);
     h2_stream_recount(stream);
 }
 
@@ -183,17 +176,15 @@ static void add_input(struct h2_stream *stream, struct slice bytes)
 
 static void write_as_http1(FILE *out, const struct h2_stream *stream)
 {
+    struct http_header field;
     fprintf(out, "%s %s HTTP/1.1\r\n", header(stream, ":method"), header(stream, ":path"));
     if (*header(stream, "host") == '\0' && *header(stream, ":authority") != '\0')
         fprintf(out, "Host: %s\r\n", header(stream, ":authority"));
     if (*header(stream, "content-length") == '\0')
         fputs("Transfer-Encoding: chunked\r\n", out);
-    for (size_t at = 0; at < stream->headers_size;) {
-        const char *name = stream->headers + at, *value = name + strlen(name) + 1;
-        if (*name != ':')
-            fprintf(out, "%s: %s\r\n", name, value);
-        at += strlen(name) + strlen(value) + 2;
-    }
+    for (size_t at = 0; header_list_next(&stream->headers, &at, &field);)
+        if (*field.name != ':')
+            fprintf(out, "%s: %s\r\n", field.name, field.value);
     fputs("\r\n", out);
 }
 
@@ -202,6 +193,7 @@ static bool check_head(struct h2_stream *stream, struct refusal *refusal)
     const struct http_config *config = &h2_server_of(stream)->config;
     const nghttp2_nv go_on = HEADER(":status", "100");
     struct head head;
+    struct header_list copies = { 0 };
     char *text = NULL;
     size_t size = 0;
     if (stream->header_status == 400)
@@ -215,7 +207,9 @@ static bool check_head(struct h2_stream *stream, struct refusal *refusal)
     require_memory(out != NULL);
     write_as_http1(out, stream);
     require_memory(fclose(out) == 0);
-    bool valid = head_parse((const unsigned char *)text, size, config->body_max, &head, refusal);
+    bool valid =
+        head_parse((const unsigned char *)text, size, config->body_max, &head, &copies, refusal);
+    header_list_clear(&copies);
     free(text);
     if (!valid)
         return false;
@@ -252,7 +246,7 @@ static void start_request(struct h2_stream *stream)
     struct slice body = slice_of(evbuffer_pullup(stream->input, -1), stream->taken);
     require_memory(body.size == 0 || body.data != NULL);
     stream->request = request_of_http2(stream->h2->connection, stream, stream->method,
-                                       headers_of(stream), body, &refusal);
+                                       stream->headers, body, &refusal);
     if (refusal.status != 0) {
         refuse_request(stream, &refusal);
         return;

@@ -12,6 +12,10 @@ enum { STREAM_COST = 6 * 1024 }; /* about what a call takes, here and in its han
 
 #define HEADER(name, value)                                                                        \
     { (uint8_t *)(uintptr_t)(name), (uint8_t *)(uintptr_t)(value), strlen(name), strlen(value), 0 }
+/* For string literals, with the name in lower case. */
+#define CONSTANT_HEADER(name, value)                                                               \
+    { (uint8_t *)(uintptr_t)(name), (uint8_t *)(uintptr_t)(value), sizeof name - 1,                \
+      sizeof value - 1, NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE }
 
 /* What a stream carries: a gRPC call (grpc.c) or an ordinary request (h2_http.c). */
 struct h2_protocol {
@@ -44,8 +48,8 @@ struct h2_stream {
     const struct h2_protocol *protocol; /* NULL until the request's headers are complete */
     struct http_request *request; /* while the handler has it */
     struct http_stream_events events;
-    char *headers; /* name, NUL, value, NUL, ... */
-    size_t headers_size, path_size;
+    struct header_list headers;
+    size_t headers_size, path_size; /* for their limit */
     int header_status; /* not 0: the HTTP status for headers that are invalid or too large */
     struct evbuffer *input, *output;
     size_t taken;   /* bytes at the front of `input` that the handler has received */

@@ -53,7 +53,7 @@ static size_t buffered_in(struct evbuffer *buffer, size_t *peak)
 
 void h2_stream_recount(struct h2_stream *stream)
 {
-    count_as(stream, STREAM_COST + stream->headers_size +
+    count_as(stream, STREAM_COST + stream->headers.size +
                          buffered_in(stream->input, &stream->input_peak) +
                          buffered_in(stream->output, &stream->output_peak));
 }
@@ -87,7 +87,7 @@ void h2_stream_free(struct h2_stream *stream)
     }
     evbuffer_free(stream->input);
     evbuffer_free(stream->output);
-    free(stream->headers);
+    header_list_clear(&stream->headers);
     free(stream->message);
     free(stream);
 }
@@ -112,10 +112,7 @@ void h2_stream_add_header(struct h2_stream *stream, struct slice name, struct sl
         stream->header_status = 400;
     if (stream->header_status != 0)
         return;
-    if (stream->headers == NULL || size > (stream->headers_size | 511))
-        stream->headers = memory_grow(stream->headers, size | 511, 1);
-    /* nghttp2 ends both with a NUL. */
-    stpcpy(stpcpy(stream->headers + stream->headers_size, name.data) + 1, value.data);
+    header_list_add(&stream->headers, name, value);
     stream->headers_size = size;
 }
 

@@ -5,13 +5,15 @@
  * two different requests in the same bytes.  All of them are rejected here. */
 #include "head_parser.h"
 
+#include <holdfast/text.h>
+
 #include <stdarg.h>
 #include <stdio.h>
 #include <strings.h>
 
 enum {
     CONTENT_LENGTH_DIGITS_MAX = 15,
-    METHOD_SIZE_MIN = 3, /* evhttp itself rejects a line shorter than "GET / HTTP/1.1" */
+    METHOD_SIZE_MIN = 3, /* head_write_framing needs the space */
 };
 
 void refusal_set(struct refusal *refusal, int status, const char *code, const char *format, ...)
@@ -34,8 +36,11 @@ bool refusal_bad(struct refusal *refusal, const char *sentence)
 
 static bool is_token_character(unsigned char c)
 {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-           (c != '\0' && strchr("!#$%&'*+-.^_`|~", c) != NULL);
+    static const char tokens[256] = "                                " /* control characters */
+                                    " ! #$%&'  *+ -. 0123456789      "
+                                    " ABCDEFGHIJKLMNOPQRSTUVWXYZ   ^_"
+                                    "`abcdefghijklmnopqrstuvwxyz | ~";
+    return tokens[c] > ' ';
 }
 
 /* `size`: of the head so far. */
@@ -126,11 +131,12 @@ static void parse_method(struct slice name, struct head *head)
         { "CONNECT", HTTP_OTHER, false }, { "PATCH", HTTP_OTHER, false },
     };
     head->method = HTTP_OTHER;
-    head->body_unread = true; /* TRACE and what evhttp does not know */
+    head->body_unread = true; /* TRACE and unknown methods */
     for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
         if (is_text(name, methods[i].name)) {
             head->method = methods[i].method;
             head->body_unread = methods[i].body_unread;
+            return;
         }
     }
 }
@@ -228,12 +234,14 @@ static bool parse_transfer_encoding(struct slice value, struct seen *seen, struc
 
 static bool check_host(struct slice value, struct seen *seen, struct refusal *refusal)
 {
+    static const bool forbidden[0x7f] = { [','] = 1, ['/'] = 1, ['?'] = 1, ['#'] = 1, ['@'] = 1,
+                                          ['\\'] = 1, ['"'] = 1, ['<'] = 1, ['>'] = 1 };
     const unsigned char *at = value.data;
     if (seen->host)
         return refusal_bad(refusal, "Host is given twice");
     seen->host = true;
     for (size_t i = 0; i < value.size; i++)
-        if (at[i] <= ' ' || at[i] >= 0x7f || strchr(",/?#@\\\"<>", at[i]) != NULL)
+        if (at[i] <= ' ' || at[i] >= 0x7f || forbidden[at[i]])
             return refusal_bad(refusal, "Host is not a valid name and port");
     return true;
 }
@@ -258,7 +266,7 @@ static bool check_authorization(struct seen *seen, struct refusal *refusal)
     return true;
 }
 
-/* A list of words; evhttp reads only a header that is the one word. */
+/* A list of words. */
 static void parse_connection(struct slice value, struct seen *seen, struct head *head)
 {
     const char *at = value.data, *stop = at + value.size;
@@ -267,7 +275,7 @@ static void parse_connection(struct slice value, struct seen *seen, struct head 
         const char *end = comma != NULL ? comma : stop;
         struct slice word = trim(slice_of(at, (size_t)(end - at)));
         head->close = head->close || is_word(word, "close");
-        /* Only where evhttp sees it as well: at the very start of the first such header. */
+        /* Only at the very start of the first such header. */
         if (is_word(word, "keep-alive") && at == value.data && !seen->connection)
             seen->keep_alive = true;
         at = end + 1;
@@ -276,7 +284,7 @@ static void parse_connection(struct slice value, struct seen *seen, struct head 
 }
 
 static bool parse_header(struct slice line, struct seen *seen, struct head *head,
-                         struct refusal *refusal)
+                         struct header_list *headers, struct refusal *refusal)
 {
     const char *begin = line.data;
     const char *colon = memchr(begin, ':', line.size);
@@ -292,6 +300,7 @@ static bool parse_header(struct slice line, struct seen *seen, struct head *head
     for (size_t i = 0; i < value.size; i++)
         if ((at[i] < ' ' && at[i] != '\t') || at[i] == 0x7f)
             return refusal_bad(refusal, "a header contains a control character");
+    header_list_add(headers, name, value);
     switch (name.size) {
     case 4:
         return !is_word(name, "Host") || check_host(value, seen, refusal);
@@ -332,11 +341,12 @@ static bool check_head(const struct seen *seen, size_t body_max, struct head *he
         return false;
     }
     head->close = head->close || (head->http10 && !seen->keep_alive);
+    head->expects_continue = seen->expect && !head->http10;
     return true;
 }
 
 bool head_parse(const unsigned char *data, size_t size, size_t body_max, struct head *head,
-                struct refusal *refusal)
+                struct header_list *headers, struct refusal *refusal)
 {
     struct seen seen = { 0 };
     const unsigned char *at = data, *stop = data + size - 2; /* the empty line */
@@ -345,10 +355,31 @@ bool head_parse(const unsigned char *data, size_t size, size_t body_max, struct 
         const unsigned char *line_feed = memchr(at, '\n', (size_t)(stop - at));
         struct slice line = slice_of(at, (size_t)(line_feed - at) - 1);
         bool fine = at == data ? parse_request_line(line, head, refusal)
-                               : parse_header(line, &seen, head, refusal);
+                               : parse_header(line, &seen, head, headers, refusal);
         if (!fine)
             return false;
         at = line_feed + 1;
     }
+    header_list_add(headers, slice_text(":path"), head->target);
     return check_head(&seen, body_max, head, refusal);
+}
+
+/* Each line stands for one of the original that is at least as long. */
+size_t head_write_framing(const struct head *head, char out[FRAMING_SIZE_MAX])
+{
+    char digits[TEXT_NUMBER_MAX];
+    bool has_body = head->has_body && !head->body_unread;
+    char *at = stpcpy(out, has_body ? "PUT / " : "GET / ");
+    at = stpcpy(at, head->http10 && head->close ? "HTTP/1.0\r\n" : "HTTP/1.1\r\n");
+    if (head->close && !head->http10)
+        at = stpcpy(at, "Connection:close\r\n");
+    if (has_body && head->expects_continue)
+        at = stpcpy(at, "Expect:100-continue\r\n");
+    if (has_body && head->chunked) {
+        at = stpcpy(at, "Transfer-Encoding:chunked\r\n");
+    } else if (has_body) {
+        at = stpcpy(at, "Content-Length:");
+        at = stpcpy(slice_copy(at, text_number(head->content_length, digits)), "\r\n");
+    }
+    return (size_t)(stpcpy(at, "\r\n") - out);
 }

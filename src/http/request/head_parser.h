@@ -2,7 +2,7 @@
 #ifndef HTTP_REQUEST_HEAD_PARSER_H
 #define HTTP_REQUEST_HEAD_PARSER_H
 
-#include <holdfast/http.h>
+#include "header_list.h"
 
 enum {
     TARGET_SIZE_MAX = 96 * 1024, /* a list's query: three percent-encoded keys and a cursor */
@@ -24,10 +24,11 @@ bool refusal_bad(struct refusal *refusal, const char *sentence);
 /* A valid head. */
 struct head {
     enum http_method method;
-    bool body_unread;        /* evhttp reads no body after this method, whatever the head says */
+    bool body_unread; /* no body is read after this method, whatever the head says */
     bool http10;
     bool close; /* the client wants the connection closed after the response */
     bool has_body, chunked;
+    bool expects_continue;
     uint64_t content_length; /* if has_body and not chunked */
     struct slice target;     /* path and query, within the bytes given */
 };
@@ -40,9 +41,16 @@ enum scan { SCAN_MORE, SCAN_END, SCAN_REFUSED };
 enum scan head_scan(const unsigned char *data, size_t size, size_t seen, size_t headers_max,
                     size_t *end, struct refusal *refusal);
 
-/* Validates a complete head, with its empty line, that head_scan has accepted. */
+/* Validates a complete head, with its empty line, that head_scan has accepted.  Adds its target
+ * and headers to `headers`, some of them even if it is invalid. */
 bool head_parse(const unsigned char *data, size_t size, size_t body_max, struct head *head,
-                struct refusal *refusal);
+                struct header_list *headers, struct refusal *refusal);
+
+enum { FRAMING_SIZE_MAX = 128 };
+
+/* Writes the shortest head that has the same framing: how the body ends, and whether the connection
+ * stays open.  Returns its size, which is at most that of the original. */
+size_t head_write_framing(const struct head *head, char out[FRAMING_SIZE_MAX]);
 
 enum chunk_state {
     CHUNK_SIZE,       /* within the digits of a size */

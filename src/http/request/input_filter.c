@@ -1,8 +1,9 @@
 /* input_filter.c - validates a connection's input before evhttp parses it.
  *
- * An evbuffer callback runs for new bytes before evhttp's own read callback.  Valid input stays
- * where it is, so a good request costs one scan and no copy.  An incomplete head is hidden in
- * `partial`.  Invalid input is removed and the request refused.
+ * An evbuffer callback runs for new bytes before evhttp's own read callback.  A valid head is kept
+ * for the handler, and evhttp gets only its framing: it would spend three allocations on each
+ * header.  A valid body stays where it is.  An incomplete head is hidden in `partial`.  Invalid
+ * input is removed and the request refused.
  *
  * While a request is handled or answered nothing is read, so pipelined input is limited by the read
  * watermark and the kernel's buffers. */
@@ -16,9 +17,14 @@
 #include <holdfast/panic.h>
 
 #include <stdlib.h>
+#include <sys/ioctl.h>
 #include <sys/param.h>
+#include <unistd.h>
 
-enum { CHUNK_SLACK = 64 * 1024 }; /* framing of a chunked body */
+enum {
+    CHUNK_SLACK = 64 * 1024, /* framing of a chunked body */
+    LIBEVENT_READ_MAX = 4096,
+};
 
 static void restore_input(struct connection *connection, size_t size)
 {
@@ -115,12 +121,30 @@ static void filter_body(struct connection *connection, size_t added)
     }
 }
 
+/* Replaces the first `size` bytes of the input. */
+static void reduce_head(struct connection *connection, size_t size)
+{
+    struct evbuffer *input = bufferevent_get_input(connection->bev);
+    char framing[FRAMING_SIZE_MAX];
+    size_t kept = head_write_framing(&connection->head, framing);
+    unsigned char *head = evbuffer_pullup(input, (ev_ssize_t)size);
+    require_memory(head != NULL);
+    ASSERT(kept <= size);
+    memcpy(head + size - kept, framing, kept);
+    evbuffer_drain(input, size - kept);
+}
+
 /* The input begins with a valid head of `size` bytes. */
 static void head_passed(struct connection *connection, size_t size)
 {
     struct evbuffer *input = bufferevent_get_input(connection->bev);
     struct head *head = &connection->head;
     size_t rest = evbuffer_get_length(input) - size;
+    if (head->has_body && head->body_unread) { /* evhttp would read it as the next request */
+        hide_input(connection);
+        restore_input(connection, size);
+    }
+    reduce_head(connection, size);
     if (!head->has_body) {
         connection_set_phase(connection, PHASE_HANDLING);
         return;
@@ -129,11 +153,6 @@ static void head_passed(struct connection *connection, size_t size)
     if (head->method == HTTP_GET || head->method == HTTP_HEAD || head->method == HTTP_OTHER)
         head->close = true;
     if (head->body_unread) {
-        /* evhttp would read the body as the next request. */
-        if (rest > 0) {
-            hide_input(connection);
-            restore_input(connection, size);
-        }
         connection_set_phase(connection, PHASE_HANDLING);
         return;
     }
@@ -176,7 +195,8 @@ static void filter_head(struct connection *connection)
     if (!count_input(connection, end))
         return;
     bool is_h2 = h2_is_preface(connection, slice_of(data, end));
-    if (!is_h2 && !head_parse(data, end, config->body_max, &connection->head, &refusal)) {
+    if (!is_h2 && !head_parse(data, end, config->body_max, &connection->head,
+                              &connection->headers, &refusal)) {
         refuse(connection, &refusal);
         return;
     }
@@ -213,10 +233,32 @@ static void filter_input(struct connection *connection, size_t added)
     }
 }
 
+/* libevent reads 4 KiB in each iteration of the loop.  This reads what else has arrived, within the
+ * same limits, and returns its size.  libevent's next read will see an error. */
+static size_t read_more(struct connection *connection)
+{
+    struct evbuffer *input = bufferevent_get_input(connection->bev);
+    struct evbuffer_iovec space;
+    size_t high = connection->input_max, length = evbuffer_get_length(input);
+    int arrived = 0;
+    if (length >= high || ioctl(connection->fd, FIONREAD, &arrived) != 0 || arrived <= 0)
+        return 0;
+    size_t size = MIN((size_t)arrived, high - length);
+    size = MIN(size, (size_t)bufferevent_get_max_single_read(connection->bev));
+    require_memory(evbuffer_reserve_space(input, (ev_ssize_t)size, &space, 1) == 1);
+    ssize_t got = read(connection->fd, space.iov_base, size);
+    space.iov_len = got > 0 ? (size_t)got : 0;
+    connection->editing = true;
+    require_memory(evbuffer_commit_space(input, &space, 1) == 0);
+    connection->editing = false;
+    return space.iov_len;
+}
+
 static void on_input(struct evbuffer *input, const struct evbuffer_cb_info *info, void *arg)
 {
     struct connection *connection = arg;
     (void)input;
+    connection_update_watermark(connection);
     /* Reading may have paused in the middle of a record. */
     if (info->n_deleted > 0 && connection->secure &&
         (bufferevent_get_enabled(connection->bev) & EV_READ) != 0)
@@ -225,8 +267,11 @@ static void on_input(struct evbuffer *input, const struct evbuffer_cb_info *info
         return;
     if (connection->opening)
         connection_opened(connection);
-    connection->server->stats.bytes_in += info->n_added;
-    filter_input(connection, info->n_added);
+    size_t added = info->n_added;
+    if (added == LIBEVENT_READ_MAX && !connection->secure && connection->phase != PHASE_CLOSING)
+        added += read_more(connection);
+    connection->server->stats.bytes_in += added;
+    filter_input(connection, added);
 }
 
 void input_filter_attach(struct connection *connection)
@@ -239,8 +284,7 @@ void input_filter_attach(struct connection *connection)
 void input_filter_next(struct connection *connection)
 {
     connection_release(connection);
-    if (connection->watermark_raised)
-        connection_limit_input(connection, 0);
+    connection_limit_input(connection, 0);
     if (connection->head.close || connection->server->stopping) {
         connection_close_gracefully(connection);
         return;

@@ -8,7 +8,6 @@
 #include <holdfast/panic.h>
 
 #include <stdlib.h>
-#include <strings.h>
 
 static void decode_target(struct http_request *request, struct refusal *refusal)
 {
@@ -47,12 +46,14 @@ static struct http_request *allocate(struct connection *connection, const char *
     request->server = connection->server;
     request->connection = connection;
     request->target = slice_text(target);
+    request->address_client = connection->address_client;
     keep_peer(request);
     return request;
 }
 
 struct http_request *request_of_stream(struct connection *connection, struct h2_stream *stream,
-                                       const char *path, struct slice headers, struct slice body)
+                                       const char *path, struct header_list headers,
+                                       struct slice body)
 {
     struct http_request *request = /* it has no query */
         allocate(connection, path, offsetof(struct http_request, query.parameters));
@@ -65,10 +66,10 @@ struct http_request *request_of_stream(struct connection *connection, struct h2_
 }
 
 struct http_request *request_of_http2(struct connection *connection, struct h2_stream *stream,
-                                      enum http_method method, struct slice headers,
+                                      enum http_method method, struct header_list headers,
                                       struct slice body, struct refusal *refusal)
 {
-    const char *uri = request_find_header(headers, ":path");
+    const char *uri = header_list_find(&headers, ":path");
     struct http_request *request = allocate(connection, uri, sizeof *request + strlen(uri) + 1);
     request->stream = stream;
     request->method = method;
@@ -82,9 +83,11 @@ struct http_request *request_of_http2(struct connection *connection, struct h2_s
 struct http_request *request_new(struct connection *connection, struct evhttp_request *ev,
                                  struct refusal *refusal)
 {
-    const char *uri = evhttp_request_get_uri(ev);
+    const char *uri = header_list_find(&connection->headers, ":path");
     struct http_request *request = allocate(connection, uri, sizeof *request + strlen(uri) + 1);
     request->ev = ev;
+    request->headers = connection->headers;
+    connection->headers = (struct header_list){ 0 };
     request->method = connection->head.method;
     refusal->status = 0;
     decode_target(request, refusal);
@@ -149,26 +152,15 @@ void http_request_peer(const struct http_request *request, char out[HTTP_PEER_MA
     memcpy(out, request->peer, HTTP_PEER_MAX);
 }
 
-const char *request_find_header(struct slice headers, const char *name)
-{
-    for (size_t at = 0; at < headers.size;) {
-        const char *own = (const char *)headers.data + at;
-        size_t size = strlen(own) + 1;
-        if (strcasecmp(own, name) == 0)
-            return own + size;
-        at += size + strlen(own + size) + 1;
-    }
-    return NULL;
-}
-
 const char *http_request_header(const struct http_request *request, const char *name)
 {
-    if (request->ev != NULL)
-        return evhttp_find_header(evhttp_request_get_input_headers(request->ev), name);
-    const char *value = request_find_header(request->headers, name);
-    if (value == NULL && strcasecmp(name, "Host") == 0)
-        return request_find_header(request->headers, ":authority");
-    return value;
+    return header_list_find(&request->headers, name);
+}
+
+const char *http_request_host(const struct http_request *request)
+{
+    const char *host = http_request_header(request, "Host");
+    return host != NULL ? host : http_request_header(request, ":authority");
 }
 
 bool http_request_query(const struct http_request *request, const char *name, struct slice *value)
@@ -200,6 +192,11 @@ const char *http_request_unknown_query(const struct http_request *request, const
             return name;
     }
     return NULL;
+}
+
+uint64_t http_request_address_client(const struct http_request *request)
+{
+    return request->address_client;
 }
 
 void http_request_set_client(struct http_request *request, uint64_t client)

@@ -45,7 +45,7 @@ void refuse(struct connection *connection, const struct refusal *refusal)
                                  .n_headers = error.n_headers,
                                  .body_size = error.body_size,
                                  .close = true };
-    response_write(out, server->date, &response,
+    response_write(out, &server->writer, &response,
                    slice_of(error.body, asks_for_head(connection) ? 0 : error.body_size));
     server->stats.bytes_out += evbuffer_get_length(out) - before;
     connection_close_gracefully(connection);

@@ -1,6 +1,7 @@
 /* reply.c - the usual way to answer: a response in one piece.
  *
- * It is written to the connection's output, and evhttp is notified that the request is done. */
+ * It is written to the socket or the connection's output, and evhttp is notified that the request
+ * is done. */
 #include "reply.h"
 
 #include "../connection.h"
@@ -13,12 +14,18 @@
 #include <event2/http_struct.h>
 #include <stdlib.h>
 
+static void free_request(struct http_request *request)
+{
+    header_list_clear(&request->headers);
+    free(request);
+}
+
 void reply_drop(struct http_request *request)
 {
     /* evhttp gave up its request when the connection closed; this only frees it. */
     if (request->server != NULL)
         evhttp_send_reply_end(request->ev);
-    free(request);
+    free_request(request);
 }
 
 struct connection *reply_claim(struct http_request *request)
@@ -33,18 +40,31 @@ struct connection *reply_claim(struct http_request *request)
     return connection;
 }
 
+static void begin_response(struct connection *connection, struct response *response)
+{
+    connection->head.close = connection->head.close || connection->gives_way;
+    response->close = connection->head.close || connection->server->stopping;
+    response->keep_alive10 = connection->head.http10;
+    connection->unwritten = UINT64_MAX;
+    connection_set_phase(connection, PHASE_WRITING);
+}
+
 static void write_response(struct connection *connection, struct response *response,
                            struct slice body, struct evbuffer *out)
 {
     struct http_server *server = connection->server;
     size_t before = evbuffer_get_length(out);
-    connection->head.close = connection->head.close || connection->gives_way;
-    response->close = connection->head.close || server->stopping;
-    response->keep_alive10 = connection->head.http10;
-    response_write(out, server->date, response, body);
+    begin_response(connection, response);
+    response_write(out, &server->writer, response, body);
     server->stats.bytes_out += evbuffer_get_length(out) - before;
-    connection->unwritten = UINT64_MAX;
-    connection_set_phase(connection, PHASE_WRITING);
+}
+
+static void send_plain(struct connection *connection, struct response *response, struct slice body)
+{
+    begin_response(connection, response);
+    struct slice head = response_head(&connection->server->writer, response);
+    response_send_plain(connection->bev, head, body);
+    connection->server->stats.bytes_out += head.size + body.size;
 }
 
 void reply_write(struct connection *connection, struct response *response, struct slice body)
@@ -80,7 +100,7 @@ void reply_end(struct http_request *request)
     connection->request = NULL;
     ev->chunked = 0; /* if the request was chunked, evhttp would end the response with a chunk */
     evhttp_request_set_on_complete_cb(ev, on_sent, connection);
-    free(request);
+    free_request(request);
     if (evbuffer_get_length(bufferevent_get_output(connection->bev)) == 0) {
         evhttp_send_reply_end(ev);
         return;
@@ -111,10 +131,10 @@ void http_reply(struct http_request *request, int status, const char *content_ty
     if (connection->secure) {
         write_response(connection, &response, body, connection->server->tls_output);
         tls_write(connection->bev, connection->server->tls_output);
+        http_write_now(connection->bev);
     } else {
-        reply_write(connection, &response, body);
+        send_plain(connection, &response, body);
     }
-    http_write_now(connection->bev);
     size_t left = evbuffer_get_length(bufferevent_get_output(connection->bev));
     if (left > SMALL_BODY_MAX)
         connection_reserve(connection, left);

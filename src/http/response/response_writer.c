@@ -6,12 +6,14 @@
 #include "response_writer.h"
 
 #include <holdfast/panic.h>
+#include <holdfast/text.h>
 #include <holdfast/tls.h>
 
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
 #include <event2/event.h>
-#include <stdio.h>
+#include <sys/param.h>
+#include <sys/uio.h>
 
 enum {
     FIXED_SIZE_MAX = 256, /* status line, Date, Content-Length, Connection, empty line */
@@ -68,52 +70,73 @@ bool response_has_body(int status)
     return status >= 200 && status != 204 && status != 304;
 }
 
-static char *put_header(char *at, const char *name, const char *value)
+static char *put_text(char *at, const char *text)
 {
-    return stpcpy(stpcpy(stpcpy(stpcpy(at, name), ": "), value), "\r\n");
+    return mempcpy(at, text, strlen(text));
 }
 
-static size_t header_size(const char *name, const char *value)
+/* Makes space for `more` bytes after `used`, and for all that has a fixed size. */
+static char *reserve(struct response_writer *writer, size_t used, size_t more)
 {
-    ASSERT(strpbrk(name, "\r\n:") == NULL && strpbrk(value, "\r\n") == NULL);
-    return strlen(name) + strlen(value) + 4;
+    if (used + more + FIXED_SIZE_MAX > writer->capacity) {
+        writer->capacity = used + more + FIXED_SIZE_MAX;
+        writer->head = memory_grow(writer->head, writer->capacity, 1);
+    }
+    return writer->head + used;
 }
 
-static char *put_head(char *at, const char *date, const struct response *response)
+/* Names are constants, but a value may come from a client. */
+static char *put_header(struct response_writer *writer, char *at, const char *name,
+                        const char *value)
 {
-    at += sprintf(at, "HTTP/1.1 %d %s\r\n", response->status, reason_of(response->status));
-    at = put_header(at, "Date", date);
+    size_t name_size = strlen(name), size = strcspn(value, "\r\n");
+    ASSERT(value[size] == '\0');
+    at = reserve(writer, (size_t)(at - writer->head), name_size + size + sizeof ": \r\n");
+    return put_text(mempcpy(put_text(mempcpy(at, name, name_size), ": "), value, size), "\r\n");
+}
+
+static char *put_number(char *at, uint64_t number)
+{
+    char digits[TEXT_NUMBER_MAX];
+    return slice_copy(at, text_number(number, digits));
+}
+
+static char *put_content_length(char *at, size_t size)
+{
+    return put_text(put_number(put_text(at, "Content-Length: "), size), "\r\n");
+}
+
+struct slice response_head(struct response_writer *writer, const struct response *response)
+{
+    char *at = put_number(put_text(reserve(writer, 0, 0), "HTTP/1.1 "), (uint64_t)response->status);
+    at = stpcpy(put_text(at, " "), reason_of(response->status));
+    at = put_text(stpcpy(put_text(at, "\r\nDate: "), writer->date), "\r\n");
     if (response_has_body(response->status)) {
         if (response->content_type != NULL)
-            at = put_header(at, "Content-Type", response->content_type);
+            at = put_header(writer, at, "Content-Type", response->content_type);
         if (response->body_size == BODY_CHUNKED)
-            at = put_header(at, "Transfer-Encoding", "chunked");
+            at = put_text(at, "Transfer-Encoding: chunked\r\n");
         else if (response->body_size != BODY_TO_CLOSE)
-            at += sprintf(at, "Content-Length: %zu\r\n", response->body_size);
+            at = put_content_length(at, response->body_size);
     }
     for (size_t i = 0; i < response->n_headers; i++)
-        at = put_header(at, response->headers[i].name, response->headers[i].value);
+        at = put_header(writer, at, response->headers[i].name, response->headers[i].value);
     if (response->close)
-        at = put_header(at, "Connection", "close");
+        at = put_text(at, "Connection: close\r\n");
     else if (response->keep_alive10)
-        at = put_header(at, "Connection", "keep-alive");
-    return stpcpy(at, "\r\n");
+        at = put_text(at, "Connection: keep-alive\r\n");
+    return slice_of(writer->head, (size_t)(put_text(at, "\r\n") - writer->head));
 }
 
-void response_write(struct evbuffer *out, const char *date, const struct response *response,
-                    struct slice body)
+void response_write(struct evbuffer *out, struct response_writer *writer,
+                    const struct response *response, struct slice body)
 {
     struct evbuffer_iovec space;
-    size_t size = FIXED_SIZE_MAX + body.size;
-    if (response->content_type != NULL)
-        size += header_size("Content-Type", response->content_type);
-    for (size_t i = 0; i < response->n_headers; i++)
-        size += header_size(response->headers[i].name, response->headers[i].value);
+    struct slice head = response_head(writer, response);
+    size_t size = head.size + body.size;
     require_memory(evbuffer_reserve_space(out, (ev_ssize_t)size, &space, 1) == 1);
-    char *end = put_head(space.iov_base, date, response);
-    slice_copy(end, body);
-    space.iov_len = (size_t)(end - (char *)space.iov_base) + body.size;
-    ASSERT(space.iov_len <= size);
+    slice_copy(slice_copy(space.iov_base, head), body);
+    space.iov_len = size;
     require_memory(evbuffer_commit_space(out, &space, 1) == 0);
 }
 
@@ -129,6 +152,23 @@ void http_write_now(struct bufferevent *bev)
         evbuffer_unfreeze(out, 1);
         (void)evbuffer_write(out, bufferevent_getfd(bev));
         evbuffer_freeze(out, 1);
+    }
+    if (evbuffer_get_length(out) > 0)
+        bufferevent_enable(bev, EV_WRITE);
+}
+
+void response_send_plain(struct bufferevent *bev, struct slice head, struct slice body)
+{
+    struct evbuffer *out = bufferevent_get_output(bev);
+    const struct iovec parts[] = { { (void *)(uintptr_t)head.data, head.size },
+                                   { (void *)(uintptr_t)body.data, body.size } };
+    ssize_t sent = evbuffer_get_length(out) == 0 ? writev(bufferevent_getfd(bev), parts, 2) : 0;
+    size_t skip = sent > 0 ? (size_t)sent : 0;
+    for (size_t i = 0; i < 2; i++) {
+        size_t size = parts[i].iov_len;
+        if (skip < size)
+            require_memory(evbuffer_add(out, (char *)parts[i].iov_base + skip, size - skip) == 0);
+        skip -= MIN(skip, size);
     }
     if (evbuffer_get_length(out) > 0)
         bufferevent_enable(bev, EV_WRITE);

@@ -16,10 +16,20 @@ struct response {
     bool close, keep_alive10;
 };
 
+struct response_writer {
+    char date[40]; /* the Date header's value */
+    char *head;    /* grows to the longest; its owner frees it */
+    size_t capacity;
+};
+
 /* Whether a response with this status may have a body. */
 bool response_has_body(int status);
-/* Appends status line, headers and `body`, which may be empty though body_size is not 0. */
-void response_write(struct evbuffer *out, const char *date, const struct response *response,
-                    struct slice body);
+/* Formats the status line and the headers.  They are valid until the next use of `writer`. */
+struct slice response_head(struct response_writer *writer, const struct response *response);
+/* Appends that and `body`, which may be empty though body_size is not 0. */
+void response_write(struct evbuffer *out, struct response_writer *writer,
+                    const struct response *response, struct slice body);
+/* Sends both to a socket without TLS.  Only what it does not take is copied to the output. */
+void response_send_plain(struct bufferevent *bev, struct slice head, struct slice body);
 
 #endif

@@ -62,7 +62,8 @@ struct http_tunnel *http_reply_tunnel(struct http_request *request,
     connection_set_phase(connection, PHASE_TUNNEL);
     bufferevent_setcb(connection->bev, on_read, on_written, on_event, tunnel);
     bufferevent_set_timeouts(connection->bev, NULL, NULL);
-    bufferevent_setwatermark(connection->bev, EV_READ, 0, input_max);
+    connection->input_max = input_max;
+    connection_update_watermark(connection);
     bufferevent_enable(connection->bev, EV_READ);
     http_tunnel_write(tunnel, first);
     return tunnel;

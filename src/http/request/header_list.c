@@ -1,0 +1,71 @@
+/* header_list.c - each header is its two sizes, its name, a NUL, its value and a NUL.  Most lookups
+ * are for headers that are absent, and the size of the name shows that. */
+#include "header_list.h"
+
+#include <stdlib.h>
+#include <strings.h>
+
+enum { CAPACITY_MASK = 511 }; /* the capacity is the size with these bits set */
+
+struct sizes {
+    uint32_t name, value;
+};
+
+static size_t entry_size(struct sizes sizes)
+{
+    return sizeof sizes + sizes.name + sizes.value + 2;
+}
+
+static char *put_text(char *at, struct slice text)
+{
+    at = slice_copy(at, text);
+    *at = '\0';
+    return at + 1;
+}
+
+void header_list_add(struct header_list *list, struct slice name, struct slice value)
+{
+    const struct sizes sizes = { (uint32_t)name.size, (uint32_t)value.size };
+    size_t size = list->size + entry_size(sizes);
+    if (list->data == NULL || size > (list->size | CAPACITY_MASK))
+        list->data = memory_grow(list->data, size | CAPACITY_MASK, 1);
+    put_text(put_text(mempcpy(list->data + list->size, &sizes, sizeof sizes), name), value);
+    list->size = size;
+    list->name_sizes |= UINT64_C(1) << name.size % 64;
+}
+
+static struct sizes read_entry(const struct header_list *list, size_t *at, struct http_header *out)
+{
+    struct sizes sizes;
+    memcpy(&sizes, list->data + *at, sizeof sizes);
+    out->name = list->data + *at + sizeof sizes;
+    out->value = out->name + sizes.name + 1;
+    *at += entry_size(sizes);
+    return sizes;
+}
+
+const char *header_list_find(const struct header_list *list, const char *name)
+{
+    struct http_header header;
+    size_t size = strlen(name);
+    if ((list->name_sizes >> size % 64 & 1) == 0)
+        return NULL;
+    for (size_t at = 0; at < list->size;)
+        if (read_entry(list, &at, &header).name == size && strcasecmp(header.name, name) == 0)
+            return header.value;
+    return NULL;
+}
+
+bool header_list_next(const struct header_list *list, size_t *at, struct http_header *out)
+{
+    if (*at == list->size)
+        return false;
+    read_entry(list, at, out);
+    return true;
+}
+
+void header_list_clear(struct header_list *list)
+{
+    free(list->data);
+    *list = (struct header_list){ 0 };
+}

@@ -1,0 +1,22 @@
+/* header_list.h - the headers of a request in one allocation, for both versions of HTTP.  As in
+ * HTTP/2, the target is the header ":path". */
+#ifndef HTTP_REQUEST_HEADER_LIST_H
+#define HTTP_REQUEST_HEADER_LIST_H
+
+#include <holdfast/http.h>
+
+/* Empty when zeroed.  Adding a header may move the others. */
+struct header_list {
+    char *data;
+    size_t size;
+    uint64_t name_sizes; /* a bit for each that occurs, modulo 64 */
+};
+
+void header_list_add(struct header_list *list, struct slice name, struct slice value);
+/* The value of the first header with this name, in any case; or NULL. */
+const char *header_list_find(const struct header_list *list, const char *name);
+/* Iterates; *at begins at 0. */
+bool header_list_next(const struct header_list *list, size_t *at, struct http_header *out);
+void header_list_clear(struct header_list *list);
+
+#endif
