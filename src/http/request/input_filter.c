@@ -17,14 +17,9 @@
 #include <holdfast/panic.h>
 
 #include <stdlib.h>
-#include <sys/ioctl.h>
 #include <sys/param.h>
-#include <unistd.h>
 
-enum {
-    CHUNK_SLACK = 64 * 1024, /* framing of a chunked body */
-    LIBEVENT_READ_MAX = 4096,
-};
+enum { CHUNK_SLACK = 64 * 1024 }; /* framing of a chunked body */
 
 static void restore_input(struct connection *connection, size_t size)
 {
@@ -233,27 +228,6 @@ static void filter_input(struct connection *connection, size_t added)
     }
 }
 
-/* libevent reads 4 KiB in each iteration of the loop.  This reads what else has arrived, within the
- * same limits, and returns its size.  libevent's next read will see an error. */
-static size_t read_more(struct connection *connection)
-{
-    struct evbuffer *input = bufferevent_get_input(connection->bev);
-    struct evbuffer_iovec space;
-    size_t high = connection->input_max, length = evbuffer_get_length(input);
-    int arrived = 0;
-    if (length >= high || ioctl(connection->fd, FIONREAD, &arrived) != 0 || arrived <= 0)
-        return 0;
-    size_t size = MIN((size_t)arrived, high - length);
-    size = MIN(size, (size_t)bufferevent_get_max_single_read(connection->bev));
-    require_memory(evbuffer_reserve_space(input, (ev_ssize_t)size, &space, 1) == 1);
-    ssize_t got = read(connection->fd, space.iov_base, size);
-    space.iov_len = got > 0 ? (size_t)got : 0;
-    connection->editing = true;
-    require_memory(evbuffer_commit_space(input, &space, 1) == 0);
-    connection->editing = false;
-    return space.iov_len;
-}
-
 static void on_input(struct evbuffer *input, const struct evbuffer_cb_info *info, void *arg)
 {
     struct connection *connection = arg;
@@ -267,9 +241,7 @@ static void on_input(struct evbuffer *input, const struct evbuffer_cb_info *info
         return;
     if (connection->opening)
         connection_opened(connection);
-    size_t added = info->n_added;
-    if (added == LIBEVENT_READ_MAX && !connection->secure && connection->phase != PHASE_CLOSING)
-        added += read_more(connection);
+    size_t added = info->n_added + connection_read_more(connection, info->n_added);
     connection->server->stats.bytes_in += added;
     filter_input(connection, added);
 }
