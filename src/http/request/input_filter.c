@@ -1,8 +1,9 @@
 /* input_filter.c - validates a connection's input before evhttp parses it.
  *
- * An evbuffer callback runs for new bytes before evhttp's own read callback.  Valid input stays
- * where it is, so a good request costs one scan and no copy.  An incomplete head is hidden in
- * `partial`.  Invalid input is removed and the request refused.
+ * An evbuffer callback runs for new bytes before evhttp's own read callback.  A valid head is kept
+ * for the handler, and evhttp gets only its framing: it would spend three allocations on each
+ * header.  A valid body stays where it is.  An incomplete head is hidden in `partial`.  Invalid
+ * input is removed and the request refused.
  *
  * While a request is handled or answered nothing is read, so pipelined input is limited by the read
  * watermark and the kernel's buffers. */
@@ -115,12 +116,30 @@ static void filter_body(struct connection *connection, size_t added)
     }
 }
 
+/* Replaces the first `size` bytes of the input. */
+static void reduce_head(struct connection *connection, size_t size)
+{
+    struct evbuffer *input = bufferevent_get_input(connection->bev);
+    char framing[FRAMING_SIZE_MAX];
+    size_t kept = head_write_framing(&connection->head, framing);
+    unsigned char *head = evbuffer_pullup(input, (ev_ssize_t)size);
+    require_memory(head != NULL);
+    ASSERT(kept <= size);
+    memcpy(head + size - kept, framing, kept);
+    evbuffer_drain(input, size - kept);
+}
+
 /* The input begins with a valid head of `size` bytes. */
 static void head_passed(struct connection *connection, size_t size)
 {
     struct evbuffer *input = bufferevent_get_input(connection->bev);
     struct head *head = &connection->head;
     size_t rest = evbuffer_get_length(input) - size;
+    if (head->has_body && head->body_unread) { /* evhttp would read it as the next request */
+        hide_input(connection);
+        restore_input(connection, size);
+    }
+    reduce_head(connection, size);
     if (!head->has_body) {
         connection_set_phase(connection, PHASE_HANDLING);
         return;
@@ -129,11 +148,6 @@ static void head_passed(struct connection *connection, size_t size)
     if (head->method == HTTP_GET || head->method == HTTP_HEAD || head->method == HTTP_OTHER)
         head->close = true;
     if (head->body_unread) {
-        /* evhttp would read the body as the next request. */
-        if (rest > 0) {
-            hide_input(connection);
-            restore_input(connection, size);
-        }
         connection_set_phase(connection, PHASE_HANDLING);
         return;
     }
@@ -176,7 +190,8 @@ static void filter_head(struct connection *connection)
     if (!count_input(connection, end))
         return;
     bool is_h2 = h2_is_preface(connection, slice_of(data, end));
-    if (!is_h2 && !head_parse(data, end, config->body_max, &connection->head, &refusal)) {
+    if (!is_h2 && !head_parse(data, end, config->body_max, &connection->head,
+                              &connection->headers, &refusal)) {
         refuse(connection, &refusal);
         return;
     }
@@ -217,6 +232,7 @@ static void on_input(struct evbuffer *input, const struct evbuffer_cb_info *info
 {
     struct connection *connection = arg;
     (void)input;
+    connection_update_watermark(connection);
     /* Reading may have paused in the middle of a record. */
     if (info->n_deleted > 0 && connection->secure &&
         (bufferevent_get_enabled(connection->bev) & EV_READ) != 0)
@@ -240,8 +256,7 @@ void input_filter_attach(struct connection *connection)
 void input_filter_next(struct connection *connection)
 {
     connection_release(connection);
-    if (connection->watermark_raised)
-        connection_limit_input(connection, 0);
+    connection_limit_input(connection, 0);
     if (connection->head.close || connection->server->stopping) {
         connection_close_gracefully(connection);
         return;
