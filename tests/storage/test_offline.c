@@ -271,7 +271,7 @@ START_TEST(a_log_can_be_opened_read_only)
 {
     struct seen meta = { 0 }, some = { 0 }, later = { 0 };
     struct readonly_stats stats;
-    uint64_t number, count;
+    uint64_t number;
     raft_index first, last;
     harness_close(&a);
     struct readonly *log = open_readonly(READONLY_LOG);
