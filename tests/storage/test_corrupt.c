@@ -194,6 +194,40 @@ static void make_hole(MDB_txn *txn, MDB_dbi dbi)
     ck_assert_int_eq(mdb_del(txn, dbi, &key, NULL), 0);
 }
 
+static size_t flipped_bit;
+
+static void flip_in_row(MDB_txn *txn, MDB_dbi dbi)
+{
+    unsigned char copy[1024];
+    MDB_val key = { sizeof(size_t), &(size_t){ 6 } }, value;
+    ck_assert_int_eq(mdb_get(txn, dbi, &key, &value), 0);
+    value.mv_data = memcpy(copy, value.mv_data, value.mv_size);
+    copy[flipped_bit / 8] ^= (unsigned char)(1u << flipped_bit % 8);
+    ck_assert_int_eq(mdb_put(txn, dbi, &key, &value, 0), 0);
+}
+
+START_TEST(a_flipped_bit_in_the_count_or_a_size_of_a_row_is_corruption)
+{
+    enum { COUNT_AT = 4, FIRST_RECORD_AT = 12 };
+    harness_init(&h, KIND_LMDB);
+    for (raft_index row = 0; row < 3; row++)
+        submit(&h, job_entries(row + 1, 3 * row + 1, 3, 1, 100));
+    wait_log(&h, 3);
+    for (flipped_bit = 8 * COUNT_AT; flipped_bit < 8 * FIRST_RECORD_AT; flipped_bit++) {
+        unsigned seen = 0;
+        harness_close(&h);
+        edit("log", "log", flip_in_row);
+        harness_open(&h);
+        ck_assert_int_eq(h.log->ops->read(h.log, 1, count, &seen), ERR_CORRUPT);
+        ck_assert_uint_eq(seen, 3);
+        ck_assert_int_eq(h.log->ops->read(h.log, 5, count, &seen), ERR_CORRUPT);
+        harness_close(&h);
+        edit("log", "log", flip_in_row);
+    }
+    harness_fini(&h);
+}
+END_TEST
+
 static void expect_open_error(enum err expected, const char *part)
 {
     struct storage_options options = { 0 };
@@ -266,6 +300,7 @@ int main(void)
     tcase_add_loop_test(tcase, startup_detects_decreasing_terms, 0, KINDS);
     tcase_add_loop_test(tcase, a_flipped_bit_in_a_value_is_corruption, 0, KINDS);
     tcase_add_test(tcase, a_value_under_another_key_is_corruption);
+    tcase_add_test(tcase, a_flipped_bit_in_the_count_or_a_size_of_a_row_is_corruption);
     tcase_add_test(tcase, a_hole_in_the_log_is_corruption);
     tcase_add_test(tcase, a_truncated_file_is_corruption);
     tcase_add_test(tcase, a_non_numeric_term_is_corruption);

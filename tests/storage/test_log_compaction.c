@@ -172,6 +172,42 @@ END_TEST
 
 /* ---- a log that does not match its base */
 
+/* Three entries fit into a row. */
+START_TEST(a_row_of_several_entries_can_be_cut_at_both_ends)
+{
+    enum { N = 7, SIZE = 20000 };
+    for (raft_index base = 0; base < N; base++) {
+        for (raft_index replaced = base + 1; replaced <= N + 1; replaced++) {
+            char terms[32] = "2*1";
+            if (replaced > base + 1)
+                snprintf(terms, sizeof terms, "1*%d 2*1", (int)(replaced - base - 1));
+            harness_init(&h, KIND_LMDB);
+            submit(&h, job_entries(1, 1, N, 1, SIZE));
+            submit(&h, job_base(2, base, 1));
+            submit(&h, job_entries(3, replaced, 1, 2, SIZE));
+            wait_log(&h, 3);
+            harness_reopen(&h);
+            expect_bounds(&h, base, base > 0, replaced);
+            expect_log(&h, base + 1, terms);
+            harness_fini(&h);
+        }
+    }
+}
+END_TEST
+
+START_TEST(entries_just_above_a_page_do_not_take_two)
+{
+    enum { N = 600, SIZE = 4096 };
+    struct log_stats stats;
+    harness_init(&h, KIND_LMDB);
+    submit(&h, job_entries(1, 1, N, 1, SIZE));
+    wait_log(&h, 1);
+    h.log->ops->stats(h.log, &stats);
+    ck_assert_uint_lt(stats.used_bytes, N * SIZE / 10 * 11);
+    harness_fini(&h);
+}
+END_TEST
+
 static void edit_log(const char *key, const char *text, raft_index erased)
 {
     char path[96];
@@ -241,6 +277,8 @@ int main(void)
                         KINDS);
     tcase_add_loop_test(tcase, space_of_compacted_entries_is_reused, 0, KINDS);
     tcase_add_test(tcase, a_compacted_log_file_stops_growing);
+    tcase_add_test(tcase, a_row_of_several_entries_can_be_cut_at_both_ends);
+    tcase_add_test(tcase, entries_just_above_a_page_do_not_take_two);
     tcase_add_test(tcase, a_log_that_does_not_start_after_the_compacted_index_is_refused);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

@@ -290,7 +290,7 @@ START_TEST(a_log_can_be_opened_read_only)
     ck_assert_uint_eq(later.n, 3);
     ck_assert_uint_eq(some.broken + later.broken, 0);
     ck_assert_int_eq(readonly_stats(log, &stats), OK);
-    ck_assert_uint_eq(stats.entries[1], 10);
+    ck_assert_uint_eq(stats.entries[1], 1); /* the row that they share */
     ck_assert_uint_le(stats.used_bytes, stats.file_bytes);
     readonly_close(log);
 }

@@ -142,6 +142,68 @@ START_TEST(the_revision_to_compact_at_follows_from_size_and_age)
 }
 END_TEST
 
+/* Overwrites random keys, each time in a new revision of `per_revision` changes, and compacts. */
+static void overwrite_and_compact(struct machine *m, uint32_t keys, uint32_t revisions,
+                                  uint32_t per_revision)
+{
+    static char names[1000][8];
+    static struct kv_op ops[1000];
+    uint64_t seed = 1;
+    while (revisions-- > 0) {
+        for (uint32_t i = 0; i < per_revision; i++) {
+            snprintf(names[i], sizeof names[i], "%u", (unsigned)(next_random(&seed) % keys) % 100000);
+            ops[i] = op_set(names[i], "value");
+        }
+        apply_ops(m, ops, per_revision);
+    }
+    set(m, "last", "value");
+    machine_apply(m, command_encode_compact(statemachine_revision(m->sm)));
+    statemachine_begin_sweep(m->sm, UINT64_MAX);
+    machine_flush(m);
+}
+
+START_TEST(the_flushes_of_a_sweep_do_not_rewrite_the_same_pages)
+{
+    enum { CHANGES = 2000, ROWS_PER_PAGE = 8 /* by the write buffer's estimate, at least */ };
+    struct machine m;
+    uint64_t pages = 0;
+    machine_init(&m);
+    overwrite_and_compact(&m, 500, CHANGES, 1);
+    while (statemachine_is_sweeping(m.sm)) {
+        struct buffer_usage open, sealed;
+        ck_assert_int_eq(statemachine_sweep(m.sm, &(uint64_t){ 500 }), OK);
+        statemachine_buffer_usage(m.sm, &open, &sealed);
+        pages += open.swept_pages;
+        if (statemachine_unsaved(m.sm))
+            machine_flush(&m);
+    }
+    ck_assert_uint_gt(pages, 0);
+    ck_assert_uint_lt(pages, CHANGES / ROWS_PER_PAGE);
+    machine_fini(&m);
+}
+END_TEST
+
+START_TEST(a_sweep_of_more_than_its_queue_holds_leaves_nothing_behind_after_a_crash)
+{
+    enum { CHANGES = 300 * 1000 };
+    struct machine m;
+    machine_init(&m);
+    overwrite_and_compact(&m, 1000, CHANGES / 1000, 1000);
+    struct buffer_usage open = { 0 }, sealed;
+    while (open.swept_pages < 1000) {
+        ck_assert_int_eq(statemachine_sweep(m.sm, &(uint64_t){ 1000 }), OK);
+        statemachine_buffer_usage(m.sm, &open, &sealed);
+    }
+    machine_flush(&m);
+    machine_crash(&m, SIZE_MAX);
+    ck_assert(statemachine_is_sweeping(m.sm));
+    ck_assert_int_eq(statemachine_sweep(m.sm, &(uint64_t){ UINT64_MAX }), OK);
+    machine_flush(&m);
+    ck_assert_uint_eq(count_rows(m.store, TABLE_REVISIONS), statemachine_keys(m.sm));
+    machine_fini(&m);
+}
+END_TEST
+
 /* Its tombstones count as history, but the values that it deletes do not. */
 START_TEST(a_large_delete_keeps_its_values_and_adds_little_history)
 {
@@ -242,6 +304,8 @@ int main(void)
         a_compaction_moves_only_forward_and_not_into_the_future,
         a_sweep_keeps_the_compaction_revision_with_its_deletes,
         the_revision_to_compact_at_follows_from_size_and_age,
+        the_flushes_of_a_sweep_do_not_rewrite_the_same_pages,
+        a_sweep_of_more_than_its_queue_holds_leaves_nothing_behind_after_a_crash,
         a_large_delete_keeps_its_values_and_adds_little_history,
         a_revert_pauses_between_large_values_and_stays_within_its_limit,
         a_revert_is_alone_in_its_program_and_has_a_revision_and_a_limit,
