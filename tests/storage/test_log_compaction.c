@@ -182,6 +182,8 @@ START_TEST(a_row_of_several_entries_can_be_cut_at_both_ends)
             if (replaced > base + 1)
                 snprintf(terms, sizeof terms, "1*%d 2*1", (int)(replaced - base - 1));
             harness_init(&h, KIND_LMDB);
+            struct state_change applied = set_text(TABLE_META, "applied_index", "999");
+            flush(&h, &applied, 1);
             submit(&h, job_entries(1, 1, N, 1, SIZE));
             submit(&h, job_base(2, base, 1));
             submit(&h, job_entries(3, replaced, 1, 2, SIZE));

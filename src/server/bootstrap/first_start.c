@@ -7,8 +7,9 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
-enum { CACHE_BYTES_DEFAULT = 64 * 1024 * 1024 };
+enum { CACHE_BYTES_DEFAULT_MAX = 64 * 1024 * 1024 };
 
 static int by_address(const void *a, const void *b)
 {
@@ -66,8 +67,8 @@ void server_live_settings(const struct options *options, struct node_config *con
     config->log_keep = options->log_keep;
     config->quota = options->quota;
     config->snapshot_rate = options->snapshot_rate;
-    config->cache_bytes =
-        options->cache_bytes > 0 ? options->cache_bytes : memory_budget(CACHE_BYTES_DEFAULT);
+    uint64_t cache_bytes = MIN(memory_budget(MEMORY_AMPLE) / 8, CACHE_BYTES_DEFAULT_MAX);
+    config->cache_bytes = options->cache_bytes > 0 ? options->cache_bytes : cache_bytes;
     config->history_bytes = options->history_bytes;
     config->history_age_ms = options->history_age_ms;
 }
