@@ -24,7 +24,7 @@ enum {
      * is for the flush before it, whose pages are not free yet. */
     SPACE_PER_FLUSH_BYTE = 8,
     SPACE_PER_WRITTEN_BYTE = 4, /* a write is admitted if three times its size are free */
-    APPENDED_FLUSH_BYTES = 8 * 1024 * 1024,
+    APPENDED_FLUSH_BYTES = 4 * 1024 * 1024,
     WORK_FLUSH_BYTES = 4 * WORK_BUFFER_BYTES, /* what a unit of work may add to a flush */
     /* LMDB writes a transaction of more pages in several pieces. */
     FLUSH_BYTES_MAX = 400 * 1024 * 1024,

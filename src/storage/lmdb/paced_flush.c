@@ -5,8 +5,6 @@
  * steps. */
 #include "paced_flush.h"
 
-#include <holdfast/clock.h>
-
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -15,11 +13,8 @@
 #include <unistd.h>
 
 enum {
-    STEP_BYTES = 256 * 1024, /* of the file, changed or not */
+    STEP_BYTES = 512 * 1024, /* of the file, changed or not */
     STEPS_MAX = 4096,        /* each may wait for the disk, so a large file takes larger ones */
-    CLEAN_STEP_US = 50,      /* a step that returns this fast had nothing to write */
-    PAUSE_FACTOR = 2,
-    PAUSES_US_MAX = 300 * 1000, /* of one flush, so that flushes keep up with heavy writes */
 };
 
 static _Thread_local bool paced;
@@ -30,31 +25,17 @@ void paced_flush_enable(bool enabled)
     paced = enabled;
 }
 
-/* A disk with a cache accepts steps faster than it stores them, and the log's next flush would have
- * to wait for that backlog. */
-static void pause_after(uint64_t step_us, uint64_t *pauses_us)
-{
-    if (step_us <= CLEAN_STEP_US || *pauses_us + PAUSE_FACTOR * step_us > PAUSES_US_MAX)
-        return;
-    *pauses_us += PAUSE_FACTOR * step_us;
-    usleep((useconds_t)(PAUSE_FACTOR * step_us));
-}
-
 /* The kernel reports a failed write only once, so an error here must fail the flush. */
 static int write_in_steps(int fd)
 {
     const unsigned write_and_wait = SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
     struct stat file;
-    uint64_t pauses_us = 0;
     if (fstat(fd, &file) != 0)
         return -1;
     off_t step = (file.st_size / STEP_BYTES / STEPS_MAX + 1) * STEP_BYTES;
-    for (off_t at = 0; at < file.st_size; at += step) {
-        uint64_t began_us = clock_monotonic_us();
+    for (off_t at = 0; at < file.st_size; at += step)
         if (sync_file_range(fd, at, step, write_and_wait) != 0)
             return errno == ENOSYS || errno == EPERM ? 0 : -1; /* a sandbox may refuse the call */
-        pause_after(clock_monotonic_us() - began_us, &pauses_us);
-    }
     return 0;
 }
 
