@@ -6,7 +6,6 @@ each round arrives at once, and its clock stands still while it works (idle_cloc
 on the machine's speed.  The result is the difference between a run of many rounds and a run of one.  Both end
 with a shutdown, which flushes what was written."""
 import argparse
-import fnmatch
 import http.client
 import json
 import os
@@ -20,7 +19,7 @@ import subprocess
 import urllib.error
 import urllib.request
 
-from clusters import BenchError, Holdfast, progress, run
+from clusters import BenchError, Holdfast, choose, progress, run
 from report import render
 from rows import KEYS, fill, holdfast_batch
 
@@ -214,12 +213,11 @@ def main():
         raise BenchError("valgrind is missing; scripts/bench installs it")
     programs = {"holdfast": args.holdfast, **({"against": args.against} if args.against else {})}
     lines = [["instructions", *programs, *(["holdfast / against"] if args.against else [])]]
-    for row in ROWS:
-        if any(fnmatch.fnmatch(row.name, pattern) for pattern in args.rows.split(",")):
-            progress(row.title)
-            counts = [measure(args, system, program, row) for system, program in programs.items()]
-            ratio = [f"{counts[0] / counts[1]:.2f}" if all(counts) else ""] if args.against else []
-            lines.append([row.title, *(f"{count:,.0f}" if count else "" for count in counts), *ratio])
+    for row in choose(ROWS, args.rows):
+        progress(row.title)
+        counts = [measure(args, system, program, row) for system, program in programs.items()]
+        ratio = [f"{counts[0] / counts[1]:.2f}" if all(counts) else ""] if args.against else []
+        lines.append([row.title, *(f"{count:,.0f}" if count else "" for count in counts), *ratio])
     print(render(lines, args.markdown))
 
 
