@@ -10,9 +10,11 @@
 #include <holdfast/panic.h>
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 enum {
     WINDOW = 2 * 1024 * 1024,
+    INPUT_SLICE = 16 * 1024,
     OUTPUT_MAX = 32 * 1024,                   /* nghttp2 keeps the rest, in a fair order */
     FRAMES_QUEUED_MAX = 2 * GRPC_STREAMS_MAX, /* for a client that sends and does not read */
     REFUSALS_QUEUED_MAX = 16,                 /* the same while memory is short */
@@ -153,27 +155,27 @@ static bool is_flooding(const struct h2 *h2)
             !budget_allows(server->byte_budget, h2->connection->client, 0));
 }
 
+/* In slices: nghttp2 counts a window update or an acknowledgement against the client until it is
+ * sent. */
 static void on_read(struct bufferevent *bev, void *arg)
 {
     struct h2 *h2 = arg;
     struct evbuffer *input = bufferevent_get_input(bev);
     struct evbuffer_iovec part;
-    ssize_t used = 0;
-    if (evbuffer_get_length(input) == 0)
-        return;
-    while (used >= 0 && evbuffer_get_length(input) > 0) {
+    while (evbuffer_get_length(input) > 0) {
         evbuffer_peek(input, -1, NULL, &part, 1);
-        used = nghttp2_session_mem_recv(h2->session, part.iov_base, part.iov_len);
-        evbuffer_drain(input, part.iov_len);
+        size_t size = MIN(part.iov_len, (size_t)INPUT_SLICE);
+        ssize_t used = nghttp2_session_mem_recv(h2->session, part.iov_base, size);
+        evbuffer_drain(input, size);
+        if (!TAILQ_EMPTY(&h2->pending))
+            h2->last_active_ms = h2->connection->server->now_ms;
+        if (used < 0 || is_flooding(h2)) {
+            h2->connection->server->stats.rejected_requests++;
+            connection_abort(h2->connection);
+            return;
+        }
+        run_pending(-1, 0, h2);
     }
-    if (!TAILQ_EMPTY(&h2->pending))
-        h2->last_active_ms = h2->connection->server->now_ms;
-    if (used < 0 || is_flooding(h2)) {
-        h2->connection->server->stats.rejected_requests++;
-        connection_abort(h2->connection);
-        return;
-    }
-    run_pending(-1, 0, h2);
 }
 
 static void on_written(struct bufferevent *bev, void *h2)
