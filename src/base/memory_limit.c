@@ -15,7 +15,7 @@ enum { LINE_SIZE = 4096, MMAP_THRESHOLD = 256 * 1024 };
 
 static uint64_t limit_bytes = MEMORY_AMPLE;
 
-static uint64_t resource_limit(int resource)
+static uint64_t resource_limit(unsigned resource)
 {
     struct rlimit limit;
     bool is_set = getrlimit(resource, &limit) == 0 && limit.rlim_cur != RLIM_INFINITY;
