@@ -25,7 +25,7 @@ MEMORY = 128 << 20
 FLAGS = (f"--memory={MEMORY}", "--max-timeout=1h", *(["--cache-size=8MiB"] if KEYS < 1_000_000 else []))
 LONG = f"timeout={SECONDS}s"
 with open(PROGRAM, "rb") as program:
-    SANITIZED = b"__asan_init" in program.read() or b"__tsan_init" in program.read()
+    SANITIZED = re.search(b"__[at]san_init", program.read()) is not None
 
 
 def count(node, query=""):
