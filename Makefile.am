@@ -76,4 +76,5 @@ EXTRA_DIST += autogen.sh .clang-format .ci/run scripts/bench scripts/check scrip
 	$(wildcard $(srcdir)/src/*/.may_include) $(wildcard $(srcdir)/tests/*/*.[psl][yhu]*) \
 	$(wildcard $(srcdir)/tests/script/*.script) tests/run \
 	$(wildcard $(srcdir)/tests/cluster/*/*.py) tests/cluster/cli/test_completion.bash tests/fuzz/corpus debian \
+	$(wildcard $(srcdir)/tests/cluster/compatibility/*.tar.xz) \
 	examples/kubernetes examples/load-balancers examples/monitoring

@@ -1,0 +1,103 @@
+"""This build opens the data directory and the backup of every release, and finds exactly what was written to them.
+
+make_fixture.py writes the archives.  HACKING.md ("Release") says when."""
+import base64
+import contextlib
+import json
+import pathlib
+import shutil
+import sys
+import unittest
+
+from support import ram_disk
+from support.auth import ROOT, root_file
+from support.cluster import PATIENT, Cluster, ask, main
+from support.commands import output_of, restore
+
+ARCHIVES = sorted(pathlib.Path(__file__).parent.glob("*.tar.xz"))
+setUpModule = ram_disk.use_in_module
+
+
+@contextlib.contextmanager
+def unpacked(archive):
+    """A cluster of one that is not started, with the archive in its directory; and the expected contents."""
+    with contextlib.ExitStack() as stack:
+        cluster = stack.push(Cluster(1, environment=PATIENT))
+        cluster.extra, cluster.token = ("--auth", f"--root-token-file={root_file(cluster)}"), ROOT
+        shutil.unpack_archive(archive, cluster.directory)
+        yield cluster, json.loads(pathlib.Path(cluster.directory, "expected.json").read_text("utf-8"))
+
+
+def text_of(item, name):
+    return item[name] if name in item else base64.b64decode(item[name + "_b64"]).decode()
+
+
+def keys_of(node, query=""):
+    return {text_of(kv, "key"): {"value": text_of(kv, "value"),
+                                 **{name: kv.get(name) for name in ("revision", "create_revision", "version", "lease")}}
+            for kv in ask(node, "GET", "/kv" + query).json()["kvs"]}
+
+
+@unittest.skipUnless(sys.byteorder == "little" and sys.maxsize > 1 << 32,
+                     "LMDB's files depend on byte order and word size; these are for 64 bits, little-endian")
+class Fixtures(unittest.TestCase):
+    maxDiff = None
+
+    def setUp(self):
+        self.assertTrue(ARCHIVES, "there is no fixture")
+
+    def check_identities(self, node, expected):
+        self.assertEqual({role["role"]: role["permissions"] for role in ask(node, "GET", "/auth/roles").json()["roles"]},
+                         expected["roles"])
+        self.assertCountEqual([token["name"] for token in ask(node, "GET", "/auth/tokens").json()["tokens"]],
+                              expected["tokens"])
+        for name, token in expected["tokens"].items():
+            found = ask(node, "GET", "/auth/whoami", headers={"Authorization": f"Bearer {token['token']}"}).json()
+            self.assertEqual((found["identity"], found["roles"]), (name, token["roles"]))
+
+    def check_and_end_leases(self, node, expected):
+        self.assertEqual({lease["lease"]: lease["ttl_ms"] for lease in ask(node, "GET", "/leases").json()["leases"]},
+                         expected["leases"])
+        keys = expected["history"][-1]["keys"]
+        for lease in expected["leases"]:
+            self.assertEqual(ask(node, "DELETE", f"/leases/{lease}").status, 200)
+            keys = {key: kv for key, kv in keys.items() if kv["lease"] != lease}
+            self.assertEqual(keys_of(node), keys)
+
+    def check_present(self, node, expected):
+        self.assertEqual(keys_of(node), expected["history"][-1]["keys"])
+        self.check_identities(node, expected)
+        self.check_and_end_leases(node, expected)
+        self.assertEqual(node.stop(), 0)
+        output_of("doctor", f"--data-dir={node.cluster.directory}/data", f"--id={node.name}")
+
+    def test_a_node_starts_on_the_data_directory_and_replays_its_log(self):
+        for archive in ARCHIVES:
+            with self.subTest(archive.name), unpacked(archive) as (cluster, contents):
+                expected, node = contents["data"], cluster.nodes[0]
+                node.start(f"--raft-addr={expected['raft_addr']}", f"--raft-listen={node.raft_addr}")
+                cluster.wait_leader()
+                for moment in expected["history"]:
+                    self.assertEqual(keys_of(node, f"?revision={moment['revision']}"), moment["keys"])
+                self.assertEqual(ask(node, "GET", f"/kv?revision={expected['compacted'] - 1}").code(), "compacted")
+                self.check_present(node, expected)
+
+    def test_the_backup_is_restored_as_it_is_and_at_its_oldest_revision(self):
+        for archive in ARCHIVES:
+            with self.subTest(archive.name), unpacked(archive) as (cluster, contents):
+                expected, file = contents["backup"], f"{cluster.directory}/backup.mdb"
+                output_of("doctor", f"--backup={file}")
+
+                def restored(*flags):
+                    shutil.rmtree(f"{cluster.directory}/data")
+                    # With --min-revision, this machine's clock may be behind the fixture's.
+                    restore(cluster, file, "--min-revision=1", *flags)
+                    return cluster.start().wait_leader()
+
+                self.check_present(restored(), expected)
+                oldest = expected["history"][0]
+                self.assertEqual(keys_of(restored(f"--at={oldest['revision']}")), oldest["keys"])
+
+
+if __name__ == "__main__":
+    main()
