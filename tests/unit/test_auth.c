@@ -113,8 +113,8 @@ static struct blob *sample(int which)
     struct kv_op op = op_set("a", "1");
     struct blob *inner, *as;
     role = (struct auth_role){ .name = slice_text("app"), .n = 2,
-                               .permissions = { { GRANT_PREFIX, ACCESS_READ, 0, { NULL, 0 } },
-                                                { GRANT_ADMIN, 0, AREA_BACKUP, { NULL, 0 } } } };
+                               .permissions = { { .scope = GRANT_PREFIX, .access = ACCESS_READ },
+                                                { .scope = GRANT_ADMIN, .areas = AREA_BACKUP } } };
     switch (which) {
     case 0:
         return command_encode_role(&role);

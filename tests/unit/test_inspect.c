@@ -169,9 +169,9 @@ START_TEST(roles_and_tokens_are_shown_without_secrets)
                                 .n_roles = 1, .roles = { slice_text("app") } };
     static struct auth_role role;
     role = (struct auth_role){ .name = slice_text("app"), .n = 3,
-                               .permissions = { { GRANT_PREFIX, ACCESS_READ, 0, slice_text("app/") },
-                                                { GRANT_KEY, ACCESS_WRITE, 0, slice_text("n") },
-                                                { GRANT_ADMIN, 0, AREA_MEMBERS | AREA_BACKUP, { NULL, 0 } } } };
+                               .permissions = { { GRANT_PREFIX, ACCESS_READ, .key = slice_text("app/") },
+                                                { GRANT_KEY, ACCESS_WRITE, .key = slice_text("n") },
+                                                { .scope = GRANT_ADMIN, .areas = AREA_MEMBERS | AREA_BACKUP } } };
     memset(token.digest, 'S', sizeof token.digest);
     struct blob *made[] = { command_encode_role(&role), command_encode_token(&token) };
     struct blob *as = command_encode_as_user(7, 0, blob_slice(made[1]));
