@@ -226,7 +226,7 @@ static void expect_permission_denied(void)
 
 static void expect_other_owner(void)
 {
-    expect_within(ERR_FOREIGN, "belongs to the user root", "chown -R ");
+    expect_within(ERR_FOREIGN, "belongs to the user root", "chown -R nobody ");
 }
 
 START_TEST(missing_permissions_are_reported)
@@ -259,8 +259,7 @@ START_TEST(files_are_private_regardless_of_the_umask)
     char command[256];
     umask(0);
     must_open();
-    snprintf(command, sizeof command, "test -z \"$(find '%s' -perm /077 -print | tee /dev/stderr)\"",
-             path);
+    snprintf(command, sizeof command, "! find '%s' -perm /077 | grep . >&2", path);
     ck_assert_int_eq(system(command), 0);
 }
 END_TEST

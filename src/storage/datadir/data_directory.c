@@ -162,11 +162,17 @@ static enum err read_contents(const char *path, struct contents *found, char *me
 
 /* ---- ownership and permissions */
 
-static const char *user_name(uid_t user, char number[16])
+enum { USER_NAME_SIZE = 33 };
+
+/* Copies the name, because the next getpwuid overwrites it. */
+static const char *user_name(uid_t user, char out[USER_NAME_SIZE])
 {
     const struct passwd *known = getpwuid(user);
-    snprintf(number, 16, "%lu", (unsigned long)user);
-    return known != NULL ? known->pw_name : number;
+    if (known != NULL)
+        snprintf(out, USER_NAME_SIZE, "%.32s", known->pw_name);
+    else
+        snprintf(out, USER_NAME_SIZE, "%lu", (unsigned long)user);
+    return out;
 }
 
 /* Refuses a world-writable directory, and removes other users' read access.  Group permissions are
@@ -174,7 +180,7 @@ static const char *user_name(uid_t user, char number[16])
 static enum err check_access(const char *path, char *message)
 {
     struct stat found;
-    char owner[16], self[16];
+    char owner[USER_NAME_SIZE], self[USER_NAME_SIZE];
     if (stat(path, &found) != 0)
         return storage_fail_code(message, errno, "read", path);
     files_share_with_group(our_group_may_write(&found));
