@@ -127,7 +127,13 @@ grep 'Seccomp:.2' "/proc/$pid/status"
 systemctl reload holdfast
 [ "$(systemctl is-enabled holdfast-backup.timer)" = disabled ]
 systemctl enable --now holdfast-backup.timer
-systemctl start holdfast-backup
+[ -n "$(systemctl show -P NextElapseUSecRealtime holdfast-backup.timer)" ]
+mkdir /run/systemd/system/holdfast-backup.timer.d
+printf '[Timer]\nOnActiveSec=1s\nAccuracySec=1s\nRandomizedDelaySec=0\n' >/run/systemd/system/holdfast-backup.timer.d/now.conf
+systemctl daemon-reload
+systemctl restart holdfast-backup.timer
+timeout 120 sh -c 'until [ -n "$(systemctl show -P ExecMainExitTimestamp holdfast-backup)" ]; do sleep 0.5; done'
+[ "$(systemctl show -P Result holdfast-backup)" = success ]
 (cd /var/lib/holdfast-backup && sha256sum -c holdfast-*.sha256)
 printf 'id = b\nhttp-addr = localhost:8002\nraft-addr = localhost:9002\n' >/etc/holdfast/b.conf
 echo 'join = localhost:9001' >>/etc/holdfast/b.conf
