@@ -19,7 +19,7 @@ enum {
 
 static uint64_t limit_bytes = MEMORY_AMPLE;
 
-static uint64_t resource_limit(int resource)
+static uint64_t resource_limit(unsigned resource)
 {
     struct rlimit limit;
     bool is_set = getrlimit(resource, &limit) == 0 && limit.rlim_cur != RLIM_INFINITY;
