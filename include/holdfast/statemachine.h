@@ -21,8 +21,9 @@
 
 struct statemachine;
 
-/* A unit of work takes about as long as to count one key, 50 ns. */
-enum { WORK_SLICE = 32 * 1024 };
+/* A unit of work takes about as long as to count one key, 50 ns.  Waits for the disk are charged as
+ * they are measured. */
+enum { WORK_SLICE = 32 * 1024, WORK_PER_US = 20 };
 /* A unit of applying or sweeping adds at most about this much to the write buffer. */
 enum { WORK_BUFFER_BYTES = 32 };
 

@@ -210,6 +210,7 @@ struct state_store_ops {
 struct state_store {
     const struct state_store_ops *ops;
     bool damaged; /* when it was opened.  It reads as empty until a snapshot is installed */
+    uint64_t waited_us; /* by all reads so far, for pages that were not in memory */
 };
 
 /* ---- snapshots: the state as a file, created and verified by the snapshot thread

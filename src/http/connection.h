@@ -18,7 +18,7 @@ void connection_limit_input(struct connection *connection, uint64_t body_size);
 /* After a change of input_max or of the input's length. */
 void connection_update_watermark(struct connection *connection);
 /* While libevent reports that it has read `added` bytes: reads what else is waiting, and returns
- * how many bytes that were. */
+ * the number of those bytes. */
 size_t connection_read_more(struct connection *connection, size_t added);
 /* Discards all input. */
 void connection_drain(struct connection *connection);

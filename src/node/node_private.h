@@ -86,6 +86,7 @@ struct node {
     /* requests of clients */
     uint64_t n_writes, writes_bytes, n_reads;
     uint64_t idempotency_bytes; /* reserved for the stored results of those writes */
+    uint64_t waited_us;         /* the state store's, as of the last iteration */
     uint64_t committed_us;      /* when this node learned that what it applies now is committed */
     struct op_list infos, changes;
     uint32_t n_changes;

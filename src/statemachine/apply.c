@@ -118,7 +118,7 @@ static enum err apply_entry(struct statemachine *sm, const struct record *entry,
         err = apply_command(sm, entry, work, result);
     else if (entry->kind == RAFT_MEMBERS)
         result->err = configuration_apply(sm, entry->index, entry->payload);
-    work_spend(work, WORK_LOOKUP);
+    mvcc_spend(&sm->mvcc, work, WORK_LOOKUP);
     *done = err == OK && !is_running(sm);
     return err;
 }

@@ -199,6 +199,7 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
     enum err err = OK;
     sm->mvcc.tables.store = store;
     sm->mvcc.revision = 1;
+    sm->mvcc.charged_us = store->waited_us;
     sm->job.owner = sm;
     sm->run = program_run_new();
     for (size_t i = 0; err == OK && i < sizeof loaders / sizeof loaders[0]; i++)

@@ -228,6 +228,23 @@ START_TEST(a_flipped_bit_in_the_count_or_a_size_of_a_row_is_corruption)
 }
 END_TEST
 
+START_TEST(compaction_removes_a_damaged_row_without_reading_it)
+{
+    harness_init(&h, KIND_LMDB);
+    for (raft_index row = 0; row < 3; row++)
+        submit(&h, job_entries(row + 1, 3 * row + 1, 3, 1, 100));
+    wait_log(&h, 3);
+    harness_close(&h);
+    flipped_bit = 8 * 4; /* of its count */
+    edit("log", "log", flip_in_row);
+    harness_open(&h);
+    submit(&h, job_base(4, 7, 1));
+    wait_log(&h, h.n_done + 1);
+    expect_log(&h, 8, "1*2");
+    harness_fini(&h);
+}
+END_TEST
+
 static void expect_open_error(enum err expected, const char *part)
 {
     struct storage_options options = { 0 };
@@ -301,6 +318,7 @@ int main(void)
     tcase_add_loop_test(tcase, a_flipped_bit_in_a_value_is_corruption, 0, KINDS);
     tcase_add_test(tcase, a_value_under_another_key_is_corruption);
     tcase_add_test(tcase, a_flipped_bit_in_the_count_or_a_size_of_a_row_is_corruption);
+    tcase_add_test(tcase, compaction_removes_a_damaged_row_without_reading_it);
     tcase_add_test(tcase, a_hole_in_the_log_is_corruption);
     tcase_add_test(tcase, a_truncated_file_is_corruption);
     tcase_add_test(tcase, a_non_numeric_term_is_corruption);

@@ -16,6 +16,7 @@ static struct counting_store *self(struct state_store *store)
 
 static bool fails(struct counting_store *store)
 {
+    store->base.waited_us += store->wait_us;
     return ++store->calls == store->failing_call;
 }
 

@@ -9,6 +9,7 @@ struct counting_store {
     struct state_store *inner;
     uint64_t calls;              /* of read_begin, get, seek and step */
     uint64_t rows[STATE_TABLES]; /* of get, seek and step, by table */
+    uint64_t wait_us;            /* that each of them reports */
     uint64_t failing_call;       /* this one returns ERR_IO; from 1 */
 };
 

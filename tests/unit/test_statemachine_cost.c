@@ -353,6 +353,55 @@ START_TEST(a_page_of_the_history_is_cheap_however_many_other_changes_there_are)
 }
 END_TEST
 
+/* A budget for reads that each take a millisecond.  The slice before must have made only a few. */
+static uint64_t *cold_slice(void)
+{
+    static uint64_t work;
+    ck_assert_uint_lt(counted.calls, 20);
+    counted.calls = 0;
+    counted.wait_us = 1000;
+    work = WORK_SLICE;
+    return &work;
+}
+
+START_TEST(waiting_for_the_disk_ends_a_slice)
+{
+    struct machine m;
+    machine_init(&m);
+    for (int i = 0; i < 1000; i++)
+        set(&m, (char[]){ 'k', (char)('0' + i % 70), '\0' }, "value");
+    machine_apply(&m, command_encode_compact(500));
+    restart_counted(&m);
+    counted.calls = 0;
+
+    struct list_result count = { 0 }, list = { 0 };
+    EXPECT_EQ(statemachine_list(m.sm, latest_view(&m), &(struct list_query){ .count_only = true },
+                                &count, cold_slice()), OK);
+    EXPECT_EQ(statemachine_list(m.sm, latest_view(&m), &(struct list_query){ 0 }, &list,
+                                cold_slice()), OK);
+    struct changes_query query = { .bytes_max = SIZE_MAX, .revision_bytes_max = SIZE_MAX };
+    struct kv_page changes = { 0 };
+    EXPECT_EQ(statemachine_changes(m.sm, &query, &(struct kv_position){ 600, 0 }, &changes,
+                                   cold_slice()), OK);
+    statemachine_begin_sweep(m.sm, 500);
+    EXPECT_EQ(statemachine_sweep(m.sm, cold_slice()), OK);
+
+    struct kv_op ops[100];
+    for (int i = 0; i < 100; i++)
+        ops[i] = op_set(&"abcdefghij"[i % 10], "value");
+    struct blob *command = batch_of(ops, 100);
+    struct record entry = { statemachine_applied(m.sm) + 1, 1, RAFT_DATA, 0, blob_slice(command) };
+    bool done;
+    EXPECT(statemachine_apply_part(m.sm, &entry, cold_slice(), &m.result, &done) == OK && !done);
+    cold_slice();
+    blob_unref(command);
+    kv_page_clear(&changes);
+    list_result_clear(&count);
+    list_result_clear(&list);
+    machine_fini(&m);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
@@ -363,6 +412,7 @@ int main(void)
         a_page_of_the_history_is_cheap_however_many_other_changes_there_are,
         counts_and_lists_of_keys_read_only_the_index,
         a_slice_of_work_passes_few_long_keys,
+        waiting_for_the_disk_ends_a_slice,
         loading_a_state_reads_none_of_its_keys,
         a_large_delete_and_its_sweep_need_a_bounded_write_buffer,
         rolling_back_a_large_delete_needs_a_bounded_write_buffer,

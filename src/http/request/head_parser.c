@@ -13,7 +13,7 @@
 
 enum {
     CONTENT_LENGTH_DIGITS_MAX = 15,
-    METHOD_SIZE_MIN = 3, /* head_write_framing needs the space */
+    METHOD_SIZE_MIN = 3, /* so that the framing fits into the original head */
 };
 
 void refusal_set(struct refusal *refusal, int status, const char *code, const char *format, ...)

@@ -29,6 +29,7 @@ struct retention {
     uint64_t held[2];   /* the oldest revision read in this period and the last; UINT64_MAX: none */
     uint64_t period_ms; /* when this one ends */
     uint64_t target, target_ms; /* the compaction revision to sweep to, and since when */
+    bool needs_space;           /* the sweep under way began because space is short */
 };
 
 void retention_start(struct node *node)
@@ -127,11 +128,12 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
     uint64_t waited_ms = now_ms - retention->target_ms;
     uint64_t held = min_u64(retention->held[0], retention->held[1]);
     bool is_worthwhile = unswept >= space->state_used_bytes / STEPS;
+    retention->needs_space = space->spare_bytes / 2 <= unswept;
     if (space->spare_bytes <= unswept / 2) /* soon writes would be refused */
         statemachine_begin_sweep(node->sm, UINT64_MAX);
     else if (node->demanded_sweep > statemachine_horizon(node->sm))
         statemachine_begin_sweep(node->sm, node->demanded_sweep);
-    else if (space->spare_bytes / 2 <= unswept || space_is_tight(node))
+    else if (retention->needs_space || space_is_tight(node))
         statemachine_begin_sweep(node->sm, held);
     else if (waited_ms >= HOLD_MAX_MS)
         statemachine_begin_sweep(node->sm, retention->target);
@@ -143,7 +145,8 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
 static bool is_sweep_urgent(const struct node *node)
 {
     return statemachine_compacted(node->sm) > statemachine_horizon(node->sm) ||
-           node->demanded_sweep > statemachine_swept(node->sm) || space_is_tight(node);
+           node->demanded_sweep > statemachine_swept(node->sm) || node->retention->needs_space ||
+           space_is_tight(node);
 }
 
 /* Until it is urgent, a sweep takes short turns, and leaves the write buffer to writes during a

@@ -1,7 +1,8 @@
 /* queries.c - reads the state for a client and copies the result into its op.
  *
- * A small value is read at once.  Everything else is read in slices of bounded work, between which
- * entries are applied.  That needs no care, because the op keeps its view. */
+ * A small value is read at once, unless the disk has already held up this iteration.  Everything
+ * else is read in slices of bounded work, between which entries are applied.  That needs no care,
+ * because the op keeps its view. */
 #include "requests.h"
 
 #include "authorization.h"
@@ -9,6 +10,7 @@
 
 enum {
     LARGE_VALUE = 64 * 1024,
+    ITERATION_WAIT_US_MAX = 10 * 1000,
     LEASES_SCANNED_MAX = 16 * 1024, /* leases, for one page of a list */
 };
 
@@ -45,6 +47,8 @@ static enum err choose_view(struct node *node, struct read_point *read)
 static bool get(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
     struct get_op *get = &op->get;
+    if (work == NULL && node->state->waited_us - node->waited_us > ITERATION_WAIT_US_MAX)
+        return false;
     *err = statemachine_get(node->sm, op->read.view, get->key,
                             work != NULL ? SIZE_MAX : LARGE_VALUE, &get->item, &get->buffer);
     get->item.key = slice_of(NULL, 0);

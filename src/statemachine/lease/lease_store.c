@@ -297,8 +297,8 @@ void leases_applied(struct statemachine *sm)
         leases_drop(sm, RB_MIN(unused_entries, &sm->leases->unused)->lease.info.id);
 }
 
-static enum err list_walked(struct walk *walk, size_t bytes_max, struct list_result *result,
-                            uint64_t *work)
+static enum err list_walked(struct mvcc *mvcc, struct walk *walk, size_t bytes_max,
+                            struct list_result *result, uint64_t *work)
 {
     while (!walk->ended) {
         if (walk->key.size <= ID_SIZE || walk->key.size > ID_SIZE + KEY_SIZE_MAX)
@@ -316,7 +316,7 @@ static enum err list_walked(struct walk *walk, size_t bytes_max, struct list_res
             result->n++;
         }
         enum err err = walk_next(walk);
-        work_spend(work, 2 + key_extra_work(item.key) + item.key.size / WORK_READ_BYTES);
+        mvcc_spend(mvcc, work, 2 + key_extra_work(item.key) + item.key.size / WORK_READ_BYTES);
         if (err != OK || (*work == 0 && !walk->ended)) {
             list_result_set_last(result, item.key);
             return err;
@@ -339,7 +339,7 @@ enum err leases_list_keys(struct statemachine *sm, uint64_t id, struct slice aft
     work_spend(work, WORK_LOOKUP + key_extra_work(range.after));
     enum err err = walk_open(&walk, &sm->mvcc.tables, TABLE_LEASE_KEYS, &range);
     if (err == OK)
-        err = list_walked(&walk, bytes_max, result, work);
+        err = list_walked(&sm->mvcc, &walk, bytes_max, result, work);
     walk_close(&walk);
     return err;
 }

@@ -54,7 +54,7 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
             examined = 0;
         revision = row.at.revision;
         examined += change_row_weight(&row);
-        work_spend(work, WORK_CHANGE + walk->row.size / WORK_READ_BYTES);
+        mvcc_spend(mvcc, work, WORK_CHANGE + walk->row.size / WORK_READ_BYTES);
         if (kv_range_contains(query->lower, query->upper, row.key))
             err = add_change(mvcc, query, &row, out, &examined, work);
         if (err != OK || (err = walk_next(walk)) != OK)

@@ -176,7 +176,7 @@ static enum err delete_oldest(struct mvcc *mvcc, uint64_t *work)
     struct obsolete_change change = sweep_queue_pop(&mvcc->obsolete);
     struct slice position =
         position_encode((struct kv_position){ change.revision, change.sub }, buf);
-    work_spend(work, WORK_SWEEP);
+    mvcc_spend(mvcc, work, WORK_SWEEP);
     enum err err = change.is_tombstone ? forget_deleted(mvcc, position, work) : OK;
     mvcc->tables.open.swept_bytes = change.size;
     if (err == OK)
@@ -214,7 +214,7 @@ static enum err sweep_change(struct mvcc *mvcc, const struct walk *walk, uint64_
 
 static enum err step(struct mvcc *mvcc, struct walk *walk, uint64_t *work)
 {
-    work_spend(work, 1);
+    mvcc_spend(mvcc, work, 1);
     enum err err = walk->is_tombstone ? OK : sweep_change(mvcc, walk, work);
     if (err != OK || !position_decode(walk->key, &mvcc->sweep_at))
         return err != OK ? err : ERR_CORRUPT;

@@ -103,7 +103,7 @@ static enum err read_walked(struct reading *reading, struct walk *walk)
             result->complete = result->more = true;
             return OK;
         }
-        work_spend(reading->work, 1);
+        mvcc_spend(reading->mvcc, reading->work, 1);
         enum err err = walk->is_tombstone ? OK : visit(reading, walk);
         if (err != OK || result->complete)
             return err;

@@ -42,6 +42,7 @@ struct mvcc {
     struct kv_position sweep_at; /* the next change that it looks at */
     struct sweep_queue obsolete; /* what it has found and not deleted yet */
     uint64_t unswept_bytes;
+    uint64_t charged_us; /* of the store's waited_us */
 };
 
 enum {
@@ -64,6 +65,14 @@ static inline uint64_t key_extra_work(struct slice key)
 static inline void work_spend(uint64_t *work, uint64_t amount)
 {
     *work -= amount < *work ? amount : *work;
+}
+
+/* Also charges what the store has waited since the last call.  Due in each loop that reads. */
+static inline void mvcc_spend(struct mvcc *mvcc, uint64_t *work, uint64_t amount)
+{
+    uint64_t waited_us = mvcc->tables.store->waited_us;
+    work_spend(work, amount + WORK_PER_US * (waited_us - mvcc->charged_us));
+    mvcc->charged_us = waited_us;
 }
 
 /* The view with all changes so far, and the position of the next one. */

@@ -161,7 +161,7 @@ static enum err merge(struct listing *listing)
         struct walk *walk = order < 0 || (order == 0 && !live->is_tombstone) ? live : deleted;
         struct slice key = walk->key;
         enum err err = visit(listing, walk);
-        work_spend(listing->work, 1 + key_extra_work(key));
+        mvcc_spend(listing->mvcc, listing->work, 1 + key_extra_work(key));
         if (err != OK || result->complete)
             return err;
         if (order <= 0)

@@ -54,7 +54,7 @@ enum err mvcc_read_change(struct mvcc *mvcc, struct kv_position at, struct slice
     enum err err = tables_get(&mvcc->tables, TABLE_REVISIONS, position, &row);
     if (err != OK)
         return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
-    work_spend(work, WORK_LOOKUP + row.size / WORK_READ_BYTES);
+    mvcc_spend(mvcc, work, WORK_LOOKUP + row.size / WORK_READ_BYTES);
     bool valid = change_row_decode(position, row, out);
     return valid && (key.size == 0 || slice_equal(key, out->key)) ? OK : ERR_CORRUPT;
 }
@@ -164,7 +164,7 @@ enum err mvcc_find(struct mvcc *mvcc, struct kv_position view, struct slice key,
                    struct version *out, uint64_t *work)
 {
     struct slice row;
-    work_spend(work, WORK_LOOKUP + key_extra_work(key));
+    mvcc_spend(mvcc, work, WORK_LOOKUP + key_extra_work(key));
     if (mvcc_is_doomed(mvcc, view, key))
         return ERR_KEY_NOT_FOUND;
     enum err err = tables_get(&mvcc->tables, TABLE_KEYS, key, &row);

@@ -20,19 +20,20 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 _Static_assert(sizeof(size_t) == sizeof(raft_index), "MDB_INTEGERKEY wants a size_t");
 
 /* The limit of one group commit: far below the 131,071 dirty pages at which LMDB starts to
  * spill. */
 enum { TRANSACTION_BYTES_MAX = 64 * 1024 * 1024 };
-/* What a commit writes in addition to the entries. */
-enum { COMMIT_BYTES = 64 * 1024 };
+/* What a commit writes in addition to the entries, with a row that is cut at each end. */
+enum { COMMIT_BYTES = 64 * 1024 + 2 * LOG_ROW_SIZE_MAX };
 
 struct bounds {
     raft_index compacted;   /* the base */
     raft_index first, last; /* first > last: empty, last == compacted */
-    uint32_t next_row;      /* its number */
+    uint32_t next_row;      /* the number of the next row */
 };
 
 struct rewrite {
@@ -83,14 +84,10 @@ static void erase_from(struct log_lmdb *log, struct lmdb_txn *txn, raft_index fi
         erase_all(log, txn);
         return;
     }
-    struct log_row row;
-    raft_index last = log->bounds.last;
-    for (; last >= first && log_row_find(txn, log->log, last, &row); last = row.first - 1) {
-        log_row_cut(txn, log->log, row, 0, first - 1);
-        log->bounds.next_row = row.number + (row.first < first);
-    }
-    if (log->bounds.last >= first)
-        log->bounds.last = first - 1;
+    if (first > log->bounds.last)
+        return;
+    log->bounds.next_row = log_rows_truncate(txn, log->log, first, log->bounds.last);
+    log->bounds.last = first - 1;
 }
 
 /* Compacts the log.  New entries reuse the freed pages. */
@@ -108,34 +105,43 @@ static void move_base(struct log_lmdb *log, struct lmdb_txn *txn, const struct l
         erase_all(log, txn);
         return;
     }
-    struct log_row row;
-    raft_index first = log->bounds.first;
-    for (; first <= job->base && log_row_find(txn, log->log, first, &row); first = row.last + 1)
-        log_row_cut(txn, log->log, row, job->base + 1, UINT64_MAX);
+    log_rows_drop(txn, log->log, job->base);
     log->bounds.first = job->base + 1;
     crash_point("log: head erased");
 }
 
-static size_t write_entries(struct log_lmdb *log, struct lmdb_txn *txn, const struct log_job *job)
+/* A shared row needs adjacent pages, which a file may lack however many of its pages are free. */
+static bool can_grow(struct log_lmdb *log, uint64_t bytes)
 {
-    size_t bytes = 0;
-    erase_from(log, txn, job->first);
-    ASSERT(job->first == log->bounds.last + 1);
-    for (uint32_t i = 0; i < job->n;)
-        i += log_row_append(txn, log->log, log->bounds.next_row++, job->first + i, job->entries + i,
-                            job->n - i);
-    for (uint32_t i = 0; i < job->n; i++)
-        bytes += job->entries[i].record.size;
-    log->bounds.last = job->first + job->n - 1;
-    return bytes;
+    MDB_envinfo info;
+    uint64_t needed = 2 * bytes + COMMIT_BYTES;
+    mdb_env_info(log->env, &info);
+    uint64_t end = (info.me_last_pgno + 1) * (uint64_t)getpagesize();
+    return end + needed <= info.me_mapsize &&
+           free_space_preallocate(&log->space, log->env, end, needed) == 0;
 }
 
-static size_t write_job(struct log_lmdb *log, struct lmdb_txn *txn, const struct log_job *job)
+/* Adds their size to *bytes, those of the transaction. */
+static void write_entries(struct log_lmdb *log, struct lmdb_txn *txn, const struct log_job *job,
+                          uint64_t *bytes)
 {
-    size_t bytes = 0;
+    erase_from(log, txn, job->first);
+    ASSERT(job->first == log->bounds.last + 1);
+    for (uint32_t i = 0; i < job->n; i++)
+        *bytes += job->entries[i].record.size;
+    bool share_rows = job->n > 1 && can_grow(log, *bytes);
+    for (uint32_t i = 0; i < job->n;)
+        i += log_row_append(txn, log->log, log->bounds.next_row++, job->first + i, job->entries + i,
+                            share_rows ? job->n - i : 1);
+    log->bounds.last = job->first + job->n - 1;
+}
+
+static void write_job(struct log_lmdb *log, struct lmdb_txn *txn, const struct log_job *job,
+                      uint64_t *bytes)
+{
     move_base(log, txn, job);
     if (job->first > 0)
-        bytes = write_entries(log, txn, job);
+        write_entries(log, txn, job, bytes);
     crash_point("log: entries put");
     if (job->save_vote) {
         struct meta_put rows[VOTE_ROWS];
@@ -146,7 +152,6 @@ static size_t write_job(struct log_lmdb *log, struct lmdb_txn *txn, const struct
     }
     for (uint32_t i = 0; i < job->n_meta; i++)
         lmdb_txn_put_meta(txn, log->meta, &job->meta[i]);
-    return bytes;
 }
 
 /* Nothing was written: restores the bounds and queues the jobs again. */
@@ -177,7 +182,7 @@ static void write_jobs(struct log_lmdb *log, struct storage_queue *jobs, struct 
     do {
         struct storage_link *link = queue_pop(jobs);
         const struct log_job *job = (const struct log_job *)link;
-        bytes += write_job(log, &txn, job);
+        write_job(log, &txn, job, &bytes);
         entries += job->n;
         STAILQ_INSERT_TAIL(done, link, next);
         /* Blocked jobs are retried one by one: together they may not fit. */
@@ -328,12 +333,10 @@ static enum err read_from(struct log_lmdb *log, raft_index first, log_read_fn *f
         struct log_row row;
         if (!log_row_decode(slice_of_val(key), slice_of_val(value), &row))
             return damaged(log, index);
-        if (index == first && row.first > first)
-            return ERR_NOT_FOUND;
-        while (index == first && row.first < first && row.first <= row.last)
+        if (row.first > index || row.last < index) /* compacted, or a hole */
+            return index == first ? ERR_NOT_FOUND : ERR_CORRUPT;
+        while (row.first < index)
             log_row_take(&row);
-        if (row.first != index) /* a hole */
-            return ERR_CORRUPT;
         for (; index <= row.last; index++) {
             struct slice bytes = log_row_take(&row);
             if (record_decode(index, bytes, &(struct record){ 0 }) != OK)

@@ -2,18 +2,9 @@
  * size yields records that do not match theirs. */
 #include "log_row.h"
 
-#include <holdfast/panic.h>
-
-#include <stdlib.h>
 #include <sys/param.h>
 
-enum {
-    FIELD_SIZE = 4,
-    HEADER_SIZE = 2 * FIELD_SIZE,
-    /* Unless it has only one entry.  16 pages with LMDB's header: freed rows leave holes that later
-     * rows fit into. */
-    ROW_SIZE_MAX = 64 * 1024 - 16,
-};
+enum { FIELD_SIZE = 4, HEADER_SIZE = 2 * FIELD_SIZE };
 
 /* ---- reading */
 
@@ -36,7 +27,9 @@ bool log_row_decode(struct slice key, struct slice value, struct log_row *out)
 {
     const unsigned char *bytes = value.data;
     raft_index last = index_of_key(val_of(key));
-    uint64_t count = value.size >= HEADER_SIZE ? little_endian_get(bytes + FIELD_SIZE, FIELD_SIZE) : 0;
+    if (value.size < HEADER_SIZE)
+        return false;
+    uint64_t count = little_endian_get(bytes + FIELD_SIZE, FIELD_SIZE);
     if (count == 0 || count > last || last == UINT64_MAX)
         return false;
     *out = (struct log_row){ (uint32_t)little_endian_get(bytes, FIELD_SIZE), last - count + 1, last,
@@ -92,7 +85,8 @@ uint32_t log_row_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t number, raft
 {
     size_t size = FIELD_SIZE + entries[0].record.size;
     uint32_t count = 1;
-    while (count < n && HEADER_SIZE + size + FIELD_SIZE + entries[count].record.size <= ROW_SIZE_MAX)
+    while (count < n &&
+           HEADER_SIZE + size + FIELD_SIZE + entries[count].record.size <= LOG_ROW_SIZE_MAX)
         size += FIELD_SIZE + entries[count++].record.size;
     unsigned char *at =
         reserve(txn, dbi, &(struct log_row){ number, first, first + count - 1, { NULL, size } });
@@ -103,7 +97,8 @@ uint32_t log_row_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t number, raft
     return count;
 }
 
-bool log_row_find(struct lmdb_txn *txn, MDB_dbi dbi, raft_index index, struct log_row *out)
+/* The row that holds this entry.  False: `txn` has failed, perhaps because there is none. */
+static bool find(struct lmdb_txn *txn, MDB_dbi dbi, raft_index index, struct log_row *out)
 {
     struct slice key = slice_of(&index, sizeof index), value;
     if (lmdb_txn_seek(txn, dbi, &key, &value) && log_row_decode(key, value, out) &&
@@ -113,8 +108,9 @@ bool log_row_find(struct lmdb_txn *txn, MDB_dbi dbi, raft_index index, struct lo
     return false;
 }
 
-void log_row_cut(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_index first,
-                 raft_index last)
+/* Deletes a row that was just found, except for its entries from `first` to `last`, if any. */
+static void cut(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_index first,
+                raft_index last)
 {
     raft_index key = row.last;
     struct blob *kept = NULL;
@@ -134,4 +130,27 @@ void log_row_cut(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_ind
     if (at != NULL)
         slice_copy(at, blob_slice(kept));
     blob_unref(kept);
+}
+
+void log_rows_drop(struct lmdb_txn *txn, MDB_dbi dbi, raft_index last)
+{
+    struct log_row row;
+    raft_index index = 1;
+    for (; index <= last; index++) {
+        struct slice key = slice_of(&index, sizeof index), value;
+        if (!lmdb_txn_seek(txn, dbi, &key, &value) || index_of_key(val_of(key)) > last)
+            break;
+        index = MAX(index, index_of_key(val_of(key)));
+        lmdb_txn_delete(txn, dbi, slice_of(&index, sizeof index));
+    }
+    if (index <= last && find(txn, dbi, last, &row))
+        cut(txn, dbi, row, last + 1, UINT64_MAX);
+}
+
+uint32_t log_rows_truncate(struct lmdb_txn *txn, MDB_dbi dbi, raft_index first, raft_index last)
+{
+    struct log_row row = { 0 };
+    for (; last >= first && find(txn, dbi, last, &row); last = row.first - 1)
+        cut(txn, dbi, row, 0, first - 1);
+    return row.number + (row.first < first);
 }

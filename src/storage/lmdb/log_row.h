@@ -10,6 +10,10 @@
 
 #include "lmdb_txn.h"
 
+/* 16 pages with LMDB's header, so that later rows fit into the holes that freed ones leave.  A row
+ * with a single entry may be larger. */
+enum { LOG_ROW_SIZE_MAX = 64 * 1024 - 16 };
+
 struct log_row {
     uint32_t number;
     raft_index first, last; /* the entries in `records`; first > last: none */
@@ -23,11 +27,11 @@ struct slice log_row_take(struct log_row *row); /* removes the first record, and
 /* Appends a row with the first of these entries, and as many more as fit.  Returns how many. */
 uint32_t log_row_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t number, raft_index first,
                         const struct log_entry *entries, uint32_t n);
-/* The row that holds this entry.  False: `txn` has failed, perhaps because there is none. */
-bool log_row_find(struct lmdb_txn *txn, MDB_dbi dbi, raft_index index, struct log_row *out);
-/* Deletes a row that was just found, except for its entries from `first` to `last`, if any. */
-void log_row_cut(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_index first,
-                 raft_index last);
+/* Deletes the entries up to this one.  Only a row that it has to cut is read. */
+void log_rows_drop(struct lmdb_txn *txn, MDB_dbi dbi, raft_index last);
+/* Deletes the entries from `first` to `last`, which ends the log.  Returns the number of the next
+ * row. */
+uint32_t log_rows_truncate(struct lmdb_txn *txn, MDB_dbi dbi, raft_index first, raft_index last);
 
 /* The first and last entry under a cursor, and the number of the next row.  LMDB's code:
  * MDB_NOTFOUND if there are none, MDB_CORRUPTED if a row is missing. */

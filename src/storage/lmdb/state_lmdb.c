@@ -5,6 +5,7 @@
  * replaces the whole environment; the loop reads the old one until it receives the completion. */
 #include "commit_stats.h"
 #include "paced_flush.h"
+#include "page_waits.h"
 #include "long_keys.h"
 #include "state_env.h"
 #include "../crash_point.h"
@@ -47,6 +48,7 @@ struct state_lmdb {
     struct state_env *retired;
 
     struct lmdb_reader reader;
+    struct page_waits waits;
     bool reading;
     unsigned cursors; /* open; none outlives its read */
 };
@@ -277,6 +279,7 @@ static enum err state_read_begin(struct state_store *store)
     ASSERT(!state->reading);
     enum err err = lmdb_reader_begin(&state->reader);
     state->reading = err == OK;
+    page_waits_begin(&state->waits);
     return err;
 }
 
@@ -304,6 +307,7 @@ static enum err load(struct state_lmdb *state, enum state_table table, struct sl
                      struct slice stored, struct slice *value)
 {
     enum err err = value_load(table, key, stored, value);
+    state->base.waited_us += page_waits_note(&state->waits, stored.data);
     if (err == OK)
         return OK;
     char printed[512];
@@ -502,6 +506,7 @@ static enum err view_read_begin(struct state_store *store)
 {
     ASSERT(!self(store)->reading);
     self(store)->reading = true;
+    page_waits_begin(&self(store)->waits);
     return OK;
 }
 

@@ -66,7 +66,7 @@ static void on_view(void *arg, struct readonly *readonly)
     struct log_check *check = arg;
     raft_index first, last;
     readonly_number(readonly, "term", &check->term_max);
-    if (readonly_bounds(readonly, &first, &last) == OK)
+    if (readonly_bounds(readonly, &first, &last) == OK && last > 0)
         check->all = last - first + 1;
 }
 

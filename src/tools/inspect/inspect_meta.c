@@ -113,13 +113,16 @@ static int show(struct inspect *inspect, enum readonly_env which)
     enum err err = readonly_begin(readonly);
     if (err == OK)
         err = readonly_stats(readonly, &facts.stats);
+    enum err damage = OK; /* reported after the rows, which an operator then needs most */
     if (err == OK && which == READONLY_LOG)
-        err = readonly_bounds(readonly, &facts.first, &facts.last);
+        damage = readonly_bounds(readonly, &facts.first, &facts.last);
     facts.count = facts.last > 0 ? facts.last - facts.first + 1 : 0;
     if (err == OK && which == READONLY_STATE)
         readonly_number(readonly, "keys", &facts.keys);
     if (err == OK)
         err = (inspect->json ? write_json : write_text)(readonly, which, &print, &facts);
+    if (err == OK)
+        err = damage;
     return inspect_close(inspect, readonly, name_of(which), err, status);
 }
 
