@@ -71,7 +71,7 @@ struct node {
     bool lost;             /* it has lost acknowledged writes, and will stop */
     uint64_t next_request; /* next request id; unique within this process */
 
-    /* A backup or a defragmentation waits until the state store has these (node_demand_flush). */
+    /* A snapshot or a defragmentation waits until the state store has these (node_demand_flush). */
     raft_index demanded_index;
     uint64_t demanded_sweep;
 

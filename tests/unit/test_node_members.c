@@ -530,6 +530,26 @@ START_TEST(only_one_incarnation_takes_over_an_added_id)
 }
 END_TEST
 
+START_TEST(a_new_member_of_a_busy_cluster_costs_one_copy_of_the_state)
+{
+    struct cluster *cluster = cluster_new(&(struct cluster_options){
+        .n = 3, .seed = 12, .delay_min_ms = 1, .delay_max_ms = 2, .disk_min_ms = 1,
+        .disk_max_ms = 3, .log_keep = 20 });
+    struct node_stats stats;
+    uint32_t leader = must_lead(cluster);
+    for (int i = 0; i < 500; i++)
+        must_put(cluster, leader, "a", "1");
+    uint32_t joiner = join(cluster, leader);
+    for (int i = 0; i < 500; i++)
+        must_put(cluster, leader, "a", "2");
+    node_stats(cluster_node(cluster, joiner), &stats);
+    ck_assert_uint_eq(stats.snapshots_installed, 1);
+    node_stats(cluster_node(cluster, leader), &stats);
+    ck_assert_uint_eq(stats.snapshot_copies, 1);
+    cluster_free(cluster);
+}
+END_TEST
+
 START_TEST(a_learner_that_lost_its_disk_can_rejoin_immediately)
 {
     struct cluster *cluster = reliable_cluster(3, 45);
@@ -610,6 +630,7 @@ int main(void)
         a_learner_that_never_connected_is_dropped,
         a_repeated_join_replaces_the_learner_at_the_same_address,
         only_one_incarnation_takes_over_an_added_id,
+        a_new_member_of_a_busy_cluster_costs_one_copy_of_the_state,
         a_learner_that_lost_its_disk_can_rejoin_immediately,
         a_member_can_restart_at_a_new_address,
         leadership_is_transferred_to_the_requested_member,

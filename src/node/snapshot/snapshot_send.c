@@ -256,12 +256,20 @@ static bool is_usable_by(const struct node *node, const struct snapshot *snapsho
                       fits(receiver, snapshot->info.size));
 }
 
+/* A snapshot from before this index is useless to a follower (take_configuration), and a new member
+ * asks for one right after it was added. */
+static raft_index configuration_index(const struct node *node)
+{
+    raft_index latest = configs_last_index(node);
+    return latest <= node->commit ? latest : node->configs->at[0].index;
+}
+
 /* The state store holds what the receiver needs. */
 static bool is_flushed_for(const struct node *node, const struct receiver *receiver)
 {
     raft_index durable = statemachine_durable(node->sm);
-    if (receiver->follower != 0)
-        return durable > 0; /* else it holds the first configuration alone */
+    if (receiver->follower != 0) /* at 0 it holds the first configuration alone */
+        return durable > 0 && durable >= configuration_index(node);
     return node_has_flushed(node, receiver->applied, receiver->compacted) &&
            (durable > 0 || !statemachine_unsaved(node->sm));
 }
@@ -309,6 +317,7 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
         if (s->files[i].state == FILE_READY && frame->snapshot_open.damaged_checksum != 0 &&
             s->files[i].info.checksum == frame->snapshot_open.damaged_checksum)
             s->files[i].damaged = true;
+    node_demand_flush(node, configuration_index(node), 0);
     if (receiver == NULL)
         receiver = find_follower(s, 0);
     if (receiver != NULL) {
@@ -545,13 +554,14 @@ static void note_space_error(struct node *node, enum err err)
 static void on_created(struct node *node, struct snapshot *snapshot)
 {
     enum err err = snapshot->job.err;
-    node->sender->next_snapshot_ms =
-        node_now(node) + CREATE_PAUSE * (node_now(node) - snapshot->used_ms);
+    uint64_t took_ms = node_now(node) - snapshot->used_ms;
     snapshot->state = err == OK ? FILE_READY : FILE_NONE;
     snapshot->file = snapshot->job.file;
     snapshot->info = snapshot->job.info;
     snapshot->used_ms = node_now(node);
     snapshot->damaged = err == OK && !take_configuration(node, snapshot);
+    if (!snapshot->damaged)
+        node->sender->next_snapshot_ms = node_now(node) + CREATE_PAUSE * took_ms;
     if (snapshot->job.streamed)
         snapshot->pinned_bytes = space_sample_now(node)->state_pinned_bytes;
     node->stats.snapshot_copies += err == OK;
