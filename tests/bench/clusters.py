@@ -90,7 +90,9 @@ class Cluster:
         return self
 
     def __exit__(self, *_):
-        self.stop()
+        for process in self.running():
+            process.kill()
+            process.wait()
         shutil.rmtree(self.directory, ignore_errors=True)
 
     def stop(self):

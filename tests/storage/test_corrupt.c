@@ -267,6 +267,34 @@ START_TEST(a_hole_in_the_log_is_corruption)
 }
 END_TEST
 
+START_TEST(a_damaged_transaction_number_does_not_drop_the_last_commit)
+{
+    enum { NUMBER_AT = 144 }; /* in a meta page */
+    char path[128];
+    harness_init(&h, KIND_LMDB);
+    submit(&h, job_entries(1, 1, _i == 0 ? 1 : 20, 1, 1000 * 1000)); /* small, and large */
+    wait_log(&h, 1);
+    harness_close(&h);
+    path_of("log/data.mdb", path);
+    int fd = open(path, O_RDWR | O_CLOEXEC);
+    for (int i = 0; i < 2 * 64; i++) {
+        uint64_t number, damaged;
+        off_t at = i / 64 * getpagesize() + NUMBER_AT;
+        ck_assert_int_eq(pread(fd, &number, 8, at), 8);
+        damaged = number ^ (uint64_t)1 << i % 64;
+        if (i % 64 == 1) /* STORAGE.md, "The window" */
+            continue;
+        ck_assert_int_eq(pwrite(fd, &damaged, 8, at), 8);
+        ck_assert_int_eq(data_directory_open(h.dir, &h.identity, &h.data_directory, h.message),
+                         ERR_CORRUPT);
+        h.data_directory = NULL;
+        ck_assert_int_eq(pwrite(fd, &number, 8, at), 8);
+    }
+    close(fd);
+    harness_fini(&h);
+}
+END_TEST
+
 /* Detected at open, not by a SIGBUS at the first read past the end. */
 START_TEST(a_truncated_file_is_corruption)
 {
@@ -319,6 +347,7 @@ int main(void)
     tcase_add_test(tcase, a_value_under_another_key_is_corruption);
     tcase_add_test(tcase, a_flipped_bit_in_the_count_or_a_size_of_a_row_is_corruption);
     tcase_add_test(tcase, compaction_removes_a_damaged_row_without_reading_it);
+    tcase_add_loop_test(tcase, a_damaged_transaction_number_does_not_drop_the_last_commit, 0, 2);
     tcase_add_test(tcase, a_hole_in_the_log_is_corruption);
     tcase_add_test(tcase, a_truncated_file_is_corruption);
     tcase_add_test(tcase, a_non_numeric_term_is_corruption);

@@ -98,10 +98,10 @@ enum err startup_check_log(const char *path, enum startup_check check, char *mes
         .database = on_database, .row = on_row, .arg = &scan, .integer_keys = true
     };
     bool due = check == CHECK_REQUESTED || (check == CHECK_ROUTINE && is_small(path, LOG_FILE));
-    int fd = due ? open_in(path, LOG_FILE) : -1;
+    int fd = open_in(path, LOG_FILE);
     if (fd < 0)
         return OK;
-    enum err err = pages_check(fd, &visitor);
+    enum err err = due || pages_may_hide_a_commit(fd) ? pages_check(fd, &visitor) : OK;
     close(fd);
     if (err != OK)
         return storage_fail(message, ERR_CORRUPT, "a page of %.250s/" LOG_FILE " is %s; %s", path,

@@ -277,16 +277,32 @@ static bool check_tree(struct check *check, const struct tree *tree, bool is_fre
 
 /* ---- the file */
 
+/* Both as they were at one moment. */
+static bool read_metas(struct check *check, struct meta *first, struct meta *second)
+{
+    struct meta again;
+    do {
+        if (!read_meta(check, 0, first))
+            return false;
+        check->page_size = first->free.pad;
+        if (check->page_size < PAGE_SIZE_MIN || check->page_size > PAGE_SIZE_MAX ||
+            (check->page_size & (check->page_size - 1)) != 0 || !read_meta(check, 1, second) ||
+            !read_meta(check, 0, &again))
+            return false;
+    } while (again.transaction != first->transaction);
+    return second->free.pad == check->page_size;
+}
+
+static bool are_consecutive(const struct meta *a, const struct meta *b)
+{
+    return a->transaction + 1 == b->transaction || b->transaction + 1 == a->transaction;
+}
+
 static bool check_metas(struct check *check)
 {
     struct meta other;
     struct stat file;
-    if (!read_meta(check, 0, &check->meta))
-        return false;
-    check->page_size = check->meta.free.pad;
-    if (check->page_size < PAGE_SIZE_MIN || check->page_size > PAGE_SIZE_MAX ||
-        (check->page_size & (check->page_size - 1)) != 0 || !read_meta(check, 1, &other) ||
-        other.free.pad != check->page_size)
+    if (!read_metas(check, &check->meta, &other) || !are_consecutive(&check->meta, &other))
         return false;
     bool second = check->meta.transaction < other.transaction;
     if (second)
@@ -312,6 +328,13 @@ static bool is_complete(struct check *check)
         if (claim_page(check, page))
             return false;
     return true;
+}
+
+bool pages_may_hide_a_commit(int fd)
+{
+    struct meta first, second;
+    return read_metas(&(struct check){ .fd = fd }, &first, &second) &&
+           first.transaction + second.transaction > 0 && !are_consecutive(&first, &second);
 }
 
 enum err pages_check(int fd, const struct page_visitor *visitor)

@@ -447,14 +447,17 @@ static void print_view(void *arg)
 }
 
 /* False with the exit status: there is nothing to be shown. */
-static bool find_range(const struct inspect *inspect, struct readonly *readonly, raft_index *last,
+static bool find_range(struct inspect *inspect, struct readonly *readonly, raft_index *last,
                        int *status)
 {
     raft_index first;
     uint64_t base = 0;
     char holds[80] = "is empty";
-    if (readonly_bounds(readonly, &first, last) != OK)
-        return true; /* the walk will hit the same error */
+    if (readonly_bounds(readonly, &first, last) != OK) { /* show what can be read */
+        inspect->damaged++;
+        *last = inspect->to;
+        return true;
+    }
     readonly_number(readonly, "base_index", &base);
     *status = COMMAND_OK;
     if (*last == 0 && inspect->from == 0 && inspect->to == UINT64_MAX)
