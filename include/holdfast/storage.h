@@ -196,6 +196,11 @@ struct state_store_ops {
                      struct slice *found_key, struct slice *value);
     enum err (*step)(struct state_cursor *, bool backward, struct slice *found_key,
                      struct slice *value);
+    /* For counting; may be NULL.  Steps forward at most *steps times, as long as the keys are below
+     * `bound` (size 0: none), and may stop earlier.  Sets *steps to the number taken.  Only the row
+     * where it stops is verified: damage in the others would not change their number. */
+    enum err (*skip)(struct state_cursor *, struct slice bound, uint64_t *steps,
+                     struct slice *found_key);
 
     /* Replaces the whole state by the received snapshot that SNAPSHOT_VERIFY has accepted, on the
      * writer thread, crash-safe (docs/internals/STORAGE.md).  No job may be in flight or submitted

@@ -187,6 +187,43 @@ START_TEST(a_value_under_another_key_is_corruption)
 }
 END_TEST
 
+/* The number of keys after "key-0" that are below the bound; -1: damage was found. */
+static int count_below(const char *bound)
+{
+    const struct state_store_ops *ops = h.state->ops;
+    struct slice key;
+    uint64_t steps = 100;
+    ck_assert_int_eq(ops->read_begin(h.state), OK);
+    struct state_cursor *cursor = ops->cursor_open(h.state, TABLE_KEYS);
+    ck_assert_int_eq(ops->seek(cursor, slice_of(NULL, 0), false, &key, NULL), OK);
+    enum err err = ops->skip(cursor, slice_text(bound), &steps, &key);
+    if (err == OK)
+        err = ops->step(cursor, false, &key, NULL);
+    ops->cursor_close(cursor);
+    ops->read_end(h.state);
+    return err == ERR_CORRUPT ? -1 : (int)steps;
+}
+
+START_TEST(a_damaged_key_never_changes_a_count)
+{
+    static const char *const keys[] = { "key-0", "key-1", "key-2", "key-3", "key-4", "key-5" };
+    struct state_change changes[6];
+    for (int i = 0; i < 6; i++)
+        changes[i] = set_text(TABLE_KEYS, keys[i], "value");
+    harness_init(&h, KIND_LMDB);
+    flush(&h, changes, 6);
+    ck_assert(count_below("") == 5 && count_below("key-1") == 0 && count_below("key-4") == 3);
+    harness_close(&h);
+    flip_in_file("state/data.mdb", slice_text("key-3"), 8 * 4 + (size_t)_i); /* 2, 1 or 7 */
+    harness_open(&h);
+    for (int i = 1; i < 6; i++) {
+        int n = count_below(keys[i]);
+        ck_assert_msg(n == i - 1 || n == -1, "%d keys below %s", n, keys[i]);
+    }
+    harness_fini(&h);
+}
+END_TEST
+
 static void make_hole(MDB_txn *txn, MDB_dbi dbi)
 {
     size_t index = 3;
@@ -348,6 +385,7 @@ int main(void)
     tcase_add_test(tcase, a_flipped_bit_in_the_count_or_a_size_of_a_row_is_corruption);
     tcase_add_test(tcase, compaction_removes_a_damaged_row_without_reading_it);
     tcase_add_loop_test(tcase, a_damaged_transaction_number_does_not_drop_the_last_commit, 0, 2);
+    tcase_add_loop_test(tcase, a_damaged_key_never_changes_a_count, 0, 3);
     tcase_add_test(tcase, a_hole_in_the_log_is_corruption);
     tcase_add_test(tcase, a_truncated_file_is_corruption);
     tcase_add_test(tcase, a_non_numeric_term_is_corruption);

@@ -152,15 +152,30 @@ static int merge_order(const struct listing *listing)
     return listing->query->descending ? (order < 0) - (order > 0) : order;
 }
 
+/* In a count of the latest revision, every key of the index counts. */
+static enum err count_many(struct listing *listing)
+{
+    uint64_t n = *listing->work;
+    if (!listing->live.range.keys_only || listing->mvcc->doomed_lower != NULL || n == 0)
+        return OK;
+    enum err err = walk_skip_keys(&listing->live, &n);
+    listing->result->n += n;
+    work_spend(listing->work, n);
+    return err;
+}
+
 static enum err merge(struct listing *listing)
 {
     struct walk *live = &listing->live, *deleted = &listing->deleted;
     struct list_result *result = listing->result;
     while (!live->ended || !deleted->ended) {
+        enum err err = count_many(listing);
+        if (err != OK)
+            return err;
         int order = merge_order(listing);
         struct walk *walk = order < 0 || (order == 0 && !live->is_tombstone) ? live : deleted;
         struct slice key = walk->key;
-        enum err err = visit(listing, walk);
+        err = visit(listing, walk);
         mvcc_spend(listing->mvcc, listing->work, 1 + key_extra_work(key));
         if (err != OK || result->complete)
             return err;

@@ -126,6 +126,22 @@ enum err walk_skip_tombstones(struct walk *walk)
     return err;
 }
 
+enum err walk_skip_keys(struct walk *walk, uint64_t *n)
+{
+    struct slice bound = walk->range.upper;
+    ASSERT(walk->range.keys_only);
+    if (walk->sources != IN_STORE || walk->range.backward || walk->ops->skip == NULL) {
+        *n = 0;
+        return OK;
+    }
+    for (int i = 0; i < BUFFERS; i++)
+        if (walk->nodes[i] != NULL && kv_range_contains(NO_ROW, bound, buffer_key(walk->nodes[i])))
+            bound = buffer_key(walk->nodes[i]);
+    enum err err = walk->ops->skip(walk->cursor, bound, n, &walk->store_key);
+    walk->key = walk->store_key;
+    return err;
+}
+
 /* Where to seek; size 0: at the table's end.  True: that key itself is not part of the walk. */
 static bool find_start(const struct walk_range *range, struct slice *start)
 {

@@ -60,6 +60,9 @@ MUST_CHECK enum err walk_open(struct walk *walk, struct tables *tables, enum sta
                               const struct walk_range *range);
 MUST_CHECK enum err walk_next(struct walk *walk);
 MUST_CHECK enum err walk_skip_tombstones(struct walk *walk);
+/* Moves a forward walk of keys over at most *n of them, none a tombstone, and says how many.  Much
+ * faster than walk_next, but only while the store alone has them. */
+MUST_CHECK enum err walk_skip_keys(struct walk *walk, uint64_t *n);
 void walk_close(struct walk *walk);
 
 /* Calls `fn` for all rows of a table, until it returns an error. */

@@ -418,6 +418,38 @@ static enum err state_step(struct state_cursor *cursor, bool backward, struct sl
     return finish(cursor, table_cursor_step(&cursor->at, backward), found_key, value);
 }
 
+/* Stops before a long key, which takes more work, and after a wait for the disk. */
+static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint64_t *steps,
+                           struct slice *found_key)
+{
+    struct state_lmdb *state = cursor->store;
+    struct table_cursor *at = &cursor->at;
+    struct slice key = at->key, stored = at->stored, unused;
+    uint64_t most = *steps, waited_us = 0;
+    bool is_past = false;
+    int code = 0;
+    ASSERT(cursor->positioned);
+    for (*steps = 0; *steps < most && waited_us == 0; ++*steps) {
+        code = table_cursor_step(at, false);
+        is_past = code != 0 || at->key.size > KEY_SEGMENT_SIZE ||
+                  (bound.size > 0 && slice_compare(at->key, bound) >= 0);
+        if (is_past)
+            break;
+        key = at->key;
+        stored = at->stored;
+        waited_us = page_waits_note(&state->waits, key.data);
+    }
+    state->base.waited_us += waited_us;
+    enum err err = *steps > 0 ? load(state, cursor->table, key, stored, &unused) : OK;
+    if (err == OK && is_past && (code == 0 || code == MDB_NOTFOUND))
+        code = code == 0 ? table_cursor_step(at, true) : table_cursor_seek(at, key, false);
+    if (code == MDB_NOTFOUND || (code == 0 && !slice_equal(at->key, key)))
+        code = MDB_CORRUPTED;
+    cursor->positioned = err == OK && code == 0;
+    *found_key = key;
+    return err != OK ? err : lmdb_err(code);
+}
+
 static void state_stats_get(struct state_store *store, struct state_stats *out)
 {
     struct state_lmdb *state = self(store);
@@ -463,6 +495,7 @@ static const struct state_store_ops ops = {
     .cursor_close = state_cursor_close,
     .seek = state_seek,
     .step = state_step,
+    .skip = state_skip,
     .install = state_install,
     .stats = state_stats_get,
     .close = state_close,
