@@ -57,8 +57,8 @@ struct readonly_entry {
     struct record record; /* if OK */
 };
 typedef bool readonly_entry_fn(void *arg, const struct readonly_entry *entry);
-/* Visits the log entries from `first` on, in order, continuing past gaps.  A row whose entries
- * cannot be told apart is visited as its last entry. */
+/* Visits the log entries from `first` on, in order, continuing past gaps.  A malformed row
+ * is reported once, as damage to its last entry. */
 MUST_CHECK enum err readonly_entries(struct readonly *readonly, raft_index first,
                                      readonly_entry_fn *fn, void *arg);
 /* 0 and 0: there are none.  ERR_CORRUPT: some are missing in between. */

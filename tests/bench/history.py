@@ -96,10 +96,10 @@ def written(cluster, args):
         keys //= args.shrink
         fill_history(cluster, args, size, keys)
         time.sleep(2)
-        before = from_proc(cluster, "io", r"^write_bytes: (\d+)")
+        before = cluster.written_bytes()
         result = load(cluster, "put", connections, args.seconds, size, keys)
         time.sleep(2)
-        total = from_proc(cluster, "io", r"^write_bytes: (\d+)") - before
+        total = cluster.written_bytes() - before
         yield f"Put {size // 1024} KiB: written per node, KiB", total / len(cluster.urls) / result["requests"] / 1024
         yield f"Put {size // 1024} KiB: per second", result["rate"]
 

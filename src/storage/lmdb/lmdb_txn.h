@@ -28,7 +28,7 @@ unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice 
                                 bool last);
 void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key); /* need not exist */
 /* Moves *key to the first key that is not below it.  Both results last until the next change.
- * False if there is none, and after a failure. */
+ * False if no such key exists, or after a failure. */
 bool lmdb_txn_seek(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *key, struct slice *value);
 void lmdb_txn_fail(struct lmdb_txn *txn, int code); /* unless it has failed before */
 void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi); /* deletes all its keys */

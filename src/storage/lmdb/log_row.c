@@ -97,7 +97,7 @@ uint32_t log_row_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t number, raft
     return count;
 }
 
-/* The row that holds this entry.  False: `txn` has failed, perhaps because there is none. */
+/* The row that holds this entry.  False: `txn` has failed; a missing row fails it. */
 static bool find(struct lmdb_txn *txn, MDB_dbi dbi, raft_index index, struct log_row *out)
 {
     struct slice key = slice_of(&index, sizeof index), value;
