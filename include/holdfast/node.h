@@ -206,6 +206,7 @@ struct node_stats {
     uint64_t history_revisions, history_bytes; /* after the compaction revision */
     uint64_t proposals_waiting, proposals_waiting_bytes, reads_waiting, pending_bytes;
     uint64_t idempotency_keys;
+    uint64_t page_wait_us, pause_us; /* of the loop so far; the pause that it announces now */
     struct log_stats log;
     struct state_stats state;
 };

@@ -118,6 +118,7 @@ struct log_store_ops {
 
 struct log_store { /* embedded first in each implementation */
     const struct log_store_ops *ops;
+    uint64_t waited_us; /* by all reads so far, for pages that were not in memory */
 };
 
 /* ---- the state: tables of bytes, written in atomic batches */

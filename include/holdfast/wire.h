@@ -536,6 +536,8 @@ struct snapshot_info {
 enum degradation { DEGRADED_DISK, DEGRADED_NETWORK, DEGRADED_CLOCK, DEGRADATIONS };
 const char *degradation_name(enum degradation degradation);
 
+enum { PAUSE_STEP_MS = 100 }; /* the unit of a report's pause */
+
 /* A member's recent measurements. */
 struct member_health {
     uint32_t log_write_us; /* 0: not known */
@@ -628,6 +630,7 @@ struct frame {
             uint64_t free_bytes; /* 0: it has no space for client writes */
             raft_index last;     /* of its log at that time: later entries must fit, too */
             uint32_t write_ms;   /* what its latest log write took, or has taken so far */
+            uint32_t pause_ms;   /* for which it may fall silent; up to 255 steps */
             struct member_health health;
         } report;
         struct {

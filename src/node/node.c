@@ -541,7 +541,8 @@ void node_reconfigure(struct node *node, const struct node_config *config)
 void node_run(struct node *node)
 {
     uint64_t now_ms = node_now(node);
-    node->waited_us = node->state->waited_us;
+    node->state_waited_us = node->state->waited_us;
+    node->log_waited_us = node->log->waited_us;
     latency_run(node, now_ms);
     core_run(node);
     if (apply_run(node, on_applied)) {

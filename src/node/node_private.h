@@ -26,6 +26,8 @@
 
 #include <bsd/sys/queue.h> /* TAILQ_FOREACH_SAFE */
 
+enum { ITERATION_WAIT_US_MAX = 10 * 1000 }; /* for the pages of one store; then its reads yield */
+
 struct node {
     struct node_config config;
     struct node_host host;
@@ -86,7 +88,7 @@ struct node {
     /* requests of clients */
     uint64_t n_writes, writes_bytes, n_reads;
     uint64_t idempotency_bytes; /* reserved for the stored results of those writes */
-    uint64_t waited_us;         /* the state store's, as of the last iteration */
+    uint64_t state_waited_us, log_waited_us; /* the stores' waited_us when this iteration began */
     uint64_t committed_us;      /* when this node learned that what it applies now is committed */
     struct op_list infos, changes;
     uint32_t n_changes;

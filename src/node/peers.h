@@ -71,6 +71,7 @@ struct peer {
         struct timings trips;
         uint32_t round_trip_us; /* the best of them */
         uint32_t write_ms;      /* as in its last report */
+        uint32_t pause_ms;      /* likewise, but 0 once its connection has been lost */
         struct member_health health;
         int64_t clock_ahead_ms;
     } probe;

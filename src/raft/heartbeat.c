@@ -32,8 +32,9 @@ raft_msec raft_quorum_contact(const struct raft *r, raft_msec now)
 static raft_msec quorum_deadline(const struct raft *r)
 {
     raft_msec contact = raft_quorum_contact(r, r->now);
-    return contact > r->quorum_since ? contact + raft_network_timeout(r)
-                                     : r->quorum_since + raft_commit_timeout(r);
+    raft_msec deadline = contact > r->quorum_since ? contact + raft_network_timeout(r)
+                                                   : r->quorum_since + raft_commit_timeout(r);
+    return deadline + r->latency.pause_ms;
 }
 
 void leader_tick(struct raft *r)

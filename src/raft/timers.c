@@ -56,6 +56,8 @@ raft_msec election_deadline(const struct raft *r)
     raft_msec latency =
         r->timer.wait == WAIT_FOR_VOTES ? commit_latency(r) : r->latency.round_trip_ms;
     raft_msec earliest = r->timer.since + at_least(c->election_min_ms, LATENCIES_MIN * latency);
+    if (r->leader != 0)
+        earliest += r->latency.pause_ms;
     if (earliest < r->promised_until)
         earliest = r->promised_until;
     raft_msec spread = c->election_max_ms - c->election_min_ms + 1;

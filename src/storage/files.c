@@ -4,15 +4,23 @@
 #include "lmdb/lmdb_env.h"
 #include "crash_point.h"
 
+#include <holdfast/thread.h>
+
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-enum { CHECKSUM_PIECE = 1024 * 1024 };
+enum {
+    CHECKSUM_PIECE = 1024 * 1024,
+    WRITE_STEP_BYTES = 1024 * 1024,
+    FREE_STEP_BYTES = 4 * 1024 * 1024,
+    LARGE_FILE_BYTES = 16 * FREE_STEP_BYTES,
+};
 
 static bool is_shared;
 
@@ -106,6 +114,38 @@ void files_remove_environment(int *code, const char *path, const char *name)
     files_remove_directory(code, path, name);
 }
 
+static void *free_in_steps(void *arg)
+{
+    int fd = (int)(intptr_t)arg;
+    off_t size = lseek(fd, 0, SEEK_END) - FREE_STEP_BYTES;
+    while (size > 0 && ftruncate(fd, size) == 0 && fdatasync(fd) == 0)
+        size -= FREE_STEP_BYTES;
+    close(fd);
+    return NULL;
+}
+
+/* The kernel grants a write lease only if nobody else has the file open or mapped.  Should someone
+ * open it between the calls, the signal is one that is ignored. */
+static bool is_only_user(int fd)
+{
+    return fcntl(fd, F_SETSIG, SIGURG) == 0 && fcntl(fd, F_SETLEASE, F_WRLCK) == 0 &&
+           fcntl(fd, F_SETLEASE, F_UNLCK) == 0;
+}
+
+void files_close_paced(int fd)
+{
+    struct stat file;
+    struct statvfs disk;
+    pthread_t thread;
+    if (fstat(fd, &file) == 0 && file.st_nlink == 0 && file.st_size >= LARGE_FILE_BYTES &&
+        fstatvfs(fd, &disk) == 0 && disk.f_bavail * disk.f_frsize >= 2 * (uint64_t)file.st_size &&
+        is_only_user(fd) &&
+        thread_start(&thread, "file-remover", free_in_steps, (void *)(intptr_t)fd))
+        pthread_detach(thread);
+    else
+        close(fd);
+}
+
 uint64_t files_free_bytes(const char *path)
 {
     struct statvfs disk;
@@ -129,6 +169,22 @@ int files_write(int fd, const void *data, size_t size, uint64_t offset)
         offset += (uint64_t)part;
     }
     return 0;
+}
+
+int files_write_back(int fd, uint64_t offset, uint64_t size)
+{
+    const unsigned write_and_wait = SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
+    if (sync_file_range(fd, (off_t)offset, (off_t)size, write_and_wait) == 0)
+        return 0;
+    return errno == ENOSYS || errno == EPERM ? 0 : errno; /* a sandbox may refuse the call */
+}
+
+int files_write_paced(int fd, const void *data, size_t size, uint64_t offset)
+{
+    int code = files_write(fd, data, size, offset);
+    if (code != 0 || offset / WRITE_STEP_BYTES == (offset + size) / WRITE_STEP_BYTES)
+        return code;
+    return files_write_back(fd, 0, 0);
 }
 
 int files_read(int fd, void *out, size_t size, uint64_t offset, size_t *got)

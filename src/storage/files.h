@@ -28,11 +28,21 @@ void files_remove_directory(int *code, const char *path, const char *name);
 /* Removes an environment's known files, then its directory. */
 void files_remove_environment(int *code, const char *path, const char *name);
 
+/* Closes a file that may have been removed.  Freeing gigabytes at once holds up all flushes on
+ * the file system for seconds, so a thread frees a large file in steps, unless space is short. */
+void files_close_paced(int fd);
+
 /* Free bytes on the file system of `path`, less DISK_RESERVE_BYTES. */
 uint64_t files_free_bytes(const char *path);
 
 /* Writes all `size` bytes.  0 or errno. */
 int files_write(int fd, const void *data, size_t size, uint64_t offset);
+/* Hands the changed pages of a range (size 0: up to the end) to the disk, and waits.  That makes
+ * nothing durable.  The kernel reports a failed write only once, so the error must not be lost. */
+int files_write_back(int fd, uint64_t offset, uint64_t size);
+/* files_write for a large file that is written in order.  Waits for the disk after each MiB, so
+ * that the log's flushes never queue behind more than that. */
+int files_write_paced(int fd, const void *data, size_t size, uint64_t offset);
 /* Reads fewer than `size` bytes only at the end of the file. */
 int files_read(int fd, void *out, size_t size, uint64_t offset, size_t *got);
 

@@ -289,7 +289,7 @@ END_TEST
 
 static void measure(uint32_t round_trip_ms, uint32_t write_ms)
 {
-    fixture_step(&f, (struct raft_event){ .type = RAFT_LATENCY, .latency = { round_trip_ms, write_ms } });
+    fixture_step(&f, (struct raft_event){ .type = RAFT_LATENCY, .latency = { round_trip_ms, write_ms, 0 } });
 }
 
 static void must_wait(raft_msec min_ms, raft_msec max_ms)

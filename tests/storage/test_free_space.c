@@ -1,12 +1,16 @@
 /* test_free_space.c - pages pinned by other processes count as used, writes wait for them, and the
  * slots of dead readers are cleared. */
 #include "harness.h"
+#include "src/storage/files.h"
 
 #include <lmdb.h>
 
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -157,6 +161,30 @@ START_TEST(a_log_that_waits_for_space_can_be_closed)
 }
 END_TEST
 
+enum { OPEN_ELSEWHERE, MAPPED_ELSEWHERE, LINKED_ELSEWHERE, UNUSED, USES };
+
+START_TEST(a_large_removed_file_is_freed_unless_someone_uses_it)
+{
+    const off_t size = 200 << 20;
+    char path[128], other[128];
+    struct stat file;
+    snprintf(path, sizeof path, "%s/large", h.dir);
+    snprintf(other, sizeof other, "%s/other", h.dir);
+    int fd = open(path, O_RDWR | O_CREAT, 0600), observer = open(path, O_PATH);
+    ck_assert_int_eq(ftruncate(fd, size), 0);
+    int user = _i == OPEN_ELSEWHERE || _i == MAPPED_ELSEWHERE ? open(path, O_RDONLY) : -1;
+    if (_i == MAPPED_ELSEWHERE)
+        ck_assert(mmap(NULL, 4096, PROT_READ, MAP_SHARED, user, 0) != MAP_FAILED && close(user) == 0);
+    ck_assert(_i != LINKED_ELSEWHERE || link(path, other) == 0);
+    ck_assert_int_eq(unlink(path), 0);
+    files_close_paced(fd);
+    while (fcntl(fd, F_GETFD) >= 0)
+        usleep(1000);
+    ck_assert_int_eq(fstat(observer, &file), 0);
+    ck_assert_int_eq(file.st_size == size, _i != UNUSED);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("free space");
@@ -167,6 +195,7 @@ int main(void)
     tcase_add_test(tcase, dead_lmdb_readers_pin_no_pages);
     tcase_add_test(tcase, writes_wait_while_a_reader_pins_all_free_pages);
     tcase_add_test(tcase, a_log_that_waits_for_space_can_be_closed);
+    tcase_add_loop_test(tcase, a_large_removed_file_is_freed_unless_someone_uses_it, 0, USES);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -50,6 +50,7 @@ struct member {
     void (*listen)(void *, struct slice);
     void *listen_arg;
     uint32_t boots;
+    uint64_t resumes_ms; /* it is paused until then */
     uint64_t state_map_bytes; /* 0: as in the options */
 };
 
@@ -516,7 +517,7 @@ static bool lingers(struct member *member, uint32_t to, enum lane lane)
 static void turn(struct member *member)
 {
     struct cluster *cluster = member->cluster;
-    while (member->node != NULL &&
+    while (member->node != NULL && cluster->now_ms >= member->resumes_ms &&
            (member->woken || member->storage_woken ||
             cluster->now_ms >= node_deadline(member->node))) {
         if (member->storage_woken) {
@@ -552,7 +553,9 @@ static uint64_t next_event(struct cluster *cluster)
         next = TAILQ_FIRST(&cluster->packets)->at_ms;
     for (uint32_t i = 0; i < cluster->options.n; i++) {
         struct member *member = &cluster->members[i];
-        if (member->node != NULL && node_deadline(member->node) < next)
+        if (cluster->now_ms < member->resumes_ms)
+            next = member->resumes_ms < next ? member->resumes_ms : next;
+        else if (member->node != NULL && node_deadline(member->node) < next)
             next = node_deadline(member->node);
         for (int queue = 0; queue < DISK_QUEUES; queue++)
             if (member->disk_at_ms[queue] != 0 && member->disk_at_ms[queue] < next)
@@ -581,6 +584,11 @@ static void run_event(struct cluster *cluster)
     struct packet *packet = TAILQ_FIRST(&cluster->packets);
     if (packet != NULL && packet->at_ms <= cluster->now_ms) {
         TAILQ_REMOVE(&cluster->packets, packet, link);
+        if (cluster->now_ms < cluster->members[packet->to].resumes_ms) {
+            packet->at_ms = cluster->members[packet->to].resumes_ms;
+            enqueue(cluster, packet);
+            return;
+        }
         deliver(cluster, packet);
         blob_unref(packet->body);
         free(packet);
@@ -702,6 +710,21 @@ void cluster_set_loss(struct cluster *cluster, uint32_t percent)
 void cluster_set_state_map(struct cluster *cluster, uint32_t i, uint64_t bytes)
 {
     cluster->members[i].state_map_bytes = bytes;
+}
+
+void cluster_pause(struct cluster *cluster, uint32_t i, uint64_t ms)
+{
+    cluster->members[i].resumes_ms = cluster->now_ms + ms;
+}
+
+struct log_store *cluster_log(struct cluster *cluster, uint32_t i)
+{
+    return cluster->members[i].log;
+}
+
+struct state_store *cluster_state(struct cluster *cluster, uint32_t i)
+{
+    return cluster->members[i].state;
 }
 
 void cluster_hold_disk(struct cluster *cluster, uint32_t i, bool held)

@@ -70,6 +70,10 @@ uint32_t cluster_linger(struct cluster *cluster, uint32_t from, uint32_t to);
 uint64_t cluster_bulk_sends(struct cluster *cluster, uint32_t from, uint32_t to);
 void cluster_set_loss(struct cluster *cluster, uint32_t percent);
 void cluster_hold_disk(struct cluster *cluster, uint32_t i, bool held);
+/* The node does nothing for `ms`; what is sent to it waits. */
+void cluster_pause(struct cluster *cluster, uint32_t i, uint64_t ms);
+struct log_store *cluster_log(struct cluster *cluster, uint32_t i);
+struct state_store *cluster_state(struct cluster *cluster, uint32_t i);
 
 /* A frame in the name of `from`, which need not be up (takes the reference).  It arrives at once; the
  * verdict is the receiver's. */

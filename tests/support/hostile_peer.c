@@ -460,6 +460,7 @@ static void fill_other_small(struct hostile *h, struct frame *frame)
         frame->report.free_bytes = about(h, 100000);
         frame->report.last = about(h, h->last);
         frame->report.write_ms = (uint32_t)about(h, 2);
+        frame->report.pause_ms = frame->report.write_ms % 256 * PAUSE_STEP_MS;
         frame->report.health.log_write_us = (uint32_t)about(h, 1000);
         frame->report.health.n = (uint8_t)hostile_random(h, MEMBERS_MAX + 1);
     } else if (frame->type == FRAME_REPORT_REPLY) {

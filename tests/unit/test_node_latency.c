@@ -140,6 +140,114 @@ START_TEST(one_hung_follower_stretches_no_deadline)
 }
 END_TEST
 
+/* ---- files that are not in memory */
+
+enum { LEADER_BIT = 1, FOLLOWER_BITS = 6, COLD_US = 50 * 1000 };
+
+/* The bits count the nodes from the leader on. */
+static const struct {
+    unsigned cold, paused;
+    uint32_t waited_us, later_ms, pause_ms;
+    bool stays;
+} pauses[] = {
+    { 0, LEADER_BIT, 0, 10, 500, false },
+    { LEADER_BIT, LEADER_BIT, COLD_US, 10, 2000, true },
+    { LEADER_BIT, LEADER_BIT, COLD_US, 10, 2400, false },
+    { LEADER_BIT, LEADER_BIT, 5000, 10, 500, true },
+    { LEADER_BIT, LEADER_BIT, 5000, 10, 900, false },
+    { LEADER_BIT, LEADER_BIT, COLD_US, 40000, 500, false },
+    { FOLLOWER_BITS, LEADER_BIT, COLD_US, 10, 500, false },
+    { FOLLOWER_BITS, FOLLOWER_BITS, COLD_US, 10, 2000, true },
+    { FOLLOWER_BITS, FOLLOWER_BITS, COLD_US, 10, 2400, false },
+};
+
+START_TEST(a_node_that_has_waited_for_pages_may_fall_silent_for_longer)
+{
+    struct cluster *cluster = start(3, 1, 1);
+    uint32_t leader = (uint32_t)cluster_leader(cluster);
+    raft_term term = status_of(cluster, leader).term;
+    for (uint32_t i = 0; i < 3; i++)
+        if (pauses[_i].cold >> i & 1)
+            cluster_state(cluster, (leader + i) % 3)->waited_us += pauses[_i].waited_us;
+    must_put(cluster, leader, 1000);
+    cluster_run(cluster, pauses[_i].later_ms);
+    for (uint32_t i = 0; i < 3; i++)
+        if (pauses[_i].paused >> i & 1)
+            cluster_pause(cluster, (leader + i) % 3, pauses[_i].pause_ms);
+    cluster_run(cluster, pauses[_i].pause_ms + 5000);
+    ck_assert_int_eq(status_of(cluster, leader).term == term, pauses[_i].stays);
+    cluster_free(cluster);
+}
+END_TEST
+
+START_TEST(a_crashed_leader_is_not_waited_for)
+{
+    struct cluster *cluster = start(3, 1, 1);
+    uint32_t leader = (uint32_t)cluster_leader(cluster);
+    cluster_log(cluster, leader)->waited_us += COLD_US;
+    cluster_run(cluster, 100);
+    cluster_crash(cluster, leader, 0);
+    for (uint32_t i = 1; i < 3; i++) {
+        struct network_events events = node_network_events(cluster_node(cluster, (leader + i) % 3));
+        cluster_run(cluster, 5);
+        events.on_unreachable(events.arg, cluster_id(cluster, leader), LANE_CONTROL);
+    }
+    cluster_run(cluster, 700);
+    ck_assert_int_ge(cluster_leader(cluster), 0);
+    cluster_free(cluster);
+}
+END_TEST
+
+/* Each record of this log takes a millisecond. */
+static struct {
+    const struct log_store_ops *warm;
+    struct log_store *store;
+    log_read_fn *fn;
+    uint32_t n, most; /* records in one read */
+} cold_log;
+
+static bool on_cold_record(void *arg, raft_index index, struct slice bytes)
+{
+    cold_log.store->waited_us += 1000;
+    if (++cold_log.n > cold_log.most)
+        cold_log.most = cold_log.n;
+    return cold_log.fn(arg, index, bytes);
+}
+
+static enum err read_cold(struct log_store *store, raft_index first, log_read_fn *fn, void *arg)
+{
+    cold_log.store = store;
+    cold_log.fn = fn;
+    cold_log.n = 0;
+    return cold_log.warm->read(store, first, on_cold_record, arg);
+}
+
+START_TEST(a_cold_log_is_applied_and_sent_in_small_pieces)
+{
+    static struct log_store_ops ops;
+    struct cluster *cluster = start(3, 1, 1);
+    uint32_t leader = (uint32_t)cluster_leader(cluster), lagging = (leader + 1) % 3;
+    cluster_crash(cluster, lagging, 0);
+    for (uint32_t i = 0; i < 300; i++)
+        must_put(cluster, leader, 1000);
+    for (uint32_t i = 0; i < 3; i++) {
+        cluster_crash(cluster, i, 0);
+        cluster_restart(cluster, i);
+        cold_log.warm = cluster_log(cluster, i)->ops;
+        ops = *cold_log.warm;
+        ops.read = read_cold;
+        cluster_log(cluster, i)->ops = &ops;
+    }
+    must_put(cluster, lagging, LONG_MS);
+    cluster_run(cluster, 1000);
+    for (uint32_t i = 0; i < 3; i++)
+        ck_assert_uint_gt(status_of(cluster, i).revision, 300);
+    ck_assert_uint_ge(cold_log.most, 10);
+    ck_assert_uint_le(cold_log.most, 12);
+    cluster_free(cluster);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("latency");
@@ -151,6 +259,10 @@ int main(void)
     tcase_add_test(one, a_hung_disk_is_compared_with_the_slow_ones);
     tcase_add_loop_test(one, a_hung_leader_raises_the_alarm_and_stays_only_if_it_is_alone, 0, 2);
     tcase_add_test(one, one_hung_follower_stretches_no_deadline);
+    tcase_add_loop_test(one, a_node_that_has_waited_for_pages_may_fall_silent_for_longer, 0,
+                        sizeof pauses / sizeof pauses[0]);
+    tcase_add_test(one, a_crashed_leader_is_not_waited_for);
+    tcase_add_test(one, a_cold_log_is_applied_and_sent_in_small_pieces);
     suite_add_tcase(suite, one);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -265,6 +265,7 @@ static inline void samples_init(struct samples *samples)
     frames[18].report.last = 103;
     frames[19] = (struct frame){ .type = FRAME_REPORT, .request = 5 };
     frames[19].report.write_ms = 2000;
+    frames[19].report.pause_ms = 1500;
     frames[19].report.health = (struct member_health){ 640, 3, 1, 2, { 7, 8 }, { 150, 90000 } };
     frames[20] = (struct frame){ .type = FRAME_REPORT_REPLY, .request = 5 };
     frames[20].report_reply.wall_ms = 1795488714009;

@@ -9,6 +9,7 @@
 #include "../replication/raft_core.h"
 #include "diagnosis.h"
 #include "disk_full.h"
+#include "latency.h"
 
 #include <inttypes.h>
 
@@ -26,6 +27,7 @@ struct probes {
     uint64_t check_ms, transfer_ms; /* not before these */
     uint64_t started_us;
     uint32_t space_changes; /* as last reported to the leader */
+    uint32_t pause_ms;      /* as last reported to all */
     struct timings disk;
     uint64_t log_writes, log_total_us; /* the statistics at the last check */
     uint32_t disk_idle_checks;
@@ -64,11 +66,22 @@ void probes_on_report(struct node *node, raft_id from, const struct frame *frame
     struct peer *peer = peers_find(node, from);
     peer->probe.health = frame->report.health;
     peer->probe.write_ms = frame->report.write_ms;
+    peer->probe.pause_ms = frame->report.pause_ms;
     if (frame->request == 0)
         return;
     struct frame reply = { .type = FRAME_REPORT_REPLY, .request = frame->request };
     reply.report_reply.wall_ms = node->host.wall_ms(node->host.arg);
     peers_send(node, from, LANE_CONTROL, true, &reply);
+}
+
+/* A process that waits for its disk keeps its connections. */
+void probes_peer_lost(struct node *node, raft_id id)
+{
+    struct peer *peer = peers_find(node, id);
+    if (peer == NULL || peer->probe.pause_ms == 0)
+        return;
+    peer->probe.pause_ms = 0;
+    node_wake(node);
 }
 
 /* The peer read its clock at some time during the round trip: returns the least possible offset. */
@@ -113,8 +126,17 @@ static void send_report(struct node *node, raft_id to, bool measure)
     frame.report.last = space->last;
     frame.report.write_ms =
         (uint32_t)min_u64(log_writer_latest_ms(node, node_now(node)), UINT32_MAX);
+    frame.report.pause_ms = latency_pause_ms(node);
     frame.report.health = node->probes->own;
     peers_send(node, to, LANE_CONTROL, false, &frame);
+}
+
+static void report_to_all(struct node *node, bool measure)
+{
+    const struct raft_members *members = &configs_current(node)->members;
+    for (uint32_t i = 0; i < members->n; i++)
+        send_report(node, members->at[i].id, measure);
+    node->probes->pause_ms = latency_pause_ms(node);
 }
 
 /* ---- the periodic check */
@@ -218,6 +240,8 @@ void probes_run(struct node *node, uint64_t now_ms)
         probes->space_changes = space_last_sample(node)->changes;
         send_report(node, node->leader, false);
     }
+    if (latency_pause_ms(node) > probes->pause_ms)
+        report_to_all(node, false);
     if (now_ms < probes_deadline(node))
         return;
     const struct configuration *current = configs_current(node);
@@ -236,8 +260,7 @@ void probes_run(struct node *node, uint64_t now_ms)
         diagnose(probes, degraded_after_ms / every_ms > ONSET_CHECKS ? degraded_after_ms / every_ms
                                                                      : ONSET_CHECKS);
     }
-    for (uint32_t i = 0; i < current->members.n; i++)
-        send_report(node, current->members.at[i].id, true);
+    report_to_all(node, true);
     if (may_transfer && (probes->own.degraded & probes->own.symptoms) &&
         now_ms >= probes->transfer_ms)
         transfer_leadership(node, now_ms);

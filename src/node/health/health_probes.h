@@ -14,6 +14,7 @@ void probes_run(struct node *node, uint64_t now_ms);
 uint64_t probes_deadline(const struct node *node);
 void probes_on_report(struct node *node, raft_id from, const struct frame *frame);
 void probes_on_reply(struct node *node, raft_id from, const struct frame *frame);
+void probes_peer_lost(struct node *node, raft_id id);
 
 /* These fill in the results of the last check. */
 void probes_status(const struct node *node, struct node_status *out);

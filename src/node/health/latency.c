@@ -4,7 +4,11 @@
  * A slow disk is not a fault by itself: all disks may be like it, or all may be saturated.  A node
  * gives up leadership for a write that a majority has finished without it, and that has taken over
  * four times the majority's write time.  Or for one that hangs: the others may form a majority that
- * this leader cannot, for example because one of them waits for its snapshot. */
+ * this leader cannot, for example because one of them waits for its snapshot.
+ *
+ * Heartbeats need no disk as long as the files are in memory.  Otherwise any read can hold up the
+ * event loop for as long as the disk hiccups, and then it is too late to say so.  So a node that
+ * has recently waited for pages announces a pause, which the others add to their timeouts. */
 #include "latency.h"
 
 #include "../membership/configs.h"
@@ -21,8 +25,10 @@ enum {
     STALL_TIMES = 4,          /* what a majority needs */
     STALL_MIN_TIMEOUTS = 3,   /* election timeouts; a shorter hiccup costs less than a failover */
     REQUEST_TIMES = 8,        /* commits: an election, the queue, and the request's own */
+    PAUSE_TIMES = 100,        /* the recent waits for pages: a hiccup is far longer than a read */
+    PAUSE_MAX_MS = 2000,
     DECAY_MS = 1000,
-    DECAY_PART = 8,           /* the peak halves in five seconds */
+    DECAY_PART = 8,           /* what is recent halves in five seconds */
 };
 
 #define UNKNOWN UINT64_MAX
@@ -30,7 +36,8 @@ enum {
 struct latency {
     struct raft_latency majority; /* as the Raft core knows it */
     uint64_t peak_write_ms;       /* of a majority, recently */
-    uint64_t decay_ms;            /* when it falls next */
+    uint64_t forgotten_us;        /* of the stores' waited_us; the rest is recent */
+    uint64_t decay_ms;            /* when both fall next */
 };
 
 void latency_start(struct node *node)
@@ -46,6 +53,29 @@ static uint32_t majority_ms(const struct node *node, uint64_t *ms, uint32_t n, u
         if (ms[i] != UNKNOWN)
             slowest = max_u64(slowest, ms[i]);
     return (uint32_t)min_u64(min_u64(raft_majority_bound(node->raft, ms), slowest), limit_ms);
+}
+
+static uint64_t recent_waits_us(const struct node *node)
+{
+    return node->state->waited_us + node->log->waited_us - node->latency->forgotten_us;
+}
+
+uint32_t latency_pause_ms(const struct node *node)
+{
+    uint64_t ms = recent_waits_us(node) * PAUSE_TIMES / 1000;
+    return (uint32_t)min_u64(ms - ms % PAUSE_STEP_MS, PAUSE_MAX_MS);
+}
+
+/* A follower waits for the leader.  The leader waits for the followers, and gets no replies during
+ * its own pause either. */
+static uint32_t awaited_pause_ms(const struct node *node)
+{
+    bool leads = node->role == RAFT_LEADER;
+    uint64_t ms = leads ? latency_pause_ms(node) : 0;
+    for (uint32_t i = 0; i < node->n_peers; i++)
+        if (leads ? node->peers[i].member : node->peers[i].id == node->leader)
+            ms = max_u64(ms, node->peers[i].probe.pause_ms);
+    return (uint32_t)min_u64(ms, PAUSE_MAX_MS);
 }
 
 static struct raft_latency measure(const struct node *node, uint64_t now_ms)
@@ -67,15 +97,22 @@ static struct raft_latency measure(const struct node *node, uint64_t now_ms)
     return (struct raft_latency){
         .write_ms = majority_ms(node, writes, members->n, WRITE_MAX_MS),
         .round_trip_ms = majority_ms(node, trips, members->n, ROUND_TRIP_MAX_MS),
+        .pause_ms = awaited_pause_ms(node),
     };
 }
 
-static void update_peak(struct latency *latency, uint64_t write_ms, uint64_t now_ms)
+static void decay(struct node *node, uint64_t now_ms)
 {
-    if (now_ms >= latency->decay_ms) {
-        latency->decay_ms = now_ms + DECAY_MS;
-        latency->peak_write_ms = latency->peak_write_ms * (DECAY_PART - 1) / DECAY_PART;
-    }
+    struct latency *latency = node->latency;
+    if (now_ms < latency->decay_ms)
+        return;
+    latency->decay_ms = now_ms + DECAY_MS;
+    latency->peak_write_ms = latency->peak_write_ms * (DECAY_PART - 1) / DECAY_PART;
+    latency->forgotten_us += recent_waits_us(node) / DECAY_PART;
+}
+
+static void update_peak(struct latency *latency, uint64_t write_ms)
+{
     latency->peak_write_ms = max_u64(latency->peak_write_ms, min_u64(write_ms, WRITE_MAX_MS));
 }
 
@@ -84,7 +121,7 @@ static void check_disk(struct node *node, uint64_t now_ms)
     struct pending_write oldest = log_writer_oldest(node, now_ms);
     bool committed = oldest.last != 0 && oldest.last <= node->commit;
     if (!committed) /* a majority needs at least this long, whatever its last reports say */
-        update_peak(node->latency, oldest.age_ms, now_ms);
+        update_peak(node->latency, oldest.age_ms);
     uint64_t tolerated_ms = max_u64(STALL_MIN_TIMEOUTS * (uint64_t)node->config.election_max_ms,
                                     STALL_TIMES * node->latency->peak_write_ms);
     bool hung = oldest.age_ms >= HUNG_MS;
@@ -102,12 +139,12 @@ void latency_run(struct node *node, uint64_t now_ms)
 {
     struct latency *latency = node->latency;
     struct raft_latency majority = measure(node, now_ms);
-    if (majority.write_ms != latency->majority.write_ms ||
-        majority.round_trip_ms != latency->majority.round_trip_ms) {
+    if (memcmp(&majority, &latency->majority, sizeof majority) != 0) {
         latency->majority = majority;
         core_step(node, &(struct raft_event){ .type = RAFT_LATENCY, .latency = majority }, NULL);
     }
-    update_peak(latency, majority.write_ms, now_ms);
+    decay(node, now_ms);
+    update_peak(latency, majority.write_ms);
     check_disk(node, now_ms);
     uint64_t commit_ms = latency->peak_write_ms + majority.round_trip_ms;
     atomic_store_explicit(&node->request_timeout_ms, (uint32_t)(REQUEST_TIMES * commit_ms),

@@ -301,6 +301,12 @@ void log_writer_read(struct node *node, raft_index first, log_read_fn *fn, void 
         first++;
 }
 
+bool log_writer_has_waited(const struct node *node, raft_index index)
+{
+    return index < node->log_writer->tail.first &&
+           node->log->waited_us - node->log_waited_us > ITERATION_WAIT_US_MAX;
+}
+
 raft_index log_writer_memory_first(const struct node *node)
 {
     return node->log_writer->tail.first;

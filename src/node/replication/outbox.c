@@ -72,8 +72,9 @@ static bool append_add(void *arg, raft_index index, struct slice record)
     struct raft_msg *msg = &append->frame.raft.msg;
     bool frame_full = msg->append.n == append->node->config.batch_entries ||
                       (msg->append.n > 0 && append->frame_bytes + record.size > FRAME_BYTES_MAX);
-    if ((append->bytes > 0 && append->bytes + record.size > APPEND_BYTES_MAX) ||
-        (frame_full && is_large_probe(append))) {
+    bool is_enough = append->bytes + record.size > APPEND_BYTES_MAX ||
+                     log_writer_has_waited(append->node, index);
+    if ((append->bytes > 0 && is_enough) || (frame_full && is_large_probe(append))) {
         if (msg->append.n > 0)
             append_flush(append);
         return false;

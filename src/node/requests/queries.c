@@ -10,7 +10,6 @@
 
 enum {
     LARGE_VALUE = 64 * 1024,
-    ITERATION_WAIT_US_MAX = 10 * 1000,
     LEASES_SCANNED_MAX = 16 * 1024, /* leases, for one page of a list */
 };
 
@@ -47,7 +46,7 @@ static enum err choose_view(struct node *node, struct read_point *read)
 static bool get(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
     struct get_op *get = &op->get;
-    if (work == NULL && node->state->waited_us - node->waited_us > ITERATION_WAIT_US_MAX)
+    if (work == NULL && node->state->waited_us - node->state_waited_us > ITERATION_WAIT_US_MAX)
         return false;
     *err = statemachine_get(node->sm, op->read.view, get->key,
                             work != NULL ? SIZE_MAX : LARGE_VALUE, &get->item, &get->buffer);

@@ -4,10 +4,9 @@
  * fdatasync.  It always ends with the system's fdatasync: durability does not depend on the
  * steps. */
 #include "paced_flush.h"
+#include "../files.h"
 
 #include <dlfcn.h>
-#include <errno.h>
-#include <fcntl.h>
 #include <pthread.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -25,17 +24,15 @@ void paced_flush_enable(bool enabled)
     paced = enabled;
 }
 
-/* The kernel reports a failed write only once, so an error here must fail the flush. */
 static int write_in_steps(int fd)
 {
-    const unsigned write_and_wait = SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
     struct stat file;
     if (fstat(fd, &file) != 0)
         return -1;
-    off_t step = (file.st_size / STEP_BYTES / STEPS_MAX + 1) * STEP_BYTES;
-    for (off_t at = 0; at < file.st_size; at += step)
-        if (sync_file_range(fd, at, step, write_and_wait) != 0)
-            return errno == ENOSYS || errno == EPERM ? 0 : -1; /* a sandbox may refuse the call */
+    uint64_t size = (uint64_t)file.st_size, step = (size / STEP_BYTES / STEPS_MAX + 1) * STEP_BYTES;
+    for (uint64_t at = 0; at < size; at += step)
+        if (files_write_back(fd, at, step) != 0)
+            return -1;
     return 0;
 }
 

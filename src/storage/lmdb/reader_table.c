@@ -6,6 +6,7 @@
  * clear them.  LMDB has no option for the id, so this file overrides getpid: while an environment
  * is created or closed, it returns a random number above all real pids. */
 #include "reader_table.h"
+#include "../files.h"
 
 #include <holdfast/clock.h>
 
@@ -49,9 +50,14 @@ int lmdb_env_create(MDB_env **out)
 
 void lmdb_env_close(MDB_env *env)
 {
+    int fd = -1;
+    if (mdb_env_get_fd(env, &fd) == 0)
+        fd = fcntl(fd, F_DUPFD_CLOEXEC, 0); /* the file may have been replaced */
     in_lmdb = true;
     mdb_env_close(env);
     in_lmdb = false;
+    if (fd >= 0)
+        files_close_paced(fd);
 }
 
 /* LMDB's own descriptor of lock.mdb, or -1.  Closing another one would drop our locks. */

@@ -287,7 +287,7 @@ enum err image_read_all(const struct image *image, image_part_fn *take, void *ar
 
 static enum err write_part(void *arg, uint64_t offset, const void *bytes, size_t size)
 {
-    return lmdb_err(files_write(*(int *)arg, bytes, size, offset));
+    return lmdb_err(files_write_paced(*(int *)arg, bytes, size, offset));
 }
 
 enum err image_write(const struct image *image, int fd)

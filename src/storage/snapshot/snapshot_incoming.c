@@ -23,9 +23,6 @@
 /* Bounds both the data resent after a crash and the data that a VERIFY must flush. */
 static const uint64_t sync_every_bytes = (uint64_t)32 << 20;
 
-/* Write back in small steps, because a log flush on the same disk waits for each. */
-static const uint64_t step_bytes = (uint64_t)1 << 20;
-
 static const uint64_t commit_reserve_bytes = (uint64_t)16 << 20; /* for write_identity */
 
 static int incoming_path(const struct incoming *in, char out[ENV_PATH_MAX])
@@ -36,7 +33,7 @@ static int incoming_path(const struct incoming *in, char out[ENV_PATH_MAX])
 void incoming_close(struct incoming *in)
 {
     if (in->fd >= 0)
-        close(in->fd);
+        files_close_paced(in->fd);
     in->fd = -1;
     in->size = 0;
     memset(&in->progress, 0, sizeof in->progress);
@@ -45,10 +42,10 @@ void incoming_close(struct incoming *in)
 enum err incoming_abort(struct incoming *in)
 {
     int code = 0;
-    incoming_close(in);
     /* `info` first: without it the data is ignored. */
     files_remove(&code, in->directory->path, INCOMING_DIRECTORY "/info");
     files_remove_environment(&code, in->directory->path, INCOMING_DIRECTORY);
+    incoming_close(in);
     return lmdb_err(code);
 }
 
@@ -175,13 +172,11 @@ enum err incoming_write(struct incoming *in, uint64_t offset, struct slice bytes
     if (in->progress.verified || offset != in->size ||
         bytes.size > in->progress.info.size - in->size)
         return ERR_CORRUPT;
-    int code = files_write(in->fd, bytes.data, bytes.size, offset);
+    int code = files_write_paced(in->fd, bytes.data, bytes.size, offset);
     if (code == 0)
         in->size += bytes.size;
     if (code == 0 && in->size - in->progress.synced >= sync_every_bytes)
         code = flush(in);
-    else if (code == 0 && offset / step_bytes != in->size / step_bytes && fdatasync(in->fd) != 0)
-        code = errno;
     crash_point("snapshot: part written");
     return code == 0 ? OK : discard(in, lmdb_err(code), "it cannot be written");
 }

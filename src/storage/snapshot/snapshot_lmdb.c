@@ -83,10 +83,10 @@ static enum err remove_file(struct snapshot_lmdb *store, struct outgoing *file)
     int code = 0;
     if (file->fd < 0)
         return OK;
-    close(file->fd);
-    file->fd = -1;
     file_name(name, file->number);
     files_remove(&code, store->path, name);
+    files_close_paced(file->fd);
+    file->fd = -1;
     return lmdb_err(code);
 }
 

@@ -11,14 +11,14 @@ size_t frame_report_size(const struct frame *frame)
 void frame_report_write(struct writer *writer, const struct frame *frame)
 {
     const struct member_health *health = &frame->report.health;
-    ASSERT(health->n <= MEMBERS_MAX);
+    ASSERT(health->n <= MEMBERS_MAX && frame->report.pause_ms / PAUSE_STEP_MS <= UINT8_MAX);
     write_u64(writer, frame->report.free_bytes);
     write_u64(writer, frame->report.last);
     write_u32(writer, health->log_write_us);
     write_u8(writer, health->symptoms);
     write_u8(writer, health->degraded);
     write_u8(writer, health->n);
-    write_zeros(writer, 1);
+    write_u8(writer, (uint8_t)(frame->report.pause_ms / PAUSE_STEP_MS));
     write_u32(writer, frame->report.write_ms);
     for (uint32_t i = 0; i < health->n; i++) {
         write_u64(writer, health->peer[i]);
@@ -35,7 +35,7 @@ bool frame_report_read(struct reader *reader, struct frame *out)
     health->symptoms = read_u8(reader);
     health->degraded = read_u8(reader);
     health->n = read_u8(reader);
-    read_zeros(reader, 1);
+    out->report.pause_ms = (uint32_t)read_u8(reader) * PAUSE_STEP_MS;
     out->report.write_ms = read_u32(reader);
     if (health->n > MEMBERS_MAX || (health->symptoms | health->degraded) >> DEGRADATIONS != 0)
         return false;

@@ -33,6 +33,7 @@ static void report_latency(struct core_world *w, uint32_t i, bool truthful)
     struct raft_event event = { .type = RAFT_LATENCY };
     event.latency.write_ms = truthful ? 2 * w->machine.flush_us / 1000 : sim_swarm(&w->random, 200);
     event.latency.round_trip_ms = truthful ? w->machine.round_trip_us / 1000 : sim_swarm(&w->random, 100);
+    event.latency.pause_ms = truthful ? 0 : event.latency.write_ms;
     core_world_step(w, i, &event, NULL);
 }
 
