@@ -27,6 +27,11 @@ enum { WORK_SLICE = 32 * 1024, WORK_PER_US = 20 };
 /* A unit of applying or sweeping adds at most about this much to the write buffer. */
 enum { WORK_BUFFER_BYTES = 32 };
 
+/* The calls in between share one read of the store, which saves LMDB looking up each table again.
+ * Batches may nest.  The store must not be drained during one. */
+void statemachine_begin_batch(struct statemachine *sm);
+void statemachine_end_batch(struct statemachine *sm);
+
 /* Reads what is kept in memory: the counters, members, roles, tokens, leases and saved results. */
 MUST_CHECK enum err statemachine_new(struct state_store *store /* borrowed */,
                                      struct statemachine **out);

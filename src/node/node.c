@@ -545,11 +545,13 @@ void node_run(struct node *node)
     node->log_waited_us = node->log->waited_us;
     latency_run(node, now_ms);
     core_run(node);
+    statemachine_begin_batch(node->sm);
     if (apply_run(node, on_applied)) {
         reads_applied(node);
         info_applied(node);
     }
     watches_run(node);
+    statemachine_end_batch(node->sm);
     if (node->host.read_later == NULL)
         node_read_large(node);
     if (now_ms >= node->timers->sweep_ms)

@@ -1,11 +1,22 @@
 /* key_reads.c - the public face of src/statemachine/mvcc.  Results are copies, so the read of the
- * store ends with each call. */
+ * store ends with each call, or batch of calls. */
 #include "statemachine_private.h"
 
 static enum err end_read(struct statemachine *sm, enum err err)
 {
     tables_end_read(&sm->mvcc.tables);
     return err;
+}
+
+void statemachine_begin_batch(struct statemachine *sm)
+{
+    sm->mvcc.tables.sharers++;
+}
+
+void statemachine_end_batch(struct statemachine *sm)
+{
+    sm->mvcc.tables.sharers--;
+    tables_end_read(&sm->mvcc.tables);
 }
 
 uint64_t statemachine_revision(const struct statemachine *sm)

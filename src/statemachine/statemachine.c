@@ -360,6 +360,7 @@ struct state_job *statemachine_seal(struct statemachine *sm, raft_index *applied
 void statemachine_flushed(struct statemachine *sm, struct state_job *job)
 {
     ASSERT(sm->sealed_out && job == &sm->job);
+    ASSERT(!sm->mvcc.tables.store_reading); /* such a read would lack the job's rows */
     buffer_clear(&sm->mvcc.tables.sealed);
     free(sm->job.changes);
     sm->job.changes = NULL;

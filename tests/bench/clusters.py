@@ -59,6 +59,14 @@ def parse_result(text, why=""):
     return {name: float(value) for name, value in (pair.split("=") for pair in match.group(1).split())}
 
 
+def wait_until(what, is_done, seconds=3600):
+    end = time.monotonic() + seconds
+    while not is_done():
+        if time.monotonic() > end:
+            raise BenchError(f"{what} takes more than {seconds} s")
+        time.sleep(0.5)
+
+
 class Location:
     """An address, and what goes before a command to run it there."""
 
@@ -207,6 +215,15 @@ class Holdfast(Cluster):
 
     def loop_cpu_us(self, i):
         return get_json(f"{self.urls[i]}/stats").get("loop", {}).get("cpu_us")
+
+    def has_swept(self):
+        """Whether every node's file is rid of the versions that were compacted."""
+        def swept(i):
+            command = [self.program, "inspect", "meta", f"--data-dir={self.directory}/data", f"--id=node{i + 1}"]
+            return int(re.search(r"\bswept\W+(\d+)", subprocess.check_output(command, text=True))[1])
+
+        compacted = get_json(f"{self.urls[self.await_leader()]}/stats")["state"]["compacted_revision"]
+        return all(swept(i) >= compacted for i in range(len(self.urls)))
 
     @staticmethod
     def write_once(url):

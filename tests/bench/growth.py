@@ -10,13 +10,13 @@ import argparse
 import glob
 import json
 import os
-import re
 import shutil
 import subprocess
 import time
 import urllib.request
 
-from clusters import LOCALHOST, BenchError, Holdfast, add_flags, free_ports, get_json, parse_result, post_json, progress, run
+from clusters import (LOCALHOST, BenchError, Holdfast, add_flags, free_ports, get_json, parse_result, post_json, progress, run,
+                      wait_until)
 from memory import PeakHeap
 from report import render
 
@@ -25,14 +25,6 @@ DISK_PER_BYTE = 12 # a value of 4 KiB takes two pages; four nodes, a snapshot, a
 COLUMNS = (("put_rate", "Put per s", 0), ("put_p99_ms", "Put p99 ms", 1), ("get_rate", "Get per s", 0),
            ("get_p99_ms", "Get p99 ms", 1), ("heap_mib", "heap MiB", 0), ("start_ms", "start ms", 0),
            ("state_mib", "state MiB", 0), ("elections", "elections", 0))
-
-
-def wait_until(what, is_done, seconds=3600):
-    end = time.monotonic() + seconds
-    while not is_done():
-        if time.monotonic() > end:
-            raise BenchError(f"{what} takes more than {seconds} s")
-        time.sleep(0.5)
 
 
 def restart(cluster, cold):
@@ -81,13 +73,8 @@ def full_list(cluster, args, keys, size):
 
 def compaction(cluster, *_):
     """Until every node has swept."""
-    def swept(i):
-        meta = subprocess.run([cluster.program, "inspect", "meta", f"--data-dir={cluster.directory}/data", f"--id=node{i + 1}"],
-                              check=True, capture_output=True, text=True).stdout
-        return int(re.search(r"\bswept\W+(\d+)", meta)[1])
-
-    revision = post_json(f"{cluster.urls[0]}/compact", {"to": "now"})["to"]
-    wait_until("sweeping", lambda: all(swept(i) >= revision for i in range(len(cluster.urls))))
+    post_json(f"{cluster.urls[0]}/compact", {"to": "now"})
+    wait_until("sweeping", cluster.has_swept)
 
 
 def backup(cluster, *_):

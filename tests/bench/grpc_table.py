@@ -1,7 +1,9 @@
 """etcd's gRPC API: three nodes of Holdfast and three of etcd in turn, with default settings, driven by grpc_load.c.
 
-Keys are random. Before the writes are measured, Holdfast's history is filled, so that it compacts all the time. etcd never
-compacts by default, and is spared that work. CPU is that of all three nodes, and heap the peak of the largest node. The bytes
+Keys are random. Before the writes are measured, Holdfast's history is filled, so that it compacts as they go; the work
+that the filling has left is finished first. etcd never compacts by default, and is spared all that.
+
+CPU is that of all three nodes, and heap the peak of the largest node. The bytes
 are those that reach the disk for each request and node, including the flush after the run; nothing else should use that disk."""
 import argparse
 import collections
@@ -10,7 +12,7 @@ import json
 import subprocess
 import time
 
-from clusters import HISTORY_BYTES, add_flags, choose, progress, run, systems
+from clusters import HISTORY_BYTES, add_flags, choose, progress, run, systems, wait_until
 from memory import PeakHeap
 from report import median, render
 
@@ -38,6 +40,8 @@ def fill(cluster, row, args):
     history = HISTORY_BYTES * 5 // 4 // (row.size + 80) if row.load == "put" and cluster.dialect == "holdfast" else 0
     cluster.grpc_load(args.grpc_load, "fill", 4, keys, row.size, max(keys, history // args.shrink))
     time.sleep(FLUSH_SECONDS)
+    if history:
+        wait_until("sweeping", cluster.has_swept)
 
 
 def measure(cluster, row, args):

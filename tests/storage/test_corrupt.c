@@ -224,6 +224,56 @@ START_TEST(a_damaged_key_never_changes_a_count)
 }
 END_TEST
 
+enum { MANY = 600 };
+
+/* With runs of at most `most` steps, as a count makes them. */
+static int count_in_runs(struct slice bound, uint64_t most, int *runs)
+{
+    const struct state_store_ops *ops = h.state->ops;
+    struct slice key;
+    uint64_t n = 0;
+    ck_assert_int_eq(ops->read_begin(h.state), OK);
+    struct state_cursor *cursor = ops->cursor_open(h.state, TABLE_KEYS);
+    enum err err = ops->seek(cursor, slice_of(NULL, 0), false, &key, NULL);
+    for (*runs = 0; err == OK && slice_compare(key, bound) < 0; ++*runs) {
+        uint64_t steps = most;
+        err = ops->skip(cursor, bound, &steps, &key);
+        ck_assert_uint_le(steps, most);
+        n += 1 + steps;
+        if (err == OK)
+            err = ops->step(cursor, false, &key, NULL);
+    }
+    ops->cursor_close(cursor);
+    ops->read_end(h.state);
+    return err == ERR_CORRUPT ? -1 : (int)n;
+}
+
+/* Round 0: short keys; 1: some are long; later: one is damaged, at some place in its page. */
+START_TEST(a_count_that_leaps_over_pages_is_exact)
+{
+    static char keys[MANY][1024];
+    static struct state_change changes[MANY];
+    int runs;
+    for (int i = 0; i < MANY; i++) {
+        snprintf(keys[i], sizeof keys[i], "key-%04d-%0*d", i, _i == 1 && i % 170 == 99 ? 900 : 20, 0);
+        changes[i] = set_text(TABLE_KEYS, keys[i], "a value of some length, so that a page has forty");
+    }
+    harness_init(&h, KIND_LMDB);
+    flush(&h, changes, MANY);
+    if (_i > 1) {
+        harness_close(&h);
+        flip_in_file("state/data.mdb", slice_text(keys[200 + _i]), 8 * 5 + 1 + (size_t)_i % 2);
+        harness_open(&h);
+    }
+    for (int i = 0; i < MANY; i++) {
+        int n = count_in_runs(slice_text(keys[i]), i % 3 == 0 ? 50 : MANY, &runs);
+        ck_assert_msg(n == i || (n == -1 && _i > 1), "%d keys below number %d", n, i);
+    }
+    ck_assert(_i > 0 || runs < 10);
+    harness_fini(&h);
+}
+END_TEST
+
 static void make_hole(MDB_txn *txn, MDB_dbi dbi)
 {
     size_t index = 3;
@@ -386,6 +436,7 @@ int main(void)
     tcase_add_test(tcase, compaction_removes_a_damaged_row_without_reading_it);
     tcase_add_loop_test(tcase, a_damaged_transaction_number_does_not_drop_the_last_commit, 0, 2);
     tcase_add_loop_test(tcase, a_damaged_key_never_changes_a_count, 0, 3);
+    tcase_add_loop_test(tcase, a_count_that_leaps_over_pages_is_exact, 0, 50);
     tcase_add_test(tcase, a_hole_in_the_log_is_corruption);
     tcase_add_test(tcase, a_truncated_file_is_corruption);
     tcase_add_test(tcase, a_non_numeric_term_is_corruption);

@@ -16,6 +16,7 @@ enum {
     WINDOW = 2 * 1024 * 1024,
     INPUT_SLICE = 16 * 1024,
     OUTPUT_MAX = 32 * 1024,                   /* nghttp2 keeps the rest, in a fair order */
+    WRITES_MAX = 8,                           /* then other connections get their turn */
     FRAMES_QUEUED_MAX = 2 * GRPC_STREAMS_MAX, /* for a client that sends and does not read */
     REFUSALS_QUEUED_MAX = 16,                 /* the same while memory is short */
     RESETS_PER_S = 100 * 1000,                /* each cancelled call is one */
@@ -109,25 +110,33 @@ static void dispatch_pending(struct h2 *h2)
     h2->connection->in_use = false;
 }
 
-void h2_flush(struct connection *connection)
+/* True: nghttp2 may have more. */
+static bool fill_output(struct h2 *h2, struct evbuffer *out)
 {
-    struct evbuffer *out = bufferevent_get_output(connection->bev);
-    struct h2 *h2 = connection->h2;
     const uint8_t *bytes;
     ssize_t size = 0;
-    if (evbuffer_get_length(out) > 0) /* on_written comes back here */
-        return;
     while (evbuffer_get_length(out) < OUTPUT_MAX &&
            (size = nghttp2_session_mem_send(h2->session, &bytes)) != 0)
         require_memory(size >= 0 && evbuffer_add(out, bytes, (size_t)size) == 0);
-    if (evbuffer_get_length(out) == 0)
-        return;
-    connection->server->stats.bytes_out += evbuffer_get_length(out);
-    h2->written_ms = connection->server->now_ms;
-    if (size > 0) /* there is more: other connections get their turn in between */
-        bufferevent_enable(connection->bev, EV_WRITE);
-    else
-        http_write_now(connection->bev);
+    return size > 0;
+}
+
+/* While there is output, on_written comes back here. */
+void h2_flush(struct connection *connection)
+{
+    struct evbuffer *out = bufferevent_get_output(connection->bev);
+    bool has_more = true;
+    for (int writes = 1; has_more && evbuffer_get_length(out) == 0; writes++) {
+        has_more = fill_output(connection->h2, out);
+        if (evbuffer_get_length(out) == 0)
+            return;
+        connection->server->stats.bytes_out += evbuffer_get_length(out);
+        connection->h2->written_ms = connection->server->now_ms;
+        if (has_more && writes == WRITES_MAX)
+            bufferevent_enable(connection->bev, EV_WRITE);
+        else
+            http_write_now(connection->bev);
+    }
 }
 
 static void run_pending(evutil_socket_t fd, short what, void *arg)

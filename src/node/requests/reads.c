@@ -375,8 +375,10 @@ void reads_on_index(struct node *node, uint64_t tag, bool ok, raft_index index)
     struct op_list ready;
     TAILQ_INIT(&ready);
     TAILQ_CONCAT(&ready, &round->ops, link);
+    statemachine_begin_batch(node->sm);
     for (struct op *op; (op = op_list_pop(&ready)) != NULL;)
         set_read_index(node, op, index);
+    statemachine_end_batch(node->sm);
     if (!TAILQ_EMPTY(&node->reads->asking))
         node_wake(node);
 }

@@ -17,8 +17,9 @@ static enum err begin_read(struct tables *tables)
 
 void tables_end_read(struct tables *tables)
 {
-    if (tables->store_reading)
-        tables->store->ops->read_end(tables->store);
+    if (!tables->store_reading || tables->sharers > 0)
+        return;
+    tables->store->ops->read_end(tables->store);
     tables->store_reading = false;
 }
 

@@ -14,8 +14,10 @@
  * only the leaf.  A leaf repeats the whole key, so that readers get it in one piece without a copy.
  * A link exists exactly as long as it has children. */
 #include "long_keys.h"
+#include "page_format.h"
 
 #include <sha256.h>
+#include <unistd.h>
 
 enum {
     ID_SIZE = KEY_PREFIX_ID_SIZE,
@@ -318,6 +320,41 @@ int table_cursor_step(struct table_cursor *cursor, bool backward)
     cursor->key = slice_of_val(at.key);
     cursor->stored = slice_of_val(at.value);
     return 0;
+}
+
+/* The number of rows that follow this key on its page; 0 if any key is long.  LMDB has no call for
+ * it.  Its pages are those of the system; in any other the key is not found. */
+static uint32_t count_rest_of_page(const void *key, struct slice *last)
+{
+    size_t page_size = (size_t)getpagesize(), left;
+    const struct page *page = (const void *)((uintptr_t)key & ~(page_size - 1));
+    if (page->flags != PAGE_LEAF || page->lower < PAGE_HEADER_SIZE || page->lower > page_size)
+        return 0;
+    uint32_t n = (page->lower - (uint32_t)PAGE_HEADER_SIZE) / 2;
+    for (uint32_t rest = 0; rest < n; rest++) {
+        const unsigned char *content;
+        struct node node;
+        if (!node_at(page_size, page, n - 1 - rest, &node, &content, &left) ||
+            node.key_size > KEY_SEGMENT_SIZE)
+            break;
+        if (rest == 0)
+            *last = slice_of(content, node.key_size);
+        if (content == key)
+            return rest;
+    }
+    return 0;
+}
+
+int table_cursor_leap(struct table_cursor *cursor, struct slice bound, uint64_t *steps)
+{
+    struct slice last = { 0 };
+    uint32_t n = cursor->depth == 0 ? count_rest_of_page(cursor->key.data, &last) : 0;
+    bool leaps = n > 0 && n <= *steps && (bound.size == 0 || slice_compare(last, bound) < 0);
+    *steps = leaps ? n : 0;
+    if (!leaps)
+        return 0;
+    int code = table_cursor_seek(cursor, last, false);
+    return code == 0 && cursor->key.data == last.data ? 0 : MDB_CORRUPTED;
 }
 
 /* ---- verification

@@ -435,6 +435,12 @@ static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint
                   (bound.size > 0 && slice_compare(at->key, bound) >= 0);
         if (is_past)
             break;
+        if ((uintptr_t)at->key.data / PAGE_BYTES != (uintptr_t)key.data / PAGE_BYTES) {
+            uint64_t saved = most - *steps - 1;
+            if ((code = table_cursor_leap(at, bound, &saved)) != 0)
+                break;
+            *steps += saved;
+        }
         key = at->key;
         stored = at->stored;
         waited_us = page_waits_note(&state->waits, key.data);

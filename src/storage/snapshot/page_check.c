@@ -6,7 +6,7 @@
  * own.  Each page belongs to one of these trees, to the free ones, or is unreferenced. */
 #include "page_check.h"
 #include "../files.h"
-#include "page_format.h"
+#include "../lmdb/page_format.h"
 #include "page_image.h"
 
 #include <lmdb.h>

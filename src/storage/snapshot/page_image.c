@@ -11,7 +11,7 @@
 #include "page_image.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
-#include "page_format.h"
+#include "../lmdb/page_format.h"
 
 #include <holdfast/panic.h>
 

@@ -1,6 +1,6 @@
 /* page_format.h - the pages of an LMDB 0.9 file on 64 bits (mdb.c).  Numbers are as in memory. */
-#ifndef STORAGE_SNAPSHOT_PAGE_FORMAT_H
-#define STORAGE_SNAPSHOT_PAGE_FORMAT_H
+#ifndef STORAGE_LMDB_PAGE_FORMAT_H
+#define STORAGE_LMDB_PAGE_FORMAT_H
 
 #include <stdbool.h>
 #include <stdint.h>
