@@ -3,8 +3,8 @@
 Keys are random. Before the writes are measured, Holdfast's history is filled, so that it compacts as they go; the work
 that the filling has left is finished first. etcd never compacts by default, and is spared all that.
 
-CPU is that of all three nodes, and heap the peak of the largest node. The bytes
-are those that reach the disk for each request and node, including the flush after the run; nothing else should use that disk."""
+CPU is that of all three nodes, and heap the peak of the largest node. The bytes are those that reach the disk for each request
+and node, including the flush after the run; nothing else should use that disk."""
 import argparse
 import collections
 import itertools
