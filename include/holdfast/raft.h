@@ -185,7 +185,7 @@ enum raft_event_type {
 struct raft_latency {
     uint32_t round_trip_ms; /* from this server */
     uint32_t write_ms;      /* to make a write durable, or what one has taken so far */
-    uint32_t pause_ms;      /* for which the leader, or its followers, may wait for a disk read */
+    uint32_t pause_ms;      /* how long the leader (for a leader: any member) may wait for a page */
 };
 
 struct raft_event {

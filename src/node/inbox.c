@@ -167,7 +167,8 @@ void inbox_unreachable(void *arg, raft_id id, enum lane lane)
     struct node *node = arg;
     struct peer *peer = peers_find(node, id);
     reads_peer_lost(node, id);
-    probes_peer_lost(node, id);
+    if (lane == LANE_CONTROL) /* the other one also loses frames when its queue is full */
+        probes_peer_lost(node, id);
     if (lane != LANE_BULK || peer == NULL)
         return;
     peer->silent = true;

@@ -582,6 +582,7 @@ void node_run(struct node *node)
     leases_take_keepalives(node);
     writes_run(node);
     reads_run(node);
+    probes_report_pause(node);
     stop(node, now_ms);
     apply_flush(node);
     log_writer_flush(node);

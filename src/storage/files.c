@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -23,6 +24,7 @@ enum {
 };
 
 static bool is_shared;
+static atomic_uint n_freeing, n_hurrying; /* files in free_in_steps; threads that wait for them */
 
 int files_join(char *out, const char *path, const char *name)
 {
@@ -114,13 +116,22 @@ void files_remove_environment(int *code, const char *path, const char *name)
     files_remove_directory(code, path, name);
 }
 
+static bool is_space_ample(int fd, off_t file_size)
+{
+    struct statvfs disk;
+    return fstatvfs(fd, &disk) == 0 &&
+           (uint64_t)disk.f_bavail * disk.f_frsize >= 2 * (uint64_t)file_size;
+}
+
 static void *free_in_steps(void *arg)
 {
     int fd = (int)(intptr_t)arg;
     off_t size = lseek(fd, 0, SEEK_END) - FREE_STEP_BYTES;
-    while (size > 0 && ftruncate(fd, size) == 0 && fdatasync(fd) == 0)
+    while (size > 0 && atomic_load(&n_hurrying) == 0 && is_space_ample(fd, size) &&
+           ftruncate(fd, size) == 0 && fdatasync(fd) == 0)
         size -= FREE_STEP_BYTES;
     close(fd);
+    atomic_fetch_sub(&n_freeing, 1);
     return NULL;
 }
 
@@ -135,15 +146,24 @@ static bool is_only_user(int fd)
 void files_close_paced(int fd)
 {
     struct stat file;
-    struct statvfs disk;
     pthread_t thread;
+    atomic_fetch_add(&n_freeing, 1);
     if (fstat(fd, &file) == 0 && file.st_nlink == 0 && file.st_size >= LARGE_FILE_BYTES &&
-        fstatvfs(fd, &disk) == 0 && disk.f_bavail * disk.f_frsize >= 2 * (uint64_t)file.st_size &&
-        is_only_user(fd) &&
-        thread_start(&thread, "file-remover", free_in_steps, (void *)(intptr_t)fd))
+        is_space_ample(fd, file.st_size) && is_only_user(fd) &&
+        thread_start(&thread, "file-remover", free_in_steps, (void *)(intptr_t)fd)) {
         pthread_detach(thread);
-    else
-        close(fd);
+        return;
+    }
+    close(fd);
+    atomic_fetch_sub(&n_freeing, 1);
+}
+
+void files_free_now(void)
+{
+    atomic_fetch_add(&n_hurrying, 1);
+    while (atomic_load(&n_freeing) > 0)
+        usleep(1000);
+    atomic_fetch_sub(&n_hurrying, 1);
 }
 
 uint64_t files_free_bytes(const char *path)

@@ -31,6 +31,8 @@ void files_remove_environment(int *code, const char *path, const char *name);
 /* Closes a file that may have been removed.  Freeing gigabytes at once holds up all flushes on
  * the file system for seconds, so a thread frees a large file in steps, unless space is short. */
 void files_close_paced(int fd);
+/* Frees the rest of all such files, and waits for that.  Due before giving up for lack of space. */
+void files_free_now(void);
 
 /* Free bytes on the file system of `path`, less DISK_RESERVE_BYTES. */
 uint64_t files_free_bytes(const char *path);

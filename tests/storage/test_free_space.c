@@ -161,7 +161,22 @@ START_TEST(a_log_that_waits_for_space_can_be_closed)
 }
 END_TEST
 
-enum { OPEN_ELSEWHERE, MAPPED_ELSEWHERE, LINKED_ELSEWHERE, UNUSED, USES };
+START_TEST(the_loops_own_read_pins_no_pages)
+{
+    struct state_stats stats;
+    harness_reopen(&h); /* with a state */
+    for (int i = 0; i < 2; i++) {
+        struct state_change change = set_text(TABLE_KEYS, "key", i == 0 ? "old" : "new");
+        flush(&h, &change, 1);
+    }
+    ck_assert_int_eq(h.state->ops->read_begin(h.state), OK);
+    h.state->ops->stats(h.state, &stats);
+    h.state->ops->read_end(h.state);
+    ck_assert_uint_eq(stats.space.pinned_bytes, 0);
+}
+END_TEST
+
+enum { OPEN_ELSEWHERE, MAPPED_ELSEWHERE, LINKED_ELSEWHERE, UNUSED, NEEDED_NOW, USES };
 
 START_TEST(a_large_removed_file_is_freed_unless_someone_uses_it)
 {
@@ -178,6 +193,11 @@ START_TEST(a_large_removed_file_is_freed_unless_someone_uses_it)
     ck_assert(_i != LINKED_ELSEWHERE || link(path, other) == 0);
     ck_assert_int_eq(unlink(path), 0);
     files_close_paced(fd);
+    if (_i == NEEDED_NOW) {
+        files_free_now();
+        ck_assert_int_eq(fcntl(fd, F_GETFD), -1);
+        return;
+    }
     while (fcntl(fd, F_GETFD) >= 0)
         usleep(1000);
     ck_assert_int_eq(fstat(observer, &file), 0);
@@ -195,6 +215,7 @@ int main(void)
     tcase_add_test(tcase, dead_lmdb_readers_pin_no_pages);
     tcase_add_test(tcase, writes_wait_while_a_reader_pins_all_free_pages);
     tcase_add_test(tcase, a_log_that_waits_for_space_can_be_closed);
+    tcase_add_test(tcase, the_loops_own_read_pins_no_pages);
     tcase_add_loop_test(tcase, a_large_removed_file_is_freed_unless_someone_uses_it, 0, USES);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

@@ -240,8 +240,6 @@ void probes_run(struct node *node, uint64_t now_ms)
         probes->space_changes = space_last_sample(node)->changes;
         send_report(node, node->leader, false);
     }
-    if (latency_pause_ms(node) > probes->pause_ms)
-        report_to_all(node, false);
     if (now_ms < probes_deadline(node))
         return;
     const struct configuration *current = configs_current(node);
@@ -264,6 +262,12 @@ void probes_run(struct node *node, uint64_t now_ms)
     if (may_transfer && (probes->own.degraded & probes->own.symptoms) &&
         now_ms >= probes->transfer_ms)
         transfer_leadership(node, now_ms);
+}
+
+void probes_report_pause(struct node *node)
+{
+    if (latency_pause_ms(node) != node->probes->pause_ms)
+        report_to_all(node, false);
 }
 
 uint64_t probes_deadline(const struct node *node)

@@ -36,7 +36,7 @@ enum {
 struct latency {
     struct raft_latency majority; /* as the Raft core knows it */
     uint64_t peak_write_ms;       /* of a majority, recently */
-    uint64_t forgotten_us;        /* of the stores' waited_us; the rest is recent */
+    uint64_t forgotten_us;        /* the part of the stores' waited_us that has decayed */
     uint64_t decay_ms;            /* when both fall next */
 };
 
@@ -60,9 +60,10 @@ static uint64_t recent_waits_us(const struct node *node)
     return node->state->waited_us + node->log->waited_us - node->latency->forgotten_us;
 }
 
+/* Nobody should wait for a leader that has given up. */
 uint32_t latency_pause_ms(const struct node *node)
 {
-    uint64_t ms = recent_waits_us(node) * PAUSE_TIMES / 1000;
+    uint64_t ms = node->disk_stalled ? 0 : recent_waits_us(node) * PAUSE_TIMES / 1000;
     return (uint32_t)min_u64(ms - ms % PAUSE_STEP_MS, PAUSE_MAX_MS);
 }
 

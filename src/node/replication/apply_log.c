@@ -57,7 +57,7 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
     struct record record = record_parse(index, bytes);
     struct command_result result = { 0 };
     enum err err = statemachine_apply_part(node->sm, &record, &work, &result, &done);
-    applying->work = log_writer_has_waited(node, index) ? 0 : applying->work - (granted - work);
+    applying->work = log_writer_should_yield(node, index) ? 0 : applying->work - (granted - work);
     if (err != OK)
         panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
               "the state cannot be read: %s; stopping and leaving the data untouched",

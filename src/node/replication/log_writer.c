@@ -301,7 +301,7 @@ void log_writer_read(struct node *node, raft_index first, log_read_fn *fn, void 
         first++;
 }
 
-bool log_writer_has_waited(const struct node *node, raft_index index)
+bool log_writer_should_yield(const struct node *node, raft_index index)
 {
     return index < node->log_writer->tail.first &&
            node->log->waited_us - node->log_waited_us > ITERATION_WAIT_US_MAX;

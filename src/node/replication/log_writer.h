@@ -44,8 +44,8 @@ void log_writer_flush(struct node *node);
 /* Calls `fn` with consecutive records from `first` until it returns false or nothing is left.  A
  * corrupt record ends the process. */
 void log_writer_read(struct node *node, raft_index first, log_read_fn *fn, void *arg);
-/* Whether this entry is read from the store, and that has held up this iteration long enough. */
-bool log_writer_has_waited(const struct node *node, raft_index index);
+/* True if the entry is not in memory, and this iteration has used up its time for log reads. */
+bool log_writer_should_yield(const struct node *node, raft_index index);
 /* Records from here on are in memory; older ones live only during the call of `fn`. */
 raft_index log_writer_memory_first(const struct node *node);
 /* Bytes of the entries after `index` that are in memory. */

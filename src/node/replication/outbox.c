@@ -73,7 +73,7 @@ static bool append_add(void *arg, raft_index index, struct slice record)
     bool frame_full = msg->append.n == append->node->config.batch_entries ||
                       (msg->append.n > 0 && append->frame_bytes + record.size > FRAME_BYTES_MAX);
     bool is_enough = append->bytes + record.size > APPEND_BYTES_MAX ||
-                     log_writer_has_waited(append->node, index);
+                     log_writer_should_yield(append->node, index);
     if ((append->bytes > 0 && is_enough) || (frame_full && is_large_probe(append))) {
         if (msg->append.n > 0)
             append_flush(append);

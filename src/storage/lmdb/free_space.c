@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -41,16 +42,19 @@ struct readers {
     long oldest_id;
 };
 
-/* A line of LMDB's list: process, thread, and the transaction or "-". */
+/* A line of LMDB's list: process, thread, and the transaction or "-".  The caller's own read is
+ * about to end. */
 static int note_reader(const char *line, void *arg)
 {
     struct readers *readers = arg;
-    size_t transaction;
+    size_t thread, transaction;
     long id;
-    int n = sscanf(line, "%ld %*s %zu", &id, &transaction);
-    if (n >= 1 && id != reader_own_id())
+    int n = sscanf(line, "%ld %zx %zu", &id, &thread, &transaction);
+    if (n < 2 || (id == reader_own_id() && thread == (size_t)pthread_self()))
+        return 0;
+    if (id != reader_own_id())
         readers->others = true;
-    if (n == 2 && (readers->oldest == 0 || transaction < readers->oldest)) {
+    if (n == 3 && (readers->oldest == 0 || transaction < readers->oldest)) {
         readers->oldest = transaction;
         readers->oldest_id = id;
     }

@@ -62,7 +62,6 @@ struct log_lmdb {
     struct free_space space;
     struct lmdb_reader reader; /* the loop's, like all below */
     MDB_cursor *cursor;        /* on `log`; renewed for each read */
-    struct page_waits waits;
 };
 
 static struct log_lmdb *self(struct log_store *store)
@@ -330,7 +329,7 @@ static enum err read_from(struct log_lmdb *log, raft_index first, log_read_fn *f
 {
     MDB_val key = { sizeof first, &first }, value;
     raft_index index = first;
-    page_waits_begin(&log->waits);
+    page_waits_begin();
     int code = mdb_cursor_get(log->cursor, &key, &value, MDB_SET_RANGE);
     for (; code == 0; code = mdb_cursor_get(log->cursor, &key, &value, MDB_NEXT)) {
         struct log_row row;
@@ -344,7 +343,7 @@ static enum err read_from(struct log_lmdb *log, raft_index first, log_read_fn *f
             struct slice bytes = log_row_take(&row);
             if (record_decode(index, bytes, &(struct record){ 0 }) != OK)
                 return damaged(log, index);
-            log->base.waited_us += page_waits_note(&log->waits, bytes.data);
+            log->base.waited_us += page_waits_note(bytes.data);
             if (!fn(arg, index, bytes))
                 return OK;
         }

@@ -323,10 +323,13 @@ int table_cursor_step(struct table_cursor *cursor, bool backward)
 }
 
 /* The number of rows that follow this key on its page; 0 if any key is long.  LMDB has no call for
- * it.  Its pages are those of the system; in any other the key is not found. */
-static uint32_t count_rest_of_page(const void *key, struct slice *last)
+ * it.  The map is aligned to the system's pages, which a file from elsewhere may not have. */
+static uint32_t count_rest_of_page(MDB_txn *txn, const void *key, struct slice *last)
 {
     size_t page_size = (size_t)getpagesize(), left;
+    MDB_stat stat;
+    if (mdb_env_stat(mdb_txn_env(txn), &stat) != 0 || stat.ms_psize != page_size)
+        return 0;
     const struct page *page = (const void *)((uintptr_t)key & ~(page_size - 1));
     if (page->flags != PAGE_LEAF || page->lower < PAGE_HEADER_SIZE || page->lower > page_size)
         return 0;
@@ -348,7 +351,8 @@ static uint32_t count_rest_of_page(const void *key, struct slice *last)
 int table_cursor_leap(struct table_cursor *cursor, struct slice bound, uint64_t *steps)
 {
     struct slice last = { 0 };
-    uint32_t n = cursor->depth == 0 ? count_rest_of_page(cursor->key.data, &last) : 0;
+    MDB_txn *txn = mdb_cursor_txn(cursor->table);
+    uint32_t n = cursor->depth == 0 ? count_rest_of_page(txn, cursor->key.data, &last) : 0;
     bool leaps = n > 0 && n <= *steps && (bound.size == 0 || slice_compare(last, bound) < 0);
     *steps = leaps ? n : 0;
     if (!leaps)

@@ -51,9 +51,8 @@ void table_cursor_close(struct table_cursor *cursor);
 /* As state_store_ops.seek and step.  After a failure, only a seek may follow. */
 int table_cursor_seek(struct table_cursor *cursor, struct slice key, bool backward);
 int table_cursor_step(struct table_cursor *cursor, bool backward);
-/* Moves to the last row of the current page, and sets *steps to the number of steps that this has
- * saved.  Stays if those are more than *steps, if a key is long, or if the last one is not below
- * `bound` (size 0: none). */
+/* Moves to the last row of the current page, if it is below `bound` (size 0: none) and no key on
+ * the way is long.  *steps: in, the most rows to skip; out, the rows skipped, which may be 0. */
 int table_cursor_leap(struct table_cursor *cursor, struct slice bound, uint64_t *steps);
 
 /* ---- verification, from rows that cannot be trusted */

@@ -8,23 +8,30 @@
 
 enum { PAGE_BYTES = 4096, GAP_US_MIN = 50 };
 
-void page_waits_begin(struct page_waits *waits)
+/* One for both stores, because the kernel counts faults by thread. */
+static _Thread_local struct {
+    uintptr_t page;
+    uint64_t at_us;
+    long faults;
+} last;
+
+void page_waits_begin(void)
 {
-    waits->page = 0;
-    waits->at_us = clock_monotonic_us();
+    last.page = 0;
+    last.at_us = clock_monotonic_us();
 }
 
-uint64_t page_waits_note(struct page_waits *waits, const void *row)
+uint64_t page_waits_note(const void *row)
 {
     struct rusage usage;
-    if ((uintptr_t)row / PAGE_BYTES == waits->page)
+    if ((uintptr_t)row / PAGE_BYTES == last.page)
         return 0;
-    uint64_t before_us = waits->at_us;
-    waits->page = (uintptr_t)row / PAGE_BYTES;
-    waits->at_us = clock_monotonic_us();
-    if (waits->at_us - before_us < GAP_US_MIN || getrusage(RUSAGE_THREAD, &usage) != 0 ||
-        usage.ru_majflt == waits->faults)
+    uint64_t before_us = last.at_us;
+    last.page = (uintptr_t)row / PAGE_BYTES;
+    last.at_us = clock_monotonic_us();
+    if (last.at_us - before_us < GAP_US_MIN || getrusage(RUSAGE_THREAD, &usage) != 0 ||
+        usage.ru_majflt == last.faults)
         return 0;
-    waits->faults = usage.ru_majflt;
-    return waits->at_us - before_us;
+    last.faults = usage.ru_majflt;
+    return last.at_us - before_us;
 }

@@ -51,8 +51,8 @@ int lmdb_env_create(MDB_env **out)
 void lmdb_env_close(MDB_env *env)
 {
     int fd = -1;
-    if (mdb_env_get_fd(env, &fd) == 0)
-        fd = fcntl(fd, F_DUPFD_CLOEXEC, 0); /* the file may have been replaced */
+    if (mdb_env_get_fd(env, &fd) == 0) /* if the file was removed, it is freed in steps */
+        fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
     in_lmdb = true;
     mdb_env_close(env);
     in_lmdb = false;

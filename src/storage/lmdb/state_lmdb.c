@@ -48,7 +48,6 @@ struct state_lmdb {
     struct state_env *retired;
 
     struct lmdb_reader reader;
-    struct page_waits waits;
     bool reading;
     unsigned cursors; /* open; none outlives its read */
 };
@@ -279,7 +278,7 @@ static enum err state_read_begin(struct state_store *store)
     ASSERT(!state->reading);
     enum err err = lmdb_reader_begin(&state->reader);
     state->reading = err == OK;
-    page_waits_begin(&state->waits);
+    page_waits_begin();
     return err;
 }
 
@@ -307,7 +306,7 @@ static enum err load(struct state_lmdb *state, enum state_table table, struct sl
                      struct slice stored, struct slice *value)
 {
     enum err err = value_load(table, key, stored, value);
-    state->base.waited_us += page_waits_note(&state->waits, stored.data);
+    state->base.waited_us += page_waits_note(stored.data);
     if (err == OK)
         return OK;
     char printed[512];
@@ -443,7 +442,7 @@ static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint
         }
         key = at->key;
         stored = at->stored;
-        waited_us = page_waits_note(&state->waits, key.data);
+        waited_us = page_waits_note(key.data);
     }
     state->base.waited_us += waited_us;
     enum err err = *steps > 0 ? load(state, cursor->table, key, stored, &unused) : OK;
@@ -545,7 +544,7 @@ static enum err view_read_begin(struct state_store *store)
 {
     ASSERT(!self(store)->reading);
     self(store)->reading = true;
-    page_waits_begin(&self(store)->waits);
+    page_waits_begin();
     return OK;
 }
 

@@ -30,6 +30,16 @@ static int incoming_path(const struct incoming *in, char out[ENV_PATH_MAX])
     return files_join(out, in->directory->path, INCOMING_DIRECTORY);
 }
 
+static enum err open_data(struct incoming *in, int flags)
+{
+    char file[ENV_PATH_MAX];
+    int code = files_join(file, in->directory->path, INCOMING_DIRECTORY "/data.mdb");
+    if (code != 0)
+        return lmdb_err(code);
+    in->fd = open(file, O_RDWR | O_CLOEXEC | O_NOFOLLOW | flags, files_mode(0600));
+    return in->fd >= 0 ? OK : lmdb_err(errno);
+}
+
 void incoming_close(struct incoming *in)
 {
     if (in->fd >= 0)
@@ -42,6 +52,8 @@ void incoming_close(struct incoming *in)
 enum err incoming_abort(struct incoming *in)
 {
     int code = 0;
+    if (in->fd < 0)
+        (void)open_data(in, 0); /* if it exists, it is freed in steps */
     /* `info` first: without it the data is ignored. */
     files_remove(&code, in->directory->path, INCOMING_DIRECTORY "/info");
     files_remove_environment(&code, in->directory->path, INCOMING_DIRECTORY);
@@ -59,16 +71,6 @@ static enum err discard(struct incoming *in, enum err err, const char *why)
 }
 
 /* ---- beginning */
-
-static enum err open_data(struct incoming *in, int flags)
-{
-    char file[ENV_PATH_MAX];
-    int code = files_join(file, in->directory->path, INCOMING_DIRECTORY "/data.mdb");
-    if (code != 0)
-        return lmdb_err(code);
-    in->fd = open(file, O_RDWR | O_CLOEXEC | O_NOFOLLOW | flags, files_mode(0600));
-    return in->fd >= 0 ? OK : lmdb_err(errno);
-}
 
 /* Resumes the transfer of an earlier process.  ERR_NOT_FOUND: nothing usable is left. */
 static enum err resume(struct incoming *in, const struct snapshot_info *info)
@@ -106,6 +108,8 @@ static enum err check_space(const struct incoming *in, const struct snapshot_inf
     struct stat state;
     if (info->size == 0)
         return ERR_CORRUPT;
+    if (info->size > free_space_for_snapshot(path, map, 0))
+        files_free_now();
     if (info->size <= free_space_for_snapshot(path, map, 0))
         return OK;
     if (!may_discard_state || files_join(file, path, STATE_DIRECTORY "/data.mdb") != 0 ||

@@ -155,8 +155,10 @@ static enum err prepare_stream(struct outgoing *file, struct snapshot_job *job)
 static enum err copy_into(struct snapshot_lmdb *store, struct state_env *state,
                           struct outgoing *file, struct snapshot_job *job)
 {
-    uint64_t limit = files_free_bytes(store->path) / (job->may_stream ? BACKUP_SPACE_PART : 1);
-    bool fits = snapshot_bytes(state) <= limit;
+    uint64_t needed = snapshot_bytes(state) * (job->may_stream ? BACKUP_SPACE_PART : 1);
+    if (needed > files_free_bytes(store->path) && !job->may_stream)
+        files_free_now();
+    bool fits = needed <= files_free_bytes(store->path);
     if (!fits && !job->may_stream)
         return ERR_NO_SPACE; /* the log needs the disk, too */
     enum err err = state_image_open(&file->image, state);
