@@ -60,8 +60,8 @@ const struct flag *flags_find(const struct flag *flags, unsigned groups, const c
 /* The name that was probably meant, or NULL. */
 const char *flags_nearest(const struct flag *flags, unsigned groups, const char *name);
 void flags_set_defaults(const struct flag *flags, unsigned groups, void *out);
-/* One line each. */
-void flags_print(FILE *out, const struct flag *flags, unsigned groups);
+/* One line each.  Returns the width of the first column. */
+int flags_print(FILE *out, const struct flag *flags, unsigned groups);
 
 /* ---- whole command lines */
 

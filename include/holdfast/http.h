@@ -92,6 +92,8 @@ void http_server_resume(struct http_server *server);
 void http_server_stop(struct http_server *server);
 uint32_t http_server_pending(const struct http_server *server); /* unanswered requests */
 void http_server_free(struct http_server *server);              /* closes all connections */
+/* Bytes of large bodies and unsent responses, in all servers of the process.  For any thread. */
+size_t http_buffered_by_all(void);
 
 struct http_stats {
     uint64_t connections_open, connections_total;

@@ -94,7 +94,7 @@ bool api_idle(const struct api *api)
     uint64_t calls = 0;
     for (unsigned i = 0; i < api->n_workers; i++)
         calls += atomic_load_explicit(&api->workers[i].n_calls, memory_order_relaxed);
-    return calls == 0;
+    return calls == 0 && http_buffered_by_all() == 0;
 }
 
 void api_detach(struct api *api)

@@ -190,6 +190,14 @@ static void refuse_path(struct call *call, struct slice path)
     call_fail(call, &problem);
 }
 
+static void refuse_raft_port(struct call *call)
+{
+    struct problem problem;
+    problem_set(&problem, ERR_NO_ROUTE, "", "this port is for the nodes of the cluster");
+    snprintf(problem.hint, sizeof problem.hint, "clients use the node's --http-addr");
+    call_fail(call, &problem);
+}
+
 /* Answers 404 or 405. */
 static void refuse_route(struct call *call, enum http_method method, struct slice path)
 {
@@ -316,7 +324,7 @@ void route_request(struct call *call, bool from_node)
     else if (!from_node && !call_admit(call, origin_ok, &problem))
         call_fail(call, &problem);
     else if (call->route == NULL && from_node)
-        call_fail_err(call, ERR_NO_ROUTE, "this port is for the nodes of the cluster");
+        refuse_raft_port(call);
     else if (call->route == NULL && is_etcd && asks_for_websocket(request))
         call_fail_err(call, ERR_NO_ROUTE, "WebSocket is not supported; use gRPC, or send a POST "
                                           "and read its response line by line");

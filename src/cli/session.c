@@ -33,6 +33,7 @@ const char *client_command_meant(const char *word)
         { "write", "put" },
         { "read", "get" },
         { "members", "member list" },
+        { "endpoint", "health, or status" },
         { "roles", "role list" },
         { "tokens", "token list" },
         { "login", "whoami" },

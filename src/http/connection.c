@@ -83,7 +83,7 @@ void connection_drain(struct connection *connection)
 
 static atomic_size_t buffered_by_all; /* servers of this process */
 
-size_t connection_buffered_by_all(void)
+size_t http_buffered_by_all(void)
 {
     return buffered_by_all;
 }

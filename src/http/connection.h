@@ -28,7 +28,6 @@ void connection_release(struct connection *connection);
 void connection_set_buffered(struct connection *connection, size_t bytes); /* both in one step */
 /* Moves the connection and its bytes to another client's account. */
 void connection_set_client(struct connection *connection, uint64_t client);
-size_t connection_buffered_by_all(void); /* on all threads */
 /* Closes it once its output is sent and the client had time to read it. */
 void connection_close_gracefully(struct connection *connection);
 /* Ends it now: evhttp frees everything. */

@@ -169,7 +169,7 @@ bool evict_for_bytes(struct connection *connection, size_t bytes)
     struct wanted wanted = { .bytes = true, .except = connection };
     /* A thread's share may be too small for the largest messages: they borrow from the others. */
     if (connection->buffered + bytes > BORROW_BYTES &&
-        connection_buffered_by_all() + bytes <= server->config.buffered_max_all)
+        http_buffered_by_all() + bytes <= server->config.buffered_max_all)
         return true;
     while (!connection->trusted && !budget_allows(server->byte_budget, connection->client, bytes)) {
         wanted.held_min = budget_held(server->byte_budget, connection->client);

@@ -130,7 +130,9 @@ enum err address_listen(const char *address, struct listeners *out, char *messag
     if (error == 0)
         return OK;
     if (error == EADDRINUSE)
-        snprintf(message, HTTP_MESSAGE_MAX, "the address %s is in use by another process", address);
+        snprintf(message, HTTP_MESSAGE_MAX,
+                 "the address %s is in use by another process; stop that, or choose another port",
+                 address);
     else
         snprintf(message, HTTP_MESSAGE_MAX, "cannot listen on %s: %s", address, strerror(error));
     return error == EADDRNOTAVAIL ? ERR_NOT_FOUND : ERR_IO;

@@ -80,11 +80,10 @@ enum startup_check server_watch_damage(const struct process *process, const char
     panic_set_hook(on_panic);
     for (size_t i = 0; i < sizeof crash_signals / sizeof crash_signals[0]; i++)
         sigaction(crash_signals[i], &action, &watch.before[crash_signals[i]]);
-    if (check == CHECK_REQUESTED) {
-        prctl(PR_SET_NAME, program_invocation_short_name); /* a restart has named it "exe" */
+    prctl(PR_SET_NAME, program_invocation_short_name); /* after a restart, or in the demo: "exe" */
+    if (check == CHECK_REQUESTED)
         log_warn("checking the data directory, because this node has met damage or crashed",
                  "path=%s", path);
-    }
     return check;
 }
 

@@ -59,8 +59,10 @@ int new_cluster_read_flags(const struct usage *usage, int *argc, char **argv,
     if (!take_own(usage->groups, argc, argv, flags))
         return COMMAND_USAGE;
     int status = options_read(usage, argc, argv, options);
-    if (status == COMMAND_OK) /* after --help */
+    if (status == COMMAND_OK) { /* after --help */
+        putchar('\n');
         flags_print(stdout, own_flags, usage->groups);
+    }
     return status;
 }
 

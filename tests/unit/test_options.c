@@ -122,6 +122,7 @@ START_TEST(errors_for_invalid_values_name_the_valid_ones)
     ck_refused("cache-size is above memory", "--memory=64MiB", "--cache-size=65MiB", NULL);
     ck_assert_msg(load("--memory=64MiB", "--cache-size=64MiB", NULL), "%s", why);
     ck_refused("server has no flag --colour", "--colour=red", NULL);
+    ck_refused("server has no flag -name; did you mean --id?", "-name=a", NULL);
     ck_refused("--id needs a value", "--id", NULL);
     ck_refused("--election-timeout: \"150\" is not a range", "--election-timeout=150", NULL);
     ck_refused("not a range", "--election-timeout=150-300", NULL);

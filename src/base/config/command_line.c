@@ -22,7 +22,7 @@ static void print_usage(const char *name, const struct usage *usage)
     const char *arguments = usage->arguments;
     printf("usage: holdfast %s [FLAGS]%s%s\n\n%s\n\n", name, arguments[0] != '\0' ? " " : "",
            arguments, usage->summary);
-    flags_print(stdout, usage->flags, usage->groups);
+    printf("  %-*s  this text\n", flags_print(stdout, usage->flags, usage->groups), "--help");
     if (usage->exit_status != NULL)
         printf("\nexit status: %s\n", usage->exit_status);
 }

@@ -86,11 +86,14 @@ static const char *translate(const char *name, size_t size)
         { "max-request-bytes", "max-request-size" },
         { "quota-backend-bytes", "quota" },
         { "auto-compaction-retention", "history-age" },
+        { "name", "id" },
         { "initial-cluster", "peers" },
         { "listen-client-urls", "http-listen" },
         { "advertise-client-urls", "http-addr" },
         { "listen-peer-urls", "raft-listen" },
         { "initial-advertise-peer-urls", "raft-addr" },
+        { "w", "output" },
+        { "write-out", "output" },
         { "rev", "at" },
         { "revision", "at" },
         { "to", "at" },
@@ -144,11 +147,15 @@ static enum flags_end unknown(const struct flag *flags, unsigned groups, const c
     const char *bare = word + strspn(word, "-");
     snprintf(name, sizeof name, "%.*s", (int)strcspn(bare, "="), bare);
     const char *nearest = flags_nearest(flags, groups, name);
-    if (nearest != NULL)
-        snprintf(why, WHY_MAX, "%s has no flag --%s; did you mean --%s?", command, name, nearest);
+    const char *dashes = word[1] == '-' ? "--" : "-";
+    if (strcmp(command, "get") == 0 && strcmp(name, "prefix") == 0) /* as with etcdctl */
+        snprintf(why, WHY_MAX, "get has no flag %sprefix; use: holdfast list PREFIX", dashes);
+    else if (nearest != NULL)
+        snprintf(why, WHY_MAX, "%s has no flag %s%s; did you mean --%s?", command, dashes, name,
+                 nearest);
     else
-        snprintf(why, WHY_MAX, "%s has no flag --%s; see: holdfast help %s%s", command, name,
-                 command,
+        snprintf(why, WHY_MAX, "%s has no flag %s%s; see: holdfast help %s%s", command, dashes,
+                 name, command,
                  word[1] == '-' ? "" : ", and put -- before an argument that begins with a dash");
     return FLAGS_INVALID;
 }
@@ -223,7 +230,7 @@ static size_t write_flag(const struct flag *flag, char out[HELP_FLAG_MAX])
                             flag->argument != NULL ? flag->argument : "");
 }
 
-void flags_print(FILE *out, const struct flag *flags, unsigned groups)
+int flags_print(FILE *out, const struct flag *flags, unsigned groups)
 {
     char text[HELP_FLAG_MAX];
     size_t width = sizeof "--help" - 1;
@@ -240,5 +247,5 @@ void flags_print(FILE *out, const struct flag *flags, unsigned groups)
         fprintf(out, "  %-*s  %s%s%s%s\n", (int)width, text, flag->help, shown ? " (" : "",
                 shown ? fallback : "", shown ? ")" : "");
     }
-    fprintf(out, "  %-*s  this text\n", (int)width, "--help");
+    return (int)width;
 }

@@ -50,6 +50,21 @@ class Stop(unittest.TestCase):
                 self.assertEqual(node.stop(), 0)
             self.assertIn("stopped at once by a second signal", node.log())
 
+    def test_a_response_that_is_being_sent_is_finished(self):
+        for threads in (0, 2):
+            with Cluster(1, "--stop-timeout=1h", f"--http-threads={threads}") as cluster:
+                node, value = cluster.wait_ready(), b"v" * 1_500_000
+                self.assertEqual(node.put("large", value).status, 200)
+                with contextlib.closing(node.connect()) as connection:
+                    connection.http.request("GET", "/kv/large?raw")
+                    response = connection.http.getresponse()
+                    node.process.ended_by_us = True
+                    node.process.send_signal(signal.SIGTERM)
+                    with contextlib.suppress(subprocess.TimeoutExpired):
+                        node.process.wait(0.5)
+                    self.assertEqual(response.read(), value)
+                    self.assertEqual(node.process.wait(20 * PATIENCE), 0)
+
     def test_a_node_without_quorum_stops_within_its_timeout(self):
         with Cluster(3, "--stop-timeout=1s") as cluster:
             alone = cluster.wait_ready()
