@@ -2,6 +2,7 @@
  * such change is followed by a crash point, where the crash tests kill the process. */
 #include "files.h"
 #include "lmdb/lmdb_env.h"
+#include "lmdb/paced_flush.h"
 #include "crash_point.h"
 
 #include <holdfast/thread.h>
@@ -191,20 +192,12 @@ int files_write(int fd, const void *data, size_t size, uint64_t offset)
     return 0;
 }
 
-int files_write_back(int fd, uint64_t offset, uint64_t size)
-{
-    const unsigned write_and_wait = SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
-    if (sync_file_range(fd, (off_t)offset, (off_t)size, write_and_wait) == 0)
-        return 0;
-    return errno == ENOSYS || errno == EPERM ? 0 : errno; /* a sandbox may refuse the call */
-}
-
 int files_write_paced(int fd, const void *data, size_t size, uint64_t offset)
 {
     int code = files_write(fd, data, size, offset);
     if (code != 0 || offset / WRITE_STEP_BYTES == (offset + size) / WRITE_STEP_BYTES)
         return code;
-    return files_write_back(fd, 0, 0);
+    return paced_flush_step(fd, 0, 0);
 }
 
 int files_read(int fd, void *out, size_t size, uint64_t offset, size_t *got)

@@ -39,9 +39,6 @@ uint64_t files_free_bytes(const char *path);
 
 /* Writes all `size` bytes.  0 or errno. */
 int files_write(int fd, const void *data, size_t size, uint64_t offset);
-/* Hands the changed pages of a range (size 0: up to the end) to the disk, and waits.  That makes
- * nothing durable.  The kernel reports a failed write only once, so the error must not be lost. */
-int files_write_back(int fd, uint64_t offset, uint64_t size);
 /* files_write for a large file that is written in order.  Waits for the disk after each MiB, so
  * that the log's flushes never queue behind more than that. */
 int files_write_paced(int fd, const void *data, size_t size, uint64_t offset);

@@ -55,6 +55,11 @@ uint32_t machine_commit_us(const struct sim_machine *machine)
     return 2 * machine->flush_us + machine->round_trip_us;
 }
 
+uint32_t machine_mean_hiccup_us(const struct sim_machine *machine)
+{
+    return (2 * machine->flush_us + HICCUP_US) / 2 / 1000 * machine->hiccups;
+}
+
 bool machine_needs_pre_vote(const struct sim_machine *machine)
 {
     return machine_commit_us(machine) > 10 * 1000;

@@ -24,6 +24,8 @@ uint64_t machine_arrival_us(const struct sim_machine *machine, uint64_t now_us, 
 
 /* A write and a round trip, without hiccups. */
 uint32_t machine_commit_us(const struct sim_machine *machine);
+/* What hiccups add to a write, on average. */
+uint32_t machine_mean_hiccup_us(const struct sim_machine *machine);
 /* Without PreVote, which only tests turn off, most elections on such a machine would split. */
 bool machine_needs_pre_vote(const struct sim_machine *machine);
 /* Faults and requests come this many times less often, so that something happens between them. */

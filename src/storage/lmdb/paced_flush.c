@@ -4,9 +4,10 @@
  * fdatasync.  It always ends with the system's fdatasync: durability does not depend on the
  * steps. */
 #include "paced_flush.h"
-#include "../files.h"
 
 #include <dlfcn.h>
+#include <errno.h>
+#include <fcntl.h>
 #include <pthread.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -24,6 +25,14 @@ void paced_flush_enable(bool enabled)
     paced = enabled;
 }
 
+int paced_flush_step(int fd, uint64_t offset, uint64_t size)
+{
+    const unsigned write_and_wait = SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
+    if (sync_file_range(fd, (off_t)offset, (off_t)size, write_and_wait) == 0)
+        return 0;
+    return errno == ENOSYS || errno == EPERM ? 0 : errno; /* a sandbox may refuse the call */
+}
+
 static int write_in_steps(int fd)
 {
     struct stat file;
@@ -31,7 +40,7 @@ static int write_in_steps(int fd)
         return -1;
     uint64_t size = (uint64_t)file.st_size, step = (size / STEP_BYTES / STEPS_MAX + 1) * STEP_BYTES;
     for (uint64_t at = 0; at < size; at += step)
-        if (files_write_back(fd, at, step) != 0)
+        if (paced_flush_step(fd, at, step) != 0)
             return -1;
     return 0;
 }

@@ -7,8 +7,13 @@
 #define STORAGE_LMDB_PACED_FLUSH_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 /* Whether this thread's calls of fdatasync are paced, including those that LMDB makes. */
 void paced_flush_enable(bool enabled);
+
+/* Hands the changed pages of a range (size 0: up to the end) to the disk, and waits.  That makes
+ * nothing durable.  0 or errno, which must not be lost: the kernel reports it only once. */
+int paced_flush_step(int fd, uint64_t offset, uint64_t size);
 
 #endif

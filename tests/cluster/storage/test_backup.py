@@ -103,6 +103,7 @@ class Backups(unittest.TestCase):
             found, found_revision = all_data(leader)
             self.assertEqual(found, data)
             self.assertGreater(found_revision, revision)
+            other.wait_announced() # which changes the state
             other.wait_applied()
             digests = {node.status()["digest"] for node in other.nodes}
             self.assertEqual(len(digests), 1)

@@ -527,7 +527,8 @@ static uint64_t catch_up_us(const struct core_world *w)
         least = w->node[i]->update.commit < least ? w->node[i]->update.commit : least;
         most = w->node[i]->log.last > most ? w->node[i]->log.last : most;
     }
-    return (most - least) * (CATCH_UP_US + 2 * (uint64_t)machine_commit_us(&w->machine));
+    uint64_t commit_us = machine_commit_us(&w->machine) + machine_mean_hiccup_us(&w->machine);
+    return (most - least) * (CATCH_UP_US + 2 * commit_us);
 }
 
 /* The limit that docs/internals/RAFT.md describes ("Membership changes"): a learner by its own log
