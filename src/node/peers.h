@@ -40,6 +40,8 @@ struct peer {
 
     /* outbox.c: the last append to it was sent only up to here; 0: whole */
     raft_index truncated_at;
+    /* snapshot_fetch.c: the checksum of its last snapshot that arrived damaged; 0: none */
+    uint64_t damaged_snapshot;
     struct {                    /* follower_pacing.c, on the leader: how quickly it acknowledges */
         raft_index timed;       /* this entry's acknowledgement is awaited; 0: none */
         uint64_t since_us;      /* when it was sent */

@@ -64,7 +64,7 @@ def wait_until(what, is_done, seconds=3600):
     while not is_done():
         if time.monotonic() > end:
             raise BenchError(f"{what} takes more than {seconds} s")
-        time.sleep(0.5)
+        time.sleep(1) # long enough for an idle node to flush
 
 
 class Location:
@@ -222,7 +222,9 @@ class Holdfast(Cluster):
             command = [self.program, "inspect", "meta", f"--data-dir={self.directory}/data", f"--id=node{i + 1}"]
             return int(re.search(r"\bswept\W+(\d+)", subprocess.check_output(command, text=True))[1])
 
-        compacted = get_json(f"{self.urls[self.await_leader()]}/stats")["state"]["compacted_revision"]
+        url = self.urls[self.await_leader()]
+        self.write_once(url) # a sweep that deletes nothing is recorded only with the next flush
+        compacted = get_json(f"{url}/stats")["state"]["compacted_revision"]
         return all(swept(i) >= compacted for i in range(len(self.urls)))
 
     @staticmethod

@@ -58,7 +58,6 @@ struct fetch {
     bool has_configuration;
     struct configuration configuration;
     uint64_t stored;        /* bytes of the file written so far */
-    uint64_t damaged;       /* checksum of the last that was found damaged; 0: none */
     bool lacks_space;       /* for the last one: only one that fits is requested */
     struct window_slot {    /* the chunks that follow */
         uint64_t asked_ms;  /* 0: not yet */
@@ -140,7 +139,8 @@ static void send_open(struct node *node)
     fetch->asked_ms = node_now(node);
     struct frame frame = { .type = FRAME_SNAPSHOT_OPEN, .request = fetch->request };
     frame.snapshot_open.applied = useless_up_to(node);
-    frame.snapshot_open.damaged_checksum = fetch->damaged;
+    const struct peer *peer = peers_find(node, fetch->from);
+    frame.snapshot_open.damaged_checksum = peer != NULL ? peer->damaged_snapshot : 0;
     if (fetch->lacks_space)
         frame.snapshot_open.max_size = space_last_sample(node)->snapshot_bytes | 1; /* not 0 */
     peers_send(node, fetch->from, LANE_CONTROL, false, &frame);
@@ -381,8 +381,9 @@ static void on_verified(struct node *node, const struct snapshot_job *job)
     log_error("a fetched snapshot is damaged and was dropped", "from=%016" PRIx64 " index=%" PRIu64
               " err=%s", fetch->from, fetch->info.index, err_name(job->err));
     node->stats.snapshots_damaged++;
-    if (job->err == ERR_CORRUPT)
-        fetch->damaged = fetch->info.checksum;
+    struct peer *sender = peers_find(node, fetch->from);
+    if (job->err == ERR_CORRUPT && sender != NULL)
+        sender->damaged_snapshot = fetch->info.checksum;
     back_off(node);
 }
 
