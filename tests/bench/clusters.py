@@ -1,4 +1,5 @@
 """Clusters to be measured: processes on free ports of this machine, in a directory of their own."""
+import contextlib
 import fnmatch
 import json
 import os
@@ -223,7 +224,8 @@ class Holdfast(Cluster):
             return int(re.search(r"\bswept\W+(\d+)", subprocess.check_output(command, text=True))[1])
 
         url = self.urls[self.await_leader()]
-        self.write_once(url) # a sweep that deletes nothing is recorded only with the next flush
+        with contextlib.suppress(OSError): # a sweep that deletes nothing is recorded only with the next flush
+            self.write_once(url)
         compacted = get_json(f"{url}/stats")["state"]["compacted_revision"]
         return all(swept(i) >= compacted for i in range(len(self.urls)))
 
