@@ -12,6 +12,8 @@ enum {
     LIVENESS_TIMEOUTS = 10,
     SETTLE_TIMEOUTS = 3,
     CATCH_UP_US = 10000,
+    FALSE_WRITE_MS = 200, /* the most that a false measurement claims */
+    FALSE_ROUND_TRIP_MS = 100,
 };
 
 enum fault {
@@ -31,8 +33,8 @@ static uint64_t timeouts_us(const struct core_world *w, uint32_t n)
 static void report_latency(struct core_world *w, uint32_t i, bool truthful)
 {
     struct raft_event event = { .type = RAFT_LATENCY };
-    event.latency.write_ms = truthful ? 2 * w->machine.flush_us / 1000 : sim_swarm(&w->random, 200);
-    event.latency.round_trip_ms = truthful ? w->machine.round_trip_us / 1000 : sim_swarm(&w->random, 100);
+    event.latency.write_ms = truthful ? 2 * w->machine.flush_us / 1000 : sim_swarm(&w->random, FALSE_WRITE_MS);
+    event.latency.round_trip_ms = truthful ? w->machine.round_trip_us / 1000 : sim_swarm(&w->random, FALSE_ROUND_TRIP_MS);
     event.latency.pause_ms = truthful ? 0 : event.latency.write_ms;
     core_world_step(w, i, &event, NULL);
 }
@@ -590,7 +592,10 @@ static void must_serve(struct core_world *w)
     struct core_node *l = w->node[leader];
     raft_term term = l->update.term;
     raft_index last = l->log.last;
-    MUST(core_propose(w, leader, 1) == RAFT_OK, "I13: a leader refuses a write");
+    if (core_propose(w, leader, 1) != RAFT_OK) { /* that transfer has its deadline from a false measurement */
+        pass(w, 4 * 1000 * (FALSE_WRITE_MS + FALSE_ROUND_TRIP_MS));
+        MUST(core_propose(w, leader, 1) == RAFT_OK, "I13: a leader refuses a write");
+    }
     uint32_t tag = w->n_reads;
     MUST(core_read(w, leader) == RAFT_OK, "I13: a leader refuses a read");
     must_converge(w, "after one more write");
