@@ -136,8 +136,8 @@ static void *free_in_steps(void *arg)
     return NULL;
 }
 
-/* The kernel grants a write lease only if nobody else has the file open or mapped.  Should someone
- * open it between the calls, the signal is one that is ignored. */
+/* The kernel grants a write lease only if nobody else has the file open or mapped.  An open
+ * between the calls raises a signal; SIGURG is ignored by default, unlike SIGIO. */
 static bool is_only_user(int fd)
 {
     return fcntl(fd, F_SETSIG, SIGURG) == 0 && fcntl(fd, F_SETLEASE, F_WRLCK) == 0 &&

@@ -60,7 +60,7 @@ static uint64_t recent_waits_us(const struct node *node)
     return node->state->waited_us + node->log->waited_us - node->latency->forgotten_us;
 }
 
-/* Nobody should wait for a leader that has given up. */
+/* 0 while the disk is stalled: a leader steps down then, and must be replaced quickly. */
 uint32_t latency_pause_ms(const struct node *node)
 {
     uint64_t ms = node->disk_stalled ? 0 : recent_waits_us(node) * PAUSE_TIMES / 1000;
