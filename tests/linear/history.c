@@ -163,6 +163,7 @@ static void component_fill(const struct linear_history *history, uint32_t *paren
 {
     uint32_t *slot = memory_new_array(history->keys.n, sizeof *slot);
     c->ops = memory_new_array(history->n, sizeof *c->ops);
+    c->n_values = TEXTS + history->values.n;
     c->keys = memory_new_array(history->keys.n, sizeof *c->keys);
     for (uint32_t key = 0; key < history->keys.n; key++)
         if (root(parent, key) == which) {

@@ -53,6 +53,7 @@ struct component {
     const struct operation **ops; /* by time of call */
     uint32_t n;
     uint32_t n_keys;
+    uint32_t n_values; /* above each `what` */
     uint32_t *keys; /* slot -> key */
 };
 

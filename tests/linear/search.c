@@ -2,6 +2,7 @@
 #include "tests/linear/history.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/wire.h>
 
 #include <stdlib.h>
 #include <string.h>
@@ -153,57 +154,55 @@ bool linear_apply(const struct operation *op, bool open, struct key_state *state
 
 /* ---- the set of what has been tried: (operations placed, state) as bytes */
 
+struct bucket {
+    uint32_t hash;
+    uint32_t entry; /* from 1; 0: the bucket is empty */
+};
+
 struct memo {
     unsigned char *bytes;
     size_t size_each, n, capacity;
-    uint32_t *table;
+    struct bucket *table;
     size_t table_size; /* a power of two */
 };
 
-static uint64_t hash_bytes(const unsigned char *bytes, size_t size)
+/* The bucket that holds `bytes`, or else the empty one where they belong. */
+static struct bucket *memo_find(const struct memo *memo, uint32_t hash, const unsigned char *bytes)
 {
-    uint64_t h = size * UINT64_C(0x9e3779b97f4a7c15);
-    for (size_t i = 0; i < size; i += 8) { /* sizes are multiples of 8 */
-        uint64_t word;
-        memcpy(&word, bytes + i, sizeof word);
-        h = (h ^ word) * UINT64_C(0xbf58476d1ce4e5b9);
-        h ^= h >> 29;
+    for (size_t at = hash;; at++) {
+        struct bucket *bucket = &memo->table[at & (memo->table_size - 1)];
+        if (bucket->entry == 0 ||
+            (bucket->hash == hash &&
+             memcmp(memo->bytes + (bucket->entry - 1) * memo->size_each, bytes, memo->size_each) == 0))
+            return bucket;
     }
-    return h;
 }
 
 static void memo_grow(struct memo *memo)
 {
-    memo->table_size = memo->table_size == 0 ? 256 : 2 * memo->table_size;
-    free(memo->table);
+    struct bucket *old = memo->table;
+    size_t old_size = memo->table_size;
+    memo->capacity = memo->capacity == 0 ? 128 : 2 * memo->capacity;
+    memo->bytes = memory_grow(memo->bytes, memo->capacity, memo->size_each);
+    memo->table_size = 2 * memo->capacity;
     memo->table = memory_new_array(memo->table_size, sizeof *memo->table);
-    for (size_t i = 0; i < memo->n; i++) {
-        size_t at = hash_bytes(memo->bytes + i * memo->size_each, memo->size_each);
-        while (memo->table[at & (memo->table_size - 1)] != 0)
-            at++;
-        memo->table[at & (memo->table_size - 1)] = (uint32_t)i + 1;
-    }
+    for (size_t i = 0; i < old_size; i++)
+        if (old[i].entry != 0)
+            *memo_find(memo, old[i].hash, memo->bytes + (old[i].entry - 1) * memo->size_each) = old[i];
+    free(old);
 }
 
 /* True if it is new. */
 static bool memo_add(struct memo *memo, const unsigned char *bytes)
 {
-    if (2 * memo->n >= memo->table_size)
+    if (memo->n == memo->capacity)
         memo_grow(memo);
-    size_t at = hash_bytes(bytes, memo->size_each);
-    for (;; at++) {
-        uint32_t slot = memo->table[at & (memo->table_size - 1)];
-        if (slot == 0)
-            break;
-        if (memcmp(memo->bytes + (slot - 1) * memo->size_each, bytes, memo->size_each) == 0)
-            return false;
-    }
-    if (memo->n == memo->capacity) {
-        memo->capacity = memo->capacity == 0 ? 256 : 2 * memo->capacity;
-        memo->bytes = memory_grow(memo->bytes, memo->capacity, memo->size_each);
-    }
+    uint32_t hash = (uint32_t)checksum(0, slice_of(bytes, memo->size_each));
+    struct bucket *bucket = memo_find(memo, hash, bytes);
+    if (bucket->entry != 0)
+        return false;
     memcpy(memo->bytes + memo->n * memo->size_each, bytes, memo->size_each);
-    memo->table[at & (memo->table_size - 1)] = (uint32_t)++memo->n;
+    *bucket = (struct bucket){ hash, (uint32_t)++memo->n };
     return true;
 }
 
@@ -219,8 +218,9 @@ struct event { /* a call or a return, in a list by time */
 
 struct placed {
     struct event *call;
-    size_t undo; /* where its undo begins */
-    bool sure;   /* it changed nothing, so it could not have been placed better */
+    size_t undo;    /* where its undo begins */
+    uint64_t floor; /* as it was before */
+    bool sure;      /* it changed nothing, so it could not have been placed better */
 };
 
 struct rank {
@@ -234,6 +234,11 @@ struct ranks { /* operations that report a revision, by revision */
     uint32_t first; /* that is not placed yet, or one before it */
 };
 
+struct usage { /* of a text */
+    uint32_t writes, open_writes;
+    uint32_t reads; /* that have returned it, and are not placed yet */
+};
+
 struct run {
     const struct component *c;
     uint64_t horizon;
@@ -244,9 +249,9 @@ struct run {
     uint32_t depth, deepest;
     struct key_state *undo;
     size_t n_undo;
-    unsigned char *probe; /* the bits of what is placed, then the state */
+    unsigned char *probe; /* the bits of what is placed, the state, then the floor */
     struct ranks *ranks;
-    bool *wanted;         /* by slot */
+    struct usage *usage; /* by value */
     size_t bits;
     struct memo memo;
     uint32_t *best;
@@ -381,11 +386,44 @@ static bool in_rank(struct run *run, const struct operation *op)
     return true;
 }
 
+static void rewind_to(struct ranks *ranks, uint64_t revision)
+{
+    while (ranks->first > 0 && ranks->at[ranks->first - 1].revision >= revision)
+        ranks->first--;
+}
+
 static void ranks_rewind(struct run *run, const struct operation *op)
 {
-    run->ranks[0].first = 0;
-    for (uint32_t k = 0; k < op->n; k++)
-        run->ranks[1 + op->steps[k].slot].first = 0;
+    for (uint32_t k = 0; k < op->n; k++) {
+        rewind_to(&run->ranks[0], revision_of(op, &op->steps[k]));
+        rewind_to(&run->ranks[1 + op->steps[k].slot], revision_of(op, &op->steps[k]));
+    }
+}
+
+static void count_reads(struct run *run, const struct operation *op, int by)
+{
+    if (is_open(run, op) || op->outcome != LINEAR_OK)
+        return;
+    uint32_t first_else = op->n - op->n_else;
+    for (uint32_t k = op->otherwise ? first_else : op->n_if; k < (op->otherwise ? op->n : first_else); k++)
+        if (op->steps[k].kind == LINEAR_GET)
+            run->usage[op->steps[k].value.what].reads += (uint32_t)by;
+}
+
+static void count_usage(struct run *run, const bool *skip)
+{
+    const struct component *c = run->c;
+    run->usage = memory_new_array(c->n_values, sizeof *run->usage);
+    for (uint32_t i = 0; i < c->n; i++) {
+        if (c->ops[i]->call > run->horizon || (skip != NULL && skip[i]))
+            continue;
+        count_reads(run, c->ops[i], 1);
+        for (uint32_t k = 0; k < c->ops[i]->n; k++) {
+            const struct step *step = &c->ops[i]->steps[k];
+            run->usage[step->value.what].writes += step->kind == LINEAR_SET;
+            run->usage[step->value.what].open_writes += step->kind == LINEAR_SET && is_open(run, c->ops[i]);
+        }
+    }
 }
 
 static void take_out(struct event *event)
@@ -407,6 +445,12 @@ static struct key_state *state_of(struct run *run)
     return (struct key_state *)(void *)(run->probe + run->bits);
 }
 
+/* The least revision that the store can have. */
+static uint64_t *floor_of(struct run *run)
+{
+    return (uint64_t *)(void *)(state_of(run) + run->c->n_keys);
+}
+
 static void remember_best(struct run *run, uint32_t stuck)
 {
     if (run->depth < run->deepest)
@@ -417,33 +461,85 @@ static void remember_best(struct run *run, uint32_t stuck)
     run->best[run->depth] = stuck;
 }
 
-static bool same_state(struct run *run, const struct operation *op)
+/* ---- placing one operation.  Its undo is at the end of `run->undo`. */
+
+enum effect { NO_EFFECT, REVEALS_A_REVISION, CHANGES_A_KEY };
+
+static enum effect effect_of(struct run *run, const struct operation *op)
 {
-    for (uint32_t i = 0; i < op->n; i++)
-        if (memcmp(&state_of(run)[op->steps[i].slot], &run->undo[run->n_undo + i],
-                   sizeof(struct key_state)) != 0)
-            return false;
-    return true;
+    enum effect effect = NO_EFFECT;
+    if (op->outcome == LINEAR_CONDITION && !is_open(run, op))
+        return effect;
+    for (uint32_t i = 0; i < op->n; i++) {
+        const struct key_state *was = &run->undo[run->n_undo + i], *is = &state_of(run)[op->steps[i].slot];
+        if (was->value != is->value || was->version != is->version)
+            return CHANGES_A_KEY;
+        if (was->revision != is->revision)
+            effect = REVEALS_A_REVISION;
+    }
+    return effect;
 }
 
-static bool slot(struct run *run, struct event *call)
+/* Each change takes a revision of its own, so an open write fits only where the reported revisions
+ * leave a gap. */
+static bool take_revision(struct run *run, const struct operation *op)
+{
+    uint64_t *floor = floor_of(run);
+    ++*floor;
+    for (uint32_t k = 0; k < op->n && !is_open(run, op); k++) {
+        uint64_t revision = revision_of(op, &op->steps[k]);
+        if (revision == LINEAR_NOT_KNOWN || step_reads(&op->steps[k]))
+            continue;
+        if (revision < *floor)
+            return false;
+        *floor = revision;
+    }
+    return is_minimal(run, &run->ranks[0], *floor, op);
+}
+
+/* A text that only one open write has cannot come back, so all reads of it precede its replacement.
+ * Without this rule, a write that is placed too early is noticed only when it is read, after all
+ * choices in between have been tried. */
+static bool strands_a_read(struct run *run, const struct operation *op)
+{
+    for (uint32_t i = 0; i < op->n; i++) {
+        uint32_t old = run->undo[run->n_undo + i].value;
+        const struct usage *usage = &run->usage[old];
+        if (old >= TEXTS && old != state_of(run)[op->steps[i].slot].value && usage->writes == 1 &&
+            usage->open_writes == 1 && usage->reads > 0)
+            return true;
+    }
+    return false;
+}
+
+static void unplace(struct run *run, const struct placed *placed)
+{
+    uint32_t number = placed->call->op;
+    const struct operation *op = run->c->ops[number];
+    for (uint32_t i = op->n; !placed->sure && i-- > 0;)
+        state_of(run)[op->steps[i].slot] = run->undo[run->n_undo + i];
+    run->probe[number / 8] &= (unsigned char)~(1u << (number % 8));
+    *floor_of(run) = placed->floor;
+    count_reads(run, op, 1);
+}
+
+static bool place(struct run *run, struct event *call)
 {
     const struct operation *op = run->c->ops[call->op];
-    if (!in_rank(run, op))
+    if (!in_rank(run, op) || !linear_apply(op, is_open(run, op), state_of(run), run->undo + run->n_undo))
         return false;
-    unsigned char bit = (unsigned char)(1u << (call->op % 8));
-    if (!linear_apply(op, is_open(run, op), state_of(run), run->undo + run->n_undo))
-        return false;
-    run->probe[call->op / 8] |= bit;
-    if (!memo_add(&run->memo, run->probe)) {
-        run->probe[call->op / 8] &= (unsigned char)~bit;
-        if (op->outcome != LINEAR_CONDITION || is_open(run, op))
-            for (uint32_t i = op->n; i-- > 0;)
-                state_of(run)[op->steps[i].slot] = run->undo[run->n_undo + i];
+    enum effect effect = effect_of(run, op);
+    if (is_open(run, op) && effect == NO_EFFECT)
+        return false; /* it might as well not have happened */
+    struct placed placed = { call, run->n_undo, *floor_of(run), effect == NO_EFFECT };
+    count_reads(run, op, -1);
+    bool fits = effect != CHANGES_A_KEY || (take_revision(run, op) && !strands_a_read(run, op));
+    run->probe[call->op / 8] |= (unsigned char)(1u << (call->op % 8));
+    if (!fits || !memo_add(&run->memo, run->probe)) {
+        unplace(run, &placed);
         return false;
     }
-    bool sure = !is_open(run, op) && same_state(run, op);
-    run->stack[run->depth++] = (struct placed){ call, run->n_undo, sure };
+    run->stack[run->depth++] = placed;
     run->n_undo += op->n;
     take_out(call);
     if (call->partner != NULL)
@@ -455,18 +551,16 @@ static struct event *take_back(struct run *run)
 {
     struct placed *placed = &run->stack[--run->depth];
     struct event *call = placed->call;
-    const struct operation *op = run->c->ops[call->op];
     run->n_undo = placed->undo;
-    if (op->outcome != LINEAR_CONDITION || is_open(run, op))
-        for (uint32_t i = op->n; i-- > 0;)
-            state_of(run)[op->steps[i].slot] = run->undo[run->n_undo + i];
-    run->probe[call->op / 8] &= (unsigned char)~(1u << (call->op % 8));
-    ranks_rewind(run, op);
+    unplace(run, placed);
+    ranks_rewind(run, run->c->ops[call->op]);
     if (call->partner != NULL)
         put_in(call->partner);
     put_in(call);
     return call;
 }
+
+/* ---- choosing the next one */
 
 /* The return that comes first: what is placed next must have been called before it. */
 static struct event *first_return(struct run *run)
@@ -477,55 +571,11 @@ static struct event *first_return(struct run *run)
     return event;
 }
 
-/* Tries the calls from `event` on, up to `end`; true if one could be placed. */
-static bool try_completed(struct run *run, struct event *event, const struct event *end)
+/* Tries the calls from `event` on that precede the return `end`; true if one could be placed. */
+static bool place_one(struct run *run, struct event *event, const struct event *end)
 {
-    for (; event != NULL && event != end; event = event->next)
-        if (slot(run, event))
-            return true;
-    return false;
-}
-
-static bool touches_wanted(const struct run *run, const struct operation *op)
-{
-    for (uint32_t i = 0; i < op->n; i++)
-        if (run->wanted[op->steps[i].slot])
-            return true;
-    return false;
-}
-
-static bool want(struct run *run, const struct operation *op)
-{
-    bool grew = false;
-    for (uint32_t i = 0; i < op->n; i++) {
-        grew = grew || !run->wanted[op->steps[i].slot];
-        run->wanted[op->steps[i].slot] = true;
-    }
-    return grew;
-}
-
-/* The keys whose state keeps what must be placed soon from being placed; and those which open
- * batches tie to them. */
-static void find_wanted(struct run *run, const struct event *end)
-{
-    memset(run->wanted, 0, run->c->n_keys * sizeof *run->wanted);
-    for (const struct event *event = run->head.next; event != end; event = event->next)
-        want(run, run->c->ops[event->op]);
-    for (bool grew = true; grew;) {
-        grew = false;
-        for (const struct event *event = run->open.next; event != NULL && event->at <= end->at;
-             event = event->next)
-            if (run->c->ops[event->op]->n > 1 && touches_wanted(run, run->c->ops[event->op]))
-                grew = want(run, run->c->ops[event->op]) || grew;
-    }
-}
-
-/* An open operation helps now only if it touches such a key; else its time comes later. */
-static bool try_open(struct run *run, struct event *event, const struct event *end)
-{
-    find_wanted(run, end);
-    for (; event != NULL && event->at <= end->at; event = event->next)
-        if (touches_wanted(run, run->c->ops[event->op]) && slot(run, event))
+    for (; event != NULL && event != end && event->at <= end->at; event = event->next)
+        if (place(run, event))
             return true;
     return false;
 }
@@ -537,7 +587,7 @@ static enum linear_verdict walk(struct run *run)
     while ((end = first_return(run)) != NULL) {
         if (run->memo.n * run->memo.size_each > MEMO_BYTES_MAX)
             return LINEAR_UNDECIDED;
-        if (try_completed(run, closed, end) || try_open(run, open, end)) {
+        if (place_one(run, closed, end) || place_one(run, open, end)) {
             closed = run->head.next;
             open = run->open.next;
             continue;
@@ -564,20 +614,20 @@ void search(const struct component *component, uint64_t horizon, const bool *ski
     for (uint32_t i = 0; i < component->n; i++)
         steps += component->ops[i]->n;
     run.bits = ((size_t)component->n + 63) / 64 * 8;
-    run.memo.size_each = run.bits + component->n_keys * sizeof(struct key_state);
+    run.memo.size_each = run.bits + component->n_keys * sizeof(struct key_state) + sizeof(uint64_t);
     run.probe = memory_new(run.memo.size_each);
     run.undo = memory_new_array(steps + 1, sizeof *run.undo);
     run.stack = memory_new_array((size_t)component->n + 1, sizeof *run.stack);
     run.best = memory_new_array((size_t)component->n + 1, sizeof *run.best);
     list_build(&run, skip);
     rank_all(&run, skip);
-    run.wanted = memory_new_array((size_t)component->n_keys + 1, sizeof *run.wanted);
+    count_usage(&run, skip);
     *result = (struct search_result){ .verdict = walk(&run), .order = run.best,
                                       .n_order = run.deepest + 1 };
     for (uint32_t i = 0; i <= component->n_keys; i++)
         free(run.ranks[i].at);
     free(run.ranks);
-    free(run.wanted);
+    free(run.usage);
     free(run.memo.bytes);
     free(run.memo.table);
     free(run.probe);

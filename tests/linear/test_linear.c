@@ -231,6 +231,32 @@ START_TEST(many_concurrent_writes_are_checked_quickly)
 }
 END_TEST
 
+START_TEST(each_change_takes_a_revision_of_its_own)
+{
+    bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OP(1, SET(a, y) AT(5, 2), 3, 4, ok));
+    bad(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OPEN(2, SET(a, y), 3) OP(1, SET(a, z) AT(6, 3), 4, 5, ok));
+    good(OP(1, SET(a, x) AT(5, 1), 1, 2, ok) OPEN(2, SET(a, y), 3) OP(1, SET(a, z) AT(7, 3), 4, 5, ok));
+    /* the only gap is long before the read */
+    good(OP(1, BATCH("{" SET(a, x) AT(5, 1) "},{" SET(b, x) AT(5, 1) "}"), 1, 2, ok) OPEN(2, SET(a, y), 3)
+             OP(1, SET(b, z) AT(7, 2), 4, 5, ok) OP(1, SET(b, w) AT(8, 3), 6, 7, ok) OP(1, GET(a, y), 8, 9, ok)
+                 OP(1, SET(b, v) AT(9, 4), 10, 11, ok));
+}
+END_TEST
+
+/* Any 15 of 30 open writes explain the version, but the first 15 are read later. */
+START_TEST(open_writes_that_are_read_late_are_checked_quickly)
+{
+    char lines[8 * 1024];
+    size_t n = 0;
+    for (int i = 0; i < 30; i++)
+        n += (size_t)snprintf(lines + n, sizeof lines - n, OPEN(1, SET(a, v%d), %d), i, i);
+    n += (size_t)snprintf(lines + n, sizeof lines - n, OP(2, SET(a, x) AT(100, 16), 50, 51, ok));
+    for (int i = 0; i < 15; i++)
+        n += (size_t)snprintf(lines + n, sizeof lines - n, OP(2, GET(a, v%d), %d, %d, ok), i, 60 + 2 * i, 61 + 2 * i);
+    good(lines);
+}
+END_TEST
+
 START_TEST(the_report_omits_irrelevant_operations)
 {
     char report[4096] = "";
@@ -317,6 +343,8 @@ int main(void)
     tcase_add_test(tc, the_checker_verifies_the_results_of_increments);
     tcase_add_test(tc, transactions_apply_exactly_one_branch);
     tcase_add_test(tc, many_concurrent_writes_are_checked_quickly);
+    tcase_add_test(tc, each_change_takes_a_revision_of_its_own);
+    tcase_add_test(tc, open_writes_that_are_read_late_are_checked_quickly);
     tcase_add_test(tc, the_report_omits_irrelevant_operations);
     tcase_add_test(tc, bad_input_is_reported_with_its_line_number);
     tcase_add_test(tc, a_history_round_trips_through_json);
