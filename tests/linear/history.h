@@ -55,6 +55,7 @@ struct component {
     uint32_t n_keys;
     uint32_t n_values; /* above each `what` */
     uint32_t *keys; /* slot -> key */
+    bool is_for_report; /* the search gets stuck at a stale read, not at the write before it */
 };
 
 /* As text; NULL: absent.  Lives until the next call. */

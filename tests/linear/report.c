@@ -134,7 +134,9 @@ static void print_order(const struct linear_history *history, const struct compo
 {
     struct search_result result;
     struct key_state *state = memory_new_array(c->n_keys, sizeof *state);
-    search(c, horizon, skip, &result);
+    struct component reported = *c;
+    reported.is_for_report = true;
+    search(&reported, horizon, skip, &result);
     fprintf(out, "an order that gets furthest:\n");
     for (uint32_t i = 0; i + 1 < result.n_order; i++) {
         const struct operation *op = c->ops[result.order[i]];

@@ -445,7 +445,7 @@ static struct key_state *state_of(struct run *run)
     return (struct key_state *)(void *)(run->probe + run->bits);
 }
 
-/* The least revision that the store can have. */
+/* A lower bound on the store's revision. */
 static uint64_t *floor_of(struct run *run)
 {
     return (uint64_t *)(void *)(state_of(run) + run->c->n_keys);
@@ -465,10 +465,26 @@ static void remember_best(struct run *run, uint32_t stuck)
 
 enum effect { NO_EFFECT, REVEALS_A_REVISION, CHANGES_A_KEY };
 
+/* linear_apply has undone it already. */
+static bool has_failed(const struct run *run, const struct operation *op)
+{
+    return op->outcome == LINEAR_CONDITION && !is_open(run, op);
+}
+
+/* It does not say whether the key was there, so it might have had an effect later. */
+static bool deletes_blindly(const struct operation *op)
+{
+    uint32_t first_else = op->n - op->n_else;
+    for (uint32_t k = op->otherwise ? first_else : op->n_if; k < (op->otherwise ? op->n : first_else); k++)
+        if (op->outcome == LINEAR_OK && op->steps[k].kind == LINEAR_DELETE && !op->steps[k].found_known)
+            return true;
+    return false;
+}
+
 static enum effect effect_of(struct run *run, const struct operation *op)
 {
     enum effect effect = NO_EFFECT;
-    if (op->outcome == LINEAR_CONDITION && !is_open(run, op))
+    if (has_failed(run, op))
         return effect;
     for (uint32_t i = 0; i < op->n; i++) {
         const struct key_state *was = &run->undo[run->n_undo + i], *is = &state_of(run)[op->steps[i].slot];
@@ -497,12 +513,12 @@ static bool take_revision(struct run *run, const struct operation *op)
     return is_minimal(run, &run->ranks[0], *floor, op);
 }
 
-/* A text that only one open write has cannot come back, so all reads of it precede its replacement.
- * Without this rule, a write that is placed too early is noticed only when it is read, after all
- * choices in between have been tried. */
+/* A text that is written by exactly one open operation cannot come back, so all reads of it precede
+ * its replacement.  Without this rule, a write that is placed too early is noticed only when it is
+ * read, after all choices in between have been tried. */
 static bool strands_a_read(struct run *run, const struct operation *op)
 {
-    for (uint32_t i = 0; i < op->n; i++) {
+    for (uint32_t i = 0; i < op->n && !run->c->is_for_report; i++) {
         uint32_t old = run->undo[run->n_undo + i].value;
         const struct usage *usage = &run->usage[old];
         if (old >= TEXTS && old != state_of(run)[op->steps[i].slot].value && usage->writes == 1 &&
@@ -516,7 +532,7 @@ static void unplace(struct run *run, const struct placed *placed)
 {
     uint32_t number = placed->call->op;
     const struct operation *op = run->c->ops[number];
-    for (uint32_t i = op->n; !placed->sure && i-- > 0;)
+    for (uint32_t i = op->n; !has_failed(run, op) && i-- > 0;)
         state_of(run)[op->steps[i].slot] = run->undo[run->n_undo + i];
     run->probe[number / 8] &= (unsigned char)~(1u << (number % 8));
     *floor_of(run) = placed->floor;
@@ -531,7 +547,7 @@ static bool place(struct run *run, struct event *call)
     enum effect effect = effect_of(run, op);
     if (is_open(run, op) && effect == NO_EFFECT)
         return false; /* it might as well not have happened */
-    struct placed placed = { call, run->n_undo, *floor_of(run), effect == NO_EFFECT };
+    struct placed placed = { call, run->n_undo, *floor_of(run), effect == NO_EFFECT && !deletes_blindly(op) };
     count_reads(run, op, -1);
     bool fits = effect != CHANGES_A_KEY || (take_revision(run, op) && !strands_a_read(run, op));
     run->probe[call->op / 8] |= (unsigned char)(1u << (call->op % 8));

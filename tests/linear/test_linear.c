@@ -62,6 +62,7 @@ START_TEST(concurrent_operations_may_come_in_either_order)
     good(OP(1, SET(a, x), 1, 10, ok) OP(2, SET(a, y), 1, 10, ok) OP(3, GET(a, x), 11, 12, ok));
     good(OP(1, SET(a, x), 1, 10, ok) OP(2, SET(a, y), 1, 10, ok) OP(3, GET(a, y), 11, 12, ok));
     good(OP(1, SET(a, x), 1, 10, ok) OP(2, NONE(a), 2, 9, ok) OP(3, GET(a, x), 2, 9, ok));
+    good(OP(1, "\"op\":\"delete\",\"key\":\"a\"", 0, 10, ok) OP(2, SET(a, x), 1, 10, ok) OP(3, NONE(a), 11, 12, ok));
     /* what only touches overlaps */
     good(OP(1, SET(a, x), 1, 5, ok) OP(2, NONE(a), 5, 9, ok));
 }
@@ -274,6 +275,15 @@ START_TEST(the_report_omits_irrelevant_operations)
 }
 END_TEST
 
+START_TEST(the_report_blames_a_stale_read_of_an_open_write)
+{
+    char report[4096] = "";
+    ck_assert_int_eq(verdict_of(OPEN(1, SET(a, x), 1) OP(2, GET(a, x), 3, 4, ok) OP(2, SET(a, y), 5, 6, ok)
+                                    OP(3, GET(a, x), 7, 8, ok), report, sizeof report), LINEAR_BAD);
+    ck_assert_ptr_nonnull(strstr(report, "fits nowhere:\n         7 ..        8  process 3: get a -> x\n"));
+}
+END_TEST
+
 START_TEST(bad_input_is_reported_with_its_line_number)
 {
     static const char *const lines[] = {
@@ -346,6 +356,7 @@ int main(void)
     tcase_add_test(tc, each_change_takes_a_revision_of_its_own);
     tcase_add_test(tc, open_writes_that_are_read_late_are_checked_quickly);
     tcase_add_test(tc, the_report_omits_irrelevant_operations);
+    tcase_add_test(tc, the_report_blames_a_stale_read_of_an_open_write);
     tcase_add_test(tc, bad_input_is_reported_with_its_line_number);
     tcase_add_test(tc, a_history_round_trips_through_json);
     suite_add_tcase(suite, tc);
