@@ -321,14 +321,19 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
     if (receiver == NULL)
         receiver = find_follower(s, 0);
     if (receiver != NULL) {
+        const struct receiver before = *receiver;
         *receiver = (struct receiver){ .number = ++node->next_request,
                                        .follower = from,
                                        .opening = true,
                                        .request = frame->request,
                                        .applied = frame->snapshot_open.applied,
                                        .max_size = frame->snapshot_open.max_size };
-        if (choose_snapshot(node, receiver))
+        if (choose_snapshot(node, receiver)) {
+            /* If it gave up on a slow disk, new reads would only queue behind the old ones. */
+            if (receiver->snapshot == before.snapshot)
+                receiver->number = before.number;
             return;
+        }
         *receiver = (struct receiver){ 0 };
     }
     reply_retry_later(node, from, frame->request, SNAPSHOT_RETRY_MS);

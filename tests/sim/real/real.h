@@ -56,6 +56,8 @@ struct real_node {
     bool woken, storage_woken, paused, refused, removed;
     bool gone;              /* its disk is corrupt, or it was refused for an empty one: it does not come back */
     bool corrupted;              /* it has injected corruption */
+    raft_index flipped_entry;    /* the corruption of its log, if any */
+    size_t flipped_bit;
     bool repairable;        /* only of its state, so `corrupted` ends with a repair */
     bool must_check;        /* it has met that damage */
     struct raft_members members; /* the last that it knew while it was repairable */

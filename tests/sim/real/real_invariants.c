@@ -3,6 +3,7 @@
 #include "tests/sim/mutants.h"
 #include "src/raft/raft_state.h"
 #include "tests/sim/real/real.h"
+#include "tests/support/memory_faults.h"
 
 #include <inttypes.h>
 
@@ -33,6 +34,17 @@ static bool on_entry(void *arg, raft_index index, struct slice bytes)
         real_store_committed(real_world(), &record);
     }
     return false;
+}
+
+/* A leader can commit an entry without reading its own copy, which may be damaged. */
+static void read_undamaged(struct real_node *m, struct query *query)
+{
+    raft_index index = query->wanted;
+    const struct blob *stored = index == m->flipped_entry ? memory_log_at(&m->disk->log, index) : NULL;
+    bool is_flipped = stored != NULL && record_decode(index, blob_slice(stored), &(struct record){ 0 }) != OK;
+    MUST(!is_flipped || memory_disk_corrupt_log(m->disk, index, m->flipped_bit), "the bit does not flip back");
+    log_writer_read(m->node, index, on_entry, query);
+    MUST(!is_flipped || memory_disk_corrupt_log(m->disk, index, m->flipped_bit), "the bit does not flip again");
 }
 
 static bool is_safe(struct real_world *w, const struct node *node, raft_index index)
@@ -71,7 +83,7 @@ void real_check_commit(struct real_world *w, struct real_node *m)
         if (!in_memory && m->corrupted && i <= w->committed)
             continue; /* reading it could meet the damage */
         struct query query = { .wanted = i, .first = i > w->committed };
-        log_writer_read(node, i, on_entry, &query);
+        read_undamaged(m, &query);
         MUST(query.found, "n%u has committed entry %" PRIu64 " and does not have it", m->self + 1, i);
         if (i <= w->committed) {
             MUST(query.hash == w->entry[i].hash, "I5: n%u commits another entry %" PRIu64, m->self + 1, i);

@@ -252,8 +252,9 @@ static void corrupt(struct real_world *w, uint32_t i, bool state)
         uint32_t key = sim_below(&w->random, w->options.keys);
         done = memory_disk_corrupt_state(m->disk, TABLE_KEYS, slice_text(w->key[key]), bit);
     } else {
-        raft_index index = 1 + sim_below(&w->random, (uint32_t)m->disk->log.last);
-        done = memory_disk_corrupt_log(m->disk, index, bit);
+        m->flipped_entry = 1 + sim_below(&w->random, (uint32_t)m->disk->log.last);
+        m->flipped_bit = bit;
+        done = memory_disk_corrupt_log(m->disk, m->flipped_entry, bit);
     }
     if (!done)
         return;
