@@ -230,9 +230,9 @@ class Holdfast(Cluster):
         return all(swept(i) >= compacted for i in range(len(self.urls)))
 
     @staticmethod
-    def write_once(url):
-        request = urllib.request.Request(f"{url}/kv/once?timeout=1s", data=b'{"value":"1"}', method="PUT")
-        with urllib.request.urlopen(request, timeout=1.5) as response:
+    def write_once(url, seconds=1):
+        request = urllib.request.Request(f"{url}/kv/once?timeout={seconds}s", data=b'{"value":"1"}', method="PUT")
+        with urllib.request.urlopen(request, timeout=seconds + 0.5) as response:
             return response.status == 200
 
 

@@ -47,7 +47,7 @@ def restart(cluster, cold):
                 time.sleep(0.002)
         longest = max(longest, time.monotonic() - began)
     cluster.await_leader()
-    cluster.write_once(cluster.urls[-1])
+    cluster.write_once(cluster.urls[-1], seconds=30)
     return longest * 1000
 
 
