@@ -25,8 +25,9 @@ uint64_t memory_of_cgroup(const char *proc);
  * `ulimit -v`, which mapped files need too.  At least MEMORY_MIN. */
 uint64_t memory_detect(void);
 
-/* Before any thread is started.  Without this call, memory is ample. */
+/* Before any thread is started.  Without this call, there is no limit. */
 void memory_set_limit(uint64_t bytes);
+uint64_t memory_limit(void);
 
 /* Returns freed memory to the system.  Any thread may call it. */
 void memory_trim(void);

@@ -216,6 +216,7 @@ struct state_store_ops {
 struct state_store {
     const struct state_store_ops *ops;
     bool damaged; /* when it was opened.  It reads as empty until a snapshot is installed */
+    bool exceeds_memory; /* as of the last read: it is too large to stay in the page cache */
     uint64_t waited_us; /* by all reads so far, for pages that were not in memory */
 };
 

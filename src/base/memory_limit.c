@@ -17,7 +17,7 @@ enum {
     KEPT_FREE_BYTES = 16 * 1024 * 1024, /* at the top of an arena */
 };
 
-static uint64_t limit_bytes = MEMORY_AMPLE;
+static uint64_t limit_bytes = UINT64_MAX;
 
 static uint64_t resource_limit(unsigned resource)
 {
@@ -127,7 +127,7 @@ uint64_t memory_detect(void)
 
 void memory_set_limit(uint64_t bytes)
 {
-    limit_bytes = MIN(bytes, MEMORY_AMPLE);
+    limit_bytes = bytes;
 #ifdef __GLIBC__
     /* Each thread's arena reserves 64 MiB of address space, and keeps what it has freed. */
     if (bytes < MEMORY_AMPLE)
@@ -139,6 +139,11 @@ void memory_set_limit(uint64_t bytes)
         mallopt(M_TRIM_THRESHOLD, (int)memory_budget(KEPT_FREE_BYTES));
     }
 #endif
+}
+
+uint64_t memory_limit(void)
+{
+    return limit_bytes;
 }
 
 /* One thread at a time: where another allocator has replaced glibc's, as a sanitizer or jemalloc
@@ -156,5 +161,5 @@ void memory_trim(void)
 
 uint64_t memory_budget(uint64_t ample_bytes)
 {
-    return ample_bytes * limit_bytes / MEMORY_AMPLE;
+    return ample_bytes * MIN(limit_bytes, MEMORY_AMPLE) / MEMORY_AMPLE;
 }

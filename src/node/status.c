@@ -106,7 +106,7 @@ void node_stats(struct node *node, struct node_stats *out)
     uint64_t compacted = statemachine_compacted(node->sm);
     out->history_revisions = statemachine_revision(node->sm) - (compacted > 0 ? compacted : 1);
     out->history_bytes = statemachine_history_bytes(node->sm);
-    out->page_wait_us = node->state->waited_us + node->log->waited_us;
+    out->page_wait_us = latency_page_wait_us(node);
     out->pause_us = 1000 * (uint64_t)latency_pause_ms(node);
     node->log->ops->stats(node->log, &out->log);
     node->state->ops->stats(node->state, &out->state);

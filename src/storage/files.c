@@ -1,6 +1,7 @@
 /* files.c - wrappers around the system calls that create, flush, rename and remove files.  Each
  * such change is followed by a crash point, where the crash tests kill the process. */
 #include "files.h"
+#include "cancel.h"
 #include "lmdb/lmdb_env.h"
 #include "lmdb/paced_flush.h"
 #include "crash_point.h"
@@ -225,7 +226,7 @@ int files_checksum(int fd, uint64_t *size, uint64_t *sum)
     int code = 0;
     *size = 0;
     do {
-        code = files_read(fd, piece, CHECKSUM_PIECE, *size, &got);
+        code = is_cancelled() ? ECANCELED : files_read(fd, piece, CHECKSUM_PIECE, *size, &got);
         checksum_stream_add(stream, slice_of(piece, got));
         *size += got;
     } while (code == 0 && got > 0);

@@ -1,6 +1,7 @@
 /* test_snapshot.c - creating, transferring, verifying and installing snapshots.  Most tests run on
  * both the LMDB stores and the in-memory stores. */
 #include "harness.h"
+#include "src/storage/cancel.h"
 
 #include <holdfast/verify.h>
 
@@ -452,6 +453,67 @@ START_TEST(the_state_machine_checks_can_refuse_a_snapshot)
 }
 END_TEST
 
+/* The snapshot thread waits at its first row, or else in its trial load, until the store closes. */
+static struct {
+    bool in_load;
+    atomic_bool has_arrived;
+    unsigned rows_after;
+} held;
+
+static void wait_for_closing(void)
+{
+    atomic_store(&held.has_arrived, true);
+    while (!is_cancelled())
+        usleep(1000);
+}
+
+static bool held_row(enum state_table table, struct slice key, struct slice content)
+{
+    (void)table, (void)key, (void)content;
+    if (!held.in_load)
+        wait_for_closing();
+    held.rows_after += !held.in_load;
+    return true;
+}
+
+static enum err held_load(struct state_store *store)
+{
+    struct slice key, value;
+    wait_for_closing();
+    ck_assert_int_eq(store->ops->read_begin(store), OK);
+    struct state_cursor *cursor = store->ops->cursor_open(store, TABLE_KEYS);
+    enum err err = store->ops->seek(cursor, slice_text("key"), false, &key, &value);
+    for (; err == OK; err = store->ops->step(cursor, false, &key, &value))
+        held.rows_after++;
+    store->ops->cursor_close(cursor);
+    store->ops->read_end(store);
+    return err;
+}
+
+START_TEST(closing_does_not_wait_for_a_verification_and_keeps_what_has_arrived)
+{
+    static const struct state_checks checks = { held_row, held_load };
+    bool is_incoming = _i % 2 == 1;
+    struct snapshot_job job = { .type = is_incoming ? SNAPSHOT_VERIFY : SNAPSHOT_COPY,
+                                .checks = &checks };
+    struct snapshot_info info;
+    struct harness *h = is_incoming ? &b : &a;
+    setup(KIND_LMDB);
+    fill(&a, 26, 1000, 700);
+    snapshot_transfer(&a, &b, SNAPSHOT_CHUNK_MAX, &info);
+    held.in_load = _i / 2 == 1;
+    held.rows_after = 0;
+    atomic_store(&held.has_arrived, false);
+    h->snapshots->ops->submit(h->snapshots, &job);
+    while (!atomic_load(&held.has_arrived))
+        usleep(1000);
+    harness_reopen(h);
+    ck_assert_uint_lt(held.rows_after, 100);
+    ck_assert(exists(&b, "snapshot.incoming/data.mdb"));
+    teardown();
+}
+END_TEST
+
 static void expect_copy_and_scrub(enum err expected)
 {
     struct snapshot_job scrub = { .type = SNAPSHOT_SCRUB }, copy = { .type = SNAPSHOT_COPY };
@@ -551,6 +613,8 @@ int main(void)
     tcase_add_test(tcase, a_snapshot_has_no_trace_of_deleted_rows);
     tcase_add_test(tcase, forged_pages_are_refused);
     tcase_add_test(tcase, the_state_machine_checks_can_refuse_a_snapshot);
+    tcase_add_loop_test(tcase, closing_does_not_wait_for_a_verification_and_keeps_what_has_arrived,
+                        0, 4);
     tcase_add_loop_test(tcase, a_count_or_state_digest_that_does_not_match_is_refused, 0, KINDS);
     tcase_add_loop_test(tcase, another_clusters_snapshot_is_refused, 0, KINDS);
     suite_add_tcase(suite, tcase);

@@ -210,6 +210,24 @@ START_TEST(a_leader_that_has_given_up_for_its_disk_is_not_waited_for)
 }
 END_TEST
 
+START_TEST(a_leader_whose_state_exceeds_its_memory_may_always_wait_for_the_disk)
+{
+    struct cluster *cluster = start(3, 1, 1);
+    uint32_t leader = (uint32_t)cluster_leader(cluster);
+    raft_term term = status_of(cluster, leader).term;
+    struct client_op op;
+    cluster_state(cluster, leader)->exceeds_memory = true;
+    cluster_run(cluster, 60000);
+    cluster_pause(cluster, leader, 2000);
+    cluster_run(cluster, 60000);
+    hang(cluster, leader, &op, TOLERATED_MS + 1800);
+    ck_assert_uint_eq(status_of(cluster, leader).term, term);
+    cluster_run(cluster, 1200);
+    ck_assert(cluster_leader(cluster) >= 0 && cluster_leader(cluster) != (int)leader);
+    release_and_free(cluster, 3, &op);
+}
+END_TEST
+
 /* Each record of this log takes a millisecond. */
 static struct {
     const struct log_store_ops *warm;
@@ -274,6 +292,7 @@ int main(void)
     tcase_add_loop_test(one, a_node_that_has_waited_for_pages_may_fall_silent_for_longer, 0,
                         sizeof pauses / sizeof pauses[0]);
     tcase_add_test(one, a_crashed_leader_is_not_waited_for);
+    tcase_add_test(one, a_leader_whose_state_exceeds_its_memory_may_always_wait_for_the_disk);
     tcase_add_test(one, a_leader_that_has_given_up_for_its_disk_is_not_waited_for);
     tcase_add_test(one, a_cold_log_is_applied_and_sent_in_small_pieces);
     suite_add_tcase(suite, one);

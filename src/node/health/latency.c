@@ -8,7 +8,8 @@
  *
  * Heartbeats need no disk as long as the files are in memory.  Otherwise any read can hold up the
  * event loop for as long as the disk hiccups, and then it is too late to say so.  So a node that
- * has recently waited for pages announces a pause, which the others add to their timeouts. */
+ * has recently waited for pages, or whose state exceeds its memory, announces a pause, which the
+ * others add to their timeouts. */
 #include "latency.h"
 
 #include "../membership/configs.h"
@@ -55,16 +56,28 @@ static uint32_t majority_ms(const struct node *node, uint64_t *ms, uint32_t n, u
     return (uint32_t)min_u64(min_u64(raft_majority_bound(node->raft, ms), slowest), limit_ms);
 }
 
+uint64_t latency_page_wait_us(const struct node *node)
+{
+    return node->state->waited_us + node->log->waited_us;
+}
+
 static uint64_t recent_waits_us(const struct node *node)
 {
-    return node->state->waited_us + node->log->waited_us - node->latency->forgotten_us;
+    return latency_page_wait_us(node) - node->latency->forgotten_us;
+}
+
+static uint32_t page_pause_ms(const struct node *node)
+{
+    if (node->state->exceeds_memory) /* the next read may wait, whatever the last ones did */
+        return PAUSE_MAX_MS;
+    uint64_t ms = recent_waits_us(node) * PAUSE_TIMES / 1000;
+    return (uint32_t)min_u64(ms - ms % PAUSE_STEP_MS, PAUSE_MAX_MS);
 }
 
 /* 0 while the disk is stalled: a leader steps down then, and must be replaced quickly. */
 uint32_t latency_pause_ms(const struct node *node)
 {
-    uint64_t ms = node->disk_stalled ? 0 : recent_waits_us(node) * PAUSE_TIMES / 1000;
-    return (uint32_t)min_u64(ms - ms % PAUSE_STEP_MS, PAUSE_MAX_MS);
+    return node->disk_stalled ? 0 : page_pause_ms(node);
 }
 
 /* A follower waits for the leader.  The leader waits for the followers, and gets no replies during
@@ -125,6 +138,8 @@ static void check_disk(struct node *node, uint64_t now_ms)
         update_peak(node->latency, oldest.age_ms);
     uint64_t tolerated_ms = max_u64(STALL_MIN_TIMEOUTS * (uint64_t)node->config.election_max_ms,
                                     STALL_TIMES * node->latency->peak_write_ms);
+    if (node->state->exceeds_memory) /* the log's writer waits for pages, too */
+        tolerated_ms += PAUSE_MAX_MS;
     bool hung = oldest.age_ms >= HUNG_MS;
     node->disk_outpaced =
         (hung && !configs_single(node)) || (committed && oldest.age_ms >= tolerated_ms);

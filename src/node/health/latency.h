@@ -14,4 +14,7 @@ void latency_run(struct node *node, uint64_t now_ms);
 /* For how long this node may fall silent, because its files are not in memory; usually 0. */
 uint32_t latency_pause_ms(const struct node *node);
 
+/* How long all reads of the log and the state have waited for pages. */
+uint64_t latency_page_wait_us(const struct node *node);
+
 #endif

@@ -12,6 +12,7 @@ struct state_env {
     MDB_env *env;
     MDB_dbi dbis[STATE_DATABASES];
     uint64_t used_bytes; /* when it was opened */
+    atomic_bool exceeds_memory; /* see readahead.h */
 };
 
 extern const char *const state_table_names[STATE_DATABASES];

@@ -7,7 +7,9 @@
 #include "paced_flush.h"
 #include "page_waits.h"
 #include "long_keys.h"
+#include "readahead.h"
 #include "state_env.h"
+#include "../cancel.h"
 #include "../crash_point.h"
 #include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
@@ -48,6 +50,7 @@ struct state_lmdb {
     struct state_env *retired;
 
     struct lmdb_reader reader;
+    struct readahead readahead[STATE_TABLES];
     bool reading;
     unsigned cursors; /* open; none outlives its read */
 };
@@ -278,6 +281,9 @@ static enum err state_read_begin(struct state_store *store)
     ASSERT(!state->reading);
     enum err err = lmdb_reader_begin(&state->reader);
     state->reading = err == OK;
+    if (err == OK)
+        readahead_adjust(state->env, state->reader.txn, commit_stats_get(&state->stats.used_bytes));
+    store->exceeds_memory = atomic_load(&state->env->exceeds_memory);
     page_waits_begin();
     return err;
 }
@@ -305,6 +311,8 @@ static void print_key(struct slice key, char *out, size_t size)
 static enum err load(struct state_lmdb *state, enum state_table table, struct slice key,
                      struct slice stored, struct slice *value)
 {
+    if (state->base.exceeds_memory)
+        readahead_row(&state->readahead[table], stored);
     enum err err = value_load(table, key, stored, value);
     state->base.waited_us += page_waits_note(stored.data);
     if (err == OK)
@@ -439,6 +447,8 @@ static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint
             if ((code = table_cursor_leap(at, bound, &saved)) != 0)
                 break;
             *steps += saved;
+            if (state->base.exceeds_memory)
+                readahead_row(&state->readahead[cursor->table], at->key);
         }
         key = at->key;
         stored = at->stored;
@@ -554,6 +564,12 @@ static void view_read_end(struct state_store *store)
     self(store)->reading = false;
 }
 
+static enum err view_step(struct state_cursor *cursor, bool backward, struct slice *found_key,
+                          struct slice *value)
+{
+    return is_cancelled() ? ERR_SHUTTING_DOWN : state_step(cursor, backward, found_key, value);
+}
+
 static void view_close(struct state_store *store)
 {
     free(store);
@@ -568,7 +584,7 @@ struct state_store *state_lmdb_view_new(struct state_env *env)
         .cursor_open = state_cursor_open,
         .cursor_close = state_cursor_close,
         .seek = state_seek,
-        .step = state_step,
+        .step = view_step,
         .close = view_close,
     };
     struct state_lmdb *state = memory_new(sizeof *state);
@@ -582,7 +598,10 @@ struct state_store *state_lmdb_view_new(struct state_env *env)
 
 void state_lmdb_view_set(struct state_store *view, MDB_txn *txn)
 {
-    self(view)->reader.txn = txn;
+    struct state_lmdb *state = self(view);
+    state->reader.txn = txn;
+    readahead_adjust(state->env, txn, lmdb_used_bytes(txn, state->env->dbis, STATE_DATABASES));
+    view->exceeds_memory = atomic_load(&state->env->exceeds_memory);
 }
 
 enum err state_lmdb_trial_load(MDB_env *lmdb, enum err (*load_state)(struct state_store *))

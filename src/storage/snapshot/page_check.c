@@ -5,6 +5,7 @@
  * the roots of two trees: the free pages, and the names of the databases, which have trees of their
  * own.  Each page belongs to one of these trees, to the free ones, or is unreferenced. */
 #include "page_check.h"
+#include "../cancel.h"
 #include "../files.h"
 #include "../lmdb/page_format.h"
 #include "page_image.h"
@@ -240,7 +241,8 @@ static bool check_page(struct walk *walk, uint64_t number, uint32_t depth)
 {
     struct check *check = walk->check;
     const struct page_visitor *visitor = check->visitor;
-    check->cancelled = visitor->proceed != NULL && !visitor->proceed(visitor->arg);
+    check->cancelled =
+        is_cancelled() || (visitor->proceed != NULL && !visitor->proceed(visitor->arg));
     if (check->cancelled || depth > walk->recorded.depth || !claim_page(check, number))
         return false;
     if (visitor->image != NULL && !walk->is_free)

@@ -9,6 +9,7 @@
  * LMDB's own compacting copy cannot be used: it can only write a whole file in one go, and it keeps
  * the bytes after a large value, which may be those of a page that was freed. */
 #include "page_image.h"
+#include "../cancel.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/page_format.h"
@@ -277,7 +278,7 @@ enum err image_read_all(const struct image *image, image_part_fn *take, void *ar
     enum err err = OK;
     for (uint64_t offset = 0; err == OK && offset < image_size(image); offset += PART_SIZE) {
         size_t size = (size_t)MIN(PART_SIZE, image_size(image) - offset);
-        err = image_read(image, offset, part, size);
+        err = is_cancelled() ? ERR_SHUTTING_DOWN : image_read(image, offset, part, size);
         if (err == OK)
             err = take(arg, offset, part, size);
     }

@@ -6,6 +6,7 @@
 #include "../lmdb/free_space.h"
 #include "../lmdb/lmdb_txn.h"
 #include "../meta_rows.h"
+#include "../cancel.h"
 #include "../crash_point.h"
 #include "snapshot_swap.h"
 
@@ -251,6 +252,8 @@ enum err incoming_verify(struct incoming *in, const struct state_checks *checks)
         return ERR_NOT_FOUND;
     verifier_init(&verifier, checks);
     enum err err = check(in, &verifier);
+    if (err != OK && is_cancelled())
+        return ERR_SHUTTING_DOWN; /* the next process resumes */
     if (err != OK) {
         char why[sizeof verifier.fault + 32];
         snprintf(why, sizeof why, "it failed verification: it %s", verifier.fault);

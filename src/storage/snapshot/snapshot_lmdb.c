@@ -3,6 +3,7 @@
  *
  * It reads the state only in its own LMDB read transaction, in an environment to which it holds a
  * reference.  It shares nothing else with the other threads. */
+#include "../cancel.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
 #include "scrub.h"
@@ -49,7 +50,7 @@ struct snapshot_lmdb {
     struct state_store *state; /* borrowed; the loop's */
     char path[ENV_PATH_MAX];   /* of the outgoing files */
     struct writer *writer;
-    atomic_bool closing; /* queued jobs are no longer started */
+    atomic_bool closing; /* cancels the job in progress, and those queued */
     atomic_uint waiting; /* queued jobs, and the closing: a scrub gives way to them */
 
     uint64_t last_number; /* the snapshot thread's, like all below */
@@ -107,7 +108,7 @@ static enum err verify_copy(const char *path, struct snapshot_job *job)
     verifier_init(&verifier, job->checks);
     enum err err = verify_snapshot(&verifier, path);
     job->info = verifier.info;
-    if (err != OK)
+    if (err != OK && !is_cancelled())
         log_error("a copy of the state failed verification", "path=%s why=\"it %s\"", path,
                   verifier.fault);
     return err;
@@ -180,7 +181,8 @@ static enum err create_snapshot(struct snapshot_lmdb *store, struct task *task)
     file->number = ++store->last_number;
     enum err err = copy_into(store, task->state, file, task->job);
     if (err != OK) {
-        log_warn("the state could not be copied", "path=%s err=%s", store->path, err_name(err));
+        if (!is_cancelled())
+            log_warn("the state could not be copied", "path=%s err=%s", store->path, err_name(err));
         if (drop_file(store, file->number) != OK)
             log_warn("a broken copy could not be removed", "path=%s", store->path);
         return err;
@@ -220,10 +222,7 @@ static enum err read_chunk(struct snapshot_lmdb *store, struct snapshot_job *job
 
 static enum err receive_part(void *arg, uint64_t offset, const void *bytes, size_t size)
 {
-    struct snapshot_lmdb *store = arg;
-    if (atomic_load_explicit(&store->closing, memory_order_relaxed))
-        return ERR_SHUTTING_DOWN;
-    return incoming_write(&store->incoming, offset, slice_of(bytes, size));
+    return incoming_write(arg, offset, slice_of(bytes, size));
 }
 
 static enum err rewrite_state(struct snapshot_lmdb *store, struct task *task)
@@ -240,7 +239,7 @@ static enum err rewrite_state(struct snapshot_lmdb *store, struct task *task)
     if (err == OK)
         err = incoming_begin(&store->incoming, &job->info, false, &job->offset);
     if (err == OK)
-        err = image_read_all(image.pages, receive_part, store);
+        err = image_read_all(image.pages, receive_part, &store->incoming);
     state_image_close(&image);
     if (err == OK)
         err = incoming_verify(&store->incoming, job->checks);
@@ -254,7 +253,8 @@ static enum err rewrite_state(struct snapshot_lmdb *store, struct task *task)
 static enum err work(struct snapshot_lmdb *store, struct task *task)
 {
     struct snapshot_job *job = task->job;
-    if (atomic_load_explicit(&store->closing, memory_order_relaxed))
+    cancel_on(&store->closing);
+    if (is_cancelled())
         return ERR_SHUTTING_DOWN;
     switch (job->type) {
     case SNAPSHOT_COPY:
@@ -285,7 +285,8 @@ static void work_jobs(void *arg, struct storage_queue *jobs, struct storage_queu
     struct task *task = (struct task *)link;
     struct snapshot_lmdb *store = arg;
     atomic_fetch_sub(&store->waiting, 1);
-    task->job->err = work(store, task);
+    enum err err = work(store, task);
+    task->job->err = err != OK && is_cancelled() ? ERR_SHUTTING_DOWN : err;
     state_env_unref(task->state);
     task->state = NULL;
     STAILQ_INSERT_TAIL(done, link, next);

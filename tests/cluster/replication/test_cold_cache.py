@@ -1,6 +1,9 @@
-"""Nodes whose files are not in the page cache: a leader that the disk holds up stays, and a dead one is replaced."""
+"""Nodes whose files are not in the page cache: a leader that the disk holds up stays, and a dead one is replaced.
+A state that is too large for the cache is read without waste."""
 import glob
+import mmap
 import os
+import re
 import time
 import unittest
 
@@ -19,6 +22,61 @@ def loop_metric(node, name):
     return series(metrics(node))[f"holdfast_loop_{name}"]
 
 
+def loop_reads(node):
+    """The major page faults of the event loop, and the bytes that it has read from the disk."""
+    task = f"/proc/{node.process.pid}/task/{node.process.pid}"
+    with open(f"{task}/stat", encoding="ascii") as stat, open(f"{task}/io", encoding="ascii") as io:
+        return int(stat.read().rpartition(")")[2].split()[9]), int(re.search(r"^read_bytes: (\d+)", io.read(), re.M)[1])
+
+
+def has_readahead(node):
+    with open(f"/proc/{node.process.pid}/smaps", encoding="utf-8") as maps:
+        return "rr" not in re.search(r"state/data\.mdb\n.*?VmFlags:([^\n]*)", maps.read(), re.S)[1].split()
+
+
+class LargerThanMemory(unittest.TestCase):
+    def test_the_disk_reads_what_is_needed_and_in_large_pieces(self):
+        def fill(batches):
+            for batch in batches:
+                sets = [{"type": "set", "key": f"small/{batch:03}{i:03}", "value": small} for i in range(200)]
+                self.assertEqual(ask(node, "POST", "/batch", {"operations": sets}).status, 200)
+
+        def get(key, value):
+            self.assertEqual(ask(node, "GET", f"/kv/{key}?raw").body.decode(), value)
+
+        def list_page():
+            self.assertEqual(ask(node, "GET", "/kv?prefix=small/&limit=900").body.count(small.encode()), 900)
+
+        def cost(read):
+            """With a cold cache: (faults, bytes)."""
+            node.stop()
+            evict(node)
+            node.start()
+            cluster.wait_ready()
+            before = loop_reads(node)
+            read()
+            faults, size = (now - then for now, then in zip(loop_reads(node), before))
+            if size == 0:
+                self.skipTest("this file system keeps its files in memory")
+            return faults, size
+
+        small = "x" * 1000
+        with Cluster(1, "--memory=64MiB") as cluster:
+            node = cluster.wait_ready()
+            self.assertEqual(ask(node, "PUT", "/kv/large", {"value": VALUE}).status, 200)
+            fill(range(60))
+            self.assertTrue(has_readahead(node))
+            fill(range(60, 180)) # to more than half of the memory
+            wait_for("the kernel's readahead is off", lambda: get("large", VALUE) or not has_readahead(node))
+            self.assertEqual(loop_metric(node, "pause_seconds"), 2)
+            _, size = cost(lambda: [get(f"small/{batch:03}100", small) for batch in range(180)])
+            self.assertLess(size, 180 * 8 * mmap.PAGESIZE)
+            faults, _ = cost(lambda: get("large", VALUE))
+            self.assertLess(faults, len(VALUE) // 4096 // 2)
+            faults, _ = cost(list_page)
+            self.assertLess(faults, 900 * len(small) // 4096 // 2)
+
+
 class ColdCache(unittest.TestCase):
     def read_from_disk(self, cluster):
         """Restarts the nodes, and reads all values at the leader, which it returns."""
@@ -30,9 +88,8 @@ class ColdCache(unittest.TestCase):
         leader = cluster.wait_ready()
         for i in range(KEYS):
             self.assertEqual(ask(leader, "GET", f"/kv/{i}?raw").body.decode(), VALUE)
-        with open(f"/proc/{leader.process.pid}/task/{leader.process.pid}/stat", encoding="ascii") as stat:
-            if int(stat.read().rpartition(")")[2].split()[9]) < KEYS // 8:
-                self.skipTest("this file system keeps its files in memory")
+        if loop_reads(leader)[0] < KEYS // 8:
+            self.skipTest("this file system keeps its files in memory")
         self.assertGreater(loop_metric(leader, "page_wait_seconds_total"), 0)
         return leader
 
