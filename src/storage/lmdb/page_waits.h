@@ -6,7 +6,7 @@
 
 void page_waits_begin(void); /* before a read */
 /* After a row at this address was read: the time since the last call of either function, if the
- * thread has had a major page fault.  Otherwise 0. */
+ * thread has read from the disk.  Otherwise 0. */
 uint64_t page_waits_note(const void *row);
 
 #endif
