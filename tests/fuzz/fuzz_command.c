@@ -60,6 +60,10 @@ static struct blob *encode_auth(const struct command *command)
                                   : command_encode_expiry(&command->lease);
     case COMMAND_KEEP_LEASE:
         return command_encode_keep_lease(command->lease.id, command->readonly);
+    case COMMAND_RENEW_LEASE:
+        return command_encode_renew_lease(command->lease.id);
+    case COMMAND_LEASE_TIME:
+        return command_encode_lease_time(command->elapsed_ms);
     default:
         FUZZ_MUST(command->type == COMMAND_TIME && command->as == 0);
         return command_encode_time();
