@@ -3,6 +3,7 @@
  *
  * callgrind slows a program down a hundredfold.  By the real clock, timers that bound an iteration
  * of the loop would fire after each request, and no two requests would share a batch. */
+#include <stdatomic.h>
 #include <stdint.h>
 #include <sys/epoll.h>
 #include <sys/syscall.h>
@@ -24,7 +25,7 @@ int clock_gettime(clockid_t which, struct timespec *now)
 {
     if (which != CLOCK_MONOTONIC && which != CLOCK_MONOTONIC_COARSE && which != CLOCK_BOOTTIME)
         return (int)syscall(SYS_clock_gettime, which, now);
-    int64_t ns = now_ns += NS_PER_READ;
+    int64_t ns = atomic_fetch_add(&now_ns, NS_PER_READ) + NS_PER_READ;
     *now = (struct timespec){ ns / NS_PER_S, ns % NS_PER_S };
     return 0;
 }
