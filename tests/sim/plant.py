@@ -43,7 +43,9 @@ def plant(bugs, path, source):
                 sys.exit(f"{path}: the text that the planted bug \"{name}\" replaces {why}:\n{old}\n"
                          f"Adapt the lines below \"{name}\" there to the source as it is now.")
             text = new.join(wrapped_anywhere.split(text))
-    return f'#include "tests/sim/mutants.h"\n#line 1 "{source}"\n{text}'
+    return ('#include "tests/sim/mutants.h"\n'
+            '#pragma GCC diagnostic ignored "-Wmisleading-indentation"\n' # a replacement may join two lines
+            f'#line 1 "{source}"\n{text}')
 
 
 def main():
