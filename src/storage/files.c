@@ -137,8 +137,8 @@ static void *free_in_steps(void *arg)
     return NULL;
 }
 
-/* The kernel grants a write lease only if nobody else has the file open or mapped.  An open
- * between the calls raises a signal; SIGURG is ignored by default, unlike SIGIO. */
+/* F_SETLEASE fails if the file is open or mapped elsewhere.  If it is opened while we hold the
+ * lease, we get a signal.  The default, SIGIO, would kill the process; SIGURG is ignored. */
 static bool is_only_user(int fd)
 {
     return fcntl(fd, F_SETSIG, SIGURG) == 0 && fcntl(fd, F_SETLEASE, F_WRLCK) == 0 &&

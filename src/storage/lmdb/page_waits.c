@@ -2,12 +2,13 @@
  * A gap without a read from the disk means that the thread was preempted, and less work would not
  * help.  A wait for a page that was requested ahead is no major fault, so blocks count too. */
 #include "page_waits.h"
+#include "page_format.h"
 
 #include <holdfast/clock.h>
 
 #include <sys/resource.h>
 
-enum { PAGE_BYTES = 4096, GAP_US_MIN = 50 };
+enum { GAP_US_MIN = 50 };
 
 /* One for both stores, because the kernel counts by thread. */
 static _Thread_local struct {

@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 enum {
-    PAGE_BYTES = 4096,
     REQUEST_BYTES = 128 * 1024, /* a disk's default readahead; the kernel may ignore any more */
     SCAN_PAGES_MIN = 4,
 };

@@ -5,6 +5,7 @@
  * replaces the whole environment; the loop reads the old one until it receives the completion. */
 #include "commit_stats.h"
 #include "paced_flush.h"
+#include "page_format.h"
 #include "page_waits.h"
 #include "long_keys.h"
 #include "readahead.h"
@@ -24,7 +25,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-enum { PAGE_BYTES = 4096, COMMIT_BYTES = 256 * 1024, LARGE_FLUSH_BYTES = 2 * 1024 * 1024 };
+enum { COMMIT_BYTES = 256 * 1024, LARGE_FLUSH_BYTES = 2 * 1024 * 1024 };
 
 struct install {
     struct storage_link link; /* in the writer's queue; at most one at a time */
