@@ -400,13 +400,18 @@ static void ranks_rewind(struct run *run, const struct operation *op)
     }
 }
 
+/* Of an operation that has returned: it has succeeded, and step `k` is of this kind and in the
+ * branch that was taken. */
+static bool has_run(const struct operation *op, uint32_t k, enum linear_kind kind)
+{
+    bool is_else = k >= op->n - op->n_else;
+    return op->outcome == LINEAR_OK && op->steps[k].kind == kind && k >= op->n_if && is_else == op->otherwise;
+}
+
 static void count_reads(struct run *run, const struct operation *op, int by)
 {
-    if (is_open(run, op) || op->outcome != LINEAR_OK)
-        return;
-    uint32_t first_else = op->n - op->n_else;
-    for (uint32_t k = op->otherwise ? first_else : op->n_if; k < (op->otherwise ? op->n : first_else); k++)
-        if (op->steps[k].kind == LINEAR_GET)
+    for (uint32_t k = 0; k < op->n && !is_open(run, op); k++)
+        if (has_run(op, k, LINEAR_GET))
             run->usage[op->steps[k].value.what].reads += (uint32_t)by;
 }
 
@@ -474,9 +479,8 @@ static bool has_failed(const struct run *run, const struct operation *op)
 /* It does not say whether the key was there, so it might have had an effect later. */
 static bool deletes_blindly(const struct operation *op)
 {
-    uint32_t first_else = op->n - op->n_else;
-    for (uint32_t k = op->otherwise ? first_else : op->n_if; k < (op->otherwise ? op->n : first_else); k++)
-        if (op->outcome == LINEAR_OK && op->steps[k].kind == LINEAR_DELETE && !op->steps[k].found_known)
+    for (uint32_t k = 0; k < op->n; k++)
+        if (has_run(op, k, LINEAR_DELETE) && !op->steps[k].found_known)
             return true;
     return false;
 }
