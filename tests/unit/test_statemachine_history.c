@@ -86,6 +86,35 @@ START_TEST(a_compaction_moves_only_forward_and_not_into_the_future)
 }
 END_TEST
 
+static uint64_t kept_delete_bytes(struct machine *m)
+{
+    uint64_t bytes;
+    ck_assert_int_eq(statemachine_kept_delete_bytes(m->sm, &bytes), OK);
+    return bytes;
+}
+
+START_TEST(a_delete_is_reported_as_kept_while_it_is_the_latest_revision_and_compacted)
+{
+    struct machine m;
+    machine_init(&m);
+    ck_assert_uint_eq(kept_delete_bytes(&m), 0);
+    set_many(&m, "a", 100);
+    machine_compact(&m, statemachine_revision(m.sm));
+    ck_assert_uint_eq(kept_delete_bytes(&m), 0);
+    apply_one(&m, op_delete_prefix("a"));
+    uint64_t bytes = statemachine_history_bytes(m.sm);
+    ck_assert_uint_eq(kept_delete_bytes(&m), 0);
+    machine_compact(&m, statemachine_revision(m.sm));
+    ck_assert_uint_eq(kept_delete_bytes(&m), bytes);
+    machine_flush(&m);
+    machine_crash(&m, 0);
+    ck_assert_uint_eq(kept_delete_bytes(&m), bytes);
+    set(&m, "b", "1");
+    ck_assert_uint_eq(kept_delete_bytes(&m), 0);
+    machine_fini(&m);
+}
+END_TEST
+
 START_TEST(a_sweep_keeps_the_compaction_revision_with_its_deletes)
 {
     struct machine m;
@@ -302,6 +331,7 @@ int main(void)
         each_change_comes_with_the_version_that_it_replaced,
         the_changes_of_a_program_are_in_its_order,
         a_compaction_moves_only_forward_and_not_into_the_future,
+        a_delete_is_reported_as_kept_while_it_is_the_latest_revision_and_compacted,
         a_sweep_keeps_the_compaction_revision_with_its_deletes,
         the_revision_to_compact_at_follows_from_size_and_age,
         the_flushes_of_a_sweep_do_not_rewrite_the_same_pages,

@@ -24,6 +24,7 @@ enum {
      * is for the flush before it, whose pages are not free yet. */
     SPACE_PER_FLUSH_BYTE = 8,
     SPACE_PER_WRITTEN_BYTE = 4, /* a write is admitted if three times its size are free */
+    SPACE_PER_TOMBSTONE_BYTE = 4, /* it is in two tables, whose pages may be half full */
     APPENDED_FLUSH_BYTES = 4 * 1024 * 1024,
     WORK_FLUSH_BYTES = 4 * WORK_BUFFER_BYTES, /* what a unit of work may add to a flush */
     /* LMDB writes a transaction of more pages in several pieces. */
@@ -52,17 +53,26 @@ struct space {
     struct space_sample sample;
 };
 
+/* The tombstones of the latest revision are swept only after another write, so they must not block
+ * that write.  They may take as much space as the deleted keys did. */
+static uint64_t freed_by_next_write(struct node *node)
+{
+    uint64_t bytes = 0;
+    if (!node->installing)
+        node_damaged(node, statemachine_kept_delete_bytes(node->sm, &bytes));
+    return SPACE_PER_TOMBSTONE_BYTE * bytes;
+}
+
 /* Counts pages in use, not the file size; so deletes free up quota. */
 static void check_quota(struct node *node, uint64_t used)
 {
     uint64_t quota = node->config.quota;
-    bool reached = quota > 0 && used >= quota;
+    bool reached = quota > 0 && used >= quota && used - quota >= freed_by_next_write(node);
     if (reached && !node->space->at_quota)
         log_error("the quota is used up, writes are refused", "quota=%" PRIu64 " used=%" PRIu64,
                   quota, used);
     if (!reached && node->space->at_quota)
-        log_info("the data is below the quota again", "quota=%" PRIu64 " used=%" PRIu64, quota,
-                 used);
+        log_info("the quota allows writes again", "quota=%" PRIu64 " used=%" PRIu64, quota, used);
     node->space->at_quota = reached;
 }
 

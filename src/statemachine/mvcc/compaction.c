@@ -94,6 +94,20 @@ enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out)
                       true, out);
 }
 
+enum err mvcc_kept_delete_bytes(struct mvcc *mvcc, uint64_t *bytes)
+{
+    struct change_row first, last;
+    *bytes = 0;
+    if (mvcc->compacted != mvcc->revision || mvcc->sub > 0)
+        return OK;
+    enum err err = first_change_from(mvcc, mvcc->revision, &first);
+    if (err == OK)
+        err = mvcc_latest_change(mvcc, &last);
+    if (err == OK && (first.version == 0 || last.version == 0))
+        *bytes = mvcc->offset - first.offset;
+    return err == ERR_NOT_FOUND ? OK : err;
+}
+
 static enum err is_expendable(struct mvcc *mvcc, uint64_t revision, uint64_t bytes,
                               uint64_t time_ms, bool *expendable)
 {

@@ -182,6 +182,7 @@ MUST_CHECK enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint
 void mvcc_jump(struct mvcc *mvcc, uint64_t revision, uint64_t time_ms);
 /* The last change of the latest revision.  ERR_NOT_FOUND: it has none. */
 MUST_CHECK enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out);
+MUST_CHECK enum err mvcc_kept_delete_bytes(struct mvcc *mvcc, uint64_t *bytes);
 void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision);
 /* A change was added after all others of the horizon's revision.  Sweeps for it without waiting
  * for a later compaction, which a full store may never get. */

@@ -2,6 +2,7 @@
 import contextlib
 import os
 import subprocess
+import tempfile
 import unittest
 
 from support.cluster import PATIENT, Cluster, main, wait_for
@@ -18,6 +19,11 @@ def stats(node):
 
 def count(node, query=""):
     return node.request("GET", f"/kv?count_only&timeout=30s{query}", timeout=40)
+
+
+def is_settled(node):
+    status = node.status()
+    return status["durable_index"] == status["applied_index"] and status["compacted_revision"] == status["revision"]
 
 
 class SpaceTest(unittest.TestCase):
@@ -56,9 +62,7 @@ class SpaceTest(unittest.TestCase):
 
         def is_full():
             nonlocal written
-            status = node.status()
-            settled = status["durable_index"] == status["applied_index"] and \
-                status["compacted_revision"] == status["revision"]
+            settled = is_settled(node)
             first = written
             while write(written):
                 written += 1
@@ -101,6 +105,20 @@ class Quota(SpaceTest):
             self.fill_up(cluster.nodes[0], lambda i: fills(cluster.nodes[0], f"small/{i}/"))
             self.delete(cluster.nodes[0], "small/")
             self.expect_recovery(cluster)
+
+    def test_the_tombstones_of_the_latest_revision_do_not_use_up_the_quota(self):
+        """Only another write lets them go.  Here they alone take more than the quota."""
+        for prefix, n in ("short/", 200_000), ("long" * 250, 6000):
+            with self.subTest(n), tempfile.NamedTemporaryFile("w") as config, \
+                    self.cluster(1, f"--config={config.name}") as cluster:
+                node = cluster.nodes[0]
+                fill(node, prefix, n)
+                self.delete(node, prefix)
+                print("quota = 4MiB", file=config, flush=True)
+                self.assertEqual(node.request("POST", "/admin/reload").json()["changed"], ["quota"])
+                wait_for("all is compacted and flushed", lambda: is_settled(node))
+                self.expect_recovery(cluster)
+                wait_for("the tombstones are swept", lambda: stats(node)["state"]["used_bytes"] < 4 * MIB)
 
 
 def fills(node, prefix):
