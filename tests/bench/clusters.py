@@ -217,17 +217,20 @@ class Holdfast(Cluster):
     def loop_cpu_us(self, i):
         return get_json(f"{self.urls[i]}/stats").get("loop", {}).get("cpu_us")
 
-    def has_swept(self):
-        """Whether every node's file is rid of the versions that were compacted."""
+    def wait_swept(self):
+        """Until every node's file is rid of the versions compacted so far. Writers may cause later compactions."""
         def swept(i):
             command = [self.program, "inspect", "meta", f"--data-dir={self.directory}/data", f"--id=node{i + 1}"]
             return int(re.search(r"\bswept\W+(\d+)", subprocess.check_output(command, text=True))[1])
 
+        def has_swept():
+            with contextlib.suppress(OSError): # a sweep that deletes nothing is recorded only with the next flush
+                self.write_once(url)
+            return all(swept(i) >= compacted for i in range(len(self.urls)))
+
         url = self.urls[self.await_leader()]
-        with contextlib.suppress(OSError): # a sweep that deletes nothing is recorded only with the next flush
-            self.write_once(url)
         compacted = get_json(f"{url}/stats")["state"]["compacted_revision"]
-        return all(swept(i) >= compacted for i in range(len(self.urls)))
+        wait_until("sweeping", has_swept)
 
     @staticmethod
     def write_once(url, seconds=1):

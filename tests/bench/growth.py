@@ -74,7 +74,7 @@ def full_list(cluster, args, keys, size):
 def compaction(cluster, *_):
     """Until every node has swept."""
     post_json(f"{cluster.urls[0]}/compact", {"to": "now"})
-    wait_until("sweeping", cluster.has_swept)
+    cluster.wait_swept()
 
 
 def backup(cluster, *_):

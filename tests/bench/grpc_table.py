@@ -12,7 +12,7 @@ import json
 import subprocess
 import time
 
-from clusters import HISTORY_BYTES, add_flags, choose, progress, run, systems, wait_until
+from clusters import HISTORY_BYTES, add_flags, choose, progress, run, systems
 from memory import PeakHeap
 from report import median, render
 
@@ -41,7 +41,7 @@ def fill(cluster, row, args):
     cluster.grpc_load(args.grpc_load, "fill", 4, keys, row.size, max(keys, history // args.shrink))
     time.sleep(FLUSH_SECONDS)
     if history:
-        wait_until("sweeping", cluster.has_swept)
+        cluster.wait_swept()
 
 
 def measure(cluster, row, args):
