@@ -60,19 +60,20 @@ static uint64_t to_libevent_clock(uint64_t ms)
 
 /* The timer is lazy: when the deadline moves away it stays, fires early, and is rearmed; most
  * deadlines move away long before they come.  But not the one that bounds an iteration: it moves
- * away with each, and would wake the process once more for every request. */
+ * away with each, and would wake the process once more for every request.
+ *
+ * After a wake, even a deadline that has passed waits for the end of the iteration.  Otherwise slow
+ * slices of long work would follow each other at priority 0, and no client would be served. */
 static void arm(struct loop *loop)
 {
-    uint64_t now = clock_boot_ms(), deadline = node_deadline(loop->node);
-    bool bounds = loop->woken && deadline > now + ITERATION_END_WITHIN_MS;
-    if (bounds)
-        deadline = now + ITERATION_END_WITHIN_MS;
+    uint64_t now = clock_boot_ms();
+    uint64_t deadline = loop->woken ? now + ITERATION_END_WITHIN_MS : node_deadline(loop->node);
     if (deadline < now)
         deadline = now;
     uint64_t due = to_libevent_clock(deadline);
     if (due >= loop->armed_ms)
         return;
-    loop->bounds_iteration = bounds;
+    loop->bounds_iteration = loop->woken;
     loop->armed_ms = due;
     loop_event_add_ms(loop->timer, deadline - now);
 }

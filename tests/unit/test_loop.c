@@ -1,4 +1,4 @@
-/* test_loop.c - the end of the server's event loop. */
+/* test_loop.c - the server's event loop: who gets a turn, and its end. */
 #include "src/server/loop.h"
 
 #include <check.h>
@@ -7,6 +7,64 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <unistd.h>
+
+enum { SLICES = 200 };
+
+/* In place of the real one: a node with long work, which each slice leaves behind its deadline. */
+struct node {
+    struct node_host host;
+    unsigned slices, served;
+};
+
+void node_run(struct node *node)
+{
+    if (++node->slices < SLICES)
+        node->host.wake(node->host.arg);
+}
+
+uint64_t node_deadline(const struct node *node)
+{
+    return node->slices < SLICES ? 0 : UINT64_MAX;
+}
+
+void node_read_large(struct node *node)
+{
+    (void)node;
+}
+
+void node_on_storage(struct node *node)
+{
+    (void)node;
+}
+
+static void on_client(int fd, short what, void *arg)
+{
+    (void)fd, (void)what;
+    struct node *node = arg;
+    node->served++;
+}
+
+START_TEST(clients_are_served_between_slices_that_overrun_a_deadline)
+{
+    struct loop loop;
+    int ends[2];
+    ck_assert(loop_init(&loop));
+    ck_assert_int_eq(pipe(ends), 0);
+    struct node node = { .host = loop_host(&loop) };
+    struct event *client = loop_event_new(&loop, ends[1], EV_WRITE | EV_PERSIST,
+                                          LOOP_PRIORITY_CLIENTS, on_client, &node);
+    ck_assert_int_eq(event_add(client, NULL), 0);
+    loop_start(&loop, &node);
+    while (node.slices < SLICES)
+        event_base_loop(loop.base, EVLOOP_ONCE);
+    ck_assert_uint_ge(node.served, SLICES / 2);
+    loop_stop(&loop);
+    event_free(client);
+    loop_fini(&loop);
+    close(ends[0]);
+    close(ends[1]);
+}
+END_TEST
 
 static void on_read(struct bufferevent *bev, void *arg)
 {
@@ -36,10 +94,11 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("loop");
-    TCase *end = tcase_create("end");
-    tcase_add_test(end, a_connection_with_a_deferred_callback_is_released);
-    tcase_set_timeout(end, 600); /* sanitizers take their time */
-    suite_add_tcase(suite, end);
+    TCase *all = tcase_create("all");
+    tcase_add_test(all, clients_are_served_between_slices_that_overrun_a_deadline);
+    tcase_add_test(all, a_connection_with_a_deferred_callback_is_released);
+    tcase_set_timeout(all, 600); /* sanitizers take their time */
+    suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);
