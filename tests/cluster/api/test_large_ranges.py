@@ -6,7 +6,7 @@ import json
 import os
 import subprocess
 
-from support.cluster import PROGRAM, SharedCluster, main
+from support.cluster import PROGRAM, SharedCluster, ask, main
 from support.overload import fill, put_leased
 
 KEYS = int(os.environ.get("HOLDFAST_RANGE_KEYS", 101_000))
@@ -27,8 +27,9 @@ class LargeRanges(SharedCluster):
         fill(node, "many/", KEYS)
         before = count(node, "prefix=many/")
         self.assertEqual((before["count"], before["more"]), (KEYS, False))
-        done = post(node, "/txn", {"if": [{"prefix": "many/", "version": 1}],
-                                   "then": [{"type": "delete_prefix", "prefix": "many/"}]}).json()
+        txn = {"if": [{"prefix": "many/", "version": 1}], "then": [{"type": "delete_prefix", "prefix": "many/"}]}
+        # Under ThreadSanitizer a slice of this takes a second, and the leader may change.
+        done = ask(node, "POST", "/txn?timeout=60s", txn, key="many").json()
         self.assertEqual((done["succeeded"], done["results"][0]["deleted"], done["revision"]),
                          (True, KEYS, before["revision"] + 1))
         for each in self.cluster.nodes:
