@@ -5,8 +5,19 @@
 #include "tests/fuzz/pipe.h"
 #include "tests/fuzz/rest_server.h"
 
+#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
+
+enum { WAITING_TURNS = 200 };
+
+/* etcd's locks and elections have no timeout: they wait for as long as the client does. */
+static bool may_wait(const uint8_t *data, size_t size)
+{
+    static const char lock[] = "/v3/lock/lock", campaign[] = "/v3/election/campaign";
+    return size > 0 && (memmem(data, size, lock, strlen(lock)) != NULL ||
+                        memmem(data, size, campaign, strlen(campaign)) != NULL);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -16,7 +27,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     rest_answers_size = 0;
     if (size > 0)
         FUZZ_MUST(write(fd, data, size) == (ssize_t)size);
-    rest_server_settle(fd);
+    if (may_wait(data, size)) {
+        for (int i = 0; i < WAITING_TURNS; i++)
+            rest_server_turn();
+    } else {
+        rest_server_settle(fd);
+    }
     (void)shutdown(fd, SHUT_WR);
     FUZZ_MUST(!rest_server_settle(fd));
     close(fd);

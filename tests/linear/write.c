@@ -63,7 +63,7 @@ void linear_write(const struct linear_history *history, FILE *out)
     for (uint32_t i = 0; i < history->n; i++) {
         const struct operation *op = &history->ops[i];
         fprintf(out, "{\"process\":%" PRIu64 ",", op->process);
-        if (op->n_if + op->n_else > 0) {
+        if (op->n_if + op->n_else > 0 || op->n == 0) { /* a batch cannot be empty */
             fprintf(out, "\"op\":\"txn\",\"succeeded\":%s,", op->otherwise ? "false" : "true");
             put_steps(history, op, "if", 0, op->n_if, out);
             fputc(',', out);
