@@ -257,7 +257,7 @@ uint64_t statemachine_unswept_bytes(const struct statemachine *sm);
 MUST_CHECK enum err statemachine_find_compaction(struct statemachine *sm, uint64_t bytes,
                                                  uint64_t time_ms, uint64_t *revision);
 /* A sweep keeps the tombstones of the compaction revision.  If that is the latest revision, and it
- * begins or ends with a delete: the bytes of its changes.  Otherwise 0. */
+ * begins or ends with a delete: the bytes of its changes.  Otherwise, and in an import, 0. */
 MUST_CHECK enum err statemachine_kept_delete_bytes(struct statemachine *sm, uint64_t *bytes);
 /* Moves the horizon, at most to the compaction revision.  No sweep may be under way (ASSERT). */
 void statemachine_begin_sweep(struct statemachine *sm, uint64_t revision);

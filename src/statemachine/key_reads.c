@@ -125,6 +125,9 @@ enum err statemachine_find_compaction(struct statemachine *sm, uint64_t bytes, u
 
 enum err statemachine_kept_delete_bytes(struct statemachine *sm, uint64_t *bytes)
 {
+    *bytes = 0;
+    if (statemachine_is_importing(sm)) /* keys are loaded without a new revision */
+        return OK;
     return end_read(sm, mvcc_kept_delete_bytes(&sm->mvcc, bytes));
 }
 
