@@ -1,4 +1,4 @@
-/* test_loop.c - the server's event loop: who gets a turn, and its end. */
+/* test_loop.c - scheduling and shutdown of the server's event loop. */
 #include "src/server/loop.h"
 
 #include <check.h>
@@ -10,7 +10,7 @@
 
 enum { SLICES = 200 };
 
-/* In place of the real one: a node with long work, which each slice leaves behind its deadline. */
+/* A fake node that does long work in slices, and whose deadline has always passed. */
 struct node {
     struct node_host host;
     unsigned slices, served;

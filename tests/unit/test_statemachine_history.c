@@ -111,6 +111,12 @@ START_TEST(a_delete_is_reported_as_kept_while_it_is_the_latest_revision_and_comp
     ck_assert_uint_eq(kept_delete_bytes(&m), bytes);
     set(&m, "b", "1");
     ck_assert_uint_eq(kept_delete_bytes(&m), 0);
+    const struct kv_op mixed[][2] = { { op_delete("b"), op_set("c", "1") },
+                                      { op_set("b", "1"), op_delete("c") } };
+    for (size_t i = 0; i < 2; i++) {
+        machine_compact(&m, apply_ops(&m, mixed[i], 2)->revision);
+        ck_assert_uint_gt(kept_delete_bytes(&m), 0);
+    }
     machine_fini(&m);
 }
 END_TEST

@@ -120,6 +120,15 @@ class Quota(SpaceTest):
                 self.expect_recovery(cluster)
                 wait_for("the tombstones are swept", lambda: stats(node)["state"]["used_bytes"] < 4 * MIB)
 
+    def test_a_small_delete_does_not_make_space_for_a_large_write(self):
+        with self.cluster(1, "--quota=4MiB") as cluster:
+            node = cluster.nodes[0]
+            fill(node, "small/", 10)
+            self.fill_up(node, lambda i: node.put(f"big/{i}", VALUE).status == 200)
+            self.delete(node, "small/")
+            wait_for("all is compacted and flushed", lambda: is_settled(node))
+            self.assertEqual(node.put("again", 2 * VALUE).code(), "no_space")
+
 
 def fills(node, prefix):
     try:
