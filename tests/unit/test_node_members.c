@@ -1,6 +1,7 @@
 /* test_node_members.c - changes of the members, on several real nodes with memory disks, a network and
  * a clock that the test owns. */
 #include "tests/support/cluster.h"
+#include "tests/support/memory_faults.h"
 
 #include <holdfast/log.h>
 
@@ -530,6 +531,40 @@ START_TEST(only_one_incarnation_takes_over_an_added_id)
 }
 END_TEST
 
+/* The last one's place is reserved first, so the leader checks it before the learner that it replaces. */
+START_TEST(a_learner_that_replaces_a_learner_takes_over_its_plan)
+{
+    for (int late = 0; late < 3; late++) { /* neither, the first, the last */
+        struct cluster *cluster = reliable_cluster(3, 47);
+        uint32_t leader = must_lead(cluster), voter = (leader + 1) % 3;
+        uint32_t first = cluster_add_joiner(cluster, leader), last = cluster_add_joiner(cluster, leader);
+        struct identity identity;
+        cluster_pause(cluster, first, late == 1 ? 6000 : 3000);
+        cluster_pause(cluster, last, late == 2 ? 6000 : 3000);
+        must_change(cluster, leader, about(MEMBER_ADD, cluster, last));
+
+        struct member_change wish = about(MEMBER_ADD, cluster, first);
+        wish.type = MEMBER_REPLACE;
+        wish.new_id = wish.id;
+        wish.id = cluster_id(cluster, voter);
+        must_change(cluster, leader, wish);
+
+        wish = about(MEMBER_ADD, cluster, last);
+        wish.type = MEMBER_REPLACE;
+        wish.id = cluster_id(cluster, first);
+        memory_disk_identity(cluster_disk(cluster, last), &identity);
+        wish.incarnation = raft_incarnation_of(identity.incarnation);
+        must_change(cluster, leader, wish);
+
+        await(cluster, leader, last, true, true);
+        await(cluster, leader, first, false, false);
+        await(cluster, leader, voter, false, false);
+        must_put(cluster, last, "a", "1");
+        cluster_free(cluster);
+    }
+}
+END_TEST
+
 START_TEST(a_new_member_of_a_busy_cluster_costs_one_copy_of_the_state)
 {
     struct cluster *cluster = cluster_new(&(struct cluster_options){
@@ -630,6 +665,7 @@ int main(void)
         a_learner_that_never_connected_is_dropped,
         a_repeated_join_replaces_the_learner_at_the_same_address,
         only_one_incarnation_takes_over_an_added_id,
+        a_learner_that_replaces_a_learner_takes_over_its_plan,
         a_new_member_of_a_busy_cluster_costs_one_copy_of_the_state,
         a_learner_that_lost_its_disk_can_rejoin_immediately,
         a_member_can_restart_at_a_new_address,

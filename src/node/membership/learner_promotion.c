@@ -47,9 +47,8 @@ static bool has_announced_name(const struct node *node, raft_id id)
     return false;
 }
 
-/* True: `wanted` was changed. */
-static bool check_learner(struct node *node, uint32_t i, uint64_t now_ms,
-                          struct configuration *wanted)
+/* True: the plan was changed. */
+static bool check_learner(struct node *node, uint32_t i, uint64_t now_ms, struct plan *plan)
 {
     const struct configuration *current = configs_current(node);
     raft_id id = current->members.at[i].id;
@@ -60,19 +59,13 @@ static bool check_learner(struct node *node, uint32_t i, uint64_t now_ms,
     if (peer->learner.since_ms == 0)
         peer->learner.since_ms = now_ms;
     bool ready = has_caught_up(node, peer, &progress) && has_announced_name(node, id);
-    if (ready && !current->stays[i]) {
-        struct configuration before = *wanted;
-        plan_promote(wanted, id);
-        if (configs_voters(wanted) <= VOTERS_MAX)
-            return true;
-        *wanted = before; /* stays a learner until a voter slot is free */
-        return false;
-    }
+    if (ready && !current->stays[i])
+        return plan_promote(plan, id) == OK;
     bool never_connected = progress.last_contact == 0 && progress.match == 0;
     if (never_connected && now_ms - peer->learner.since_ms >= LEARNER_TIMEOUT_MS) {
         log_warn("removed a learner that never connected", "peer=%016" PRIx64 " raft_addr=%s", id,
                  current->raft_addr[i]);
-        plan_remove(wanted, id);
+        plan_remove(&plan->to, id);
         return true;
     }
     return false;
@@ -131,7 +124,7 @@ void promotion_run(struct node *node, uint64_t now_ms)
     const struct raft_members *members = &configs_current(node)->members;
     for (uint32_t i = 0; i < members->n; i++)
         if (!members->at[i].voter)
-            any = check_learner(node, i, now_ms, &plan.to) || any;
+            any = check_learner(node, i, now_ms, &plan) || any;
     any = any || raise_version(node, &plan.to.members);
     if (!any ||
         plan_check_quorum(node, &plan,

@@ -108,17 +108,37 @@ void plan_remove(struct configuration *c, raft_id id)
     c->members.n--;
     for (uint32_t i = (uint32_t)slot; i < c->members.n; i++)
         copy_member(c, i, c, i + 1);
+    for (uint32_t i = 0; i < c->members.n; i++)
+        if (c->replaces[i] == id)
+            c->replaces[i] = 0;
 }
 
-void plan_promote(struct configuration *c, raft_id id)
+/* A learner that is replaced passes on its own plan, so the result does not depend on which of the
+ * two catches up first. */
+static void remove_replaced(struct configuration *c, raft_id old, raft_id successor)
 {
-    uint32_t i = (uint32_t)configuration_slot(c, id);
-    raft_id old = c->replaces[i];
-    c->members.at[i].voter = true;
-    c->stays[i] = false;
-    c->replaces[i] = 0;
-    if (old != 0)
+    for (int slot; old != successor && (slot = configuration_slot(c, old)) >= 0;) {
+        raft_id next = c->replaces[slot];
         plan_remove(c, old);
+        old = next;
+    }
+}
+
+enum err plan_promote(struct plan *plan, raft_id id)
+{
+    struct configuration to = plan->to;
+    int slot = configuration_slot(&to, id);
+    if (slot < 0)
+        return refuse(plan, ERR_NO_MEMBER, "there is no member %016" PRIx64, id);
+    raft_id old = to.replaces[slot];
+    to.members.at[slot].voter = true;
+    to.stays[slot] = false;
+    to.replaces[slot] = 0;
+    remove_replaced(&to, old, id);
+    if (configs_voters(&to) > VOTERS_MAX)
+        return refuse(plan, ERR_TOO_LARGE, "a cluster has at most %d voters", VOTERS_MAX);
+    plan->to = to;
+    return OK;
 }
 
 /* ---- requested changes */
@@ -295,8 +315,7 @@ static enum err replace(struct node *node, struct plan *plan, const struct membe
     if (err != OK)
         return err;
     c->replaces[new] = change->id;
-    plan_promote(c, change->new_id);
-    return OK;
+    return plan_promote(plan, change->new_id);
 }
 
 static enum err promote_member(struct node *node, struct plan *plan,
@@ -318,10 +337,7 @@ static enum err promote_member(struct node *node, struct plan *plan,
         return refuse(plan, ERR_QUORUM_AT_RISK,
                       "the learner at %.200s has no state yet and is waiting for a snapshot",
                       c->raft_addr[i]);
-    plan_promote(c, change->id);
-    if (configs_voters(c) > VOTERS_MAX)
-        return refuse(plan, ERR_TOO_LARGE, "a cluster has at most %d voters", VOTERS_MAX);
-    return OK;
+    return plan_promote(plan, change->id);
 }
 
 enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change)

@@ -24,8 +24,9 @@ struct plan {
 /* Starts from the current configuration, not joint and without the members that are leaving. */
 void plan_init(const struct node *node, struct plan *plan);
 void plan_remove(struct configuration *c, raft_id id);
-/* Makes the learner a voter, and removes the member that it replaces. */
-void plan_promote(struct configuration *c, raft_id id);
+/* Makes the learner a voter, and removes the member that it replaces.  Changes nothing if the plan
+ * no longer has that learner, or there would be too many voters. */
+MUST_CHECK enum err plan_promote(struct plan *plan, raft_id id);
 bool plan_is_reachable(const struct node *node, raft_id id);
 enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change);
 /* ERR_QUORUM_AT_RISK unless majorities of the new and the current voters responded since then. */

@@ -98,6 +98,7 @@ struct real_options {
     uint32_t snapshot_chunk, snapshot_faults;
     uint32_t timeouts; /* each start draws an election timeout up to this many times as long */
     bool pre_vote, check_quorum, skewed_clocks, keep_writes, local_only, lease_stress;
+    bool learner_stress;   /* learners stall, and any change is requested meanwhile */
     bool auth;             /* roles and tokens come and go */
     bool programs;         /* clients send random programs, and a model checks all revisions */
     uint32_t unfinished_crashes; /* a node crashes when its disk holds part of an entry */
@@ -122,6 +123,7 @@ enum real_counter {
     REAL_SNAPSHOTS_SENT, REAL_INSTALLS, REAL_INSTALLS_PENDING, REAL_SNAPSHOTS_DAMAGED, REAL_SNAPSHOTS_REFUSED,
     REAL_SNAPSHOT_DISK_FULL, REAL_CRASHES_OF_FETCHER, REAL_CRASHES_OF_SENDER,
     REAL_ADDS, REAL_REMOVES, REAL_REPLACES, REAL_PROMOTES, REAL_LEADS,
+    REAL_RESERVATIONS, REAL_LEARNERS_REPLACED, REAL_LEARNER_STALLS,
     REAL_CHANGES_UNDER_WAY, REAL_CHANGES_AT_RISK, REAL_NOTIFIED_REMOVED, REAL_LINGERS,
     REAL_AUTH_RUNS, REAL_TOKEN_WRITES, REAL_FORBIDDEN_WRITES, REAL_REVOKED_WRITES, REAL_TOKEN_READS,
     REAL_REFUSED_READS, REAL_TXNS, REAL_TXNS_ELSE, REAL_COUNTS, REAL_COUNTS_FAILED,
@@ -233,6 +235,7 @@ bool real_may_wipe(const struct real_world *w, uint32_t i);
 bool real_lost_disk_is_recorded(const struct real_world *w, uint32_t i);
 bool real_is_up(const struct real_world *w, uint32_t i);
 int real_leader(const struct real_world *w); /* of the highest term; -1: none */
+bool real_exists(const struct real_world *w, raft_id id); /* a reserved id may have no node */
 uint32_t real_slot(const struct real_world *w, raft_id id);
 
 /* ---- real_network.c */

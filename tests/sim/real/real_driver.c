@@ -477,11 +477,22 @@ int real_leader(const struct real_world *w)
     return leader;
 }
 
-uint32_t real_slot(const struct real_world *w, raft_id id)
+static uint32_t find_slot(const struct real_world *w, raft_id id)
 {
     uint32_t i = 0;
     while (i < w->options.n && w->peers[i].id != id)
         i++;
+    return i;
+}
+
+bool real_exists(const struct real_world *w, raft_id id)
+{
+    return !w->options.learner_stress || find_slot(w, id) < w->options.n;
+}
+
+uint32_t real_slot(const struct real_world *w, raft_id id)
+{
+    uint32_t i = find_slot(w, id);
     MUST(i < w->options.n, "a message to or from nobody");
     return i;
 }

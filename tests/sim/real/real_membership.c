@@ -14,6 +14,16 @@ void real_members_options(struct real_world *w)
     o->n = sim_between(&w->random, 4, SIM_NODES_MAX);
     o->first = sim_between(&w->random, 1, 4);
     o->churn = 1000 * sim_between(&w->random, 10, 200);
+    o->learner_stress = w->seed % 7 == 0;
+    if (o->learner_stress) { /* a long sequence of changes needs a cluster that mostly works */
+        o->n = SIM_NODES_MAX;
+        o->safety_ms = 3000;
+        o->churn /= 4;
+        o->fault_us *= 8;
+        o->loss /= 8;
+        o->log_us /= 8;
+        o->delay_us = 100 + o->delay_us / 8;
+    }
 }
 
 /* The members as the leader has them; NULL: nobody leads. */
@@ -29,6 +39,7 @@ struct change_request {
     struct op op;
     struct member_change change;
     struct real_world *world;
+    bool replaces_learner;
 };
 
 static void change_done(struct op *op)
@@ -38,6 +49,9 @@ static void change_done(struct op *op)
     if (op->err == OK)
         coverage[change_request->change.type == MEMBER_LEAD ? (uint32_t)REAL_LEADS
                                                : REAL_ADDS + (uint32_t)change_request->change.type - MEMBER_ADD]++;
+    coverage[REAL_LEARNERS_REPLACED] += op->err == OK && change_request->replaces_learner;
+    coverage[REAL_RESERVATIONS] += op->err == OK && change_request->change.type == MEMBER_ADD &&
+                                   change_request->change.incarnation == 0;
     coverage[REAL_CHANGES_UNDER_WAY] += op->err == ERR_CHANGE_UNDER_WAY;
     coverage[REAL_CHANGES_AT_RISK] += op->err == ERR_QUORUM_AT_RISK;
     op_clear(op);
@@ -73,6 +87,54 @@ static void draw_change(struct real_world *w, struct member_change *change)
     snprintf(change->raft_addr, sizeof change->raft_addr, "%s", w->peers[joiner].raft_addr);
 }
 
+/* Tries to draw a learner. */
+static uint32_t draw_learner(struct real_world *w, const struct raft_members *members)
+{
+    uint32_t k = sim_below(&w->random, members->n);
+    for (uint32_t tries = 0; tries < 3 && members->at[k].voter; tries++)
+        k = sim_below(&w->random, members->n);
+    return k;
+}
+
+/* Turns a drawn change into one about any members, mostly learners.  An operator's request only
+ * reserves a place.  A node's own has its incarnation, and takes the place reserved at its address. */
+static void vary_change(struct real_world *w, const struct configuration *now,
+                        struct change_request *request)
+{
+    struct sim_random *r = &w->random;
+    struct member_change *change = &request->change;
+    const struct raft_member *place = &now->members.at[draw_learner(w, &now->members)];
+    const struct raft_member *old = &now->members.at[draw_learner(w, &now->members)];
+    bool asks_itself = sim_below(r, 4) < (change->type == MEMBER_ADD ? 1u : 3u);
+    bool claims = asks_itself && place->incarnation == 0 && real_exists(w, place->id);
+    uint32_t joiner = claims ? real_slot(w, place->id) : draw_node(w, now, sim_below(r, 4) == 0);
+    raft_id joiner_id = claims || sim_below(r, 12) == 0 ? 0 : w->peers[joiner].id; /* 0: a new one */
+    change->id = change->type == MEMBER_ADD ? joiner_id : old->id;
+    change->new_id = change->type == MEMBER_REPLACE ? joiner_id : 0;
+    change->force = sim_below(r, 4) == 0;
+    if (change->type != MEMBER_ADD && change->type != MEMBER_REPLACE)
+        return;
+    snprintf(change->raft_addr, sizeof change->raft_addr, "%s", w->peers[joiner].raft_addr);
+    if (asks_itself)
+        change->incarnation = raft_incarnation_of(w->node[joiner].identity.incarnation);
+    request->replaces_learner = change->type == MEMBER_REPLACE && !old->voter;
+}
+
+/* The nodes without a vote stall until the same moment, so that several catch up together. */
+static void stall_learners(struct real_world *w, const struct node *leader)
+{
+    enum { PERIOD_US = 1000000 };
+    for (uint32_t i = 0; i < w->options.n; i++) {
+        struct real_node *m = &w->node[i];
+        if (!real_is_up(w, i) || m->paused || configs_is_voter(leader, w->peers[i].id) ||
+            (real_is_member(w, i) && sim_below(&w->random, 40) != 0))
+            continue;
+        m->paused = true;
+        w->coverage[REAL_LEARNER_STALLS]++;
+        sim_heap_add(&w->heap, (w->now_us / PERIOD_US + 1) * PERIOD_US, REAL_RESUME, i, m->boot_id, 0);
+    }
+}
+
 void real_members_begin(struct real_world *w)
 {
     if (w->options.churn > 0)
@@ -101,11 +163,18 @@ void real_members_change(struct real_world *w)
     int leader = real_leader(w);
     uint32_t at = leader >= 0 && sim_below(&w->random, 2) == 0 ? (uint32_t)leader
                                                                : sim_below(&w->random, w->options.n);
+    bool varies = w->options.learner_stress && leader >= 0;
     real_members_begin(w);
+    if (varies)
+        stall_learners(w, w->node[leader].node);
     if (!real_is_up(w, at) || w->node[at].paused)
         return;
     struct change_request *change_request = change_new(w);
     draw_change(w, &change_request->change);
+    if (varies && change_request->change.type == MEMBER_REMOVE && sim_below(&w->random, 3) != 0)
+        change_request->change.type = MEMBER_REPLACE; /* a removed node never returns */
+    if (varies)
+        vary_change(w, leaders(w), change_request);
     ask(w, at, change_request, sim_between(&w->random, 50, 3000));
 }
 

@@ -8,6 +8,10 @@ static void net_send(struct network *network, raft_id to, enum lane lane, bool a
 {
     struct real_node *m = (struct real_node *)network;
     struct real_world *w = real_world();
+    if (!real_exists(w, to)) {
+        blob_unref(frame);
+        return;
+    }
     struct real_outgoing *out = &m->out[real_slot(w, to)][lane];
     (void)answer;
     if (w->now_us >= m->flood_us + 100000) {
@@ -43,6 +47,8 @@ static void net_flush(struct network *network)
 static void net_linger(struct network *network, raft_id to, uint32_t ms)
 {
     struct real_node *m = (struct real_node *)network;
+    if (!real_exists(real_world(), to))
+        return;
     struct real_outgoing *out = &m->out[real_slot(real_world(), to)][LANE_BULK];
     out->linger_ms = ms;
     if (ms == 0 && out->until_us != 0) {
