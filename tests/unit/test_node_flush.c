@@ -97,6 +97,28 @@ START_TEST(an_idle_node_flushes_early)
 }
 END_TEST
 
+START_TEST(lone_small_writes_share_a_flush_and_large_ones_do_not_wait)
+{
+    enum { INTERVALS = 20, WRITES_PER_INTERVAL = 5, BURST = 4 };
+    struct cluster *cluster = flushed_node();
+    uint32_t next = 0, flushes = 0;
+    for (uint32_t i = 0; i < INTERVALS * WRITES_PER_INTERVAL; i++) {
+        uint64_t before = status(cluster).durable;
+        set_keys(cluster, &next, 1);
+        cluster_run(cluster, FLUSH_MS / WRITES_PER_INTERVAL);
+        flushes += status(cluster).durable > before;
+    }
+    ck_assert_uint_ge(flushes, INTERVALS);
+    ck_assert_uint_le(flushes, INTERVALS + BURST);
+    for (uint32_t i = 0; i < 2 * BURST; i++) {
+        set_keys(cluster, &next, FEW_ROWS);
+        cluster_run(cluster, FLUSH_MS / 10 + SOON_MS);
+        ck_assert_uint_eq(status(cluster).durable, status(cluster).applied);
+    }
+    cluster_free(cluster);
+}
+END_TEST
+
 /* ---- work on many keys */
 
 static void ended(struct op *op)
@@ -371,6 +393,7 @@ int main(void)
     tcase_set_timeout(one, 60);
     tcase_add_test(one, memory_pressure_triggers_an_early_flush);
     tcase_add_test(one, an_idle_node_flushes_early);
+    tcase_add_test(one, lone_small_writes_share_a_flush_and_large_ones_do_not_wait);
     tcase_add_test(one, a_large_count_does_not_block_other_requests);
     tcase_add_test(one, expensive_deletes_do_not_starve_other_writes);
     tcase_add_test(one, other_writes_delay_expensive_deletes_but_the_delays_do_not_add_up);

@@ -10,6 +10,10 @@ enum {
     WORK_PER_ITERATION = 8 * WORK_SLICE,
     IDLE_FLUSH_PART = 10, /* nothing applied for a tenth of the flush interval, */
     IDLE_FLUSH_MS = 500,  /* or for this long: flush what there is */
+    /* A flush rewrites some ten pages, however little has changed.  To spare the disk, small
+     * flushes are limited to one per flush interval, with a burst of a few. */
+    SMALL_FLUSH_BYTES = 64 * 1024,
+    SMALL_FLUSH_BURST = 4,
     /* After a crash, the entries since the last flush are applied again: about a second of work. */
     REPLAY_ENTRIES_MAX = 300 * 1000,
     REPLAY_BYTES_MAX = 256 * 1024 * 1024,
@@ -20,6 +24,7 @@ struct applying {
     uint64_t work;          /* left for this iteration */
     uint64_t applied_ms;    /* when something was last applied */
     uint64_t unsaved_ms;    /* since when applied state waits for the state store */
+    uint64_t rationed_ms;   /* when a full burst of small flushes is allowed again */
     struct state_job *job;  /* sealed, waits for the log to be durable up to job_applied */
     raft_index job_applied;
     bool submitted;
@@ -106,6 +111,25 @@ static bool is_flush_demanded(const struct node *node)
            !node_has_flushed(node, node->demanded_index, node->demanded_sweep);
 }
 
+static bool is_flush_small(const struct node *node)
+{
+    struct buffer_usage open, sealed;
+    statemachine_buffer_usage(node->sm, &open, &sealed);
+    return open.bytes < SMALL_FLUSH_BYTES;
+}
+
+/* When the node has been idle for long enough to flush early. */
+static uint64_t idle_deadline(const struct node *node)
+{
+    const struct applying *applying = node->applying;
+    uint64_t interval_ms = node->config.flush_ms, burst_ms = (SMALL_FLUSH_BURST - 1) * interval_ms;
+    uint64_t idle_ms = applying->applied_ms + min_u64(interval_ms / IDLE_FLUSH_PART, IDLE_FLUSH_MS);
+    if (statemachine_is_sweeping(node->sm))
+        return UINT64_MAX;
+    return is_flush_small(node) ? max_u64(idle_ms + burst_ms, applying->rationed_ms) - burst_ms
+                                : idle_ms;
+}
+
 uint64_t apply_deadline(const struct node *node)
 {
     const struct applying *applying = node->applying;
@@ -120,11 +144,7 @@ uint64_t apply_deadline(const struct node *node)
         applying->replay_bytes >= REPLAY_BYTES_MAX ||
         statemachine_applied(node->sm) - statemachine_durable(node->sm) >= REPLAY_ENTRIES_MAX)
         return 0;
-    uint64_t latest_ms = applying->unsaved_ms + node->config.flush_ms;
-    uint64_t idle_ms = min_u64(node->config.flush_ms / IDLE_FLUSH_PART, IDLE_FLUSH_MS);
-    if (statemachine_is_sweeping(node->sm)) /* the node is not idle */
-        return latest_ms;
-    return min_u64(applying->applied_ms + idle_ms, latest_ms);
+    return min_u64(idle_deadline(node), applying->unsaved_ms + node->config.flush_ms);
 }
 
 /* The state never gets ahead of the local log: a leader may apply what is durable on a majority
@@ -133,6 +153,9 @@ void apply_flush(struct node *node)
 {
     struct applying *applying = node->applying;
     if (applying->job == NULL && node_now(node) >= apply_deadline(node)) {
+        if (is_flush_small(node) && node_now(node) >= idle_deadline(node))
+            applying->rationed_ms =
+                max_u64(applying->rationed_ms, node_now(node)) + node->config.flush_ms;
         applying->job = statemachine_seal(node->sm, &applying->job_applied);
         applying->replay_bytes = 0;
     }
