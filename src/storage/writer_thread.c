@@ -11,10 +11,11 @@
 #include <stdlib.h>
 #include <time.h>
 
-enum { PAUSE_MS = 50 };
+enum { PAUSE_MS = 50, IDLE_MS = 200 };
 
 struct writer {
     writer_work_fn *work;
+    writer_idle_fn *idle;
     void *arg;
     storage_wake_fn *wake;
     void *wake_arg;
@@ -26,13 +27,35 @@ struct writer {
     bool stopping;
 };
 
+static struct timespec from_now(long ms)
+{
+    struct timespec at;
+    clock_gettime(CLOCK_MONOTONIC, &at);
+    at.tv_nsec += ms * 1000000;
+    at.tv_sec += at.tv_nsec / 1000000000;
+    at.tv_nsec %= 1000000000;
+    return at;
+}
+
+/* False: the time has passed. */
+static bool wait_until(struct writer *writer, const struct timespec *until)
+{
+    return pthread_cond_clockwait(&writer->more, &writer->mutex, CLOCK_MONOTONIC, until) == 0;
+}
+
 /* Appends all queued jobs to those that `work` has left. False: nothing is left and the writer is
  * to stop. */
 static bool take(struct writer *writer, struct storage_queue *jobs)
 {
     pthread_mutex_lock(&writer->mutex);
-    while (STAILQ_EMPTY(jobs) && STAILQ_EMPTY(&writer->submitted) && !writer->stopping)
-        pthread_cond_wait(&writer->more, &writer->mutex);
+    while (STAILQ_EMPTY(jobs) && STAILQ_EMPTY(&writer->submitted) && !writer->stopping) {
+        struct timespec until = from_now(IDLE_MS);
+        if (wait_until(writer, &until) || writer->idle == NULL)
+            continue;
+        pthread_mutex_unlock(&writer->mutex);
+        writer->idle(writer->arg);
+        pthread_mutex_lock(&writer->mutex);
+    }
     STAILQ_CONCAT(jobs, &writer->submitted);
     pthread_mutex_unlock(&writer->mutex);
     return !STAILQ_EMPTY(jobs);
@@ -50,15 +73,10 @@ static void deliver(struct writer *writer, struct storage_queue *done)
 /* Waits before a retry for lack of space.  False: the writer is stopping. */
 static bool pause_writing(struct writer *writer)
 {
-    struct timespec until;
-    clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_nsec += PAUSE_MS * 1000000L;
-    until.tv_sec += until.tv_nsec / 1000000000;
-    until.tv_nsec %= 1000000000;
+    struct timespec until = from_now(PAUSE_MS);
     pthread_mutex_lock(&writer->mutex);
-    int code = 0;
-    while (!writer->stopping && code == 0)
-        code = pthread_cond_timedwait(&writer->more, &writer->mutex, &until);
+    while (!writer->stopping && wait_until(writer, &until))
+        continue;
     bool running = !writer->stopping;
     pthread_mutex_unlock(&writer->mutex);
     return running;
@@ -80,11 +98,12 @@ static void *run(void *arg)
     return NULL;
 }
 
-struct writer *writer_new(const char *name, writer_work_fn *work, void *arg,
+struct writer *writer_new(const char *name, writer_work_fn *work, writer_idle_fn *idle, void *arg,
                           const struct storage_options *wake)
 {
     struct writer *writer = memory_new(sizeof *writer);
     writer->work = work;
+    writer->idle = idle;
     writer->arg = arg;
     writer->wake = wake->wake;
     writer->wake_arg = wake->wake_arg;

@@ -11,10 +11,13 @@ struct writer;
  * ends the process), and appends them to `done` in order.  If there is no space, it leaves `jobs`
  * unchanged and `done` empty, and is called again soon. */
 typedef void writer_work_fn(void *arg, struct storage_queue *jobs, struct storage_queue *done);
+/* Runs on the writer thread, a few times a second while it has no jobs. */
+typedef void writer_idle_fn(void *arg);
 typedef void writer_done_fn(void *arg, struct storage_link *job);
 
-/* `name` (up to 15 characters) is the thread's.  NULL if the thread cannot be created. */
-struct writer *writer_new(const char *name, writer_work_fn *work, void *arg,
+/* `name` (up to 15 characters) is the thread's; `idle` may be NULL.  Returns NULL if the thread
+ * cannot be created. */
+struct writer *writer_new(const char *name, writer_work_fn *work, writer_idle_fn *idle, void *arg,
                           const struct storage_options *wake);
 void writer_submit(struct writer *writer, struct storage_link *job);
 /* Delivers the finished jobs, oldest first. */

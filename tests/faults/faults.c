@@ -392,6 +392,19 @@ int clock_gettime(clockid_t which, struct timespec *now)
     return result;
 }
 
+/* The deadline was read from the shifted clock, but the kernel compares it with the real one. */
+int pthread_cond_clockwait(pthread_cond_t *condition, pthread_mutex_t *mutex, clockid_t which,
+                           const struct timespec *until)
+{
+    int (*next)(pthread_cond_t *, pthread_mutex_t *, clockid_t, const struct timespec *);
+    void *found = dlsym(RTLD_NEXT, "pthread_cond_clockwait");
+    struct timespec real = *until;
+    memcpy(&next, &found, sizeof next);
+    if (which == CLOCK_MONOTONIC)
+        real.tv_sec += (setting(FAULT_SUSPENDED_MS) + 999) / 1000;
+    return next(condition, mutex, which, &real);
+}
+
 /* ---- connections */
 
 int connect(int fd, __CONST_SOCKADDR_ARG where, socklen_t size)

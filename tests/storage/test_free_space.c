@@ -117,7 +117,8 @@ START_TEST(pinned_pages_do_not_count_as_free_space)
     ck_assert_uint_le(now.bytes + 18 * SIZE, before);
     ck_assert_uint_eq(space().pinned_bytes, now.pinned_bytes); /* none is counted twice */
     end_reader(reader);
-    now = space();
+    while ((now = space()).pinned_by == reader) /* until the idle writer has cleared its slot */
+        usleep(1000);
     ck_assert_int_eq(now.pinned_by, 0);
     ck_assert_uint_eq(now.pinned_bytes, 0);
     ck_assert_uint_ge(now.bytes + 2 * SIZE, before);

@@ -7,7 +7,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -17,18 +16,12 @@ enum { GROW_BYTES = 1024 * 1024 }; /* a growing file gets its blocks in steps */
 
 void free_space_init(struct free_space *space, MDB_env *env, uint64_t reserve_bytes)
 {
-    *space = (struct free_space) { .reader.env = env, .reserve_bytes = reserve_bytes };
-}
-
-void free_space_fini(struct free_space *space)
-{
-    lmdb_reader_fini(&space->reader);
+    *space = (struct free_space) { .env = env, .reserve_bytes = reserve_bytes };
 }
 
 void free_space_move(struct free_space *space, MDB_env *env)
 {
-    lmdb_reader_fini(&space->reader);
-    space->reader.env = env;
+    space->env = env;
     space->oldest = space->counted = space->pinned_pages = 0;
     atomic_store_explicit(&space->pinned_bytes, 0, memory_order_relaxed);
 }
@@ -36,52 +29,35 @@ void free_space_move(struct free_space *space, MDB_env *env)
 /* ---- readers */
 
 struct readers {
-    bool others;      /* other processes hold reader slots */
-    bool dead;        /* slots of dead readers were cleared */
-    size_t oldest;    /* as in struct free_space */
+    MDB_env *env;
+    bool with_loop; /* the loop's reads count too */
+    size_t oldest;  /* as in struct free_space */
     long oldest_id;
 };
 
-/* A line of LMDB's list: process, thread, and the transaction or "-".  The caller's own read is
- * about to end. */
+/* A line of LMDB's list: process, thread, and the transaction or "-". */
 static int note_reader(const char *line, void *arg)
 {
     struct readers *readers = arg;
     size_t thread, transaction;
     long id;
-    int n = sscanf(line, "%ld %zx %zu", &id, &thread, &transaction);
-    if (n < 2 || (id == reader_own_id() && thread == (size_t)pthread_self()))
+    if (sscanf(line, "%ld %zx %zu", &id, &thread, &transaction) != 3 ||
+        (!readers->with_loop && id == reader_own_id() && loop_reader_owns(readers->env, thread)))
         return 0;
-    if (id != reader_own_id())
-        readers->others = true;
-    if (n == 3 && (readers->oldest == 0 || transaction < readers->oldest)) {
+    if (readers->oldest == 0 || transaction < readers->oldest) {
         readers->oldest = transaction;
         readers->oldest_id = id;
     }
     return 0;
 }
 
-static struct readers find_readers(MDB_env *env)
-{
-    struct readers readers = { 0 };
-    int dead = 0;
-    mdb_reader_list(env, note_reader, &readers);
-    if (!readers.others || mdb_reader_check(env, &dead) != 0 || dead == 0)
-        return readers;
-    const char *path = "?";
-    mdb_env_get_path(env, &path);
-    log_info("cleared stale reader slots", "path=%s readers=%d", path, dead);
-    readers = (struct readers){ .dead = true };
-    mdb_reader_list(env, note_reader, &readers);
-    return readers;
-}
-
 bool free_space_is_pinned(MDB_env *env)
 {
     MDB_envinfo info;
-    struct readers readers = find_readers(env);
-    return readers.dead || (readers.oldest != 0 && mdb_env_info(env, &info) == 0 &&
-                            readers.oldest < info.me_last_txnid);
+    struct readers readers = { .env = env, .with_loop = true };
+    mdb_reader_list(env, note_reader, &readers);
+    return readers.oldest != 0 && mdb_env_info(env, &info) == 0 &&
+           readers.oldest < info.me_last_txnid;
 }
 
 /* Database 0 holds what each transaction has freed: the number of pages, then the pages.  Pinned
@@ -89,9 +65,7 @@ bool free_space_is_pinned(MDB_env *env)
 static void count_pinned(struct free_space *space)
 {
     MDB_cursor *cursor;
-    if (lmdb_reader_begin(&space->reader) != OK)
-        return;
-    if (mdb_cursor_open(space->reader.txn, 0, &cursor) == 0) {
+    if (mdb_cursor_open(loop_reader_begin(space->env), 0, &cursor) == 0) {
         size_t from = space->counted + 1;
         MDB_val key = { sizeof from, &from }, value;
         int code = mdb_cursor_get(cursor, &key, &value, MDB_SET_RANGE);
@@ -101,7 +75,7 @@ static void count_pinned(struct free_space *space)
         }
         mdb_cursor_close(cursor);
     }
-    lmdb_reader_end(&space->reader);
+    loop_reader_end(space->env);
 }
 
 /* ---- free space */
@@ -149,7 +123,7 @@ static uint64_t file_bytes(MDB_env *env)
 /* The node can only name a process that has a pid in its namespace. */
 static void name_pinning_process(struct free_space *space, long id, struct store_space *out)
 {
-    MDB_env *env = space->reader.env;
+    MDB_env *env = space->env;
     const char *path = "?";
     if (id != space->pinning_id && reader_find_process(env, id, &space->pinning_pid))
         space->pinning_id = id;
@@ -166,10 +140,11 @@ static void name_pinning_process(struct free_space *space, long id, struct store
 
 void free_space_measure(struct free_space *space, uint64_t used, struct store_space *out)
 {
-    MDB_env *env = space->reader.env;
+    MDB_env *env = space->env;
     MDB_envinfo info;
     MDB_stat stat;
-    struct readers readers = find_readers(env);
+    struct readers readers = { .env = env }; /* the loop's own read is about to end */
+    mdb_reader_list(env, note_reader, &readers);
     mdb_env_info(env, &info);
     mdb_env_stat(env, &stat);
     if (readers.oldest != space->oldest) {

@@ -16,7 +16,7 @@
 #include <stdatomic.h>
 
 struct free_space {
-    struct lmdb_reader reader;
+    MDB_env *env;
     uint64_t reserve_bytes; /* of the disk */
     size_t oldest;         /* the oldest transaction with a reader; 0: no readers */
     size_t counted;        /* the last transaction included in `pinned_pages` */
@@ -35,12 +35,10 @@ enum { LOG_RESERVE_BYTES = DISK_RESERVE_BYTES / 4 };
 uint64_t free_space_for_snapshot(const char *path, uint64_t map_bytes, uint64_t removed_bytes);
 
 void free_space_init(struct free_space *space, MDB_env *env, uint64_t reserve_bytes);
-void free_space_fini(struct free_space *space);
-/* The environment was replaced by `env`, and is still open.  Loop thread. */
+/* The environment was replaced by `env`.  Loop thread. */
 void free_space_move(struct free_space *space, MDB_env *env);
 
-/* Clears dead readers' slots and measures the space.  `used`: bytes of pages in use.  Loop
- * thread. */
+/* `used`: bytes of pages in use.  Loop thread. */
 void free_space_measure(struct free_space *space, uint64_t used, struct store_space *out);
 
 /* Whether a reader, possibly dead by now, is the cause of a full map. */

@@ -213,12 +213,8 @@ static int try_open(const char *path, uint64_t map_bytes, MDB_env **out)
         code = close_on_exec(env);
     if (code == 0)
         code = lmdb_check_length(env);
-    if (code == 0) {
-        int dead = 0;
-        code = mdb_reader_check(env, &dead); /* frees the slots of killed readers */
-        if (dead > 0)
-            log_info("cleared stale reader slots", "path=%s readers=%d", path, dead);
-    }
+    if (code == 0)
+        code = lmdb_release_readers(env);
     if (code != 0) {
         lmdb_env_close(env);
         return code;
@@ -372,23 +368,14 @@ uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n)
     return bytes;
 }
 
-enum err lmdb_reader_begin(struct lmdb_reader *reader)
+int lmdb_release_readers(MDB_env *env)
 {
-    int code = reader->txn == NULL ? mdb_txn_begin(reader->env, NULL, MDB_RDONLY, &reader->txn)
-                                   : mdb_txn_renew(reader->txn);
-    return lmdb_err(code);
-}
-
-void lmdb_reader_end(struct lmdb_reader *reader)
-{
-    mdb_txn_reset(reader->txn);
-}
-
-void lmdb_reader_fini(struct lmdb_reader *reader)
-{
-    if (reader->txn != NULL)
-        mdb_txn_abort(reader->txn);
-    reader->txn = NULL;
+    const char *path;
+    int dead = 0;
+    int code = mdb_reader_check(env, &dead);
+    if (dead > 0 && mdb_env_get_path(env, &path) == 0)
+        log_info("cleared stale reader slots", "path=%s readers=%d", path, dead);
+    return code == 0 ? loop_reader_refresh(env) : code;
 }
 
 const char *storage_version(void)

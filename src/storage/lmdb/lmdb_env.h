@@ -2,6 +2,7 @@
 #ifndef STORAGE_LMDB_LMDB_ENV_H
 #define STORAGE_LMDB_LMDB_ENV_H
 
+#include "loop_reader.h"
 #include "reader_table.h"
 
 #include <holdfast/storage.h>
@@ -54,14 +55,9 @@ int lmdb_check_length(MDB_env *env);
 uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n);
 uint64_t lmdb_map_bytes(MDB_env *env);
 
-/* A read transaction that is renewed for each use and keeps its slot in the reader table. */
-struct lmdb_reader {
-    MDB_env *env;
-    MDB_txn *txn; /* NULL before the first use */
-};
-MUST_CHECK enum err lmdb_reader_begin(struct lmdb_reader *reader);
-void lmdb_reader_end(struct lmdb_reader *reader);
-void lmdb_reader_fini(struct lmdb_reader *reader);
+/* Writer thread: clears the slots of dead readers, and refreshes the loop's reader, so that neither
+ * pins pages.  0 or LMDB's code. */
+int lmdb_release_readers(MDB_env *env);
 
 static inline MDB_val val_of(struct slice slice)
 {

@@ -22,7 +22,9 @@ static void check(struct lmdb_txn *txn, int code)
 void lmdb_txn_begin(struct lmdb_txn *txn, MDB_env *env)
 {
     *txn = (struct lmdb_txn){ 0 };
-    check(txn, mdb_txn_begin(env, NULL, 0, &txn->txn));
+    check(txn, lmdb_release_readers(env));
+    if (txn->code == 0)
+        check(txn, mdb_txn_begin(env, NULL, 0, &txn->txn));
 }
 
 MDB_dbi lmdb_txn_database(struct lmdb_txn *txn, const char *name, unsigned flags)
@@ -133,10 +135,11 @@ int lmdb_txn_commit(struct lmdb_txn *txn)
     if (txn->code != 0)
         return txn->code;
     MDB_txn *ending = txn->txn;
+    MDB_env *env = mdb_txn_env(ending);
     txn->txn = NULL; /* mdb_txn_commit frees it whatever it returns */
     int code = mdb_txn_commit(ending);
     txn->written = code != MDB_MAP_FULL; /* LMDB finds all its pages before it writes the first */
-    check(txn, code);
+    check(txn, code == 0 ? loop_reader_refresh(env) : code);
     return txn->code;
 }
 

@@ -1,8 +1,8 @@
 /* log_lmdb.c - the log in an LMDB environment: the databases `log` (log_row.h) and `meta`.
  *
  * The writer thread owns the write transaction, and commits all queued jobs together.  A job
- * completes only after its commit is on the disk.  The loop thread reads durable data, in a fresh
- * read transaction for each call. */
+ * completes only after its commit is on the disk.  The loop thread reads durable data, in the
+ * transaction that the writer has begun for it (loop_reader.h). */
 #include "commit_stats.h"
 #include "lmdb_txn.h"
 #include "log_rewrite.h"
@@ -48,7 +48,7 @@ struct rewrite {
 struct log_lmdb {
     struct log_store base;
     char path[ENV_PATH_MAX];
-    MDB_env *env;     /* the writer's; the loop reads reader.env, which differs during a rewrite */
+    MDB_env *env;     /* the writer's; differs from `reading` during a rewrite */
     MDB_dbi log, meta; /* the same in both */
     struct rewrite rewrite;
     struct storage_link retire; /* the job that closes the replaced environment */
@@ -60,8 +60,9 @@ struct log_lmdb {
     bool blocked;           /* waiting for free space */
 
     struct free_space space;
-    struct lmdb_reader reader; /* the loop's, like all below */
-    MDB_cursor *cursor;        /* on `log`; renewed for each read */
+    MDB_env *reading;   /* the loop's, like all below */
+    MDB_txn *txn;       /* during a read */
+    MDB_cursor *cursor; /* on `log`; renewed for each read */
 };
 
 static struct log_lmdb *self(struct log_store *store)
@@ -215,7 +216,8 @@ static int open_databases(struct log_lmdb *log, MDB_dbi *entries, MDB_dbi *meta)
     *meta = lmdb_txn_database(&txn, "meta", 0);
     uint64_t used = lmdb_txn_used_bytes(&txn, (MDB_dbi[]){ *entries, *meta }, 2);
     atomic_store(&log->stats.used_bytes, used);
-    return lmdb_txn_commit(&txn);
+    int code = lmdb_txn_commit(&txn);
+    return code == 0 ? loop_reader_attach(log->env) : code;
 }
 
 static enum err replace_file(struct log_lmdb *log)
@@ -251,6 +253,12 @@ static void work(void *arg, struct storage_queue *jobs, struct storage_queue *do
     STAILQ_INSERT_TAIL(done, link, next);
 }
 
+static void on_idle(void *arg)
+{
+    const struct log_lmdb *log = arg;
+    lmdb_release_readers(log->env); /* the next write reports a failure */
+}
+
 static void log_submit(struct log_store *store, struct log_job *job)
 {
     ASSERT(job->first > 0 || job->n == 0);
@@ -265,12 +273,11 @@ static void log_submit_rewrite(struct log_store *store, log_rewritten_fn *done, 
     writer_submit(log->writer, &log->rewrite.link);
 }
 
-static void close_reader(struct log_lmdb *log)
+static void close_cursor(struct log_lmdb *log)
 {
     if (log->cursor != NULL)
         mdb_cursor_close(log->cursor);
     log->cursor = NULL;
-    lmdb_reader_fini(&log->reader);
 }
 
 struct done_call {
@@ -287,9 +294,9 @@ static void deliver(void *arg, struct storage_link *link)
     if (is_log_job(log, link)) {
         call->done(call->arg, (struct log_job *)link);
     } else if (link == &log->rewrite.link && log->rewrite.err == OK) {
-        close_reader(log);
-        log->retired = log->reader.env;
-        log->reader.env = log->env;
+        close_cursor(log);
+        log->retired = log->reading;
+        log->reading = log->env;
         free_space_move(&log->space, log->env);
         writer_submit(log->writer, &log->retire);
     } else {
@@ -308,13 +315,11 @@ static void log_drain(struct log_store *store, log_done_fn *done, void *arg)
 
 static enum err begin(struct log_lmdb *log)
 {
-    enum err err = lmdb_reader_begin(&log->reader);
-    if (err != OK)
-        return err;
-    int code = log->cursor == NULL ? mdb_cursor_open(log->reader.txn, log->log, &log->cursor)
-                                   : mdb_cursor_renew(log->reader.txn, log->cursor);
+    log->txn = loop_reader_begin(log->reading);
+    int code = log->cursor == NULL ? mdb_cursor_open(log->txn, log->log, &log->cursor)
+                                   : mdb_cursor_renew(log->txn, log->cursor);
     if (code != 0)
-        lmdb_reader_end(&log->reader);
+        loop_reader_end(log->reading);
     return lmdb_err(code);
 }
 
@@ -358,7 +363,7 @@ static enum err log_read(struct log_store *store, raft_index first, log_read_fn 
     if (err != OK)
         return err;
     err = read_from(log, first, fn, arg);
-    lmdb_reader_end(&log->reader);
+    loop_reader_end(log->reading);
     return err;
 }
 
@@ -377,7 +382,7 @@ static enum err term_at(void *log, raft_index index, raft_term *term)
 static enum err get_text(struct log_lmdb *log, const char *key, char out[META_TEXT_MAX])
 {
     MDB_val k = val_of(slice_text(key)), v;
-    int code = mdb_get(log->reader.txn, log->meta, &k, &v);
+    int code = mdb_get(log->txn, log->meta, &k, &v);
     if (code != 0)
         return lmdb_err(code);
     if (v.mv_size >= META_TEXT_MAX)
@@ -442,18 +447,16 @@ static enum err log_boot(struct log_store *store, struct log_boot *out)
     if (err != OK)
         return err;
     err = boot_within(log, out);
-    lmdb_reader_end(&log->reader);
+    loop_reader_end(log->reading);
     return err;
 }
 
 static enum err log_meta_get(struct log_store *store, const char *key, char *out)
 {
     struct log_lmdb *log = self(store);
-    enum err err = lmdb_reader_begin(&log->reader);
-    if (err != OK)
-        return err;
-    err = get_text(log, key, out);
-    lmdb_reader_end(&log->reader);
+    log->txn = loop_reader_begin(log->reading);
+    enum err err = get_text(log, key, out);
+    loop_reader_end(log->reading);
     return err;
 }
 
@@ -465,7 +468,7 @@ static void log_stats_get(struct log_store *store, struct log_stats *out)
     out->bytes_written = commit_stats_get(&log->stats.bytes);
     out->commit_us_total = commit_stats_get(&log->stats.commit_us_total);
     out->commit_us_max = commit_stats_get(&log->stats.commit_us_max);
-    out->map_bytes = lmdb_map_bytes(log->reader.env);
+    out->map_bytes = lmdb_map_bytes(log->reading);
     out->used_bytes = commit_stats_get(&log->stats.used_bytes);
     free_space_measure(&log->space, out->used_bytes, &out->space);
 }
@@ -483,12 +486,11 @@ static void log_close(struct log_store *store)
     struct log_lmdb *log = self(store);
     if (log->writer != NULL)
         writer_close(log->writer, free_job, log);
-    close_reader(log);
-    free_space_fini(&log->space);
+    close_cursor(log);
     if (log->retired != NULL)
         lmdb_env_close(log->retired);
-    if (log->reader.env != log->env) /* rewritten, but the completion was not delivered */
-        lmdb_env_close(log->reader.env);
+    if (log->reading != log->env) /* rewritten, but the completion was not delivered */
+        lmdb_env_close(log->reading);
     if (log->env != NULL)
         lmdb_env_close(log->env);
     free(log);
@@ -523,7 +525,7 @@ static enum err load(struct log_lmdb *log, char *message)
     if (err == OK)
         err = find_bounds(log, log->bounds.compacted, &log->bounds.first, &log->bounds.last,
                           &log->bounds.next_row);
-    lmdb_reader_end(&log->reader);
+    loop_reader_end(log->reading);
     if (err != OK)
         return storage_fail(message, err,
                             "the log in %.300s has a gap or a damaged page; " DAMAGE_ADVICE,
@@ -538,12 +540,12 @@ enum err log_lmdb_open(struct data_directory *dir, const struct storage_options 
     log->base.ops = &ops;
     snprintf(log->path, sizeof log->path, "%s/log", dir->path);
     enum err err = lmdb_env_open(log->path, options->log_map_bytes, false, &log->env, message);
-    log->reader.env = log->env;
+    log->reading = log->env;
     free_space_init(&log->space, log->env, LOG_RESERVE_BYTES);
     if (err == OK)
         err = load(log, message);
     if (err == OK) {
-        log->writer = writer_new("log-writer", work, log, options);
+        log->writer = writer_new("log-writer", work, on_idle, log, options);
         if (log->writer == NULL)
             err = storage_fail(message, ERR_IO, "cannot create the log writer thread");
     }

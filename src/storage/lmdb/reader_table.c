@@ -7,6 +7,7 @@
  * is created or closed, it returns a random number above all real pids. */
 #include "reader_table.h"
 #include "../files.h"
+#include "loop_reader.h"
 
 #include <holdfast/clock.h>
 
@@ -53,6 +54,7 @@ void lmdb_env_close(MDB_env *env)
     int fd = -1;
     if (mdb_env_get_fd(env, &fd) == 0) /* if the file was removed, it is freed in steps */
         fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    loop_reader_detach(env);
     in_lmdb = true;
     mdb_env_close(env);
     in_lmdb = false;

@@ -46,6 +46,8 @@ enum err state_env_open(const char *path, uint64_t map_bytes, uint64_t cluster,
     put_cluster(&txn, env->dbis[TABLE_META], cluster);
     env->used_bytes = lmdb_txn_used_bytes(&txn, env->dbis, STATE_DATABASES);
     int code = lmdb_txn_commit(&txn);
+    if (code == 0)
+        code = loop_reader_attach(lmdb);
     if (code != 0) {
         state_env_unref(env);
         return storage_fail_code(message, code, "read", path);

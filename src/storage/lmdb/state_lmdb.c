@@ -50,7 +50,7 @@ struct state_lmdb {
     struct storage_link retire; /* the job that closes the replaced environment */
     struct state_env *retired;
 
-    struct lmdb_reader reader;
+    MDB_txn *txn; /* while `reading` */
     struct readahead readahead[STATE_TABLES];
     bool reading;
     unsigned cursors; /* open; none outlives its read */
@@ -217,6 +217,12 @@ static void write_jobs(void *arg, struct storage_queue *jobs, struct storage_que
     STAILQ_INSERT_TAIL(done, link, next);
 }
 
+static void on_idle(void *arg)
+{
+    const struct state_lmdb *state = arg;
+    lmdb_release_readers(state->writing->env); /* the next write reports a failure */
+}
+
 static void state_submit(struct state_store *store, struct state_job *job)
 {
     ASSERT(!self(store)->installing);
@@ -238,10 +244,8 @@ static void state_install(struct state_store *store, state_installed_fn *done, v
 static void finish_install(struct state_lmdb *state)
 {
     ASSERT(!state->reading);
-    lmdb_reader_fini(&state->reader);
     state->retired = state->env;
     state->env = state->writing;
-    state->reader.env = state->env->env;
     free_space_move(&state->space, state->env->env);
     state->installing = false;
     writer_submit(state->writer, &state->retire);
@@ -280,13 +284,12 @@ static enum err state_read_begin(struct state_store *store)
 {
     struct state_lmdb *state = self(store);
     ASSERT(!state->reading);
-    enum err err = lmdb_reader_begin(&state->reader);
-    state->reading = err == OK;
-    if (err == OK)
-        readahead_adjust(state->env, state->reader.txn, commit_stats_get(&state->stats.used_bytes));
+    state->txn = loop_reader_begin(state->env->env);
+    state->reading = true;
+    readahead_adjust(state->env, state->txn, commit_stats_get(&state->stats.used_bytes));
     store->exceeds_memory = atomic_load(&state->env->exceeds_memory);
     page_waits_begin();
-    return err;
+    return OK;
 }
 
 static void state_read_end(struct state_store *store)
@@ -294,7 +297,7 @@ static void state_read_end(struct state_store *store)
     struct state_lmdb *state = self(store);
     ASSERT(state->reading && state->cursors == 0);
     state->reading = false;
-    lmdb_reader_end(&state->reader);
+    loop_reader_end(state->env->env);
 }
 
 /* Percent-encodes the key, which may contain any byte. */
@@ -340,7 +343,7 @@ static enum err check_absent(struct state_lmdb *state, enum state_table table, s
 {
     struct table_cursor cursor;
     const MDB_dbi *dbis = state->env->dbis;
-    int code = table_cursor_open(&cursor, state->reader.txn, dbis[table], dbis[DATABASE_LONG_KEYS]);
+    int code = table_cursor_open(&cursor, state->txn, dbis[table], dbis[DATABASE_LONG_KEYS]);
     if (code != 0)
         return lmdb_err(code);
     code = table_cursor_seek(&cursor, key, false);
@@ -363,7 +366,7 @@ static enum err state_get(struct state_store *store, enum state_table table, str
     if (key.size == 0) /* LMDB would call it an error */
         return ERR_NOT_FOUND;
     struct slice stored;
-    int code = table_get(state->reader.txn, state->env->dbis, table, key, &stored);
+    int code = table_get(state->txn, state->env->dbis, table, key, &stored);
     enum err err = code == MDB_NOTFOUND ? check_absent(state, table, key) : OK;
     if (code != 0)
         return err != OK ? err : lmdb_err(code);
@@ -378,7 +381,7 @@ static struct state_cursor *state_cursor_open(struct state_store *store, enum st
     cursor->store = state;
     cursor->table = table;
     /* Fails only if memory runs out. */
-    int code = table_cursor_open(&cursor->at, state->reader.txn, state->env->dbis[table],
+    int code = table_cursor_open(&cursor->at, state->txn, state->env->dbis[table],
                                  state->env->dbis[DATABASE_LONG_KEYS]);
     if (code != 0)
         panic(EXIT_STATUS_IO, "cannot read %s: %s", state->path, mdb_strerror(code));
@@ -493,8 +496,6 @@ static void state_close(struct state_store *store)
     ASSERT(!state->reading);
     if (state->writer != NULL)
         writer_close(state->writer, ignore_job, NULL);
-    lmdb_reader_fini(&state->reader);
-    free_space_fini(&state->space);
     if (state->writing != state->env) /* installed, but the completion was not delivered */
         state_env_unref(state->writing);
     state_env_unref(state->env);
@@ -533,10 +534,9 @@ enum err state_lmdb_open(struct data_directory *dir, const struct storage_option
                                   state->cluster, &state->env, message);
     if (err == OK) {
         state->writing = state->env;
-        state->reader.env = state->env->env;
         free_space_init(&state->space, state->env->env, DISK_RESERVE_BYTES);
         atomic_store(&state->stats.used_bytes, state->env->used_bytes);
-        state->writer = writer_new("state-writer", write_jobs, state, options);
+        state->writer = writer_new("state-writer", write_jobs, on_idle, state, options);
         if (state->writer == NULL)
             err = storage_fail(message, ERR_IO,
                                "cannot create the state writer thread");
@@ -600,7 +600,7 @@ struct state_store *state_lmdb_view_new(struct state_env *env)
 void state_lmdb_view_set(struct state_store *view, MDB_txn *txn)
 {
     struct state_lmdb *state = self(view);
-    state->reader.txn = txn;
+    state->txn = txn;
     readahead_adjust(state->env, txn, lmdb_used_bytes(txn, state->env->dbis, STATE_DATABASES));
     view->exceeds_memory = atomic_load(&state->env->exceeds_memory);
 }

@@ -404,7 +404,7 @@ enum err snapshot_lmdb_open(struct data_directory *dir, struct state_store *stat
     if (code != 0)
         err = storage_fail_code(message, code, "create the snapshot directory in", dir->path);
     if (err == OK) {
-        store->writer = writer_new("snapshot", work_jobs, store, options);
+        store->writer = writer_new("snapshot", work_jobs, NULL, store, options);
         if (store->writer == NULL)
             err = storage_fail(message, ERR_IO, "cannot create the snapshot thread");
     }

@@ -55,6 +55,7 @@ class Run:
         self.round_scale, self.request_scale = 1 + cluster.commit_s / 0.2, cluster.machine.request_scale
         self.counts = collections.Counter()
         self.problems = []
+        self.freezes = contextlib.ExitStack()
         self.rounds, self.upcoming = 0, self.initial_order()
         self.membership = chaos_members.Membership(self, len(cluster.nodes))
         self.started = time.monotonic()
@@ -78,11 +79,11 @@ class Run:
         return any(kind in chaos_wipes.WIPES for kind in self.kinds)
 
     def initial_order(self):
-        """The shuffled faults, arranged so that even a short run has a membership change, a lost disk and a
-        snapshot."""
+        """The shuffled faults, arranged so that even a short run has a membership change, a lost disk, a
+        snapshot and a freeze."""
         upcoming = list(self.kinds)
         self.rng.shuffle(upcoming)
-        for early in (chaos_members.FINISHED, chaos_wipes.WIPES, chaos_members.SNAPSHOTS):
+        for early in ((chaos_faults.Freeze,), chaos_members.FINISHED, chaos_wipes.WIPES, chaos_members.SNAPSHOTS):
             kinds = [kind for kind in upcoming if kind in early]
             if kinds:
                 upcoming.remove(kinds[0])
@@ -404,6 +405,7 @@ class Run:
             (not self.changes_members() or self.counts["changes of the members finished"] > 0,
              "a membership change completes"),
             (not self.wipes_disks() or self.counts["disks wiped"] > 1, "a disk is lost while clients write"),
+            (chaos_faults.Freeze not in self.kinds or self.counts["freeze"] > 0, "a file system is frozen"),
         ]
         if self.rounds > 3 * len(self.kinds): # long enough for all
             wanted += [(self.counts[kind.name] > 0, f"'{kind.name}' happens") for kind in self.kinds]
@@ -442,6 +444,9 @@ def execute(nodes, seconds, seed, kinds=ALL, lying=False, keep=True, network=Pro
     print(f"chaos: {nodes} nodes, {seconds} s, seed {seed}, network: {network.kind}, log-keep: {log_keep}, "
           f"options: {','.join(options) or 'none'}, {machine}", flush=True)
     cluster = cluster_for(nodes, slots, log_keep, network, machine)
+    if chaos_faults.Freeze in kinds and not cluster.use_volume():
+        print("SKIPPED: frozen file systems: a loop device cannot be mounted here")
+        kinds = tuple(kind for kind in kinds if kind is not chaos_faults.Freeze) or (chaos_faults.SlowDisk,)
     with chaos_options.applied(cluster, options):
         return execute_on(cluster, lambda cluster: Run(cluster, seconds, seed, kinds, log_keep > 0, lying), keep)
 

@@ -226,6 +226,18 @@ class SlowDisk(Fault):
             node.faults.set(disk.SYNC_DELAY_MS, self.rng.choice((5, 20, 100, 500)))
 
 
+class Freeze(Fault):
+    """fsfreeze on the volume that all nodes share.  It ends by itself, because other faults may wait for the disk."""
+    name = "freeze"
+
+    def begin(self):
+        self.end() # a round may draw two
+        self.run.freezes.enter_context(self.cluster.volume.frozen(ELECTION_S * PATIENCE * self.rng.uniform(1, 10)))
+
+    def end(self):
+        self.run.freezes.close()
+
+
 class BadDisk(Fault):
     """The node must exit with its documented status, and recover once the disk works."""
 
@@ -290,5 +302,5 @@ class Overload(Fault):
 
 PROCESS = (KillOne, KillMajority, KillAll, PowerOne, PowerAll, Restart, Pause, Pause)
 NETWORK = (IsolateLeader, IsolateLeader, Split, OneLink, OneWay, OneWay, Flapping, Latency)
-DISK = (SlowDisk, FailingDisk, FullDisk)
+DISK = (SlowDisk, Freeze, FailingDisk, FullDisk)
 ALL = PROCESS + NETWORK + DISK + (WallClock, Overload)

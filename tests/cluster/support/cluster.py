@@ -22,6 +22,8 @@ import time
 import unittest
 import urllib.parse
 
+from support.volume import Volume
+
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "../../.."))
 PYTHON_CLIENT = os.path.join(TOP, "clients", "python")
 sys.path.insert(0, PYTHON_CLIENT)
@@ -251,6 +253,7 @@ class Cluster:
     token = None # sent with every request that has no credential of its own
     tls = None   # the clients' ssl.SSLContext, if the nodes speak https
     commit_s = 0 # what slow disks and links add to a write
+    volume = None # see use_volume
 
     def __init__(self, n, *extra, wrapper=(), keep=False, environment=None):
         self.directory = tempfile.mkdtemp(prefix="holdfast-test-")
@@ -273,6 +276,12 @@ class Cluster:
         else:
             self.close_and_check_logs()
 
+    def use_volume(self):
+        """Before the start: gives the nodes' data a file system of its own.  False: that is not possible here."""
+        volume = Volume(os.path.join(self.directory, "data"))
+        self.volume = volume if volume.mount() else None
+        return self.volume is not None
+
     def start(self):
         for node in self.nodes:
             node.start()
@@ -284,6 +293,8 @@ class Cluster:
                 node.resume()
                 node.kill()
         self.ports.close()
+        if self.volume:
+            self.volume.unmount()
         if not self.keep:
             shutil.rmtree(self.directory, ignore_errors=True)
 

@@ -1,0 +1,113 @@
+/* loop_reader.c - triple buffering: one transaction is the latest, the loop may still read an older
+ * one, and the writer renews the third.  The mutex is never held during a call to LMDB. */
+#include "loop_reader.h"
+
+#include <holdfast/blob.h>
+#include <holdfast/panic.h>
+
+#include <pthread.h>
+#include <stdlib.h>
+
+enum { TXNS = 3 };
+
+struct loop_reader {
+    MDB_txn *txns[TXNS];
+    pthread_t creator; /* LMDB records it in their slots */
+    bool active[TXNS]; /* the writer's: not reset */
+    unsigned depth;    /* the loop's: nested reads */
+
+    pthread_mutex_t mutex;
+    MDB_txn *latest;   /* set by the writer */
+    MDB_txn *borrowed; /* set by the loop; NULL between reads */
+};
+
+int loop_reader_attach(MDB_env *env)
+{
+    struct loop_reader *reader = memory_new(sizeof *reader);
+    pthread_mutex_init(&reader->mutex, NULL);
+    reader->creator = pthread_self();
+    int code = mdb_env_set_userctx(env, reader);
+    for (unsigned i = 0; code == 0 && i < TXNS; i++) {
+        code = mdb_txn_begin(env, NULL, MDB_RDONLY, &reader->txns[i]);
+        reader->active[i] = true;
+    }
+    reader->latest = reader->txns[0];
+    return code;
+}
+
+void loop_reader_detach(MDB_env *env)
+{
+    struct loop_reader *reader = mdb_env_get_userctx(env);
+    if (reader == NULL)
+        return;
+    for (unsigned i = 0; i < TXNS; i++)
+        mdb_txn_abort(reader->txns[i]);
+    pthread_mutex_destroy(&reader->mutex);
+    free(reader);
+}
+
+MDB_txn *loop_reader_begin(MDB_env *env)
+{
+    struct loop_reader *reader = mdb_env_get_userctx(env);
+    if (reader->depth++ == 0) {
+        pthread_mutex_lock(&reader->mutex);
+        reader->borrowed = reader->latest;
+        pthread_mutex_unlock(&reader->mutex);
+    }
+    return reader->borrowed;
+}
+
+void loop_reader_end(MDB_env *env)
+{
+    struct loop_reader *reader = mdb_env_get_userctx(env);
+    ASSERT(reader->depth > 0);
+    if (--reader->depth == 0) {
+        pthread_mutex_lock(&reader->mutex);
+        reader->borrowed = NULL;
+        pthread_mutex_unlock(&reader->mutex);
+    }
+}
+
+/* Makes `txn` the latest, resets the transactions that the loop can no longer reach, and returns
+ * the index of one of those. */
+static unsigned publish(struct loop_reader *reader, MDB_txn *txn)
+{
+    unsigned spare = 0;
+    pthread_mutex_lock(&reader->mutex);
+    reader->latest = txn;
+    const MDB_txn *borrowed = reader->borrowed;
+    pthread_mutex_unlock(&reader->mutex);
+    for (unsigned i = 0; i < TXNS; i++) {
+        if (reader->txns[i] == txn || reader->txns[i] == borrowed)
+            continue;
+        if (reader->active[i]) /* an idle node must not dirty the file */
+            mdb_txn_reset(reader->txns[i]);
+        reader->active[i] = false;
+        spare = i;
+    }
+    return spare;
+}
+
+int loop_reader_refresh(MDB_env *env)
+{
+    struct loop_reader *reader = mdb_env_get_userctx(env);
+    MDB_envinfo info;
+    if (reader == NULL)
+        return 0;
+    unsigned spare = publish(reader, reader->latest);
+    int code = mdb_env_info(env, &info);
+    if (code != 0 || info.me_last_txnid == mdb_txn_id(reader->latest))
+        return code;
+    code = mdb_txn_renew(reader->txns[spare]);
+    if (code == 0) {
+        reader->active[spare] = true;
+        publish(reader, reader->txns[spare]);
+    }
+    return code;
+}
+
+bool loop_reader_owns(MDB_env *env, size_t thread)
+{
+    const struct loop_reader *reader = mdb_env_get_userctx(env);
+    return thread == (size_t)reader->creator;
+}
