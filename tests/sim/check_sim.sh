@@ -4,7 +4,6 @@
 # HOLDFAST_SEEDS: how many of each tier; HOLDFAST_JOBS: processes; HOLDFAST_MUTANTS: --all for the
 # slow ones, too, or none.
 set -eu
-renice -n 10 $$ > /dev/null # tests beside it have deadlines
 sim=$top_builddir/tests/sim/holdfast-sim
 slow=no seeds=1500
 # Sanitizers are slow; what they should find does not take many seeds.

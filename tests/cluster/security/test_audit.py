@@ -147,7 +147,8 @@ class Audit(SharedCluster):
 
     def parse(self, text):
         def unique(members):
-            self.assertEqual(len(members), len(dict(members)), f"a member appears twice: {text}")
+            if len(members) != len(dict(members)):
+                self.fail(f"a member appears twice: {text}")
             return dict(members)
         return json.loads(text, object_pairs_hook=unique)
 
