@@ -225,7 +225,7 @@ struct holdfast_kv {
 struct holdfast_past_change {
     bool deleted;
     struct holdfast_kv kv; /* of a delete: only key and revision */
-    const char *time;      /* "2026-12-25T09:30:00.123Z" */
+    const char *time;      /* "2026-12-25T09:30:00.123Z"; "" if it predates an import from etcd */
 };
 
 enum holdfast_revert_action {

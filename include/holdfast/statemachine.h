@@ -176,7 +176,7 @@ struct changes_query {
 };
 /* Appends the changes in the range from *at on, and advances *at, at most to
  * kv_view_at(statemachine_applied_revision).  The budget is checked only between revisions.
- * ERR_COMPACTED: *at is in a revision before the horizon. */
+ * ERR_COMPACTED: *at is in a revision before the horizon, or in one that an import has loaded. */
 MUST_CHECK enum err statemachine_changes(struct statemachine *sm, const struct changes_query *query,
                                          struct kv_position *at, struct kv_page *out,
                                          uint64_t *work);
@@ -194,7 +194,7 @@ struct history_query {
 
 struct history_result { /* zeros: not begun */
     struct kv_page changes; /* newest first: kv_page_next_change */
-    uint64_t *times_ms;     /* of each */
+    uint64_t *times_ms;     /* of each; 0: unknown */
     uint32_t n;
     bool complete;             /* else the work ran out: call again with the same query */
     bool more;                 /* if complete: there may be other changes, */

@@ -24,8 +24,8 @@ static void print_changes(const struct client_flags *flags, const struct holdfas
 {
     for (const struct holdfast_past_change *change = page->changes;
          change < page->changes + page->count; change++) {
-        printf("%" PRIu64 "\t%s\t%s\t", change->kv.revision, change->time,
-               change->deleted ? "delete" : "put");
+        printf("%" PRIu64 "\t%s\t%s\t", change->kv.revision,
+               change->time[0] != '\0' ? change->time : "-", change->deleted ? "delete" : "put");
         client_print_bytes(change->kv.key, flags->percent);
         if (!change->deleted && !flags->keys_only) {
             putchar('\t');

@@ -56,6 +56,8 @@ enum err statemachine_list(struct statemachine *sm, struct kv_position view,
 enum err statemachine_changes(struct statemachine *sm, const struct changes_query *query,
                               struct kv_position *at, struct kv_page *out, uint64_t *work)
 {
+    if (at->revision > 0 && at->revision == sm->import.loaded_revision)
+        return ERR_COMPACTED; /* its rows are not the changes that the source has made */
     return end_read(sm, mvcc_changes(&sm->mvcc, query, at, out, work));
 }
 

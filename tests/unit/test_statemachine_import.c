@@ -1,6 +1,8 @@
 /* test_statemachine_import.c - the steps of an import: numbers, sessions, leases, and the sweep. */
 #include "test_statemachine_support.h"
 
+#include <stdio.h>
+
 static struct kv_page items;
 
 /* Version 0: a delete. */
@@ -33,6 +35,21 @@ static void restart_if(bool wanted, struct machine *m)
     expect_verified(m);
 }
 
+/* Each change as key@revision, with "?" if it has no time. */
+static void expect_history(struct machine *m, const char *expected)
+{
+    const struct history_query query = { .limit = 20, .examined_max = UINT64_MAX };
+    struct history_result result = { 0 };
+    struct kv_change change;
+    char text[200] = "", *end = text;
+    ck_assert_int_eq(statemachine_history(m->sm, &query, &result, &(uint64_t) { UINT64_MAX }), OK);
+    for (size_t at = 0, i = 0; kv_page_next_change(&result.changes, &at, &change); i++)
+        end += sprintf(end, "%.1s@%d%s ", (const char *)change.item.key.data,
+                       (int)change.item.revision, result.times_ms[i] == 0 ? "?" : "");
+    history_result_clear(&result);
+    ck_assert_str_eq(text, expected);
+}
+
 /* It starts over once, in a cluster that had keys before.  Returns the state's digest. */
 static uint64_t import_twice(bool restarts)
 {
@@ -56,6 +73,11 @@ static uint64_t import_twice(bool restarts)
     }
     ck_assert_int_eq(step(&m, 20, IMPORT_FINISH, 22), OK);
     ck_assert_uint_eq(statemachine_oldest_changes(m.sm), 21);
+    const struct changes_query all = { .bytes_max = 1000, .revision_bytes_max = 1000 };
+    struct kv_position open_watch = { 20, 0 };
+    ck_assert_int_eq(statemachine_changes(m.sm, &all, &open_watch, &items, &(uint64_t) { 1000 }),
+                     ERR_COMPACTED);
+    expect_history(&m, "d@22 b@21 b@9? a@2? ");
     ck_assert_uint_eq(item_of(&m, "a").revision, 2);
     ck_assert_uint_eq(item_of(&m, "b").version, 33);
     ck_assert(statemachine_lease(m.sm, 7) != NULL && statemachine_lease(m.sm, 8) == NULL);

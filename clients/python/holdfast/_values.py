@@ -101,7 +101,7 @@ class PastChange:
     key: str
     value: bytes
     revision: int
-    time: datetime
+    time: datetime | None  # None if it predates an import from etcd
 
     @property
     def text(self) -> str:
@@ -162,8 +162,9 @@ def read_event(json: Json, revision: int) -> Event:
 
 
 def read_past_change(json: Json) -> PastChange:
+    time = datetime.fromisoformat(json["time"].replace("Z", "+00:00")) if "time" in json else None
     return PastChange(json["type"], _key(json), _bytes(json, "value") or b"", json["revision"],
-                      datetime.fromisoformat(json["time"].replace("Z", "+00:00")))
+                      time)
 
 
 def read_reverted(json: Json) -> Reverted:

@@ -70,7 +70,7 @@ export class KeyHistory {
         h("button.change", { type: "button", "aria-expanded": String(isOpen), onclick: toggle },
           icon("chevron"), `Revision ${change.revision}`,
           !isPut ? badge("bad", "deleted") : isNew ? badge("good", "created") : badge("plain", "changed"),
-          h("span.faint", {}, time(change.time))),
+          h("span.faint", {}, change.time ? time(change.time) : "before the import")),
         this.restoreButton(i, ".restore", "Restore this version")),
       isOpen && (older || isNew ? this.#difference(id, older, change) : [
         h("p.faint", {}, "Earlier versions have been compacted."), isPut && this.#difference(id, null, change)]));

@@ -79,11 +79,9 @@ static bool read_cursor(const struct call *call, uint64_t *revision, struct kv_p
 static void write_change(struct json *out, const struct kv_change *change, uint64_t time_ms,
                          bool with_value)
 {
-    char time[TEXT_TIME_MAX];
-    text_time(time_ms, time);
     json_open(out, NULL, '{');
     json_u64(out, "revision", change->item.revision);
-    json_text(out, "time", time);
+    past_write_time(out, "time", time_ms);
     json_text(out, "type", change->deleted ? "delete" : "put");
     json_bytes(out, "key", change->item.key);
     if (!change->deleted) {

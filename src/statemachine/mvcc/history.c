@@ -88,7 +88,9 @@ static enum err visit(struct reading *reading, const struct walk *walk)
     if (row.at.revision <= mvcc->compacted) {
         enum err err =
             mvcc_find(mvcc, kv_view_at(mvcc->compacted), row.key, &current, reading->work);
-        if (err != OK || kv_position_before(row.at, current.row.at))
+        /* An import also leaves obsolete rows after the current version. */
+        if (err != OK || row.at.revision != current.row.at.revision ||
+            row.at.sub != current.row.at.sub)
             return err == ERR_KEY_NOT_FOUND ? OK : err;
     }
     add_change(reading, &row);

@@ -102,14 +102,13 @@ void mvcc_delete(struct mvcc *mvcc, struct slice key, const struct index_row *be
 }
 
 /* ---- changes in the compacted past.  No view is before them, so they need no shortcut, and no row
- * in TABLE_DELETED. */
+ * in TABLE_DELETED.  Their time is unknown, and stays 0. */
 
 static void insert(struct mvcc *mvcc, struct change_row *change, uint64_t *work)
 {
     unsigned char buf[POSITION_SIZE];
     struct write_buffer *open = &mvcc->tables.open;
     ASSERT(mvcc->sub == 0 && mvcc->horizon == mvcc->revision);
-    change->time_ms = mvcc->revision_ms;
     change->offset = mvcc->offset;
     open->scattered = true;
     change_row_encode(change, buffer_put(open, TABLE_REVISIONS, position_encode(change->at, buf),

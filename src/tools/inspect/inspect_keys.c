@@ -115,7 +115,7 @@ static void show_change(struct keys_walk *walk, const struct kv_change *change)
     end_line(walk);
 }
 
-/* From the compaction revision up to the revision of the first view. */
+/* From the oldest complete revision up to the revision of the first view. */
 static enum err show_changes(void *arg, struct statemachine *sm, bool *done)
 {
     struct keys_walk *walk = arg;
@@ -129,8 +129,8 @@ static enum err show_changes(void *arg, struct statemachine *sm, bool *done)
                      &query.upper);
     if (walk->end.revision == 0)
         walk->end = kv_view_at(statemachine_applied_revision(sm));
-    if (walk->at.revision < statemachine_compacted(sm))
-        walk->at = (struct kv_position){ statemachine_compacted(sm), 0 };
+    if (walk->at.revision < statemachine_oldest_changes(sm))
+        walk->at = (struct kv_position) { statemachine_oldest_changes(sm), 0 };
     enum err err = statemachine_changes(sm, &query, &walk->at, &page, &work);
     for (size_t at = 0; wants_more(walk) && kv_page_next_change(&page, &at, &change);)
         show_change(walk, &change);
