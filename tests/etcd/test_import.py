@@ -5,7 +5,7 @@ import contextlib
 import itertools
 import json
 import os
-import pathlib
+import re
 import select
 import socket
 import socketserver
@@ -16,15 +16,20 @@ import threading
 import time
 import types
 import unittest
+import urllib.request
 
 from upstream import Etcdctl, real_etcd, running, single_node
 from support import ram_disk
 from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, main, wait_for
 from support.grpc_client import (COMPACT, DELETE, GRANT, KEEP, PUT, RANGE, REVOKE, TIME_TO_LIVE, TXN, WATCH, Channel,
-                                 Status)
+                                 Method, Status)
 
 ALL = {"key": b"\0", "range_end": b"\0"}
 UNAVAILABLE = 14
+QUICK_START = "--heartbeat-interval=10", "--election-timeout=50" # etcd's only member needs no votes
+ALARM = Method("/etcdserverpb.Maintenance/Alarm", "AlarmRequest", "AlarmResponse")
+LOGIN = Method("/etcdserverpb.Auth/Authenticate", "NameRequest", "LoginResponse")
+READ, WRITE, READWRITE = range(3)
 
 setUpModule = ram_disk.use_in_module
 
@@ -51,6 +56,42 @@ def put_many(channel, prefix, n):
     for first in range(0, n, 1000):
         channel.call(TXN, success=[{"request_put": {"key": b"%s%d" % (prefix, i)}}
                                    for i in range(first, min(n, first + 1000))])
+
+
+def auth(channel, method, request="NameRequest", response="Done", token=None, **message):
+    stream = channel.open(Method(f"/etcdserverpb.Auth/{method}", request, response), **{"token": token} if token else {})
+    return stream.send(**message).end().receive()
+
+
+def add_role(channel, name, *permissions):
+    auth(channel, "RoleAdd", name=name)
+    for access, key, end in permissions:
+        auth(channel, "RoleGrantPermission", "PermitRequest", name=name, perm={"permType": access, "key": key, "range_end": end})
+
+
+def add_user(channel, name, password, *roles):
+    auth(channel, "UserAdd", name=name, password=password, options={"no_password": not password})
+    for role in roles:
+        auth(channel, "UserGrantRole", "GrantRoleRequest", user=name, role=role)
+
+
+def login(channel, name, password):
+    return channel.call(LOGIN, name=name, password=password)["token"].decode()
+
+
+def users_of(channel, token=None):
+    return {name: auth(channel, "UserGet", response="RolesResponse", token=token, name=name).get("roles", [])
+            for name in auth(channel, "UserList", response="UsersResponse", token=token).get("users", [])}
+
+
+def permissions_of(channel, role, token=None):
+    return {(one.get("permType", READ), one["key"], one.get("range_end", b""))
+            for one in auth(channel, "RoleGet", "RoleRequest", "RoleResponse", token, role=role)["perm"]}
+
+
+def listens(url):
+    with socket.socket() as probe:
+        return probe.connect_ex(address_of(url)) == 0
 
 
 def revision_of(node):
@@ -82,23 +123,53 @@ def interfering(etcd, hook):
 
 
 class Import(unittest.TestCase):
+    def setUp(self):
+        self.folder = self.enterContext(tempfile.TemporaryDirectory())
+
     def connect(self, url):
         channel = Channel(address_of(url), timeout=120, flow_control=True)
         return self.enterContext(contextlib.closing(channel))
 
-    def start_etcd(self, *flags):
-        ctl = Etcdctl(self.enterContext(real_etcd("--max-txn-ops=2000", *flags))).wait_ready()
-        return ctl, self.connect(ctl.url)
+    def launch_etcd(self, *flags, **options):
+        """etcd accepts the waiting connections once it is ready."""
+        url = self.enterContext(real_etcd("--max-txn-ops=2000", *QUICK_START, *flags, **options))
+        wait_for("etcd listens", lambda: listens(url), 60)
+        return url
 
-    def follow(self, etcd, *nodes):
-        return self.enterContext(running([PROGRAM, *importing(etcd, *nodes), "--follow"], text=True,
+    def start_etcd(self, *flags):
+        url = self.launch_etcd(*flags)
+        channel = self.connect(url)
+        channel.call(RANGE, key=b"a")
+        return Etcdctl(url), channel
+
+    def secret_file(self, text):
+        with tempfile.NamedTemporaryFile("w", dir=self.folder, delete=False) as file:
+            file.write(text)
+        return file.name
+
+    def as_user(self, name, password):
+        return f"--etcd-user={name}", f"--etcd-password-file={self.secret_file(password)}"
+
+    def paste(self, output, password):
+        """Runs the commands that were printed, with this password in place of each prompt."""
+        commands = re.findall("^    (.*)", output, re.M)
+        for command in commands:
+            command = re.sub(r"user (add|passwd)", r"\g<0> --interactive=false", command)
+            command = command.replace("--user=root", f"--user=root:{password}")
+            command = command.replace("etcdctl", "etcdctl --dial-timeout=60s --command-timeout=60s")
+            subprocess.run(command, shell=True, input=password, text=True, cwd=self.folder, check=True, stdout=subprocess.DEVNULL,
+                           env={**os.environ, "PATH": f"{os.path.dirname(os.path.abspath(PROGRAM))}:{os.environ['PATH']}"})
+        return len(commands)
+
+    def follow(self, etcd, node, *flags):
+        return self.enterContext(running([PROGRAM, *importing(etcd, node), "--follow", *flags], text=True,
                                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT))
 
     def read_until(self, process, text):
         lines = []
         for line in process.stdout:
             if text in line:
-                return
+                return "".join(lines)
             lines.append(line)
         self.fail(f"it ended without {text!r}: {lines}")
 
@@ -111,12 +182,7 @@ class Import(unittest.TestCase):
         self.assertEqual(ran.returncode, status, ran)
         for text in texts:
             self.assertIn(text, ran.stdout + ran.stderr)
-
-    def test_restore_recognizes_a_snapshot_of_etcd(self):
-        etcd, _ = self.start_etcd()
-        folder = self.enterContext(tempfile.TemporaryDirectory())
-        etcd("snapshot", "save", f"{folder}/etcd.db")
-        self.check(holdfast("restore", f"{folder}/etcd.db", f"--data-dir={folder}/data"), 2, "etcd-import")
+        return ran.stdout + ran.stderr
 
     def test_keys_revisions_and_leases_are_imported_although_the_leader_dies(self):
         etcd, source = self.start_etcd()
@@ -125,19 +191,21 @@ class Import(unittest.TestCase):
         for i in range(200):
             source.call(PUT, key=b"k%d" % (i * 37 % 80), value=b"%d" % i, lease=(0, -5, (1 << 62) + 1)[i % 3])
         put_many(source, b"t", 2900)
+        add_user(source, b"app", b"old")
         source.call(PUT, key=b"\0", value=b"\0\xff")
         for i in range(8): # more than a page may have
             source.call(PUT, key=b"\xff" * (8192 - i), value=os.urandom(1 << 20))
         with Cluster(3, "--timeout=30s", environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_leader()
             wait_for("it has caught up", lambda: leader.request("GET", "/readyz").status == 200)
-            command = importing(etcd, *cluster.nodes)
+            command = importing(etcd, *sorted(cluster.nodes, key=lambda node: node is not leader))
             with running([PROGRAM, *command], stdout=subprocess.PIPE, text=True) as process:
                 wait_for("it writes", lambda: revision_of(leader) > 3, 60)
                 leader.kill()
                 self.assertIn("imported 2989 keys and 3 leases", process.communicate()[0])
             ours = Etcdctl(cluster.running()[0].url).wait_ready()
             self.assertEqual(contents(self.connect(ours.url)), contents(source))
+            self.assertEqual(users_of(self.connect(ours.url)), {b"app": []})
             self.assertIn("found 3 leases", ours("lease", "list"))
             self.assertIn("TTL(5000s)", ours("lease", "timetolive", "7"))
             self.check(holdfast(*command), 1, "the cluster has keys or leases")
@@ -192,10 +260,21 @@ class Import(unittest.TestCase):
             target.call(RANGE, key=b"a", revision=base - 1)
         self.assertEqual(target.call(PUT, key=b"a")["header"]["revision"], revision + 1)
 
-    def test_the_copy_survives_writes_compactions_and_huge_revisions(self):
+    def miss_a_delete(self, etcd, source, node, key):
+        """Leaves a copy that cannot be continued, because etcd has compacted its next change."""
+        follower = self.follow(etcd, node)
+        self.read_until(follower, "following etcd")
+        follower.kill()
+        follower.wait()
+        source.call(DELETE, key=key)
+        source.call(COMPACT, revision=source.call(PUT, key=b"new")["header"]["revision"], physical=True)
+
+    def test_the_copy_survives_writes_compactions_and_huge_revisions_and_invents_no_history(self):
         etcd, source = self.start_etcd()
         put_many(source, b"k", 9000)
+        created = source.call(PUT, key=b"app/old")["header"]["revision"]
         node = self.enterContext(single_node())
+        self.miss_a_delete(etcd, source, node, b"k1")
         numbers = itertools.count()
 
         def change():
@@ -205,36 +284,36 @@ class Import(unittest.TestCase):
                 source.call(COMPACT, revision=revision_of(node))
         with interfering(etcd, change) as busy:
             follower = self.follow(busy, node)
-            self.read_until(follower, "following etcd")
+            self.assertIn("starting over", self.read_until(follower, "following etcd"))
         follower.kill()
         follower = self.follow(etcd, node)
         self.read_until(follower, "following etcd")
-        source.call(DELETE, key=b"k2", range_end=b"k5")
+        source.call(PUT, key=b"app/hot", value=b"1")
+        huge = source.call(TXN, success=[{"request_delete_range": {"key": b"k2", "range_end": b"k5"}},
+                                         {"request_put": {"key": b"app/hot", "value": b"2"}}])["header"]["revision"]
         self.wait_level(node, source)
         source.call(PUT, key=b"k3")
+        source.call(PUT, key=b"app/hot", value=b"3")
         self.wait_level(node, source)
         self.check(holdfast(*importing(etcd, node)), 0, "continuing the copy")
-        self.assertEqual(contents(self.connect(node.url)), contents(source))
+        target = self.connect(node.url)
+        self.assertEqual(contents(target), contents(source))
 
-    def test_it_starts_over_if_etcd_has_compacted_what_it_has_missed(self):
-        etcd, source = self.start_etcd()
-        put_many(source, b"k", 2500)
-        node = self.enterContext(single_node())
-        follower = self.follow(etcd, node)
-        self.read_until(follower, "following etcd")
-        follower.kill()
-        follower.wait()
-        source.call(DELETE, key=b"k1")
-        source.call(COMPACT, revision=source.call(PUT, key=b"new")["header"]["revision"], physical=True)
-        self.check(holdfast(*importing(etcd, node)), 0, "starting over")
-        self.assertEqual(contents(self.connect(node.url)), contents(source))
+        history = self.check(holdfast("history", "--prefix=app/", f"--endpoints={node.url}", "--timeout=60s"), 0)
+        self.assertRegex(history, rf"^{huge + 2}\t\S+Z\tput\tapp/hot\t3\n{huge}\t-\tput\tapp/hot\t2\n{created}\t-\tput\tapp/old\t\n$")
+        self.assertEqual(*(side.call(RANGE, key=b"a", range_end=b"k", revision=huge)["kvs"] for side in (target, source)))
+        revert = ["revert", "--prefix=app/", "--yes", f"--endpoints={node.url}", "--timeout=60s"]
+        self.check(holdfast(*revert, f"--to={huge - 1}"), 1, "no longer retained")
+        self.check(holdfast(*revert, f"--to={huge}"), 0, "put 1, delete")
         node.stop()
         self.check(holdfast("doctor", f"--data-dir={node.data}"), 0)
+        self.assertNotIn("delete", self.check(holdfast("inspect", "state", "--history", f"--data-dir={node.data}"), 0, 'put "k3"'))
 
     def test_there_is_no_cut_over_while_etcd_is_written_to_and_the_import_can_be_aborted(self):
         etcd, source = self.start_etcd()
         source.call(GRANT, ID=7, TTL=5000)
         source.call(PUT, key=b"a", lease=7)
+        add_user(source, b"app", b"old")
         node = self.enterContext(single_node())
         with interfering(etcd, lambda: source.call(PUT, key=b"b")) as busy:
             self.check(holdfast(*importing(busy, node)), 4, "etcd is still being written to")
@@ -246,13 +325,16 @@ class Import(unittest.TestCase):
         self.check(holdfast(*abort), 0, "the cluster is empty")
         self.assertNotIn("importing", node.status()["alarms"])
         self.assertEqual(contents(self.connect(node.url))[1], [])
+        self.assertEqual(users_of(self.connect(node.url)), {})
         self.check(holdfast(*abort), 1, "no import is under way", "cannot be aborted")
         self.assertNotIn("refuses clients", holdfast("etcd-import", "--abort", f"--endpoints={etcd.url}",
                                                      "--timeout=1s").stderr)
         self.check(holdfast(*importing(self.start_etcd()[0], node)), 1, "ahead of etcd")
-        self.check(holdfast(*importing(etcd, node)), 0, "imported 2 keys and 1 lease,")
+        self.miss_a_delete(etcd, source, node, b"b")
+        self.check(holdfast(*importing(etcd, node)), 0, "starting over", "imported 2 keys and 1 lease,")
+        self.assertEqual(contents(self.connect(node.url)), contents(source))
 
-    def test_the_way_back_keeps_values_and_leases_and_no_revision_goes_down(self):
+    def test_the_way_back_keeps_values_leases_and_users_and_no_revision_goes_down(self):
         etcd, theirs = self.start_etcd("--max-txn-ops=128")
         node = self.enterContext(single_node())
         ours = self.connect(node.url)
@@ -268,7 +350,16 @@ class Import(unittest.TestCase):
             pass
         self.check(holdfast(*back), 1, "must have no keys", "--from-key")
         theirs.call(DELETE, key=b"x")
-        self.check(holdfast(*back), 0, "put 302 keys")
+
+        add_role(ours, b"reader", (READ, b"", b"l"))
+        add_user(ours, b"app", b"", b"reader")
+        add_user(ours, b"root", b"old", b"root")
+        auth(ours, "AuthEnable")
+        back.append(f"--token-file={self.secret_file(login(ours, b'root', b'old'))}")
+        self.paste(self.check(holdfast(*back), 1, "the cluster requires authentication, but etcd"), "new")
+        self.paste(self.check(holdfast(*back, *self.as_user("root", "new")), 0, "put 302 keys"), "new")
+        self.assertEqual(permissions_of(theirs, b"reader", login(theirs, b"app", b"new")), {(READ, b"\0", b"l")})
+        auth(theirs, "AuthDisable", token=login(theirs, b"root", b"new"))
         copied = contents(theirs)[1]
         self.assertEqual(*([(kv["key"], kv["value"], kv.get("lease")) for kv in side] for side in (copied, kvs)))
         self.assertGreater(min(kv["create_revision"] for kv in copied), revision)
@@ -289,49 +380,120 @@ class Import(unittest.TestCase):
         target = self.connect(node.url)
         wait_for("it expires", lambda: target.call(TIME_TO_LIVE, ID=7).get("TTL") == -1, 60)
 
-    def test_what_exceeds_a_limit_is_named(self):
-        etcd, source = self.start_etcd("--max-request-bytes=3000000")
-        self.check(holdfast("etcd-import", "--dry-run", etcd.url), 0, "has 0 keys")
+    def test_what_will_not_arrive_is_named(self):
+        etcd, source = self.start_etcd("--max-request-bytes=3000000", "--enable-v2", f"--quota-backend-bytes={1 << 30}")
+        dry_run = "etcd-import", "--dry-run", etcd.url
+        self.assertNotRegex(self.check(holdfast(*dry_run), 0, "has 0 keys"), "password|alarm|the history|v2 data|TLS|login")
+        etcd("snapshot", "save", f"{self.folder}/etcd.db")
+        self.check(holdfast("restore", f"{self.folder}/etcd.db", f"--data-dir={self.folder}/data"), 2, "etcd-import")
+
         source.call(PUT, key=b"big", value=b"x" * 2_000_000)
         source.call(PUT, key=b"l" * 8192)
-        source.call(PUT, key=b"k" * 8193)
-        self.check(holdfast("etcd-import", "--dry-run", etcd.url), 1, "has 8193 bytes")
+        member = source.call(PUT, key=b"k" * 8193)["header"]["member_id"]
+        source.call(COMPACT, revision=3)
+        source.call(GRANT, TTL=5000)
+        roles = [b"r" * 129, *(b"r%d" % i for i in range(16))]
+        for role in roles:
+            add_role(source, role)
+        add_role(source, b"wide", (READ, b"k" * 8193, b""), *((READ, b"%d" % i, b"") for i in range(64)))
+        add_user(source, b"a\nb", b"old", *roles)
+        urllib.request.urlopen(urllib.request.Request(f"{etcd.url}/v2/keys/flannel", b"value=1", method="PUT")).close()
+        source.call(ALARM, action=1, memberID=member, alarm=1)
+        self.check(holdfast(*dry_run), 1, 'k"... has 8193 bytes', "129 bytes in its name", '"wide" has 65 permissions',
+                   'a key in the role "wide" has 8193 bytes', r'"a\nb" has 17 roles', r'"a\nb" needs a name',
+                   r'the password of the user "a\nb"', "revisions 3 to 4", 'member "node1"', "alarm NOSPACE",
+                   "time of leases", 'v2 data at "/flannel"', "--quota=1024MiB", "setting --max-request-bytes")
         source.call(DELETE, key=b"k" * 8193)
-        self.check(holdfast("etcd-import", "--dry-run", etcd.url), 0, "--max-request-size")
-        for flags, status, text in ([], 4, "--max-request-size"), (["--max-request-size=2MiB"], 0, "imported 2 keys"):
-            with single_node(*flags) as node:
-                self.check(holdfast(*importing(etcd, node)), status, text)
+        self.check(holdfast(*dry_run), 1, "65 permissions")
+        self.check(holdfast(*dry_run, "--skip-users"), 0, '"big", unless the nodes have --max-request-size', "- users")
 
-    def test_the_import_works_with_tls_and_credentials(self):
-        folder = self.enterContext(tempfile.TemporaryDirectory())
-        self.check(holdfast("cert", "init", folder), 0)
-        self.check(holdfast("cert", "issue", f"--dir={folder}", "a", "127.0.0.1"), 0)
-        ca, cert, key, secret = (f"{folder}/{name}" for name in ("ca.crt", "a.crt", "a.key", "s"))
+        node = self.enterContext(single_node())
+        self.check(holdfast(*importing(etcd, node)), 1, "65 permissions", "--skip-users")
+        self.check(holdfast(*importing(etcd, node), "--skip-users"), 4, "--max-request-size")
+        node.stop()
+        node.start("--max-request-size=2MiB")
+        self.check(holdfast(*importing(etcd, node), "--skip-users"), 0, "imported 2 keys")
+
+    def test_users_arrive_with_their_latest_rights_and_only_in_a_closed_cluster(self):
+        etcd, source = self.start_etcd()
+        source.call(PUT, key=b"app/a", value=b"1")
+        permissions = {(READWRITE, b"app/", b"app0"), (READ, b"k", b""), (WRITE, b"x\xff", b"\0")}
+        add_role(source, b"app", *permissions, (READ, b"k", b"m"), (WRITE, b"k", b"m")) # etcd keeps both
+        with contextlib.suppress(Status): # only etcd 3.4 takes an empty range
+            add_role(source, b"idle", (READ, b"b", b"a"))
+        for user in (b"root", b"old", b"root"), (b"-it's", b"old", b"app"), (b"host", b"", b"app", b"idle"), \
+                    (b"fired", b"old", b"root"):
+            add_user(source, *user)
+        auth(source, "AuthEnable")
+        root = self.as_user("root", "old")
+        self.assertNotIn('"host"', self.check(holdfast("etcd-import", "--dry-run", etcd.url, *root), 0,
+                                              "authentication is enabled", 'user "fired"', "4 users and 2 roles"))
+        self.check(holdfast("etcd-import", "--dry-run", etcd.url, *self.as_user("-it's", "old")), 3, "with the role root")
+
+        node = self.enterContext(single_node())
+        target = self.connect(node.url)
+        self.check(holdfast(*importing(etcd, node)), 3, "user name is empty")
+        self.check(holdfast(*importing(etcd, node), *root, "--follow", "--skip-users"), 1, "--allow-open")
+        advice = self.check(holdfast(*importing(etcd, node), *root), 1, "anyone could read")
+        self.assertEqual(contents(target), (1, []))
+        add_role(target, b"idle", (READ, b"\0", b"\0"))
+        add_user(target, b"host", b"", b"root")
+        self.check(holdfast(*importing(etcd, node), *root, "--allow-open"), 1, '"idle" exists already', '"host" exists already')
+        auth(target, "RoleDelete", name=b"idle")
+        auth(target, "UserDelete", name=b"host")
+
+        self.paste(advice, "new")
+        flags = *root, f"--token-file={self.folder}/import.token"
+        self.assertEqual(self.paste(self.read_until(self.follow(etcd, node, *flags), "following etcd"), "new"), 2)
+        token = login(source, b"root", b"old")
+        auth(source, "UserDelete", token=token, name=b"fired")
+        auth(source, "UserAdd", token=token, name=b"late", password=b"old")
+        advice = self.check(holdfast(*importing(etcd, node), *flags), 0, "copied 4 users and 2 roles", '"fired"')
+        self.assertRaises(Status, login, target, b"late", b"")
+        self.assertEqual(self.paste(advice, "new"), 1)
+        login(target, b"late", b"new")
+        self.assertEqual(users_of(target, login(target, b"root", b"new")),
+                         {**users_of(source, token), b"fired": [], b"etcd-import": [b"root"]})
+        token = login(target, b"-it's", b"new")
+        self.assertEqual(permissions_of(target, b"app", token), {*permissions, (READWRITE, b"k", b"m")})
+        self.assertEqual([node.request("GET", "/kv/app/a", None, headers).status
+                          for headers in ({}, {"Authorization": f"Bearer {token}"})], [401, 200])
+
+    def test_every_node_must_be_as_closed_as_an_etcd_that_requires_certificates(self):
+        self.check(holdfast("cert", "init", self.folder), 0)
+        self.check(holdfast("cert", "issue", f"--dir={self.folder}", "root", "127.0.0.1"), 0)
+        ca, cert, key, secret = (f"{self.folder}/{name}" for name in ("ca.crt", "root.crt", "root.key", "s"))
         self.check(holdfast("keygen", secret), 0)
-        password = pathlib.Path(secret).read_text("ascii").strip()
-        url = self.enterContext(real_etcd(f"--cert-file={cert}", f"--key-file={key}",
-                                          f"--trusted-ca-file={ca}", "--client-cert-auth", # as kubeadm does
-                                          "--enable-grpc-gateway=false", scheme="https"))
-        etcd = Etcdctl(url, f"--cacert={ca}", f"--cert={cert}", f"--key={key}").wait_ready()
+        url = self.launch_etcd(f"--cert-file={cert}", f"--key-file={key}",
+                               f"--trusted-ca-file={ca}", "--client-cert-auth", # as kubeadm does
+                               "--enable-grpc-gateway=false", scheme="https")
+        tls = f"--cacert={ca}", f"--cert={cert}", f"--key={key}"
+        etcd = Etcdctl(url, *tls)
         etcd("put", "a", "1")
-        command = ["etcd-import", "--dry-run", url, f"--etcd-cacert={ca}"]
-        own = [f"--etcd-cert={cert}", f"--etcd-key={key}"]
-        self.check(holdfast(*command[:-1], *own), 3, "certificate")
-        self.check(holdfast(*command), 3)
-        self.check(holdfast(*command, *own), 0, "has 1 key ")
+        trust, *own = (flag.replace("--", "--etcd-", 1) for flag in tls)
+        self.check(holdfast("etcd-import", "--dry-run", url, *own), 3, "certificate")
+        self.check(holdfast("etcd-import", "--dry-run", url, trust), 3)
+        self.check(holdfast("etcd-import", "--dry-run", url, trust, *own), 0, "has 1 key ", "--tls-client-required", "--quota=")
 
-        etcd = self.start_etcd()[0]
-        for words in "put a 1", f"user add root:{password}", "auth enable":
-            etcd(*words.split())
-        with Cluster(1, f"--tls-cert={cert}", f"--tls-key={key}", "--auth",
-                     f"--root-token-file={secret}") as cluster:
-            ours = [f"--endpoints=https://{cluster.nodes[0].http_addr}", f"--cacert={ca}",
-                    f"--token-file={secret}", "--timeout=60s"]
-            wait_for("the node serves", lambda: holdfast("list", *ours).returncode == 0, 60)
-            self.check(holdfast("etcd-import", etcd.url, *ours), 3, "user name is empty")
-            self.check(holdfast("etcd-import", etcd.url, *ours, "--etcd-user=root",
-                                f"--etcd-password-file={secret}"), 0, "imported 1 key ")
-            self.check(holdfast("get", "a", *ours), 0, "1")
+        cluster = Cluster(2, f"--tls-cert={cert}", f"--tls-key={key}", f"--tls-client-ca={ca}", f"--root-token-file={secret}")
+        self.addCleanup(cluster.close_and_check_logs)
+        first, second = cluster.nodes
+        first.start("--tls-client-required")
+        second.start()
+        ours = f"--endpoints=https://{first.http_addr}", *tls, f"--token-file={secret}", "--timeout=60s"
+        command = "etcd-import", url, trust, *own, *ours
+        wait_for("both have joined", lambda: second.http_addr in holdfast("member", "list", "--only-endpoints", *ours).stdout, 60)
+        self.check(holdfast(*command), 1, "etcd requires client certificates", f"{second.http_addr} does not")
+        second.stop()
+        second.start("--auth")
+        wait_for("both serve", lambda: holdfast("list", *ours).returncode == 0, 60)
+        with running([PROGRAM, *command, "--follow"], stdout=subprocess.PIPE, text=True) as follower:
+            self.read_until(follower, "following etcd")
+        etcd("user", "add", "root", "--no-password")
+        etcd("auth", "enable")
+        self.check(holdfast(*command), 1, "any client with a certificate could read")
+        self.check(holdfast(*command, "--allow-open"), 0, "imported 1 key ")
+        self.check(holdfast("get", "a", f"--endpoints=https://{second.http_addr}", "--only-endpoints", "--timeout=60s", *tls), 0, "1")
 
 
 if __name__ == "__main__":

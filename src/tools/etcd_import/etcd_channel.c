@@ -16,7 +16,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { PREFIX_SIZE = 5, IO_TIMEOUT_S = 30, WINDOW_BYTES = 1 << 30, NO_STATUS = -1 };
+enum { PREFIX_SIZE = 5, WINDOW_BYTES = 1 << 30, NO_STATUS = -1 };
 
 struct channel {
     const struct channel_config *config;
@@ -47,7 +47,7 @@ static void disconnect(struct channel *channel)
 
 static bool fail(struct channel *channel, struct channel_error *error, const char *text)
 {
-    *error = (struct channel_error){ .code = GRPC_UNAVAILABLE };
+    *error = (struct channel_error) { .code = GRPC_UNAVAILABLE, .is_local = true };
     reject(error->text, "%s", text);
     disconnect(channel);
     return false;
@@ -73,7 +73,7 @@ static bool fail_io(struct channel *channel, struct channel_error *error)
 static bool open_socket(struct channel *channel, struct channel_error *error)
 {
     const struct addrinfo hints = { .ai_socktype = SOCK_STREAM };
-    const struct timeval timeout = { .tv_sec = IO_TIMEOUT_S };
+    const struct timeval timeout = { .tv_sec = channel->config->timeout_s };
     struct addrinfo *all;
     int code = getaddrinfo(channel->config->host, channel->config->port, &hints, &all);
     if (code != 0)
@@ -207,11 +207,12 @@ static bool send_frames(struct channel *channel)
 }
 
 /* Sends what is due, and receives once. */
-static bool exchange(struct channel *channel, int timeout_ms, struct channel_error *error)
+static bool exchange(struct channel *channel, struct channel_error *error)
 {
     unsigned char buf[64 * 1024];
     struct pollfd readable = { .fd = channel->fd, .events = POLLIN };
     SSL *ssl = channel->ssl;
+    int timeout_ms = 1000 * channel->config->timeout_s;
     /* If the server has closed the connection, its TLS alert says more than the failed write. */
     bool sent = send_frames(channel);
     ERR_clear_error();
@@ -283,8 +284,8 @@ static bool report_end(struct channel *channel, struct channel_error *error)
     return false;
 }
 
-bool channel_receive(struct channel *channel, size_t size_max, int timeout_ms,
-                     struct slice *message, struct channel_error *error)
+bool channel_receive(struct channel *channel, size_t size_max, struct slice *message,
+                     struct channel_error *error)
 {
     struct kv_page *in = &channel->in;
     for (;;) {
@@ -307,15 +308,15 @@ bool channel_receive(struct channel *channel, size_t size_max, int timeout_ms,
             memmove(in->bytes, in->bytes + channel->taken, left);
         in->size = left;
         channel->taken = 0;
-        if (!exchange(channel, timeout_ms, error))
+        if (!exchange(channel, error))
             return false;
     }
 }
 
-bool channel_finish(struct channel *channel, int timeout_ms, struct channel_error *error)
+bool channel_finish(struct channel *channel, struct channel_error *error)
 {
     while (channel->stream != 0 && channel->in.size == channel->taken)
-        if (!exchange(channel, timeout_ms, error))
+        if (!exchange(channel, error))
             return false;
     return channel->status.code == GRPC_OK || report_end(channel, error);
 }

@@ -15,12 +15,14 @@ struct channel_config {
     bool tls;
     const char *cacert, *cert, *key; /* files; each may be NULL */
     char *token;                     /* of a login; or NULL */
+    int timeout_s;                   /* for which the server may be silent */
 };
 
 struct channel_error {
     int code; /* gRPC's.  GRPC_UNAVAILABLE also if the connection has failed */
     char text[WHY_MAX];
     size_t size; /* of a message that is larger than the caller allows; else 0 */
+    bool is_local; /* not a status that the server has sent */
 };
 
 struct channel;
@@ -31,10 +33,10 @@ void channel_free(struct channel *channel); /* NULL is fine */
 bool channel_call(struct channel *channel, const char *method, struct slice request,
                   struct channel_error *error);
 /* The call's next message, borrowed until the channel is used again.  False: the call has ended,
- * or the server has been silent for `timeout_ms` (GRPC_DEADLINE_EXCEEDED). */
-bool channel_receive(struct channel *channel, size_t size_max, int timeout_ms,
-                     struct slice *message, struct channel_error *error);
+ * or the server has been silent for too long (GRPC_DEADLINE_EXCEEDED). */
+bool channel_receive(struct channel *channel, size_t size_max, struct slice *message,
+                     struct channel_error *error);
 /* After the response of a unary call: waits for its status, which must be OK. */
-bool channel_finish(struct channel *channel, int timeout_ms, struct channel_error *error);
+bool channel_finish(struct channel *channel, struct channel_error *error);
 
 #endif

@@ -10,7 +10,8 @@
 #include <unistd.h>
 
 enum {
-    RESPONSE_TIMEOUT_MS = 60 * 1000,
+    RESPONSE_TIMEOUT_S = 60,
+    PROBE_TIMEOUT_S = 10,
     RETRY_PAUSE_US = 200 * 1000,
     MESSAGE_MAX = 2 * VALUE_SIZE_MAX,
     /* etcd counts all remaining keys for each page, so pages must not be small. */
@@ -39,8 +40,9 @@ static bool parse_endpoint(struct channel_config *config, const char *endpoint)
     size_t digits = rest[0] == ':' ? strspn(++rest, "0123456789") : 0;
     if (size == 0 || size >= sizeof config->host || digits >= sizeof config->port)
         return false;
-    memcpy(config->host, host, size);
-    memcpy(config->port, digits > 0 ? rest : "2379", digits > 0 ? digits : 4);
+    struct slice port = digits > 0 ? slice_of(rest, digits) : slice_text("2379");
+    *(char *)slice_copy(config->host, slice_of(host, size)) = '\0';
+    *(char *)slice_copy(config->port, port) = '\0';
     return rest[digits] == '\0' || strcmp(rest + digits, "/") == 0;
 }
 
@@ -52,14 +54,28 @@ bool etcd_open(struct etcd *etcd, const char *endpoint)
     snprintf(etcd->url, sizeof etcd->url,
              strchr(config->host, ':') != NULL ? "http%s://[%s]:%s" : "http%s://%s:%s",
              config->tls ? "s" : "", config->host, config->port);
+    etcd->config.timeout_s = RESPONSE_TIMEOUT_S;
+    channel_free(etcd->calls);
+    channel_free(etcd->watch);
     etcd->calls = channel_new(config);
     etcd->watch = channel_new(config);
     return true;
 }
 
+bool etcd_open_node(struct etcd *cluster)
+{
+    struct holdfast_result *result = holdfast_status(cluster->db, NULL);
+    bool found = result->error == HOLDFAST_OK && etcd_open(cluster, result->node);
+    if (!found)
+        reject(cluster->error.text, "%s%s%s", result->message, result->hint[0] != '\0' ? "; " : "",
+               result->hint);
+    holdfast_result_free(result);
+    return found;
+}
+
 const char *etcd_label(const struct etcd *etcd)
 {
-    return etcd->is_holdfast ? "the cluster" : "etcd";
+    return etcd->db != NULL ? "the cluster" : "etcd";
 }
 
 void etcd_close(struct etcd *etcd)
@@ -78,7 +94,7 @@ void etcd_free(void *response)
 
 static bool fail_invalid(struct etcd *etcd)
 {
-    etcd->error = (struct channel_error){ GRPC_INTERNAL, "it sent an invalid response", 0 };
+    etcd->error = (struct channel_error) { GRPC_INTERNAL, .text = "it sent an invalid response" };
     return false;
 }
 
@@ -98,7 +114,7 @@ static void *receive(struct etcd *etcd, struct channel *channel,
                      const ProtobufCMessageDescriptor *type, size_t size_max)
 {
     struct slice bytes;
-    if (!channel_receive(channel, size_max, RESPONSE_TIMEOUT_MS, &bytes, &etcd->error))
+    if (!channel_receive(channel, size_max, &bytes, &etcd->error))
         return NULL;
     void *response = protobuf_c_message_unpack(type, NULL, bytes.size, bytes.data);
     if (response == NULL)
@@ -112,7 +128,7 @@ static void *call_once(struct etcd *etcd, const char *method, const void *reques
     void *response = send_request(etcd, etcd->calls, method, request)
                          ? receive(etcd, etcd->calls, type, size_max)
                          : NULL;
-    if (response == NULL || channel_finish(etcd->calls, RESPONSE_TIMEOUT_MS, &etcd->error))
+    if (response == NULL || channel_finish(etcd->calls, &etcd->error))
         return response;
     etcd_free(response);
     return NULL;
@@ -154,7 +170,7 @@ bool etcd_should_retry(struct etcd *etcd, uint64_t *since_ms)
                 error->text);
     }
     usleep(RETRY_PAUSE_US);
-    return true;
+    return etcd->db == NULL || etcd_open_node(etcd);
 }
 
 static void *call(struct etcd *etcd, const char *method, const void *request,
@@ -175,7 +191,60 @@ void *etcd_call(struct etcd *etcd, const char *method, const void *request,
 
 bool etcd_is_compacted(const struct etcd *etcd)
 {
-    return etcd->error.code == GRPC_OUT_OF_RANGE && strstr(etcd->error.text, "compacted") != NULL;
+    return etcd->error.code == GRPC_OUT_OF_RANGE && etcd_failed_with(etcd, "compacted");
+}
+
+bool etcd_failed_with(const struct etcd *etcd, const char *text)
+{
+    return strstr(etcd->error.text, text) != NULL;
+}
+
+Etcd__MembersResponse *etcd_members(struct etcd *etcd)
+{
+    const Etcd__Empty request = ETCD__EMPTY__INIT;
+    return etcd_call(etcd, "Cluster/MemberList", &request, &etcd__members_response__descriptor);
+}
+
+/* ---- what only a failed login reveals.  etcd 3.4 has no AuthStatus. */
+
+static void try_login(struct etcd *etcd, char *name)
+{
+    Etcd__NameRequest request = ETCD__NAME_REQUEST__INIT;
+    request.name = name;
+    etcd->error = (struct channel_error) { .code = GRPC_OK };
+    etcd_free(call_once(etcd, "Auth/Authenticate", &request, &etcd__login_response__descriptor,
+                        MESSAGE_MAX));
+}
+
+static void try_as_stranger(struct etcd *etcd, const char *url, const char *cert)
+{
+    struct etcd stranger = {
+        .config = { .cacert = etcd->config.cacert, .cert = cert, .key = etcd->config.key }
+    };
+    char name[] = "holdfast etcd-import probe"; /* explains the failure in the server's log */
+    if (etcd_open(&stranger, url) || fail_invalid(&stranger)) {
+        stranger.config.timeout_s = PROBE_TIMEOUT_S;
+        try_login(&stranger, name);
+    }
+    etcd->error = stranger.error;
+    etcd_close(&stranger);
+}
+
+bool etcd_protection(struct etcd *etcd, const char *url, struct protection *out)
+{
+    try_as_stranger(etcd, url, NULL);
+    out->certificate =
+        etcd->error.is_local && etcd->error.code == GRPC_UNAVAILABLE && etcd->config.cert != NULL;
+    if (out->certificate)
+        try_as_stranger(etcd, url, etcd->config.cert);
+    out->user = etcd_failed_with(etcd, "authentication failed");
+    return out->user || etcd_failed_with(etcd, "authentication is not enabled");
+}
+
+bool etcd_user_has_password(struct etcd *etcd, char *name)
+{
+    try_login(etcd, name);
+    return !etcd_failed_with(etcd, "no password user");
 }
 
 /* ---- keys */
@@ -186,13 +255,34 @@ static bool has_revision(const Etcd__Header *header)
            (uint64_t)header->revision <= IMPORT_REVISION_MAX;
 }
 
-bool etcd_revision(struct etcd *etcd, uint64_t *out)
+static Etcd__RangeResponse *count_one_key(struct etcd *etcd, uint64_t revision)
 {
     Etcd__RangeRequest request = ETCD__RANGE_REQUEST__INIT;
     request.key = ALL_KEYS;
     request.count_only = true;
-    Etcd__RangeResponse *response =
-        etcd_call(etcd, "KV/Range", &request, &etcd__range_response__descriptor);
+    request.revision = (int64_t)revision;
+    return etcd_call(etcd, "KV/Range", &request, &etcd__range_response__descriptor);
+}
+
+bool etcd_oldest_revision(struct etcd *etcd, uint64_t latest, uint64_t *out)
+{
+    for (*out = 1; *out < latest;) {
+        uint64_t middle = *out + (latest - *out) / 2;
+        Etcd__RangeResponse *response = count_one_key(etcd, middle);
+        if (response != NULL)
+            latest = middle;
+        else if (etcd_is_compacted(etcd))
+            *out = middle + 1;
+        else
+            return false;
+        etcd_free(response);
+    }
+    return true;
+}
+
+bool etcd_revision(struct etcd *etcd, uint64_t *out)
+{
+    Etcd__RangeResponse *response = count_one_key(etcd, 0);
     bool valid = response != NULL && (has_revision(response->header) || fail_invalid(etcd));
     if (valid) {
         *out = (uint64_t)response->header->revision;
@@ -346,7 +436,8 @@ Etcd__WatchResponse *etcd_next_changes(struct etcd *etcd)
     if (valid && !response->canceled)
         return response;
     if (valid && response->compact_revision != 0) {
-        etcd->error = (struct channel_error){ GRPC_OUT_OF_RANGE, "the changes are compacted", 0 };
+        etcd->error =
+            (struct channel_error) { GRPC_OUT_OF_RANGE, .text = "the changes are compacted" };
     } else if (valid) { /* etcd says "permission denied" also for a token that has expired */
         etcd->error = (struct channel_error){ .code = GRPC_UNAUTHENTICATED };
         reject(etcd->error.text, "it refuses to watch all keys: %.300s", response->cancel_reason);

@@ -5,6 +5,7 @@
 
 #include "etcd_channel.h"
 
+#include <holdfast/client.h>
 #include <holdfast/kv.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
@@ -13,7 +14,7 @@ struct etcd {
     struct channel_config config;
     const char *user, *password; /* NULL: no login */
     uint64_t retry_ms;           /* how long a call is repeated while etcd is unavailable */
-    bool is_holdfast;            /* the cluster, read through etcd's API */
+    struct holdfast *db;         /* not NULL: this is the cluster, used through etcd's API */
     char url[300];
     uint64_t cluster; /* its id, after etcd_revision */
     struct channel_error error;
@@ -22,6 +23,8 @@ struct etcd {
 
 /* Takes the endpoint, but does not connect yet.  False: it is not a URL. */
 bool etcd_open(struct etcd *etcd, const char *endpoint);
+/* The same for a node of `db` that responds, and that the library trusts with the token. */
+bool etcd_open_node(struct etcd *cluster);
 void etcd_close(struct etcd *etcd);
 const char *etcd_label(const struct etcd *etcd); /* for messages */
 void etcd_free(void *response); /* NULL is fine */
@@ -31,6 +34,18 @@ void *etcd_call(struct etcd *etcd, const char *method, const void *request,
                 const ProtobufCMessageDescriptor *response_type);
 bool etcd_revision(struct etcd *etcd, uint64_t *out); /* linearizable */
 bool etcd_is_compacted(const struct etcd *etcd);      /* that is the error */
+bool etcd_failed_with(const struct etcd *etcd, const char *text);
+bool etcd_oldest_revision(struct etcd *etcd, uint64_t latest, uint64_t *out); /* not compacted */
+Etcd__MembersResponse *etcd_members(struct etcd *etcd);
+
+/* What a server demands of its clients. */
+struct protection {
+    bool user;        /* authentication is enabled */
+    bool certificate; /* the TLS handshake fails without one */
+};
+/* Tries that out at the URL of any member.  It sends no secret, and does not retry. */
+bool etcd_protection(struct etcd *etcd, const char *url, struct protection *out);
+bool etcd_user_has_password(struct etcd *etcd, char *name); /* true if etcd does not say */
 
 /* All keys in order, in pages of a few MiB. */
 struct etcd_scan { /* zeros: each page at the revision that is the latest then */

@@ -1,4 +1,5 @@
-/* import_back.c - the way back: puts the cluster's keys and leases into an empty etcd.
+/* import_back.c - the way back: puts the cluster's keys, leases, users and roles into an empty
+ * etcd.
  *
  * etcd lets no client choose revisions.  So it must be ahead of the cluster already: then each key
  * looks modified to a client that remembers a revision, and none is ignored as old. */
@@ -8,17 +9,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { TXN_OPS = 128, TXN_BYTES = 1024 * 1024, RETRY_MS = 60 * 1000 }; /* within etcd's defaults */
+enum { TXN_OPS = 128, TXN_BYTES = 1024 * 1024 }; /* within etcd's defaults */
 
 struct way_back {
     struct etcd *cluster, *etcd;
     uint64_t keys;
 };
-
-static bool failed_with(const struct etcd *etcd, const char *text)
-{
-    return strstr(etcd->error.text, text) != NULL;
-}
 
 /* *exists: it has not expired in the cluster. */
 static int grant(struct way_back *back, uint64_t id, bool *exists)
@@ -34,7 +30,7 @@ static int grant(struct way_back *back, uint64_t id, bool *exists)
     request.ttl = (int64_t)(ttl_ms / 1000);
     void *response =
         etcd_call(back->etcd, "Lease/LeaseGrant", &request, &etcd__lease_response__descriptor);
-    bool is_granted = response != NULL || failed_with(back->etcd, "lease already exists");
+    bool is_granted = response != NULL || etcd_failed_with(back->etcd, "lease already exists");
     etcd_free(response);
     return is_granted ? COMMAND_OK : import_fail_etcd(back->etcd);
 }
@@ -120,22 +116,27 @@ static int check_etcd(struct etcd *etcd, uint64_t revision)
     return IMPORT_REFUSED;
 }
 
-int import_back(struct etcd *cluster, struct etcd *etcd)
+int import_back(struct move *move)
 {
+    struct etcd *cluster = move->from, *etcd = move->to;
     struct way_back back = { cluster, etcd, 0 };
     uint64_t revision, after;
     if (!etcd_revision(cluster, &revision))
         return import_fail_etcd(cluster);
     int status = check_etcd(etcd, revision);
+    cluster->retry_ms = etcd->retry_ms = IMPORT_RETRY_MS;
+    if (status == COMMAND_OK)
+        status = import_copy_access(move);
     if (status != COMMAND_OK)
         return status;
-    cluster->retry_ms = etcd->retry_ms = RETRY_MS;
     if (put_all(&back, revision) != COMMAND_OK) {
         fputs("holdfast: the copy is incomplete; delete etcd's keys and try again\n", stderr);
         return IMPORT_INCOMPLETE;
     }
     printf("put %" PRIu64 " key%s of revision %" PRIu64 " into etcd\n", back.keys,
-           back.keys == 1 ? "" : "s", revision);
+           import_plural(back.keys), revision);
+    puts("not copied: the history, the revisions and versions of the keys, passwords, the secrets "
+         "and expiry of tokens, and the admin areas of roles");
     if (etcd_revision(cluster, &after) && after > revision)
         fprintf(stderr, "holdfast: the cluster is now at revision %" PRIu64 "; unless only leases "
                 "have expired, stop its clients and repeat the copy\n", after);

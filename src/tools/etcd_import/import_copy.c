@@ -22,10 +22,7 @@ enum {
     BATCH_BYTES = 1024 * 1024,
     POLL_US = 250 * 1000,
     QUIET_MIN_MS = 1000, /* without a put, before a cut-over */
-    PROGRESS_MS = 5000,
-    RETRY_MS = 60 * 1000,
     COPIES_MAX = 3,
-    KEY_SHOWN_MAX = 100,
 };
 
 struct batch {
@@ -36,6 +33,7 @@ struct batch {
 struct copy {
     struct etcd *etcd;
     struct target *target;
+    struct move *move;
     uint64_t position; /* the watch has delivered all changes up to this revision */
     uint64_t exact_at; /* changes up to this revision are loaded, later ones appended */
     uint64_t latest;   /* of all revisions that were loaded */
@@ -44,119 +42,6 @@ struct copy {
     bool in_revision;     /* the watch has delivered a part of that revision */
     uint64_t puts;        /* from the watch */
 };
-
-static const char *plural(uint64_t n)
-{
-    return n == 1 ? "" : "s";
-}
-
-static bool is_progress_due(void)
-{
-    static uint64_t last_ms;
-    uint64_t now_ms = clock_monotonic_ms();
-    bool is_due = last_ms != 0 && now_ms - last_ms >= PROGRESS_MS;
-    if (last_ms == 0 || is_due)
-        last_ms = now_ms;
-    return is_due;
-}
-
-static void show_progress(const char *verb, const struct etcd_scan *scan)
-{
-    if (is_progress_due())
-        fprintf(stderr, "%s %" PRIu64 " of %" PRIu64 " keys\n", verb, scan->keys,
-                scan->keys + scan->keys_left);
-}
-
-int import_fail_etcd(const struct etcd *etcd)
-{
-    const char *text = etcd->error.text, *advice = "";
-    if (strstr(text, "user name is empty") != NULL)
-        advice = "; give --etcd-user and --etcd-password-file";
-    else if (strstr(text, "alert") != NULL && etcd->config.cert == NULL)
-        advice = "; give --etcd-cert and --etcd-key";
-    else if (strstr(text, "is not accepted") != NULL && etcd->config.cacert == NULL)
-        advice = "; give --etcd-cacert";
-    else if (!etcd->config.tls && (strstr(text, "closed") != NULL || strstr(text, "reset") != NULL))
-        advice = "; if it uses TLS, give an https URL";
-    fprintf(stderr, "holdfast: %s at %s: %s%s\n", etcd_label(etcd), etcd->url, text, advice);
-    return COMMAND_NO_CLUSTER;
-}
-
-/* ---- limits */
-
-static bool is_within(const char *subject, struct slice key, uint64_t n, const char *unit,
-                      uint64_t max)
-{
-    if (n <= max)
-        return true;
-    fputs(subject, stderr);
-    if (key.size > 0)
-        text_quote(stderr, key, KEY_SHOWN_MAX);
-    fprintf(stderr, " has %" PRIu64 " %s; the limit is %" PRIu64 "\n", n, unit, max);
-    return false;
-}
-
-static bool item_fits(const struct kv_item *item)
-{
-    return is_within("the key ", item->key, item->key.size, "bytes", KEY_SIZE_MAX) &&
-           is_within("the value of ", item->key, item->value.size, "bytes", VALUE_SIZE_MAX);
-}
-
-static int refuse_data(void)
-{
-    fputs("holdfast: change or delete that in etcd first\n", stderr);
-    return IMPORT_REFUSED;
-}
-
-/* ---- reading all of etcd, without copying it */
-
-struct survey {
-    struct etcd_scan scan;
-    struct lease_ids leases;
-    uint64_t digest;
-    size_t value_max;
-    bool exceeds_limit;
-};
-
-/* The leases that keys name are collected too: Holdfast, as a source, does not list the lease of a
- * key that has its own time to live. */
-static bool take_survey(struct etcd *etcd, struct survey *out)
-{
-    for (const Etcd__RangeResponse *page;
-         !out->scan.ended && (page = etcd_next_page(etcd, &out->scan)) != NULL;) {
-        for (size_t i = 0; i < page->n_kvs; i++) {
-            const struct kv_item item = etcd_item(page->kvs[i]);
-            out->digest += import_digest(&item, checksum(0, item.value));
-            out->exceeds_limit |= !item_fits(&item);
-            out->value_max = item.value.size > out->value_max ? item.value.size : out->value_max;
-            lease_ids_add(&out->leases, item.lease);
-        }
-        show_progress("read", &out->scan);
-    }
-    etcd_scan_clear(&out->scan);
-    return out->scan.ended && etcd_add_leases(etcd, &out->leases);
-}
-
-int import_check(struct etcd *etcd)
-{
-    struct survey survey = { 0 };
-    char size[TEXT_SIZE_MAX];
-    bool is_read = take_survey(etcd, &survey);
-    free(survey.leases.at);
-    if (!is_read)
-        return import_fail_etcd(etcd);
-    text_size(survey.scan.bytes, size);
-    printf("etcd has %" PRIu64 " key%s (%s) and %zu lease%s\n", survey.scan.keys,
-           plural(survey.scan.keys), size, survey.leases.n, plural(survey.leases.n));
-    fflush(stdout);
-    if (!is_within("etcd", slice_text(""), survey.leases.n, "leases", LEASES_MAX) ||
-        survey.exceeds_limit)
-        return refuse_data();
-    puts(survey.value_max > REQUEST_SIZE_DEFAULT
-             ? "its largest value needs nodes with --max-request-size=10MiB"
-             : "all of it is within Holdfast's limits");
-    return COMMAND_OK;
-}
 
 /* ---- batches */
 
@@ -243,7 +128,7 @@ static int on_event(struct copy *copy, const Etcd__Event *event)
     copy->in_revision = true;
     copy->puts += is_put;
     if (is_put)
-        return item_fits(&change) ? add_change(copy, &change) : refuse_data();
+        return import_item_fits(&change) ? add_change(copy, &change) : import_refuse_data();
     change = (struct kv_item){ .key = change.key, .revision = change.revision };
     return change.key.size <= KEY_SIZE_MAX ? add_change(copy, &change) : COMMAND_OK;
 }
@@ -305,9 +190,9 @@ static int load_page(struct copy *copy, struct etcd_scan *scan)
     uint64_t revision = (uint64_t)page->header->revision;
     for (size_t i = 0; status == COMMAND_OK && i < page->n_kvs; i++) {
         const struct kv_item item = etcd_item(page->kvs[i]);
-        status = item_fits(&item) ? load(copy, &item) : refuse_data();
+        status = import_item_fits(&item) ? load(copy, &item) : import_refuse_data();
     }
-    show_progress("copied", scan);
+    import_show_progress("copied", scan);
     if (scan->ended)
         copy->exact_at = revision;
     if (status == COMMAND_OK && copy->position == copy->exact_at)
@@ -333,7 +218,7 @@ static int load_all(struct copy *copy)
     text_size(scan.bytes, size);
     if (status == COMMAND_OK)
         printf("copied %" PRIu64 " key%s (%s) at revision %" PRIu64 "\n", scan.keys,
-               plural(scan.keys), size, copy->exact_at);
+               import_plural(scan.keys), size, copy->exact_at);
     return status;
 }
 
@@ -349,7 +234,7 @@ static int follow(struct copy *copy)
     while (status == COMMAND_OK) {
         usleep(POLL_US);
         status = catch_up(copy);
-        if (status == COMMAND_OK && copy->position != shown && is_progress_due())
+        if (status == COMMAND_OK && copy->position != shown && import_is_progress_due())
             fprintf(stderr, "at revision %" PRIu64 "\n", shown = copy->position);
     }
     return status;
@@ -375,7 +260,7 @@ static int copy_leases(struct copy *copy, const struct lease_ids *ids, uint64_t 
 static int compare(struct copy *copy, struct survey *survey)
 {
     survey->scan.revision = copy->position;
-    if (!take_survey(copy->etcd, survey)) {
+    if (!import_survey(copy->etcd, survey)) {
         if (!etcd_is_compacted(copy->etcd))
             return import_fail_etcd(copy->etcd);
         fputs("holdfast: etcd has changed and was compacted during the comparison; stop its "
@@ -415,12 +300,18 @@ static int cut_over(struct copy *copy)
     free(survey.leases.at);
     if (status == COMMAND_OK)
         status = check_quiet(copy, since_ms);
+    if (status == COMMAND_OK) /* last, so that a refused cut-over leaves no permissions behind */
+        status = import_copy_access(copy->move);
+    if (status == COMMAND_OK)
+        status = check_quiet(copy, since_ms);
     if (status == COMMAND_OK)
         status = send_batch(copy, IMPORT_FINISH);
     if (status == COMMAND_OK)
-        printf("imported %" PRIu64 " key%s and %" PRIu64 " lease%s, equal to etcd at revision %"
-               PRIu64 "\nthe cluster serves clients, at revision %" PRIu64 "\n", survey.scan.keys,
-               plural(survey.scan.keys), leases, plural(leases), compared, copy->position);
+        printf("imported %" PRIu64 " key%s and %" PRIu64
+               " lease%s, equal to etcd at revision %" PRIu64
+               "\nthe cluster serves clients, at revision %" PRIu64 "\n",
+               survey.scan.keys, import_plural(survey.scan.keys), leases, import_plural(leases),
+               compared, copy->position);
     return status;
 }
 
@@ -437,14 +328,19 @@ static int run_once(struct copy *copy, bool resumes, bool follows)
     return status != COMMAND_OK ? status : follows ? follow(copy) : cut_over(copy);
 }
 
-int import_run(struct etcd *etcd, struct target *target, bool follows)
+int import_run(struct move *move, struct target *target, bool follows)
 {
-    struct copy copy = { .etcd = etcd, .target = target };
+    struct etcd *etcd = move->from;
+    struct copy copy = { .etcd = etcd, .target = target, .move = move };
     uint64_t revision;
     if (!etcd_revision(etcd, &revision))
         return import_fail_etcd(etcd);
-    etcd->retry_ms = follows ? UINT64_MAX : RETRY_MS;
-    int status = target_begin(target, etcd->cluster, revision);
+    etcd->retry_ms = follows ? UINT64_MAX : IMPORT_RETRY_MS;
+    int status = import_check_access(move);
+    if (status == COMMAND_OK && follows)
+        import_advise_passwords(move);
+    if (status == COMMAND_OK)
+        status = target_begin(target, etcd->cluster, revision);
     if (status == COMMAND_OK)
         status = run_once(&copy, target->is_exact, follows);
     for (int copies = 0; status == IMPORT_HISTORY_LOST && (follows || copies < COPIES_MAX);

@@ -14,7 +14,8 @@ struct import {
     char password[PASSWORD_FILE_MAX + 1];
     uint64_t timeout_ms;
     bool dry_run, follow, abort, back;
-    struct etcd etcd;
+    struct etcd etcd, cluster;
+    struct move move;
     struct target target;
 };
 
@@ -27,13 +28,16 @@ static const struct flag flags[] = {
       AT(abort) },
     { "back", NULL, "copy the other way, from the cluster into an empty etcd", flag_true,
       AT(back) },
-    { "dry-run", NULL, "only check that etcd's data fits; needs no cluster", flag_true,
+    { "dry-run", NULL, "only list what would not arrive; needs no cluster", flag_true,
       AT(dry_run) },
+    { "allow-open", NULL, "copy although the destination admits clients that the source refuses",
+      flag_true, AT(move.allows_open) },
+    { "skip-users", NULL, "copy no users and roles", flag_true, AT(move.skips_users) },
     { "etcd-cacert", "FILE", "certificate of the authority that signed etcd's certificate",
       flag_text, AT(etcd.config.cacert) },
     { "etcd-cert", "FILE", "client certificate for etcd", flag_text, AT(etcd.config.cert) },
     { "etcd-key", "FILE", "the key of --etcd-cert", flag_text, AT(etcd.config.key) },
-    { "etcd-user", "NAME", "an etcd user that may read all keys", flag_text, AT(etcd.user) },
+    { "etcd-user", "NAME", "an etcd user with the role root", flag_text, AT(etcd.user) },
     { "etcd-password-file", "FILE", "file with the password of --etcd-user", flag_text,
       AT(password_file) },
     CONNECT_FLAGS(struct import, connect, 0),
@@ -72,21 +76,29 @@ static int abort_import(struct target *target)
     return status;
 }
 
-/* The cluster is read through etcd's API, at a node that the library trusts with the token. */
-static int copy_back(struct import *import)
+static int copy(struct import *import)
 {
     const struct connect *connect = &import->connect;
-    struct etcd cluster = { .config = { .cacert = connect->cacert, .cert = connect->cert,
-                                        .key = connect->key },
-                            .is_holdfast = true };
-    struct holdfast_result *result = holdfast_status(import->target.db, NULL);
-    bool found = result->error == HOLDFAST_OK && etcd_open(&cluster, result->node);
-    if (!found)
-        fprintf(stderr, "holdfast: %s\n", result->message);
-    holdfast_result_free(result);
-    cluster.config.token = connect->token != NULL ? memory_strdup(connect->token) : NULL;
-    int status = found ? import_back(&cluster, &import->etcd) : COMMAND_NO_CLUSTER;
-    etcd_close(&cluster);
+    struct etcd *cluster = &import->cluster;
+    struct move *move = &import->move;
+    *cluster = (struct etcd) {
+        .config = { .cacert = connect->cacert, .cert = connect->cert, .key = connect->key },
+        .retry_ms = import->back ? 0 : IMPORT_RETRY_MS,
+        .db = import->target.db
+    };
+    cluster->config.token = connect->token != NULL ? memory_strdup(connect->token) : NULL;
+    if (!etcd_open_node(cluster)) {
+        fprintf(stderr, "holdfast: %s\n", cluster->error.text);
+        return COMMAND_NO_CLUSTER;
+    }
+    move->from = import->back ? cluster : &import->etcd;
+    move->to = import->back ? &import->etcd : cluster;
+    int status =
+        import->back ? import_back(move) : import_run(move, &import->target, import->follow);
+    if (move->has_added_users) /* not earlier: this takes time, while clients wait */
+        import_advise_passwords(move);
+    accounts_clear(&move->source);
+    accounts_clear(&move->existing);
     return status;
 }
 
@@ -97,9 +109,7 @@ static int use_cluster(struct import *import)
     target->timeout_ms = options.timeout_ms = (uint32_t)import->timeout_ms;
     int status = connect_open(&import->connect, &options, &target->db);
     if (status == COMMAND_OK)
-        status = import->abort  ? abort_import(target)
-                 : import->back ? copy_back(import)
-                                : import_run(&import->etcd, target, import->follow);
+        status = import->abort ? abort_import(target) : copy(import);
     if (status == IMPORT_TAKEN_OVER) {
         fputs("another etcd-import has taken over\n", import->follow ? stdout : stderr);
         return import->follow ? COMMAND_OK : IMPORT_INCOMPLETE;
@@ -119,11 +129,12 @@ int import_command(int argc, char **argv)
 {
     static const struct usage usage = {
         .arguments = "ENDPOINT",
-        .summary = "copies the keys, revisions and leases of etcd into an empty cluster\n\n"
+        .summary = "copies the keys, revisions, leases and users of etcd into an empty cluster\n\n"
                    "Run it with --follow while etcd is in use.  To cut over, stop etcd's clients\n"
                    "and run it without.  See holdfast(1).",
-        .exit_status = "0 done, 1 the cluster is not empty or the data does not fit, 2 wrong "
-                       "usage,\n3 etcd or the cluster cannot be read, 4 the import is incomplete",
+        .exit_status =
+            "0 done, 1 the cluster is not empty, is open, or the data does not fit,\n"
+            "2 wrong usage, 3 etcd or the cluster cannot be read, 4 the import is incomplete",
         .flags = flags,
         .arguments_max = 1,
     };
@@ -136,8 +147,10 @@ int import_command(int argc, char **argv)
     setvbuf(stdout, NULL, _IOLBF, 0);
     status = import.abort ? COMMAND_OK : open_etcd(&import, argc > 0 ? argv[0] : NULL);
     if (status == COMMAND_OK)
-        status = import.dry_run ? import_check(&import.etcd) : use_cluster(&import);
+        status = import.dry_run ? import_dry_run(&import.etcd, import.move.skips_users)
+                                : use_cluster(&import);
     etcd_close(&import.etcd);
+    etcd_close(&import.cluster);
     holdfast_close(import.target.db);
     return status;
 }

@@ -1,0 +1,205 @@
+/* import_access.c - a move gives no client access that it did not have.
+ *
+ * The destination must be closed before it gets the first key, because it serves backups during an
+ * import.  Users and roles are copied only at the cut-over: etcd has no watch for them, so an
+ * earlier copy would keep the rights that etcd has revoked since. */
+#include "import.h"
+
+#include <holdfast/text.h>
+
+#include <stdio.h>
+
+/* ---- commands to paste */
+
+/* Quoted for a shell, if need be. */
+static void print_word(FILE *out, const char *before, const char *word)
+{
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:@";
+    if (word == NULL)
+        return;
+    const char *quote = word[strspn(word, plain)] != '\0' ? "'" : "";
+    fprintf(out, "%s%s", before, quote);
+    for (; *word != '\0'; word++)
+        fputs(*word == '\'' ? "'\\''" : (char[]) { *word, '\0' }, out);
+    fputs(quote, out);
+}
+
+/* etcdctl and holdfast have the same flags for this. */
+static void print_command(FILE *out, const char *start, const struct etcd *to, const char *end)
+{
+    fprintf(out, "    %s", start);
+    print_word(out, " --endpoints=", to->url);
+    print_word(out, " --cacert=", to->config.cacert);
+    print_word(out, " --cert=", to->config.cert);
+    print_word(out, " --key=", to->config.key);
+    fputs(end, out);
+}
+
+/* ---- an open destination */
+
+int import_read_protection(struct etcd *etcd, struct protection *out)
+{
+    for (uint64_t since_ms = 0; !etcd_protection(etcd, etcd->url, out);)
+        if (!etcd_should_retry(etcd, &since_ms))
+            return import_fail_etcd(etcd);
+    return COMMAND_OK;
+}
+
+static void advise_authentication(const struct etcd *to)
+{
+    bool needs_token = to->db != NULL && to->config.token == NULL;
+    fputs("Enable authentication:\n", stderr);
+    if (needs_token)
+        print_command(stderr, "(umask 077; holdfast token create etcd-import --role=root", to,
+                      " >import.token)\n");
+    print_command(stderr, "etcdctl", to, " user add root\n");
+    print_command(stderr, "etcdctl", to, " user grant-role root root\n");
+    print_command(stderr, "etcdctl", to, " auth enable\n");
+    fprintf(stderr, "Then run this command again%s.\n",
+            needs_token ? " with --token-file=import.token, and delete that token after the move"
+            : to->db == NULL ? " with --etcd-user=root and --etcd-password-file"
+                             : "");
+}
+
+/* Certificates do not replace users: each certificate would have full access. */
+static int check_member(const struct move *move, struct protection wanted, const char *url,
+                        struct protection found)
+{
+    if (found.user || (found.certificate && !wanted.user))
+        return COMMAND_OK;
+    fprintf(stderr,
+            "holdfast: %s requires %s, but %s at %s does not: %s could read and change all keys\n",
+            etcd_label(move->from), wanted.user ? "authentication" : "client certificates",
+            etcd_label(move->to), url,
+            found.certificate ? "any client with a certificate" : "anyone");
+    if (wanted.user)
+        advise_authentication(move->to);
+    else
+        fprintf(stderr, "Restart every member with TLS, %s.\n",
+                move->to->db != NULL ? "--tls-client-ca and --tls-client-required"
+                                     : "--trusted-ca-file and --client-cert-auth");
+    fputs("To copy the keys there anyway, give --allow-open.\n", stderr);
+    return IMPORT_REFUSED;
+}
+
+/* Flags can differ between members.  One that is down must not prevent the move. */
+static int check_other_members(const struct move *move, struct protection wanted)
+{
+    struct protection found;
+    Etcd__MembersResponse *list = etcd_members(move->to);
+    int status = list != NULL ? COMMAND_OK : import_fail_etcd(move->to);
+    for (size_t i = 0; status == COMMAND_OK && i < list->n_members; i++) {
+        for (size_t j = 0; status == COMMAND_OK && j < list->members[i]->n_clienturls; j++) {
+            const char *url = list->members[i]->clienturls[j];
+            if (strcmp(url, move->to->url) == 0)
+                continue;
+            if (etcd_protection(move->to, url, &found))
+                status = check_member(move, wanted, url, found);
+            else
+                fprintf(stderr,
+                        "holdfast: cannot check that the member at %s refuses strangers: %s\n", url,
+                        move->to->error.text);
+        }
+    }
+    etcd_free(list);
+    return status;
+}
+
+static int check_protection(struct move *move)
+{
+    struct protection wanted, found;
+    int status = import_read_protection(move->from, &wanted);
+    if (status != COMMAND_OK || !(wanted.user || wanted.certificate))
+        return status;
+    status = import_read_protection(move->to, &found);
+    if (status == COMMAND_OK)
+        status = check_member(move, wanted, move->to->url, found);
+    if (status != COMMAND_OK || move->has_checked_members) /* a dead one costs a timeout */
+        return status;
+    move->has_checked_members = true;
+    return check_other_members(move, wanted);
+}
+
+/* ---- users and roles */
+
+static bool has_accounts(const struct move *move)
+{
+    return move->source.n_users + move->source.n_roles > 0;
+}
+
+static int refuse_accounts(const struct etcd *side)
+{
+    fprintf(stderr, "holdfast: change or delete that in %s first, or give --skip-users\n",
+            etcd_label(side));
+    return IMPORT_REFUSED;
+}
+
+int import_check_access(struct move *move)
+{
+    int status = move->allows_open ? COMMAND_OK : check_protection(move);
+    if (status == COMMAND_OK && !move->skips_users)
+        status = accounts_read(move->from, &move->source);
+    if (status != COMMAND_OK || !has_accounts(move))
+        return status;
+    if (!accounts_fit(&move->source))
+        return refuse_accounts(move->from);
+    status = accounts_read(move->to, &move->existing);
+    if (status == COMMAND_OK && !accounts_agree(&move->source, &move->existing))
+        return refuse_accounts(move->to);
+    return status;
+}
+
+static void list_existing_users(const struct move *move, bool in_source, const char *title)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < move->existing.n_users; i++) {
+        const char *name = move->existing.users[i].name;
+        if ((accounts_find_user(&move->source, name) != NULL) != in_source)
+            continue;
+        fputs(n++ == 0 ? title : ", ", stdout);
+        text_quote(stdout, slice_text(name), IMPORT_SHOWN_MAX);
+    }
+    if (n > 0)
+        putchar('\n');
+}
+
+int import_copy_access(struct move *move)
+{
+    const struct accounts *source = &move->source;
+    int status = import_check_access(move);
+    if (status != COMMAND_OK || !has_accounts(move))
+        return status;
+    move->has_added_users = true;
+    status = accounts_add(move->to, source);
+    if (status != COMMAND_OK)
+        return status;
+    printf("copied %zu user%s and %zu role%s\n", source->n_users, import_plural(source->n_users),
+           source->n_roles, import_plural(source->n_roles));
+    list_existing_users(move, true, "users that existed already, and keep their credentials: ");
+    list_existing_users(move, false, "other users that exist, and keep their roles: ");
+    return COMMAND_OK;
+}
+
+void import_advise_passwords(const struct move *move)
+{
+    struct protection found = { 0 };
+    for (size_t i = 0, n = 0; i < move->source.n_users; i++) {
+        char *name = move->source.users[i].name;
+        if (accounts_find_user(&move->existing, name) != NULL ||
+            (move->from->db == NULL && !etcd_user_has_password(move->from, name)))
+            continue;
+        if (n++ == 0) {
+            etcd_protection(move->to, move->to->url, &found);
+            printf("these users need a new password%s:\n",
+                   move->has_added_users ? ""
+                                         : "; add them now, and the cut-over grants their roles");
+            if (found.user && accounts_find_user(&move->existing, AUTH_ROOT) == NULL)
+                puts("    # log in with the root token as root's password");
+        }
+        print_command(stdout, "etcdctl", move->to, found.user ? " --user=root" : "");
+        fputs(move->has_added_users ? " user passwd" : " user add", stdout);
+        print_word(stdout, name[0] == '-' ? " -- " : " ", name);
+        putchar('\n');
+    }
+}

@@ -1,0 +1,97 @@
+/* import_survey.c - reads all of etcd without copying it, and names what exceeds a limit.  Also
+ * has the messages that all modes share. */
+#include "import.h"
+
+#include <holdfast/clock.h>
+#include <holdfast/text.h>
+
+#include <inttypes.h>
+
+enum { PROGRESS_MS = 5000 };
+
+const char *import_plural(uint64_t n)
+{
+    return n == 1 ? "" : "s";
+}
+
+bool import_is_progress_due(void)
+{
+    static uint64_t last_ms;
+    uint64_t now_ms = clock_monotonic_ms();
+    bool is_due = last_ms != 0 && now_ms - last_ms >= PROGRESS_MS;
+    if (last_ms == 0 || is_due)
+        last_ms = now_ms;
+    return is_due;
+}
+
+void import_show_progress(const char *verb, const struct etcd_scan *scan)
+{
+    if (import_is_progress_due())
+        fprintf(stderr, "%s %" PRIu64 " of %" PRIu64 " keys\n", verb, scan->keys,
+                scan->keys + scan->keys_left);
+}
+
+int import_fail_etcd(const struct etcd *etcd)
+{
+    const char *text = etcd->error.text, *advice = "";
+    if (etcd->db != NULL) /* the flags below are for etcd */
+        advice = "";
+    else if (strstr(text, "user name is empty") != NULL)
+        advice = "; give --etcd-user and --etcd-password-file";
+    else if (strstr(text, "alert") != NULL && etcd->config.cert == NULL)
+        advice = "; give --etcd-cert and --etcd-key";
+    else if (strstr(text, "is not accepted") != NULL && etcd->config.cacert == NULL)
+        advice = "; give --etcd-cacert";
+    else if (!etcd->config.tls && (strstr(text, "closed") != NULL || strstr(text, "reset") != NULL))
+        advice = "; if it uses TLS, give an https URL";
+    fprintf(stderr, "holdfast: %s at %s: %s%s\n", etcd_label(etcd), etcd->url, text, advice);
+    return COMMAND_NO_CLUSTER;
+}
+
+/* ---- limits */
+
+bool import_is_within(const char *subject, struct slice key, uint64_t n, const char *unit,
+                      uint64_t max)
+{
+    if (n <= max)
+        return true;
+    fputs(subject, stderr);
+    if (key.size > 0)
+        text_quote(stderr, key, IMPORT_SHOWN_MAX);
+    fprintf(stderr, " has %" PRIu64 " %s; the limit is %" PRIu64 "\n", n, unit, max);
+    return false;
+}
+
+bool import_item_fits(const struct kv_item *item)
+{
+    return import_is_within("the key ", item->key, item->key.size, "bytes", KEY_SIZE_MAX) &&
+           import_is_within("the value of ", item->key, item->value.size, "bytes", VALUE_SIZE_MAX);
+}
+
+int import_refuse_data(void)
+{
+    fputs("holdfast: change or delete that in etcd first\n", stderr);
+    return IMPORT_REFUSED;
+}
+
+/* ---- reading all of etcd, without copying it */
+
+/* The leases that keys name are collected too: Holdfast, as a source, does not list the lease of a
+ * key that has its own time to live. */
+bool import_survey(struct etcd *etcd, struct survey *out)
+{
+    for (const Etcd__RangeResponse *page;
+         !out->scan.ended && (page = etcd_next_page(etcd, &out->scan)) != NULL;) {
+        for (size_t i = 0; i < page->n_kvs; i++) {
+            const struct kv_item item = etcd_item(page->kvs[i]);
+            out->digest += import_digest(&item, checksum(0, item.value));
+            out->exceeds_limit |= !import_item_fits(&item);
+            if (out->visit != NULL)
+                out->visit(&item);
+            lease_ids_add(&out->leases, item.lease);
+        }
+        import_show_progress("read", &out->scan);
+    }
+    etcd_scan_clear(&out->scan);
+    return out->scan.ended && etcd_add_leases(etcd, &out->leases);
+}
