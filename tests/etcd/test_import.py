@@ -269,10 +269,9 @@ class Import(unittest.TestCase):
         source.call(DELETE, key=key)
         source.call(COMPACT, revision=source.call(PUT, key=b"new")["header"]["revision"], physical=True)
 
-    def test_the_copy_survives_writes_compactions_and_huge_revisions_and_invents_no_history(self):
+    def test_the_copy_survives_writes_compactions_and_huge_revisions(self):
         etcd, source = self.start_etcd()
         put_many(source, b"k", 9000)
-        created = source.call(PUT, key=b"app/old")["header"]["revision"]
         node = self.enterContext(single_node())
         self.miss_a_delete(etcd, source, node, b"k1")
         numbers = itertools.count()
@@ -288,26 +287,42 @@ class Import(unittest.TestCase):
         follower.kill()
         follower = self.follow(etcd, node)
         self.read_until(follower, "following etcd")
-        source.call(PUT, key=b"app/hot", value=b"1")
-        huge = source.call(TXN, success=[{"request_delete_range": {"key": b"k2", "range_end": b"k5"}},
-                                         {"request_put": {"key": b"app/hot", "value": b"2"}}])["header"]["revision"]
+        source.call(DELETE, key=b"k2", range_end=b"k5")
         self.wait_level(node, source)
         source.call(PUT, key=b"k3")
-        source.call(PUT, key=b"app/hot", value=b"3")
         self.wait_level(node, source)
         self.check(holdfast(*importing(etcd, node)), 0, "continuing the copy")
-        target = self.connect(node.url)
-        self.assertEqual(contents(target), contents(source))
-
-        history = self.check(holdfast("history", "--prefix=app/", f"--endpoints={node.url}", "--timeout=60s"), 0)
-        self.assertRegex(history, rf"^{huge + 2}\t\S+Z\tput\tapp/hot\t3\n{huge}\t-\tput\tapp/hot\t2\n{created}\t-\tput\tapp/old\t\n$")
-        self.assertEqual(*(side.call(RANGE, key=b"a", range_end=b"k", revision=huge)["kvs"] for side in (target, source)))
-        revert = ["revert", "--prefix=app/", "--yes", f"--endpoints={node.url}", "--timeout=60s"]
-        self.check(holdfast(*revert, f"--to={huge - 1}"), 1, "no longer retained")
-        self.check(holdfast(*revert, f"--to={huge}"), 0, "put 1, delete")
+        self.assertEqual(contents(self.connect(node.url)), contents(source))
         node.stop()
         self.check(holdfast("doctor", f"--data-dir={node.data}"), 0)
-        self.assertNotIn("delete", self.check(holdfast("inspect", "state", "--history", f"--data-dir={node.data}"), 0, 'put "k3"'))
+
+    def test_the_history_shows_only_what_happened_in_etcd(self):
+        etcd, source = self.start_etcd()
+        node = self.enterContext(single_node())
+        puts = []
+
+        def overwrite():
+            for key in "ab":
+                value = str(len(puts))
+                puts.append((source.call(PUT, key=key.encode(), value=value.encode())["header"]["revision"], key, value))
+        with interfering(etcd, overwrite) as busy:
+            follower = self.follow(busy, node)
+            self.read_until(follower, "following etcd")
+        follower.kill()
+        overwrite()
+        self.check(holdfast(*importing(etcd, node)), 0, "continuing the copy")
+
+        ours = f"--endpoints={node.url}", "--timeout=60s"
+        loaded = node.request("GET", "/history?key=a").json()["oldest_revision"]
+        self.assertEqual(re.sub(r"\S+Z", "time", self.check(holdfast("history", "--prefix=", *ours), 0)).splitlines(),
+                         [f"{revision}\t{'time' if revision > loaded else '-'}\tput\t{key}\t{value}"
+                          for revision, key, value in reversed(puts) if revision >= loaded - 1])
+        self.assertEqual(*(side.call(RANGE, **ALL, revision=loaded)["kvs"] for side in (self.connect(node.url), source)))
+        self.check(holdfast("revert", "--prefix=a", "--yes", f"--to={loaded - 1}", *ours), 1, "no longer retained")
+        self.check(holdfast("revert", "--prefix=a", "--yes", f"--to={loaded}", *ours), 0, "put 1, deleted 0")
+        node.stop()
+        stored = self.check(holdfast("inspect", "state", "--table=history", f"--data-dir={node.data}"), 0, 'put "a"')
+        self.assertNotIn("delete", stored)
 
     def test_there_is_no_cut_over_while_etcd_is_written_to_and_the_import_can_be_aborted(self):
         etcd, source = self.start_etcd()

@@ -65,6 +65,7 @@ static uint64_t import_twice(bool restarts)
         ck_assert_int_eq(step(&m, base, IMPORT_LOAD, base - 1), OK);
         restart_if(restarts, &m);
         add("c", 4, 5, 1, 0), add("c", 0, base, 0, 0), add("absent", 0, base, 0, 0);
+        add("b", 3, 8, 31, 8), add("b", 3, 9, 32, 8); /* the watch repeats what a page had */
         ck_assert_int_eq(step(&m, base, IMPORT_LOAD, base), OK);
         restart_if(restarts, &m);
         add("b", 3, base + 1, 33, 0), add("d", base + 2, base + 2, 1, 0);
