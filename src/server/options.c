@@ -94,13 +94,13 @@ static bool check_tls(const struct options *out, char *why)
 {
     bool peers = is_set(out->peer_cert) || is_set(out->peer_key) || is_set(out->peer_ca) ||
                  is_set(out->peer_crl);
-    bool clients = is_set(out->tls_client_ca) || is_set(out->tls_client_crl) ||
-                   out->tls_client_required || is_set(out->http_plain);
+    bool clients =
+        is_set(out->tls_client_ca) || is_set(out->tls_client_crl) || out->tls_client_required;
     if (is_set(out->tls_cert) != is_set(out->tls_key))
         return reject(why, "tls-cert and tls-key go together: give both");
     if (clients && !is_set(out->tls_cert))
-        return reject(why, "the options tls-client-ca, tls-client-crl, tls-client-required and "
-                           "http-plain require tls-cert and tls-key");
+        return reject(why, "the options tls-client-ca, tls-client-crl and tls-client-required "
+                           "require tls-cert and tls-key");
     if (!is_set(out->tls_client_ca) && (is_set(out->tls_client_crl) || out->tls_client_required))
         return reject(why, "tls-client-crl and tls-client-required need the CA of the clients' "
                            "certificates: add tls-client-ca");

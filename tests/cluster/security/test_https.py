@@ -148,7 +148,7 @@ class HttpsOnThreads(Https):
 
 class Options(unittest.TestCase):
     def test_incomplete_or_conflicting_tls_flags_are_rejected(self):
-        for expected_text, flags in {"give both": ["--tls-cert=a"], "require tls-cert": ["--http-plain=127.0.0.1:1"],
+        for expected_text, flags in {"give both": ["--tls-cert=a"], "require tls-cert": ["--tls-client-ca=a"],
                             "add tls-client-ca": ["--tls-cert=a", "--tls-key=b", "--tls-client-required"],
                             "not both": ["--peer-cert=a", "--cluster-key-file=b"],
                             "give all three": ["--peer-cert=a", "--peer-key=b"]}.items():
