@@ -107,6 +107,7 @@ enum consistency {
     CONSISTENCY_LEASE,
     CONSISTENCY_STALE,        /* the local state, even one older than before a restart */
     CONSISTENCY_SERIALIZABLE, /* stale, but linearizable while the node is `catching_up` */
+    CONSISTENCY_AVAILABLE,    /* linearizable, but serializable as soon as there is no leader */
 };
 
 enum read_stage {

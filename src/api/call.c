@@ -132,8 +132,9 @@ static void record_token_validity(const struct call *call)
  * need the current password, or the old one could undo its replacement. */
 static void confirm_token(struct op *op)
 {
-    bool saw_latest =
-        (op_is_read(op) || op_is_write(op)) && op->read.consistency == CONSISTENCY_LINEARIZABLE;
+    bool saw_latest = (op_is_read(op) || op_is_write(op)) &&
+                      (op->read.consistency == CONSISTENCY_LINEARIZABLE ||
+                       op->read.consistency == CONSISTENCY_AVAILABLE); /* else it became stale */
     if (op->err == OK && (saw_latest || op->type == OP_WATCH) && op->need.identity &&
         (op->need.areas & AREA_AUTH) == 0)
         op->credential.is_confirmed = true;
@@ -237,6 +238,15 @@ void call_submit_linearizable(struct call *call, void (*finish)(struct call *))
     const struct parameters latest = { .timeout_ms = call->parameters.timeout_ms,
                                        .consistency = CONSISTENCY_LINEARIZABLE };
     submit_with(call, &latest, finish);
+}
+
+void call_read_available(struct call *call, void (*finish)(struct call *))
+{
+    const struct parameters available = { .timeout_ms = call->parameters.timeout_ms,
+                                          .consistency = CONSISTENCY_AVAILABLE,
+                                          .max_stale_ms = UINT64_MAX };
+    call_prepare(call, OP_BARRIER);
+    submit_with(call, &available, finish);
 }
 
 /* Completes the op as the node would with a full queue. */

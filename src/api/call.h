@@ -24,6 +24,7 @@
 enum route_needs {
     NEEDS_PROBE = 1,   /* health probes: no credential and no rate limit */
     NEEDS_NOTHING,     /* no credential */
+    NEEDS_OPTIONAL,    /* without a valid identity the handler runs with call->is_stranger */
     NEEDS_DISCOVERY,   /* an identity; nothing with --open-discovery */
     NEEDS_IDENTITY,    /* any valid one */
     NEEDS_KEYS,        /* the node checks permissions on the operation's keys */
@@ -90,6 +91,7 @@ struct call {
     void (*refused)(struct call *);    /* replaces `finish` if the node denies access; or NULL */
     void (*on_denied)(struct call *);  /* the handler's, before that response is sent; or NULL */
     bool is_probe;                     /* arrived on the probe port, which needs no credential */
+    bool is_stranger;                  /* the node requires an identity, and the client has none */
     uint64_t client_key;               /* for rate limits and budgets, if `has_client` */
     bool has_client;                   /* else it is a peer's, a probe's, or the server's own */
     uint64_t held[API_BUDGETS];        /* see client_budgets.h */
@@ -136,6 +138,8 @@ void call_submit_again(struct call *call);
 
 /* These prepare and submit; call_submit is for types without arguments. */
 void call_submit(struct call *call, enum op_type type, void (*finish)(struct call *));
+/* A barrier that a node without a leader passes with its own state, as etcd's members do. */
+void call_read_available(struct call *call, void (*finish)(struct call *));
 /* Takes the reference.  A call may write several times. */
 void call_write(struct call *call, struct blob *command, void (*finish)(struct call *));
 void call_keepalive(struct call *call, uint64_t lease, void (*finish)(struct call *));

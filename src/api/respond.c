@@ -71,7 +71,8 @@ static void count(struct call *call, int status)
 
 static const char *consistency_name(enum consistency consistency)
 {
-    static const char *const names[] = { "linearizable", "lease", "stale", "serializable" };
+    static const char *const names[] = { "linearizable", "lease", "stale", "serializable",
+                                         "available" };
     return names[consistency];
 }
 

@@ -111,7 +111,7 @@ static const struct route table[] = {
     ROUTE(HTTP_POST, "/admin/reload", false, "POST /admin/reload", CLASS_OTHER, PARAM_TIMEOUT,
           reload_post, FOR_CLIENTS, OPERATE),
     ROUTE(READ_METHODS, "/health", false, "GET /health", CLASS_OTHER,
-          PARAM_TIMEOUT | PARAM_SERIALIZABLE | PARAM_EXCLUDE, health_get, FOR_CLIENTS, IDENTITY),
+          PARAM_TIMEOUT | PARAM_SERIALIZABLE | PARAM_EXCLUDE, health_get, FOR_CLIENTS, OPTIONAL),
     ROUTE(READ_METHODS, "/livez", false, "GET /livez", CLASS_OTHER, PARAM_VERBOSE | PARAM_EXCLUDE,
           health_livez, FOR_CLIENTS, PROBE),
     ROUTE(READ_METHODS, "/livez/", true, "GET /livez/{check}", CLASS_OTHER, PARAM_VERBOSE,
@@ -248,13 +248,14 @@ static const struct route *find_route(struct http_request *request, bool from_no
     return NULL;
 }
 
-/* See struct browser_headers.  etcd's methods use POST, which browsers always send with Origin. */
+/* See struct browser_headers.  etcd's methods use POST, which browsers always send with Origin.
+ * Monitoring shows no stored data, and may know the node by any name. */
 static bool needs_origin(const struct call *call)
 {
     const struct route *route = call->route;
     return call->rpc != NULL ||
            (route != NULL && (route->needs == NEEDS_PROBE || route->needs == NEEDS_DISCOVERY ||
-                              route->handle == health_get)) ||
+                              route->handle == health_get || route->handle == metrics_get)) ||
            (!call->is_probe && call_needs_identity(call) &&
             http_request_certificate(call->http) == NULL);
 }

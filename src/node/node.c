@@ -345,11 +345,13 @@ void node_submit(struct node *node, struct op *op)
 {
     bool catching_up = node_is_catching_up(node);
     op_clear_result(op);
+    op->err = OK;
     op->outcome = OUTCOME_NOT_APPLIED;
     op->elsewhere = false;
     if (op->type == OP_KEEPALIVE)
         leases_encode_keepalive(op);
-    if (op->read.consistency == CONSISTENCY_SERIALIZABLE)
+    if (op->read.consistency == CONSISTENCY_SERIALIZABLE ||
+        (op->read.consistency == CONSISTENCY_AVAILABLE && node->leader == 0))
         op->read.consistency = catching_up ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE;
     if (node_awaits_jump(node))
         op->read.consistency = CONSISTENCY_LINEARIZABLE;

@@ -46,9 +46,16 @@ async function election() {
         await once(observer, 'change');
 }
 
+async function watchWithoutLogin() {
+    await (await a.user('root').create('pw')).addRole('root');
+    await a.auth.authEnable();
+    const stranger = new Etcd3({ hosts: process.argv[3] });
+    await assert.rejects(stranger.watch().key('k').create(), /user name is empty/);
+}
+
 process.exitCode = 1; // also if a promise is never settled
 (async () => {
-    for (const test of [watch, lock, lease, election]) {
+    for (const test of [watch, lock, lease, election, watchWithoutLogin]) {
         await test();
         console.log(`ok ${test.name}`);
     }

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Operating a cluster with etcd's tools: members, snapshots, hashes, alarms and health."""
+import concurrent.futures
 import contextlib
 import json
 import os
@@ -10,12 +11,18 @@ import unittest
 
 from upstream import Etcdctl, single_node
 from support import ram_disk
+from support.auth import ROOT, root_file
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Node, main, wait_for
 from support.commands import Program, restore
+from support.etcd_auth import DENIED, OK, add_user, by_grpc, login
 from support.grpc_client import Channel, Method, Status
 
 SNAPSHOT = Method("/etcdserverpb.Maintenance/Snapshot", "Empty", "SnapshotResponse")
 HEALTH = Method("/grpc.health.v1.Health/Check", "HealthRequest", "HealthResponse")
+STALE = {"key": b"ready", "serializable": 1}
+# What a member answers from its own state.
+LOCAL_CALLS = {**dict.fromkeys(("Status", "Hash", "HashKV", "MemberList", "Alarm", "Snapshot", "LeaseLeases"), {}),
+               "Range": STALE, "Txn": {"success": [{"request_range": STALE}]}, "Watch": {"create_request": {"key": b"k"}}}
 
 setUpModule = ram_disk.use_in_module
 
@@ -66,6 +73,48 @@ class Maintenance(unittest.TestCase):
             repeat(f"move-leader {member} --endpoints={everyone}",
                    lambda _: cluster.leader() is new)
             repeat(f"member remove {member}", lambda _: not listed())
+
+    def lose_quorum(self, cluster, survivor, token=None):
+        """Calls succeed that begin while the survivor still counts on its leader, and those that begin later."""
+        cluster.wait_applied()
+        next(node for node in cluster.nodes if node is not survivor).pause()
+        with concurrent.futures.ThreadPoolExecutor(len(LOCAL_CALLS)) as pool:
+            for _ in range(2):
+                statuses = pool.map(lambda name: by_grpc(survivor, name, token, LOCAL_CALLS[name])[0], LOCAL_CALLS)
+                self.assertEqual(dict(zip(LOCAL_CALLS, statuses)), dict.fromkeys(LOCAL_CALLS, OK))
+        self.assertIsNone(survivor.status()["leader"])
+
+    def test_a_former_leader_without_a_quorum_can_be_examined(self):
+        with Cluster(2, "--timeout=20s", environment=STABLE_LEADER) as cluster:
+            survivor = cluster.wait_ready()
+            ctl = Etcdctl(survivor.url)
+            lease, before = ctl("lease", "grant", "600").split()[1], hash_of(ctl)
+            self.lose_quorum(cluster, survivor)
+            self.assertEqual(hash_of(ctl), before)
+            self.assertIn(lease, ctl("lease", "list"))
+            self.assertIn("no leader", ctl("endpoint", "status"))
+            ctl("snapshot", "save", os.path.join(cluster.directory, "snapshot"))
+            ctl("defrag")
+
+    def test_a_follower_without_a_quorum_can_be_examined_with_the_permission_for_it(self):
+        cluster = Cluster(2, environment=STABLE_LEADER)
+        cluster.extra, cluster.token = ("--timeout=20s", "--auth", f"--root-token-file={root_file(cluster)}"), ROOT
+        leader = self.enterContext(cluster).wait_ready()
+        for name in b"root", b"guest":
+            add_user(leader, name)
+        admin, guest = (login(leader, name, b"pw") for name in (b"root", b"guest"))
+        survivor = cluster.followers()[0]
+        self.lose_quorum(cluster, survivor, admin)
+        for token, status, rest_status in (admin, OK, 200), (guest, DENIED, 403):
+            for name in "HashKV", "Defragment", "Snapshot":
+                self.assertEqual(by_grpc(survivor, name, token, {})[0], status, name)
+            backup = survivor.request("GET", "/snapshot?consistency=stale", None, {"Authorization": f"Bearer {token}"}, 60)
+            self.assertEqual(backup.status, rest_status)
+
+        survivor.kill()
+        wait_for("it has restarted", survivor.start().status)
+        self.assertEqual(by_grpc(survivor, "Watch", admin[:20] + "A" * 43, LOCAL_CALLS["Watch"])[0], (14, "etcdserver: no leader"),
+                         "a node that is behind cancels no watcher for a token that it does not know")
 
     def test_a_snapshot_is_restored_unless_it_is_corrupt(self):
         with single_node() as node, contextlib.closing(Cluster(1, "--timeout=60s")) as second:

@@ -28,7 +28,7 @@ static const struct method methods[] = {
     METHOD(KV "Txn", "/kv/txn", txn_request, txn, BATCH, KEYS),
     METHOD(KV "DeleteRange", "/kv/deleterange", delete_request, delete, WRITE, KEYS),
     METHOD(KV "Compact", "/kv/compaction", compact_request, compact, WRITE, OPERATE),
-    METHOD("etcdserverpb.Watch/Watch", "/watch", watch_request, watch, READ, IDENTITY),
+    METHOD("etcdserverpb.Watch/Watch", "/watch", watch_request, watch, READ, OPTIONAL),
 
     METHOD(LEASE "Grant", "/lease/grant", grant_request, lease_grant, WRITE, KEYS),
     METHOD(LEASE "Revoke", "/lease/revoke", lease, lease_revoke, WRITE, KEYS),

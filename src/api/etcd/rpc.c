@@ -121,16 +121,23 @@ static const char *credential_of(const struct call *call)
     return given != NULL && given[0] != '\0' ? given : NULL;
 }
 
+struct rpc_error rpc_identity_error(const struct call *call)
+{
+    if (call->op.credential.kind == CREDENTIAL_CERTIFICATE)
+        return error_of(ERR_FORBIDDEN, NULL);
+    if (call->http != NULL && credential_of(call) == NULL)
+        return ETCD_NO_USER;
+    return error_of(ERR_UNAUTHENTICATED, NULL);
+}
+
 /* Clients take "too many requests" and "no leader" for "not applied", and a timeout for
  * "unknown". */
 static void fail_with(struct call *call, const struct failure *failure)
 {
     enum err err = failure->outcome == OUTCOME_NOT_APPLIED ? failure->problem->err : ERR_TIMEOUT;
     struct rpc_error error = error_of(err, failure->problem->message);
-    if (err == ERR_UNAUTHENTICATED && call->op.credential.kind == CREDENTIAL_CERTIFICATE)
-        error = error_of(ERR_FORBIDDEN, NULL);
-    else if (err == ERR_UNAUTHENTICATED && call->http != NULL && credential_of(call) == NULL)
-        error = ETCD_NO_USER;
+    if (err == ERR_UNAUTHENTICATED)
+        error = rpc_identity_error(call);
     if (err == ERR_FORBIDDEN && call->op.err != ERR_FORBIDDEN) /* by the rules for browsers */
         error.text = failure->problem->message;
     rpc_fail(call, error);
@@ -219,13 +226,6 @@ void rpc_defer(struct call *call, void (*next)(struct call *))
     require_memory(call->rpc->timer != NULL);
     event_priority_set(call->rpc->timer, event_base_get_npriorities(base) - 1);
     evtimer_add(call->rpc->timer, &(struct timeval){ 0 });
-}
-
-void rpc_read_available(struct call *call, void (*finish)(struct call *))
-{
-    bool has_leader = worker_node_status(call->worker)->leader != 0;
-    call->parameters.consistency = has_leader ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_SERIALIZABLE;
-    call_submit(call, OP_BARRIER, finish);
 }
 
 bool rpc_failed(struct call *call, uint32_t n_results)
@@ -354,7 +354,7 @@ void rpc_handle(struct call *call)
         rpc_fail(call, ETCD_CANCELLED);
     else if (rpc->arena.size > RPC_ARENA_SMALL && !rpc_reserve(call, rpc->arena.size))
         rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
-    else if (rpc->needs_leader && call_node(call)->leader == 0)
+    else if (rpc->needs_leader && !call->is_stranger && call_node(call)->leader == 0)
         call_submit(call, OP_STATUS, await_election); /* a worker's copy may be old */
     else
         rpc->method->handle(call);

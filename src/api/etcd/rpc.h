@@ -61,10 +61,6 @@ void rpc_defer(struct call *call, void (*next)(struct call *));
  * has fewer than `n_results`, which only a broken leader can cause. */
 bool rpc_failed(struct call *call, uint32_t n_results);
 
-/* A read that is linearizable if there is a leader.  Otherwise it is served from the local state,
- * as in etcd. */
-void rpc_read_available(struct call *call, void (*finish)(struct call *));
-
 /* For a header that reports no result: the node's revision, or 0 while it is catching up. */
 uint64_t rpc_revision(const struct node_status *status);
 Etcd__Header rpc_header(struct call *call, uint64_t revision);
@@ -78,6 +74,8 @@ void rpc_reply_done(struct call *call);
 /* For the metrics; once for each call. */
 void rpc_count_end(struct call *call, enum grpc_code code);
 void rpc_fail(struct call *call, struct rpc_error error);
+/* etcd's error for ERR_UNAUTHENTICATED, which depends on what the request has presented. */
+struct rpc_error rpc_identity_error(const struct call *call);
 /* What the client is sent for this error: after `applied`, a timeout, which means "unknown". */
 struct rpc_error rpc_public_error(const struct call *call, struct rpc_error error);
 

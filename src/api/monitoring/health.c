@@ -68,18 +68,22 @@ static void health_done(struct call *call)
     json_init_object(&out);
     json_bool(&out, "healthy", why == NULL);
     json_text(&out, "health", why == NULL ? "true" : "false"); /* for etcd's clients */
-    json_text(&out, "state", info_state_name(status->role));
     if (why != NULL) {
         json_text(&out, "code",
                   call->op.err != OK ? err_name(call->op.err) : local_fault_code(status));
         json_text(&out, "why", why);
     }
-    info_write_alarms(&out, call->worker->api, &call->node);
+    if (!call->is_stranger) {
+        json_text(&out, "state", info_state_name(status->role));
+        info_write_alarms(&out, call->worker->api, &call->node);
+    }
     call_reply_object(call, why == NULL ? 200 : 503, &out);
 }
 
 void health_get(struct call *call)
 {
+    if (call->is_stranger)
+        call->op.need.identity = false;
     call_limit_timeout(call);
     call_submit(call, call->parameters.serializable ? OP_STATUS : OP_BARRIER, health_done);
 }

@@ -92,8 +92,7 @@ static bool refuse_anonymous(const struct call *call, struct problem *problem)
     const struct route *route = call->route;
     if (route != NULL && route->needs == NEEDS_DISCOVERY)
         return refuse_by_default(call, REFUSAL_DISCOVERY, problem);
-    if (route != NULL &&
-        (strcmp(route->path, "/metrics") == 0 || strcmp(route->path, "/health") == 0))
+    if (route != NULL && strcmp(route->path, "/metrics") == 0)
         return refuse_by_default(call, REFUSAL_MONITORING, problem);
     return problem_set(problem, ERR_UNAUTHENTICATED,
                        "curl -H 'Authorization: Bearer TOKEN' ..., or holdfast --token-file=FILE "
@@ -165,6 +164,45 @@ static bool retry_with_credential(struct call *call)
     return true;
 }
 
+static void on_authorized(struct call *call)
+{
+    if (call->op.err == OK)
+        call->route->handle(call);
+    else
+        call_fail_op(call);
+}
+
+static bool admit_stranger(struct call *call)
+{
+    if (call->route == NULL || call->route->needs != NEEDS_OPTIONAL || call->is_stranger)
+        return false;
+    call->is_stranger = true;
+    call->is_over_limit = false; /* a lockout is no reason to refuse what needs no token */
+    call->retry_after_s = 0;
+    return true;
+}
+
+/* Whether this address has sent many wrong tokens.  Its tokens are then checked locally first. */
+static bool is_locked_out(struct call *call)
+{
+    struct admission *admission = call->worker->api->config.admission;
+    char address[HTTP_PEER_MAX];
+    if (!admission_has_failures(admission, call_now_ms(call)))
+        return false;
+    http_request_peer(call->http, address);
+    return admission_lockout_ms(admission, address, call_now_ms(call)) > 0;
+}
+
+/* Clients do not retry a cancelled watcher, so a node that lags must not refuse a new user. */
+static bool retry_with_latest_state(struct call *call)
+{
+    if (call->rpc == NULL || call->route->needs != NEEDS_OPTIONAL || call->op.type != OP_STATUS ||
+        is_locked_out(call))
+        return false;
+    call_read_available(call, call->finish);
+    return true;
+}
+
 /* The node has denied the call's operation. */
 static void refused(struct call *call)
 {
@@ -174,7 +212,7 @@ static void refused(struct call *call)
         call->finish(call);
         return;
     }
-    if (retry_with_credential(call))
+    if (retry_with_credential(call) || retry_with_latest_state(call))
         return;
     if (call->on_denied != NULL)
         call->on_denied(call);
@@ -182,7 +220,11 @@ static void refused(struct call *call)
         call_explain_denial(call, &problem);
     else
         refuse_credential(call, unknown_identity, &problem);
-    call_fail(call, &problem);
+    bool is_decoded = call->rpc != NULL && call->finish != on_authorized; /* it cannot restart */
+    if (!is_decoded && admit_stranger(call))
+        call->route->handle(call);
+    else
+        call_fail(call, &problem);
 }
 
 static bool is_public_route(const struct call *call)
@@ -242,7 +284,7 @@ bool call_admit(struct call *call, bool origin_ok, struct problem *problem)
     /* Rate limits take precedence, even without a valid credential: such requests count by
      * address. */
     struct problem limit, other;
-    bool identified = identify(call, origin_ok ? problem : &other);
+    bool identified = identify(call, origin_ok ? problem : &other) || admit_stranger(call);
     set_client(call);
     if (is_within_limits(call, &limit))
         return origin_ok && identified;
@@ -253,35 +295,21 @@ bool call_admit(struct call *call, bool origin_ok, struct problem *problem)
 
 /* ---- before the handler */
 
-static void on_authorized(struct call *call)
-{
-    if (call->op.err == OK)
-        call->route->handle(call);
-    else
-        call_fail_op(call);
-}
-
-/* Whether this address has sent many wrong tokens.  Its tokens are then checked locally first. */
-static bool is_locked_out(struct call *call)
-{
-    struct admission *admission = call->worker->api->config.admission;
-    char address[HTTP_PEER_MAX];
-    if (!admission_has_failures(admission, call_now_ms(call)))
-        return false;
-    http_request_peer(call->http, address);
-    return admission_lockout_ms(admission, address, call_now_ms(call)) > 0;
-}
-
 void call_dispatch(struct call *call)
 {
     enum credential_kind kind = call->op.credential.kind;
     enum route_needs needs = call->route->needs;
     if (kind == CREDENTIAL_UNCHECKED || kind == CREDENTIAL_ROOT || kind == CREDENTIAL_NODE ||
-        is_public_route(call) || (needs == NEEDS_KEYS && !is_locked_out(call))) {
+        call->is_stranger || is_public_route(call) ||
+        (needs == NEEDS_KEYS && !is_locked_out(call))) {
         call->route->handle(call);
         return;
     }
     call->op.need.areas = areas_of(needs);
+    if (needs == NEEDS_BACKUP || needs == NEEDS_OPERATE) { /* needed most without a quorum */
+        call_read_available(call, on_authorized);
+        return;
+    }
     call_prepare(call, call->op.need.areas != 0 ? OP_BARRIER : OP_STATUS);
     call_submit_linearizable(call, on_authorized);
 }

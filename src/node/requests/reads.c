@@ -464,11 +464,28 @@ static void evict_oldest_waiters(struct node *node)
     }
 }
 
+/* The leader was lost while these reads waited for it. */
+static void serve_available(struct node *node, struct op_list *list)
+{
+    struct op *op, *next;
+    TAILQ_FOREACH_SAFE (op, list, link, next) {
+        if (op->read.stage != READ_STATE || op->read.consistency != CONSISTENCY_AVAILABLE)
+            continue;
+        TAILQ_REMOVE(list, op, link);
+        op->read.consistency = CONSISTENCY_STALE;
+        serve(node, op);
+    }
+}
+
 void reads_sweep(struct node *node, uint64_t now_ms)
 {
     struct reads *r = node->reads;
     enum err waiting = node->stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
     enum err asking = node->leader == 0 && !node->stopping ? ERR_NO_LEADER : waiting;
+    if (asking == ERR_NO_LEADER && now_ms != UINT64_MAX && !node_is_catching_up(node)) {
+        serve_available(node, &r->asking);
+        serve_available(node, &r->applying);
+    }
     expire(node, &r->asking, now_ms, asking);
     for (int i = 0; i < ROUNDS_MAX; i++) {
         struct round *round = &r->rounds[i];

@@ -112,7 +112,7 @@ class Gateway(Rest):
             return with_base64(value, True) if kind == "bytes" else value
         content = json.dumps(convert(operation.message, request.get("body", {}), scalar))
         if operation.name == "Watch":
-            content += '{"progress_request":{}}' # so that there is always a response
+            content += '{"create_request":{"start_revision":-1}}' # so that there is always a response
         headers = {"Grpc-Metadata-" + name: value for name, value in request.get("headers", {}).items()}
         response = self.exchange("POST", "/v3" + operation.gateway, content, headers)
         if response.chunked and operation.name == "Observe" and not wait_for_leader: # silent without a leader
@@ -148,7 +148,7 @@ class Grpc:
         stream = self.channel.open(method, **{**self.credential, **request.get("headers", {})})
         stream.send(**convert(operation.message, request.get("body", {}), scalar))
         if operation.name == "Watch":
-            stream.send(progress_request={})
+            stream.send(create_request={"start_revision": -1})
         stream.end()
         awaited = stream
         if operation.name == "Observe" and not wait_for_leader: # silent without a leader: wait for a later read instead

@@ -50,8 +50,7 @@ class Restart(unittest.TestCase):
                     channel.start(RANGE, key=b"key", serializable=1, revision=1),
                     channel.start(SNAPSHOT),
                     channel.open(WATCH).send(create_request={"key": b"key"}),
-                    channel.open(WATCH).send(create_request={"key": b"key", "start_revision": revision + 1}),
-                    channel.open(WATCH).send(progress_request={}))
+                    channel.open(WATCH).send(create_request={"key": b"key", "start_revision": revision + 1}))
             with Watch(node, key="key", from_revision=2) as watch:
                 self.assertEqual(watch.status, 503)
             self.assertEqual(node.request("GET", "/watch?from_revision=2&wait=10m").status, 503)
@@ -70,10 +69,10 @@ class Restart(unittest.TestCase):
             node, revision = self.crash_with_unflushed_writes(cluster)
             with channel_to(node) as channel:
                 read = channel.start(RANGE, key=b"key", serializable=1)
-                progress = channel.open(WATCH).send(progress_request={})
+                watch = channel.open(WATCH).send(create_request={"key": b"key"})
                 other = next(other for other in cluster.nodes if other is not node).start()
                 self.assertEqual(read.receive()["kvs"][0]["value"], b"last")
-                self.assertEqual(progress.receive()["header"]["revision"], revision)
+                self.assertEqual(watch.receive()["header"]["revision"], revision)
 
                 other.kill()
                 wait_for("it has no leader", lambda: node.status()["leader"] is None)
@@ -85,7 +84,7 @@ class Restart(unittest.TestCase):
             node = cluster.wait_ready()
             revision = node.status()["revision"]
             with channel_to(node) as channel:
-                stream = channel.open(WATCH).send(create_request={"key": b"a", "start_revision": revision + 2})
+                stream = channel.open(WATCH).send(create_request={"key": b"a", "start_revision": revision + 1})
                 stream.send(progress_request={}).send(create_request={"key": b"b"})
                 self.assertEqual([stream.receive().get("created") for _ in range(2)], [1, 1])
                 node.put("c", b"")

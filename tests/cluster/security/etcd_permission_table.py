@@ -32,7 +32,7 @@ CASES = [
     ("Txn", BOTH, nested(request_delete_range={**RANGE, "prev_kv": True})),
     ("Txn", READ, nested(request_txn={"compare": [KEY]})),
     ("Compact", {"operate"}, {"revision": 1}),
-    ("Watch", READ, {"create_request": KEY}), ("Watch", ANY, {"progress_request": {}}),
+    ("Watch", READ, {"create_request": KEY}),
     ("Watch", {"other"}, {"create_request": {"key": b"x"}}),
     ("Watch", (), {"create_request": {"key": b"x", "range_end": b"\0"}}),
     ("LeaseGrant", ANY, {"TTL": 600}), ("LeaseLeases", ANY, {}),

@@ -58,8 +58,8 @@ ROUTES = {
         (ADMIN, ["GET /snapshot", "GET /auth/roles", "GET /auth/tokens", "POST /admin/reload"]),
         (ADMIN, ["POST /snapshot/verified", "POST /defrag", "POST /import"]),
         (ANY_READ, ["GET /cluster/info", "GET /cluster/members", "GET /auth/whoami", "GET /status", "GET /stats",
-                    "GET /metrics", "GET /health", "GET /version", "GET /openapi.json", "GET /"]),
-        (OPEN, ["GET /livez", "GET /readyz", "GET /leader", "GET /ui"])] for route in routes},
+                    "GET /metrics", "GET /version", "GET /openapi.json", "GET /"]),
+        (OPEN, ["GET /health", "GET /livez", "GET /readyz", "GET /leader", "GET /ui"])] for route in routes},
     **{f"GET /{probe}/{{check}}": (OPEN, f"/{probe}/serializable_read", None, {}) for probe in ("livez", "readyz")},
     "GET /ui/{file}": (OPEN, "/ui/console.js", None, {}),
 }

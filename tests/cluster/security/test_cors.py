@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 """Cross-origin requests and unknown Host headers are refused unless they are allowed."""
+import contextlib
 import unittest
 
-from support.cluster import Cluster, main, wait_for
+from support.cluster import Cluster, Connection, main, wait_for
+from support.etcd_auth import call, login
 
 APP = "https://app.example.com"
 
@@ -48,15 +50,32 @@ class CrossOrigin(unittest.TestCase):
 
     def test_etcd_clients_may_use_any_name_but_pages_may_not(self):
         name = {"Host": "etcd.example.org:2379"}
-        for path in "/version", "/health", "/livez":
+        for path in "/version", "/health", "/livez", "/metrics":
             self.assertNotEqual(self.node.request("GET", path, None, name).status, 403, path)
-        for path in "/metrics", "/status", "/kv":
+        for path in "/stats", "/status", "/kv":
             self.assertEqual(self.node.request("GET", path, None, name).status, 403, path)
         self.assertEqual(self.node.request("POST", "/v3/kv/range", b'{"key":"YQ=="}', name).status, 200)
         response = self.node.request("POST", "/v3/kv/range", b'{"key":"YQ=="}', {**name, "Origin": "http://" + name["Host"]})
         self.assertEqual(response.status, 403)
         self.assertIn(b"--allow-host", response.body)
         wait_for("the log names a flag", lambda: "with --allow-" in self.node.log())
+
+    def test_monitoring_works_under_any_name_after_auth_enable(self):
+        cluster = Cluster(1)
+        plain_port = cluster.ports.take()
+        cluster.extra = [f"--http-plain=127.0.0.1:{plain_port}"]
+        node = self.enterContext(cluster).wait_ready()
+        call(node, "UserAdd", name=b"root", password=b"pw")
+        call(node, "UserGrantRole", user=b"root", role=b"root")
+        call(node, "AuthEnable")
+        name, token = {"Host": "etcd.example.org"}, login(node, b"root", b"pw")
+        with contextlib.closing(Connection(plain_port)) as plain:
+            for path, status in ("/metrics", 200), ("/health", 200), ("/kv", 404):
+                self.assertEqual(plain.request("GET", path, None, name).status, status, path)
+        for headers in name, {"Authorization": "Basic eDp5"}, {"Authorization": f"Bearer {token[:20]}{'A' * 43}"}:
+            for path in "/health", "/health?serializable=true":
+                self.assertEqual(node.request("GET", path, None, headers).json(), {"healthy": True, "health": "true"})
+        self.assertIn("alarms", node.request("GET", "/health", None, {"Authorization": f"Bearer {token}"}).json())
 
     def test_refusals_of_what_etcd_serves_without_an_identity_name_the_flag(self):
         with Cluster(1, "--auth") as cluster:

@@ -36,11 +36,12 @@ class Permissions(unittest.TestCase):
         forged = tokens["root"][:20] + "A" * 43
         for name, allowed, message in CASES if ask is by_grpc else GATEWAY_CASES:
             with self.subTest(method=name, message=message):
-                self.assertEqual(ask(node, name, None, message), (NO_USER, ""))
-                for token in forged, "nonsense":
+                for token, refusal in (None, NO_USER), (forged, BAD_TOKEN), ("nonsense", BAD_TOKEN):
                     status, revealed = ask(node, name, token, message)
-                    self.assertIn(status, (BAD_TOKEN, (8, "etcdserver: too many requests")))
-                    self.assertEqual(revealed, "")
+                    if name == "Watch": # as the reason for cancelling the watcher
+                        self.assertIn(refusal[1], revealed)
+                    else:
+                        self.assertEqual((status, revealed), (refusal, ""))
                 allowed = {*allowed, "root", "root token"}
                 for identity in sorted(tokens, key=allowed.__contains__): # the refused ones first
                     status, content = ask(node, name, tokens[identity], message)
@@ -69,9 +70,12 @@ class Permissions(unittest.TestCase):
                 connection.http.source_address = (f"127.0.1.{i + 1}", 0)
                 method, path = TABLE[name]
                 body = json.dumps(as_json(method.request, message))
-                content = connection.request("POST", "/v3" + path, body,
-                                          {"Authorization": tokens["root"][:20] + "A" * 43}).json()
-                self.assertEqual((content.get("code"), content.get("message")), BAD_TOKEN)
+                connection.http.request("POST", "/v3" + path, body, {"Authorization": tokens["root"][:20] + "A" * 43})
+                content = json.loads(connection.http.getresponse().readline())
+                if name == "Watch":
+                    self.assertIn(BAD_TOKEN[1], content["result"]["cancel_reason"])
+                else:
+                    self.assertEqual((content.get("code"), content.get("message")), BAD_TOKEN)
 
     def test_a_user_limited_to_one_key_can_watch_it_but_not_exhaust_idempotency_keys(self):
         node, tokens = self.prepare()

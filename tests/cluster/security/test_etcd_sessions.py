@@ -8,9 +8,9 @@ import unittest
 
 from support import ram_disk
 from support.auth import ROOT, expect_status, root_file
-from support.cluster import PATIENT, Cluster, main
+from support.cluster import PATIENT, Cluster, main, wait_for
 from support.disk_faults import SUSPENDED_MS, WALL_MS, Faults
-from support.etcd_auth import BAD_TOKEN, DENIED, FAILED, OK, add_user, by_grpc, call, login
+from support.etcd_auth import BAD_TOKEN, DENIED, FAILED, NO_USER, OK, add_user, by_grpc, call, login
 from support.grpc_client import KEEP, RANGE, WATCH, Channel, Status
 
 HOUR_MS = 3600_000
@@ -101,8 +101,31 @@ class Sessions(unittest.TestCase):
         self.check_streams(*streams)
         for _ in range(30): # never "too many requests", after which clients do not log in again
             self.assertEqual(self.status("Range", idle, key=b"a/1"), BAD_TOKEN)
+        refused = self.channel().open(WATCH, token=idle).send(create_request={"key": b"a/1"}).receive()
+        self.assertIn(BAD_TOKEN[1].encode(), refused["cancel_reason"])
         self.assertEqual(self.status("Authenticate", None, name=b"a", password=idle.encode()), FAILED)
         self.assertEqual(self.status("Range", login(self.node, b"a", b"pw"), key=b"a/1"), OK)
+
+    def test_strangers_get_the_refusal_of_a_watcher_but_keep_few_streams(self):
+        def refused_stream(key=b"k"):
+            stream = channel.open(WATCH).send(create_request={"key": key})
+            self.assertIn(NO_USER[1].encode(), stream.receive()["cancel_reason"])
+            return stream
+
+        def stays_open(stream):
+            with contextlib.suppress(Status):
+                return stream.send(create_request={"key": b"k"}).receive()["canceled"]
+            return False
+
+        channel = self.channel()
+        self.check_ended(refused_stream(bytes(20_000)), NO_USER)
+        streams = [refused_stream() for _ in range(257)]
+        self.check_ended(streams.pop(), NO_USER)
+        self.assertTrue(stays_open(streams[0]))
+        self.open_streams(self.user(b"a", prefix(b"a")))
+        channel.close()
+        channel = self.channel()
+        wait_for("closed streams count no more", lambda: stays_open(refused_stream()))
 
     def test_a_repeated_wrong_password_is_one_guess(self):
         add_user(self.node, b"a")

@@ -220,6 +220,7 @@ void etcd_lease_list(struct call *call)
         rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
         return;
     }
+    call->parameters.consistency = CONSISTENCY_AVAILABLE;
     call_prepare(call, OP_LEASE_LIST)->leases.limit = PAGE_KEYS_MAX;
     call_submit_op(call, on_listed);
 }

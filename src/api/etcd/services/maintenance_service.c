@@ -125,7 +125,7 @@ static void begin_defragmenting(struct call *call)
 
 void etcd_defragment(struct call *call)
 {
-    rpc_read_available(call, begin_defragmenting);
+    call_read_available(call, begin_defragmenting);
 }
 
 /* ---- hashes: equal on all members, but not equal to etcd's */
@@ -197,7 +197,7 @@ static void begin_hashing(struct call *call)
 
 void etcd_hash_keys(struct call *call)
 {
-    call_submit(call, OP_BARRIER, begin_hashing);
+    call_read_available(call, begin_hashing);
 }
 
 /* ---- gRPC's health check means what /livez means, as in etcd */

@@ -99,5 +99,5 @@ static void on_read_barrier(struct call *call)
 /* As in etcd, a node without a leader gives what it has: that is when a backup is needed most. */
 void etcd_snapshot(struct call *call)
 {
-    rpc_read_available(call, on_read_barrier);
+    call_read_available(call, on_read_barrier);
 }

@@ -9,16 +9,19 @@
  *
  * A progress response at revision R promises that every watcher has all events up to R, and none
  * beyond.  So later events are held back until all watchers have passed R. */
+#include "../../client_budgets.h"
 #include "../key_range.h"
 #include "services.h"
 #include "watch_events.h"
 
 #include <bsd/sys/tree.h>
+#include <stdio.h>
 
 enum {
     NO_WATCHER = -1,
     RESUMED_MAX = 16,             /* stalled watchers that resume at a time */
     HEAD_SIZE_MAX = 128,          /* of a response without its events */
+    DENIAL_TEXT_MAX = 128,
 };
 
 struct watcher {
@@ -29,7 +32,9 @@ struct watcher {
     struct event_format format;
     uint64_t next;          /* all events before this revision were sent */
     uint64_t future;        /* the revision that it starts at, if the store was not there yet */
+    uint64_t notify_ms;     /* when its next progress notification is due, if it `notifies` */
     bool notifies, resumed;
+    bool has_own_id;        /* the client has chosen it */
     struct watch_cursor watch;
     struct kv_position read_from; /* of its latest operation */
     size_t cost;              /* reserved for the watcher itself */
@@ -41,6 +46,7 @@ RB_HEAD(watcher_tree, watcher);
 struct watching {
     struct watcher_tree all;
     int64_t next_id;
+    struct rpc_error no_identity; /* for a new watcher, if the stream's credential is not valid */
     bool busy;               /* a request is being served; the next one waits */
     uint64_t sent;           /* the highest revision that a response had */
     uint64_t progress;       /* R; 0: no progress response is due */
@@ -81,6 +87,25 @@ static void respond(struct call *call, uint64_t revision, Etcd__WatchResponse re
     if (revision > watching->sent)
         watching->sent = revision;
     stream_send(call, &response);
+}
+
+/* How Go prints the error of a denied call; clients compare the whole text. */
+static char *denial_text(struct rpc_error error, char out[DENIAL_TEXT_MAX])
+{
+    const char *code = error.code == GRPC_PERMISSION_DENIED ? "PermissionDenied"
+                       : error.code == GRPC_UNAUTHENTICATED ? "Unauthenticated"
+                                                            : "InvalidArgument";
+    snprintf(out, DENIAL_TEXT_MAX, "rpc error: code = %s desc = %s", code, error.text);
+    return out;
+}
+
+static void refuse(struct call *call, const char *why)
+{
+    respond(call, rpc_revision(worker_node_status(call->worker)),
+            (Etcd__WatchResponse){ .watch_id = NO_WATCHER,
+                                   .created = true,
+                                   .canceled = true,
+                                   .cancel_reason = field_of_text(why) });
 }
 
 /* ---- a watcher's state */
@@ -127,7 +152,9 @@ static void cancel(struct watcher *watcher, Etcd__WatchResponse response)
 {
     response.canceled = true;
     response.watch_id = response.created ? NO_WATCHER : watcher->format.watch_id;
-    respond(watcher->stream, rpc_revision(worker_node_status(watcher->call->worker)), response);
+    uint64_t revision = rpc_revision(worker_node_status(watcher->call->worker));
+    /* After a compaction, a client that resumed from the header would skip the lost events. */
+    respond(watcher->stream, response.compact_revision != 0 ? 0 : revision, response);
     drop(watcher);
 }
 
@@ -135,15 +162,17 @@ static void cancel(struct watcher *watcher, Etcd__WatchResponse response)
 static void fail(struct watcher *watcher, enum err err, bool is_new)
 {
     Etcd__WatchResponse response = { .created = is_new };
+    struct rpc_error no_identity = watching_of(watcher)->no_identity;
+    /* A node that had not seen `auth enable` yet has ignored the token: it needs a new stream. */
+    bool ignored_token = watcher->call->op.credential.kind == CREDENTIAL_UNCHECKED &&
+                         no_identity.code == GRPC_UNAUTHENTICATED;
+    char text[DENIAL_TEXT_MAX];
     if (err == ERR_COMPACTED) {
         response.compact_revision = (int64_t)watcher->call->op.watch.oldest;
     } else if (err == ERR_FORBIDDEN) {
-        response.cancel_reason = field_of_text(
-            "rpc error: code = PermissionDenied desc = etcdserver: permission denied");
-    } else if (err == ERR_UNAUTHENTICATED && is_new &&
-               watcher->stream->op.credential.is_confirmed) { /* the other watchers continue */
-        response.cancel_reason = field_of_text(
-            "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token");
+        response.cancel_reason = denial_text(error_of(err, NULL), text);
+    } else if (err == ERR_UNAUTHENTICATED && is_new && !ignored_token) {
+        response.cancel_reason = denial_text(no_identity, text);
     } else {
         rpc_fail(watcher->stream, error_of(err, NULL));
         return;
@@ -155,6 +184,19 @@ static void fail(struct watcher *watcher, enum err err, bool is_new)
 
 static void on_changes(struct call *call);
 
+static void postpone_notification(struct watcher *watcher)
+{
+    if (watcher->notifies)
+        watcher->notify_ms =
+            call_now_ms(watcher->call) + watcher->call->worker->api->watch_progress_ms;
+}
+
+static uint32_t notify_in_ms(const struct watcher *watcher)
+{
+    uint64_t now_ms = call_now_ms(watcher->call);
+    return watcher->notify_ms > now_ms ? (uint32_t)(watcher->notify_ms - now_ms) : 0;
+}
+
 static void read_changes(struct watcher *watcher)
 {
     struct watching *watching = watching_of(watcher);
@@ -163,8 +205,7 @@ static void read_changes(struct watcher *watcher)
         watcher->resumed || watching->sender == watcher || watcher->next <= watching->progress;
     watcher->read_from = watcher->watch.next;
     atomic_store_explicit(&call->op.cancelled, false, memory_order_relaxed);
-    call->parameters.timeout_ms =
-        watcher->notifies ? call->worker->api->watch_progress_ms : WATCH_WAIT_MAX_MS;
+    call->parameters.timeout_ms = watcher->notifies ? notify_in_ms(watcher) : WATCH_WAIT_MAX_MS;
     call_watch(call, &watcher->watch, on_changes);
 }
 
@@ -177,6 +218,7 @@ static void begin_batch(struct watcher *watcher, uint64_t end)
 {
     struct watching *watching = watching_of(watcher);
     watching->batch = (struct event_batch){ .end = end };
+    postpone_notification(watcher);
     if (end - 1 > watching->sent)
         watching->sent = end - 1;
 }
@@ -212,12 +254,16 @@ static uint64_t deliver(struct watcher *watcher, const struct kv_page *changes, 
     return end;
 }
 
+/* One for each interval without events, however many changes the filters have dropped. */
 static void notify(struct watcher *watcher)
 {
     const struct watching *watching = watching_of(watcher);
     uint64_t next = watcher->watch.next.revision;
-    if (watcher->notifies && !watcher->watch.no_wait && watching->sender == NULL &&
-        !stream_is_behind(watcher->stream) && watching->progress == 0 && next != watcher->future)
+    if (!watcher->notifies || notify_in_ms(watcher) > 0)
+        return;
+    postpone_notification(watcher);
+    if (watching->sender == NULL && !stream_is_behind(watcher->stream) && watching->progress == 0 &&
+        next != watcher->future)
         respond(watcher->stream, next - 1,
                 (Etcd__WatchResponse){ .watch_id = watcher->format.watch_id });
 }
@@ -334,6 +380,8 @@ static void on_first_read(struct call *call)
         fail(watcher, call->op.err, true);
         return;
     }
+    watching->next_id += !watcher->has_own_id; /* a refused watcher uses up no id */
+    postpone_notification(watcher);
     watcher->stream->op.credential.is_confirmed |= call->op.credential.is_confirmed;
     respond(watcher->stream, call->node.revision,
             (Etcd__WatchResponse){ .watch_id = watcher->format.watch_id, .created = true });
@@ -349,7 +397,7 @@ static void read_first(struct call *call)
     }
     if (watcher->next == 0)
         watcher->next = call->node.revision + 1;
-    if (watcher->next > call->node.revision + 1)
+    else if (watcher->next > call->node.revision)
         watcher->future = watcher->next;
     move_cursor(watcher, watcher->next);
     watcher->read_from = watcher->watch.next;
@@ -404,21 +452,18 @@ static void create(struct call *call, const Etcd__WatchCreate *request)
     struct watching *watching = call->rpc->state;
     const char *why = why_refused(watching, request);
     if (why != NULL) {
-        respond(call, rpc_revision(worker_node_status(call->worker)),
-                (Etcd__WatchResponse) { .watch_id = NO_WATCHER,
-                                        .created = true,
-                                        .canceled = true,
-                                        .cancel_reason = field_of_text(why) });
+        refuse(call, why);
         return;
     }
     while (request->watch_id == 0 && find(watching, watching->next_id) != NULL)
         watching->next_id++;
     struct watcher *watcher = new_watcher(call, request);
-    watcher->format.watch_id = request->watch_id != 0 ? request->watch_id : watching->next_id++;
+    watcher->has_own_id = request->watch_id != 0;
+    watcher->format.watch_id = watcher->has_own_id ? request->watch_id : watching->next_id;
     RB_INSERT(watcher_tree, &watching->all, watcher);
     watching->busy = true;
     if (rpc_reserve(call, watcher->cost))
-        rpc_read_available(watcher->call, read_first);
+        call_read_available(watcher->call, read_first);
     else
         fail(watcher, ERR_OVERLOADED, true);
 }
@@ -443,7 +488,7 @@ static void begin_progress(struct call *call)
     if (rpc_failed(call, 0))
         return;
     uint64_t revision = call->node.revision > watching->sent ? call->node.revision : watching->sent;
-    if (any_starts_after(watching, revision + 1)) {
+    if (any_starts_after(watching, revision)) {
         watching->busy = false;
         stream_wake(call);
         return;
@@ -481,9 +526,9 @@ static void serve(struct call *call, const Etcd__WatchRequest *request)
         struct watcher *watcher = find(watching, request->cancel_request->watch_id);
         if (watcher != NULL)
             cancel(watcher, (Etcd__WatchResponse){ 0 });
-    } else if (request->progress_request != NULL) {
+    } else if (request->progress_request != NULL && !RB_EMPTY(&watching->all)) {
         watching->busy = true;
-        rpc_read_available(call, begin_progress);
+        call_read_available(call, begin_progress);
     }
 }
 
@@ -519,12 +564,33 @@ static void on_closed(struct call *call)
         drop(RB_ROOT(&watching->all));
 }
 
+/* ---- a stream without a valid identity.  Libraries take a failed stream for a lost connection,
+ * and retry silently.  So, as in etcd, it stays open and each watcher is refused. */
+
+static void refuse_all(struct call *call)
+{
+    const struct watching *watching = call->rpc->state;
+    const Etcd__WatchRequest *request;
+    char text[DENIAL_TEXT_MAX];
+    if (!call_needs_identity(call))
+        rpc_fail(call, (struct rpc_error){ GRPC_UNAVAILABLE, "auth was disabled: watch again" });
+    while ((request = stream_receive(call)) != NULL)
+        if (request->create_request != NULL)
+            refuse(call, denial_text(watching->no_identity, text));
+    /* Strangers keep only a few streams, and none of the memory that watchers need. */
+    if (call->rpc->reserved > 0 ||
+        (call->held[BUDGET_STRANGERS] == 0 && !call_hold(call, BUDGET_STRANGERS, 1)))
+        rpc_fail(call, watching->no_identity);
+}
+
 void etcd_watch(struct call *call)
 {
     static const struct stream_events events = { .ready = on_ready, .closed = on_closed,
                                                  .may_pause = true };
+    static const struct stream_events stranger_events = { .ready = refuse_all };
     struct watching *watching = rpc_state(call, sizeof *watching);
+    watching->no_identity = rpc_identity_error(call);
     TAILQ_INIT(&watching->stalled);
     TAILQ_INIT(&watching->held);
-    stream_open(call, &events);
+    stream_open(call, call->is_stranger ? &stranger_events : &events);
 }

@@ -110,7 +110,8 @@ static void add_operation(cJSON *paths, const struct route *route, const cJSON *
     cJSON *operation = object_in(object_in(paths, variant != NULL ? variant : path), method);
     cJSON_AddStringToObject(operation, "operationId", entry->string);
     cJSON_AddStringToObject(operation, "summary", text_of(entry, "summary"));
-    if (route->needs == NEEDS_PROBE || route->needs == NEEDS_NOTHING)
+    if (route->needs == NEEDS_PROBE || route->needs == NEEDS_NOTHING ||
+        route->needs == NEEDS_OPTIONAL)
         cJSON_AddArrayToObject(operation, "security");
     add_parameters(cJSON_AddArrayToObject(operation, "parameters"), route,
                    cJSON_GetObjectItem(entry, "headers"));
