@@ -2,7 +2,8 @@
 """Every REST route and every gRPC method, with each field empty, at its limit and above it.
 
 The tables in the sources say what there is (route_fields.py), and route_requests.py has valid requests for each.  One field
-at a time is varied.  HOLDFAST_ROUTES=REGEX selects operations by name."""
+at a time is varied.  HOLDFAST_ROUTES=REGEX selects operations by name.  Each variation goes to the leader or to a follower;
+with HOLDFAST_ROUTES_ON_BOTH (check-long) to both."""
 import base64
 import collections
 import contextlib
@@ -27,6 +28,7 @@ from support.cluster import PATIENT, main, wait_for
 from support.secure_cluster import SecureCluster
 
 SELECTED = re.compile(os.environ.get("HOLDFAST_ROUTES", ""))
+ON_BOTH = "HOLDFAST_ROUTES_ON_BOTH" in os.environ
 STAYS_CLOSED = "`auth enable` is undone" # the answer to AuthDisable with --auth
 ROOT_PASSWORD = "secret"
 GRPC_INVALID, GRPC_OUT_OF_RANGE, GRPC_INTERNAL, GRPC_DATA_LOSS = 3, 11, 13, 15
@@ -339,10 +341,12 @@ class EveryRoute(unittest.TestCase):
             with contextlib.closing(transport(fixture.node, identities[identity])) as client:
                 for i, changes in enumerate(all_changes):
                     where = f"{operation.name} #{i + 1} by {transport.__name__}, {identity} at the {role}"
+                    if not ON_BOTH: # the other cluster, and the other transport, take the other half
+                        changes = changes[(role == "leader") ^ fixture.everything ^ (transport is Gateway)::2]
                     if identity == "root" or not fixture.everything:
                         self.try_as_root(fixture, client, where, operation, makers[i], changes)
-                    else: # most are refused early: each goes to one of the two nodes
-                        self.try_as_other(client, where, operation, bases[i], changes[role == "leader"::2])
+                    else:
+                        self.try_as_other(client, where, operation, bases[i], changes)
 
     def try_all(self, fixture, identities):
         self.assertLessEqual(set(fixture.ask("GET", "/")["routes"]), set(routes()), "all rows of routes.c are understood")
