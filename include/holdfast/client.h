@@ -506,7 +506,7 @@ struct holdfast_result *holdfast_request(struct holdfast *db, const char *method
                                          struct holdfast_bytes json,
                                          const struct holdfast_call *call);
 
-/* ---- leases and locks that renew themselves, each on a thread of its own */
+/* ---- leases and locks that renew themselves, each on two threads of its own */
 
 struct holdfast_lease;
 
@@ -516,9 +516,9 @@ struct holdfast_lease_options {
     uint64_t ttl_ms;             /* 1 s to 9,000,000,000 s; 0: 15,000 */
     uint64_t wait_ms;            /* lock: how long to wait in the queue; below 100: not at all */
     struct holdfast_bytes value; /* lock: what others see as its holder */
-    /* Called at most once, on the lease's thread; renewals end with it.  `revoked`: the lease is
-     * gone.  Otherwise renewals have failed, and at most a quarter of `ttl_ms` is left.  It must
-     * not close the lease.  May be NULL. */
+    /* Called at most once, on a thread of the lease; renewals end with it.  `revoked`: the lease is
+     * gone, or the lock's key.  Otherwise renewals have failed, and at most a quarter of `ttl_ms`
+     * is left.  It must not close the lease.  May be NULL. */
     void (*lost)(void *arg, bool revoked);
     void *arg;
     /* lock: polled on the calling thread, about once a second and after a signal.  True: leave the
@@ -544,6 +544,7 @@ struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes
 struct holdfast_result *holdfast_lease_close(struct holdfast_lease *lease);
 
 const char *holdfast_lease_id(const struct holdfast_lease *lease); /* for `holdfast_call.lease` */
+const char *holdfast_lease_key(const struct holdfast_lease *lease); /* a lock's; else NULL */
 uint64_t holdfast_lease_token(const struct holdfast_lease *lease); /* a lock's fencing token */
 /* It does not expire before this time has passed; 0: it may be gone. */
 uint64_t holdfast_lease_left_ms(struct holdfast_lease *lease);

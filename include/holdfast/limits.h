@@ -39,8 +39,7 @@ enum {
     STRANGER_STREAMS_MAX = 256,    /* etcd's watch streams that stay open without an identity */
     TOKEN_ROLES_MAX = 16,          /* of one token */
     LEASES_MAX = 256 * 1024,       /* keys with a time to live count, too */
-    LOCK_NAME_MAX = KEY_SIZE_MAX - 32,   /* its keys add a prefix and a lease */
-    LOCK_VALUE_MAX = VALUE_SIZE_MAX / 2, /* one command may hold it twice */
+    LOCK_NAME_MAX = KEY_SIZE_MAX - 32,   /* its keys add a lease */
     LEASE_TTL_MIN_MS = 1000,
     IDEMPOTENCY_KEY_MAX = 64,
     IDEMPOTENCY_DONE_MAX = 16,                /* keys that one write acknowledges */

@@ -4,7 +4,6 @@
  * out regularly, to renew the lease and to check the deadline. */
 #include "lock_queue.h"
 
-#include <stdlib.h>
 #include <sys/param.h>
 
 enum {
@@ -12,6 +11,33 @@ enum {
     CLEANUP_MS = 60 * 1000,     /* no client waits for it, so it may wait for a new leader */
     STOPPING_CLEANUP_MS = 1000, /* it delays the shutdown */
 };
+
+static void find_predecessor(struct call *call);
+static void continue_waiting(struct call *call);
+
+static void clear_waiter(void *ctx)
+{
+    struct lock_waiter *waiter = ctx;
+    blob_unref(waiter->predecessor);
+    kv_page_clear(&waiter->items);
+}
+
+void *lock_queue_new_waiter(struct call *call, size_t size, struct slice name)
+{
+    struct lock_waiter *waiter = call->ctx = memory_new(size + name.size + LOCK_KEY_SUFFIX_MAX + 1);
+    char *key = (char *)waiter + size;
+    slice_copy(key, name);
+    waiter->suffix = strcpy(key + name.size, "/");
+    waiter->name = slice_of(key, name.size);
+    waiter->prefix = slice_of(key, name.size + 1);
+    call->clear_ctx = clear_waiter;
+    return waiter;
+}
+
+struct slice lock_queue_key(struct lock_waiter *waiter, uint64_t lease)
+{
+    return slice_of(waiter->name.data, waiter->name.size + lock_key_suffix(lease, waiter->suffix));
+}
 
 /* Follows every operation.  True: the wait has ended. */
 static bool is_interrupted(struct call *call)
@@ -25,23 +51,101 @@ static bool is_interrupted(struct call *call)
     return true;
 }
 
-/* ---- watching the predecessor */
+/* ---- reading the queue */
 
-static void watch_predecessor(struct call *call);
+static void on_listed(struct call *call)
+{
+    struct lock_waiter *waiter = call->ctx;
+    const struct list_result *page = &call->op.list.page;
+    struct kv_item item;
+    struct slice name;
+    for (size_t at = 0; call->op.err == OK && kv_page_next(&page->items, &at, &item);)
+        if (waiter->counts_all_keys ||
+            (lock_key_parse(item.key, item.lease, &name) && slice_equal(name, waiter->name)))
+            waiter->visit(waiter, &item);
+    if (call->op.err == OK && page->more) {
+        op_next_page(&call->op);
+        call_submit_op(call, on_listed);
+    } else {
+        waiter->scanned(call);
+    }
+}
 
-static void continue_waiting(struct call *call)
+void lock_queue_scan(struct call *call, void (*visit)(struct lock_waiter *, const struct kv_item *),
+                     void (*finish)(struct call *))
+{
+    struct lock_waiter *waiter = call->ctx;
+    struct list_query all = { .prefix = waiter->prefix, .limit = PAGE_KEYS_MAX, .keys_only = true };
+    waiter->visit = visit;
+    waiter->scanned = finish;
+    call_list(call, &all, 0, on_listed);
+}
+
+/* ---- leaving */
+
+static void on_left(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
     if (is_interrupted(call))
         return;
-    bool is_late = waiter->deadline_ms != 0 && call_now_ms(call) >= waiter->deadline_ms;
-    if (is_late || call->worker->stopping)
-        waiter->done(call, LOCK_TIMED_OUT);
-    else if (waiter->watch.lower.size == 0)
-        lock_queue_wait(call);
+    if (call->op.write.result->otherwise)
+        find_predecessor(call);
     else
-        watch_predecessor(call);
+        waiter->done(call, LOCK_REMOVED);
 }
+
+static struct kv_op guard(struct slice key, enum kv_aspect aspect, enum kv_relation relation,
+                          uint64_t number)
+{
+    return (struct kv_op) { KV_GUARD, .key = key, .aspect = aspect, .relation = relation,
+                            .number = number };
+}
+
+/* Applies `op` only if the predecessor is still ahead. */
+static struct blob *encode_if_waiting(const struct lock_waiter *waiter, struct kv_op op)
+{
+    struct slice key = slice_of(waiter->predecessor->data, waiter->predecessor->size - 1);
+    const struct kv_op ops[] = {
+        guard(key, ASPECT_CREATE_REVISION, RELATION_EQ, waiter->predecessor_position),
+        guard(key, ASPECT_LEASE, RELATION_EQ, waiter->predecessor_lease), op
+    };
+    return command_encode_txn(ops, 2, 1, 0);
+}
+
+void lock_queue_clean_up(struct call *call, struct blob *command)
+{
+    if (call->worker->api->detached) {
+        blob_unref(command);
+        return;
+    }
+    struct call *cleanup = call_new(call->worker, NULL);
+    cleanup->op.credential.kind = CREDENTIAL_NODE; /* the client's may have been revoked */
+    cleanup->parameters.timeout_ms = call->worker->stopping ? STOPPING_CLEANUP_MS : CLEANUP_MS;
+    call_prepare(cleanup, OP_WRITE)->write =
+        (struct write_op) { .command = command, .is_cleanup = true };
+    call_submit_op(cleanup, call_end);
+}
+
+void lock_queue_abandon(struct call *call)
+{
+    const struct lock_waiter *waiter = call->ctx;
+    if (waiter->position == 0)
+        return;
+    struct kv_op dequeue = { KV_DELETE, .key = waiter->key, .condition = CONDITION_REVISION,
+                             .revision = waiter->written };
+    struct kv_op is_first =
+        guard(waiter->prefix, ASPECT_CREATE_REVISION, RELATION_GTE, waiter->position);
+    is_first.scope = SCOPE_PREFIX;
+    const struct kv_op unless_first[] = { is_first, dequeue };
+    if (waiter->written == waiter->position) /* this copy has created the key */
+        lock_queue_clean_up(call, command_encode_program(&dequeue, 1));
+    else if (waiter->counts_all_keys)
+        lock_queue_clean_up(call, command_encode_txn(unless_first, 1, 0, 1));
+    else if (waiter->predecessor != NULL) /* if that has left too, the lease expires instead */
+        lock_queue_clean_up(call, encode_if_waiting(waiter, dequeue));
+}
+
+/* ---- waiting */
 
 static void on_watched(struct call *call)
 {
@@ -61,109 +165,95 @@ static void on_watched(struct call *call)
     }
 }
 
-static void watch_predecessor(struct call *call)
+static void continue_waiting(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
     uint64_t now_ms = call_now_ms(call);
-    if (waiter->ttl_ms != 0)
-        call->parameters.timeout_ms =
-            (uint32_t)MIN(waiter->ttl_ms / RENEWALS_PER_TTL, WATCH_WAIT_MAX_MS);
-    if (waiter->deadline_ms != 0 && waiter->deadline_ms < now_ms + call->parameters.timeout_ms)
-        call->parameters.timeout_ms =
-            waiter->deadline_ms > now_ms ? (uint32_t)(waiter->deadline_ms - now_ms) : 1;
-    call_watch(call, &waiter->watch, on_watched);
+    if (call->worker->stopping && call->op.err == OK) {
+        op_clear_result(&call->op);
+        call->op.err = ERR_SHUTTING_DOWN;
+        call->op.outcome = OUTCOME_NOT_APPLIED;
+    }
+    if (is_interrupted(call))
+        return;
+    if (waiter->watch.lower.size == 0) {
+        find_predecessor(call);
+    } else if (waiter->ttl_ms != 0 && now_ms >= waiter->deadline_ms) {
+        const struct kv_op dequeue = { KV_DELETE, .key = waiter->key };
+        call_write(call, encode_if_waiting(waiter, dequeue), on_left);
+    } else {
+        if (waiter->ttl_ms != 0)
+            call->parameters.timeout_ms =
+                (uint32_t)MIN(waiter->ttl_ms / RENEWALS_PER_TTL, waiter->deadline_ms - now_ms);
+        call_watch(call, &waiter->watch, on_watched);
+    }
 }
-
-/* ---- finding the predecessor */
 
 static void examine_key(struct lock_waiter *waiter, const struct kv_item *item)
 {
-    bool is_holder = slice_equal(item->key, waiter->holder_key);
-    uint64_t position = is_holder ? 0 : item->create_revision;
-    if (is_holder && item->lease == waiter->lease) {
-        waiter->found_held = true;
-    } else if (position == waiter->position && slice_equal(item->key, waiter->key)) {
-        waiter->found_own = true;
-    } else if (position < waiter->position && position >= waiter->predecessor_position) {
+    uint64_t position = item->create_revision;
+    if (position == waiter->position && slice_equal(item->key, waiter->key)) {
+        waiter->found_own = item->lease == waiter->lease;
+    } else if (position < waiter->position &&
+               (waiter->watch.lower.size == 0 || position > waiter->predecessor_position)) {
+        blob_unref(waiter->predecessor);
+        waiter->predecessor = blob_new(item->key.size + 1);
+        *(char *)mempcpy(waiter->predecessor->data, item->key.data, item->key.size) = '\0';
         waiter->predecessor_position = position;
-        waiter->predecessor = memory_grow(waiter->predecessor, item->key.size + 1, 1);
-        *(char *)mempcpy(waiter->predecessor, item->key.data, item->key.size) = '\0';
-        waiter->watch.lower = slice_of(waiter->predecessor, item->key.size);
-        waiter->watch.upper = slice_of(waiter->predecessor, item->key.size + 1);
+        waiter->predecessor_lease = item->lease;
+        waiter->watch.lower = slice_of(waiter->predecessor->data, item->key.size);
+        waiter->watch.upper = blob_slice(waiter->predecessor);
     }
 }
 
-static void on_listed(struct call *call)
+static void on_scanned(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
-    struct kv_item item;
     if (is_interrupted(call))
         return;
     if (call->op.err == ERR_COMPACTED) {
-        lock_queue_wait(call);
-        return;
-    }
-    for (size_t at = 0; kv_page_next(&call->op.list.page.items, &at, &item);)
-        examine_key(waiter, &item);
-    if (call->op.list.page.more) {
-        op_next_page(&call->op);
-        call_submit_op(call, on_listed);
-    } else if (waiter->found_held) {
-        waiter->done(call, LOCK_HELD);
-    } else if (!waiter->found_own && waiter->holder_key.size == 0) {
-        waiter->done(call, LOCK_EVICTED);
-    } else if (waiter->watch.lower.size == 0) {
-        waiter->done(call, LOCK_FIRST);
+        find_predecessor(call);
+    } else if (!waiter->found_own || waiter->watch.lower.size == 0) {
+        waiter->done(call, waiter->found_own ? LOCK_ACQUIRED : LOCK_REMOVED);
     } else {
-        waiter->may_hold = false;
         waiter->watch.next = kv_view_at(call->op.read.seen_revision);
-        watch_predecessor(call);
+        continue_waiting(call);
     }
 }
 
-void lock_queue_list(struct call *call, bool keys_only, void (*finish)(struct call *))
+static void find_predecessor(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
-    const struct list_query query = {
-        .start = waiter->lower, .end = waiter->upper, .limit = PAGE_KEYS_MAX, .keys_only = keys_only
-    };
-    call_list(call, &query, 0, finish);
-}
-
-static void free_predecessor(void *waiter)
-{
-    free(((struct lock_waiter *)waiter)->predecessor);
-}
-
-void lock_queue_wait(struct call *call)
-{
-    struct lock_waiter *waiter = call->ctx;
-    call->clear_ctx = free_predecessor;
+    waiter->found_own = false;
     waiter->watch = (struct watch_cursor) { .keys_only = true };
-    waiter->found_own = waiter->found_held = false;
-    waiter->predecessor_position = 0;
-    lock_queue_list(call, true, on_listed);
+    lock_queue_scan(call, examine_key, on_scanned);
 }
 
-struct blob *lock_queue_encode_dequeue(const struct lock_waiter *waiter)
-{
-    const struct kv_op op = { .type = KV_DELETE,
-                              .key = waiter->key,
-                              .condition = CONDITION_REVISION,
-                              .revision = waiter->written };
-    return command_encode_program(&op, 1);
-}
+/* ---- entering */
 
-void lock_queue_abandon(struct call *call, struct blob *command)
+enum { ENTER_SET_AT = 2, ENTER_OPS };
+
+static void on_entered(struct call *call)
 {
-    if (call->worker->api->detached) {
-        blob_unref(command);
-        return;
+    struct lock_waiter *waiter = call->ctx;
+    const struct command_result *result = call->op.write.result;
+    if (call->op.err == OK && result->n == ENTER_OPS) {
+        waiter->position = result->results[ENTER_SET_AT].create_revision;
+        waiter->written = result->results[ENTER_SET_AT].revision;
     }
-    struct call *cleanup = call_new(call->worker, NULL);
-    cleanup->op.credential.kind = CREDENTIAL_NODE; /* the client's may have been revoked */
-    cleanup->parameters.timeout_ms = call->worker->stopping ? STOPPING_CLEANUP_MS : CLEANUP_MS;
-    call_prepare(cleanup, OP_WRITE)->write =
-        (struct write_op) { .command = command, .is_cleanup = true };
-    call_submit_op(cleanup, call_end);
+    if (!is_interrupted(call))
+        find_predecessor(call);
+}
+
+void lock_queue_enter(struct call *call, struct slice value)
+{
+    struct lock_waiter *waiter = call->ctx;
+    struct slice key = waiter->key = lock_queue_key(waiter, waiter->lease);
+    /* Others may have passed a key that has lost its lease, so it cannot keep its position. */
+    struct kv_op ops[ENTER_OPS] = { guard(key, ASPECT_LEASE, RELATION_NE, waiter->lease),
+                                    { KV_DELETE, .key = key },
+                                    { KV_SET, .key = key, .lease = waiter->lease,
+                                      .value = value } };
+    ops[0].skip = 1;
+    call_write(call, command_encode_program(ops, ENTER_OPS), on_entered);
 }

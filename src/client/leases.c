@@ -2,7 +2,11 @@
  *
  * A lease is valid for its time to live from the moment when the last answered renewal was *sent*.
  * It is renewed four times in that time.  It counts as lost when only a quarter is left, so that
- * its user can stop before another client has the lock. */
+ * its user can stop before another client has the lock.  A second thread reports that, because a
+ * renewal can block beyond its timeout, in a name lookup for example.
+ *
+ * A lock's key can be deleted while its lease lives, so the renewal of a lock also checks the key.
+ */
 #include "internal.h"
 
 #include <cjson/cJSON.h>
@@ -14,6 +18,7 @@
 enum {
     TTL_MS = 15 * 1000,
     PARTS = 4,
+    LOCK_RENEW_MAX_MS = 1000,
     RENEW_AGAIN_MS = 50,
     SLEEP_MAX_MS = 250, /* the timer stops while the machine is suspended */
     WAIT_MIN_MS = 100,  /* of one request for a lock */
@@ -26,10 +31,11 @@ struct holdfast_lease {
     struct holdfast_lease_options options;
     char id[ID_SIZE + 1];
     uint64_t token;
-    pthread_t thread;
+    struct buffer key; /* a lock's */
+    pthread_t renewer, watchdog;
     pthread_mutex_t lock; /* for the rest */
-    pthread_cond_t closed;
-    bool closing;
+    pthread_cond_t changed;
+    bool stopped;      /* closed or lost */
     uint64_t until_ms; /* 0: revoked */
 };
 
@@ -39,6 +45,22 @@ static uint64_t min_u64(uint64_t a, uint64_t b)
 }
 
 /* ---- renewing */
+
+/* NOT_FOUND: the key was deleted, or is no longer bound to the lease. */
+static struct holdfast_result *check_key(const struct holdfast_lease *lease,
+                                         const struct holdfast_call *call)
+{
+    struct holdfast_range range = HOLDFAST_RANGE_INIT;
+    range.prefix = holdfast_text(lease->key.data);
+    range.limit = 1;
+    range.keys_only = true;
+    struct holdfast_result *r = holdfast_list(lease->db, &range, call);
+    if (r->error != HOLDFAST_OK || (r->n_kvs == 1 && r->kvs->create_revision == lease->token &&
+                                    r->kvs->lease != NULL && strcmp(r->kvs->lease, lease->id) == 0))
+        return r;
+    holdfast_result_free(r);
+    return result_failure(HOLDFAST_NOT_FOUND, "the key of the lock was deleted or replaced");
+}
 
 static struct holdfast_result *renew(struct holdfast_lease *lease, uint64_t timeout_ms)
 {
@@ -54,17 +76,22 @@ static struct holdfast_result *renew(struct holdfast_lease *lease, uint64_t time
     uint64_t sent_ms = monotonic_ms();
     call_run(lease->db, &request, &call, result);
     struct holdfast_result *r = result_finish(result);
+    if (r->error == HOLDFAST_OK && lease->key.size > 0) {
+        holdfast_result_free(r);
+        r = check_key(lease, &call);
+    }
     pthread_mutex_lock(&lease->lock);
     if (r->error == HOLDFAST_OK)
         lease->until_ms = sent_ms + lease->options.ttl_ms;
     else if (r->error == HOLDFAST_NOT_FOUND)
         lease->until_ms = 0;
+    pthread_cond_broadcast(&lease->changed);
     pthread_mutex_unlock(&lease->lock);
     return r;
 }
 
-/* False: the lease is being closed. */
-static bool sleep_unless_closed(struct holdfast_lease *lease, uint64_t ms)
+/* May return early.  False: the lease is closed or lost. */
+static bool sleep_unless_stopped(struct holdfast_lease *lease, uint64_t ms)
 {
     struct timespec until;
     clock_gettime(CLOCK_MONOTONIC, &until);
@@ -72,32 +99,47 @@ static bool sleep_unless_closed(struct holdfast_lease *lease, uint64_t ms)
     until.tv_sec += until.tv_nsec / 1000000000;
     until.tv_nsec %= 1000000000;
     pthread_mutex_lock(&lease->lock);
-    if (!lease->closing)
-        pthread_cond_timedwait(&lease->closed, &lease->lock, &until);
-    bool open = !lease->closing;
+    if (!lease->stopped)
+        pthread_cond_timedwait(&lease->changed, &lease->lock, &until);
+    bool open = !lease->stopped;
     pthread_mutex_unlock(&lease->lock);
     return open;
+}
+
+/* Lets both threads end.  True: the lease was revoked. */
+static bool stop_threads(struct holdfast_lease *lease)
+{
+    pthread_mutex_lock(&lease->lock);
+    lease->stopped = true;
+    bool revoked = lease->until_ms == 0;
+    pthread_cond_broadcast(&lease->changed);
+    pthread_mutex_unlock(&lease->lock);
+    return revoked;
 }
 
 static void *renew_loop(void *arg)
 {
     struct holdfast_lease *lease = arg;
-    const struct holdfast_lease_options *o = &lease->options;
-    uint64_t part = o->ttl_ms / PARTS, pause_ms = 0;
-    while (sleep_unless_closed(lease, pause_ms)) {
-        uint64_t left = holdfast_lease_left_ms(lease);
-        if (left <= part) {
-            if (o->lost != NULL)
-                o->lost(o->arg, lease->until_ms == 0);
-            break;
-        }
-        if (left > o->ttl_ms - part) {
-            pause_ms = left - (o->ttl_ms - part);
-        } else {
+    uint64_t ttl_ms = lease->options.ttl_ms, part = ttl_ms / PARTS, pause_ms = 0, left;
+    uint64_t due = ttl_ms - (lease->key.size > 0 ? min_u64(part, LOCK_RENEW_MAX_MS) : part);
+    while (sleep_unless_stopped(lease, pause_ms) && (left = holdfast_lease_left_ms(lease)) > part) {
+        pause_ms = left > due ? left - due : RENEW_AGAIN_MS;
+        if (left <= due)
             holdfast_result_free(renew(lease, left - part));
-            pause_ms = lease->until_ms == 0 ? 0 : RENEW_AGAIN_MS;
-        }
     }
+    return NULL;
+}
+
+static void *report_loss(void *arg)
+{
+    struct holdfast_lease *lease = arg;
+    const struct holdfast_lease_options *o = &lease->options;
+    for (uint64_t left, part = o->ttl_ms / PARTS; (left = holdfast_lease_left_ms(lease)) > part;)
+        if (!sleep_unless_stopped(lease, left - part))
+            return NULL;
+    bool revoked = stop_threads(lease);
+    if (o->lost != NULL)
+        o->lost(o->arg, revoked);
     return NULL;
 }
 
@@ -118,15 +160,16 @@ static struct holdfast_lease *lease_new(struct holdfast *db,
     pthread_mutex_init(&lease->lock, NULL);
     pthread_condattr_init(&monotonic);
     pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
-    pthread_cond_init(&lease->closed, &monotonic);
+    pthread_cond_init(&lease->changed, &monotonic);
     pthread_condattr_destroy(&monotonic);
     return lease;
 }
 
 static void lease_free(struct holdfast_lease *lease)
 {
-    pthread_cond_destroy(&lease->closed);
+    pthread_cond_destroy(&lease->changed);
     pthread_mutex_destroy(&lease->lock);
+    buffer_free(&lease->key);
     free(lease);
 }
 
@@ -148,6 +191,10 @@ static bool read_grant(struct holdfast_lease *lease, const struct holdfast_resul
 static struct holdfast_result *start(struct holdfast_lease *lease)
 {
     sigset_t all, before;
+    if (lease->key.size > 0)
+        buffer_text(&lease->key, lease->id);
+    if (lease->key.failed)
+        return result_no_memory(HOLDFAST_UNKNOWN);
     /* The grant may be old: the request has waited, or was a retry. */
     struct holdfast_result *renewed = renew(lease, UINT32_MAX);
     if (renewed->error != HOLDFAST_OK)
@@ -157,7 +204,11 @@ static struct holdfast_result *start(struct holdfast_lease *lease)
         return result_failure(HOLDFAST_TIMEOUT, "the first renewal took most of the time to live");
     sigfillset(&all); /* leave signals to the application's threads */
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    int error = pthread_create(&lease->thread, NULL, renew_loop, lease);
+    int error = pthread_create(&lease->renewer, NULL, renew_loop, lease);
+    if (error == 0 && (error = pthread_create(&lease->watchdog, NULL, report_loss, lease)) != 0) {
+        stop_threads(lease);
+        pthread_join(lease->renewer, NULL);
+    }
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return error == 0
                ? NULL
@@ -267,6 +318,8 @@ struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes
     *out = NULL;
     if (lease == NULL)
         return result_no_memory(HOLDFAST_NOT_APPLIED);
+    buffer_add(&lease->key, name.data, name.size);
+    buffer_text(&lease->key, "/"); /* start() adds the lease */
     uint64_t begun_ms = monotonic_ms(), wait_ms = lease->options.wait_ms, left_ms = wait_ms;
     for (;;) {
         struct holdfast_result *r = request_lock(lease, name, min_u64(left_ms, WAIT_MAX_MS));
@@ -284,20 +337,23 @@ struct holdfast_result *holdfast_lease_close(struct holdfast_lease *lease)
 {
     if (lease == NULL)
         return result_failure(HOLDFAST_BAD_ARGUMENT, "there is no lease to close");
-    if (pthread_equal(pthread_self(), lease->thread))
+    if (pthread_equal(pthread_self(), lease->watchdog))
         return result_failure(HOLDFAST_BAD_ARGUMENT,
                               "a lease cannot be closed by its own callback");
-    pthread_mutex_lock(&lease->lock);
-    lease->closing = true;
-    pthread_cond_signal(&lease->closed);
-    pthread_mutex_unlock(&lease->lock);
-    pthread_join(lease->thread, NULL);
+    stop_threads(lease);
+    pthread_join(lease->watchdog, NULL);
+    pthread_join(lease->renewer, NULL);
     return revoke_lease(lease);
 }
 
 const char *holdfast_lease_id(const struct holdfast_lease *lease)
 {
     return lease->id;
+}
+
+const char *holdfast_lease_key(const struct holdfast_lease *lease)
+{
+    return lease->key.data;
 }
 
 uint64_t holdfast_lease_token(const struct holdfast_lease *lease)

@@ -92,6 +92,7 @@ class Lock(Lease):
 
     @property
     def key(self) -> str:
+        """NAME/LEASE, once the lock is acquired."""
         return self._lease.key
 
     @property

@@ -16,6 +16,7 @@ from ._io import now
 from ._values import Data, duration, member
 
 _RENEWALS = 3  # in each time to live
+_LOCK_RENEW_MAX_S = 1.0
 _WAIT_MIN_S, _WAIT_MAX_S = 0.1, 600.0  # of one request for a lock
 _INTERRUPTS = KeyboardInterrupt, SystemExit, asyncio.CancelledError
 Self = TypeVar("Self", bound="AsyncLease")
@@ -27,7 +28,7 @@ class AsyncLease:
     def __init__(self, caller: Caller, ttl: float) -> None:
         self.id, self.ttl = "", ttl
         self._caller, self._renewed, self._ended = caller, 0.0, caller.io.flag()
-        self._released = False
+        self._released, self._interval = False, ttl / _RENEWALS
 
     async def __aenter__(self: Self) -> Self:
         await self.acquire()
@@ -51,7 +52,8 @@ class AsyncLease:
         """Raises LeaseLost unless it is held."""
         if not self.held:
             raise LeaseLost({"code": "no_such_lease",
-                             "message": "the lease has ended, or was not renewed in time"})
+                             "message": "the lease has ended, was not renewed in time, "
+                                        "or has lost the key of its lock"})
 
     async def wait_lost(self, timeout: float | None = None) -> bool:
         """Waits until it is no longer held. False: it still is after `timeout` seconds."""
@@ -89,7 +91,7 @@ class AsyncLease:
             await self._revoke(self.id)
 
     async def _revoke(self, lease: str) -> None:
-        await self._caller.call(Request("DELETE", f"/leases/{lease}",
+        await self._caller.call(Request("DELETE", f"/leases/{lease}", keyed=True,
                                         timeout=min(self.ttl, self._caller.timeout)))
 
     async def _obtain(self, begun: float) -> str:
@@ -98,11 +100,16 @@ class AsyncLease:
 
     async def _renew(self, lease: str, timeout: float) -> None:
         request = Request("POST", f"/leases/{lease}/keepalive", timeout=timeout)
-        self._renewed = (await self._caller.send(request)).sent
+        sent = (await self._caller.send(request)).sent
+        await self._check_key(lease, timeout)
+        self._renewed = sent
+
+    async def _check_key(self, lease: str, timeout: float) -> None:
+        """Raises LeaseLost if a lock's key is gone, which can happen while its lease lives."""
 
     async def _keep(self) -> None:
         try:
-            while not await self.wait_lost(self._renewed + self.ttl / _RENEWALS - now()):
+            while not await self.wait_lost(self._renewed + self._interval - now()):
                 with contextlib.suppress(Unavailable):
                     await self._renew(self.id, self._renewed + self.ttl - now())
         except Error:
@@ -112,12 +119,13 @@ class AsyncLease:
 
 
 class AsyncLock(AsyncLease):
-    """A lock, and the lease that holds it. `token` is the fencing token."""
+    """A lock, and the lease that holds it. `key` and the fencing `token` come with `acquire`."""
 
     def __init__(self, caller: Caller, name: str, value: Data, ttl: float,
                  wait: float | None) -> None:
         super().__init__(caller, ttl)
-        self.key, self.token = "locks/" + name, 0
+        self.key, self.token, self._name = "", 0, name
+        self._interval = min(self._interval, _LOCK_RENEW_MAX_S)
         self._body, self._wait = member("value", value), math.inf if wait is None else wait
 
     async def _obtain(self, begun: float) -> str:
@@ -125,7 +133,8 @@ class AsyncLock(AsyncLease):
             left = begun + self._wait - now()
             wait = min(max(left, _WAIT_MIN_S), _WAIT_MAX_S) if left > 0 else 0
             query = {"ttl": duration(self.ttl), "wait": duration(wait or None)}
-            request = Request("POST", "/" + self.key, query, self._body, keyed=True, wait=wait)
+            request = Request("POST", "/locks/" + self._name, query, self._body, keyed=True,
+                              wait=wait)
             try:
                 response = await self._caller.call(request)
             except _INTERRUPTS:
@@ -135,14 +144,20 @@ class AsyncLock(AsyncLease):
                 if now() >= begun + self._wait or error.code == "tls":
                     raise
             else:
-                self.token = response["token"]
+                self.key, self.token = f"{self._name}/{response['lease']}", response["token"]
                 return str(response["lease"])
+
+    async def _check_key(self, lease: str, timeout: float) -> None:
+        query = {"prefix": self.key, "limit": 1, "keys_only": True}
+        page = await self._caller.call(Request("GET", "/kv", query, timeout=timeout))
+        if [(kv["create_revision"], kv.get("lease")) for kv in page["kvs"]] != [(self.token, lease)]:
+            raise LeaseLost({"code": "no_such_lease", "message": "the key of the lock is gone"})
 
     async def _withdraw(self, key: str | None) -> None:
         """A copy of the request that does not wait leaves the queue, or gets the lock."""
         if key is None:
             return
-        request = Request("POST", "/" + self.key, {"ttl": duration(self.ttl)}, self._body,
+        request = Request("POST", "/locks/" + self._name, {"ttl": duration(self.ttl)}, self._body,
                           keyed=True, key=key, timeout=min(self.ttl, self._caller.timeout))
         with contextlib.suppress(Error):
             await self._revoke((await self._caller.call(request))["lease"])

@@ -49,7 +49,7 @@ export const parseKey = text => fromText(text).replace(/\\x([0-9a-f]{2})/gi, byt
 
 // ---- queries, for requests and for the console's own addresses
 
-const encode = bytes => String(bytes).replace(/[^\w.~/-]/g, byte => `%${hex(byte)}`);
+export const encode = bytes => String(bytes).replace(/[^\w.~/-]/g, byte => `%${hex(byte)}`);
 const decode = text => fromText(text).replace(/%([0-9a-f]{2})/gi, byteOf);
 
 // Leaves out null, undefined and false.

@@ -1,10 +1,10 @@
 // Locks with their holders and queues, and leases with their keys.
-import { allowedParts, may } from "./access.js";
+import { may } from "./access.js";
 import { absent, get, live, send } from "./api.js";
-import { display, fromText, keyRange, member, prefixRange } from "./bytes.js";
+import { display, encode, fromText, keyRange, member } from "./bytes.js";
 import { $, address, ask, button, countdown, counted, duration, empty, failureNote, h, keyLink, leaseLink, number, render, table, toast } from "./dom.js";
 
-const LOCKS = "locks/", PAGE = 20, KEYS_SHOWN = 3, WAITERS_SHOWN = 3;
+const PAGE = 20, LEASES_SEARCHED = 100, KEYS_SHOWN = 3, WAITERS_SHOWN = 3;
 
 // Null if the lease has ended, or has keys that the token may not read.
 async function readLease(id, signal) {
@@ -24,35 +24,37 @@ async function revoke(lease, title, text, yes) {
   toast(`The lease has ended, and ${counted(deleted, "key")} with it.`);
 }
 
-// ---- locks: the holder's key is locks/NAME, and each waiter's is that, a NUL and its lease
+// ---- locks: each holder and waiter has the key NAME/LEASE, so the leases lead to the names
 
-async function readLocks(from, signal) {
-  const locks = new Map(), range = prefixRange(LOCKS);
-  let more = false;
-  for (const part of allowedParts("read", { ...range, start: LOCKS + from })) {
-    const page = await get("kv", part, signal);
-    for (const item of page.kvs.filter(item => item.lease)) {
-      const [name, waiter] = member(item, "key").slice(LOCKS.length).split("\0");
-      if (!locks.has(name)) locks.set(name, { name, waiters: [] });
-      if (waiter === undefined) locks.get(name).holder = item;
-      else locks.get(name).waiters.push(item);
-    }
-    if ((more = page.more) || locks.size > PAGE) break;
-  }
-  const all = [...locks.values()], shown = all.slice(0, more && all.length > 1 ? Math.min(PAGE, all.length - 1) : PAGE);
-  await Promise.all(shown.map(async lock => lock.lease = lock.holder && await readLease(lock.holder.lease, signal)));
-  return { shown, next: all[shown.length]?.name ?? (more && shown.length > 0 ? `${shown.at(-1).name}\x01` : undefined) };
+function lockNames({ lease, keys }) {
+  const suffix = `/${BigInt.asIntN(64, BigInt(`0x${lease}`)).toString(16)}`;
+  return keys.filter(key => key.endsWith(suffix)).map(key => key.slice(0, -suffix.length));
+}
+
+// Null if it is free by now, if the token may not read it, or if only etcd's API allows its name.
+async function readLock(name, signal) {
+  const lock = await get(`locks/${encode(name).replaceAll("/", "%2F")}`, {}, signal)
+    .catch(failure => [400, 403].includes(failure.status) ? null : absent(failure));
+  return lock?.held ? { ...lock, name, lease: await readLease(lock.lease, signal) } : null;
+}
+
+async function readLocks(cursor, signal) {
+  const page = await get("leases", { limit: LEASES_SEARCHED, cursor }, signal);
+  const leases = await Promise.all(page.leases.filter(lease => lease.keys_count > 0).map(({ lease }) => readLease(lease, signal)));
+  const names = [...new Set(leases.filter(Boolean).flatMap(lockNames))].sort();
+  return { shown: (await Promise.all(names.map(name => readLock(name, signal)))).filter(Boolean), next: page.cursor };
 }
 
 const client = item => display(member(item, "value").slice(0, 60)) || "(unnamed)";
 
-function lockRow({ name, holder, waiters, lease }) {
-  const queue = waiters.sort((a, b) => a.create_revision - b.create_revision).slice(0, WAITERS_SHOWN).map(client);
+function lockRow(lock) {
+  const { name, waiters, lease } = lock, queue = waiters.slice(0, WAITERS_SHOWN).map(client);
   const release = () => revoke(lease, `Release ${display(name)}?`,
-    "Its holder finds out only at its next keepalive, and may keep working until then.", "Release");
-  return h("tr", { "data-id": name }, h("th", { scope: "row" }, keyLink(LOCKS + name, display(name))),
-    h("td", { "data-label": "Holder" }, holder ? client(holder) : "changing hands"),
-    h("td", { "data-label": "Fencing token" }, holder?.create_revision ?? "–"),
+    `This revokes its holder's lease, with ${counted(lease.keys_count, "key")}. ` +
+    "The holder finds out only at its next keepalive, and may keep working until then.", "Release");
+  return h("tr", { "data-id": name }, h("th", { scope: "row" }, keyLink(member(lock, "key"), display(name))),
+    h("td", { "data-label": "Holder" }, client(lock)),
+    h("td", { "data-label": "Fencing token" }, lock.token),
     h("td", { "data-label": "Expires in" }, lease ? timeLeft(lease) : "–"),
     h("td", { "data-label": "Waiting" }, queue.join(", ") || "–", waiters.length > queue.length && ` and ${waiters.length - queue.length} more`),
     h("td.actions", {}, mayRevoke(lease) && button(".danger", "Release", release, display(name))));
@@ -60,11 +62,12 @@ function lockRow({ name, holder, waiters, lease }) {
 
 function showLocks(place, signal) {
   live(signal, async () => {
-    const { shown, next } = await readLocks(place.from ?? "", signal);
+    const { shown, next } = await readLocks(place.from, signal);
     signal.throwIfAborted();
-    render($("locks"), shown.length === 0
-      ? empty("lock", "No locks are held", "Take one with ", h("code", {}, "holdfast lock NAME -- COMMAND"))
-      : table(["Lock", "Holder", "Fencing token", "Expires in", "Waiting", "Actions.actions"], shown.map(lockRow)),
+    render($("locks"), shown.length > 0
+      ? table(["Lock", "Holder", "Fencing token", "Expires in", "Waiting", "Actions.actions"], shown.map(lockRow))
+      : next ?? place.from ? empty("lock", "No locks on this page", `Each page has the locks of ${LEASES_SEARCHED} leases.`)
+        : empty("lock", "No locks are held", "Take one with ", h("code", {}, "holdfast lock NAME -- COMMAND")),
     pages(place, "from", next));
   }, failure => render($("locks"), failureNote(failure)));
 }
@@ -90,7 +93,7 @@ function pages(place, name, next) {
 
 export function showLeases(_, { lease: only, cursor, from }, signal) {
   const place = { lease: only, cursor, from };
-  $("locks").parentElement.hidden = only !== undefined || allowedParts("read", prefixRange(LOCKS)).length === 0;
+  $("locks").parentElement.hidden = only !== undefined;
   for (const id of ["locks", "leases"]) render($(id));
   if (!$("locks").parentElement.hidden) showLocks(place, signal);
   live(signal, async () => {

@@ -2,7 +2,8 @@
  * a lock.
  *
  * libholdfast renews the lock.  If that fails, the command is asked to exit when a quarter of the
- * time to live is left, and killed before another client can acquire the lock. */
+ * time to live is left, and killed before another client can acquire the lock.  Nothing that can
+ * block comes before that: no message, no request, and no wait for a process. */
 #include "descendants.h"
 #include "../interrupt.h"
 #include "../session.h"
@@ -18,6 +19,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/time.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -133,6 +135,7 @@ static bool start(struct lock *lock, char **argv)
         if (getppid() != parent)
             _exit(NOT_RUN);
         setenv("HOLDFAST_LOCK_TOKEN", lock->token, 1);
+        setenv("HOLDFAST_LOCK_KEY", holdfast_lease_key(lock->lease), 1);
         execvp(argv[0], argv);
         fprintf(stderr, "holdfast: cannot run %s: %s\n", argv[0], strerror(errno));
         _exit(NOT_RUN);
@@ -189,8 +192,6 @@ static uint64_t enforce(struct lock *lock)
     uint64_t now = clock_boot_ms();
     if (lock->kill_ms == 0) {
         lock->kill_ms = now + (lock->revoked ? REVOKED_MS : holdfast_lease_left_ms(lock->lease));
-        fprintf(stderr, "holdfast: the lock cannot be renewed%s\n",
-                lock->child != 0 ? "; stopping the command" : "");
         if (lock->child != 0)
             signal_all(lock, SIGTERM);
     }
@@ -199,7 +200,6 @@ static uint64_t enforce(struct lock *lock)
     if (now < lock->kill_ms)
         return lock->kill_ms - now;
     signal_all(lock, SIGKILL);
-    waitpid(lock->child, NULL, 0);
     return 0;
 }
 
@@ -209,10 +209,8 @@ static int hold(struct lock *lock)
     int status = COMMAND_OK;
     while (!has_ended(lock, &status)) {
         uint64_t left_ms = enforce(lock);
-        if (left_ms == 0) {
-            fputs("holdfast: the lock is lost\n", stderr);
-            return COMMAND_NO_CLUSTER;
-        }
+        if (left_ms == 0)
+            break;
         struct timespec timeout = { 0, (long)(left_ms < CHECK_MS ? left_ms : CHECK_MS) * 1000000 };
         siginfo_t info;
         int signal = sigtimedwait(&lock->signals, &info, &timeout);
@@ -229,7 +227,27 @@ static int hold(struct lock *lock)
         else
             kill(lock->child, signal);
     }
-    return lock->lost ? COMMAND_NO_CLUSTER : status;
+    return status;
+}
+
+static void on_alarm(int number)
+{
+    (void)number;
+}
+
+/* Without a command, only the exit reports the loss.  So a timer interrupts a message that blocks,
+ * and the lease is left to expire. */
+static _Noreturn void exit_lost(const struct lock *lock)
+{
+    const struct timeval tick = { .tv_usec = POLL_MS * 1000 };
+    if (lock->child > 0 && !lock->ended)
+        waitpid(lock->child, NULL, 0);
+    sigaction(SIGALRM, &(struct sigaction) { .sa_handler = on_alarm }, NULL);
+    setitimer(ITIMER_REAL, &(struct itimerval) { tick, tick }, NULL);
+    fprintf(stderr, "holdfast: the lock is lost: %s\n",
+            lock->revoked ? "its lease has ended, or its key was deleted or replaced"
+                          : "it could not be renewed in time");
+    _exit(COMMAND_NO_CLUSTER);
 }
 
 int client_lock(struct session *session, const struct client_flags *flags, int argc, char **argv)
@@ -252,8 +270,11 @@ int client_lock(struct session *session, const struct client_flags *flags, int a
         fflush(stdout);
     }
     status = start(&lock, argv + 1) ? hold(&lock) : NOT_RUN;
-    if (lock.child > 0 && (lock.lost || lock.interrupted))
+    bool lost = lock.lost;
+    if (lock.child > 0 && (lost || lock.interrupted))
         end_descendants(&lock);
+    if (lost)
+        exit_lost(&lock);
     holdfast_result_free(holdfast_lease_close(lock.lease));
     return status;
 }

@@ -7,11 +7,8 @@
 #include "../rpc_stream.h"
 #include "services.h"
 
-#include <inttypes.h>
-
 enum {
-    LEASE_TEXT_MAX = sizeof "-0123456789abcdef" - 1,
-    NAME_MAX_SIZE = KEY_SIZE_MAX - 1 - LEASE_TEXT_MAX,
+    NAME_MAX_SIZE = KEY_SIZE_MAX - LOCK_KEY_SUFFIX_MAX,
     DEFAULT_TTL_MS = 60 * 1000, /* of the lease for a candidate without one */
 };
 
@@ -47,9 +44,7 @@ static bool check_request(struct call *call)
 /* A candidate that gives up must not block those behind it for as long as its lease lives. */
 static void give_up(struct call *call, struct rpc_error error)
 {
-    const struct lock_waiter *waiter = call->ctx;
-    if (!waiter->may_hold)
-        lock_queue_abandon(call, lock_queue_encode_dequeue(waiter));
+    lock_queue_abandon(call);
     call->rpc->on_failure = NULL;
     rpc_fail(call, error);
 }
@@ -71,52 +66,23 @@ static void reply_won(struct call *call)
 
 static void on_waited(struct call *call, enum lock_wait_result result)
 {
-    if (result == LOCK_FIRST)
+    if (result == LOCK_ACQUIRED)
         reply_won(call);
-    else if (result == LOCK_EVICTED)
+    else if (result == LOCK_REMOVED)
         rpc_fail(call, (struct rpc_error) { GRPC_UNKNOWN, "mutex: session is expired" });
     else if (result == LOCK_CANCELLED)
         rpc_fail(call, call->hung_up ? ETCD_CANCELLED : error_of(ERR_OVERLOADED, NULL));
-    else if (result == LOCK_TIMED_OUT) /* a candidate has no deadline */
-        rpc_fail(call, error_of(ERR_SHUTTING_DOWN, NULL));
     else
         call_fail_op(call);
 }
 
-static void on_enqueued(struct call *call)
-{
-    struct lock_waiter *waiter = call->ctx;
-    if (rpc_failed(call, 1))
-        return;
-    const struct kv_result *own = &call->op.write.result->results[0];
-    call->rpc->on_failure = give_up;
-    waiter->may_hold = !own->created;
-    waiter->position = own->create_revision;
-    waiter->written = own->revision;
-    lock_queue_wait(call);
-}
-
+/* After the grant of a lease, if one was needed. */
 static void enqueue(struct call *call)
 {
     const Etcd__LockRequest *request = call->rpc->request;
-    struct lock_waiter *waiter = call->ctx;
-    uint64_t lease = waiter->lease;
-    char *key = arena_take(&call->rpc->arena, waiter->lower.size + LEASE_TEXT_MAX + 1);
-    char *end = mempcpy(key, waiter->lower.data, waiter->lower.size);
-    end += (int64_t)lease < 0 ? sprintf(end, "-%" PRIx64, -lease) : sprintf(end, "%" PRIx64, lease);
-    waiter->key = slice_of(key, (size_t)(end - key));
-    const struct kv_op set = {
-        .type = KV_SET, .key = waiter->key, .lease = lease, .value = slice_of_field(request->value)
-    };
-    /* The read checks the permission that waiting will need. */
-    const struct kv_op ops[] = { set, { .type = KV_GET, .key = waiter->key, .deferrable = true } };
-    call_write(call, command_encode_program(ops, 2), on_enqueued);
-}
-
-static void on_lease_granted(struct call *call)
-{
-    if (!rpc_failed(call, 0))
-        enqueue(call);
+    call->rpc->on_failure = give_up;
+    if (request->lease != 0 || !rpc_failed(call, 0))
+        lock_queue_enter(call, slice_of_field(request->value));
 }
 
 void etcd_lock(struct call *call)
@@ -124,9 +90,9 @@ void etcd_lock(struct call *call)
     const Etcd__LockRequest *request = call->rpc->request;
     if (!check_request(call))
         return;
-    struct lock_waiter *waiter = call->ctx = memory_new(sizeof *waiter);
-    waiter->lower = slice_of_field(name_with(call, request->name, '/'));
-    waiter->upper = slice_of_field(name_with(call, request->name, '/' + 1));
+    struct lock_waiter *waiter =
+        lock_queue_new_waiter(call, sizeof *waiter, slice_of_field(request->name));
+    waiter->counts_all_keys = true;
     waiter->lease = request->lease != 0 ? (uint64_t)request->lease : random_id();
     waiter->done = on_waited;
     if (request->lease != 0) {
@@ -134,7 +100,7 @@ void etcd_lock(struct call *call)
         return;
     }
     const struct lease_info lease = { .id = waiter->lease, .ttl_ms = DEFAULT_TTL_MS };
-    call_write(call, command_encode_lease(&lease), on_lease_granted);
+    call_write(call, command_encode_lease(&lease), enqueue);
 }
 
 void etcd_campaign(struct call *call)
