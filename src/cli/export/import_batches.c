@@ -1,12 +1,17 @@
 /* import_batches.c - each of a few threads takes the next keys from the file, and sends them.
  *
  * A lease is granted when its first key is written, because its time runs from then on.  If it
- * expires before its last key is written, the remaining keys get another. */
+ * expires before its last key is written, the remaining keys get another.
+ *
+ * A key with a lease may be a lock, whose holder only renews the lease.  So such a key never
+ * replaces an existing one.  The candidates of lock_key.h are not written at all: they would block
+ * a queue. */
 #include "import_batches.h"
 
 #include "progress_line.h"
 
 #include <holdfast/limits.h>
+#include <holdfast/lock_key.h>
 #include <holdfast/panic.h>
 
 #include <cjson/cJSON.h>
@@ -14,6 +19,7 @@
 #include <pthread.h>
 #include <search.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 enum {
     THREADS = 4,
@@ -148,7 +154,11 @@ static struct holdfast_bytes add_bytes(struct batch *batch, struct slice bytes)
 static bool add_item(struct importer *importer, struct batch *batch, const struct export_item *item)
 {
     size_t size = item->key.size + item->value.size;
-    struct holdfast_op op = { .type = HOLDFAST_OP_SET };
+    struct holdfast_op op = { .type = HOLDFAST_OP_SET, .conditional = item->lease != 0 };
+    if (lock_key_parse(item->key, item->lease, &(struct slice) { 0 })) {
+        importer->outcome.skipped++;
+        return true;
+    }
     if (batch->n == BATCH_OPS_MAX || (batch->n > 0 && batch->size + size > BATCH_BYTES))
         return false;
     if (item->lease == 0)
@@ -177,34 +187,51 @@ static bool fill(struct importer *importer, struct batch *batch)
 
 /* In a batch the key counts towards the limit, too.  So the largest values need a put. */
 static struct holdfast_result *send_batch(const struct importer *importer,
-                                          const struct batch *batch)
+                                          const struct batch *batch, size_t first, size_t n)
 {
-    const struct holdfast_op *op = &batch->ops[0];
+    const struct holdfast_op *op = &batch->ops[first];
     struct holdfast_call call = *importer->call;
     if (batch->size <= BATCH_BYTES)
-        return holdfast_batch(importer->db, batch->ops, batch->n, &call);
+        return holdfast_batch(importer->db, op, n, &call);
+    call.conditional = op->conditional;
     call.ttl_ms = op->ttl_ms;
     call.lease = op->lease;
     return holdfast_put(importer->db, op->key, op->value, &call);
 }
 
-/* Releases the mutex meanwhile. */
-static void write_batch(struct importer *importer, struct batch *batch)
+/* Releases the mutex meanwhile.  NULL: a lease could not be granted. */
+static struct holdfast_result *write_part(struct importer *importer, struct batch *batch,
+                                          size_t first, size_t n)
 {
-    struct import_outcome *outcome = &importer->outcome;
     for (int attempt = 1; prepare_leases(importer, batch, attempt > 1); attempt++) {
         pthread_mutex_unlock(&importer->mutex);
-        struct holdfast_result *result = send_batch(importer, batch);
+        struct holdfast_result *result = send_batch(importer, batch, first, n);
         pthread_mutex_lock(&importer->mutex);
-        if (strcmp(result->code, "no_such_lease") == 0 && attempt < ATTEMPTS_MAX) {
-            holdfast_result_free(result);
-            continue;
-        }
-        outcome->revision = result->revision > outcome->revision ? result->revision
-                                                                 : outcome->revision;
-        outcome->keys += note_result(importer, result) ? batch->n : 0;
-        progress_line_show("imported", outcome->keys, importer->count);
+        if (strcmp(result->code, "no_such_lease") != 0 || attempt == ATTEMPTS_MAX)
+            return result;
+        holdfast_result_free(result);
+    }
+    return NULL;
+}
+
+/* One existing key fails the whole part, so its halves are written separately. */
+static void write_batch(struct importer *importer, struct batch *batch, size_t first, size_t n)
+{
+    struct import_outcome *outcome = &importer->outcome;
+    struct holdfast_result *result;
+    if (outcome->failure != NULL || (result = write_part(importer, batch, first, n)) == NULL)
         return;
+    if (result->error != HOLDFAST_CONDITION_FAILED) {
+        outcome->revision = MAX(outcome->revision, result->revision);
+        outcome->keys += note_result(importer, result) ? n : 0;
+        return;
+    }
+    holdfast_result_free(result);
+    if (n == 1) {
+        outcome->skipped++;
+    } else {
+        write_batch(importer, batch, first, n / 2);
+        write_batch(importer, batch, first + n / 2, n - n / 2);
     }
 }
 
@@ -215,8 +242,10 @@ static void *write_batches(void *arg)
     batch->capacity = BATCH_BYTES;
     batch->bytes = memory_new(batch->capacity);
     pthread_mutex_lock(&importer->mutex);
-    while (importer->outcome.failure == NULL && fill(importer, batch))
-        write_batch(importer, batch);
+    while (importer->outcome.failure == NULL && fill(importer, batch)) {
+        write_batch(importer, batch, 0, batch->n);
+        progress_line_show("imported", importer->outcome.keys, importer->count);
+    }
     pthread_mutex_unlock(&importer->mutex);
     free(batch->bytes);
     free(batch);

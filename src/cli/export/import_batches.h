@@ -14,7 +14,7 @@ struct import_plan {
 };
 
 struct import_outcome {
-    uint64_t keys, leases, revision; /* so far */
+    uint64_t keys, skipped, leases, revision; /* so far */
     struct holdfast_result *failure; /* the caller's; or NULL */
     bool is_invalid;                 /* the reader has failed */
 };

@@ -115,13 +115,17 @@ static int verify(const struct input *input, bool partial, struct verified *out)
 static void print_outcome(const struct client_flags *flags, const struct import_outcome *outcome)
 {
     if (flags->json)
-        printf("{\"keys\":%" PRIu64 ",\"leases\":%" PRIu64 ",\"revision\":%" PRIu64 "}\n",
-               outcome->keys, outcome->leases, outcome->revision);
+        printf("{\"keys\":%" PRIu64 ",\"skipped\":%" PRIu64 ",\"leases\":%" PRIu64
+               ",\"revision\":%" PRIu64 "}\n",
+               outcome->keys, outcome->skipped, outcome->leases, outcome->revision);
     else if (outcome->keys == 0)
         puts("imported 0 keys");
     else
         printf("imported %" PRIu64 " key%s, revision %" PRIu64 "\n", outcome->keys,
                outcome->keys == 1 ? "" : "s", outcome->revision);
+    if (!flags->json && outcome->skipped > 0)
+        printf("skipped %" PRIu64 " with a lease: locks, and keys that exist already\n",
+               outcome->skipped);
 }
 
 static int write_all(struct session *session, const struct client_flags *flags,
@@ -144,7 +148,7 @@ static int write_all(struct session *session, const struct client_flags *flags,
     progress_line_clear();
     if (outcome.failure != NULL)
         status = client_fail(session, flags, outcome.failure);
-    else if (outcome.is_invalid || outcome.keys != plan->count)
+    else if (outcome.is_invalid || outcome.keys + outcome.skipped != plan->count)
         status = usage_error("%s changed while it was being read", input->name);
     if (status == COMMAND_OK)
         print_outcome(flags, &outcome);
