@@ -19,10 +19,11 @@ static bool begins(const char *text, const char *prefix)
     return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
+/* test_route_table.py compares this with the routes of the server. */
 static bool takes_key(const struct request *request)
 {
-    static const char *const paths[] = { "/kv", "/batch", "/txn", "/leases", "/locks/", "/auth/",
-                                         "/import" };
+    static const char *const paths[] = { "/kv",     "/batch", "/txn",    "/leases",
+                                         "/locks/", "/auth/", "/import", "/revert" };
     if (begins(request->target, "/leases/") && strcmp(request->method, "POST") == 0)
         return false; /* a keepalive */
     for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++)
@@ -38,14 +39,14 @@ static void generate_key(char key[OWN_KEY_SIZE + 1])
         snprintf(key, OWN_KEY_SIZE + 1, "%016llx%016llx", bits[0], bits[1]);
 }
 
-bool write_key_begin(struct holdfast *db, const struct request *request, const char *given,
-                     uint32_t timeout_ms, struct write_key *out)
+const char *write_key_begin(struct holdfast *db, const struct request *request, const char *given,
+                            uint32_t timeout_ms, struct write_key *out)
 {
     if (!takes_key(request))
-        return true;
+        return given != NULL && request->is_write ? "this request takes no idempotency key" : NULL;
     if (given != NULL && (given[0] == '\0' || strlen(given) > HOLDFAST_IDEMPOTENCY_KEY_MAX ||
                           !token_is_valid(given)))
-        return false;
+        return "an idempotency key must be 1 to 64 visible ASCII characters";
     out->own = given == NULL;
     out->window_s = out->own && timeout_ms / 1000 < WINDOW_FULL_S
                         ? timeout_ms / 1000 + WINDOW_SLACK_S
@@ -60,7 +61,7 @@ bool write_key_begin(struct holdfast *db, const struct request *request, const c
         end = stpcpy(stpcpy(end, i > 0 ? " " : ""), db->done[--db->n_done]);
     strcpy(out->token, db->token);
     pthread_mutex_unlock(&db->lock);
-    return true;
+    return NULL;
 }
 
 enum write_key_next write_key_next_step(struct write_key *key, const struct holdfast_result *r)

@@ -257,9 +257,9 @@ struct write_key {
     bool outcome_unknown; /* a copy may have been applied, or may still be */
 };
 
-/* *out must be zeroed.  False: `given`, the caller's key or NULL, is malformed. */
-bool write_key_begin(struct holdfast *db, const struct request *request, const char *given,
-                     uint32_t timeout_ms, struct write_key *out);
+/* *out must be zeroed.  Returns NULL, or why `given`, the caller's key or NULL, is refused. */
+const char *write_key_begin(struct holdfast *db, const struct request *request, const char *given,
+                            uint32_t timeout_ms, struct write_key *out);
 /* After each attempt. */
 enum write_key_next { KEY_UNDECIDED, KEY_SEND_AGAIN, KEY_SEND_WITHOUT };
 enum write_key_next write_key_next_step(struct write_key *key, const struct holdfast_result *r);

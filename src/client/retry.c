@@ -474,9 +474,10 @@ static bool call_init(struct call *call, const struct holdfast_call *asked,
         }
         call->only = only;
     }
-    if (!write_key_begin(db, call->request, asked->idempotency_key, timeout_ms, &call->key)) {
-        result_error(call->result, HOLDFAST_BAD_ARGUMENT,
-                     "an idempotency key must be 1 to 64 visible ASCII characters");
+    const char *refusal =
+        write_key_begin(db, call->request, asked->idempotency_key, timeout_ms, &call->key);
+    if (refusal != NULL) {
+        result_error(call->result, HOLDFAST_BAD_ARGUMENT, "%s", refusal);
         return false;
     }
     call->connection = connection_take(db);
