@@ -5,7 +5,8 @@
 
 Eight clients record their requests and responses while faults are injected, alone and combined.  At the end
 all nodes must have the same content, and holdfast-linear must find the history linearizable.  Meanwhile clients
-watch (chaos_watchers.py), and no node's revision may go backwards (chaos_revisions.py).  The seed also chooses
+watch (chaos_watchers.py) and compete for a lock (chaos_locks.py), and no node's revision may go backwards
+(chaos_revisions.py).  The seed also chooses
 the nodes' options (chaos_options.py) and their machine (support/machine.py); the longer the run, the slower that may
 be.  After healing, writes must commit, leases must end and the term must stop growing.  A run in which too
 little happened fails: see `Run.check_coverage`.
@@ -30,6 +31,7 @@ import chaos_members
 import chaos_options
 import chaos_wipes
 from chaos_clients import ClientPool
+from chaos_locks import Locks
 from chaos_revisions import Revisions
 from chaos_watchers import Watchers
 from support import disk_faults as disk, machine as machines, namespaces
@@ -218,7 +220,7 @@ class Run:
         return True
 
     def run_clients(self, cluster):
-        with ClientPool(cluster, self.seed) as pool:
+        with ClientPool(cluster, self.seed) as pool, Locks(cluster, self.seed) as locks:
             self.pool = pool
             wait_for("enough requests are answered before the first fault",
                      lambda: pool.answered() >= BEFORE_FIRST_FAULT / self.request_scale, 60)
@@ -227,9 +229,12 @@ class Run:
             self.log("all is healed")
             if self.problems:
                 return False
+            healed = time.monotonic()
             cluster.wait_ready(60)
             self.sample_after_healing()
-        self.problems += pool.shared.problems[:5]
+            locks.wait_for_each_api(healed)
+        self.problems += pool.shared.problems[:5] + [*locks.problems()][:5]
+        self.count("locks held", len(locks.holds))
         return True
 
     def sample_after_healing(self):

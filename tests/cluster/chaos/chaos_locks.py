@@ -1,0 +1,129 @@
+"""Clients that compete for one lock during chaos: through REST, etcd's Lock service, and the recipe of etcd's clients.
+
+A client holds the lock from the response until it sends the release, but no longer than its lease was promised.  No two
+such times may overlap, and the fencing tokens must grow.  Requests are retried on other nodes, so copies of them meet."""
+import base64
+import collections
+import contextlib
+import http.client
+import itertools
+import json
+import math
+import threading
+import time
+
+from support.chaos_cluster import seeded
+from support.cluster import PATIENCE, wait_for
+
+NAME = "leased/lock" # the run waits until the keys under leased/ have expired
+Hold = collections.namedtuple("Hold", "begin end token api")
+
+
+def b64(text):
+    return base64.b64encode(text.encode()).decode()
+
+
+class Failed(Exception):
+    """The client starts again with a new lease."""
+
+
+class Contender(threading.Thread):
+    def __init__(self, pool, api, rng):
+        super().__init__(daemon=True)
+        self.pool, self.api, self.rng, self.lease = pool, api, rng, None
+        self.ttl = math.ceil(2 * PATIENCE + 20 * pool.cluster.commit_s)
+
+    def send(self, method, path, body=None, headers=None):
+        cluster = self.pool.cluster
+        for _ in range(3):
+            with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(
+                    self.rng.choice(cluster.nodes).connect(self.rng.uniform(0.1, 0.5) * self.ttl)) as connection:
+                response = connection.request(method, path, body and json.dumps(body), {**cluster.client_headers, **(headers or {})})
+                if response.status < 300:
+                    return response.json()
+                if response.status < 500:
+                    break
+            if self.pool.ended.wait(0.05):
+                break
+        raise Failed
+
+    def etcd(self, path, **fields):
+        return self.send("POST", "/v3/" + path, fields)
+
+    def grant(self):
+        """Returns the candidate's key.  Some ids have fewer than 16 digits."""
+        self.lease = self.rng.getrandbits(63)
+        self.etcd("lease/grant", ID=str(self.lease), TTL=self.ttl)
+        return b64(f"{NAME}/{self.lease:x}")
+
+    # ---- each of these acquires the lock, and returns its token
+
+    def rest(self):
+        wait_ms = self.rng.choice((100, 1000 * self.ttl))
+        held = self.send("POST", f"/locks/{NAME}?ttl={self.ttl}s&wait={wait_ms}ms",
+                         headers={"Idempotency-Key": f"{self.rng.getrandbits(64):x}"})
+        self.lease = int(held["lease"], 16)
+        return held["token"]
+
+    def service(self):
+        key = self.grant()
+        self.etcd("lock/lock", name=b64(NAME), lease=str(self.lease))
+        # Without the key there is no token, but the client has the lock if its lease lives.
+        return next((int(kv["create_revision"]) for kv in self.etcd("kv/range", key=key).get("kvs", ())), 0)
+
+    def recipe(self):
+        key = self.grant()
+        self.etcd("kv/put", key=key, lease=str(self.lease))
+        while not self.pool.ended.wait(0.05):
+            kvs = self.etcd("kv/range", key=b64(NAME + "/"), range_end=b64(NAME + "0")).get("kvs", ())
+            positions = {kv["key"]: int(kv["create_revision"]) for kv in kvs}
+            if key not in positions:
+                break
+            if positions[key] == min(positions.values()):
+                return positions[key]
+        raise Failed
+
+    def hold(self):
+        token, begin = getattr(self, self.api)(), time.monotonic()
+        self.send("POST", f"/leases/{self.lease:016x}/keepalive")
+        self.pool.ended.wait(self.rng.uniform(0, 0.2))
+        self.pool.holds.append(Hold(begin, min(time.monotonic(), begin + self.ttl), token, self.api))
+
+    def run(self):
+        while not self.pool.ended.wait(0.02):
+            self.lease = None
+            with contextlib.suppress(Failed):
+                self.hold()
+            if self.lease is not None:
+                with contextlib.suppress(Failed):
+                    self.send("DELETE", f"/leases/{self.lease:016x}")
+
+
+class Locks:
+    """with Locks(cluster, seed) as locks: ...; locks.problems()"""
+    APIS = "rest", "rest", "service", "recipe"
+
+    def __init__(self, cluster, seed):
+        self.cluster, self.ended, self.holds = cluster, threading.Event(), []
+        self.all = [Contender(self, api, seeded(seed, f"contender {i}")) for i, api in enumerate(self.APIS)]
+
+    def __enter__(self):
+        for contender in self.all:
+            contender.start()
+        return self
+
+    def __exit__(self, *_):
+        self.ended.set()
+        for contender in self.all:
+            contender.join(30 * PATIENCE)
+
+    def wait_for_each_api(self, since):
+        wait_for("each API gets the lock after healing", lambda: {hold.api for hold in self.holds if hold.begin > since} == set(self.APIS),
+                 60 + 200 * self.cluster.commit_s)
+
+    def problems(self):
+        for earlier, later in itertools.pairwise(sorted(self.holds)):
+            if later.begin < earlier.end:
+                yield f"the lock had two holders: {earlier} and {later}"
+            elif later.token <= earlier.token:
+                yield f"the fencing token did not grow: {earlier} and {later}"
