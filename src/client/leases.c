@@ -5,8 +5,7 @@
  * its user can stop before another client has the lock.  A second thread reports that, because a
  * renewal can block beyond its timeout, in a name lookup for example.
  *
- * A lock's key can be deleted while its lease lives, so the renewal of a lock also checks the key.
- */
+ * A lock's key can be deleted while its lease lives, so each renewal also checks the key. */
 #include "internal.h"
 
 #include <cjson/cJSON.h>

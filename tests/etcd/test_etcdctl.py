@@ -4,6 +4,7 @@ import concurrent.futures
 import pathlib
 import re
 import shlex
+import subprocess
 import tempfile
 import unittest
 
@@ -126,6 +127,14 @@ class SameOutput(unittest.TestCase):
             theirs, ours = pool.map(record, [url, node.url])
             self.assertEqual("".join(theirs), "".join(ours))
         print(f"{len(ours)} commands printed the same")
+
+    def test_etcdctl_and_rest_wait_for_each_others_locks(self):
+        with single_node() as node, node.client() as db, db.lock("jobs", ttl=600) as first, \
+                running([*Etcdctl(node.url).command, "lock", "--ttl=600", "jobs"], stdout=subprocess.PIPE, text=True) as second:
+            wait_for("etcdctl watches the holder", lambda: db.request("GET", "/stats")["state"]["watches"], 60)
+            first.release()
+            self.assertEqual(second.stdout.readline().strip(), db.request("GET", "/locks/jobs")["key"])
+            self.assertEqual(node.request("POST", "/locks/jobs").code(), "locked")
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Locks: one holder at a time, tokens that only grow, waiters in order; and `holdfast lock`, which runs a command with one."""
 import base64
+import contextlib
 import json
 import os
 import select
@@ -12,7 +13,7 @@ import unittest
 import urllib.parse
 
 from support.auth import ROOT, make_token, root_file, set_role
-from support.cluster import PATIENCE, PATIENT, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, main, wait_for
+from support.cluster import PATIENCE, PATIENT, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, holdfast, main, wait_for
 
 
 def take(node, name, value, ttl="5m", wait=None, timeout=60):
@@ -24,6 +25,14 @@ def release(node, name, response):
     return node.request("DELETE", f"/locks/{urllib.parse.quote(name, '')}?lease={response.json()['lease']}")
 
 
+def etcd(node, path, **fields):
+    return node.request("POST", "/v3/" + path, json.dumps(fields)).json()
+
+
+def b64(text):
+    return base64.b64encode(text.encode()).decode()
+
+
 class Locks(SharedCluster):
     def waiters(self, name):
         return [waiter["value"] for waiter in self.cluster.nodes[0].request("GET", f"/locks/{name}").json()["waiters"]]
@@ -32,7 +41,8 @@ class Locks(SharedCluster):
         nodes = self.cluster.nodes
         first = take(nodes[0], "a/b c", "one")
         self.assertEqual(first.status, 200)
-        self.assertEqual(nodes[1].get("locks/a/b c").body, b"one")
+        self.assertEqual(first.json()["key"], "a/b c/" + first.json()["lease"])
+        self.assertEqual(nodes[1].get(first.json()["key"]).body, b"one")
         refused = take(nodes[1], "a/b c", "two")
         self.assertEqual((refused.status, refused.code(), refused.json()["error"]["holder"]), (409, "locked", "one"))
         self.assertEqual(release(nodes[2], "a/b c", first).status, 200)
@@ -40,7 +50,78 @@ class Locks(SharedCluster):
         second = take(nodes[2], "a/b c", "two")
         self.assertGreater(second.json()["token"], first.json()["token"])
         release(nodes[0], "a/b c", second)
-        self.assertEqual(nodes[0].request("GET", "/kv?prefix=locks/a/").json()["count"], 0)
+        self.assertEqual(nodes[0].request("GET", "/kv?prefix=a/").json()["count"], 0)
+
+    def send(self, node, path, body, headers=None):
+        """Returns a connection whose request has written its key."""
+        def newest():
+            return max((kv["revision"] for kv in node.request("GET", "/kv?prefix=both/").json()["kvs"]), default=0)
+        before, connection = newest(), node.connect(60)
+        self.addCleanup(connection.close)
+        connection.http.request("POST", path, json.dumps(body), headers or {})
+        wait_for("it is queued", lambda: newest() > before)
+        return connection.http
+
+    def test_both_apis_share_one_queue(self):
+        nodes, name = self.cluster.nodes, "both/queue"
+        for lease in 0xa, -0xb:
+            etcd(nodes[0], "lease/grant", ID=lease, TTL=600)
+            key = etcd(nodes[0], "lock/lock", name=b64(name), lease=lease)["key"]
+            state = nodes[1].request("GET", f"/locks/{name}").json()
+            self.assertEqual((take(nodes[1], name, "").code(), state["key"]), ("locked", f"{name}/{lease:x}"))
+            second = self.send(nodes[1], f"/locks/{name}?ttl=5m&wait=5m", {"value": "rest"})
+            third = self.send(nodes[2], "/v3/election/campaign", {"name": b64(name), "value": b64("etcd")})
+            self.assertEqual(self.waiters(name), ["rest", "etcd"])
+            etcd(nodes[0], "lock/unlock", key=key)
+            held = json.load(second.getresponse())
+            released = nodes[0].request("DELETE", f"/locks/{name}?lease={held['lease']}").json()
+            won = json.load(third.getresponse())
+            self.assertTrue(state["token"] < held["token"] < int(won["leader"]["rev"]))
+            self.assertGreaterEqual(int(won["header"]["revision"]), released["revision"])
+            etcd(nodes[0], "election/resign", leader=won["leader"])
+
+    def test_data_and_nested_locks_do_not_block_a_lock(self):
+        node = self.cluster.nodes[0]
+        inner = take(node, "nest/x", "inner").json()
+        for key, query in ("0", ""), ("1", "?ttl=5m"), ("2", "?lease=" + inner["lease"]), (inner["lease"], ""):
+            self.assertEqual(node.put("nest/" + key, b"data", query).status, 200)
+        self.assertFalse(self.held("nest"))
+        self.assertEqual([take(node, name, name).status for name in ("nest", "nest/", "nest/y", "nest")], [200, 200, 200, 409])
+        self.assertEqual(take(node, "nest", "", wait="100ms").json()["error"]["holder"], "nest")
+        self.assertEqual(self.waiters("nest"), [])
+
+    def test_a_retry_does_not_get_back_a_lock_whose_key_was_replaced(self):
+        node, request = self.cluster.nodes[0], ("POST", "/locks/replaced?ttl=5m", None, "replaced")
+        node.put(ask(node, *request).json()["key"], b"without a lease")
+        self.assertEqual(take(node, "replaced", "next").status, 200)
+        self.assertEqual(ask(node, *request).code(), "locked")
+
+    def test_a_copy_that_gives_up_leaves_the_lock_to_the_copy_that_got_it(self):
+        """The later copy's node is paused, so it gives up before it sees the release."""
+        leader, follower = self.cluster.wait_ready(), self.cluster.followers()[0]
+        lease, wait = etcd(leader, "lease/grant", TTL=600)["ID"], f"{int(1500 * PATIENCE)}ms"
+        for name, path, body in (("both/rest", "/locks/both/rest?ttl=5m&wait={}", {"value": ""}),
+                                 ("both/etcd", "/v3/lock/lock", {"name": b64("both/etcd"), "lease": lease})):
+            with self.subTest(name):
+                holder = take(leader, name, "holder")
+                first, copy = (self.send(node, path.format(limit), body, {"Idempotency-Key": name})
+                               for node, limit in ((leader, "5m"), (follower, wait)))
+                follower.pause()
+                if name == "both/rest":
+                    take(leader, name, "outlasts the copy", wait=wait)
+                else:
+                    follower.process.ended_by_us = True
+                    follower.process.terminate()
+                leader.put("backlog", bytes(1 << 20))
+                release(leader, name, holder)
+                status = first.getresponse().status
+                follower.resume()
+                copy.getresponse()
+                if name == "both/etcd":
+                    follower.process.wait(60 * PATIENCE)
+                    follower.start()
+                    self.cluster.wait_ready()
+                self.assertEqual((status, take(leader, name, "second").status), (200, 409))
 
     def test_waiters_are_served_in_order(self):
         nodes, served, threads = self.cluster.nodes, [], []
@@ -73,9 +154,9 @@ class Locks(SharedCluster):
             wait_for("it waits", lambda n=i + 1: len(self.waiters("long")) == n)
         waiters[0].close()
         wait_for("the first has left the queue", lambda: self.waiters("long") == ["1"])
-        later = [{"type": "set", "key_b64": base64.b64encode(b"locks/long\0!%d" % i).decode(), "value": ""}
-                 for i in range(1010)]
+        later = [{"type": "set", "key": f"long/!{i}", "value": ""} for i in range(1010)]
         self.assertEqual(node.request("POST", "/batch", json.dumps({"operations": later})).status, 200)
+        self.assertEqual((self.waiters("long"), take(node, "long", "").json()["error"]["holder"]), (["1"], "first"))
         release(node, "long", holder)
         self.assertEqual(waiters[1].http.getresponse().status, 200)
 
@@ -131,8 +212,8 @@ class Locks(SharedCluster):
     def run_command(self, *arguments):
         return subprocess.run(self.command(*arguments), capture_output=True, text=True, check=False, timeout=60 * PATIENCE)
 
-    def start_command(self, *arguments):
-        process = subprocess.Popen(self.command(*arguments), stdout=subprocess.PIPE, text=True)
+    def start_command(self, *arguments, stderr=None):
+        process = subprocess.Popen(self.command(*arguments), stdout=subprocess.PIPE, stderr=stderr, text=True)
         self.addCleanup(process.stdout.close)
         self.addCleanup(process.kill)
         return process
@@ -190,10 +271,10 @@ class Locks(SharedCluster):
         done = self.run_command("lock", "words", "--", "echo", "a", "-mode=b", "c")
         self.assertEqual(done.stdout, "a -mode=b c\n")
 
-    def start_family(self, name):
+    def start_family(self, name, **options):
         """Also returns the /proc entry of a grandchild that is hard to end."""
         script = """setsid sh -c 'trap "" TERM; echo $$; exec sleep 300' & wait"""
-        process = self.start_command("lock", name, "--ttl=12s", "--", "sh", "-c", script)
+        process = self.start_command("lock", name, "--ttl=12s", "--", "sh", "-c", script, **options)
         return process, f"/proc/{int(process.stdout.readline())}"
 
     def test_a_signal_terminates_descendant_processes(self):
@@ -202,10 +283,20 @@ class Locks(SharedCluster):
         self.assertEqual(process.wait(20 * PATIENCE), 128 + signal.SIGTERM)
         self.assertFalse(os.path.exists(grandchild))
 
-    def test_losing_the_lock_terminates_descendant_processes(self):
-        process, grandchild = self.start_family("orphans")
+    def test_losing_the_lock_terminates_descendant_processes_even_if_stderr_blocks(self):
+        unread, full = os.pipe2(os.O_NONBLOCK)
+        for end in unread, full:
+            self.addCleanup(os.close, end)
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                os.write(full, bytes(4096))
+        os.set_blocking(full, True)
+        process, grandchild = self.start_family("orphans", stderr=full)
+        alone = self.start_command("lock", "alone", stderr=full)
+        alone.stdout.readline()
         self.revoke("orphans")
-        self.assertEqual(process.wait(20 * PATIENCE), 3)
+        self.revoke("alone")
+        self.assertEqual([each.wait(20 * PATIENCE) for each in (process, alone)], [3, 3])
         self.assertFalse(os.path.exists(grandchild))
 
     def test_signals_reach_the_command(self):
@@ -215,18 +306,38 @@ class Locks(SharedCluster):
         self.assertEqual(process.wait(20 * PATIENCE), 9)
         self.assertFalse(self.held("signals"))
 
-    def test_losing_the_lock_terminates_the_command(self):
-        process = self.start_command("lock", "lost", "--ttl=12s", "--", "sh", "-c", "trap '' TERM; echo ready; while :; do sleep 0.05; done")
-        self.assertEqual(process.stdout.readline(), "ready\n")
-        self.assertTrue(self.held("lost"))
-        self.revoke("lost")
-        self.assertEqual(process.wait(20 * PATIENCE), 3)
+    def test_holders_notice_that_their_key_is_gone(self):
+        with self.cluster.client() as db:
+            changes = (db.delete, lambda key: db.put(key, "without a lease"),
+                       lambda key: db.batch([holdfast.op.delete(key), holdfast.op.put(key, "again", lease=key[-16:])]))
+            script = "trap '' TERM; echo $HOLDFAST_LOCK_KEY; exec sleep 300"
+            holders = [(self.start_command("lock", f"lost/c{i}", "--ttl=1h", "--", "sh", "-c", script),
+                        db.lock(f"lost/python{i}", ttl=3600)) for i in range(len(changes))]
+            for change, (process, lock) in zip(changes, holders):
+                lock.acquire()
+                change(lock.key)
+                change(process.stdout.readline().strip())
+            for process, lock in holders:
+                self.assertEqual((process.wait(20 * PATIENCE), lock.wait_lost(20 * PATIENCE)), (3, True))
+
+    def test_import_and_revert_neither_break_nor_revive_locks(self):
+        with self.cluster.client() as db, db.lock("kept/held", ttl=600), db.lease(600) as lease:
+            db.put("kept/leader", "a lock of another layout", lease=lease.id)
+            with db.lock("kept/released", ttl=600), db.lock("kept/next", ttl=600):
+                then = db.batch([holdfast.op.put(key, "old") for key in ("kept/a", "kept/z")]).revision
+                export = self.run_command("export", "--prefix=kept/").stdout
+            with db.lock("kept/next", ttl=600):
+                locks = db.list("kept/")[1:-1]
+                for restore in (lambda: db.revert(prefix="kept/", to=then), lambda: self.assertIn(
+                        "skipped 4 ", subprocess.check_output(self.command("import", "-"), input=export, text=True))):
+                    db.batch([holdfast.op.put("kept/a", "new"), holdfast.op.delete("kept/z")])
+                    restore()
+                    first, *others, last = db.list("kept/")
+                    self.assertEqual((first.text, others, last.text), ("old", locks, "old"))
 
     def revoke(self, name):
-        node = self.cluster.nodes[0]
-        lease = [each["lease"] for each in node.request("GET", "/leases").json()["leases"]
-                 if node.request("GET", f"/leases/{each['lease']}").json().get("keys") == ["locks/" + name]]
-        self.assertEqual(self.run_command("lease", "revoke", *lease).returncode, 0)
+        lease = self.cluster.nodes[0].request("GET", f"/locks/{name}").json()["lease"]
+        self.assertEqual(self.run_command("lease", "revoke", lease).returncode, 0)
 
     def test_lease_subcommands_work(self):
         lease = self.run_command("lease", "grant", "30s").stdout.strip()
@@ -238,10 +349,6 @@ class Locks(SharedCluster):
         self.assertEqual(self.run_command("lease", "revoke", lease).stdout, "revoked, with 1 key\n")
         self.assertEqual(self.run_command("lease", "keepalive", lease).returncode, 1)
         self.assertEqual(self.run_command("lease", "keepalive", "x").returncode, 2)
-
-
-def etcd(node, path, **fields):
-    return node.request("POST", "/v3/" + path, json.dumps(fields)).json()
 
 
 class Failures(unittest.TestCase):
@@ -293,9 +400,9 @@ class Failures(unittest.TestCase):
                 node, other = (leader if role == "leader" else cluster.followers()[1]), cluster.followers()[0]
                 take(node, "job", "holder", ttl="1h")
                 first, second = (etcd(node, "lease/grant", TTL=3600)["ID"] for _ in range(2))
-                etcd(node, "lock/lock", name="am9i", lease=first)
+                etcd(node, "lock/lock", name=b64("other"), lease=first)
                 waiters = [self.begin(node, "/locks/job?wait=10m&ttl=1h", {"value": ""}, 3),
-                           self.begin(node, "/v3/lock/lock", {"name": "am9i", "lease": second}, 4)]
+                           self.begin(node, "/v3/lock/lock", {"name": b64("other"), "lease": second}, 4)]
                 self.assertEqual(node.stop(), 0)
                 self.assertEqual([waiter.http.getresponse().status for waiter in waiters], [503, 503])
                 cluster.wait_ready()
@@ -322,10 +429,10 @@ class Failures(unittest.TestCase):
             token = {"Authorization": "Bearer " + make_token(node, "waiter", "all")["token"]}
             take(node, "job", "holder", ttl="1h")
             first, second = (etcd(node, "lease/grant", TTL=3600)["ID"] for _ in range(2))
-            etcd(node, "lock/lock", name="am9i", lease=first)
+            etcd(node, "lock/lock", name=b64("other"), lease=first)
             rest = "/locks/job?wait=10m&ttl=1h", {"value": ""}
             waiters = [self.begin(node, *rest, 3, token), self.begin(node, *rest, 4, {**token, "Idempotency-Key": "k"}),
-                       self.begin(node, "/v3/lock/lock", {"name": "am9i", "lease": second}, 5, token)]
+                       self.begin(node, "/v3/lock/lock", {"name": b64("other"), "lease": second}, 5, token)]
             node.request("DELETE", "/auth/tokens/waiter")
             self.assertEqual([waiter.http.getresponse().status for waiter in waiters], [401] * 3)
             wait_for("only the holders are left", lambda: self.queue(node) == 2)
@@ -334,12 +441,12 @@ class Failures(unittest.TestCase):
         with Cluster(1, environment=PATIENT) as cluster:
             node = cluster.wait_ready()
             first, second = (etcd(node, "lease/grant", TTL=3600)["ID"] for _ in range(2))
-            etcd(node, "lock/lock", name="am9i", lease=first)
-            self.begin(node, "/v3/lock/lock", {"name": "am9i", "lease": second}, 2)
+            etcd(node, "lock/lock", name=b64("other"), lease=first)
+            self.begin(node, "/v3/lock/lock", {"name": b64("other"), "lease": second}, 2)
             node.kill()
             node.start()
             cluster.wait_ready()
-            retry = self.begin(node, "/v3/lock/lock", {"name": "am9i", "lease": second}, 2)
+            retry = self.begin(node, "/v3/lock/lock", {"name": b64("other"), "lease": second}, 2)
             wait_for("it waits", lambda: node.request("GET", "/stats").json()["state"]["watches"] == 1)
             retry.close()
             wait_for("only the holder is left", lambda: self.queue(node) == 1)

@@ -106,7 +106,7 @@ class Requests(SharedCluster):
         with self.db.lock("x", "me", ttl=600):
             for wait in 0, 0.01:
                 self.assertRaises(holdfast.Locked, self.db.lock("x", wait=wait).acquire)
-        self.assertIsNone(self.db.get("locks/x"))
+        self.assertEqual(self.db.count("x/"), 0)
         with self.assertRaises(holdfast.LeaseLost), self.db.lock("y", ttl=1) as lock:
             with contextlib.suppress(holdfast.Error):
                 self.db.request("DELETE", f"/leases/{lock.id}")

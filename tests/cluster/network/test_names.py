@@ -68,6 +68,19 @@ class Names(unittest.TestCase):
                                       f"--timeout={1500 * PATIENCE:.0f}ms"], capture_output=True, text=True, check=False)
                 self.assertEqual(ran.returncode, 0, ran.stderr)
 
+    def test_a_lookup_that_hangs_does_not_keep_a_command_running_without_its_lock(self):
+        with Dns(("127.0.9.1", 53)) as dns, Cluster(1, "--allow-host=store.test") as cluster:
+            node, dns.addresses = cluster.wait_ready(), {"store.test": ["127.0.0.1"]}
+            inside = with_files(os.path.join(cluster.directory, "client"), "", "nameserver 127.0.9.1\noptions timeout:30 attempts:5\n")
+            holder = subprocess.Popen([*inside, PROGRAM, "lock", f"--endpoints=store.test:{node.http_port}", f"--ttl={3 * PATIENCE:.0f}s",
+                                       "job", "--", "sh", "-c", "echo held; exec sleep 300"], stdout=subprocess.PIPE)
+            self.addCleanup(holder.kill)
+            with holder.stdout:
+                self.assertEqual(holder.stdout.readline(), b"held\n")
+            dns.silent = True
+            node.kill()
+            self.assertEqual(holder.wait(20 * PATIENCE), 3)
+
     def test_spans_are_exported_past_a_dead_first_name_server(self):
         with Dns(("127.0.9.1", 53)) as dead, Dns(("127.0.9.2", 53)) as dns, Collector() as collector:
             dead.silent = True

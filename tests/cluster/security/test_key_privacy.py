@@ -103,7 +103,7 @@ class KeyPrivacy(SharedCluster):
     def test_a_refused_lock_names_the_required_permission(self):
         for query in "", "?wait=1s":
             refusal = self.leader.request("POST", "/locks/job" + query, headers={"Authorization": "Bearer " + self.tokens["guest"]})
-            self.assertIn('write on prefix "locks/job"', expect_status(refusal, 403)["error"]["message"])
+            self.assertIn('write on prefix "job/"', expect_status(refusal, 403)["error"]["message"])
         wait_for("its lease has ended", lambda: not self.leader.request("GET", "/leases").json()["leases"])
 
     def test_doctor_reports_when_it_may_not_compare_state_digests(self):

@@ -141,7 +141,7 @@ class SecureCluster(unittest.TestCase):
         """The rest of the page.  All nodes read the same files here, so nothing has to be copied."""
         create, lost = blocks(PAGE, "Tokens")
         self.paste(export + create)
-        self.paste(export + "holdfast put app/jobs/1 x --token-file=worker.token && holdfast lock app/l --token-file=worker.token -- true")
+        self.paste(export + "holdfast put app/jobs/1 x --token-file=worker.token && holdfast lock app/jobs --token-file=worker.token -- true")
         self.paste(export + lost)
         self.paste(export + "holdfast role list --token-file=admin.token")
         for block in blocks(PAGE, "Replacing keys and certificates while the cluster runs"):
