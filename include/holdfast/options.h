@@ -29,6 +29,7 @@ struct options {
     struct discover_source discover;  /* where to look for them */
     uint64_t expect;                  /* nodes that bootstrap together; 0: no bootstrap */
     char dns_server[ADDRESS_MAX + 1]; /* IP:port, or "" */
+    bool is_in_peers;                 /* --peers named this node, too */
     bool learner;                     /* joins as a permanent learner */
     char replace[ADDRESS_MAX + 1];    /* the member that this node replaces, or "" */
     bool rejoin;                      /* returns as a new member after a loss or a removal */

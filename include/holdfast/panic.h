@@ -18,10 +18,9 @@ enum exit_status {
     EXIT_STATUS_REFUSED = 77,  /* the cluster refuses this node's identity */
 };
 
-/* For damage that a node cannot repair, where it is not known whether it has peers. */
-#define DAMAGE_ADVICE                                                                              \
-    "move the data directory away and restore it from a backup (holdfast restore), or in a "       \
-    "cluster replace this member with an empty one"
+/* Ends a message about damage.  The right commands depend on the other copies of the data, so the
+ * server and doctor add them (src/server/directory_advice.c). */
+#define DAMAGE_ADVICE "keep these files, and see DAMAGED DATA in holdfast-server(8)"
 
 /* Prints the location and the condition, then exits with EXIT_STATUS_BUG (by abort() in builds that
  * want a core).  The only symbol besides mem* that src/raft may leave undefined. */

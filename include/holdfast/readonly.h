@@ -46,6 +46,9 @@ void readonly_end(struct readonly *readonly);
 typedef bool readonly_row_fn(void *arg, struct slice key, struct slice text);
 /* The rows of `meta`, in the order of their keys. */
 MUST_CHECK enum err readonly_rows(struct readonly *readonly, readonly_row_fn *fn, void *arg);
+/* The same without LMDB, for a file that may be damaged: the rows that can still be reached.  They
+ * live only during the call. */
+void directory_scan_rows(const char *path, enum readonly_env which, readonly_row_fn *fn, void *arg);
 /* One such row; false if absent, or not text shorter than `size` bytes. */
 bool readonly_row(struct readonly *readonly, const char *key, char *out, size_t size);
 bool readonly_number(struct readonly *readonly, const char *key, uint64_t *out); /* decimal */

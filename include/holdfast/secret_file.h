@@ -10,6 +10,9 @@
 /* Reads a whole file of at most `max` bytes and appends a NUL; `out` holds max + 1 bytes.  False
  * with a message in `why` (WHY_MAX bytes), also for a file that others may read. */
 bool secret_file_read(const char *path, size_t max, char *out, size_t *size, char *why);
+/* The same for a node, which should start if it can: it closes the file to other users, and only
+ * warns of a group that may read it. */
+bool secret_file_protect_and_read(const char *path, size_t max, char *out, size_t *size, char *why);
 
 /* Writes a file atomically: it is synced before it gets its name.  `mode` ignores the umask.  An
  * existing file is replaced if `replace`, else left alone: false, with a message in `why` (WHY_MAX

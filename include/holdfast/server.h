@@ -15,4 +15,16 @@ void server_data_path(const struct options *options, char *out, size_t size);
  * False with a message in `why` (WHY_MAX bytes). */
 bool server_first_members(const struct options *options, struct node_config *config, char *why);
 
+/* ---- advice about the data directory `path`.  The caller frees each command. */
+
+enum { PEER_LIST_MAX = VOTERS_MAX * (ADDRESS_MAX + 1) };
+
+/* A value for --join, from files that may be damaged.  "": the node has no other members;
+ * "ADDRESS": the files do not say. */
+void server_stored_peers(const char *path, char out[PEER_LIST_MAX]);
+/* A shell command that makes way for a new node, and keeps the data. */
+char *server_aside_command(const char *path);
+/* `holdfast TOOL`, with the flags that name the directory. */
+char *server_tool_command(const char *tool, const char *path);
+
 #endif

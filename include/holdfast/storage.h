@@ -305,7 +305,7 @@ struct identity {
     unsigned char incarnation[INCARNATION_SIZE]; /* random; generated at creation */
     bool incarnation_chosen; /* a joining node has generated it already.  Not stored */
     char name[NODE_NAME_MAX + 1];
-    char raft_addr[ADDRESS_MAX + 1];
+    char raft_addr[ADDRESS_MAX + 1]; /* "": recovered, and not started since */
     char members[META_TEXT_MAX]; /* initial raft addresses, sorted and comma-separated */
     uint64_t recovered_from; /* the cluster that `holdfast recover` took this node out of; 0:
                               * none */
@@ -345,6 +345,8 @@ MUST_CHECK enum err data_directory_open_checked(const char *path, struct identit
                                                 enum startup_check check,
                                                 struct data_directory **out, char *message);
 void data_directory_close(struct data_directory *dir);
+/* For root in another user's directory: gives root's files to that user.  Closing does so too. */
+void data_directory_hand_over(const char *path);
 /* Reads a directory's identity without opening it for use.  ERR_NOT_FOUND: not initialised yet;
  * ERR_IO, ERR_CORRUPT or ERR_FOREIGN with a message. */
 MUST_CHECK enum err data_directory_identity(const char *path, struct identity *out, char *message);
@@ -403,20 +405,31 @@ MUST_CHECK enum err data_directory_restore(const char *path, struct identity *id
                                            const char *file, const struct adoption *adopt,
                                            struct snapshot_info *info, char *message);
 
-/* The result of data_directory_recover. */
+/* What data_directory_recover has found. */
 struct recovery {
-    struct identity identity;    /* before the recovery */
-    raft_index first, last;      /* of the log */
-    raft_term last_term, term;
-    uint64_t last_ms;            /* the time of the last entry; 0: the log is empty */
-    raft_index applied;          /* of the state, like the next two */
+    struct identity identity; /* before the recovery, as far as it is known */
+    raft_index applied;       /* of the state, like the next three; 0 with a `state_fault` */
+    raft_term applied_term;
     uint64_t revision, keys;
-    uint64_t cluster;            /* the new one */
-    bool done;                   /* already recovered, and unchanged since */
+    raft_index last; /* the last entry that is kept; at least `applied` */
+    raft_term last_term;
+    uint64_t last_ms; /* the time of the newest data; 0: unknown */
+    /* Why a part cannot be used in full: "is missing"; "": it can.  Such a part is set aside. */
+    char log_fault[STORAGE_MESSAGE_MAX], state_fault[STORAGE_MESSAGE_MAX];
+    bool diverged; /* the state is marked as different from other members' */
+    bool done;     /* already recovered, and unchanged since */
 };
-/* Makes the node in `path` the only member of a new cluster, with all entries that it has and a
- * COMMAND_JUMP to at least `min_revision`; without `write` it is a dry run.  Atomic. */
-MUST_CHECK enum err data_directory_recover(const char *path, bool write, uint64_t min_revision,
+struct recovery_request {
+    const char *name;
+    const char *raft_addr;             /* until the node starts, if the log has none */
+    uint64_t min_revision;             /* of the COMMAND_JUMP */
+    const struct state_checks *checks; /* as for verifier_init */
+    bool (*confirm)(void *arg, const struct recovery *found); /* false: change nothing; or NULL */
+    void *arg;
+};
+/* Makes the node in `path` the only member of a new cluster, with its state and the entries that
+ * continue it.  After a crash it can be repeated.  ERR_CORRUPT: neither part is usable. */
+MUST_CHECK enum err data_directory_recover(const char *path, const struct recovery_request *request,
                                            struct recovery *out, char *message);
 
 /* ---- the in-memory stores: --storage=memory, tests, the simulator */

@@ -65,7 +65,7 @@ static bool load(const char *path, struct digests *out, struct stat *seen, char 
     if (stat(path, seen) != 0) /* first, so that the next check detects any later change */
         memset(seen, 0, sizeof *seen);
     size_t size;
-    bool good = secret_file_read(path, FILE_SIZE_MAX, text, &size, why);
+    bool good = secret_file_protect_and_read(path, FILE_SIZE_MAX, text, &size, why);
     out->n = 0;
     for (const char *at = text; good && *at != '\0'; at += *at == '\n') {
         size_t end = size = strcspn(at, "\n");

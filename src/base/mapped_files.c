@@ -59,8 +59,8 @@ static void on_bus_error(int number, siginfo_t *info, void *context)
               "use; " DAMAGE_ADVICE,
               path, (uint64_t)file.st_size, offset);
     panic(EXIT_STATUS_IO,
-          "the disk cannot read %s at byte %" PRIu64 "; replace the disk, and this "
-          "member with a new one that has an empty --data-dir",
+          "the disk cannot read %s at byte %" PRIu64 "; copy the data directory to "
+          "another disk; " DAMAGE_ADVICE,
           path, offset);
 }
 

@@ -1,6 +1,7 @@
 /* secret_file.c - reads keys and tokens, refusing files that other users can read, and writes files
  * atomically through a temporary name. */
 #include <holdfast/descriptors.h>
+#include <holdfast/log.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/values.h>
 
@@ -56,15 +57,35 @@ static bool others_may_read(int fd, const char *path, const struct stat *about)
     return (about->st_mode & (about->st_uid == 0 && geteuid() != 0 ? 027 : 077)) != 0;
 }
 
-static bool read_open(int fd, const char *path, size_t max, char *out, size_t *size, char *why)
+/* A file that is open to its group alone was made so on purpose, perhaps for another service. */
+static bool protect(int fd, const char *path, const struct stat *about)
+{
+    if ((about->st_mode & S_IRWXO) == 0) {
+        log_warn("a group has access to a file with a secret",
+                 "file=%s advice=\"unless the group needs it: chmod 600 %s\"", path, path);
+        return true;
+    }
+    if (fchmod(fd, about->st_mode & (is_on_group_volume(path, about) ? 0770 : 0700)) != 0)
+        return false;
+    log_warn("removed other users' access to a file with a secret",
+             "file=%s advice=\"replace the secret unless you trust this machine's users\"", path);
+    return true;
+}
+
+static bool check_file(int fd, const char *path, bool may_protect, char *why)
 {
     struct stat about;
     if (fstat(fd, &about) != 0)
         return reject(why, "cannot read %s: %s", path, strerror(errno));
     if (S_ISDIR(about.st_mode))
         return reject(why, "%s is a directory, not a file", path);
-    if (others_may_read(fd, path, &about))
+    if (others_may_read(fd, path, &about) && !(may_protect && protect(fd, path, &about)))
         return reject(why, "%s holds a secret, but others may read it: chmod 600 %s", path, path);
+    return true;
+}
+
+static bool read_open(int fd, const char *path, size_t max, char *out, size_t *size, char *why)
+{
     ssize_t got = read_all(fd, out, max + 1);
     if (got < 0)
         return reject(why, "cannot read %s: %s", path, strerror(errno));
@@ -76,7 +97,8 @@ static bool read_open(int fd, const char *path, size_t max, char *out, size_t *s
     return true;
 }
 
-bool secret_file_read(const char *path, size_t max, char *out, size_t *size, char *why)
+static bool read_secret(const char *path, bool may_protect, size_t max, char *out, size_t *size,
+                        char *why)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     if (fd < 0 && (strncmp(path, "hf_", 3) == 0 || strncmp(path, "hfk1_", 5) == 0))
@@ -87,9 +109,19 @@ bool secret_file_read(const char *path, size_t max, char *out, size_t *size, cha
                            "chgrp GROUP %s && chmod 640 %s", path, strerror(errno), path, path);
     if (fd < 0)
         return reject(why, "cannot read %s: %s", path, strerror(errno));
-    bool ok = read_open(fd, path, max, out, size, why);
+    bool ok = check_file(fd, path, may_protect, why) && read_open(fd, path, max, out, size, why);
     close(fd);
     return ok;
+}
+
+bool secret_file_read(const char *path, size_t max, char *out, size_t *size, char *why)
+{
+    return read_secret(path, false, max, out, size, why);
+}
+
+bool secret_file_protect_and_read(const char *path, size_t max, char *out, size_t *size, char *why)
+{
+    return read_secret(path, true, max, out, size, why);
 }
 
 /* Makes the new directory entry durable, if the file system supports it. */

@@ -75,8 +75,7 @@ void peers_note_address(struct node *node, struct peer *peer, const char *raft_a
     if (peer->moved_ms != 0 && since_ms > LATE_MESSAGE_MS && since_ms < DUPLICATE_MS &&
         strcmp(peer->previous_addr, raft_addr) == 0) {
         log_error("two processes run with copies of one data directory, and neither counts: stop "
-                  "one, and give "
-                  "it an empty directory",
+                  "one, and move its directory aside",
                   "peer=%016" PRIx64 " at=%s and=%s", peer->id, peer->raft_addr, raft_addr);
         peer->duplicate_ms = now_ms;
         return;

@@ -117,6 +117,8 @@ static uint64_t heard_window_ms(const struct process *process)
 struct voter_count {
     uint32_t voters, seen, needed;
     bool bootstrapping;
+    bool has_data;
+    char first[ADDRESS_MAX + 1]; /* the lowest address of those seen: the same on each of them */
     bool stateless;   /* under repair: it needs one other member, not a majority */
     char silent[600]; /* addresses of the others */
 };
@@ -131,13 +133,14 @@ static void count_voters(const struct process *process, struct voter_count *out)
         if (!members[i].voter)
             continue;
         out->voters++;
-        if (members[i].silence_ms < heard_window_ms(process))
-            out->seen++;
-        else
+        if (members[i].silence_ms >= heard_window_ms(process))
             text_append(out->silent, sizeof out->silent, ",", members[i].raft_addr);
+        else if (out->seen++ == 0 || strcmp(members[i].raft_addr, out->first) < 0)
+            memcpy(out->first, members[i].raft_addr, sizeof out->first);
     }
     node_status(process->node, &status);
     out->bootstrapping = status.bootstrapping;
+    out->has_data = status.applied > 0;
     out->stateless = status.stateless;
     out->needed = status.bootstrapping ? out->voters : out->voters / 2 + 1;
 }
@@ -165,7 +168,8 @@ static void log_waiting(struct process *process, uint64_t now)
     process->quorum_lost = had_leader && !e.stateless && e.seen < e.needed;
     if (e.stateless && (!had_leader || process->waiting_logged_ms == 0))
         log_warn("waiting for another member to repair the state from",
-                 "advice=\"start the other members; one is enough\"");
+                 "advice=\"start the other members; one is enough; if all are lost or damaged, "
+                 "stop this node and run holdfast recover with its flags\"");
     else if (process->quorum_lost)
         log_warn("the majority is lost: no writes are possible until it is back",
                  "seen=%u of=%u needed=%u silent=%s", e.seen, e.voters, e.needed, e.silent);
@@ -177,6 +181,23 @@ static void log_waiting(struct process *process, uint64_t now)
                       : "waiting for a majority",
                   "seen=%u of=%u needed=%u silent=%s", e.seen, e.voters, e.needed, e.silent);
     process->waiting_logged_ms = now;
+}
+
+/* Again whenever the command changes.  A peer that refuses this node runs in another cluster, and
+ * says so itself. */
+static void log_first_start(struct process *process, uint64_t now)
+{
+    struct voter_count count;
+    if (now - process->waiting_since_ms < heard_window_ms(process) || process->refused_by != 0 ||
+        process->options.storage != STORAGE_LMDB)
+        return;
+    count_voters(process, &count);
+    /* Never back to a higher address: that node may have been stopped to follow the advice. */
+    if (count.seen == count.needed ||
+        (process->advised_first[0] != '\0' && strcmp(count.first, process->advised_first) >= 0))
+        return;
+    memcpy(process->advised_first, count.first, sizeof count.first);
+    server_advise_on_first_start(process, count.first, count.has_data);
 }
 
 static void log_found(struct process *process, uint64_t now)
@@ -225,6 +246,8 @@ static void on_timer(int fd, short what, void *arg)
         log_found(process, now);
     else
         log_waiting(process, now);
+    if (status.bootstrapping)
+        log_first_start(process, now);
     if (status.leader != process->leader && (status.leader == 0 || log_leader(process, &status)))
         process->leader = status.leader;
 }

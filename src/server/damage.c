@@ -29,6 +29,7 @@ static const int crash_signals[] = { SIGSEGV, SIGABRT, SIGFPE };
 static struct {
     char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2];
     char **argv;
+    char *doctor_command;
     _Atomic uint64_t restart_from_ms;
     struct sigaction before[NSIG];
 } watch;
@@ -64,6 +65,9 @@ static void on_panic(enum exit_status status)
         log_error("restarting to check the data directory", "path=%s", watch.path);
         server_restart();
     }
+    if (status == EXIT_STATUS_CORRUPT)
+        log_error("run this to see what is damaged, and what to do", "command=\"%s\"",
+                  watch.doctor_command);
 }
 
 enum startup_check server_watch_damage(const struct process *process, const char *path)
@@ -72,6 +76,7 @@ enum startup_check server_watch_damage(const struct process *process, const char
     struct sigaction action = { .sa_sigaction = on_crash, .sa_flags = SA_SIGINFO | SA_ONSTACK };
     enum startup_check check = data_directory_check_due(path);
     snprintf(watch.path, sizeof watch.path, "%s", path);
+    watch.doctor_command = server_tool_command("doctor", path);
     watch.argv = memory_new_array((size_t)process->argc + 2, sizeof *watch.argv);
     memcpy(watch.argv + 1, process->argv, (size_t)process->argc * sizeof *watch.argv);
     watch.argv[0] = program_invocation_name;

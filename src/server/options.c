@@ -149,6 +149,7 @@ static bool check_together(struct options *out, char *why)
     for (uint32_t i = 0; i < peers->n; i++) {
         if (strcmp(peers->at[i], out->raft_addr) == 0) {
             memmove(peers->at[i], peers->at[i + 1], (peers->n - i - 1) * sizeof peers->at[0]);
+            out->is_in_peers = true;
             peers->n--;
             i--;
         } else if (strcmp(peers->at[i], out->http_addr) == 0) {

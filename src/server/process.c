@@ -194,6 +194,8 @@ static int open_lmdb(struct process *process, struct storage_options *options)
     if (err == OK)
         err = snapshot_lmdb_open(process->directory, process->state, options, &process->snapshots,
                                  message);
+    if (err == OK)
+        data_directory_hand_over(path);
     return err == OK ? EXIT_STATUS_OK : refuse_start_for(err, message);
 }
 
@@ -242,14 +244,16 @@ static int check_address(struct process *process)
     struct log_store *log = process->log;
     struct identity *identity = &process->config.identity;
     if (strcmp(process->stored_raft_addr, process->options.raft_addr) != 0) {
-        if (!process->may_move)
+        bool has_moved = process->stored_raft_addr[0] != '\0'; /* else it was just recovered */
+        if (has_moved && !process->may_move)
             return refuse_move(process);
         struct log_job *job = log_job_new(0, 1);
         snprintf(job->meta[0].key, META_KEY_MAX, "raft_addr");
         snprintf(job->meta[0].text, META_TEXT_MAX, "%s", process->options.raft_addr);
         log->ops->submit(log, job);
-        log_info("the raft address has changed", "from=%s to=%s", process->stored_raft_addr,
-                 process->options.raft_addr);
+        if (has_moved)
+            log_info("the raft address has changed", "from=%s to=%s", process->stored_raft_addr,
+                     process->options.raft_addr);
         memcpy(identity->raft_addr, process->options.raft_addr, sizeof identity->raft_addr);
     }
     return EXIT_STATUS_OK;
@@ -331,8 +335,8 @@ static void removed(void *arg, const char *why)
         return;
     }
     char *command = server_rejoin_command(process, NULL, NULL);
-    log_warn("this node was removed from the cluster and is stopping; its data directory can be "
-             "deleted",
+    log_warn("this node was removed from the cluster and is stopping; keep its data directory "
+             "until holdfast doctor finds the cluster healthy",
              "why=\"%s\" to_come_back=\"%s\"", why, command);
     free(command);
     if (process->stop_deadline_ms == 0)
@@ -605,12 +609,14 @@ int server_command(int argc, char **argv)
     uint64_t asked_bytes = process->options.memory_bytes;
     process->memory_bytes = asked_bytes > 0 ? asked_bytes : memory_detect();
     memory_set_limit(process->memory_bytes);
-    enum err err = status == COMMAND_CONTINUE ? server_identity(process, why) : OK;
-    if (err != OK)
-        status = refuse_start_for(err, why);
     if (status == COMMAND_CONTINUE) {
         log_setup((enum log_level)process->options.log_level,
                   (enum log_format)process->options.log_format, process->options.id);
+        enum err err = server_identity(process, why);
+        if (err != OK)
+            status = refuse_start_for(err, why);
+    }
+    if (status == COMMAND_CONTINUE) {
         log_start_thread();
         status = open_all(process);
         if (status == EXIT_STATUS_OK && !process->stopped_early)
@@ -624,6 +630,8 @@ int server_command(int argc, char **argv)
             log_info("stopped", "");
         log_stop_thread();
     }
+    if (status == EXIT_STATUS_CORRUPT)
+        server_advise_on_damage(process);
     free(process);
     return status;
 }

@@ -8,6 +8,8 @@
 #include <holdfast/descriptors.h>
 #include <holdfast/server.h>
 
+#include <stdio.h>
+
 struct cJSON;
 
 enum { DATA_PATH_MAX = OPTION_PATH_MAX + NODE_NAME_MAX + 2, ASIDE_PATH_MAX = DATA_PATH_MAX + 16 };
@@ -61,6 +63,7 @@ struct process {
     bool quorum_lost;                             /* and the warning was logged */
     raft_id refused_by;                           /* the last peer that did; 0: none */
     uint64_t former_logged_ms;                    /* that a peer was recovered into a new cluster */
+    char advised_first[ADDRESS_MAX + 1];          /* see server_advise_on_first_start */
 };
 
 /* Fills process->config from the options: ids, members, identity without incarnation.  An error
@@ -95,6 +98,13 @@ _Noreturn void server_refused(const struct process *process, const char *why);
  * the cluster, NULL: those that this node knows; `replace`: the member to replace, or NULL.  The
  * caller frees it. */
 char *server_rejoin_command(const struct process *process, const char *join, const char *replace);
+/* Logs the commands that bring back a node whose files are damaged. */
+void server_advise_on_damage(const struct process *process);
+/* Logs the command that starts a new cluster without its missing members: the node at `first`
+ * begins alone, and the others join it. */
+void server_advise_on_first_start(const struct process *process, const char *first, bool restored);
+/* Prints a space and `word`, quoted for a shell. */
+void server_print_word(FILE *out, const char *word);
 /* An unused name to which the data directory `path` can be moved. */
 void server_aside_path(const char *path, char out[ASIDE_PATH_MAX]);
 /* Carries out process->after_removal, once everything is closed.  Returns the exit status. */

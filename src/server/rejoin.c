@@ -16,6 +16,7 @@
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 static int wait_for_stop(void)
@@ -37,12 +38,17 @@ static int start_anew(const struct process *process)
     char path[DATA_PATH_MAX], aside[ASIDE_PATH_MAX];
     server_data_path(&process->options, path, sizeof path);
     server_aside_path(path, aside);
-    if (rename(path, aside) != 0)
-        return usage_error("this node was removed from its cluster, and cannot move %s aside to "
-                           "join again: %s; delete its contents",
-                           path, strerror(errno));
-    log_warn("this node was removed from the cluster and joins as a new member; its old data can "
-             "be deleted",
+    if (rename(path, aside) != 0) {
+        const char *why = strerror(errno);
+        char *command = server_aside_command(path);
+        usage_error("this node was removed from its cluster, and cannot move %s aside to join "
+                    "again: %s; run: %s",
+                    path, why, command);
+        free(command);
+        return EXIT_STATUS_USAGE;
+    }
+    log_warn("this node was removed from the cluster and joins as a new member; keep its old data "
+             "until it has caught up",
              "old_data=%s", aside);
     server_restart();
     return EXIT_STATUS_IO;

@@ -1,67 +1,40 @@
-/* rejoin_advice.c - builds the shell command that makes this node rejoin as a new member.  It moves
- * the old data directory aside and repeats the node's flags, except those for bootstrapping and
- * joining. */
+/* rejoin_advice.c - logs the shell commands that bring this node into a cluster.  They move the old
+ * data directory aside and repeat the node's flags, except those for bootstrapping and joining. */
 #include "process.h"
 
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/text.h>
 
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-/* With a leading space. */
-static void print_word(FILE *out, const char *word)
-{
-    static const char plain[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
-                                "-_=.,:/@%+[]";
-    fputc(' ', out);
-    if (word[strspn(word, plain)] == '\0') {
-        fputs(word, out);
-        return;
-    }
-    fputc('\'', out);
-    for (; *word != '\0'; word++)
-        *word == '\'' ? fputs("'\\''", out) : fputc(*word, out);
-    fputc('\'', out);
-}
-
-static void print_others(FILE *out, const struct process *process)
+/* As server_stored_peers. */
+static void list_others(const struct process *process, const char *path, char out[PEER_LIST_MAX])
 {
     struct node_member members[MEMBERS_MAX];
     uint32_t n = process->node != NULL ? node_members(process->node, members) : 0;
-    const char *comma = "";
-    for (uint32_t i = 0; i < n; i++) {
+    out[0] = '\0';
+    for (uint32_t i = 0, listed = 0; i < n && listed < VOTERS_MAX; i++) {
         if (members[i].id == process->config.identity.id)
             continue;
-        fprintf(out, "%s%s", comma, members[i].raft_addr);
-        comma = ",";
+        text_append(out, PEER_LIST_MAX, ",", members[i].raft_addr);
+        listed++;
     }
-    if (comma[0] == '\0')
-        fputs("ADDRESS", out);
+    if (process->node == NULL)
+        server_stored_peers(path, out);
 }
 
-/* `mv` would put the directory into one that is there. */
-void server_aside_path(const char *path, char out[ASIDE_PATH_MAX])
+/* Takes `before`, the command that prepares the directory.  `entry` is "join" or "peers". */
+static char *start_command(const struct process *process, char *before, const char *entry,
+                           const char *addresses, const char *replace)
 {
-    snprintf(out, ASIDE_PATH_MAX, "%s.old", path);
-    for (unsigned n = 2; access(out, F_OK) == 0; n++)
-        snprintf(out, ASIDE_PATH_MAX, "%s.old%u", path, n);
-}
-
-char *server_rejoin_command(const struct process *process, const char *join, const char *replace)
-{
-    char path[DATA_PATH_MAX], aside[ASIDE_PATH_MAX], *text = NULL;
+    char *text;
     size_t size;
     FILE *out = open_memstream(&text, &size);
-    if (out == NULL)
-        abort();
-    server_data_path(&process->options, path, sizeof path);
-    fputs("mv", out);
-    print_word(out, path);
-    server_aside_path(path, aside);
-    print_word(out, aside);
-    fputs(" && holdfast server", out);
+    require_memory(out != NULL);
+    fprintf(out, "%s && holdfast server", before);
+    free(before);
     for (int i = 1; i < process->argc; i++) {
         const char *value;
         const struct flag *flag = flags_find(options_table, 0, process->argv[i], &value);
@@ -69,21 +42,61 @@ char *server_rejoin_command(const struct process *process, const char *join, con
             continue;
         bool apart = flag->argument != NULL && value == NULL; /* the next word is its value */
         if ((flag->groups & OPTION_BOOTSTRAP) == 0) {
-            print_word(out, process->argv[i]);
+            server_print_word(out, process->argv[i]);
             if (apart)
-                print_word(out, process->argv[i + 1]);
+                server_print_word(out, process->argv[i + 1]);
         }
         i += apart;
     }
-    fputs(" --join=", out);
-    if (join != NULL)
-        fputs(join, out);
-    else
-        print_others(out, process);
+    fprintf(out, " --%s=%s", entry, addresses);
     if (replace != NULL)
         fprintf(out, " --replace=%s", replace);
     fclose(out);
     return text;
+}
+
+char *server_rejoin_command(const struct process *process, const char *join, const char *replace)
+{
+    char path[DATA_PATH_MAX], others[PEER_LIST_MAX];
+    server_data_path(&process->options, path, sizeof path);
+    if (join == NULL) {
+        list_others(process, path, others);
+        join = others[0] != '\0' ? others : "ADDRESS";
+    }
+    return start_command(process, server_aside_command(path), "join", join, replace);
+}
+
+void server_advise_on_damage(const struct process *process)
+{
+    char path[DATA_PATH_MAX], others[PEER_LIST_MAX];
+    server_data_path(&process->options, path, sizeof path);
+    server_stored_peers(path, others);
+    if (others[0] != '\0') {
+        char *rejoin = server_rejoin_command(process, others, process->options.id);
+        log_error("if the other members have a leader, run this to fetch the data from them",
+                  "command=\"%s\"", rejoin);
+        free(rejoin);
+    }
+    char *recover = server_tool_command("recover", path);
+    log_error(others[0] != '\0'
+                  ? "if the majority is lost for good, run this to see what can be saved here"
+                  : "this node has the only copy of the data; run this to see what can be saved",
+              "command=\"%s\"", recover);
+    free(recover);
+}
+
+void server_advise_on_first_start(const struct process *process, const char *first, bool restored)
+{
+    char path[DATA_PATH_MAX];
+    bool is_first = strcmp(first, process->options.raft_addr) == 0;
+    server_data_path(&process->options, path, sizeof path);
+    char *before = is_first && restored ? server_tool_command("recover --yes", path)
+                                        : server_aside_command(path);
+    char *command = start_command(process, before, is_first ? "peers" : "join", first, NULL);
+    log_info("if the missing members have never run and cannot start now, stop the running nodes, "
+             "and run on each the command that it logged last; only one may begin without --join",
+             "command=\"%s\" later_members=\"--join=%s\"", command, first);
+    free(command);
 }
 
 void server_warn_if_alone(const struct process *process)
@@ -96,14 +109,14 @@ void server_warn_if_alone(const struct process *process)
     for (uint32_t i = asked->n; i > 0; i--)
         if (strcmp(asked->at[i - 1], options->raft_addr) != 0)
             other = asked->at[i - 1];
-    if (other == NULL || server_has_joined(identity) || identity->recovered_from != 0 ||
+    if (other == NULL || server_has_joined(identity) || identity->recovered_at != 0 ||
         strchr(identity->members, ',') != NULL || node_members(process->node, members) > 1)
         return;
     char *command = server_rejoin_command(process, other, NULL);
     log_warn(
         "this node ignores --join and --peers: it is the only member of its own cluster; to add "
-        "the others to it, start them with --join instead of --peers; to join them and discard "
-        "its data, stop it and run this",
+        "the others to it, start them with --join instead of --peers; to join them and set "
+        "its data aside, stop it and run this",
         "others=\"--join=%s\" command=\"%s\"", identity->raft_addr, command);
     free(command);
 }
@@ -113,9 +126,11 @@ void server_refused(const struct process *process, const char *why)
     const char *by =
         process->node != NULL ? node_address(process->node, process->refused_by) : NULL;
     if (process->options.rejoin) /* not by itself: this may be the only good copy of the data */
-        log_error("to rejoin the cluster, restart this node without its data directory",
-                  "in_kubernetes=\"kubectl delete pvc/data-%s pod/%s\"", process->options.id,
-                  process->options.id);
+        log_error("to rejoin the cluster, restart this node on a new volume, and keep the old one",
+                  "in_kubernetes=\"kubectl patch pv $(kubectl get pvc/data-%s -o "
+                  "jsonpath={.spec.volumeName}) -p 'spec: {persistentVolumeReclaimPolicy: Retain}' "
+                  "&& kubectl delete pvc/data-%s pod/%s\"",
+                  process->options.id, process->options.id, process->options.id);
     char *command = server_rejoin_command(process, by, process->options.id);
     log_error(
         "to rejoin the cluster and fetch all data from the other members, run this",

@@ -27,7 +27,7 @@ static bool use_key(SSL_CTX *context, const char *path, bool *asked, char *why)
     char *text = memory_new(max + 1);
     size_t size;
     why[0] = '\0';
-    if (!secret_file_read(path, max, text, &size, why)) {
+    if (!secret_file_protect_and_read(path, max, text, &size, why)) {
         free(text);
         return false;
     }

@@ -79,7 +79,7 @@ static bool read_keys(const char *path, struct cluster_keys *out, char *why)
 {
     char text[FILE_MAX + 1];
     size_t size_read;
-    if (!secret_file_read(path, FILE_MAX, text, &size_read, why))
+    if (!secret_file_protect_and_read(path, FILE_MAX, text, &size_read, why))
         return false;
     bool good = true;
     out->n = 0;

@@ -2,11 +2,13 @@
  * caused by a damaged file, into a message.  For inspect and doctor. */
 #include "offline.h"
 
+#include <holdfast/blob.h>
 #include <holdfast/text.h>
 
 #include <dirent.h>
 #include <errno.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -102,7 +104,7 @@ bool offline_find_directory(const char *data_dir, const char *id, char out[OPTIO
 
 /* ---- files that cannot be read */
 
-static char guard_line[1024];
+static char *guard_line;
 
 static void on_fault(int number)
 {
@@ -116,7 +118,8 @@ void offline_guard(const char *line)
     static const int signals[] = { SIGBUS, SIGSEGV, SIGABRT };
     struct sigaction action = { .sa_handler = line == NULL ? SIG_DFL : on_fault };
     fflush(stdout);
-    snprintf(guard_line, sizeof guard_line, "%s", line == NULL ? "" : line);
+    free(guard_line);
+    guard_line = line != NULL ? memory_strdup(line) : NULL;
     for (size_t i = 0; i < sizeof signals / sizeof signals[0]; i++)
         sigaction(signals[i], &action, NULL);
 }

@@ -1,9 +1,10 @@
 /* recover.c - holdfast recover: turns a stopped node into a new cluster of one after the majority
- * is lost. */
+ * is lost, or when its damaged files are the only copy. */
 #include "new_cluster.h"
 
 #include <holdfast/command_line.h>
 #include <holdfast/server.h>
+#include <holdfast/text.h>
 #include <holdfast/tools.h>
 
 #include <inttypes.h>
@@ -12,30 +13,49 @@
 #include <string.h>
 #include <unistd.h>
 
-static void explain(const char *path, const struct recovery *r)
+struct dialogue {
+    const char *path;
+    const struct new_cluster_flags *flags;
+    bool confirmed;
+};
+
+static void describe(const char *path, const struct recovery *r)
 {
-    printf("%s: node %s (%016" PRIx64 ") of cluster %016" PRIx64 "\n"
-           "  its state: %" PRIu64 " keys at revision %" PRIu64 ", entry %" PRIu64 " applied\n"
-           "  its log: ends at entry %" PRIu64 " of term %" PRIu64 "; its own term is %" PRIu64
-           "\n\n",
-           path, r->identity.name, r->identity.id, r->identity.cluster, r->keys, r->revision,
-           r->applied, r->last, r->last_term, r->term);
+    char time[TEXT_TIME_MAX];
+    printf("%s:\n", path);
+    if (r->state_fault[0] != '\0')
+        printf("  its state %s\n"
+               "    it is rebuilt from the log; an old one is kept as state.damaged-*\n",
+               r->state_fault);
+    else
+        printf("  its state: %" PRIu64 " keys at revision %" PRIu64 ", entry %" PRIu64 " applied\n",
+               r->keys, r->revision, r->applied);
+    if (r->diverged)
+        puts("    it DIFFERS from the data of other members, and will count as right");
+    if (r->log_fault[0] != '\0')
+        printf("  its log %s\n"
+               "    a new one is written; an old one is kept as log/damaged-*.mdb\n",
+               r->log_fault);
+    text_time(r->last_ms, time);
+    printf("  its data ends at entry %" PRIu64 " of term %" PRIu64 ", written at %s\n\n", r->last,
+           r->last_term, r->last_ms != 0 ? time : "an unknown time");
+}
+
+static void explain(const struct recovery *r)
+{
     if (r->last > r->applied)
-        printf("The log after entry %" PRIu64 " will count as committed, whether the cluster\n"
-               "had acknowledged it or not.\n",
-               r->applied);
-    printf("Anything the other nodes acknowledged after entry %" PRIu64 " that this one never "
-           "received IS LOST.\n"
-           "If several nodes survive, recover the one whose log ends at the highest term, and of\n"
-           "those at the highest entry; delete the data of the others.\n\n"
-           "This node will be the only member of a new cluster, %016" PRIx64 ", which refuses the "
-           "members\n"
-           "of the old one.  Never start those again with their data: a majority of them would "
-           "continue as the\n"
-           "old cluster, alongside this one.  Nodes join with empty directories and --join.\n\n"
+        printf("The entries %" PRIu64 " to %" PRIu64
+               " will count as committed, acknowledged or not.\n",
+               r->applied + 1, r->last);
+    printf("Anything that was acknowledged after entry %" PRIu64 " IS LOST.\n"
+           "If several nodes survive, recover the one whose data ends at the highest term, and of\n"
+           "those at the highest entry.  If a backup is newer, restore that instead.\n\n"
+           "This node will be the only member of a new cluster, which refuses the members of the\n"
+           "old one.  Move their data directories aside, and keep them until you have checked the\n"
+           "result.  A majority of them would continue as the old cluster, alongside this one.\n\n"
            "The revision jumps ahead and the history ends, so that watchers list their keys "
            "again.\n",
-           r->last, r->cluster);
+           r->last);
 }
 
 static bool ask_confirmation(bool yes)
@@ -55,10 +75,29 @@ static bool ask_confirmation(bool yes)
     return false;
 }
 
-static int fail(enum err err, const char *message)
+static bool confirm(void *arg, const struct recovery *found)
 {
-    usage_error("%s", message);
-    return err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE;
+    struct dialogue *dialogue = arg;
+    const struct moment at_most = { found->revision + found->last - found->applied,
+                                    found->last_ms };
+    if (!new_cluster_check_jump(at_most, dialogue->flags->min_revision))
+        return false;
+    describe(dialogue->path, found);
+    explain(found);
+    dialogue->confirmed = ask_confirmation(dialogue->flags->yes);
+    return dialogue->confirmed;
+}
+
+static int fail(enum err err, const char *path, const char *message)
+{
+    if (err != ERR_CORRUPT)
+        return usage_error("%s", message);
+    char *aside = server_aside_command(path);
+    usage_error("%s; recover another member, or run `%s` and restore a backup: holdfast restore "
+                "FILE, then this node's flags",
+                message, aside);
+    free(aside);
+    return EXIT_STATUS_CORRUPT;
 }
 
 static int run(const struct options *options, const struct new_cluster_flags *flags)
@@ -68,24 +107,23 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
     if (options->storage != STORAGE_LMDB)
         return usage_error("recover works on a data directory, and --storage=memory has none");
     server_data_path(options, path, sizeof path);
-    enum err err = data_directory_recover(path, false, 0, &recovery, message);
+    struct dialogue dialogue = { .path = path, .flags = flags };
+    const struct recovery_request request = { .name = options->id,
+                                              .raft_addr = options->raft_addr,
+                                              .min_revision = flags->min_revision,
+                                              .checks = &node_state_checks,
+                                              .confirm = confirm,
+                                              .arg = &dialogue };
+    enum err err = data_directory_recover(path, &request, &recovery, message);
     if (err != OK)
-        return fail(err, message);
-    if (!recovery.done) {
-        const struct moment at_most = { recovery.revision + recovery.last - recovery.applied,
-                                        recovery.last_ms };
-        if (!new_cluster_check_jump(at_most, flags->min_revision))
-            return EXIT_STATUS_USAGE;
-        explain(path, &recovery);
-        if (!ask_confirmation(flags->yes))
-            return EXIT_STATUS_USAGE;
-        err = data_directory_recover(path, true, flags->min_revision, &recovery, message);
-        if (err != OK)
-            return fail(err, message);
-    }
+        return fail(err, path, message);
+    if (!recovery.done && !dialogue.confirmed)
+        return EXIT_STATUS_USAGE;
+    const char *raft_addr = recovery.identity.raft_addr;
     printf("%s: start the node with its previous flags; others join it with\n"
-           "empty data directories and --join=%s, including members of the old cluster\n",
-           recovery.done ? "already recovered" : "recovered", recovery.identity.raft_addr);
+           "--join=%s, members of the old cluster after moving their data aside\n",
+           recovery.done ? "already recovered" : "recovered",
+           raft_addr[0] != '\0' ? raft_addr : "ITS_RAFT_ADDRESS");
     return EXIT_STATUS_OK;
 }
 
@@ -94,7 +132,7 @@ int recover_command(int argc, char **argv)
     static const struct usage usage = {
         .arguments = "",
         .summary = "turns a stopped node into a new cluster of one, after the majority is lost for "
-                   "good\n\n"
+                   "good,\nor if its damaged files are the only copy of the data\n\n"
                    "Use the flags of the node; --data-dir and --id identify it.  The command "
                    "prints what may\n"
                    "be lost, and asks for confirmation.  See holdfast(1).",

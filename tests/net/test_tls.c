@@ -352,9 +352,11 @@ START_TEST(unusable_tls_files_are_explained)
 {
     struct tls_files files = identity("node", "ca.crt");
     ck_assert_int_eq(chmod(path("node.key"), 0644), 0);
-    ck_assert_ptr_null(tls_new(&files, why));
-    ck_assert_msg(strstr(why, "chmod 600 ") != NULL, "%s", why);
-    ck_assert_int_eq(chmod(path("node.key"), 0600), 0);
+    struct tls *accepted = tls_new(&files, why);
+    struct stat key;
+    ck_assert_msg(accepted != NULL, "%s", why);
+    tls_free(accepted);
+    ck_assert(stat(path("node.key"), &key) == 0 && (key.st_mode & 0777) == 0600);
     files.key = path("alice.key");
     ck_assert_ptr_null(tls_new(&files, why));
     ck_assert_msg(strstr(why, "does not belong to") != NULL, "%s", why);

@@ -118,40 +118,55 @@ END_TEST
 
 /* ---- recover */
 
+static const struct recovery_request request = { .name = "node1", .raft_addr = "127.0.0.1:1" };
+
 static void run_recover(void *arg)
 {
     struct recovery recovery;
     (void)arg;
-    crash_require(data_directory_recover(node.dir, true, 0, &recovery, message) == OK, message);
+    crash_require(data_directory_recover(node.dir, &request, &recovery, message) == OK, message);
 }
 
-static void verify_recovered(const struct recovery *expected)
+static const struct {
+    const char *emptied;   /* a file; NULL: none */
+    raft_index applied, last; /* the entries in between are kept */
+} damages[] = { { NULL, APPLIED, LAST }, { "log", APPLIED, APPLIED }, { "state", 0, LAST } };
+
+/* As the node would start. */
+static void open_node(void)
 {
+    ck_assert_int_eq(data_directory_identity(node.dir, &node.identity, message), OK);
     harness_open(&node);
-    ck_assert_uint_eq(node.data_directory->identity.cluster, expected->cluster);
-    expect_bounds(&node, 0, 0, LAST + 2);
-    expect_meta(&node, "term", "3");
-    expect_value(&node, TABLE_KEYS, "a", "one");
-    harness_close(&node);
 }
 
 START_TEST(a_killed_recovery_leaves_the_old_or_the_new_cluster)
 {
+    const char *emptied = damages[_i / 2].emptied;
+    raft_index applied = damages[_i / 2].applied, last = damages[_i / 2].last;
     unsigned step = 1, done = 0;
     for (bool survived = false; !survived; step++) {
-        struct recovery before, found, after;
+        struct recovery found;
+        char damaged[256];
         set_up();
-        ck_assert_int_eq(data_directory_recover(node.dir, false, 0, &before, message), OK);
-        survived = crash_once(run_recover, step, _i > 0);
-        enum err err = data_directory_recover(node.dir, false, 0, &found, message);
+        if (emptied != NULL) {
+            snprintf(damaged, sizeof damaged, "%s/%s/data.mdb", node.dir, emptied);
+            ck_assert_int_eq(truncate(damaged, 0), 0);
+        }
+        survived = crash_once(run_recover, step, _i % 2 > 0);
+        if (emptied == NULL) {
+            open_node();
+            harness_close(&node);
+        }
+        enum err err = data_directory_recover(node.dir, &request, &found, message);
         ck_assert_msg(err == OK, "step %u: %s", step, message);
-        ck_assert_uint_eq(found.last, found.done ? LAST + 2 : LAST);
-        ck_assert_uint_eq(found.identity.cluster,
-                          found.done ? before.cluster : before.identity.cluster);
+        ck_assert_uint_eq(found.last, found.identity.recovered_at != 0 ? last + 2 : last);
         done += found.done;
-        err = data_directory_recover(node.dir, true, 0, &after, message);
-        ck_assert_msg(err == OK, "step %u: %s", step, message);
-        verify_recovered(&before);
+        open_node();
+        ck_assert_uint_ne(node.identity.cluster, identity_example().cluster);
+        expect_bounds(&node, applied, applied > 0 ? 2 : 0, found.done ? found.last : found.last + 2);
+        if (applied > 0)
+            expect_value(&node, TABLE_KEYS, "a", "one");
+        harness_close(&node);
         tear_down();
     }
     ck_assert_uint_gt(step, 8);
@@ -167,7 +182,7 @@ int main(void)
     TCase *tcase = tcase_create("killed");
     tcase_set_timeout(tcase, 600);
     tcase_add_loop_test(tcase, a_killed_restore_leaves_a_complete_node_or_nothing, 0, 2);
-    tcase_add_loop_test(tcase, a_killed_recovery_leaves_the_old_or_the_new_cluster, 0, 2);
+    tcase_add_loop_test(tcase, a_killed_recovery_leaves_the_old_or_the_new_cluster, 0, 6);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -187,26 +187,26 @@ START_TEST(a_flipped_bit_in_any_page_header_is_refused_or_harmless)
 }
 END_TEST
 
-/* The configuration of one, in the log, with the next term; all in one write. */
+static const struct recovery_request request = { .name = "node1", .raft_addr = "127.0.0.1:1" };
+
+/* A new log: the entries after the state, then the configuration of one, with the next term. */
 START_TEST(recovery_turns_a_node_into_a_single_node_cluster)
 {
-    struct recovery before, after, again;
+    struct recovery before, after;
     harness_close(&a);
-    ck_assert_int_eq(data_directory_recover(a.dir, false, 0, &before, message), OK);
+    ck_assert_int_eq(data_directory_recover(a.dir, &request, &before, message), OK);
     ck_assert_uint_eq(before.last, 50);
     ck_assert_uint_eq(before.last_term, 6);
     ck_assert_uint_eq(before.applied, 42);
     ck_assert_uint_eq(before.revision, 9);
-    ck_assert(!before.done && before.cluster != before.identity.cluster);
-    ck_assert_int_eq(data_directory_recover(a.dir, true, 0, &after, message), OK);
-    ck_assert_uint_eq(after.cluster, before.cluster);
-    ck_assert_int_eq(data_directory_recover(a.dir, true, 0, &again, message), OK);
-    ck_assert(again.done);
-    ck_assert_uint_eq(again.cluster, after.cluster);
+    ck_assert_int_eq(data_directory_recover(a.dir, &request, &after, message), OK);
+    ck_assert(!before.done && after.done);
+    ck_assert_uint_ne(after.identity.cluster, before.identity.cluster);
+    ck_assert_uint_eq(after.identity.recovered_from, before.identity.cluster);
 
-    harness_open(&a); /* as ever: only the directory knows of the new cluster */
-    ck_assert_uint_eq(a.data_directory->identity.cluster, after.cluster);
-    expect_bounds(&a, 40, 6, 52);
+    a.identity = after.identity;
+    harness_open(&a);
+    expect_bounds(&a, 42, 6, 52);
     expect_meta(&a, "term", "7");
     char vote[20];
     snprintf(vote, sizeof vote, "%016llx", (unsigned long long)after.identity.id);
@@ -218,9 +218,9 @@ END_TEST
 START_TEST(recovery_refuses_a_missing_or_locked_directory)
 {
     struct recovery recovery;
-    ck_assert_int_eq(data_directory_recover(path, true, 0, &recovery, message), ERR_NOT_FOUND);
+    ck_assert_int_eq(data_directory_recover(path, &request, &recovery, message), ERR_NOT_FOUND);
     expect_message("there is no node");
-    ck_assert_int_eq(data_directory_recover(a.dir, true, 0, &recovery, message), ERR_LOCKED);
+    ck_assert_int_eq(data_directory_recover(a.dir, &request, &recovery, message), ERR_LOCKED);
 }
 END_TEST
 

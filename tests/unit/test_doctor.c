@@ -245,6 +245,8 @@ static void set_bootstrapping(void)
         cluster.nodes[i].leader[0] = '\0';
         cluster.nodes[i].bootstrapping = true;
         cluster.members[i].silence_ms = UINT64_MAX;
+        for (int j = 0; j < 3; j++)
+            strcpy(cluster.nodes[i].waiting_for[cluster.nodes[i].n_waiting_for++], cluster.members[j].raft_addr);
     }
 }
 

@@ -78,14 +78,16 @@ static void log_divergence(const struct node *node, enum state_divergence diverg
 {
     if (divergence == DIVERGENCE_CONFIRMED)
         log_error("this node's data differs from the majority's; it serves no clients until it "
-                  "is replaced: remove this member and add a new one with an empty data directory",
+                  "is replaced: stop it, move its data directory aside, and start it with --join "
+                  "and --replace",
                   "index=%" PRIu64 " digest=%016" PRIx64 " agreed_index=%" PRIu64
-                  " agreed=%016" PRIx64, statemachine_applied(node->sm),
-                  statemachine_digest(node->sm), index, node->digests->agreed.digest);
+                  " agreed=%016" PRIx64,
+                  statemachine_applied(node->sm), statemachine_digest(node->sm), index,
+                  node->digests->agreed.digest);
     else if (divergence == DIVERGENCE_UNDECIDED)
         log_error("the members hold different data and no majority agrees; the affected members "
-                  "serve no clients until one does: start the members that are down, or restore "
-                  "a backup",
+                  "serve no clients until one does: start the members that are down, or run "
+                  "holdfast recover on the member whose data is right",
                   "index=%" PRIu64, index);
     else
         log_info("this node's data matches the majority's; serving again",

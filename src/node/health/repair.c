@@ -137,8 +137,7 @@ enum err repair_boot(struct node *node, char *message)
         return OK;
     snprintf(message, STORAGE_MESSAGE_MAX,
              "the state is damaged, and this node knows no other member to repair it from; "
-             "stopping and leaving the data untouched; move the data directory away, and restore "
-             "it from a backup: holdfast restore FILE, then this node's flags");
+             "stopping and leaving the data untouched");
     return ERR_CORRUPT;
 }
 

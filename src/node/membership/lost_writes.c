@@ -23,7 +23,7 @@ static void stop(struct node *node, const char *what)
     char why[REFUSAL_MAX];
     snprintf(why, sizeof why,
              "%s: this is an old copy of the data directory, or the disk has lost writes; it "
-             "must not vote again: replace the member with one that has an empty data directory",
+             "must not vote again: move the directory aside, and replace the member",
              what);
     node->host.refused(node->host.arg, why);
 }

@@ -24,14 +24,15 @@ static enum verdict refuse_former(struct node *node, const struct envelope *enve
     const struct identity *own = &node->config.identity;
     snprintf(why, REFUSAL_MAX,
              "%s: node %s has left the cluster %016" PRIx64 " by holdfast recover and formed the "
-             "cluster %016" PRIx64 "; to join it, a node needs an empty data directory and "
+             "cluster %016" PRIx64 "; to join it, move your data directory aside and use "
              "--join=%s",
              RECOVERED, own->name, own->recovered_from, own->cluster, own->raft_addr);
     if (peers_may_log(node, NULL))
         log_warn("refused a member of the old cluster, which this node left with holdfast recover",
-                 "from=%016" PRIx64 " raft_addr=%s advice=\"to add it, start it with an empty "
-                 "data directory and --join=%s\"", envelope->from,
-                 envelope->raft_addr != NULL ? envelope->raft_addr : "", own->raft_addr);
+                 "from=%016" PRIx64 " raft_addr=%s advice=\"to add it, move its data directory "
+                 "aside and start it with --join=%s\"",
+                 envelope->from, envelope->raft_addr != NULL ? envelope->raft_addr : "",
+                 own->raft_addr);
     return VERDICT_REFUSED;
 }
 
@@ -127,7 +128,7 @@ static enum verdict refuse_cluster(struct node *node, const struct envelope *env
                  "the same file too (holdfast restore FILE, then your flags)");
     else if (node->leader != 0) /* else there may be nothing to join */
         snprintf(why + used, REFUSAL_MAX - (size_t)used,
-                 "to join it, a new node needs an empty data directory and --join=%s instead of "
+                 "to join it, move your data directory aside and use --join=%s instead of "
                  "--peers",
                  own->raft_addr);
     else
@@ -234,8 +235,8 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
         peers_note_address(node, peer, envelope->raft_addr);
     if (peers_runs_twice(peer, peer->last_ms)) {
         snprintf(why, REFUSAL_MAX,
-                 "this node is running twice, on copies of one data directory: stop one and give "
-                 "it an empty directory");
+                 "this node is running twice, on copies of one data directory: stop one and move "
+                 "its directory aside");
         return VERDICT_REFUSED;
     }
     peer->last_contact_ms = peer->last_ms;

@@ -507,7 +507,7 @@ void fetch_installed(struct node *node)
         statemachine_revision(node->sm) < revision)
         panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
               "the installed snapshot cannot be read: %s; stopping and leaving the data "
-              "untouched; replace this member with a new one on an empty --data-dir",
+              "untouched; " DAMAGE_ADVICE,
               err != OK ? err_text(err) : "it differs from what was verified");
     uint64_t ms = node_now(node) - fetch->begun_ms;
     node->stats.snapshots_installed++;

@@ -211,7 +211,10 @@ static void wanted_set(const struct discovery *discovery, const struct round *ro
                  "should form the cluster",
                  round->seen.total, expect);
     } else if (round->seen.total < expect) {
-        snprintf(why, WHY_MAX, "%u of %u expected addresses found", round->seen.total, expect);
+        snprintf(why, WHY_MAX,
+                 "%u of %u expected addresses found; a cluster that has never run can begin with "
+                 "fewer: give each node their number as --expect",
+                 round->seen.total, expect);
     } else if (!all_wait(discovery, round, out, why)) {
         out->n = 0;
     } else if (!twice) {

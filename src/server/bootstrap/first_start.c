@@ -131,7 +131,8 @@ static bool clear_if_unused(struct process *process, const char *path, bool *cle
     bool joins = process->options.join.n > 0, same = false;
     char message[STORAGE_MESSAGE_MAX];
     *cleared = false;
-    if ((process->options.peers.n == 0 && !joins) || server_has_joined(stored))
+    bool has_peers = process->options.peers.n > 0 || process->options.is_in_peers;
+    if ((!has_peers && !joins) || server_has_joined(stored))
         return true;
     if (!joins && !compare_members(process, &same, why))
         return false;
@@ -171,7 +172,7 @@ static bool join_identity(struct process *process, bool *known, bool *damaged, c
     if (*known) {
         memcpy(process->stored_raft_addr, identity->raft_addr, sizeof identity->raft_addr);
         process->may_move = options->join.n > 0 || discovers;
-        if (options->join.n == 0)
+        if (options->join.n == 0 || identity->recovered_at != 0)
             use_stored_members(process);
         return true;
     }

@@ -4,11 +4,10 @@
  * last.  The name `log` is the commit point: a directory without it holds no node.  `creating/` is
  * removed last, so it marks an unfinished creation. */
 #include "create.h"
-#include "../files.h"
-#include "../lmdb/lmdb_txn.h"
-#include "../meta_rows.h"
-#include "../lmdb/state_env.h"
 #include "../crash_point.h"
+#include "../files.h"
+#include "../lmdb/state_env.h"
+#include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
 
 #include <errno.h>
@@ -37,7 +36,7 @@ static void write_log(struct lmdb_txn *txn, const struct creation *creation)
     meta_of_identity(creation->identity, rows);
     meta_of_vote(creation->info.term, 0, rows + IDENTITY_ROWS);
     meta_of_base(creation->info.index, creation->info.term, base);
-    lmdb_txn_database(txn, "log", MDB_CREATE | MDB_INTEGERKEY);
+    MDB_dbi entries = lmdb_txn_database(txn, "log", MDB_CREATE | MDB_INTEGERKEY);
     MDB_dbi meta = lmdb_txn_database(txn, "meta", MDB_CREATE);
     put_rows(txn, meta, rows, IDENTITY_ROWS + VOTE_ROWS);
     if (creation->info.index > 0)
@@ -49,6 +48,8 @@ static void write_log(struct lmdb_txn *txn, const struct creation *creation)
         meta_put_text(&origin, META_ORIGIN, text);
         lmdb_txn_put_meta(txn, meta, &origin);
     }
+    if (creation->extend_log != NULL)
+        creation->extend_log(creation->arg, txn, entries, meta);
 }
 
 /* Rows of the state that describe the members of its cluster. */
@@ -182,15 +183,28 @@ enum err create_environments(const char *path, const struct creation *creation, 
     return code == 0 ? OK : storage_fail_code(message, code, "create a node in", path);
 }
 
+/* Replaces what an interrupted attempt has left. */
+static enum err create_anew(const char *path, const char *name, fill_fn *fill,
+                            const struct creation *creation, char *message)
+{
+    char full[ENV_PATH_MAX];
+    int code = files_join(full, path, name);
+    files_remove_environment(&code, path, name);
+    files_make_directory(&code, path, name);
+    return code == 0 ? create_one(full, fill, creation, message)
+                     : storage_fail_code(message, code, "create", full);
+}
+
+enum err create_log(const char *path, const char *name, const struct creation *creation,
+                    char *message)
+{
+    return create_anew(path, name, write_log, creation, message);
+}
+
 enum err create_empty_state(const char *path, const struct identity *identity, char *message)
 {
-    char state[ENV_PATH_MAX];
-    int code = files_join(state, path, EMPTY_STATE_DIRECTORY);
-    files_remove_environment(&code, path, EMPTY_STATE_DIRECTORY);
-    files_make_directory(&code, path, EMPTY_STATE_DIRECTORY);
-    if (code != 0)
-        return storage_fail_code(message, code, "create " EMPTY_STATE_DIRECTORY " in", path);
-    return create_one(state, write_state, &(struct creation) { .identity = identity }, message);
+    const struct creation creation = { .identity = identity };
+    return create_anew(path, EMPTY_STATE_DIRECTORY, write_state, &creation, message);
 }
 
 /* ---- cleaning up */

@@ -2,7 +2,7 @@
 #ifndef STORAGE_DATADIR_CREATE_H
 #define STORAGE_DATADIR_CREATE_H
 
-#include <holdfast/storage.h>
+#include "../lmdb/lmdb_txn.h"
 
 #define CREATING_DIRECTORY "creating"
 
@@ -11,11 +11,18 @@ struct creation {
     const char *snapshot;      /* a verified file with the initial state; NULL: empty */
     struct snapshot_info info; /* of that file; the log begins after it */
     const struct adoption *adopt; /* for a new cluster: drop the file's members; or NULL */
+    /* Adds to the new log, in the transaction that creates it; or NULL. */
+    void (*extend_log)(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_dbi meta);
+    void *arg;
 };
 
 /* Creates `log` and `state` in the locked directory `path`, which must have neither. */
 MUST_CHECK enum err create_environments(const char *path, const struct creation *creation,
                                         char *message);
+
+/* Creates only a log, in the folder `name` of `path`. */
+MUST_CHECK enum err create_log(const char *path, const char *name, const struct creation *creation,
+                               char *message);
 
 /* Creates the empty state that stands in for a damaged one, which stays as it is. */
 MUST_CHECK enum err create_empty_state(const char *path, const struct identity *identity,

@@ -1,16 +1,17 @@
 /* data_directory.c - opens a data directory: creates it if necessary, checks its contents and
  * permissions, and locks it until it is closed.  Under the lock it cleans up after an interrupted
- * creation or snapshot installation.  A directory with foreign contents is refused untouched. */
-#include "create.h"
-#include "directory_lock.h"
+ * creation or snapshot installation.  Files of other programs are left alone. */
+#include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
+#include "../lmdb/meta_read.h"
 #include "../meta_rows.h"
+#include "../snapshot/snapshot_swap.h"
+#include "create.h"
+#include "directory_access.h"
+#include "directory_lock.h"
 #include "identity_check.h"
 #include "startup_check.h"
-#include "../lmdb/meta_read.h"
-#include "../crash_point.h"
-#include "../snapshot/snapshot_swap.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
@@ -21,7 +22,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
-#include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -29,27 +29,13 @@
 
 /* ---- the path */
 
-static bool our_group_may_write(const struct stat *folder)
-{
-    return (folder->st_mode & (S_IRWXG | S_ISVTX)) == S_IRWXG &&
-           (folder->st_gid == getegid() || group_member(folder->st_gid));
-}
-
-/* A volume that is ours through its group: the next container may have another user id. */
-static bool is_group_volume(const char *path)
-{
-    struct stat folder;
-    return stat(path, &folder) == 0 && our_group_may_write(&folder) &&
-           (folder.st_uid != geteuid() || (folder.st_mode & S_ISGID) != 0);
-}
-
 /* Makes one directory, durably; one that exists is fine. */
 static int make_directory(const char *path)
 {
     char copy[ENV_PATH_MAX];
     snprintf(copy, sizeof copy, "%s", path);
     const char *parent = dirname(copy);
-    files_share_with_group(access(path, F_OK) != 0 && is_group_volume(parent));
+    files_share_with_group(access(path, F_OK) != 0 && directory_is_group_volume(parent));
     if (mkdir(path, files_mode(0700)) != 0) {
         int code = errno;
         struct stat found;
@@ -61,7 +47,10 @@ static int make_directory(const char *path)
     crash_point("directory: made");
     int code = 0;
     files_sync(&code, parent, "."); /* its name must survive, too */
-    return code;
+    if (code != EACCES)
+        return code;
+    sync(); /* the parent may be written, but not opened */
+    return 0;
 }
 
 static int make_path(const char *path)
@@ -88,7 +77,8 @@ static int make_path(const char *path)
 
 struct contents {
     bool lock, log, state, creating, old_state, incoming;
-    char other[NAME_MAX + 1]; /* one name that is none of these; "": there is none */
+    char used[NAME_MAX + 1];  /* one name that Holdfast uses; "": none */
+    char other[NAME_MAX + 1]; /* one that it does not use */
 };
 
 static int list_contents(const char *path, struct contents *out)
@@ -113,22 +103,15 @@ static int list_contents(const char *path, struct contents *out)
             out->old_state = true;
         else if (strcmp(name, INCOMING_DIRECTORY) == 0)
             out->incoming = true;
+        if (directory_uses_name(name))
+            snprintf(out->used, sizeof out->used, "%s", name);
         else if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 &&
-                 strcmp(name, CHECK_FILE) != 0 &&
                  strcmp(name, "lost+found") != 0) /* the root of a file system has one */
             snprintf(out->other, sizeof out->other, "%s", name);
     }
     int code = errno;
     closedir(dir);
     return code;
-}
-
-static enum err fail_foreign(const char *path, const char *name, char *message)
-{
-    return storage_fail(message, ERR_FOREIGN,
-                        "the directory %.200s is not empty and not Holdfast's (it "
-                        "holds \"%.60s\"); choose another --data-dir",
-                        path, name);
 }
 
 /* Changes nothing.  Accepts a data directory, or a directory that can become one. */
@@ -138,18 +121,16 @@ static enum err check_contents(const char *path, const struct contents *found, c
     bool ours = found->log && (found->state || swapping) && files_has_environment(path, "log");
     if (ours)
         return OK; /* additional files are harmless */
-    if (found->lock && found->log != found->state && !found->creating)
+    bool was_node = found->lock || files_has_environment(path, found->log ? "log" : "state");
+    if (was_node && found->log != found->state && !found->creating)
         return storage_fail(message, ERR_CORRUPT,
                             "the data directory %.300s has lost its folder %s; " DAMAGE_ADVICE,
                             path, found->log ? "state" : "log");
-    if (found->other[0] != '\0')
-        return fail_foreign(path, found->other, message);
-    if (!found->lock && (found->log || found->state || found->creating))
-        return fail_foreign(path,
-                            found->log     ? "log"
-                            : found->state ? "state"
-                                           : CREATING_DIRECTORY,
-                            message);
+    if (!found->lock && found->used[0] != '\0')
+        return storage_fail(message, ERR_FOREIGN,
+                            "the directory %.200s is not Holdfast's, and the name \"%.60s\" is "
+                            "taken in it; choose another --data-dir",
+                            path, found->log ? "log" : found->used);
     return OK;
 }
 
@@ -158,48 +139,6 @@ static enum err read_contents(const char *path, struct contents *found, char *me
     int code = list_contents(path, found);
     return code == 0 ? check_contents(path, found, message)
                      : storage_fail_code(message, code, "read", path);
-}
-
-/* ---- ownership and permissions */
-
-enum { USER_NAME_SIZE = 33 };
-
-/* Copies the name, because the next getpwuid overwrites it. */
-static const char *user_name(uid_t user, char out[USER_NAME_SIZE])
-{
-    const struct passwd *known = getpwuid(user);
-    if (known != NULL)
-        snprintf(out, USER_NAME_SIZE, "%.32s", known->pw_name);
-    else
-        snprintf(out, USER_NAME_SIZE, "%lu", (unsigned long)user);
-    return out;
-}
-
-/* Refuses a world-writable directory, and removes other users' read access.  Group permissions are
- * up to the operator: if our group may write to the directory, it may also use the new files. */
-static enum err check_access(const char *path, char *message)
-{
-    struct stat found;
-    char owner[USER_NAME_SIZE], self[USER_NAME_SIZE];
-    if (stat(path, &found) != 0)
-        return storage_fail_code(message, errno, "read", path);
-    files_share_with_group(our_group_may_write(&found));
-    if (found.st_uid != geteuid() && !our_group_may_write(&found))
-        return storage_fail(message, ERR_FOREIGN,
-                            "the data directory %.150s belongs to the user %.32s; start this node "
-                            "as that user, or give it the directory: chown -R %.32s '%.150s'",
-                            path, user_name(found.st_uid, owner), user_name(geteuid(), self), path);
-    if (found.st_mode & S_IWOTH)
-        return storage_fail(message, ERR_FOREIGN,
-                            "every user of this machine can write to the data directory %.150s; "
-                            "if you trust what is in it: chmod -R o= '%.150s'",
-                            path, path);
-    if ((found.st_mode & S_IRWXO) == 0 || found.st_uid != geteuid()) /* only the owner may chmod */
-        return OK;
-    if (chmod(path, found.st_mode & 07777 & ~(mode_t)S_IRWXO) != 0)
-        return storage_fail_code(message, errno, "change the mode of", path);
-    log_info("removed other users' access to the data directory", "path=%s", path);
-    return OK;
 }
 
 /* ---- opening */
@@ -231,6 +170,9 @@ static enum err recover_or_create(struct data_directory *dir, struct identity *i
         return err;
     if (found.log)
         return recover(dir, identity, found.state, check, message);
+    if (found.other[0] != '\0')
+        log_warn("creating a node in a directory that holds other files", "path=%s file=\"%s\"",
+                 path, found.other);
     if (!identity->incarnation_chosen)
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     identity->incarnation_chosen = false; /* it is for one directory only */
@@ -273,7 +215,7 @@ enum err data_directory_open_checked(const char *path, struct identity *identity
     struct data_directory *dir = memory_new(sizeof *dir);
     dir->lock_fd = -1;
     dir->path = memory_strdup(path);
-    err = check_access(path, message);
+    err = directory_protect(path, message);
     if (err == OK)
         err = directory_lock(path, &dir->lock_fd, message);
     if (err == OK)
@@ -295,8 +237,10 @@ void data_directory_close(struct data_directory *dir)
 {
     if (dir == NULL)
         return;
-    if (dir->lock_fd >= 0)
+    if (dir->lock_fd >= 0) {
+        data_directory_hand_over(dir->path);
         close(dir->lock_fd); /* and so unlocks */
+    }
     free(dir->path);
     free(dir);
 }
@@ -346,6 +290,7 @@ enum err data_directory_restore(const char *path, struct identity *identity, con
     struct creation creation = { .identity = identity, .snapshot = file, .adopt = adopt };
     struct identity other;
     int fd = -1;
+    bool is_new = access(path, F_OK) != 0;
     verifier_init(&verifier, NULL);
     enum err err = verify_snapshot(&verifier, file);
     *info = verifier.info;
@@ -358,13 +303,17 @@ enum err data_directory_restore(const char *path, struct identity *identity, con
     if (err == OK && found.log && data_directory_identity(path, &other, message) == ERR_FOREIGN)
         err = ERR_FOREIGN; /* another format: not even its lock is touched */
     if (err == OK)
-        err = check_access(path, message);
+        err = directory_protect(path, message);
     if (err == OK)
         err = directory_lock(path, &fd, message);
     creation.info = *info;
     if (err == OK)
         err = create_from_snapshot(path, identity, &creation, message);
-    if (fd >= 0)
+    if (err == OK && is_new) /* sudo holdfast restore, for a service */
+        directory_inherit_owner(path);
+    if (fd >= 0) {
+        data_directory_hand_over(path);
         close(fd);
+    }
     return err;
 }

@@ -1,16 +1,20 @@
 /* directory_scan.c - lists the contents of a data directory, and finds the process that holds its
  * lock, without changing or locking anything. */
-#include "create.h"
-#include "directory_lock.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
+#include "../snapshot/page_check.h"
 #include "../snapshot/snapshot_info.h"
 #include "../snapshot/snapshot_swap.h"
+#include "../value_checksum.h"
+#include "create.h"
+#include "directory_access.h"
+#include "directory_lock.h"
 
 #include <holdfast/readonly.h>
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -47,7 +51,7 @@ static void classify_entry(struct directory_scan *out, const char *path, const c
     else if (strcmp(name, OUTGOING_DIRECTORY) == 0)
         out->copies = has_files(path, name);
     else if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && strcmp(name, "lost+found") != 0 &&
-             strcmp(name, CHECK_FILE) != 0 && strcmp(name, EMPTY_STATE_DIRECTORY) != 0)
+             !directory_uses_name(name))
         snprintf(out->other, sizeof out->other, "%s", name);
 }
 
@@ -85,4 +89,50 @@ enum err directory_scan(const char *path, struct directory_scan *out, char *mess
         out->disk_bytes = (uint64_t)disk.f_blocks * disk.f_frsize;
     }
     return OK;
+}
+
+/* ---- the rows of `meta` */
+
+struct row_scan {
+    bool is_log, in_meta, done;
+    readonly_row_fn *fn;
+    void *arg;
+};
+
+static void on_database(void *arg, struct slice name)
+{
+    struct row_scan *scan = arg;
+    scan->done |= scan->in_meta;
+    scan->in_meta = slice_equal(name, slice_text("meta"));
+}
+
+static void on_row(void *arg, struct slice key, struct slice text)
+{
+    struct row_scan *scan = arg;
+    if (scan->in_meta && !scan->done &&
+        (scan->is_log || value_load(TABLE_META, key, text, &text) == OK))
+        scan->done = !scan->fn(scan->arg, key, text);
+}
+
+static bool proceed(void *scan)
+{
+    return !((struct row_scan *)scan)->done;
+}
+
+void directory_scan_rows(const char *path, enum readonly_env which, readonly_row_fn *fn, void *arg)
+{
+    char file[ENV_PATH_MAX];
+    struct row_scan scan = { .is_log = which == READONLY_LOG, .fn = fn, .arg = arg };
+    const struct page_visitor visitor = { .database = on_database,
+                                          .row = on_row,
+                                          .proceed = proceed,
+                                          .arg = &scan,
+                                          .integer_keys = scan.is_log };
+    int code = files_join(file, path, scan.is_log ? "log/data.mdb" : "state/data.mdb");
+    int fd = code == 0 ? open(file, O_RDONLY | O_CLOEXEC) : -1;
+    if (fd < 0)
+        return;
+    enum err ignored = pages_check(fd, &visitor);
+    (void)ignored;
+    close(fd);
 }

@@ -1,52 +1,230 @@
-/* force_new_cluster.c - turns a node into a new single-node cluster, after the majority is lost.
+/* force_new_cluster.c - turns what is left of a node into a new single-node cluster.
  *
- * One log transaction writes the revision's jump, the new configuration, their term and vote, and
- * the new cluster id.  Before that, the state's row `cluster` is deleted.  A state without this row
- * takes the id from its log, so a crash in between leaves either the old cluster or the new one. */
-#include "../lmdb/lmdb_txn.h"
-#include "../meta_rows.h"
-#include "../lmdb/meta_read.h"
-#include "../lmdb/state_env.h"
+ * The data is the state, and the entries of the log that continue it.  Either part may be enough: a
+ * state is complete up to its applied index, and a log that begins at entry 1 continues an empty
+ * state.  A new log is written with those entries, a jump of the revision, and a configuration of
+ * only this node.  The node gets a new id, so nothing that the old cluster recorded about it, such
+ * as its removal, still applies.  A part that was not used in full is set aside, never deleted.
+ *
+ * Renaming the new log's file is the commit point.  Before that, the state's row `cluster` is
+ * deleted, so that the state fits both logs. */
 #include "../crash_point.h"
+#include "../files.h"
+#include "../lmdb/log_row.h"
+#include "../lmdb/meta_read.h"
+#include "../meta_rows.h"
+#include "../snapshot/page_check.h"
+#include "../snapshot/snapshot_swap.h"
+#include "create.h"
+#include "directory_access.h"
+#include "directory_lock.h"
+#include "identity_check.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/readonly.h>
 #include <holdfast/text.h>
 
+#include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
+#include <unistd.h>
 
-static enum err read_rows(const char *path, struct recovery *out, char *message)
+#define LOG_FILE "log/data.mdb"
+#define NEW_LOG_DIRECTORY "log/new" /* `log` may be on a disk of its own */
+#define SET_FAULT(field, ...) snprintf(field, sizeof field, __VA_ARGS__)
+
+struct plan {
+    const char *path;
+    const struct recovery_request *request;
+    struct recovery *found;
+    struct identity identity; /* in the new cluster */
+    struct readonly *log;     /* the old one, in a read; or NULL */
+    bool unsupported;         /* an entry needs a newer program */
+
+    struct lmdb_txn *txn; /* of the new log, like the next two */
+    MDB_dbi entries;
+    uint32_t n_rows;
+};
+
+static bool has_fault(const char *fault)
 {
-    struct meta_put state[3];
-    static const char *const names[3] = { "applied_index", "revision", "keys" };
-    uint64_t *const numbers[3] = { &out->applied, &out->revision, &out->keys };
-    for (unsigned i = 0; i < 3; i++)
-        meta_put_text(&state[i], names[i], i == 1 ? "1" : "0");
-    enum err err = meta_read(path, "state", state, 3, message);
-    for (unsigned i = 0; err == OK && i < 3; i++)
-        if (!text_read_number(slice_text(state[i].text), numbers[i]))
-            err = storage_fail(message, ERR_CORRUPT, "the row %s in %.300s/state is not a number",
-                               names[i], path);
-    out->done = out->last > 0 && out->identity.recovered_at == out->last;
+    return fault[0] != '\0';
+}
+
+/* ---- what is usable */
+
+/* Of the reasons why a file does not open, only its absence is damage; *fd is -1 then. */
+static enum err open_part(const char *file, int *fd, char *fault, char *message)
+{
+    *fd = open(file, O_RDWR | O_CLOEXEC);
+    if (*fd < 0 && errno != ENOENT)
+        return storage_fail_code(message, errno, "open", file);
+    strcpy(fault, *fd < 0 ? "is missing" : "");
+    return OK;
+}
+
+static enum err check_log(struct plan *plan, char *message)
+{
+    struct recovery *found = plan->found;
+    char file[ENV_PATH_MAX];
+    int fd;
+    files_join(file, plan->path, LOG_FILE);
+    enum err err = open_part(file, &fd, found->log_fault, message);
+    if (fd < 0)
+        return err;
+    err = pages_check(fd, &(struct page_visitor) { .integer_keys = true });
+    close(fd);
+    err = err == OK ? data_directory_identity(plan->path, &found->identity, message) : ERR_CORRUPT;
+    if (err == ERR_CORRUPT)
+        SET_FAULT(found->log_fault, "has a damaged or missing page");
+    return err == ERR_CORRUPT ? OK : err;
+}
+
+static enum err check_state(struct plan *plan, struct verifier *verifier, char *message)
+{
+    char file[ENV_PATH_MAX];
+    int fd;
+    verifier_init(verifier, plan->request->checks);
+    files_join(file, plan->path, STATE_DIRECTORY "/data.mdb");
+    enum err err = open_part(file, &fd, plan->found->state_fault, message);
+    if (fd < 0)
+        return err;
+    close(fd);
+    if (verify_snapshot(verifier, file) != OK)
+        SET_FAULT(plan->found->state_fault, "%s", verifier->fault);
+    if (verifier->unsupported)
+        return storage_fail(message, ERR_FOREIGN, "%.200s %s", file, verifier->fault);
+    return OK;
+}
+
+static enum err read_state(struct plan *plan, const struct verifier *verifier, char *message)
+{
+    struct recovery *found = plan->found;
+    struct meta_put rows[3];
+    found->applied = found->last = verifier->info.index;
+    found->applied_term = found->last_term = verifier->info.term;
+    found->revision = verifier->info.revision;
+    found->keys = verifier->info.keys;
+    if (!has_fault(found->log_fault)) {
+        enum err err = identity_check_state(plan->path, &found->identity, message);
+        if (err == ERR_CORRUPT)
+            SET_FAULT(found->log_fault, "belongs to another state");
+        else if (err != OK)
+            return err;
+    }
+    if (verifier->has_cluster)
+        found->identity.cluster = verifier->cluster;
+    meta_put_text(&rows[0], "incarnation", "");
+    meta_put_text(&rows[1], "revision_time_ms", "0");
+    meta_put_text(&rows[2], "divergence", "");
+    enum err err = meta_read(plan->path, STATE_DIRECTORY, rows, 3, message);
+    if (err == OK && (!meta_parse_incarnation(rows[0].text, found->identity.incarnation) ||
+                      !text_read_number(slice_text(rows[1].text), &found->last_ms)))
+        return storage_fail(message, ERR_CORRUPT, "%.300s/state has a malformed row", plan->path);
+    found->diverged = rows[2].text[0] != '\0';
     return err;
 }
 
-static uint64_t new_cluster(const struct recovery *recovery)
+/* Called from the applied entry on.  An old copy of the log may hold entries that a later leader
+ * has overwritten; it then has another term at the applied index (§5.3). */
+static bool accept_entry(void *arg, const struct readonly_entry *entry)
 {
-    uint64_t words[3] = { recovery->identity.id, recovery->last, recovery->term };
-    uint64_t cluster = checksum(recovery->identity.cluster, slice_of(words, sizeof words));
-    return cluster != 0 ? cluster : 1;
+    struct plan *plan = arg;
+    struct recovery *found = plan->found;
+    const struct record *record = &entry->record;
+    struct configuration configuration;
+    if (entry->index == found->applied && (entry->err != OK || record->term == found->applied_term))
+        return true;
+    if (entry->err != OK || entry->index != found->last + 1 || record->term < found->last_term) {
+        SET_FAULT(found->log_fault, "has no usable entry %" PRIu64, found->last + 1);
+        return false;
+    }
+    plan->unsupported = record->kind == RAFT_MEMBERS &&
+                        configuration_decode(record->payload, &configuration) == ERR_FOREIGN;
+    found->last = entry->index;
+    found->last_term = record->term;
+    found->last_ms = record->time_ms;
+    return !plan->unsupported;
 }
 
-static struct blob *encode_configuration(const struct recovery *recovery)
+static enum err read_entries(struct plan *plan, char *message)
+{
+    struct recovery *found = plan->found;
+    raft_index first, last;
+    enum err err = readonly_open(plan->path, READONLY_LOG, &plan->log, message);
+    if (err != OK)
+        return err;
+    if (readonly_begin(plan->log) != OK ||
+        readonly_entries(plan->log, found->applied, accept_entry, plan) != OK ||
+        readonly_bounds(plan->log, &first, &last) != OK) {
+        SET_FAULT(found->log_fault, "has a gap or a damaged row");
+    } else if (!has_fault(found->log_fault)) {
+        if (last == 0)
+            readonly_number(plan->log, "base_index", &last);
+        if (last != found->last)
+            SET_FAULT(found->log_fault, "ends at entry %" PRIu64 ", and does not fit the state",
+                      last);
+    }
+    if (plan->unsupported)
+        return storage_fail(message, ERR_FOREIGN,
+                            "the log in %.300s needs a higher cluster version; use the version of "
+                            "the program that wrote it",
+                            plan->path);
+    return OK;
+}
+
+static enum err examine(struct plan *plan, bool has_incoming, char *message)
+{
+    struct recovery *found = plan->found;
+    struct verifier verifier;
+    enum err err = check_log(plan, message);
+    if (err == OK)
+        err = check_state(plan, &verifier, message);
+    if (err == OK && has_incoming && !has_fault(found->log_fault)) {
+        err = swap_recover(plan->path, !has_fault(found->state_fault), &found->identity, message);
+        if (err == OK || err == ERR_CORRUPT) /* without the snapshot, the old state still counts */
+            err = check_state(plan, &verifier, message);
+    }
+    if (err == OK && !has_fault(found->state_fault))
+        err = read_state(plan, &verifier, message);
+    if (err == OK && !has_fault(found->log_fault))
+        err = read_entries(plan, message);
+    bool is_sound = !has_fault(found->log_fault) && !has_fault(found->state_fault);
+    found->done = is_sound && !found->diverged && found->identity.raft_addr[0] == '\0' &&
+                  strcmp(found->identity.name, plan->request->name) == 0;
+    if (err != OK || is_sound || found->last > 0)
+        return err;
+    return storage_fail(message, ERR_CORRUPT,
+                        "%.200s cannot be recovered: the state %.150s, and the log %.100s",
+                        plan->path, has_fault(found->state_fault) ? found->state_fault : "is empty",
+                        has_fault(found->log_fault) ? found->log_fault : "is empty");
+}
+
+/* ---- the new log */
+
+/* The first start stores the raft address, so the directory may move to another machine. */
+static void choose_identity(struct plan *plan)
+{
+    const struct identity *old = &plan->found->identity;
+    struct identity *identity = &plan->identity;
+    while (identity->cluster == 0 || identity->id == 0) {
+        random_bytes(&identity->cluster, sizeof identity->cluster);
+        random_bytes(&identity->id, sizeof identity->id);
+    }
+    memcpy(identity->incarnation, old->incarnation, INCARNATION_SIZE);
+    snprintf(identity->name, sizeof identity->name, "%s", plan->request->name);
+    snprintf(identity->members, sizeof identity->members, "%s",
+             address_valid(slice_text(old->raft_addr)) ? old->raft_addr : plan->request->raft_addr);
+}
+
+static struct blob *encode_configuration(const struct identity *identity)
 {
     struct configuration alone = { .members = { .n = 1, .version = cluster_version_supported() } };
-    alone.members.at[0] =
-        (struct raft_member) { .id = recovery->identity.id,
-                               .incarnation = raft_incarnation_of(recovery->identity.incarnation),
-                               .voter = true };
-    snprintf(alone.raft_addr[0], sizeof alone.raft_addr[0], "%s", recovery->identity.raft_addr);
+    alone.members.at[0] = (struct raft_member) {
+        .id = identity->id, .incarnation = raft_incarnation_of(identity->incarnation), .voter = true
+    };
+    snprintf(alone.raft_addr[0], sizeof alone.raft_addr[0], "%.*s", ADDRESS_MAX, identity->members);
     return configuration_encode(&alone);
 }
 
@@ -59,117 +237,176 @@ static struct blob *encode_jump(uint64_t min_revision)
     return command;
 }
 
-/* Takes `payload`. */
-static void set_entry(struct log_job *job, uint32_t i, enum raft_kind kind, struct blob *payload)
+static raft_index next_index(const struct plan *plan)
 {
-    const struct record record = { .index = job->first + i, .term = job->term, .kind = kind,
-                                   .time_ms = clock_wall_ms(), .payload = blob_slice(payload) };
-    job->entries[i].owner = record_encode(&record);
-    job->entries[i].record = blob_slice(job->entries[i].owner);
+    return plan->found->applied + plan->n_rows + 1;
+}
+
+static void append(struct plan *plan, struct slice record)
+{
+    const struct log_entry entry = { .record = record };
+    log_row_append(plan->txn, plan->entries, plan->n_rows, next_index(plan), &entry, 1);
+    plan->n_rows++;
+}
+
+static bool copy_entry(void *arg, const struct readonly_entry *entry)
+{
+    struct plan *plan = arg;
+    append(plan, entry->bytes);
+    return entry->index < plan->found->last;
+}
+
+/* Takes `payload`. */
+static void append_new(struct plan *plan, raft_term term, enum raft_kind kind, struct blob *payload)
+{
+    const struct record record = { .index = next_index(plan),
+                                   .term = term,
+                                   .kind = kind,
+                                   .time_ms = clock_wall_ms(),
+                                   .payload = blob_slice(payload) };
+    struct blob *bytes = record_encode(&record);
+    append(plan, blob_slice(bytes));
+    blob_unref(bytes);
     blob_unref(payload);
 }
 
-static enum err clear_state_cluster(const char *path, char *message)
+static void extend_log(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_dbi meta)
+{
+    struct plan *plan = arg;
+    const struct recovery *found = plan->found;
+    raft_term term = found->last_term + 1;
+    struct meta_put rows[VOTE_ROWS + 1];
+    char origin[META_TEXT_MAX];
+    plan->txn = txn;
+    plan->entries = entries;
+    if (found->last > found->applied &&
+        readonly_entries(plan->log, found->applied + 1, copy_entry, plan) != OK)
+        lmdb_txn_fail(txn, EIO);
+    append_new(plan, term, RAFT_DATA, encode_jump(plan->request->min_revision));
+    append_new(plan, term, RAFT_MEMBERS, encode_configuration(&plan->identity));
+    snprintf(origin, sizeof origin, META_RECOVERED_AT "%" PRIu64 META_RECOVERED_FROM "%016" PRIx64,
+             next_index(plan) - 1, found->identity.cluster);
+    meta_of_vote(term, plan->identity.id, rows);
+    meta_put_text(&rows[VOTE_ROWS], META_ORIGIN, origin);
+    for (unsigned i = 0; i < VOTE_ROWS + 1; i++)
+        lmdb_txn_put_meta(txn, meta, &rows[i]);
+}
+
+/* ---- changing the directory */
+
+static enum err ensure_folder(const char *path, const char *name, char *message)
+{
+    int code = 0;
+    files_make_directory(&code, path, name);
+    files_sync(&code, path, ".");
+    return code == 0 || code == EEXIST ? OK : storage_fail_code(message, code, "write", path);
+}
+
+/* A second link leaves the log in place for another attempt, where the file system has links. */
+static int keep_log(const struct plan *plan)
+{
+    char file[ENV_PATH_MAX], kept[ENV_PATH_MAX];
+    files_join(file, plan->path, LOG_FILE);
+    snprintf(kept, sizeof kept, "%s/log/damaged-%016" PRIx64 ".mdb", plan->path,
+             plan->identity.cluster);
+    return link(file, kept) == 0 || rename(file, kept) == 0 || errno == ENOENT ? 0 : errno;
+}
+
+static enum err replace_log(const struct plan *plan, char *message)
+{
+    const char *path = plan->path;
+    int code = has_fault(plan->found->log_fault) ? keep_log(plan) : 0;
+    files_move(&code, path, NEW_LOG_DIRECTORY "/lock.mdb", "log/lock.mdb");
+    files_sync(&code, path, "log");
+    files_move(&code, path, NEW_LOG_DIRECTORY "/data.mdb", LOG_FILE);
+    files_sync(&code, path, "log");
+    files_remove_environment(&code, path, NEW_LOG_DIRECTORY);
+    return code == 0 ? OK : storage_fail_code(message, code, "replace the log in", path);
+}
+
+static enum err replace_state(const struct plan *plan, char *message)
+{
+    char kept[48];
+    int code = 0;
+    enum err err = create_empty_state(plan->path, &plan->identity, message);
+    if (err != OK)
+        return err;
+    snprintf(kept, sizeof kept, "state.damaged-%016" PRIx64, plan->identity.cluster);
+    files_move(&code, plan->path, STATE_DIRECTORY, kept);
+    if (code == ENOENT)
+        code = 0;
+    files_move(&code, plan->path, EMPTY_STATE_DIRECTORY, STATE_DIRECTORY);
+    files_sync(&code, plan->path, ".");
+    return code == 0 ? OK : storage_fail_code(message, code, "replace the state in", plan->path);
+}
+
+static enum err delete_state_row(const char *path, const char *row, char *message)
 {
     char full[ENV_PATH_MAX];
     struct lmdb_txn txn;
     MDB_env *env;
-    snprintf(full, sizeof full, "%s/state", path);
+    files_join(full, path, STATE_DIRECTORY);
     enum err err = lmdb_env_open(full, 0, false, &env, message);
     if (err != OK)
         return err;
     lmdb_txn_begin(&txn, env);
-    MDB_dbi meta = lmdb_txn_database(&txn, state_table_names[TABLE_META], 0);
-    lmdb_txn_delete(&txn, meta, slice_text("cluster"));
+    lmdb_txn_delete(&txn, lmdb_txn_database(&txn, "meta", 0), slice_text(row));
     int code = lmdb_txn_commit(&txn);
     lmdb_env_close(env);
-    crash_point("recover: state's cluster id cleared");
+    crash_point("recover: a row of the state deleted");
     return code == 0 ? OK : storage_fail_code(message, code, "write", full);
 }
 
-static void write_log(struct log_store *log, const struct recovery *recovery, uint64_t min_revision)
+static enum err carry_out(struct plan *plan, char *message)
 {
-    struct log_job *job = log_job_new(2, 2);
-    char text[META_TEXT_MAX];
-    job->ticket = 1;
-    job->save_vote = true;
-    job->term = recovery->term + 1;
-    job->vote = recovery->identity.id;
-    job->first = recovery->last + 1;
-    set_entry(job, 0, RAFT_DATA, encode_jump(min_revision));
-    set_entry(job, 1, RAFT_MEMBERS, encode_configuration(recovery));
-    meta_of_cluster(recovery->cluster, &job->meta[0]);
-    snprintf(text, sizeof text, META_RECOVERED_AT "%" PRIu64 META_RECOVERED_FROM "%016" PRIx64,
-             recovery->last + job->n, recovery->identity.cluster);
-    meta_put_text(&job->meta[1], META_ORIGIN, text);
-    log->ops->submit(log, job);
-}
-
-static void ignore_wake(void *arg)
-{
-    (void)arg;
-}
-
-static bool note_time(void *arg, raft_index index, struct slice bytes)
-{
-    struct recovery *recovery = arg;
-    struct record record;
-    if (record_decode(index, bytes, &record) == OK)
-        recovery->last_ms = record.time_ms;
-    return false;
-}
-
-static enum err plan_recovery(const char *path, struct log_store *log, struct recovery *out,
-                              char *message)
-{
-    struct log_boot boot = { 0 };
-    enum err err = log->ops->boot(log, &boot);
-    if (err == OK && boot.last > boot.base)
-        err = log->ops->read(log, boot.last, note_time, out);
-    if (err != OK)
-        return storage_fail(message, err, "the log in %.300s cannot be read: %s", path,
-                            err_text(err));
-    out->first = boot.first;
-    out->last = boot.last;
-    out->last_term = boot.n_runs > 0 && boot.last > boot.base ? boot.runs[boot.n_runs - 1].term
-                                                              : boot.base_term;
-    out->term = boot.term > out->last_term ? boot.term : out->last_term;
-    free(boot.runs);
-    err = read_rows(path, out, message);
-    out->cluster = out->done ? out->identity.cluster : new_cluster(out);
+    const struct recovery *found = plan->found;
+    const struct creation creation = {
+        .identity = &plan->identity,
+        .info = { .index = found->applied, .term = found->applied_term },
+        .extend_log = extend_log,
+        .arg = plan,
+    };
+    choose_identity(plan);
+    enum err err = ensure_folder(plan->path, "log", message);
+    if (err == OK)
+        err = create_log(plan->path, NEW_LOG_DIRECTORY, &creation, message);
+    if (err == OK && !has_fault(found->state_fault))
+        err = delete_state_row(plan->path, "cluster", message);
+    if (err == OK)
+        err = replace_log(plan, message);
+    if (err == OK && has_fault(found->state_fault))
+        err = replace_state(plan, message);
+    if (err == OK && found->diverged) /* only now: the old cluster must not see it unmarked */
+        err = delete_state_row(plan->path, "divergence", message);
     return err;
 }
 
-enum err data_directory_recover(const char *path, bool write, uint64_t min_revision,
+enum err data_directory_recover(const char *path, const struct recovery_request *request,
                                 struct recovery *out, char *message)
 {
-    struct storage_options options = { .wake = ignore_wake };
-    struct data_directory *dir = NULL;
-    struct log_store *log = NULL;
+    struct plan plan = { .path = path, .request = request, .found = out };
+    struct directory_scan scan;
+    int lock;
     memset(out, 0, sizeof *out);
-    enum err err = data_directory_identity(path, &out->identity, message);
-    if (err == ERR_NOT_FOUND)
-        return storage_fail(message, err, "there is no node in %.300s; use the --data-dir and "
-                                          "--id that it was started with", path);
+    enum err err = directory_scan(path, &scan, message);
+    if (err == ERR_NOT_FOUND || (err == OK && !scan.log && !scan.state))
+        return storage_fail(message, ERR_NOT_FOUND,
+                            "there is no node in %.300s; use the --data-dir and --id that it was "
+                            "started with",
+                            path);
     if (err == OK)
-        err = data_directory_open_checked(path, &out->identity, CHECK_REQUESTED, &dir, message);
-    if (err == OK && dir->damage[0] != '\0') /* alone, it could never be repaired */
-        err = storage_fail(message, ERR_CORRUPT,
-                           "the state in %.200s is damaged: it %.200s; recover another node, or "
-                           "restore a backup",
-                           path, dir->damage);
+        err = directory_protect(path, message);
     if (err == OK)
-        err = log_lmdb_open(dir, &options, &log, message);
-    if (err == OK)
-        err = plan_recovery(path, log, out, message);
-    if (err == OK && write && !out->done) {
-        err = clear_state_cluster(path, message);
-        if (err == OK)
-            write_log(log, out, min_revision);
-    }
-    if (log != NULL)
-        log->ops->close(log); /* finishes what was submitted, or ends the process */
+        err = directory_lock(path, &lock, message);
+    if (err != OK)
+        return err;
+    err = examine(&plan, scan.incoming, message);
+    if (err == OK && !out->done &&
+        (request->confirm == NULL || request->confirm(request->arg, out)))
+        err = carry_out(&plan, message);
     crash_point("recover: done");
-    data_directory_close(dir);
+    readonly_close(plan.log);
+    data_directory_hand_over(path);
+    close(lock);
     return err;
 }

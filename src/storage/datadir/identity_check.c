@@ -2,17 +2,21 @@
  * directory holds the node's votes, so another node, or the same node in another cluster, must
  * never use it. */
 #include "identity_check.h"
+#include "../files.h"
 #include "../format_version.h"
 #include "../lmdb/lmdb_env.h"
-#include "../meta_rows.h"
 #include "../lmdb/meta_read.h"
+#include "../meta_rows.h"
+#include "create.h"
 
+#include <holdfast/panic.h>
 #include <holdfast/text.h>
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
+#include <unistd.h>
 
 static enum err fail_mismatch(const char *path, const char *found, const char *ours,
                               const char *what, const char *advice, char *message)
@@ -67,14 +71,21 @@ static void copy_row(char *out, size_t size, const struct meta_put *row)
     snprintf(out, size, "%.*s", (int)size - 1, row->text); /* may truncate */
 }
 
+static bool is_absent(const char *path, const char *name)
+{
+    char full[ENV_PATH_MAX];
+    return files_join(full, path, name) == 0 && access(full, F_OK) != 0 && errno == ENOENT;
+}
+
 enum err data_directory_identity(const char *path, struct identity *out, char *message)
 {
     struct meta_put rows[IDENTITY_ROWS + 1];
-    struct stat found;
-    char file[ENV_PATH_MAX];
     memset(out, 0, sizeof *out);
-    if (snprintf(file, sizeof file, "%s/log/data.mdb", path) >= (int)sizeof file ||
-        stat(file, &found) != 0)
+    if (is_absent(path, "log/data.mdb") && files_has_environment(path, "state") &&
+        is_absent(path, CREATING_DIRECTORY))
+        return storage_fail(message, ERR_CORRUPT, "%.300s/log/data.mdb is missing; " DAMAGE_ADVICE,
+                            path);
+    if (!files_has_environment(path, "log"))
         return ERR_NOT_FOUND;
     enum err err = read_identity(path, rows, message);
     if (err != OK)
@@ -107,10 +118,9 @@ enum err identity_check_log(const char *path, struct identity *identity, char *m
     if (err == OK)
         err = compare(path, found, ours, message);
     if (err == OK && !meta_parse_incarnation(found[INCARNATION].text, identity->incarnation))
-        err = storage_fail(message, ERR_CORRUPT,
-                           "the incarnation in %.300s/log is not 32 hexadecimal digits; replace "
-                           "this member with a new one on an empty --data-dir",
-                           path);
+        err = storage_fail(
+            message, ERR_CORRUPT,
+            "the incarnation in %.300s/log is not 32 hexadecimal digits; " DAMAGE_ADVICE, path);
     return err;
 }
 
@@ -131,9 +141,8 @@ enum err identity_check_state(const char *path, const struct identity *identity,
         err = format_check(path, STATE_FORMAT, state[0].text, state[3].text, message);
     if (err == OK && (strcmp(state[1].text, incarnation) != 0 ||
                       strcmp(state[2].text, cluster.text) != 0))
-        err = storage_fail(message, ERR_FOREIGN,
-                           "%.200s/state belongs to a different log than %.200s/log; restore the "
-                           "matching pair",
-                           path, path);
+        err = storage_fail(
+            message, ERR_CORRUPT,
+            "%.200s/state belongs to a different log than %.200s/log; " DAMAGE_ADVICE, path, path);
     return err;
 }

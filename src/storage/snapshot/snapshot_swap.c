@@ -13,6 +13,7 @@
 #include "../crash_point.h"
 
 #include <holdfast/log.h>
+#include <holdfast/panic.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>
@@ -70,9 +71,8 @@ static enum err read_state(const char *path, const char *name, raft_index *appli
     if (err == OK && rows[0].text[0] != '\0' &&
         !text_read_number(slice_text(rows[0].text), applied))
         err = storage_fail(message, ERR_CORRUPT,
-                           "the applied index in %.200s/%s is not a number; restore it from a "
-                           "backup, or replace this member with a new one on an empty --data-dir",
-                           path, name);
+                           "the applied index in %.200s/%s is not a number; " DAMAGE_ADVICE, path,
+                           name);
     memcpy(incarnation, rows[1].text, META_TEXT_MAX);
     return err;
 }
@@ -97,8 +97,7 @@ static enum err check_incoming(const char *path, raft_index install, const char 
         return OK;
     return storage_fail(message, ERR_CORRUPT,
                         "the log in %.200s continues after a snapshot at entry %" PRIu64 ", "
-                        "which is not in %.60s (%s); replace this member with a new one on an "
-                        "empty --data-dir",
+                        "which is not in %.60s (%s); " DAMAGE_ADVICE,
                         path, install, INCOMING_DIRECTORY, err_text(err));
 }
 
@@ -126,10 +125,9 @@ static enum err read_log(const char *path, raft_index *install, raft_index *base
         return err;
     if (!parse_install(rows[0].text, install) ||
         (rows[1].text[0] != '\0' && !text_read_number(slice_text(rows[1].text), base)))
-        return storage_fail(message, ERR_CORRUPT,
-                            "the rows install and base_index in %.300s/log are not numbers; "
-                            "replace this member with a new one on an empty --data-dir",
-                            path);
+        return storage_fail(
+            message, ERR_CORRUPT,
+            "the rows install and base_index in %.300s/log are not numbers; " DAMAGE_ADVICE, path);
     return OK;
 }
 
@@ -168,8 +166,7 @@ enum err swap_recover(const char *path, bool has_state, const struct identity *i
     if (base > applied) /* the entries in between are gone */
         return storage_fail(message, ERR_CORRUPT,
                             "the log in %.200s begins after entry %" PRIu64 ", but the state "
-                            "ends at %" PRIu64 "; restore the matching pair, or replace this "
-                            "member with a new one on an empty --data-dir",
+                            "ends at %" PRIu64 "; " DAMAGE_ADVICE,
                             path, base, applied);
     return OK;
 }

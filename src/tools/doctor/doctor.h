@@ -61,6 +61,9 @@ struct directory_check {
     uint64_t applied;         /* of the state */
     bool applied_known;
     uint64_t install; /* 0: no snapshot was ever to be installed */
+    bool has_peers;
+    char *advice; /* for damage that the node cannot repair */
+    bool advised;
 };
 
 int doctor_offline(struct report *report, const char *path);
@@ -71,7 +74,8 @@ void doctor_check_state(struct directory_check *check);
 /* Reports a page that cannot be read (offline_guard).  In doctor_report.c. */
 void doctor_guard(const struct directory_check *check, enum readonly_env which);
 
-extern const char doctor_replace[]; /* what to do about a node whose data is damaged */
+/* check->advice for the first finding that needs it, and then "". */
+const char *doctor_advice(struct directory_check *check);
 
 int doctor_backup(struct report *report, const char *path);
 
@@ -99,6 +103,8 @@ struct observed_node {
     bool stopping, fetching, receiving;
     bool repaired, compacted_early; /* as in struct node_status */
     bool bootstrapping; /* waits for the other initial members */
+    uint32_t n_waiting_for;
+    char waiting_for[VOTERS_MAX][ADDRESS_MAX + 1]; /* those that it does not hear from */
     bool clock_known;
     int64_t clock_ms;     /* ahead of ours, */
     int64_t clock_error_ms; /* possible error */

@@ -53,6 +53,19 @@ static void read_unreachable(const cJSON *list, struct observed_node *out)
     }
 }
 
+static void read_waiting_for(const cJSON *list, struct observed_node *out)
+{
+    const cJSON *item;
+    out->bootstrapping = cJSON_IsArray(list);
+    out->n_waiting_for = 0;
+    cJSON_ArrayForEach(item, list)
+    {
+        if (cJSON_IsString(item) && out->n_waiting_for < VOTERS_MAX)
+            snprintf(out->waiting_for[out->n_waiting_for++], sizeof out->waiting_for[0], "%s",
+                     item->valuestring);
+    }
+}
+
 static void read_limits(const cJSON *list, uint64_t turned_away[OVERLOADS])
 {
     const cJSON *item;
@@ -92,7 +105,7 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     out->receiving = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "receiving"));
     out->repaired = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "repaired_since_start"));
     out->compacted_early = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "compacted_early"));
-    out->bootstrapping = cJSON_IsArray(cJSON_GetObjectItemCaseSensitive(json, "waiting_for"));
+    read_waiting_for(cJSON_GetObjectItemCaseSensitive(json, "waiting_for"), out);
     out->fetching = cJSON_IsObject(cJSON_GetObjectItemCaseSensitive(json, "snapshot_fetch"));
     uint64_t time_ms = number(json, "time_ms");
     out->time_ms = time_ms;

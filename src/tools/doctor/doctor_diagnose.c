@@ -61,12 +61,28 @@ uint64_t doctor_silence_limit_ms(const struct observed_cluster *cluster)
     return within_ms;
 }
 
+/* Members announce their HTTP addresses through the log, so in a new cluster we can ask only the
+ * nodes in --endpoints. */
+static bool is_heard_at_bootstrap(const struct observed_cluster *cluster,
+                                  const struct observed_member *member)
+{
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        const struct observed_node *node = &cluster->nodes[i];
+        bool heard = doctor_in_cluster(cluster, node) && node->bootstrapping;
+        for (uint32_t j = 0; j < node->n_waiting_for; j++)
+            heard = heard && strcmp(node->waiting_for[j], member->raft_addr) != 0;
+        if (heard)
+            return true;
+    }
+    return false;
+}
+
 /* From the leader's view if there is one, else from ours. */
 static bool is_reachable(const struct observed_cluster *cluster,
                          const struct observed_member *member)
 {
     if (!cluster->from_leader)
-        return node_of(cluster, member->id) != NULL;
+        return node_of(cluster, member->id) != NULL || is_heard_at_bootstrap(cluster, member);
     return strcmp(member->role, "leader") == 0 ||
            (member->silence_ms != UINT64_MAX &&
             member->silence_ms <= doctor_silence_limit_ms(cluster));
@@ -281,6 +297,8 @@ static void check_member(struct report *report, const struct observed_cluster *c
     else if (node == NULL && !reachable)
         problem(report, name, todo, "does not answer at %s%s", at,
                 cluster->from_leader ? ", and the leader cannot reach it" : "");
+    else if (node == NULL && !cluster->from_leader)
+        passed(report, name, "is running: another member hears from it");
     else if (node == NULL)
         warning(report, name, "check its HTTP address and the network path to it",
                 "the leader can reach it, but from here it does not answer at %s", at);
@@ -320,7 +338,7 @@ static void check_non_members(struct report *report, const struct observed_clust
             (node->responds && !doctor_in_cluster(cluster, node)))
             continue;
         snprintf(todo, sizeof todo,
-                 "stop it; to become a member it needs an empty --data-dir and --join=%s",
+                 "stop it; to add it again, move its data directory aside and use --join=%s",
                  join_address(cluster, NULL));
         if (node->responds)
             warning(report, node_label(node), todo, "is no longer a member of its cluster");
@@ -367,6 +385,32 @@ static void check_cluster_ids(struct report *report, const struct observed_clust
 
 /* ---- the leader */
 
+/* The same advice as in the nodes' logs: the running node with the lowest address begins alone. */
+static void report_bootstrap(struct report *report, const struct observed_cluster *cluster)
+{
+    char todo[3 * ADDRESS_MAX + 400] = "check that all members can reach each other";
+    const char *first = NULL;
+    bool restored = false, missing = false;
+    for (uint32_t i = 0; i < cluster->n_members; i++) {
+        const struct observed_member *member = &cluster->members[i];
+        const struct observed_node *node = node_of(cluster, member->id);
+        restored |= node != NULL && node->applied > 0;
+        if (!is_reachable(cluster, member))
+            missing = true;
+        else if (first == NULL || strcmp(member->raft_addr, first) < 0)
+            first = member->raft_addr;
+    }
+    if (missing && first != NULL)
+        snprintf(todo, sizeof todo,
+                 "start the missing members; if they have never run and cannot start now, stop the "
+                 "nodes; on %s %sstart with `--peers=%s`; on the others, now or later, %sstart "
+                 "with `--join=%s` instead of --peers; each node's log has its whole command",
+                 first, restored ? "run `holdfast recover` with its flags and " : "", first,
+                 restored ? "move the data directory aside and " : "", first);
+    problem(report, "leader", todo,
+            "no leader yet: a new cluster forms once all of its initial members have started");
+}
+
 static void check_leader(struct report *report, const struct observed_cluster *cluster)
 {
     const struct observed_node *leader = NULL;
@@ -378,9 +422,7 @@ static void check_leader(struct report *report, const struct observed_cluster *c
             leader = node;
     }
     if (is_bootstrapping(cluster)) {
-        problem(
-            report, "leader", "start the missing members",
-            "no leader yet: a new cluster forms once all of its initial members have started");
+        report_bootstrap(report, cluster);
         return;
     }
     if (leader == NULL && !cluster->from_leader) {
@@ -511,9 +553,9 @@ static void check_alarms(struct report *report, const struct observed_node *node
           "delete keys, or start the nodes with a larger --quota" },
         { "state_damaged", "its state is damaged: it serves no clients until it has repaired it",
           "keep the other members running, and check its disk; if all members are damaged, "
-          "restore a backup" },
+          "run holdfast recover on one, or restore a backup" },
         { "state_differs", "its data differs from the majority's: it serves no clients",
-          doctor_replace },
+          "stop it, move its data directory aside, and start it with --join and --replace" },
         { "state_undecided", "the members hold different data and none has a majority",
           "start all members, so that a majority can decide" },
         { "auth_open",

@@ -1,6 +1,8 @@
 /* doctor_directory.c - checks a data directory's files and its two environments. */
 #include "doctor.h"
 
+#include <holdfast/server.h>
+
 #include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
@@ -44,13 +46,13 @@ static void check_layout(struct directory_check *check)
     bool swapping = found->old_state && found->incoming;
     check_leftovers(check);
     if (!found->log)
-        problem(report, "directory", doctor_replace,
+        problem(report, "directory", doctor_advice(check),
                 "log/data.mdb is missing: the node's votes and entries are gone");
     if (!found->state && swapping)
         warning(report, "directory", "start the node",
                 "the installation of a snapshot was interrupted; the next start finishes it");
     else if (!found->state)
-        problem(report, "directory", doctor_replace, "state/data.mdb is missing");
+        problem(report, "directory", doctor_advice(check), "state/data.mdb is missing");
 }
 
 static void check_disk(struct directory_check *check)
@@ -81,10 +83,11 @@ static struct readonly *open_one(struct directory_check *check, enum readonly_en
     if (which == READONLY_LOG ? !check->directory.log : !check->directory.state)
         return NULL;
     doctor_guard(check, which);
-    if (readonly_open(check->path, which, &readonly, message) == OK)
-        return readonly;
-    problem(check->report, which == READONLY_LOG ? "log" : "state", "", "%s", message);
-    return NULL;
+    enum err err = readonly_open(check->path, which, &readonly, message);
+    if (err != OK)
+        problem(check->report, which == READONLY_LOG ? "log" : "state",
+                err == ERR_CORRUPT ? doctor_advice(check) : "", "%s", message);
+    return readonly;
 }
 
 static bool begin(struct directory_check *check, struct readonly *readonly, const char *name)
@@ -93,7 +96,8 @@ static bool begin(struct directory_check *check, struct readonly *readonly, cons
         return false;
     enum err err = readonly_begin(readonly);
     if (err != OK)
-        problem(check->report, name, "", "cannot be read: %s", err_text(err));
+        problem(check->report, name, err == ERR_IO ? "" : doctor_advice(check),
+                "cannot be read: %s", err_text(err));
     return err == OK;
 }
 
@@ -130,7 +134,7 @@ static void check_install(struct directory_check *check)
                "the snapshot at entry %" PRIu64 " is waiting to be installed; %s finishes it",
                check->install, found->running ? "the node" : "the next start");
     else if (!found->running)
-        problem(check->report, "state", doctor_replace,
+        problem(check->report, "state", doctor_advice(check),
                 "the log continues after a snapshot at entry %" PRIu64
                 " that is not in snapshot.incoming",
                 check->install);
@@ -141,22 +145,60 @@ static void check_install(struct directory_check *check)
 static void check_no_gap(struct directory_check *check)
 {
     if (check->log != NULL && check->applied_known && check->base > check->applied)
-        problem(check->report, "log",
-                "restore a matching log and state, or replace this member with a new one that has "
-                "an empty --data-dir",
+        problem(check->report, "log", doctor_advice(check),
                 "begins after entry %" PRIu64 ", but the state has only reached %" PRIu64 ": "
                 "entries are missing between them",
                 check->base, check->applied);
+}
+
+/* Commands need a path that ends in the node's name, unlike "." or "node1/". */
+static void set_path(struct directory_check *check, const char *path)
+{
+    size_t size = strlen(path);
+    while (size > 1 && path[size - 1] == '/')
+        size--;
+    char *real = size > 0 && path[size - 1] == '.' ? realpath(path, NULL) : NULL;
+    if (real != NULL)
+        snprintf(check->path, sizeof check->path, "%s", real);
+    else
+        snprintf(check->path, sizeof check->path, "%.*s", (int)size, path);
+    free(real);
+}
+
+/* In advance, because a damaged page may end the process (doctor_guard). */
+static void prepare_advice(struct directory_check *check)
+{
+    char peers[PEER_LIST_MAX];
+    char *aside = server_aside_command(check->path);
+    char *recover = server_tool_command("recover", check->path);
+    server_stored_peers(check->path, peers);
+    check->has_peers = peers[0] != '\0';
+    int size;
+    if (check->has_peers)
+        size = asprintf(&check->advice,
+                        "if the other members have a leader, stop the node, run `%s`, and start it "
+                        "with `--join=%s --replace=%s` instead of --peers; if the majority is lost "
+                        "for good, run `%s` to see what can be saved",
+                        aside, peers, basename(check->path), recover);
+    else
+        size = asprintf(&check->advice,
+                        "this node has the only copy of the data: stop it, and run `%s` to see "
+                        "what can be saved",
+                        recover);
+    require_memory(size >= 0);
+    free(aside);
+    free(recover);
 }
 
 int doctor_offline(struct report *report, const char *path)
 {
     char message[STORAGE_MESSAGE_MAX];
     struct directory_check check = { .report = report };
-    snprintf(check.path, sizeof check.path, "%s", path);
+    set_path(&check, path);
     enum err err = directory_scan(path, &check.directory, message);
     if (err != OK)
         return usage_error("%s", message);
+    prepare_advice(&check);
     check_layout(&check);
     check_disk(&check);
     check.log = open_one(&check, READONLY_LOG);
@@ -171,5 +213,6 @@ int doctor_offline(struct report *report, const char *path)
     readonly_close(check.log);
     readonly_close(check.state);
     offline_guard(NULL);
+    free(check.advice);
     return report_end(report);
 }

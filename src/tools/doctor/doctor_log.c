@@ -14,13 +14,11 @@ struct log_check {
     uint64_t checked, all, damaged;
 };
 
-static const char whole_log_todo[] = "do not start it: " DAMAGE_ADVICE;
-
 static void report_damage(struct log_check *check, raft_index index, const char *what)
 {
     if (++check->damaged <= DAMAGE_SHOWN_MAX)
-        problem(check->directory->report, "log", whole_log_todo, "entry %" PRIu64 " %s", index,
-                what);
+        problem(check->directory->report, "log", doctor_advice(check->directory),
+                "entry %" PRIu64 " %s", index, what);
 }
 
 static void check_payload(struct log_check *check, const struct readonly_entry *entry)
@@ -78,7 +76,7 @@ static void conclude(struct log_check *check)
         problem(directory->report, "log", "", "%" PRIu64 " more are damaged",
                 check->damaged - DAMAGE_SHOWN_MAX);
     if (directory->applied_known && directory->applied > last)
-        problem(directory->report, "log", doctor_replace,
+        problem(directory->report, "log", doctor_advice(directory),
                 "ends at entry %" PRIu64 ", but the state has reached %" PRIu64
                 ": the log has lost its tail",
                 last, directory->applied);
@@ -102,10 +100,10 @@ void doctor_check_log(struct directory_check *directory)
     check.ops = memory_new_array(BATCH_OPS_MAX, sizeof *check.ops);
     enum err err = walk_log(&walk, 0, on_entry);
     if (err != OK)
-        problem(directory->report, "log", whole_log_todo,
+        problem(directory->report, "log", doctor_advice(directory),
                 "cannot be read after entry %" PRIu64 ": %s", check.last, err_text(err));
     else if ((err = readonly_check_pages(directory->log)) != OK)
-        problem(directory->report, "log", whole_log_todo, "cannot be written: %s",
+        problem(directory->report, "log", doctor_advice(directory), "cannot be written: %s",
                 err == ERR_CORRUPT ? "a page is damaged or missing" : err_text(err));
     else
         conclude(&check);

@@ -27,7 +27,7 @@ static void check_pair(struct directory_check *check, const char *key, bool may_
     get_text(check->state, key, state);
     if ((may_be_absent && state[0] == '\0') || (log[0] != '\0' && strcmp(log, state) == 0))
         return;
-    problem(check->report, "identity", "restore a matching log and state",
+    problem(check->report, "identity", doctor_advice(check),
             "log and state belong to different %ss: %.64s and %.64s", key,
             log[0] != '\0' ? log : "none", state[0] != '\0' ? state : "none");
 }
@@ -46,7 +46,7 @@ static void check_identity(struct directory_check *check)
     get_text(check->log, "node_id", id);
     get_text(check->log, "cluster", cluster);
     if (name[0] == '\0' || strlen(id) != 16 || strlen(cluster) != 16)
-        problem(check->report, "identity", doctor_replace, "the log has no node identity");
+        problem(check->report, "identity", doctor_advice(check), "the log has no node identity");
     else if (check->report->n[FINDING_PROBLEM] == problems)
         passed(check->report, "identity", "node %s, id %s, cluster %s", name, id, cluster);
 }
@@ -60,23 +60,24 @@ static void check_fault_flags(struct directory_check *check)
         get_text(check->log, "removed", text);
         if (text[0] != '\0')
             problem(check->report, "membership",
-                    "delete this directory; to rejoin, start with an empty one",
+                    "to rejoin, start it and run the command that it prints; if its cluster is "
+                    "lost, run holdfast recover with its flags",
                     "this node was removed from the cluster: %s", text);
         get_text(check->log, "lost_writes", text);
         if (text[0] != '\0')
-            problem(check->report, "log", doctor_replace,
+            problem(check->report, "log", doctor_advice(check),
                     "this node has lost data that it acknowledged: %s", text);
     }
     if (check->state == NULL)
         return;
     get_text(check->state, "divergence", text);
     if (strncmp(text, "differs", 7) == 0)
-        problem(check->report, "state", doctor_replace,
+        problem(check->report, "state", doctor_advice(check),
                 "a majority of the members agree on different data (%s)", text);
     else if (text[0] != '\0')
         problem(check->report, "state",
                 "start all members, so that a majority can decide; if there are only two, decide "
-                "which one is right and replace the other",
+                "which one is right and run holdfast recover on it",
                 "the members hold different data and none has a majority (%s)", text);
 }
 

@@ -10,8 +10,6 @@
 
 enum { PROGRESS_EVERY_US = 200 * 1000, FINDING_TEXT_MAX = 2048 };
 
-const char doctor_replace[] = "replace this member with a new one that has an empty --data-dir";
-
 static const char *const names[SEVERITIES] = { "ok", "warning", "problem" };
 
 static void clear_progress(struct report *report)
@@ -57,6 +55,13 @@ void report_finding(struct report *report, enum severity severity, const char *a
     json_fini(&json);
 }
 
+const char *doctor_advice(struct directory_check *check)
+{
+    const char *advice = check->advised ? "" : check->advice;
+    check->advised = true;
+    return advice;
+}
+
 void doctor_guard(const struct directory_check *check, enum readonly_env which)
 {
     struct report buffered = { .json = check->report->json };
@@ -66,7 +71,7 @@ void doctor_guard(const struct directory_check *check, enum readonly_env which)
     buffered.out = open_memstream(&line, &size);
     if (buffered.out == NULL)
         abort();
-    problem(&buffered, name, doctor_replace,
+    problem(&buffered, name, check->advice,
             "a page of %.200s/%s cannot be read: the file is damaged or truncated", check->path,
             name);
     fclose(buffered.out);

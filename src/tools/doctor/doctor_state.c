@@ -11,13 +11,11 @@
 
 enum { DAMAGE_SHOWN_MAX = 10, KEY_SHOWN_MAX = 128, VIEW_US = 50 * 1000 };
 
-#define RESTART_ADVICE                                                                             \
-    "restart the node: it repairs itself from another member; for a single node, move this "       \
-    "directory away, and restore a backup with holdfast restore"
+#define RESTART_ADVICE "restart the node: it repairs itself from another member"
 
 struct state_check {
     struct report *report;
-    const char *advice;
+    const char *advice; /* for each damaged row */
     struct verifier verifier;
     uint64_t expected_keys;
     uint64_t damaged_changes, damaged_values; /* the latter are the changes of live keys */
@@ -82,9 +80,12 @@ void doctor_check_state(struct directory_check *directory)
     struct verifier *verifier = &check.verifier;
     if (directory->state == NULL)
         return;
-    check.advice = data_directory_check_due(directory->path) == CHECK_REQUESTED
-                       ? RESTART_ADVICE
-                       : "create the file CHECK in this directory and " RESTART_ADVICE;
+    if (!directory->has_peers)
+        check.advice = "";
+    else
+        check.advice = data_directory_check_due(directory->path) == CHECK_REQUESTED
+                           ? RESTART_ADVICE
+                           : "create the file CHECK in this directory and " RESTART_ADVICE;
     doctor_guard(directory, READONLY_STATE);
     if (readonly_begin(directory->state) == OK)
         readonly_number(directory->state, "keys", &check.expected_keys);
@@ -96,7 +97,9 @@ void doctor_check_state(struct directory_check *directory)
     if (check.damaged_changes > 0)
         report_damaged_changes(&check, directory->state);
     if (err != OK)
-        problem(check.report, "state", check.advice, "%s", verifier->fault);
+        problem(check.report, "state",
+                directory->has_peers ? check.advice : doctor_advice(directory), "%s",
+                verifier->fault);
     else
         passed(check.report, "state",
                "%" PRIu64 " keys at entry %" PRIu64 ", all match their checksums; %s %016" PRIx64,

@@ -85,18 +85,25 @@ class Directory(unittest.TestCase):
         shown = subprocess.run([PROGRAM, "inspect", "log", f"--data-dir={self.path}", "--output=json"],
                                capture_output=True, text=True, timeout=30)
         index, = [entry["index"] for entry in map(json.loads, shown.stdout.splitlines()) if entry.get("damaged")]
-        found = self.expect_problem("log", f"entry {index} does not match its checksum", "replace this member")
+        found = self.expect_problem("log", f"entry {index} does not match its checksum", "holdfast recover")
         self.assertEqual(len(found), 1, "nothing else is wrong")
 
     def test_a_corrupt_value_is_reported(self):
         flip(os.path.join(self.path, "state", "data.mdb"), b"value-0007")
-        self.expect_problem("state", 'key "key7" does not match its checksum', "create the file CHECK")
+        self.expect_problem("state", 'key "key7" does not match its checksum')
+        self.expect_problem("state", "the only copy", "holdfast recover")
+
+    @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
+    def test_a_node_with_peers_is_advised_to_repair_its_state(self):
+        self.set_row("log", "peer.0", "00000000000000a2 127.0.0.1:1")
+        flip(os.path.join(self.path, "state", "data.mdb"), b"value-0007")
+        self.expect_problem("state", "create the file CHECK", "repairs itself")
         with open(os.path.join(self.path, "CHECK"), "wb"):
             self.assertNotIn("CHECK", str(self.expect_problem("state", "restart the node")))
 
     def test_a_corrupt_metadata_row_is_reported(self):
         flip(os.path.join(self.path, "state", "data.mdb"), b" voter,incarnation=")
-        self.expect_problem("state", 'row "configuration" does not match its checksum', "repairs itself")
+        self.expect_problem("state", 'row "configuration" does not match its checksum')
 
     @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
     def test_inconsistent_metadata_is_reported(self):
@@ -114,6 +121,9 @@ class Directory(unittest.TestCase):
                 shutil.copytree(self.data, self.path)
                 self.set_row(environment, key, value)
                 self.expect_problem(about, *words)
+                subprocess.run([PROGRAM, "recover", "--yes", f"--data-dir={self.copy}"], stdout=subprocess.DEVNULL,
+                               check=True, timeout=60)
+                self.run_doctor(expect=0)
 
     @unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
     def test_a_gap_between_state_and_log_is_reported(self):

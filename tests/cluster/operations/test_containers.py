@@ -167,6 +167,46 @@ class GroupVolume(unittest.TestCase):
         self.start_as(5004, 5999)
         self.assertEqual(self.node.process.wait(20 * PATIENCE), 2)
 
+    def test_a_node_starts_on_the_volumes_that_etcd_accepts_and_closes_its_files(self):
+        secret = shutil.copy(auth.root_file(self.cluster), self.volume)
+        for user, script, warning in (
+                (5001, "chown 5001 . && chmod 777 .", "removed other users' access to the data"),
+                (5001, "chgrp 0 . && chmod 777 .", "cannot remove other users' access"),
+                (5001, "chgrp 0 . && chmod 1777 .", "cannot remove other users' access"),
+                (5001, "chmod 2777 .", "cannot remove other users' access"), # an emptyDir with an fsGroup
+                (5001, "chown 5001 . && touch .keep && mkdir -m 0 lost+found .snapshot", "holds other files"),
+                (0, "chown 5001 .", "belongs to another user"),
+                (5001, f"chown 5001 . && chmod 644 {secret}", "removed other users' access to a file with a secret"),
+                (0, f"chown 0:1 {secret} && chmod 640 {secret}", "a group has access to a file with a secret")):
+            with self.subTest(script):
+                self.assertEqual(run("sh", "-ec", f"rm -rf $0 {self.node.log_path}; mkdir -m 700 $0; cd $0; "
+                                     f"chown 5001 {secret}; {script}", self.node.data), (0, ""))
+                for _ in range(2):
+                    self.start_as(user, 5000, f"--root-token-file={secret}")
+                    self.cluster.wait_ready()
+                    self.node.stop()
+                self.assertRegex(self.node.log(), "warn .*" + warning)
+                self.assertEqual(run("find", f"{self.node.data}/log", f"{self.node.data}/state", secret,
+                                     "-perm", "/007"), (0, ""))
+
+    def test_a_service_starts_after_root_has_used_its_directory(self):
+        def start_service():
+            self.start_as(5001, 5999)
+            return self.cluster.wait_ready()
+        file = f"{self.cluster.directory}/backup"
+        os.chown(self.volume, 5001, 4000)
+        os.chmod(self.volume, 0o700)
+        self.assertEqual(commands.backup(start_service(), file).returncode, 0)
+        self.node.kill()
+        commands.output_of("recover", "--yes", *self.node.flags())
+        commands.run("doctor", f"--data-dir={self.volume}")
+        start_service().kill()
+        shutil.rmtree(self.node.data)
+        commands.restore(self.cluster, file)
+        self.start_as(0, 0)
+        self.cluster.wait_ready().kill()
+        start_service()
+
     def test_a_secret_on_the_volume_may_be_open_to_the_group_but_not_to_others(self):
         path = shutil.copy(auth.root_file(self.cluster), self.volume)
         os.chown(path, 5001, 5000)

@@ -80,12 +80,12 @@ class StartupErrors(unittest.TestCase):
             file.write("x")
         self.refused(*self.free_addresses(), f"--data-dir={path}", expected_text=path)
 
-    def test_a_data_directory_with_unrelated_files_is_refused(self):
+    def test_a_data_directory_with_an_unrelated_log_is_refused(self):
         os.mkdir(os.path.join(self.folder, "node1"))
-        with open(os.path.join(self.folder, "node1", "letter.txt"), "w", encoding="utf-8") as file:
+        with open(os.path.join(self.folder, "node1", "log"), "w", encoding="utf-8") as file:
             file.write("dear diary")
         self.refused(*self.free_addresses(), f"--data-dir={self.folder}", expected_text=f"{self.folder}/node1")
-        self.assertTrue(os.path.exists(os.path.join(self.folder, "node1", "letter.txt")))
+        self.assertTrue(os.path.exists(os.path.join(self.folder, "node1", "log")))
 
     def test_a_data_directory_without_permission_is_reported_by_the_server_and_the_tools(self):
         unprivileged = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] if os.geteuid() == 0 else []

@@ -239,8 +239,8 @@ class SingleNode(unittest.TestCase):
             self.assertNotEqual(holdfast(node, "backup", backup, f"--timeout={2 * PATIENCE:.0f}s").returncode, 0)
             self.assertFalse(os.path.exists(backup))
             self.assertEqual(exit_status(node), CORRUPT)
-            self.assertRegex(node.log().splitlines()[-1], "move the data directory away.*holdfast restore")
-            self.assertNotIn("replace this member", node.log().splitlines()[-1])
+            self.assertRegex(node.log().splitlines()[-1], "only copy.*holdfast recover")
+            self.assertNotIn("--replace", node.log())
             with open(state_file(node), "wb") as file:
                 file.write(sound)
             node.start()
@@ -266,7 +266,7 @@ class SingleNode(unittest.TestCase):
                         node.kill()
                     else:
                         self.assertEqual(exit_status(node), CORRUPT, f"page {page} of the {name}")
-                        self.assertRegex(node.log().splitlines()[-1], "move the data directory away.*holdfast restore")
+                        self.assertRegex(node.log().splitlines()[-1], "only copy.*holdfast recover")
 
 
 if __name__ == "__main__":

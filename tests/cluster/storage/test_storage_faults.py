@@ -154,10 +154,10 @@ class Corruption(unittest.TestCase):
                 node.get("key3", "?raw&consistency=stale")
             except OSError:
                 pass
-            self.expect_corruption_exit(node, "a page is damaged or missing", "restore it from a backup")
+            self.expect_corruption_exit(node, "a page is damaged or missing", "holdfast recover")
             self.assertIn(f"{path} is damaged: it ends at byte 8192", node.log())
             node.start()
-            self.expect_corruption_exit(node, "a page is damaged or missing", "restore it from a backup")
+            self.expect_corruption_exit(node, "a page is damaged or missing", "holdfast recover")
 
     def test_a_list_with_a_corrupt_value_fails(self):
         with ChaosCluster(1, "--flush-interval=100ms", environment=PATIENT) as cluster:
@@ -170,7 +170,7 @@ class Corruption(unittest.TestCase):
                 self.assertEqual((response.status, response.code()), (500, "internal"))
             except OSError:
                 pass
-            self.expect_corruption_exit(node, "damaged row", "restore it from a backup")
+            self.expect_corruption_exit(node, "damaged row", "holdfast recover")
 
 
 class DiskFull(unittest.TestCase):

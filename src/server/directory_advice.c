@@ -1,0 +1,157 @@
+/* directory_advice.c - shell commands for a data directory that its node cannot use, shared by the
+ * server, doctor and recover.  The directory may hold the last copy of the data, and only the
+ * operator knows whether it does, so no command deletes anything. */
+#include "process.h"
+
+#include <holdfast/readonly.h>
+#include <holdfast/text.h>
+
+#include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+void server_print_word(FILE *out, const char *word)
+{
+    static const char plain[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
+                                "-_=.,:/@%+[]";
+    fputc(' ', out);
+    if (word[strspn(word, plain)] == '\0') {
+        fputs(word, out);
+        return;
+    }
+    fputc('\'', out);
+    for (; *word != '\0'; word++)
+        *word == '\'' ? fputs("'\\''", out) : fputc(*word, out);
+    fputc('\'', out);
+}
+
+/* ---- commands */
+
+/* `mv` would put the directory into one that is there. */
+void server_aside_path(const char *path, char out[ASIDE_PATH_MAX])
+{
+    snprintf(out, ASIDE_PATH_MAX, "%s.old", path);
+    for (unsigned n = 2; access(out, F_OK) == 0; n++)
+        snprintf(out, ASIDE_PATH_MAX, "%s.old%u", path, n);
+}
+
+/* A mount point cannot be renamed, and a renamed link would take the node off its disk. */
+static bool is_movable(const char *path)
+{
+    char copy[DATA_PATH_MAX];
+    struct statx found;
+    snprintf(copy, sizeof copy, "%s", path);
+    return statx(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, STATX_TYPE, &found) != 0 ||
+           (!S_ISLNK(found.stx_mode) && (found.stx_attributes & STATX_ATTR_MOUNT_ROOT) == 0 &&
+            access(dirname(copy), W_OK) == 0);
+}
+
+char *server_aside_command(const char *path)
+{
+    static const char *const parts[] = { "log", "state", "state.old", "snapshot.incoming" };
+    char inner[DATA_PATH_MAX], aside[ASIDE_PATH_MAX], *text;
+    size_t size;
+    FILE *out = open_memstream(&text, &size);
+    require_memory(out != NULL);
+    if (is_movable(path)) {
+        server_aside_path(path, aside);
+        fputs("mv", out);
+        server_print_word(out, path);
+    } else {
+        snprintf(inner, sizeof inner, "%s/node", path);
+        server_aside_path(inner, aside);
+        fputs("mkdir", out);
+        server_print_word(out, aside);
+        fputs(" && mv", out);
+        for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+            snprintf(inner, sizeof inner, "%s/%s", path, parts[i]);
+            if (access(inner, F_OK) == 0)
+                server_print_word(out, inner);
+        }
+    }
+    server_print_word(out, aside);
+    fclose(out);
+    return text;
+}
+
+char *server_tool_command(const char *tool, const char *path)
+{
+    char parent[DATA_PATH_MAX], name[DATA_PATH_MAX], *text;
+    size_t size;
+    FILE *out = open_memstream(&text, &size);
+    require_memory(out != NULL);
+    snprintf(parent, sizeof parent, "%s", path);
+    snprintf(name, sizeof name, "%s", path);
+    fprintf(out, "holdfast %s --data-dir", tool);
+    server_print_word(out, dirname(parent));
+    fputs(" --id", out);
+    server_print_word(out, basename(name));
+    fclose(out);
+    return text;
+}
+
+/* ---- the other members */
+
+struct stored_members {
+    struct address_list list;
+    bool is_known;             /* a file's rows were reached */
+    char own[ADDRESS_MAX + 1]; /* from the log */
+    bool peers_ended;
+};
+
+/* The address is the last word.  It ends up in a shell command, and the log's rows have no
+ * checksums. */
+static void add_address(struct stored_members *members, struct slice line)
+{
+    struct address_list *list = &members->list;
+    char text[ADDRESS_MAX + 2], why[WHY_MAX];
+    const char *space = memrchr(line.data, ' ', line.size),
+               *end = (const char *)line.data + line.size;
+    if (space == NULL || list->n == VOTERS_MAX)
+        return;
+    snprintf(text, sizeof text, "%.*s", (int)(end - space - 1), space + 1);
+    for (uint32_t i = 0; i < list->n; i++)
+        if (strcmp(list->at[i], text) == 0)
+            return;
+    list->n += value_address(text, list->at[list->n], why);
+}
+
+/* The rows of src/node/health/repair.c and src/statemachine/configuration.c. */
+static bool on_row(void *arg, struct slice key, struct slice text)
+{
+    struct stored_members *members = arg;
+    if (slice_has_prefix(key, slice_text("peer."))) {
+        members->peers_ended |= text.size == 0;
+        if (!members->peers_ended)
+            add_address(members, text);
+    } else if (slice_equal(key, slice_text("raft_addr"))) {
+        members->is_known = true;
+        snprintf(members->own, sizeof members->own, "%.*s", (int)text.size,
+                 (const char *)text.data);
+    } else if (slice_equal(key, slice_text("configuration"))) {
+        const char *at = text.data, *stop = at + text.size, *end;
+        members->is_known = true;
+        for (; (end = memchr(at, '\n', (size_t)(stop - at))) != NULL; at = end + 1)
+            add_address(members, slice_of(at, (size_t)(end - at)));
+    }
+    return true;
+}
+
+/* Without the log, the node's own address stays in the list; --join skips it. */
+void server_stored_peers(const char *path, char out[PEER_LIST_MAX])
+{
+    struct stored_members members = { 0 };
+    directory_scan_rows(path, READONLY_LOG, on_row, &members);
+    if (members.list.n == 0)
+        directory_scan_rows(path, READONLY_STATE, on_row, &members);
+    strcpy(out, members.is_known || members.list.n > 0 ? "" : "ADDRESS");
+    if (members.own[0] == '\0' && members.list.n == 1)
+        return;
+    for (uint32_t i = 0; i < members.list.n; i++)
+        if (strcmp(members.list.at[i], members.own) != 0)
+            text_append(out, PEER_LIST_MAX, ",", members.list.at[i]);
+}

@@ -1,0 +1,172 @@
+/* directory_access.c - makes a data directory safe, whatever owner and mode its volume came with.
+ *
+ * Other users lose their access to the directory, or else to Holdfast's files in it.  Group
+ * permissions are up to the operator: if our group may write to the directory, it may also use the
+ * new files.  Root may use any directory, and leaves it usable for its owner. */
+#include "directory_access.h"
+#include "../files.h"
+#include "../lmdb/lmdb_env.h"
+#include "../snapshot/snapshot_swap.h"
+#include "create.h"
+
+#include <holdfast/log.h>
+#include <holdfast/panic.h>
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { USER_NAME_SIZE = 33, DEPTH_MAX = 3 /* creating/log/data.mdb */ };
+
+bool directory_uses_name(const char *name)
+{
+    static const char *const names[] = { "LOCK",
+                                         "log",
+                                         STATE_DIRECTORY,
+                                         OLD_STATE_DIRECTORY,
+                                         EMPTY_STATE_DIRECTORY,
+                                         CREATING_DIRECTORY,
+                                         INCOMING_DIRECTORY,
+                                         OUTGOING_DIRECTORY,
+                                         CHECK_FILE };
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        if (strcmp(name, names[i]) == 0)
+            return true;
+    return false;
+}
+
+static bool our_group_may_write(const struct stat *folder)
+{
+    return (folder->st_mode & (S_IRWXG | S_ISVTX)) == S_IRWXG &&
+           (folder->st_gid == getegid() || group_member(folder->st_gid));
+}
+
+bool directory_is_group_volume(const char *path)
+{
+    struct stat folder;
+    return stat(path, &folder) == 0 && our_group_may_write(&folder) &&
+           (folder.st_uid != geteuid() || (folder.st_mode & S_ISGID) != 0);
+}
+
+/* Copies the name, because the next getpwuid overwrites it. */
+static const char *user_name(uid_t user, char out[USER_NAME_SIZE])
+{
+    const struct passwd *known = getpwuid(user);
+    if (known != NULL)
+        snprintf(out, USER_NAME_SIZE, "%.32s", known->pw_name);
+    else
+        snprintf(out, USER_NAME_SIZE, "%lu", (unsigned long)user);
+    return out;
+}
+
+/* ---- Holdfast's files in the directory */
+
+/* `fd` is an O_PATH descriptor, because closing any other kind drops this process's locks. */
+typedef bool visit_fn(int fd, const struct stat *file, const struct stat *top);
+
+/* Follows no link below `name`.  False if a visit returned false. */
+static bool walk(int at, const char *name, unsigned depth, visit_fn *visit, const struct stat *top)
+{
+    int folder = openat(at, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (folder < 0)
+        return true; /* a file, or an error that its first use reports */
+    DIR *dir = fdopendir(folder);
+    require_memory(dir != NULL);
+    bool ok = true;
+    for (const struct dirent *entry; ok && (entry = readdir(dir)) != NULL;) {
+        struct stat file;
+        if (depth == 1 ? !directory_uses_name(entry->d_name) : entry->d_name[0] == '.')
+            continue;
+        int fd = openat(folder, entry->d_name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+        if (fd < 0)
+            continue;
+        ok = fstat(fd, &file) == 0 && visit(fd, &file, top) &&
+             (depth == DEPTH_MAX || walk(fd, ".", depth + 1, visit, top));
+        close(fd);
+    }
+    closedir(dir);
+    return ok;
+}
+
+static bool has_trusted_owner(int fd, const struct stat *file, const struct stat *top)
+{
+    (void)fd;
+    return file->st_uid == geteuid() || file->st_uid == 0 || file->st_uid == top->st_uid;
+}
+
+static bool close_to_others(const char *path, const struct stat *file)
+{
+    return chmod(path, file->st_mode & 07777 & ~(mode_t)S_IRWXO) == 0;
+}
+
+static bool close_file(int fd, const struct stat *file, const struct stat *top)
+{
+    char path[32];
+    (void)top;
+    snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
+    return S_ISLNK(file->st_mode) || (file->st_mode & S_IRWXO) == 0 || close_to_others(path, file);
+}
+
+/* A file with a second link may be one of root's own. */
+static bool give_to_owner(int fd, const struct stat *file, const struct stat *top)
+{
+    return file->st_uid != 0 || (!S_ISDIR(file->st_mode) && file->st_nlink > 1) ||
+           fchownat(fd, "", top->st_uid, top->st_gid, AT_EMPTY_PATH) == 0;
+}
+
+/* ---- the directory */
+
+void data_directory_hand_over(const char *path)
+{
+    struct stat top;
+    if (geteuid() == 0 && stat(path, &top) == 0 && top.st_uid != 0 &&
+        !walk(AT_FDCWD, path, 1, give_to_owner, &top))
+        log_warn("cannot give the new files to the owner of the data directory", "path=%s", path);
+}
+
+void directory_inherit_owner(const char *path)
+{
+    struct stat parent;
+    int fd = geteuid() == 0 ? open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC) : -1;
+    if (fd < 0)
+        return;
+    if (fstatat(fd, "..", &parent, 0) == 0 && parent.st_uid != 0 &&
+        fchown(fd, parent.st_uid, parent.st_gid) == 0)
+        log_warn("gave the data directory to the owner of its parent", "path=%s", path);
+    close(fd);
+}
+
+enum err directory_protect(const char *path, char *message)
+{
+    struct stat top;
+    char owner[USER_NAME_SIZE], self[USER_NAME_SIZE];
+    if (stat(path, &top) != 0)
+        return storage_fail_code(message, errno, "read", path);
+    files_share_with_group(our_group_may_write(&top));
+    bool is_ours = top.st_uid == geteuid() || our_group_may_write(&top);
+    if (!is_ours && access(path, W_OK) != 0)
+        return storage_fail(message, ERR_FOREIGN,
+                            "the data directory %.150s belongs to the user %.32s; start this node "
+                            "as that user, or give it the directory: chown -R %.32s '%.150s'",
+                            path, user_name(top.st_uid, owner), user_name(geteuid(), self), path);
+    if ((top.st_mode & S_IWOTH) != 0 && !walk(AT_FDCWD, path, 1, has_trusted_owner, &top))
+        return storage_fail(message, ERR_FOREIGN,
+                            "every user can write to the data directory %.150s, and another user "
+                            "owns files in it; if you trust them: chown -R %.32s '%.150s'",
+                            path, user_name(geteuid(), self), path);
+    if (!is_ours)
+        log_warn("the data directory belongs to another user", "path=%s owner=%s", path,
+                 user_name(top.st_uid, owner));
+    if ((top.st_mode & S_IRWXO) == 0)
+        return OK;
+    if (close_to_others(path, &top))
+        log_warn("removed other users' access to the data directory", "path=%s", path);
+    else if (!walk(AT_FDCWD, path, 1, close_file, &top) || (top.st_mode & S_IWOTH) != 0)
+        log_warn("cannot remove other users' access to the data directory; new files are private",
+                 "advice=\"as root: chown -R %s '%s'\"", user_name(geteuid(), self), path);
+    return OK;
+}

@@ -1,0 +1,291 @@
+#!/usr/bin/env python3
+"""Follows the advice of a node's log and of doctor, for each kind of damage and for a first start without all members.
+It must end in a node that serves, and must not delete the damaged files.
+
+With three nodes, log and doctor take turns; HOLDFAST_ALL_ADVICE=1 follows both in each case."""
+import collections
+import glob
+import os
+import pathlib
+import shutil
+import subprocess
+import unittest
+
+from support import advice, ram_disk
+from support.cluster import PATIENCE, SEED, Cluster, ask, env_int, main, wait_for
+from support.commands import backup, doctor_problems, restore, run
+from support.disk_faults import flip
+from support.members import settle, wait_members
+
+setUpModule = ram_disk.use_in_module
+EARLY, ALL = 5, 10 # keys
+LOG, STATE = "log/data.mdb", "state/data.mdb"
+
+
+def write(cluster, numbers):
+    for i in numbers:
+        assert ask(cluster.wait_leader(), "PUT", f"/kv/key{i}", {"value": f"value-{i}"}).status == 200
+
+
+def values(node):
+    wait_for(f"{node.name} answers", lambda: node.status() or not node.running())
+    assert node.running(), node.log()
+    responses = [ask(node, "GET", f"/kv/key{i}?raw") for i in range(ALL)]
+    return [response.body.decode() for response in responses if response.status == 200]
+
+
+def first(n):
+    return [f"value-{i}" for i in range(n)]
+
+
+def sources(case):
+    """True stands for the log, False for doctor."""
+    return (False, True) if env_int("HOLDFAST_ALL_ADVICE", 0) else ((case + SEED) % 2 == 0,)
+
+
+def lose(name):
+    return lambda data: (shutil.rmtree if os.path.isdir(f"{data}/{name}") else os.remove)(f"{data}/{name}")
+
+
+def cut(name, size):
+    return lambda data: os.truncate(f"{data}/{name}", size)
+
+
+def garble(name, start):
+    def damage(data):
+        with open(f"{data}/{name}", "r+b") as file:
+            os.pwrite(file.fileno(), b"\4" * (os.fstat(file.fileno()).st_size - start), start)
+    return damage
+
+
+def flip_value(name, i):
+    def damage(data):
+        flip(f"{data}/{name}", b"value-%d" % i)
+        pathlib.Path(data, "CHECK").touch() # as after a read has met it
+    return damage
+
+
+# `log` and `state` name the copies that they come from.  `keys` survive without other members; None: only in the
+# backup.  `heals`: with other members, the node repairs itself.
+Damage = collections.namedtuple("Damage", "apply keys log state heals", defaults=(None, ALL, "late", "late", False))
+DAMAGES = {
+    "the state is newer than the log": Damage(log="early"),
+    "the log's folder is lost": Damage(lose("log")),
+    "the log's file is lost": Damage(lose(LOG)),
+    "the log is empty": Damage(cut(LOG, 0)),
+    "the log is truncated": Damage(cut(LOG, 8192)),
+    "the log is not an LMDB file": Damage(garble(LOG, 0)),
+    "the log's pages are garbage": Damage(garble(LOG, 8192)),
+    "the log is from another cluster": Damage(log="foreign"),
+    "an applied entry is damaged": Damage(flip_value(LOG, 2), state="early"),
+    "a later entry is damaged": Damage(flip_value(LOG, 8), state="early", keys=8),
+    "the state is older than the log's start": Damage(log="compacted", state="early", keys=EARLY),
+    "the state's folder is lost": Damage(lose("state")),
+    "the state's file is lost": Damage(lose(STATE), heals=True),
+    "the state is truncated": Damage(cut(STATE, 8192), heals=True),
+    "a value is damaged": Damage(flip_value(STATE, 2), heals=True),
+    "a value is damaged and the log compacted": Damage(flip_value(STATE, 2), None, "compacted", "compacted", True),
+}
+
+
+class Copies(unittest.TestCase):
+    """Makes copies of a cluster's directories at several times, from which each case assembles its own."""
+    NODES = None
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cluster = cls.enterClassContext(Cluster(cls.NODES))
+        cls.node, cls.data = cluster.nodes[0], f"{cluster.directory}/data"
+        cls.backup = f"{cluster.directory}/backup.mdb"
+        cls.save("foreign")
+        shutil.rmtree(cls.data)
+        write(cluster.start(), range(EARLY))
+        assert backup(cluster.wait_ready(), cls.backup).returncode == 0
+        cls.save("early")
+        write(cluster.start(), range(EARLY, ALL))
+        cls.save("late")
+        cluster.start().wait_ready()
+        assert ask(cls.node, "POST", "/defrag").status == 200
+        cls.save("compacted")
+
+    @classmethod
+    def save(cls, name):
+        settle(cls.cluster)
+        for node in cls.cluster.nodes:
+            node.stop()
+        shutil.copytree(cls.data, f"{cls.cluster.directory}/{name}")
+
+    def reset(self, copy="late"):
+        for node in self.cluster.running():
+            node.kill()
+        shutil.rmtree(self.data)
+        shutil.copytree(f"{self.cluster.directory}/{copy}", self.data)
+
+    def inflict(self, damage):
+        self.reset("compacted")
+        for name, copy in (LOG, damage.log), (STATE, damage.state):
+            shutil.copy(f"{self.cluster.directory}/{copy}/node1/{name}", f"{self.node.data}/{name}")
+        if damage.apply:
+            damage.apply(self.node.data)
+
+    def files(self, pattern="**"):
+        paths = glob.glob(f"{self.data}/{pattern}/da*.mdb", recursive=True)
+        return {pathlib.Path(path).read_bytes() for path in paths}
+
+    def ask_log(self):
+        before = len(advice.logged(self.node))
+        self.assertEqual(self.node.start().process.wait(20 * PATIENCE), 65)
+        self.node.process.ended_by_us = True
+        return advice.logged(self.node)[before:]
+
+    def ask_doctor(self):
+        found = run("doctor", f"--data-dir={self.node.data}")
+        self.assertEqual(found.returncode, 1, found.stdout)
+        return list(dict.fromkeys(advice.quoted(found.stdout)))
+
+    def recover(self, command, damage):
+        logs, states = self.files("node1/log"), self.files("node1/state")
+        self.assertEqual(advice.paste(command + " </dev/null").returncode, 2 if damage.keys else 65)
+        self.assertTrue(logs | states <= self.files(), "nothing changes without a confirmation")
+        done = advice.paste(command + " --yes")
+        if damage.keys is None:
+            self.assertEqual(advice.paste(*advice.quoted(done.stderr)).returncode, 0)
+            done = run("restore", self.backup, *self.node.flags(), "--peers=")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertTrue(damage.keys == ALL or logs <= self.files(), "a log with unused entries is kept")
+        self.assertTrue(not damage.heals or states <= self.files(), "a damaged state is kept")
+        self.assertNotRegex(run("doctor", f"--data-dir={self.node.data}").stdout, "problem +(?!disk)\\w+:")
+        self.assertEqual(values(self.node.start()), first(damage.keys or EARLY))
+        write(self.cluster, [0])
+
+
+class OneNode(Copies):
+    NODES = 1
+
+    def test_the_only_copy_is_recovered(self):
+        for name, damage in DAMAGES.items():
+            with self.subTest(name):
+                self.inflict(damage)
+                command, = self.ask_doctor()
+                self.assertEqual(self.ask_log(), [command])
+                self.recover(command, damage)
+
+    def test_a_copy_is_recovered_under_another_name_and_address(self):
+        self.inflict(Damage(log="early"))
+        os.rename(self.node.data, f"{self.data}/copy")
+        self.assertEqual(run("recover", "--yes", f"--data-dir={self.data}", "--id=copy").returncode, 0)
+        flags = "--id=copy", f"--raft-addr=127.0.0.1:{self.cluster.ports.take()}"
+        for _ in range(2):
+            self.assertEqual(values(self.node.start(*flags)), first(ALL))
+            self.node.kill()
+
+
+class ThreeNodes(Copies):
+    NODES = 3
+
+    def rejoin(self, by_log):
+        commands = self.ask_log() if by_log else self.ask_doctor()
+        files = self.files("node1/*")
+        if by_log:
+            self.node.launch(advice.shell(commands[0]))
+        else:
+            self.assertEqual(advice.paste(commands[0]).returncode, 0)
+            advice.start_with(self.node, commands[1])
+        self.assertEqual(values(self.node), first(ALL))
+        self.assertTrue(files <= self.files("**/*.old/*"), "the old files are kept")
+
+    def start_others(self):
+        for node in self.cluster.nodes[1:]:
+            node.start()
+        self.cluster.wait_leader()
+
+    def test_a_damaged_member_gets_the_data_from_the_others(self):
+        for i, (name, damage) in enumerate(DAMAGES.items()):
+            for by_log in sources(i):
+                with self.subTest(name, by_log=by_log):
+                    self.inflict(damage)
+                    self.start_others()
+                    if damage.heals and (by_log or not self.ask_doctor()):
+                        self.assertEqual(values(self.node.start()), first(ALL))
+                    else:
+                        self.rejoin(by_log)
+
+    def test_a_damaged_survivor_is_recovered(self):
+        for name, damage in DAMAGES.items():
+            with self.subTest(name):
+                self.inflict(damage)
+                command = f"holdfast recover --data-dir {self.data} --id node1"
+                if not damage.heals: # else it waits for the others
+                    self.assertEqual([self.ask_log()[-1], self.ask_doctor()[-1]], [command] * 2)
+                self.recover(command, damage)
+
+    def test_a_removed_member_is_recovered(self):
+        self.reset()
+        self.cluster.start().wait_ready()
+        run("member", "remove", "node1", f"--endpoints={self.cluster.nodes[1].url}")
+        self.assertEqual(self.node.process.wait(20 * PATIENCE), 0)
+        for node in self.cluster.running():
+            node.kill()
+        self.recover(f"holdfast recover --data-dir {self.data}", Damage())
+
+    def test_a_directory_that_is_a_link_or_a_mount_point_stays_on_its_disk(self):
+        for script in 'ln -s disk "$0"', 'mkdir "$0" && mount --bind disk "$0"':
+            with self.subTest(script):
+                self.inflict(Damage(log="early"))
+                os.rename(self.node.data, f"{self.data}/disk")
+                if subprocess.run(["sh", "-c", script, self.node.data], cwd=self.data, check=False).returncode != 0:
+                    self.skipTest("nothing can be mounted here")
+                if "mount" in script:
+                    self.addCleanup(subprocess.run, ["umount", "--lazy", self.node.data], check=True)
+                self.start_others()
+                self.rejoin(by_log=True)
+                wait_for("it votes", self.node.votes)
+                self.assertTrue(os.path.exists(f"{self.data}/disk/{LOG}"))
+
+    # ---- a first start with two of the three
+
+    def start_two(self, restored):
+        """Returns the missing node, the one that is to begin alone, and the other."""
+        self.reset()
+        shutil.rmtree(self.data)
+        if restored:
+            restore(self.cluster, self.backup)
+        missing, *running = sorted(self.cluster.nodes, key=lambda node: node.raft_addr)
+        before = {node: len(advice.logged(node)) for node in running}
+        for node in running:
+            node.start()
+        wait_for("both advise that the first begins alone", lambda: all(
+            "".join(advice.logged(node)[before[node]:]).endswith(running[0].raft_addr) for node in running))
+        return missing, *running
+
+    def follow_doctor(self, missing, founder, joiner):
+        leader, absent = doctor_problems(joiner).splitlines()
+        self.assertRegex(absent, f"does not answer at ({missing.raft_addr}|{missing.http_addr})")
+        self.assertIn(f"on {founder.raft_addr} ", leader)
+        *recover, alone, join = advice.quoted(leader)
+        founder.stop()
+        joiner.stop()
+        if recover:
+            self.assertEqual(advice.paste(" ".join([*recover, "--yes", *founder.flags()])).returncode, 0)
+        advice.start_with(founder, alone)
+        for node in joiner, missing:
+            if "move the data directory aside" in leader:
+                os.rename(node.data, node.data + ".old")
+            advice.start_with(node, join)
+
+    def test_a_new_or_restored_cluster_starts_with_the_nodes_that_run(self):
+        for restored, by_log in [(restored, by_log) for restored in (False, True) for by_log in sources(restored)]:
+            with self.subTest(restored=restored, by_log=by_log):
+                missing, *running = self.start_two(restored)
+                if by_log:
+                    for node in running:
+                        node.stop()
+                        node.launch(advice.shell(advice.logged(node)[-1]))
+                else:
+                    self.follow_doctor(missing, *running)
+                wait_members(self.cluster, [node.name for node in (running if by_log else self.cluster.nodes)])
+                self.assertEqual(values(running[1]), first(EARLY if restored else 0))
+
+
+if __name__ == "__main__":
+    main()
