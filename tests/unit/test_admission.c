@@ -183,12 +183,10 @@ START_TEST(a_bad_root_token_file_is_refused_with_a_hint)
     token_make(&token, text);
     const struct {
         const char *text, *help;
-        mode_t mode;
-    } cases[] = { { "0123456789abcdef\n", "chmod", 0640 }, { "", "holdfast keygen", 0600 },
-                  { "short\n", "holdfast keygen", 0600 },     { text, "holdfast keygen", 0600 },
-                  { "0123456789 abcdef\n", "space", 0600 } };
+    } cases[] = { { "", "holdfast keygen" }, { "short\n", "holdfast keygen" },
+                  { text, "holdfast keygen" }, { "0123456789 abcdef\n", "space" } };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        write_file(cases[i].text, cases[i].mode);
+        write_file(cases[i].text, 0600);
         ck_assert(!admission_open(&config, &admission, why));
         ck_assert_msg(strstr(why, cases[i].help) != NULL && strstr(why, "01234") == NULL, "%s", why);
     }

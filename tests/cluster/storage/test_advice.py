@@ -2,7 +2,8 @@
 """Follows the advice of a node's log and of doctor, for each kind of damage and for a first start without all members.
 It must end in a node that serves, and must not delete the damaged files.
 
-With three nodes, log and doctor take turns; HOLDFAST_ALL_ADVICE=1 follows both in each case."""
+With three nodes, log and doctor take turns, and a lone survivor gets a quarter of the kinds.  HOLDFAST_ALL_ADVICE=1
+tries everything."""
 import collections
 import glob
 import os
@@ -18,6 +19,7 @@ from support.disk_faults import flip
 from support.members import settle, wait_members
 
 setUpModule = ram_disk.use_in_module
+LONG = env_int("HOLDFAST_ALL_ADVICE", 0)
 EARLY, ALL = 5, 10 # keys
 LOG, STATE = "log/data.mdb", "state/data.mdb"
 
@@ -40,7 +42,7 @@ def first(n):
 
 def sources(case):
     """True stands for the log, False for doctor."""
-    return (False, True) if env_int("HOLDFAST_ALL_ADVICE", 0) else ((case + SEED) % 2 == 0,)
+    return (False, True) if LONG else ((case + SEED) % 2 == 0,)
 
 
 def lose(name):
@@ -211,7 +213,7 @@ class ThreeNodes(Copies):
                         self.rejoin(by_log)
 
     def test_a_damaged_survivor_is_recovered(self):
-        for name, damage in DAMAGES.items():
+        for name, damage in DAMAGES.items() if LONG else list(DAMAGES.items())[SEED % 4::4]:
             with self.subTest(name):
                 self.inflict(damage)
                 command = f"holdfast recover --data-dir {self.data} --id node1"
