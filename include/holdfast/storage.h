@@ -22,16 +22,22 @@ struct storage_link {
     STAILQ_ENTRY(storage_link) next;
 };
 
-/* A store's free space, limited by its map and its disk. */
+/* What a store has, and what it could get.  Rows of any size can use what is allocated and neither
+ * in use nor pinned. */
 struct store_space {
-    uint64_t bytes;        /* excludes a reserve for essential writes: votes, deletes... */
-    uint64_t emergency_bytes;   /* includes half of that reserve */
-    uint64_t spare_bytes;  /* as `bytes`, but also excludes the other store's reserve on the disk */
-    uint64_t snapshot_bytes; /* the largest snapshot that could replace this store */
-    uint64_t pinned_bytes; /* freed pages that an open reader still pins */
-    long pinned_by;        /* pid of the oldest reader; 0: none, ours, or in another container */
-    uint64_t file_bytes;   /* its size on the disk, free pages included */
+    uint64_t allocated_bytes; /* blocks that its file owns, less a tail for LMDB's own records */
+    uint64_t limit_bytes;     /* the most that the map allows `allocated_bytes` to become */
+    uint64_t disk_bytes;      /* free on the file system; UINT64_MAX: it has no size */
+    uint64_t snapshot_bytes;  /* the largest snapshot that could replace this store */
+    uint64_t pinned_bytes;    /* freed pages that an open reader still pins */
+    long pinned_by;           /* pid of the oldest reader; 0: none, ours, or in another container */
+    uint64_t file_bytes;      /* its length */
+    uint32_t page_bytes;
+    bool blocked; /* a job waits for space */
 };
+
+/* The state and snapshots leave this much of the disk to the log. */
+enum { DISK_RESERVE_BYTES = 16 * 1024 * 1024 };
 
 /* ---- the log: entries, term and vote, and readable meta */
 
@@ -112,6 +118,9 @@ struct log_store_ops {
      * called through drain.  One at a time.  After ERR_NO_SPACE, ERR_IO or ERR_CORRUPT the old file
      * stays.  NULL in the in-memory store, which has no files to defragment. */
     void (*rewrite)(struct log_store *, log_rewritten_fn *done, void *arg);
+    /* Raises `allocated_bytes` to at least `bytes` in the background, and then wakes the loop.  If
+     * the file system refuses, `disk_bytes` is 0 for a second. */
+    void (*allocate)(struct log_store *, uint64_t bytes);
     void (*stats)(struct log_store *, struct log_stats *out);
     void (*close)(struct log_store *); /* finishes what was submitted, frees the store */
 };
@@ -149,6 +158,18 @@ static inline bool state_table_is_replicated(enum state_table table)
 
 /* Keys of every table have 1..STATE_KEY_MAX bytes: a client's key, and some bytes around it. */
 enum { STATE_KEY_MAX = KEY_SIZE_MAX + 32 };
+
+/* The most that a new row adds to the pages in use, with its links and its share of unused space in
+ * pages, whatever their size.  Part of the replicated rules: all nodes must agree on it. */
+static inline uint64_t state_row_charge(enum state_table table, size_t key_size, size_t value_size)
+{
+    (void)table;
+    return 2 * (20 + key_size + value_size);
+}
+
+/* The most pages that a flush takes in addition, for each key segment of a row that it does not
+ * append: the leaf, its neighbour or other half, and the branches above them. */
+enum { STATE_ROW_REWRITE_PAGES = 4 };
 
 struct state_change {
     enum state_table table;
@@ -204,11 +225,13 @@ struct state_store_ops {
                      struct slice *found_key);
 
     /* Replaces the whole state by the received snapshot that SNAPSHOT_VERIFY has accepted, on the
-     * writer thread, crash-safe (docs/internals/STORAGE.md).  No job may be in flight or submitted
-     * until the completion comes through drain; reads see the old state before, the new one after.
+     * writer thread, crash-safe (docs/internals/STORAGE.md).  No job may be submitted until the
+     * completion comes through drain; reads see the old state before, the new one after.  A job in
+     * flight completes first; if it has to wait for space, it is dropped and never delivered.
      * The log's meta row `install` must already be durable: "<index> <term>". */
     void (*install)(struct state_store *, state_installed_fn *done, void *arg);
 
+    void (*allocate)(struct state_store *, uint64_t bytes); /* as for the log */
     void (*stats)(struct state_store *, struct state_stats *out);
     void (*close)(struct state_store *);
 };

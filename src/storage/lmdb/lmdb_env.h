@@ -9,9 +9,6 @@
 
 #include <lmdb.h>
 
-/* Disk space reserved for essential writes: votes, deletions and rewritten pages. */
-enum { DISK_RESERVE_BYTES = 16 * 1024 * 1024 };
-
 /* The named databases of the state: its tables, then the one that long_keys.c shares among them. */
 enum { DATABASE_LONG_KEYS = STATE_TABLES, STATE_DATABASES };
 
