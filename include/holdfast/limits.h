@@ -64,7 +64,7 @@ enum {
     CERTIFICATE_WARN_DAYS = 14,             /* an alarm is raised this long before expiry */
     REVERT_LISTED_MAX = 100,                /* keys that a revert's result names for each action, */
     REVERT_LISTED_BYTES = 48 * 1024,        /* until they have this size in all */
-    REVERT_KEY_OVERHEAD = 80,               /* stored bytes besides the key and its value */
+    KEY_OVERHEAD = 80,                      /* counted for a key, besides its name and its value */
     IMPORT_ITEMS_MAX = 2000,                /* changes or leases in one step of an import */
     WATCHES_MAX = 64 * 1024,                /* open watches on one node */
     WATCH_BYTES = 256 * 1024,               /* whole revisions delivered to a watch at a time */

@@ -49,7 +49,7 @@ struct node_config {
     uint64_t cache_bytes;      /* memory for the write buffer and the pages of its flush */
     uint64_t history_bytes;    /* as leader, compact so that this many bytes of changes remain */
     uint64_t history_age_ms;   /* and compact what is older than this; 0: no limit by age */
-    uint64_t quota;            /* bytes of pages that the state may use; 0: up to the map size */
+    uint64_t quota;            /* bytes of live data, logged while this node leads; 0: none */
     uint64_t seed;
     unsigned char
         secret[RECEIPT_KEY_SIZE]; /* random; a new data directory keeps it (ack_receipt.h) */
@@ -169,6 +169,10 @@ struct node_status {
     bool disk_stalled, stopping, no_space;
     bool no_snapshot_space; /* for a snapshot that a follower needs */
     long pinned_by;         /* the process whose pinned pages cause no_space; else 0 */
+    bool space_low;         /* the disk or the quota will soon refuse writes */
+    uint64_t data_bytes;    /* live keys and values, as the quota counts them */
+    uint64_t reusable_bytes; /* allocated for the state, and not in use */
+    uint64_t free_bytes;    /* for new data on this node, in that file and on its disk */
     bool at_quota;          /* the quota is reached */
     uint64_t quota;         /* 0: no quota */
     bool fetching;          /* a snapshot; progress is in the next two */

@@ -83,7 +83,9 @@ struct write_op {
         uint64_t request;
     } forwarded;
     raft_term confirming_term; /* a keepalive waits for a quorum since this term; else 0 */
-    uint32_t reserved_bytes;   /* for storing its result under an idempotency key */
+    uint64_t charge;           /* on the leader: the part of the window that it is known to need */
+    bool is_admitted;          /* that part is set aside for it */
+    bool is_revert;
     struct program_run *run;   /* of a read-only program */
     bool resent;               /* an earlier copy may have been applied */
     struct command_result stored;

@@ -26,6 +26,7 @@ struct statemachine;
 enum { WORK_SLICE = 32 * 1024, WORK_PER_US = 20 };
 /* A unit of applying or sweeping adds at most about this much to the write buffer. */
 enum { WORK_BUFFER_BYTES = 32 };
+enum { WORK_ROW_MIN = 8 }; /* to change one row */
 
 /* The calls in between share one read of the store, which saves LMDB looking up each table again.
  * Batches may nest.  The store must not be drained during one. */
@@ -91,19 +92,40 @@ raft_index statemachine_divergence_index(const struct statemachine *sm);
 void statemachine_set_divergence(struct statemachine *sm, enum state_divergence divergence,
                                  raft_index index);
 
+/* ---- space (src/statemachine/charges.c).  A *charge* is the most that a change can add to the
+ * state's file, in bytes.  A put that creates a key also pays for its delete. */
+
+#define WINDOW_UNSET UINT64_MAX /* until the first COMMAND_WINDOW of a cluster */
+
+struct charges {
+    uint64_t charged; /* the total of all changes ever made */
+    uint64_t prepaid; /* for the deletes of all live keys */
+};
+struct state_account {
+    uint64_t charged, window;   /* a write that would take `charged` beyond `window` is refused, */
+    uint64_t data_bytes, quota; /* and so is one that takes the live data beyond a quota above 0 */
+    struct charges durable;     /* as of the last flush */
+};
+struct state_account statemachine_account(const struct statemachine *sm);
+/* The charge for what the command itself carries; 0 for deletes.  Applying may need more, such as
+ * for a revert, or less. */
+uint64_t statemachine_expected_charge(const struct command *command);
+
 /* ---- the write buffer: an open part, and a sealed one while a batch is in flight */
 
 struct buffer_usage {
     uint64_t bytes;          /* of memory */
     uint64_t appended_bytes; /* of those: new rows of TABLE_REVISIONS */
-    uint64_t index_pages;    /* pages that a flush rewrites in the other tables, at most */
+    uint64_t charge;         /* state_row_charge of its rows */
+    uint64_t segments;       /* of the keys of the rows that are not appended */
+    uint64_t index_pages;    /* pages that a flush probably rewrites in the other tables */
     uint64_t swept_pages;    /* the same in TABLE_REVISIONS, for rows that are deleted */
 };
+/* The size of those pages, in a store that may have fewer. */
+uint64_t buffer_rewritten_bytes(const struct buffer_usage *buffer, const struct state_stats *store);
 void statemachine_buffer_usage(const struct statemachine *sm, struct buffer_usage *open,
                                struct buffer_usage *sealed);
 size_t statemachine_unsaved_bytes(const struct statemachine *sm); /* `bytes` of both */
-/* About what the state would grow by, until the next sweep, if all keys were deleted. */
-uint64_t statemachine_tombstone_bytes(const struct statemachine *sm);
 /* The applied index that is durable in the store. */
 raft_index statemachine_durable(const struct statemachine *sm);
 bool statemachine_sealed(const struct statemachine *sm); /* a batch is in flight */
@@ -256,9 +278,6 @@ uint64_t statemachine_unswept_bytes(const struct statemachine *sm);
  * one made before `time_ms`.  statemachine_compacted if there is none after that. */
 MUST_CHECK enum err statemachine_find_compaction(struct statemachine *sm, uint64_t bytes,
                                                  uint64_t time_ms, uint64_t *revision);
-/* A sweep keeps the tombstones of the compaction revision.  If that is the latest revision, and it
- * begins or ends with a delete: the bytes of its changes.  Otherwise, and in an import, 0. */
-MUST_CHECK enum err statemachine_kept_delete_bytes(struct statemachine *sm, uint64_t *bytes);
 /* Moves the horizon, at most to the compaction revision.  No sweep may be under way (ASSERT). */
 void statemachine_begin_sweep(struct statemachine *sm, uint64_t revision);
 bool statemachine_is_sweeping(const struct statemachine *sm); /* also after a restart */

@@ -105,6 +105,7 @@ enum command_type {
     COMMAND_BACKUP_VERIFIED = 16, /* a client has verified a backup, at the entry's time */
     COMMAND_JUMP = 17,        /* the revision jumps ahead, after `holdfast recover` */
     COMMAND_IMPORT = 18,      /* a struct import_step */
+    COMMAND_WINDOW = 19,      /* the leader sets the window and the quota */
 };
 
 /* A program is a flat list of operations, some of which skip those that follow.  Every write of
@@ -186,9 +187,8 @@ struct kv_op {
 
     /* KV_REVERT.  `as_of` is required.  With a `revision`, it fails with ERR_CONDITION_FAILED if
      * a key has changed after that one, unless the key is skipped or stays absent both before and
-     * after the change.  It fails with ERR_NO_SPACE if `put_bytes` would exceed `number`, which is
-     * not 0; the leader lowers that to what the members have space for. */
-    bool dry_run; /* only reports what it would do; `number` is 0 */
+     * after the change. */
+    bool dry_run; /* only reports what it would do */
 
     /* KV_GUARD */
     enum kv_aspect aspect;
@@ -222,9 +222,7 @@ struct blob *command_encode_program(const struct kv_op *ops, uint32_t n);
  * The program always has its KV_SKIP, at index n_if + n_then. */
 struct blob *command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then,
                                 uint32_t n_else);
-/* A copy of the same size in which a revert may put at most `bytes`.  NULL: the command is not a
- * revert that writes, or its limit is no higher. */
-struct blob *command_limit_revert(struct slice command, uint64_t bytes);
+struct blob *command_encode_window(uint64_t window, uint64_t quota);
 struct blob *command_encode_compact(uint64_t revision);
 struct blob *command_encode_backup_verified(void);
 struct blob *command_encode_announce(const struct member_info *member);
@@ -361,6 +359,7 @@ struct command {
     struct member_info member; /* announce */
     uint64_t revision;         /* compact; jump: the least one to jump to, or 0 */
     uint64_t elapsed_ms;       /* lease time */
+    uint64_t window, quota;    /* window */
     struct import_step import;
     struct lease_info lease;   /* set lease; end, keep, renew: only the id */
     bool readonly;                 /* keep lease: does not renew it */
@@ -390,7 +389,7 @@ struct kv_result {
                                                   * `revision` is its `as_of` */
     uint64_t deleted;         /* delete, revert: how many keys */
     uint64_t put, skipped;    /* revert: the same */
-    uint64_t put_bytes;       /* revert: of the keys and values put, with REVERT_KEY_OVERHEAD */
+    uint64_t put_bytes;       /* revert: of the keys and values put, with KEY_OVERHEAD */
     struct kv_position view;  /* get, if deferred */
     struct slice value;       /* add: the sum.  Get: its items, for kv_items_next; none if the key
                                * is absent.  Revert: the first keys of each enum revert_action,
@@ -403,8 +402,9 @@ struct command_result {
                                * ERR_NO_INTEGER, ERR_OUT_OF_RANGE (also a future revision),
                                * ERR_COMPACTED.  With an identity, or on roles and tokens:
                                * ERR_UNAUTHENTICATED, ERR_FORBIDDEN, ERR_NO_ROLE, ERR_NO_TOKEN,
-                               * ERR_TOKEN_EXISTS.  With a lease: ERR_NO_LEASE.  A revert:
-                               * ERR_NO_SPACE */
+                               * ERR_TOKEN_EXISTS.  With a lease: ERR_NO_LEASE.  Beyond the window
+                               * or the quota: ERR_NO_SPACE */
+    uint64_t needed_bytes;    /* beyond the window: its charge is at least this.  Not encoded */
     uint64_t revision;        /* the store's, after it */
     raft_index index;         /* of the entry */
     raft_term term;
@@ -503,6 +503,14 @@ struct member_change {
 };
 
 enum { CHANGE_WHY_MAX = 400 };
+
+/* A member's disk space (docs/internals/STORAGE.md, "Space"). */
+struct space_report {
+    uint64_t window;       /* its file has blocks for the charges up to this total */
+    uint64_t free_bytes;   /* the most that it could promise beyond its last flush */
+    uint64_t entry_bytes;  /* the largest entry that its log could take */
+    uint64_t wanted_bytes; /* from a leader: the charge of a write that waits */
+};
 
 struct info_member { /* the leader's view of one member */
     raft_id id;
@@ -627,8 +635,7 @@ struct frame {
             raft_index index;
         } acknowledged;
         struct {
-            uint64_t free_bytes; /* 0: it has no space for client writes */
-            raft_index last;     /* of its log at that time: later entries must fit, too */
+            struct space_report space;
             uint32_t write_ms;   /* what its latest log write took, or has taken so far */
             uint32_t pause_ms;   /* for which it may fall silent; up to 255 steps */
             struct member_health health;

@@ -3,7 +3,8 @@
 #include "inbox.h"
 
 #include "health/digest_check.h"
-#include "health/disk_full.h"
+#include "health/space.h"
+#include "health/window.h"
 #include "health/health_probes.h"
 #include "membership/membership.h"
 #include "peers.h"
@@ -111,7 +112,7 @@ static void on_info(struct node *node, raft_id from, const struct frame *frame)
 
 static void on_report(struct node *node, raft_id from, const struct frame *frame)
 {
-    space_on_report(node, from, frame);
+    window_on_report(node, from, frame);
     probes_on_report(node, from, frame);
 }
 

@@ -20,7 +20,8 @@
 #include "membership/ack_receipt.h"
 #include "replication/entry_timestamp.h"
 #include "snapshot/snapshots.h"
-#include "health/disk_full.h"
+#include "health/space.h"
+#include "health/window.h"
 #include "health/repair.h"
 #include "health/scrub_schedule.h"
 #include "status.h"
@@ -91,6 +92,7 @@ static void on_applied(struct node *node, const struct record *record,
     configs_applied(node, record->index);
     if (record->kind == RAFT_MEMBERS)
         check_removed(node);
+    space_on_applied(node, result);
     writes_applied(node, record, result);
 }
 
@@ -102,6 +104,7 @@ static void on_installed(void *arg)
     check_removed(node);
     digest_start(node);
     apply_start(node);
+    space_start(node);
     compact_start(node, raft_first_index(node->raft) - 1);
     writes_on_snapshot(node, statemachine_applied(node->sm));
     reads_applied(node);
@@ -243,6 +246,7 @@ static void start_modules(struct node *node, const struct log_boot *log)
     promotion_start(node);
     start_raft(node, log);
     space_start(node);
+    window_start(node);
     probes_start(node);
     latency_start(node);
     sender_start(node);
@@ -570,7 +574,7 @@ void node_run(struct node *node)
     leases_run(node, now_ms);
     retention_run(node, now_ms);
     compact_run(node);
-    if (!apply_is_flushing(node) && fetch_begins_install(node))
+    if (fetch_begins_install(node))
         node->state->ops->install(node->state, on_installed, node);
     fetch_run(node);
     sender_run(node);
@@ -582,6 +586,7 @@ void node_run(struct node *node)
     promotion_run(node, now_ms);
     probes_run(node, now_ms);
     leases_take_keepalives(node);
+    window_run(node);
     writes_run(node);
     reads_run(node);
     probes_report_pause(node);
@@ -659,6 +664,7 @@ void node_on_storage(struct node *node)
     node->state->ops->drain(node->state, state_done, node);
     if (node->snapshots != NULL)
         node->snapshots->ops->drain(node->snapshots, snapshot_done, node);
+    space_on_storage(node);
     node_wake(node);
 }
 
@@ -703,7 +709,7 @@ void node_free(struct node *node)
                      node->probes,  node->compaction, node->applying, node->digests, node->writes,
                      node->reads,   node->leases,     node->stamp,    node->promise, node->receipts,
                      node->promotion, node->retention, node->lease_clock, node->timers,
-                     node->latency, node->expiry };
+                     node->latency, node->expiry, node->window };
     for (size_t i = 0; i < sizeof rest / sizeof rest[0]; i++)
         free(rest[i]);
     free(node);

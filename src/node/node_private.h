@@ -12,7 +12,7 @@
  *   replication/  steps the Raft core; writes, applies and compacts the log
  *   peers.c       the table of other nodes
  *
- * The lower modules also read membership/configs.h and health/disk_full.h.  Numbers such as (B37)
+ * The lower modules also read membership/configs.h and health/space.h.  Numbers such as (B37)
  * and (I9) refer to the lists in docs/internals/TESTING.md. */
 #ifndef NODE_NODE_PRIVATE_H
 #define NODE_NODE_PRIVATE_H
@@ -68,6 +68,7 @@ struct node {
     bool stopping;         /* no new requests; pending ones may finish */
     bool removed;          /* from the cluster; also no new requests */
     bool installing;       /* a snapshot: nothing is applied or flushed meanwhile */
+    bool apply_waits;      /* the next committed entry does not fit into the state's file */
     bool rewriting;        /* the state, to defragment it: no flush or fetch begins meanwhile */
     bool stateless;        /* the state is damaged, and `sm` is empty; implies `installing` */
     bool lost;             /* it has lost acknowledged writes, and will stop */
@@ -87,7 +88,6 @@ struct node {
 
     /* requests of clients */
     uint64_t n_writes, writes_bytes, n_reads;
-    uint64_t idempotency_bytes; /* reserved for the stored results of those writes */
     uint64_t state_waited_us, log_waited_us; /* the stores' waited_us when this iteration began */
     uint64_t committed_us;      /* when this node learned that what it applies now is committed */
     struct op_list infos, changes;
@@ -99,6 +99,7 @@ struct node {
     struct outbox *outbox;
     struct configs *configs;
     struct space *space;
+    struct window *window;
     struct compaction *compaction;
     struct applying *applying;
     struct digests *digests;
@@ -133,6 +134,12 @@ static inline uint64_t min_u64(uint64_t a, uint64_t b)
 static inline uint64_t max_u64(uint64_t a, uint64_t b)
 {
     return a > b ? a : b;
+}
+
+/* a - b, or 0. */
+static inline uint64_t excess(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
 }
 
 static inline uint64_t node_now(const struct node *node)

@@ -61,10 +61,9 @@ struct peer {
         raft_index index;
         uint64_t proof;
     } receipt;
-    struct {                    /* disk_full.c: its last reported free space */
-        bool known;
-        uint64_t bytes;
-        raft_index index;
+    struct {                    /* window.c */
+        struct space_report report;
+        uint64_t valid_until_ms;
     } space;
     struct {                    /* health_probes.c */
         uint64_t sent_us, answered_us; /* when the last report left, and the last answered one */

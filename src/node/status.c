@@ -1,7 +1,7 @@
 /* status.c - builds the node's status, statistics and member list, and completes ops with them. */
 #include "status.h"
 
-#include "health/disk_full.h"
+#include "health/space.h"
 #include "health/health_probes.h"
 #include "health/latency.h"
 #include "health/repair.h"

@@ -14,7 +14,7 @@ bool statemachine_is_applying(const struct statemachine *sm)
     return is_running(sm) || sm->mvcc.sub > 0;
 }
 
-/* Checks the identity and the idempotency key.  False: `result` is final. */
+/* Checks the identity, the idempotency key and the space.  False: `result` is final. */
 static bool admit(struct statemachine *sm, const struct record *entry,
                   const struct command *command, struct command_result *result)
 {
@@ -29,6 +29,8 @@ static bool admit(struct statemachine *sm, const struct record *entry,
         result->err = leases_check_end(sm, command);
     if (result->err == OK && command->as != 0)
         result->err = identities_authorize(sm, entry->time_ms, command, &result->failed_op);
+    if (result->err == OK)
+        result->err = charges_begin(sm, command);
     return result->err == OK;
 }
 
@@ -71,6 +73,10 @@ static enum err dispatch(struct statemachine *sm, const struct record *entry,
         return OK;
     case COMMAND_IMPORT:
         return import_apply(sm, &command->import, entry->time_ms, work, result);
+    case COMMAND_WINDOW:
+        sm->window = command->window;
+        sm->quota = command->quota;
+        return OK;
     case COMMAND_BACKUP_VERIFIED:
         sm->last_backup_ms = entry->time_ms;
         return OK;
@@ -96,9 +102,13 @@ static enum err apply_command(struct statemachine *sm, const struct record *entr
     }
     if (is_running(sm)) /* the entry's bytes may have moved since the last call */
         sm->idempotency = command.idempotency;
-    else if (!admit(sm, entry, &command, result))
-        return OK;
-    return dispatch(sm, entry, &command, work, result);
+    uint64_t revision = sm->mvcc.revision;
+    bool runs = is_running(sm) || admit(sm, entry, &command, result);
+    enum err err = runs ? dispatch(sm, entry, &command, work, result) : OK;
+    if (err == OK && !is_running(sm))
+        charges_end(sm, &command, sm->mvcc.revision != revision, result);
+    result->needed_bytes = sm->needed_bytes;
+    return err;
 }
 
 static enum err apply_entry(struct statemachine *sm, const struct record *entry, uint64_t *work,
@@ -113,6 +123,9 @@ static enum err apply_entry(struct statemachine *sm, const struct record *entry,
     if (!is_running(sm)) {
         sm->applied_keys = sm->mvcc.keys;
         sm->applied_sum = sm->mvcc.tables.sum;
+        sm->applied_charged = sm->mvcc.charged;
+        sm->applied_data_bytes = sm->mvcc.data_bytes;
+        sm->needed_bytes = 0;
     }
     if (entry->kind == RAFT_DATA)
         err = apply_command(sm, entry, work, result);

@@ -207,6 +207,7 @@ static void remember(struct statemachine *sm, const struct command_result *resul
         new = saved_result_new(&(struct idempotency_row) {
             sm->idempotency_owner, idempotency->key, idempotency->fingerprint, now_ms,
             idempotency->window_ms, blob_slice(bytes) });
+        sm->mvcc.charged += state_row_charge(TABLE_IDEMPOTENCY, new->key_size, new->row->size);
         blob_unref(bytes);
     }
     if (old != NULL)
@@ -221,6 +222,12 @@ static int expired_limit(const struct record *entry)
     return compacts ? EXPIRED_PER_COMPACTION : EXPIRED_PER_ENTRY;
 }
 
+bool idempotency_stores(enum err err)
+{
+    return err != ERR_UNAUTHENTICATED && err != ERR_KEY_REUSED && err != ERR_KEYS_FULL &&
+           err != ERR_IMPORTING && err != ERR_NO_SPACE;
+}
+
 void idempotency_applied(struct statemachine *sm, const struct record *entry,
                          const struct command_result *result)
 {
@@ -230,10 +237,7 @@ void idempotency_applied(struct statemachine *sm, const struct record *entry,
         return;
     uint64_t now_ms = time_at(all, entry);
     tick(sm, entry, now_ms);
-    if (sm->idempotency.key.size > 0 && result->err != ERR_UNAUTHENTICATED &&
-        result->err != ERR_KEY_REUSED && result->err != ERR_KEYS_FULL &&
-        result->err != ERR_IMPORTING &&
-        result->err != ERR_NO_SPACE)
+    if (sm->idempotency.key.size > 0 && idempotency_stores(result->err))
         remember(sm, result, now_ms);
     for (struct slice key; idempotency_next_done(&sm->idempotency.done, &key);)
         if (!slice_equal(key, sm->idempotency.key) &&

@@ -125,14 +125,6 @@ enum err statemachine_find_compaction(struct statemachine *sm, uint64_t bytes, u
     return end_read(sm, mvcc_find_compaction(&sm->mvcc, bytes, time_ms, revision));
 }
 
-enum err statemachine_kept_delete_bytes(struct statemachine *sm, uint64_t *bytes)
-{
-    *bytes = 0;
-    if (statemachine_is_importing(sm)) /* keys are loaded without a new revision */
-        return OK;
-    return end_read(sm, mvcc_kept_delete_bytes(&sm->mvcc, bytes));
-}
-
 void statemachine_begin_sweep(struct statemachine *sm, uint64_t revision)
 {
     mvcc_begin_sweep(&sm->mvcc, revision);

@@ -51,6 +51,7 @@ void jump_apply(struct statemachine *sm, uint64_t min_revision, uint64_t time_ms
     enum jump_fault fault;
     mvcc_jump(&sm->mvcc, jump_target(&jump, &fault), time_ms);
     tables_put_text(&sm->mvcc.tables, AWAITED_ROW, NO_ROW);
+    sm->window = WINDOW_UNSET; /* other disks promised it */
     sm->awaits_jump = false;
     sm->urgent = true;
 }

@@ -12,7 +12,7 @@
 
 /* ---- meta: readable text; numbers are decimal, the digest is hexadecimal */
 
-enum { META_TEXT_SIZE = 48, META_NUMBERS = 12 };
+enum { META_TEXT_SIZE = 48, META_NUMBERS = 16 };
 
 struct meta_number {
     const char *name;
@@ -37,7 +37,11 @@ static void list_numbers(struct statemachine *sm, struct meta_number out[META_NU
         { "revision", &mvcc->revision },
         { "revision_time_ms", &mvcc->revision_ms },
         { KEYS_ROW, &sm->applied_keys },
-        { "key_bytes", &mvcc->key_bytes },
+        { "data_bytes", &mvcc->data_bytes },
+        { "prepaid_bytes", &mvcc->prepaid },
+        { "charged_bytes", &mvcc->charged },
+        { "window", &sm->window },
+        { "quota", &sm->quota },
         { "appended_bytes", &mvcc->offset },
         { "compacted", &mvcc->compacted },
         { "compacted_bytes", &mvcc->compacted_offset },
@@ -130,6 +134,7 @@ static enum err load_meta(struct statemachine *sm)
         err = load_unfinished(sm);
     sm->durable = sm->applied;
     sm->durable_swept = mvcc->swept;
+    sm->durable_charges = (struct charges){ mvcc->charged, mvcc->prepaid };
     mvcc->last_delete = mvcc_end(mvcc);
     mvcc->sweep_at = (struct kv_position){ mvcc->swept, 0 };
     return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
@@ -199,7 +204,8 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
     enum err err = OK;
     sm->mvcc.tables.store = store;
     sm->mvcc.revision = 1;
-    sm->mvcc.charged_us = store->waited_us;
+    sm->window = WINDOW_UNSET;
+    sm->mvcc.spent_us = store->waited_us;
     sm->job.owner = sm;
     sm->run = program_run_new();
     for (size_t i = 0; err == OK && i < sizeof loaders / sizeof loaders[0]; i++)
@@ -274,12 +280,6 @@ size_t statemachine_unsaved_bytes(const struct statemachine *sm)
     return sm->mvcc.tables.open.bytes + sm->mvcc.tables.sealed.bytes;
 }
 
-/* A key's row in TABLE_DELETED replaces its row in the index, but its tombstone is new. */
-uint64_t statemachine_tombstone_bytes(const struct statemachine *sm)
-{
-    return sm->mvcc.keys * change_row_weight(&(struct change_row){ 0 }) + sm->mvcc.key_bytes;
-}
-
 raft_index statemachine_durable(const struct statemachine *sm)
 {
     return sm->durable;
@@ -349,6 +349,7 @@ struct state_job *statemachine_seal(struct statemachine *sm, raft_index *applied
     tables->open = (struct write_buffer){ 0 };
     sm->sealed_applied = sm->applied;
     sm->sealed_swept = sm->mvcc.swept;
+    sm->sealed_charges = (struct charges){ sm->mvcc.charged, sm->mvcc.prepaid };
     sm->sealed_out = true;
     sm->job.n = tables->sealed.n;
     sm->job.changes = memory_grow(NULL, sm->job.n, sizeof *sm->job.changes);
@@ -367,5 +368,6 @@ void statemachine_flushed(struct statemachine *sm, struct state_job *job)
     sm->job.n = 0;
     sm->durable = sm->sealed_applied;
     sm->durable_swept = sm->sealed_swept;
+    sm->durable_charges = sm->sealed_charges;
     sm->sealed_out = false;
 }

@@ -2,6 +2,7 @@
  *
  *   apply.c        entries to commands, commands to the modules below
  *   txn/           runs programs
+ *   charges.c      enforces the window and the quota
  *   lease/, auth/, idempotency.c, members.c, configuration.c, revision_jump.c, import_steps.c
  *                  each keeps its state in memory, and as rows in a table of its own
  *   mvcc/          keys and their history; the write buffer under all tables */
@@ -49,12 +50,14 @@ struct statemachine {
     uint64_t jump_min_revision;   /* for that jump */
     uint64_t last_backup_ms;
     struct import_state import;
+    uint64_t window, quota;
 
     /* local to this node: no result may depend on it */
     bool sealed_out;           /* the sealed buffer's batch is in flight */
     raft_index sealed_applied; /* that it carries */
     raft_index durable;
     uint64_t sealed_swept, durable_swept; /* mvcc.swept in that batch, and in the store */
+    struct charges sealed_charges, durable_charges; /* the same */
     struct state_job job;
     enum state_divergence divergence;
     raft_index divergence_index; /* at which it arose */
@@ -65,7 +68,9 @@ struct statemachine {
     /* the entry that is being applied */
     raft_term term;
     struct program_run *run;
-    uint64_t applied_keys, applied_sum; /* as they were before it */
+    uint64_t applied_keys, applied_sum; /* as they were before it, like the next two */
+    uint64_t applied_charged, applied_data_bytes;
+    uint64_t needed_bytes;              /* see struct command_result */
     struct idempotency idempotency;     /* borrowed from the entry */
     uint64_t idempotency_owner;
     struct blob *replayed; /* the saved result that `results` points into; or NULL */
@@ -77,6 +82,16 @@ static inline bool is_store_error(enum err err)
 {
     return err == ERR_CORRUPT || err == ERR_IO;
 }
+
+/* ---- charges.c.  Each check returns OK or ERR_NO_SPACE. */
+
+enum err charges_begin(struct statemachine *sm, const struct command *command);
+enum err charges_check(struct statemachine *sm, struct growth growth); /* before a program puts */
+/* For the entry's result, if it has an idempotency key. */
+enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t value_bytes);
+/* Charges the rows that are not keys.  May still refuse a command that has changed nothing. */
+void charges_end(struct statemachine *sm, const struct command *command, bool changed_keys,
+                 struct command_result *result);
 
 /* ---- members.c */
 
@@ -147,6 +162,7 @@ void idempotency_fini(struct statemachine *sm);
 /* Before a command with an idempotency key.  True: skip it; `result` is set. */
 bool idempotency_find(struct statemachine *sm, const struct record *entry,
                       const struct command *command, struct command_result *result);
+bool idempotency_stores(enum err err); /* a result with this error is kept for retries */
 /* After each entry: stores its result, and drops results that are acknowledged or too old. */
 void idempotency_applied(struct statemachine *sm, const struct record *entry,
                          const struct command_result *result);

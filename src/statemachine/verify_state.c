@@ -7,7 +7,7 @@
 struct check {
     struct statemachine *sm;
     enum state_table table;
-    uint64_t sum, keys, key_bytes;
+    uint64_t sum, keys, data_bytes, prepaid;
     uint64_t offset; /* that the next change must have */
 };
 
@@ -31,10 +31,11 @@ static enum err check_key(struct check *check, struct slice key, struct slice by
     struct change_row change;
     uint64_t work = 0;
     check->keys++;
-    check->key_bytes += key.size;
     if (key.size > KEY_SIZE_MAX || !index_row_decode(bytes, &row) ||
         !kv_position_before(row.at, mvcc_end(&check->sm->mvcc)))
         return ERR_CORRUPT;
+    check->data_bytes += key_data_bytes(key.size, &row);
+    check->prepaid += delete_charge(key.size);
     enum err err = mvcc_read_change(&check->sm->mvcc, row.at, key, &change, &work);
     if (err != OK)
         return err;
@@ -92,6 +93,6 @@ enum err statemachine_verify(struct statemachine *sm)
         err = tables_for_each(&mvcc->tables, TABLE_REVISIONS, check_change, &check);
     tables_end_read(&mvcc->tables);
     bool agree = check.sum == mvcc->tables.sum && check.keys == mvcc->keys &&
-                 check.key_bytes == mvcc->key_bytes && check.offset == mvcc->offset;
+                 check.data_bytes == mvcc->data_bytes && check.prepaid == mvcc->prepaid && check.offset == mvcc->offset;
     return err != OK || agree ? err : ERR_CORRUPT;
 }

@@ -367,7 +367,7 @@ static enum err revert_key(struct run *run, const struct kv_op *op, size_t i,
     if (++*counts[action] <= REVERT_LISTED_MAX && listed->size < REVERT_LISTED_BYTES)
         kv_page_add(listed, &(struct kv_item){ .key = key, .version = action });
     if (action == REVERT_PUT)
-        result->put_bytes += REVERT_KEY_OVERHEAD + key.size + then->value.size;
+        result->put_bytes += KEY_OVERHEAD + key.size + then->value.size;
     if (op->dry_run || action == REVERT_SKIP)
         return OK;
     change(run, key, then != NULL ? &then->value : NULL, 0);

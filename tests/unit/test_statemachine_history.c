@@ -292,7 +292,7 @@ static void note_and_flush(struct machine *m)
 
 START_TEST(a_revert_pauses_between_large_values_and_stays_within_its_limit)
 {
-    enum { KEYS = 8, SIZE = 200 * 1000, BYTES = KEYS * (REVERT_KEY_OVERHEAD + 2 + SIZE) };
+    enum { KEYS = 8, SIZE = 200 * 1000, BYTES = KEYS * (KEY_OVERHEAD + 2 + SIZE) };
     static char value[SIZE + 1];
     struct machine m;
     machine_init(&m);

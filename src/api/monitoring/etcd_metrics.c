@@ -50,7 +50,7 @@ void etcd_metrics_derive(struct collected *collected)
 {
     const struct node_status *status = &collected->status;
     const struct state_stats *state = &collected->node.state;
-    uint64_t fits = state->used_bytes + MIN(state->space.bytes, UINT64_MAX - state->used_bytes);
+    uint64_t fits = state->used_bytes + status->free_bytes;
     collected->etcd.has_leader = status->leader != 0;
     collected->etcd.is_leader = status->role == RAFT_LEADER;
     collected->etcd.is_learner = status->learner;

@@ -199,7 +199,7 @@ const struct metric metrics_table[] = {
       METRIC_HISTOGRAM, UNIT_US, AT(node.flush_us) },
     { "state", "free_bytes", "state_free_bytes",
       "Space left for data, limited by the disk and the map size.", METRIC_GAUGE, UNIT_ONE,
-      AT(node.state.space.bytes) },
+      AT(status.free_bytes) },
     { "state", "watches", "watches", "Watches waiting for changes on this node.", METRIC_GAUGE,
       UNIT_ONE, AT(node.watches) },
     { "state", "leases", "leases", "Leases, including those of keys with a time to live.",

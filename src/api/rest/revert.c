@@ -173,7 +173,6 @@ static bool read_revert(struct reverting *out, struct problem *problem)
         return false;
     out->op.type = KV_REVERT;
     out->op.dry_run = values[DRY_RUN].present && values[DRY_RUN].count != 0;
-    out->op.number = out->op.dry_run ? 0 : UINT64_MAX;
     out->op.revision = since->present ? since->count : 0;
     return !since->present || since->count > 0 ||
            problem_set(problem, ERR_BAD_REQUEST, "",

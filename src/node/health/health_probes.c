@@ -8,7 +8,7 @@
 #include "../replication/log_writer.h"
 #include "../replication/raft_core.h"
 #include "diagnosis.h"
-#include "disk_full.h"
+#include "space.h"
 #include "latency.h"
 
 #include <inttypes.h>
@@ -26,7 +26,8 @@ enum {
 struct probes {
     uint64_t check_ms, transfer_ms; /* not before these */
     uint64_t started_us;
-    uint32_t space_changes; /* as last reported to the leader */
+    uint32_t space_changes; /* as last reported, */
+    raft_id space_leader;   /* under this leader */
     uint32_t pause_ms;      /* as last reported to all */
     struct timings disk;
     uint64_t log_writes, log_total_us; /* the statistics at the last check */
@@ -112,7 +113,6 @@ void probes_on_reply(struct node *node, raft_id from, const struct frame *frame)
 
 static void send_report(struct node *node, raft_id to, bool measure)
 {
-    const struct space_sample *space = space_last_sample(node);
     struct peer *peer = peers_find(node, to);
     struct frame frame = { .type = FRAME_REPORT };
     if (peer == NULL)
@@ -122,8 +122,7 @@ static void send_report(struct node *node, raft_id to, bool measure)
         peer->probe.unanswered++;
     if (measure)
         frame.request = peer->probe.sent_us = node_now_us(node);
-    frame.report.free_bytes = space->free_bytes;
-    frame.report.last = space->last;
+    frame.report.space = space_last_sample(node)->report;
     frame.report.write_ms =
         (uint32_t)min_u64(log_writer_latest_ms(node, node_now(node)), UINT32_MAX);
     frame.report.pause_ms = latency_pause_ms(node);
@@ -204,7 +203,7 @@ static bool can_take_over(const struct node *node, const struct member_sample *m
     struct raft_progress progress;
     return peer != NULL && member->voter &&
            (member->health.symptoms | member->health.degraded) == 0 &&
-           !(peer->space.known && peer->space.bytes == 0) &&
+           peer->space.report.free_bytes >= space_last_sample(node)->step_bytes &&
            core_progress(node, member->id, &progress) && !progress.snapshot &&
            progress.match + SUCCESSOR_LAG >= node->commit;
 }
@@ -229,6 +228,21 @@ static void transfer_leadership(struct node *node, uint64_t now_ms)
     node->stats.degraded_handovers++;
 }
 
+/* The leader needs each follower's window, and the followers need to know what it waits for. */
+static void report_space(struct node *node)
+{
+    struct probes *probes = node->probes;
+    const struct space_sample *space = space_last_sample(node);
+    if (probes->space_changes == space->changes && probes->space_leader == node->leader)
+        return;
+    probes->space_changes = space->changes;
+    probes->space_leader = node->leader;
+    if (node->role == RAFT_LEADER && space->report.wanted_bytes > 0)
+        report_to_all(node, false);
+    else
+        send_report(node, node->leader, false);
+}
+
 void probes_run(struct node *node, uint64_t now_ms)
 {
     struct probes *probes = node->probes;
@@ -236,10 +250,7 @@ void probes_run(struct node *node, uint64_t now_ms)
     bool diagnoses = degraded_after_ms > 0;
     if (!diagnoses && probes->all.n > 0) /* switched off by a reload */
         *probes = (struct probes){ .started_us = node_now_us(node) };
-    if (probes->space_changes != space_last_sample(node)->changes) {
-        probes->space_changes = space_last_sample(node)->changes;
-        send_report(node, node->leader, false);
-    }
+    report_space(node);
     if (now_ms < probes_deadline(node))
         return;
     const struct configuration *current = configs_current(node);

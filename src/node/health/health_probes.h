@@ -1,6 +1,6 @@
 /* health_probes.h - the status report that each member sends to every other one, once a second.
  *
- * A report has the sender's free space (disk_full.h) and its measurements of disk and links.  The
+ * A report has the sender's free space (space.h) and its measurements of disk and links.  The
  * reply measures the round trip and the clocks.  So every node knows the state of all links, and
  * diagnoses itself (diagnosis.h).  A degraded leader transfers leadership to a healthy voter.
  * Safety depends on none of this. */

@@ -2,8 +2,8 @@
  * of one iteration is bounded, so that peers and clients are served in between. */
 #include "apply_log.h"
 
-#include "../health/disk_full.h"
-#include "log_compaction.h"
+#include "../health/space.h"
+#include "flush_policy.h"
 #include "log_writer.h"
 
 enum {
@@ -44,6 +44,7 @@ static void publish_auth(struct node *node)
 void apply_start(struct node *node)
 {
     publish_auth(node);
+    node->apply_waits = false;
     if (node->applying == NULL)
         node->applying = memory_new(sizeof *node->applying);
     *node->applying = (struct applying){ .work = WORK_PER_ITERATION,
@@ -55,8 +56,12 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
 {
     struct node *node = arg;
     struct applying *applying = node->applying;
-    uint64_t granted = space_buffer_work(node, applying->work), work = granted;
-    if (index > node->commit || granted == 0)
+    if (index > node->commit || applying->work == 0)
+        return false;
+    uint64_t storable = space_limit_work(node, applying->work, bytes.size);
+    uint64_t granted = flush_limit_work(node, storable), work = granted;
+    node->apply_waits = storable == 0;
+    if (granted == 0)
         return false;
     bool done;
     struct record record = record_parse(index, bytes);
@@ -71,8 +76,6 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
         publish_auth(node);
         node->stats.applied_entries++;
         applying->replay_bytes += bytes.size;
-        if (result.n > 0 && result.results[0].put_bytes > 0)
-            space_recheck(node);
         applying->fn(node, &record, &result);
     } else {
         node_wake(node);
@@ -139,7 +142,7 @@ uint64_t apply_deadline(const struct node *node)
                               node */
     /* Without the first flush a node that joined does not know its cluster after a restart. */
     bool first = statemachine_durable(node->sm) == 0;
-    if (first || node->stopping || compact_is_urgent(node) || statemachine_urgent(node->sm) ||
+    if (first || node->stopping || flush_is_due(node) || statemachine_urgent(node->sm) ||
         is_flush_demanded(node) || space_wants_flush(node) ||
         applying->replay_bytes >= REPLAY_BYTES_MAX ||
         statemachine_applied(node->sm) - statemachine_durable(node->sm) >= REPLAY_ENTRIES_MAX)

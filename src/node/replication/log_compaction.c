@@ -6,7 +6,7 @@
  * for it. */
 #include "log_compaction.h"
 
-#include "../health/disk_full.h"
+#include "../health/space.h"
 #include "../snapshot/snapshots.h"
 #include "log_writer.h"
 #include "raft_core.h"
@@ -14,7 +14,6 @@
 enum {
     STEP_ENTRIES = 512, /* dropped in one write of the log */
     KEEP_PART = 4,      /* what is kept takes at most this fraction of the log's capacity */
-    TIGHT_PART = 8,     /* with less than this fraction of it free, nothing is kept */
     FETCH_KEEPS = 4,    /* multiplies the bytes kept while a snapshot is being fetched */
     GOAL_STEP_PART = 10, /* the goal moves by a tenth of what is kept, */
     GOAL_STEP_MAX = 10000, /* at most by this many entries */
@@ -38,18 +37,7 @@ void compact_start(struct node *node, raft_index base)
 /* How large the log can become: its map or its disk, whichever is smaller. */
 static uint64_t capacity(const struct space_sample *sample)
 {
-    return sample->log_used_bytes + sample->log_free_bytes;
-}
-
-bool compact_is_urgent(const struct node *node)
-{
-    const struct space_sample *sample = space_last_sample(node);
-    return sample->log_free_bytes < sample->needed_bytes + capacity(sample) / TIGHT_PART;
-}
-
-static raft_index subtract_or_zero(raft_index index, uint64_t entries)
-{
-    return index > entries ? index - entries : 0;
+    return sample->log.used_bytes + sample->log_free_bytes;
 }
 
 /* Keeps the entries for a live follower that lags by at most twice the normal retention. */
@@ -79,17 +67,17 @@ static void move_goal(struct node *node)
     c->seen_ms = sample->at_ms;
 
     uint64_t entries = raft_last_index(node->raft) - c->base;
-    uint64_t entry_bytes = entries < ENTRIES_FOR_A_MEAN ? 0 : sample->log_used_bytes / entries;
+    uint64_t entry_bytes = entries < ENTRIES_FOR_A_MEAN ? 0 : sample->log.used_bytes / entries;
     uint64_t keep_bytes = min_u64(node->config.log_keep_bytes, capacity(sample) / KEEP_PART);
     uint64_t keep = node->config.log_keep, step = 1;
     raft_index goal = durable;
-    if (!compact_is_urgent(node)) {
+    if (!sample->is_log_short) {
         if (entry_bytes > 0)
             keep = min_u64(keep, keep_bytes / entry_bytes);
         step = min_u64(keep / GOAL_STEP_PART + 1, GOAL_STEP_MAX);
         goal =
-            retain_for_followers(node, subtract_or_zero(durable, keep),
-                                 keep < UINT64_MAX / 2 ? subtract_or_zero(durable, 2 * keep) : 0);
+            retain_for_followers(node, excess(durable, keep),
+                                 keep < UINT64_MAX / 2 ? excess(durable, 2 * keep) : 0);
         /* Keep the entries after a snapshot in transfer, or it would be stale on arrival.  The
          * bound grows with the snapshot, so that a large transfer can finish (B54). */
         uint64_t size;

@@ -12,7 +12,5 @@ bool compact_is_needed_by_followers(struct node *node, raft_index last);
 /* Drops the entries up to `last`, which the state store covers, even if a follower needs them.
  * True: the log's writer has all jobs for that. */
 bool compact_through(struct node *node, raft_index last);
-/* The log is nearly full: flush the state now, so that entries can be dropped. */
-bool compact_is_urgent(const struct node *node);
 
 #endif

@@ -82,36 +82,22 @@ bool write_is_revert(const struct command *command)
     return command->n > 0 && command->ops[0].type == KV_REVERT;
 }
 
-struct write_estimate write_estimate_of(struct statemachine *sm, const struct command *command)
+enum write_cost write_cost_of(struct statemachine *sm, const struct command *command)
 {
     struct totals totals = { .work = WORK_SLICE / 4 };
-    bool has_gets = false;
-    /* The present keys say nothing about its size.  And the space that the leader grants to one
-     * must not be granted to the next as well. */
-    if (write_is_revert(command))
-        return (struct write_estimate){
-            EXPENSIVE_READS, command->idempotency.key.size > 0 ? EXPENSIVE_RESULT_BYTES : 0
-        };
+    if (write_is_revert(command)) /* the present keys say nothing about its size */
+        return EXPENSIVE_READS;
     if (command->type == COMMAND_END_LEASE) {
         const struct lease *lease = statemachine_lease(sm, command->lease.id);
         if (lease != NULL && statemachine_authorize_lease(sm, lease->info.id, command->as,
                                                           ACCESS_WRITE, &totals.work) == OK)
             totals.keys = lease->n_keys;
     }
-    for (uint32_t i = 0; i < command->n; i++) {
-        has_gets |= command->ops[i].type == KV_GET;
-        if (!reads_much(&totals))
-            add_operation(sm, &command->ops[i], &totals);
-    }
-    struct write_estimate estimate = { NOT_EXPENSIVE, 0 };
+    for (uint32_t i = 0; i < command->n && !reads_much(&totals); i++)
+        add_operation(sm, &command->ops[i], &totals);
     if (reads_much(&totals))
-        estimate.cost = EXPENSIVE_READS;
-    else if (totals.returned_bytes > EXPENSIVE_RESULT_BYTES)
-        estimate.cost = EXPENSIVE_RESULTS;
-    if (has_gets && command->idempotency.key.size > 0)
-        estimate.saved_bytes =
-            estimate.cost == NOT_EXPENSIVE ? EXPENSIVE_RESULT_BYTES : BATCH_RESULT_MAX;
-    return estimate;
+        return EXPENSIVE_READS;
+    return totals.returned_bytes > EXPENSIVE_RESULT_BYTES ? EXPENSIVE_RESULTS : NOT_EXPENSIVE;
 }
 
 void cost_pause_begin(struct cost_pause *pause, uint64_t proposed_us, uint64_t committed_us,

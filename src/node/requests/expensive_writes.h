@@ -24,13 +24,9 @@ enum write_cost {
     NOT_EXPENSIVE,
 };
 
-struct write_estimate {
-    enum write_cost cost;
-    uint32_t saved_bytes; /* that its results need if they are stored with an idempotency key */
-};
 bool write_is_revert(const struct command *command);
 /* From the index of the current state; reads no values, and at most EXPENSIVE_KEYS keys. */
-struct write_estimate write_estimate_of(struct statemachine *sm, const struct command *command);
+enum write_cost write_cost_of(struct statemachine *sm, const struct command *command);
 
 /* The pause after an expensive write.  Ordinary writes extend it, but the extension holds no
  * request for more than a second.  Starts zeroed. */

@@ -1,13 +1,15 @@
 /* history_retention.c - proposes compactions, and schedules this node's sweeps.
  *
  * The history is as long as configured, but never larger than the space that is left on the member
- * that has least.  So it shrinks gradually as a disk fills, and is gone when it is full.
+ * that has least.  So it shrinks gradually as a disk fills, and is gone when a write needs its space.
  *
  * Nothing here is urgent to the second, so it has no timer: the check of the free space wakes the
  * node often enough. */
 #include "history_retention.h"
 
-#include "../health/disk_full.h"
+#include "../health/space.h"
+#include "../health/window.h"
+#include "../replication/flush_policy.h"
 #include "requests.h"
 
 #include <inttypes.h>
@@ -15,6 +17,7 @@
 enum {
     STEPS = 8, /* a compaction drops about 1/STEPS of the history, a sweep 1/STEPS of the state */
     CHECK_MS = 20,
+    SPARED_MS = 5000,
     WARN_MS = 60 * 1000,
     RECENT_MS = 10 * 60 * 1000, /* the status reports an early compaction this long */
     SWEEP_DELAY_MIN_MS = 1000, /* reads that have just begun get to hold their revision */
@@ -26,6 +29,7 @@ enum {
 struct retention {
     uint64_t check_ms, age_check_ms, warn_ms; /* not before these */
     uint64_t early_until_ms;                  /* an early compaction is recent until then */
+    uint64_t spared_ms;                       /* when one last spared the newest revisions */
     uint64_t held[2];   /* the oldest revision read in this period and the last; UINT64_MAX: none */
     uint64_t period_ms; /* when this one ends */
     uint64_t target, target_ms; /* the compaction revision to sweep to, and since when */
@@ -69,10 +73,27 @@ static uint64_t age_limit(struct node *node, uint64_t now_ms)
     return wall_ms - age_ms;
 }
 
+/* Lists in pages and watchers need the last seconds.  So at the start of a shortage only older
+ * revisions go, and their sweep gets a moment to end it. */
+static uint64_t spare_last_seconds(struct node *node, uint64_t revision, uint64_t now_ms)
+{
+    struct retention *retention = node->retention;
+    uint64_t before_ms = excess(node->host.wall_ms(node->host.arg), SPARED_MS), old = 0;
+    bool is_new = now_ms >= retention->spared_ms + SPARED_MS;
+    if (!is_new && now_ms >= retention->spared_ms + SPARED_MS / 16)
+        return revision;
+    node_damaged(node, statemachine_find_compaction(node->sm, UINT64_MAX, before_ms, &old));
+    if (is_new && old <= statemachine_compacted(node->sm))
+        return revision;
+    if (is_new && old < revision)
+        retention->spared_ms = now_ms;
+    return min_u64(old, revision);
+}
+
 static void compact(struct node *node, uint64_t now_ms)
 {
     uint64_t history = statemachine_history_bytes(node->sm), wanted = node->config.history_bytes;
-    uint64_t free_bytes = space_for_history(node), before_ms = age_limit(node, now_ms);
+    uint64_t free_bytes = window_history_limit(node), before_ms = age_limit(node, now_ms);
     uint64_t compacted = statemachine_compacted(node->sm), revision;
     bool is_short = history > free_bytes;
     node->retention->check_ms = now_ms + CHECK_MS;
@@ -87,8 +108,12 @@ static void compact(struct node *node, uint64_t now_ms)
                            statemachine_applied_revision(node->sm));
     if (err != OK || revision <= compacted)
         return;
-    if (is_short && wanted < node->config.history_bytes)
+    if (is_short && wanted < node->config.history_bytes) {
+        revision = spare_last_seconds(node, revision, now_ms);
+        if (revision <= compacted)
+            return;
         warn_of_shortage(node, revision, free_bytes, now_ms);
+    }
     node->retention->check_ms = UINT64_MAX;
     writes_submit_own(node, command_encode_compact(revision), now_ms + node_retry_ms(node),
                       on_compacted, node);
@@ -120,6 +145,7 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
 {
     struct retention *retention = node->retention;
     const struct space_sample *space = space_last_sample(node);
+    uint64_t free_bytes = excess(space->report.free_bytes, space->report.wanted_bytes);
     uint64_t unswept = statemachine_unswept_bytes(node->sm);
     if (retention->target <= statemachine_horizon(node->sm)) {
         retention->target = statemachine_compacted(node->sm);
@@ -127,18 +153,18 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
     }
     uint64_t waited_ms = now_ms - retention->target_ms;
     uint64_t held = min_u64(retention->held[0], retention->held[1]);
-    bool is_worthwhile = unswept >= space->state_used_bytes / STEPS;
-    retention->needs_space = space->spare_bytes / 2 <= unswept;
-    if (space->spare_bytes <= unswept / 2) /* soon writes would be refused */
+    bool is_worthwhile = unswept >= space->state.used_bytes / STEPS;
+    retention->needs_space = free_bytes / 2 <= unswept;
+    if (free_bytes <= unswept / 2) /* soon writes would be refused */
         statemachine_begin_sweep(node->sm, UINT64_MAX);
     else if (node->demanded_sweep > statemachine_horizon(node->sm))
         statemachine_begin_sweep(node->sm, node->demanded_sweep);
-    else if (retention->needs_space || space_is_tight(node))
+    else if (retention->needs_space || space_last_sample(node)->is_tight)
         statemachine_begin_sweep(node->sm, held);
     else if (waited_ms >= HOLD_MAX_MS)
         statemachine_begin_sweep(node->sm, retention->target);
     else if (waited_ms >= (is_worthwhile ? SWEEP_DELAY_MIN_MS
-                                         : SWEEP_DELAY_MS * (1 + (space->state_used_bytes >> 30))))
+                                         : SWEEP_DELAY_MS * (1 + (space->state.used_bytes >> 30))))
         statemachine_begin_sweep(node->sm, min_u64(retention->target, held));
 }
 
@@ -146,7 +172,7 @@ static bool is_sweep_urgent(const struct node *node)
 {
     return statemachine_compacted(node->sm) > statemachine_horizon(node->sm) ||
            node->demanded_sweep > statemachine_swept(node->sm) || node->retention->needs_space ||
-           space_is_tight(node);
+           space_last_sample(node)->is_tight;
 }
 
 /* Until it is urgent, a sweep takes short turns, and leaves the write buffer to writes during a
@@ -154,7 +180,7 @@ static bool is_sweep_urgent(const struct node *node)
 static void sweep(struct node *node)
 {
     bool is_urgent = is_sweep_urgent(node);
-    uint64_t work = space_buffer_work(node, is_urgent ? WORK_SLICE : WORK_SLICE / 8);
+    uint64_t work = flush_limit_work(node, space_limit_work(node, is_urgent ? WORK_SLICE : WORK_SLICE / 8, 0));
     if (work == 0 || (!is_urgent && statemachine_sealed(node->sm)))
         return;
     enum err err = statemachine_sweep(node->sm, &work);

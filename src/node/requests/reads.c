@@ -3,7 +3,7 @@
  * iteration share one request to the Raft core, or to the leader. */
 #include "requests.h"
 
-#include "../health/disk_full.h"
+#include "../health/space.h"
 #include "../peers.h"
 #include "../replication/raft_core.h"
 #include "authorization.h"
@@ -495,9 +495,7 @@ void reads_sweep(struct node *node, uint64_t now_ms)
             now_ms >= round->begun_ms + raft_network_timeout(node->raft))
             retry_now(node, round);
     }
-    /* The entries they wait for cannot be appended to a full log. */
-    bool stuck = space_last_sample(node)->exhausted &&
-                 statemachine_applied(node->sm) == raft_last_index(node->raft);
+    bool stuck = space_is_stalled(node);
     expire(node, &r->applying, stuck ? UINT64_MAX : now_ms, stuck ? ERR_NO_SPACE : waiting);
     expire(node, &r->behind, now_ms, waiting);
     expire_large(node, now_ms, waiting);

@@ -7,9 +7,11 @@
  * deadline. */
 #include "requests.h"
 
-#include "../health/disk_full.h"
+#include "../health/space.h"
+#include "../health/window.h"
 #include "../membership/configs.h"
 #include "../peers.h"
+#include "../replication/flush_policy.h"
 #include "../replication/log_writer.h"
 #include "../replication/outbox.h"
 #include "../replication/raft_core.h"
@@ -25,13 +27,15 @@ enum {
 };
 
 /* The queues of writes that are neither proposed nor forwarded.  The leader admits each write to
- * the queue of its `enum write_cost`; the last two hold the rest. */
-enum { GATHERING = NOT_EXPENSIVE, NOT_ADMITTED, KEEPALIVES, QUEUES };
+ * the queue of its `enum write_cost`; the last three hold the rest. */
+enum { GATHERING = NOT_EXPENSIVE, NO_SPACE, NOT_ADMITTED, KEEPALIVES, QUEUES };
 
 struct writes {
     struct op_list queues[QUEUES];
     struct batching batching;
     bool waits_for_more;
+    uint64_t pending_charge; /* of the admitted writes */
+    uint64_t window_ms;      /* no window is proposed before this */
     struct { /* the last write of each kind */
         raft_index index;
         uint64_t proposed_us;
@@ -52,11 +56,18 @@ void writes_start(struct node *node)
     TAILQ_INIT(&w->forwarded);
 }
 
+static void release_charge(struct node *node, struct op *op)
+{
+    if (op->write.is_admitted)
+        node->writes->pending_charge -= op->write.charge;
+    op->write.is_admitted = false;
+}
+
 static void done(struct node *node, struct op *op, enum err err, enum outcome outcome)
 {
     node->n_writes--;
     node->writes_bytes -= op->write.command->size;
-    node->idempotency_bytes -= op->write.reserved_bytes;
+    release_charge(node, op);
     /* Only the idempotency table knows what became of the earlier copy. */
     if (op->write.resent && (op->write.result == NULL || err == ERR_UNAUTHENTICATED)) {
         op->write.result = NULL;
@@ -77,26 +88,6 @@ static void done(struct node *node, struct op *op, enum err err, enum outcome ou
 static uint64_t in_flight(const struct node *node)
 {
     return raft_last_index(node->raft) - statemachine_applied(node->sm);
-}
-
-/* Also true for revoking permissions and keeping leases, which must work on a full disk; and for
- * reverts, which have a limit of their own (limit_revert). */
-static bool only_deletes(const struct command *command)
-{
-    struct auth_edit edit;
-    if (command->type == COMMAND_EDIT_AUTH && edit_decode(command->subject, &edit))
-        return edit.kind != EDIT_ADD_ROLE && edit.kind != EDIT_GRANT_ROLE &&
-               edit.kind != EDIT_GRANT_PERMISSION;
-    if (command->type == COMMAND_IMPORT)
-        return command->import.items.size == 0;
-    for (uint32_t i = 0; i < command->n; i++)
-        if (command->ops[i].type == KV_SET || command->ops[i].type == KV_ADD)
-            return false;
-    return command->type == COMMAND_PROGRAM || command->type == COMMAND_DELETE_ROLE ||
-           command->type == COMMAND_DELETE_TOKEN || command->type == COMMAND_TIME ||
-           command->type == COMMAND_END_LEASE || command->type == COMMAND_COMPACT ||
-           command->type == COMMAND_RENEW_LEASE || command->type == COMMAND_LEASE_TIME ||
-           command->type == COMMAND_BACKUP_VERIFIED;
 }
 
 static bool is_too_late(const struct node *node, const struct op *op)
@@ -148,40 +139,50 @@ static void end_turn(struct op_list *expensive, uint64_t client)
     TAILQ_CONCAT(expensive, &own, link);
 }
 
-/* Every write passes here before it is proposed, also one that arrived under another leader. */
-static void admit(struct node *node, struct op *op)
+static void enqueue(struct node *node, struct op *op, enum write_cost cost)
+{
+    struct writes *w = node->writes;
+    if (cost != NOT_EXPENSIVE && is_full(&w->queues[cost], op->client)) {
+        done(node, op, ERR_OVERLOADED, OUTCOME_NOT_APPLIED);
+        return;
+    }
+    op->write.is_admitted = true;
+    w->pending_charge += op->write.charge;
+    TAILQ_INSERT_TAIL(&w->queues[cost], op, link);
+    if (cost == NOT_EXPENSIVE)
+        batching_arrived(&w->batching, in_flight(node));
+}
+
+/* Every write passes here before it is proposed, also one that arrived under another leader.
+ * Deletes overtake the writes that wait for space. */
+static void admit(struct node *node, struct op *op, bool has_waited)
 {
     static struct kv_op steps[PROGRAM_OPS_MAX];
     struct writes *w = node->writes;
     struct command command;
     bool known = command_decode(blob_slice(op->write.command), steps, &command) == OK;
     /* The queue of a forbidden program must not reveal what its keys hold.  Applying refuses it,
-     * unless an entry in flight grants the permission.  So every revert must get its limit. */
-    struct write_estimate estimate = { NOT_EXPENSIVE, 0 };
-    if (known && (write_is_revert(&command) || statemachine_permits(node->sm, &command)))
-        estimate = write_estimate_of(node->sm, &command);
-    enum write_cost cost = estimate.cost;
+     * unless an entry in flight grants the permission. */
+    bool permitted = known && statemachine_permits(node->sm, &command);
     if (known && command.as != 0) /* an identity is one client, through whichever node it writes */
         op->client = command.as;
-    node->idempotency_bytes -= op->write.reserved_bytes;
-    op->write.reserved_bytes = estimate.saved_bytes;
-    node->idempotency_bytes += op->write.reserved_bytes;
-    node->writes_bytes -= op->write.command->size; /* space_for_write adds it */
-    enum space_for space = space_for_write(
-        node, op->write.command->size + min_u64(op->write.reserved_bytes, EXPENSIVE_RESULT_BYTES));
-    node->writes_bytes += op->write.command->size;
-    /* The leader's own compaction is what frees space. */
-    bool is_vital = known && command.type == COMMAND_COMPACT && op->write.only_term != 0;
-    if ((space == SPACE_FOR_NONE && !is_vital) ||
-        (space == SPACE_FOR_DELETES && !(known && only_deletes(&command)))) {
-        done(node, op, ERR_NO_SPACE, OUTCOME_NOT_APPLIED);
-    } else if (cost != NOT_EXPENSIVE && is_full(&w->queues[cost], op->client)) {
-        done(node, op, ERR_OVERLOADED, OUTCOME_NOT_APPLIED);
-    } else {
-        TAILQ_INSERT_TAIL(&w->queues[cost], op, link);
-        if (cost == NOT_EXPENSIVE)
-            batching_arrived(&w->batching, in_flight(node));
-    }
+    if (permitted && op->write.charge == 0)
+        op->write.charge = statemachine_expected_charge(&command);
+    op->write.is_revert = known && write_is_revert(&command);
+    bool is_next = has_waited || op->write.charge == 0 || TAILQ_EMPTY(&w->queues[NO_SPACE]);
+    if (is_next && window_admits(node, op, w->pending_charge))
+        enqueue(node, op, permitted ? write_cost_of(node->sm, &command) : NOT_EXPENSIVE);
+    else
+        TAILQ_INSERT_TAIL(&w->queues[NO_SPACE], op, link);
+}
+
+/* For a write that was admitted already. */
+static void wait_for_space(struct node *node, struct op *op, uint64_t needed_bytes)
+{
+    release_charge(node, op);
+    op->write.charge = max_u64(op->write.charge, needed_bytes);
+    TAILQ_INSERT_TAIL(&node->writes->queues[NO_SPACE], op, link);
+    node_wake(node);
 }
 
 /* The log must not get these. */
@@ -195,6 +196,7 @@ static void defer(struct node *node, struct op *op)
 {
     struct op_list *queue =
         &node->writes->queues[is_keepalive(op) ? KEEPALIVES : NOT_ADMITTED];
+    release_charge(node, op);
     TAILQ_INSERT_TAIL(queue, op, link);
 }
 
@@ -202,7 +204,8 @@ void writes_submit(struct node *node, struct op *op)
 {
     enum err err = check(node, op);
     op->write.resent = false;
-    op->write.reserved_bytes = 0;
+    op->write.charge = 0;
+    op->write.is_admitted = false;
     node->n_writes++;
     node->writes_bytes += op->write.command->size;
     if (err != OK) {
@@ -211,7 +214,7 @@ void writes_submit(struct node *node, struct op *op)
     }
     op->write.since_us = node_now_us(node);
     if (node->role == RAFT_LEADER && !is_keepalive(op))
-        admit(node, op);
+        admit(node, op, false);
     else
         defer(node, op);
     node_wake(node);
@@ -234,7 +237,7 @@ void writes_submit_own(struct node *node, struct blob *command, uint64_t deadlin
 
 /* ---- proposing */
 
-static uint32_t take_batch(struct op_list *from, uint32_t max, struct op_list *batch)
+static uint32_t take_batch(struct op_list *from, uint32_t max, struct op_list *batch, size_t *size)
 {
     uint32_t n = 0;
     size_t bytes = 0;
@@ -247,6 +250,7 @@ static uint32_t take_batch(struct op_list *from, uint32_t max, struct op_list *b
         bytes += op->write.command->size;
         n++;
     }
+    *size = bytes + n * RECORD_HEADER_SIZE;
     return n;
 }
 
@@ -263,34 +267,24 @@ static void insert_proposed(struct op_list *list, struct op *op)
         TAILQ_INSERT_HEAD(list, op, link);
 }
 
-/* Only applying shows how much a revert writes, and by then a node cannot refuse it.  So the entry
- * says how much fits.  Values count twice, for the unused part of their pages. */
-static void limit_revert(struct node *node, struct op *op)
-{
-    struct blob *limited =
-        command_limit_revert(blob_slice(op->write.command), space_least_free(node) / 2);
-    if (limited == NULL)
-        return;
-    blob_unref(op->write.command);
-    op->write.command = limited;
-}
-
 static void propose(struct node *node, enum write_cost cost)
 {
     static enum raft_kind kinds[RAFT_BATCH_MAX];
     struct writes *w = node->writes;
     struct op_list batch;
     struct op_list *from = &w->queues[cost];
-    uint32_t n = take_batch(from, cost == NOT_EXPENSIVE ? RAFT_BATCH_MAX : 1, &batch);
+    size_t size;
+    uint32_t n = take_batch(from, cost == NOT_EXPENSIVE ? RAFT_BATCH_MAX : 1, &batch, &size);
     for (uint32_t i = 0; i < n; i++)
         kinds[i] = RAFT_DATA;
-    if (cost == EXPENSIVE_READS)
-        limit_revert(node, TAILQ_FIRST(&batch));
     raft_index index = raft_last_index(node->raft) + 1;
     struct raft_event event = { .type = RAFT_PROPOSE, .propose = { kinds, n } };
-    if (core_step(node, &event, &(struct source){ .ops = &batch }) != RAFT_OK) {
+    bool fits = space_take_for_log(node, size);
+    if (!fits || core_step(node, &event, &(struct source){ .ops = &batch }) != RAFT_OK) {
         TAILQ_CONCAT(&batch, from, link);
         TAILQ_CONCAT(from, &batch, link);
+        if (!fits && !window_admits(node, TAILQ_FIRST(from), 0)) /* the log has lost space */
+            wait_for_space(node, op_list_pop(from), 0);
         return;
     }
     uint64_t now_us = node_now_us(node);
@@ -386,17 +380,55 @@ static void refuse_queue(struct node *node, int queue, enum err err)
         done(node, op, err, OUTCOME_NOT_APPLIED);
 }
 
+static void on_window_logged(struct op *op)
+{
+    struct node *node = op->user;
+    node->writes->window_ms = op->err == OK ? 0 : node_now(node) + node->config.heartbeat_ms;
+    internal_write_done(op);
+}
+
+static void propose_window(struct node *node)
+{
+    uint64_t now_ms = node_now(node);
+    struct blob *command = now_ms >= node->writes->window_ms ? window_next_command(node) : NULL;
+    if (command == NULL)
+        return;
+    node->writes->window_ms = UINT64_MAX;
+    writes_submit_own(node, command, now_ms + node_retry_ms(node), on_window_logged, node);
+}
+
+/* In the order of arrival, so that small writes cannot starve a large one. */
+static void admit_as_space_allows(struct node *node)
+{
+    struct op_list *waiting = &node->writes->queues[NO_SPACE];
+    for (int i = 0; i < ADMISSIONS_PER_ITERATION && !TAILQ_EMPTY(waiting); i++) {
+        if (window_admits(node, TAILQ_FIRST(waiting), node->writes->pending_charge))
+            admit(node, op_list_pop(waiting), true);
+        else if (window_may_grow_for(node, TAILQ_FIRST(waiting)))
+            return;
+        else
+            done(node, op_list_pop(waiting), ERR_NO_SPACE, OUTCOME_NOT_APPLIED);
+    }
+    if (!TAILQ_EMPTY(waiting))
+        node_wake(node);
+}
+
 static void run_as_leader(struct node *node)
 {
     struct op_list *waiting = &node->writes->queues[NOT_ADMITTED];
     for (int i = 0; i < ADMISSIONS_PER_ITERATION && !TAILQ_EMPTY(waiting); i++)
-        admit(node, op_list_pop(waiting));
+        admit(node, op_list_pop(waiting), false);
     if (!TAILQ_EMPTY(waiting))
         node_wake(node);
+    admit_as_space_allows(node);
+    if (node->stopping) /* it logs no more windows */
+        refuse_queue(node, NO_SPACE, ERR_SHUTTING_DOWN);
+    else
+        propose_window(node);
     for (int i = 0; i < NOT_EXPENSIVE && node->stopping; i++) /* they would delay the transfer */
         refuse_queue(node, i, ERR_SHUTTING_DOWN);
     /* Group commit: while the log writes, proposals gather, and the next batch takes them all. */
-    if (node->n_log_writes > 0 || space_buffer_work(node, 1) == 0)
+    if (node->n_log_writes > 0 || flush_limit_work(node, 1) == 0)
         return;
     /* Entries after a large delete would wait for it anyway, and linearizable reads for them. */
     if (statemachine_applied(node->sm) < node->writes->expensive[EXPENSIVE_READS].index)
@@ -456,6 +488,13 @@ static void complete_applied(struct node *node, struct op *op, const struct comm
 {
     if (node_is_diverged(node)) { /* other nodes may have a different result */
         done(node, op, ERR_STATE_DIFFERS, OUTCOME_UNKNOWN);
+        return;
+    }
+    if (result->needed_bytes > 0) { /* nothing was applied, and the window may grow */
+        if (result->term == node->term)
+            wait_for_space(node, op, result->needed_bytes);
+        else
+            retry(node, op);
         return;
     }
     uint64_t committed_us = node->committed_us;

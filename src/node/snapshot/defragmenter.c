@@ -7,9 +7,10 @@
  * the old file, so the state machine and its write buffer continue on top of it. */
 #include "snapshots.h"
 
-#include "../health/disk_full.h"
+#include "../health/space.h"
 #include "../membership/configs.h"
 #include "../replication/apply_log.h"
+#include "../replication/flush_policy.h"
 #include "../replication/log_compaction.h"
 #include "../replication/log_writer.h"
 #include "../replication/raft_core.h"
@@ -70,6 +71,12 @@ static void complete(struct node *node, struct op *op, enum err err, const char 
     node->complete(node, op);
 }
 
+static uint64_t file_bytes(struct node *node)
+{
+    const struct space_sample *sample = space_sample_now(node);
+    return sample->log.space.file_bytes + sample->state.space.file_bytes;
+}
+
 static void finish(struct node *node, enum err err, const char *why)
 {
     struct defrag *defrag = node->defrag;
@@ -121,7 +128,7 @@ void defrag_submit(struct node *node, struct op *op)
                                     .compacted = statemachine_compacted(node->sm),
                                     .begun_ms = now_ms,
                                     .progress_ms = now_ms };
-        op->defrag.bytes_before = space_sample_now(node)->file_bytes;
+        op->defrag.bytes_before = file_bytes(node);
         begin_round(node);
     }
 }
@@ -130,7 +137,7 @@ static void on_log_rewritten(void *arg, enum err err)
 {
     struct node *node = arg;
     if (err != OK) {
-        fail_to_copy(node, err, "log", space_sample_now(node)->log_used_bytes);
+        fail_to_copy(node, err, "log", space_sample_now(node)->log.used_bytes);
         return;
     }
     node->defrag->phase = PAUSING;
@@ -172,7 +179,7 @@ static void on_installed(void *arg)
 {
     struct node *node = arg;
     node->stats.defrags++;
-    node->defrag->op->defrag.bytes_after = space_sample_now(node)->file_bytes;
+    node->defrag->op->defrag.bytes_after = file_bytes(node);
     finish(node, OK, NULL);
 }
 
@@ -188,7 +195,7 @@ void defrag_saved(struct node *node, const struct log_job *job)
 static void hand_over_if_stalled(struct node *node)
 {
     if (node->role != RAFT_LEADER || configs_single(node) || node->defrag->handed_over ||
-        space_buffer_work(node, 1) > 0)
+        flush_limit_work(node, 1) > 0)
         return;
     node->defrag->handed_over = true;
     log_info("the write buffer is full during a defragmentation, handing over leadership",
@@ -210,7 +217,7 @@ static bool gives_up(struct node *node, uint64_t now_ms)
         finish(node, ERR_SHUTTING_DOWN, NULL);
     else if (!fetch_is_idle(node))
         finish(node, ERR_OVERLOADED, "this node is fetching a snapshot");
-    else if (now_ms >= defrag->progress_ms + STALL_MS && space_last_sample(node)->exhausted)
+    else if (now_ms >= defrag->progress_ms + STALL_MS && space_is_stalled(node))
         finish(node, ERR_NO_SPACE, "this node's disk is too full to flush its state");
     return defrag->phase == IDLE;
 }

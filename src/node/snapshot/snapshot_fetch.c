@@ -14,7 +14,7 @@
  * A stateless node (health/repair.h) follows no leader.  It asks its peers in turn. */
 #include "snapshots.h"
 
-#include "../health/disk_full.h"
+#include "../health/space.h"
 #include "../membership/configs.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
@@ -126,7 +126,7 @@ static raft_id choose_sender(const struct node *node)
 static raft_index useless_up_to(const struct node *node)
 {
     raft_index base = raft_first_index(node->raft) - 1;
-    return !node->stateless ? statemachine_applied(node->sm) : base > 0 ? base - 1 : 0;
+    return !node->stateless ? node->commit : base > 0 ? base - 1 : 0;
 }
 
 static void send_open(struct node *node)
@@ -142,7 +142,7 @@ static void send_open(struct node *node)
     const struct peer *peer = peers_find(node, fetch->from);
     frame.snapshot_open.damaged_checksum = peer != NULL ? peer->damaged_snapshot : 0;
     if (fetch->lacks_space)
-        frame.snapshot_open.max_size = space_last_sample(node)->snapshot_bytes | 1; /* not 0 */
+        frame.snapshot_open.max_size = space_last_sample(node)->state.space.snapshot_bytes | 1; /* not 0 */
     peers_send(node, fetch->from, LANE_CONTROL, false, &frame);
 }
 
@@ -312,7 +312,7 @@ static void on_begun(struct node *node, const struct snapshot_job *job)
     fetch->lacks_space = job->err == ERR_NO_SPACE;
     if (job->err != OK || job->offset > fetch->info.size) {
         log_warn("a snapshot cannot be stored", "err=%s bytes=%" PRIu64 " space=%" PRIu64,
-                 err_name(job->err), fetch->info.size, space_last_sample(node)->snapshot_bytes);
+                 err_name(job->err), fetch->info.size, space_last_sample(node)->state.space.snapshot_bytes);
         back_off(node);
         return;
     }

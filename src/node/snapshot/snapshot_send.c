@@ -7,7 +7,7 @@
  * slot.  A backup is ended if it holds space that writes need. */
 #include "snapshots.h"
 
-#include "../health/disk_full.h"
+#include "../health/space.h"
 #include "../membership/configs.h"
 #include "../peers.h"
 #include "../replication/raft_core.h"
@@ -289,7 +289,7 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
         sender_drop_unused(node); /* frees a slot for the next request */
         bool paused = receiver->follower != 0 && node_now(node) < node->sender->next_snapshot_ms;
         if (slot == NULL || paused || !is_flushed_for(node, receiver) || node->installing ||
-            !fits(receiver, space_last_sample(node)->state_used_bytes))
+            !fits(receiver, space_last_sample(node)->state.used_bytes))
             return false;
         create_snapshot(node, slot, receiver->follower == 0);
         chosen = slot;
@@ -568,7 +568,7 @@ static void on_created(struct node *node, struct snapshot *snapshot)
     if (!snapshot->damaged)
         node->sender->next_snapshot_ms = node_now(node) + CREATE_PAUSE * took_ms;
     if (snapshot->job.streamed)
-        snapshot->pinned_bytes = space_sample_now(node)->state_pinned_bytes;
+        snapshot->pinned_bytes = space_sample_now(node)->state.space.pinned_bytes;
     node->stats.snapshot_copies += err == OK;
     if (err != OK && err != ERR_NO_SPACE)
         log_warn("the state could not be copied", "err=%s", err_name(err));
@@ -624,8 +624,8 @@ static bool endangers_writes(const struct node *node, const struct receiver *bac
     const struct space_sample *space = space_last_sample(node);
     const struct snapshot *snapshot = backup->snapshot;
     bool pins = snapshot->job.streamed && snapshot->replacements == state_replacements(node);
-    uint64_t held = pins ? space->state_pinned_bytes : snapshot->info.size;
-    return held > space->free_bytes &&
+    uint64_t held = pins ? space->state.space.pinned_bytes : snapshot->info.size;
+    return held > space->report.free_bytes &&
            (is_slow(node, backup) || (pins && held > snapshot->pinned_bytes + PINNED_BYTES_MIN));
 }
 

@@ -34,7 +34,7 @@ struct leases {
     uint64_t n_keys;
 };
 
-enum { ID_SIZE = 8, ROW_SIZE = 49, DROPPED_PER_ENTRY = BATCH_OPS_MAX, TIMED_PER_ENTRY = 4096 };
+enum { DROPPED_PER_ENTRY = BATCH_OPS_MAX, TIMED_PER_ENTRY = 4096 };
 
 static int compare_ids(const struct entry *a, const struct entry *b)
 {
@@ -61,15 +61,15 @@ RB_GENERATE_INTERNAL(unused_entries, entry, unused, compare_ids, OWN)
 
 /* ---- rows */
 
-/* `out` has ID_SIZE + key.size bytes. */
+/* `out` has LEASE_ID_SIZE + key.size bytes. */
 static struct slice row_key(uint64_t id, struct slice key, unsigned char *out)
 {
-    big_endian_put(out, id, ID_SIZE);
-    slice_copy(out + ID_SIZE, key);
-    return slice_of(out, ID_SIZE + key.size);
+    big_endian_put(out, id, LEASE_ID_SIZE);
+    slice_copy(out + LEASE_ID_SIZE, key);
+    return slice_of(out, LEASE_ID_SIZE + key.size);
 }
 
-static struct slice encode(const struct lease *lease, unsigned char out[ROW_SIZE])
+static struct slice encode(const struct lease *lease, unsigned char out[LEASE_ROW_SIZE])
 {
     if (lease == NULL)
         return NO_ROW;
@@ -80,15 +80,15 @@ static struct slice encode(const struct lease *lease, unsigned char out[ROW_SIZE
     little_endian_put(out + 32, lease->renewed_term, 8);
     little_endian_put(out + 40, lease->silent_since_ms, 8);
     out[48] = lease->info.single;
-    return slice_of(out, ROW_SIZE);
+    return slice_of(out, LEASE_ROW_SIZE);
 }
 
 static bool decode(struct slice key, struct slice row, struct lease *out)
 {
     const unsigned char *bytes = row.data;
-    if (key.size != ID_SIZE || row.size != ROW_SIZE || bytes[48] > 1)
+    if (key.size != LEASE_ID_SIZE || row.size != LEASE_ROW_SIZE || bytes[48] > 1)
         return false;
-    *out = (struct lease){ .info = { .id = big_endian_get(key.data, ID_SIZE),
+    *out = (struct lease){ .info = { .id = big_endian_get(key.data, LEASE_ID_SIZE),
                                      .ttl_ms = little_endian_get(bytes, 8),
                                      .owner = little_endian_get(bytes + 8, 8),
                                      .granted = little_endian_get(bytes + 16, 8),
@@ -103,7 +103,7 @@ static bool decode(struct slice key, struct slice row, struct lease *out)
 /* Either may be NULL. */
 static void save(struct statemachine *sm, const struct lease *before, const struct lease *after)
 {
-    unsigned char key[ID_SIZE], old[ROW_SIZE], row[ROW_SIZE];
+    unsigned char key[LEASE_ID_SIZE], old[LEASE_ROW_SIZE], row[LEASE_ROW_SIZE];
     uint64_t id = (before != NULL ? before : after)->info.id;
     tables_replace(&sm->mvcc.tables, TABLE_LEASES, row_key(id, NO_ROW, key), encode(before, old),
                    encode(after, row));
@@ -175,7 +175,7 @@ void leases_drop(struct statemachine *sm, uint64_t id)
 /* Adds the key to the lease (1), or removes it (-1). */
 static void bind_key(struct statemachine *sm, uint64_t id, struct slice key, int change)
 {
-    unsigned char buf[ID_SIZE + KEY_SIZE_MAX];
+    unsigned char buf[LEASE_ID_SIZE + KEY_SIZE_MAX];
     const struct slice empty = slice_of("", 0);
     struct entry *entry = find(sm, id);
     if (entry == NULL) /* only in a state that was tampered with */
@@ -198,25 +198,25 @@ static void bind_key(struct statemachine *sm, uint64_t id, struct slice key, int
 static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key,
                          unsigned char buf[KEY_SIZE_MAX + 1], uint64_t *work)
 {
-    unsigned char lower[ID_SIZE + KEY_SIZE_MAX + 1], upper[ID_SIZE];
+    unsigned char lower[LEASE_ID_SIZE + KEY_SIZE_MAX + 1], upper[LEASE_ID_SIZE];
     struct walk_range range = { .lower = row_key(id, *key, lower), .keys_only = true };
     struct walk walk;
     if (key->size > KEY_SIZE_MAX) { /* what follows a key of the largest size */
-        range.after = slice_of(lower, ID_SIZE + KEY_SIZE_MAX);
-        range.lower = slice_of(lower, ID_SIZE);
+        range.after = slice_of(lower, LEASE_ID_SIZE + KEY_SIZE_MAX);
+        range.lower = slice_of(lower, LEASE_ID_SIZE);
     }
-    range.upper = slice_prefix_end(slice_of(lower, ID_SIZE), upper);
+    range.upper = slice_prefix_end(slice_of(lower, LEASE_ID_SIZE), upper);
     work_spend(work, WORK_LOOKUP + key_extra_work(*key));
     enum err err = walk_open(&walk, &sm->mvcc.tables, TABLE_LEASE_KEYS, &range);
     for (; err == OK && !walk.ended && walk.is_tombstone; work_spend(work, 1))
         err = walk_next(&walk);
     *key = slice_of(buf, 0);
     if (err == OK && !walk.ended) {
-        key->size = walk.key.size - ID_SIZE;
-        if (walk.key.size <= ID_SIZE || key->size > KEY_SIZE_MAX)
+        key->size = walk.key.size - LEASE_ID_SIZE;
+        if (walk.key.size <= LEASE_ID_SIZE || key->size > KEY_SIZE_MAX)
             err = ERR_CORRUPT;
         else
-            memcpy(buf, (const char *)walk.key.data + ID_SIZE, key->size);
+            memcpy(buf, (const char *)walk.key.data + LEASE_ID_SIZE, key->size);
     }
     walk_close(&walk);
     return err;
@@ -301,10 +301,10 @@ static enum err list_walked(struct mvcc *mvcc, struct walk *walk, size_t bytes_m
                             struct list_result *result, uint64_t *work)
 {
     while (!walk->ended) {
-        if (walk->key.size <= ID_SIZE || walk->key.size > ID_SIZE + KEY_SIZE_MAX)
+        if (walk->key.size <= LEASE_ID_SIZE || walk->key.size > LEASE_ID_SIZE + KEY_SIZE_MAX)
             return ERR_CORRUPT;
-        const struct kv_item item = { .key = slice_of((const char *)walk->key.data + ID_SIZE,
-                                                      walk->key.size - ID_SIZE) };
+        const struct kv_item item = { .key = slice_of((const char *)walk->key.data + LEASE_ID_SIZE,
+                                                      walk->key.size - LEASE_ID_SIZE) };
         if (!walk->is_tombstone && result->n > 0 &&
             (result->n == PAGE_KEYS_MAX ||
              result->items.size + KV_ITEM_OVERHEAD + item.key.size > bytes_max)) {
@@ -329,7 +329,7 @@ static enum err list_walked(struct mvcc *mvcc, struct walk *walk, size_t bytes_m
 enum err leases_list_keys(struct statemachine *sm, uint64_t id, struct slice after,
                           size_t bytes_max, struct list_result *result, uint64_t *work)
 {
-    unsigned char lower[ID_SIZE], upper[ID_SIZE], cursor[ID_SIZE + KEY_SIZE_MAX];
+    unsigned char lower[LEASE_ID_SIZE], upper[LEASE_ID_SIZE], cursor[LEASE_ID_SIZE + KEY_SIZE_MAX];
     struct walk_range range = {
         .lower = row_key(id, NO_ROW, lower),
         .after = row_key(id, result->last != NULL ? blob_slice(result->last) : after, cursor),
@@ -455,7 +455,7 @@ static struct slice clock_row(uint64_t clock_ms, unsigned char out[8])
 
 void leases_advance_clock(struct statemachine *sm, uint64_t elapsed_ms)
 {
-    unsigned char key[ID_SIZE], old[8], row[8];
+    unsigned char key[LEASE_ID_SIZE], old[8], row[8];
     uint64_t clock_ms = sm->leases->clock_ms;
     struct entry *entry;
     for (int i = 0; i < TIMED_PER_ENTRY && (entry = first_untimed(sm, sm->term)) != NULL; i++)
@@ -528,7 +528,7 @@ static enum err load_one(void *arg, struct slice key, struct slice row)
 {
     struct leases *leases = arg;
     struct lease lease;
-    if (key.size == ID_SIZE && big_endian_get(key.data, ID_SIZE) == 0 && row.size == 8) {
+    if (key.size == LEASE_ID_SIZE && big_endian_get(key.data, LEASE_ID_SIZE) == 0 && row.size == 8) {
         leases->clock_ms = little_endian_get(row.data, 8);
         return OK;
     }

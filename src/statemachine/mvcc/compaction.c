@@ -12,7 +12,7 @@
 #include <holdfast/panic.h>
 
 enum {
-    WORK_SWEEP = 8,               /* to queue one change, or to delete one */
+    WORK_SWEEP = WORK_ROW_MIN,    /* to queue one change, or to delete one */
     SWEEP_QUEUE_MAX = 256 * 1024, /* 4 MiB; beyond that, the oldest are deleted early */
 };
 
@@ -92,20 +92,6 @@ enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out)
 {
     return read_first(mvcc, (struct kv_position){ mvcc->revision, 0 }, kv_view_at(mvcc->revision),
                       true, out);
-}
-
-enum err mvcc_kept_delete_bytes(struct mvcc *mvcc, uint64_t *bytes)
-{
-    struct change_row first, last;
-    *bytes = 0;
-    if (mvcc->compacted != mvcc->revision || mvcc->sub > 0)
-        return OK;
-    enum err err = first_change_from(mvcc, mvcc->revision, &first);
-    if (err == OK)
-        err = mvcc_latest_change(mvcc, &last);
-    if (err == OK && (first.version == 0 || last.version == 0))
-        *bytes = mvcc->offset - first.offset;
-    return err == ERR_NOT_FOUND ? OK : err;
 }
 
 static enum err is_expendable(struct mvcc *mvcc, uint64_t revision, uint64_t bytes,

@@ -25,9 +25,10 @@
 struct mvcc {
     struct tables tables;
 
-    /* Equal on all nodes.  The first five include the unfinished revision. */
+    /* Equal on all nodes.  Those before `revision` include the unfinished revision. */
     uint32_t sub;             /* its changes so far */
-    uint64_t keys, key_bytes; /* live keys, and the sum of their sizes */
+    uint64_t keys, data_bytes; /* live keys, and their key_data_bytes */
+    uint64_t charged, prepaid; /* see struct charges */
     uint64_t offset;          /* change_row_weight of all changes ever made */
     uint64_t time_ms;         /* that its changes get: see mvcc_set_time */
     uint64_t revision;        /* the last finished one */
@@ -42,7 +43,7 @@ struct mvcc {
     struct kv_position sweep_at; /* the next change that it looks at */
     struct sweep_queue obsolete; /* what it has found and not deleted yet */
     uint64_t unswept_bytes;
-    uint64_t charged_us; /* of the store's waited_us */
+    uint64_t spent_us; /* of the store's waited_us */
 };
 
 enum {
@@ -71,8 +72,8 @@ static inline void work_spend(uint64_t *work, uint64_t amount)
 static inline void mvcc_spend(struct mvcc *mvcc, uint64_t *work, uint64_t amount)
 {
     uint64_t waited_us = mvcc->tables.store->waited_us;
-    work_spend(work, amount + WORK_PER_US * (waited_us - mvcc->charged_us));
-    mvcc->charged_us = waited_us;
+    work_spend(work, amount + WORK_PER_US * (waited_us - mvcc->spent_us));
+    mvcc->spent_us = waited_us;
 }
 
 /* The view with all changes so far, and the position of the next one. */
@@ -182,7 +183,6 @@ MUST_CHECK enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint
 void mvcc_jump(struct mvcc *mvcc, uint64_t revision, uint64_t time_ms);
 /* The last change of the latest revision.  ERR_NOT_FOUND: it has none. */
 MUST_CHECK enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out);
-MUST_CHECK enum err mvcc_kept_delete_bytes(struct mvcc *mvcc, uint64_t *bytes);
 void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision);
 /* A change was added after all others of the horizon's revision.  Sweeps for it without waiting
  * for a later compaction, which a full store may never get. */

@@ -5,7 +5,6 @@
 enum {
     INDEX_ROW_MIN = INDEX_ROW_MAX - 8, /* without a lease */
     CHANGE_HEAD_SIZE = 19,             /* flags, size of the key, time, offset */
-    CHANGE_WEIGHT_MIN = 80,
     FLAG_PUT = 1 << 0,      /* create revision and version follow */
     FLAG_LEASE = 1 << 1,
     FLAG_PREVIOUS = 1 << 2,
@@ -98,7 +97,7 @@ size_t change_row_size(const struct change_row *change)
 
 uint64_t change_row_weight(const struct change_row *change)
 {
-    return CHANGE_WEIGHT_MIN + change->key.size + change->value.size;
+    return KEY_OVERHEAD + change->key.size + change->value.size;
 }
 
 void change_row_encode(const struct change_row *change, unsigned char *out)
@@ -161,4 +160,46 @@ bool change_row_is_indexed(const struct change_row *change)
 {
     bool recreates = change->version == 1 && change->previous.revision != 0;
     return recreates || (change->version != 0 && change->version % VERSION_STRIDE == 0);
+}
+
+/* ---- charges */
+
+uint64_t delete_charge(size_t key_size)
+{
+    return state_row_charge(TABLE_REVISIONS, POSITION_SIZE, head_size(FLAG_PREVIOUS) + key_size) +
+           state_row_charge(TABLE_DELETED, key_size, POSITION_SIZE);
+}
+
+static uint64_t put_charge(size_t key_size, size_t value_size, bool creates, bool has_lease)
+{
+    size_t change_size = head_size(FLAG_PUT | FLAG_LEASE | FLAG_PREVIOUS) + key_size + value_size;
+    uint64_t charge = state_row_charge(TABLE_REVISIONS, POSITION_SIZE, change_size) +
+                      state_row_charge(TABLE_VERSIONS, 2 + key_size + POSITION_SIZE, 0);
+    if (creates)
+        charge += state_row_charge(TABLE_KEYS, key_size, INDEX_ROW_MAX) + delete_charge(key_size);
+    if (has_lease) /* which may be a new one, for this key alone */
+        charge += state_row_charge(TABLE_LEASE_KEYS, LEASE_ID_SIZE + key_size, 0) +
+                  state_row_charge(TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);
+    return charge;
+}
+
+uint64_t change_row_charge(const struct change_row *change)
+{
+    if (change->version == 0)
+        return 0;
+    return put_charge(change->key.size, change->value.size, !change->replaces, change->lease != 0);
+}
+
+uint64_t key_data_bytes(size_t key_size, const struct index_row *row)
+{
+    return row != NULL ? KEY_OVERHEAD + key_size + row->value_size : 0;
+}
+
+void growth_add_put(struct growth *growth, size_t key_size, const struct index_row *before,
+                    size_t value_size, bool has_lease)
+{
+    const struct index_row after = { .value_size = (uint32_t)value_size };
+    growth->charge += put_charge(key_size, value_size, before == NULL, has_lease);
+    growth->data_bytes +=
+        (int64_t)(key_data_bytes(key_size, &after) - key_data_bytes(key_size, before));
 }

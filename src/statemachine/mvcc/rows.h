@@ -5,6 +5,7 @@
 
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/storage.h>
 
 /* ---- positions, in a form that sorts bytewise: the key in TABLE_REVISIONS, and the row in
  * TABLE_DELETED */
@@ -53,5 +54,22 @@ struct slice version_key(struct slice key, struct kv_position at,
  * first one is at most VERSION_STRIDE steps back. */
 enum { VERSION_STRIDE = 32 };
 bool change_row_is_indexed(const struct change_row *change);
+
+/* ---- charges: the most that a change adds to the file, over all tables.  They depend only on the
+ * change, never on what a node has swept. */
+
+enum { LEASE_ID_SIZE = 8, LEASE_ROW_SIZE = 49 };
+
+uint64_t delete_charge(size_t key_size); /* part of the charge of the put that creates the key */
+uint64_t change_row_charge(const struct change_row *change);
+/* What a key counts towards the quota.  `row` NULL: it is absent. */
+uint64_t key_data_bytes(size_t key_size, const struct index_row *row);
+
+struct growth { /* of changes that have not been made yet */
+    uint64_t charge;
+    int64_t data_bytes;
+};
+void growth_add_put(struct growth *growth, size_t key_size, const struct index_row *before,
+                    size_t value_size, bool has_lease);
 
 #endif

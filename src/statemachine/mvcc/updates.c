@@ -6,7 +6,7 @@
 #include <holdfast/panic.h>
 
 /* A change adds up to four nodes to the write buffer, each with the key. */
-static void charge(const struct change_row *change, uint64_t *work)
+static void spend_work(const struct change_row *change, uint64_t *work)
 {
     enum { NODES = 4, NODE_BYTES = 160 };
     work_spend(work, (NODES * (NODE_BYTES + change->key.size) + change->value.size) /
@@ -21,7 +21,9 @@ static void set_live(struct mvcc *mvcc, struct slice key, const struct index_row
     unsigned char old[INDEX_ROW_MAX], row[INDEX_ROW_MAX];
     uint64_t created = (uint64_t)((after != NULL) - (before != NULL));
     mvcc->keys += created;
-    mvcc->key_bytes += created * key.size;
+    mvcc->data_bytes += key_data_bytes(key.size, after) - key_data_bytes(key.size, before);
+    if (created != 0)
+        mvcc->prepaid += created * delete_charge(key.size);
     tables_replace(&mvcc->tables, TABLE_KEYS, key,
                    before != NULL ? index_row_encode(before, old) : NO_ROW,
                    after != NULL ? index_row_encode(after, row) : NO_ROW);
@@ -67,8 +69,9 @@ static void append(struct mvcc *mvcc, struct change_row *change, uint64_t *work)
     if (change_row_is_indexed(change))
         buffer_put(open, TABLE_VERSIONS, version_key(change->key, change->at, buf), 0, true);
     mvcc->offset += change_row_weight(change);
+    mvcc->charged += change_row_charge(change);
     mvcc->sub++;
-    charge(change, work);
+    spend_work(change, work);
 }
 
 enum err mvcc_put(struct mvcc *mvcc, struct slice key, const struct index_row *before,
@@ -114,8 +117,9 @@ static void insert(struct mvcc *mvcc, struct change_row *change, uint64_t *work)
     change_row_encode(change, buffer_put(open, TABLE_REVISIONS, position_encode(change->at, buf),
                                          change_row_size(change), true));
     open->scattered = false;
+    mvcc->charged += change_row_charge(change);
     mvcc->compacted_offset = mvcc->offset += change_row_weight(change);
-    charge(change, work);
+    spend_work(change, work);
 }
 
 enum err mvcc_load(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
@@ -184,7 +188,8 @@ enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, uint64_t *wo
         buffer_delete(open, TABLE_VERSIONS, version_key(change.key, change.at, buf));
     fn(arg, change.key, change.lease, previous.lease);
     mvcc->offset = change.offset;
-    charge(&change, work);
+    mvcc->charged -= change_row_charge(&change);
+    spend_work(&change, work);
     /* Last, because `change` points into this row. */
     buffer_delete(open, TABLE_REVISIONS, position_encode(change.at, buf));
     return OK;

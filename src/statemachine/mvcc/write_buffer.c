@@ -7,6 +7,7 @@
 #include <holdfast/panic.h>
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 enum {
     NODE_OVERHEAD = 16 + sizeof(struct state_change), /* malloc's, and its place in the batch */
@@ -134,7 +135,11 @@ static void account(struct write_buffer *buffer, enum state_table table,
     uint64_t bytes = sizeof *node + NODE_OVERHEAD + node->key_size + node->row_size;
     buffer->n += (size_t)sign;
     buffer->bytes += (uint64_t)sign * bytes;
-    buffer->tables[table].page_shares += (uint64_t)sign * node->page_share;
+    buffer->page_shares[table == TABLE_REVISIONS] += (uint64_t)sign * node->page_share;
+    if (node->page_share > 0)
+        buffer->segments += (uint64_t)sign * (1u + (node->key_size - 1u) / KEY_SEGMENT_SIZE);
+    if (!node->tombstone)
+        buffer->charge += (uint64_t)sign * state_row_charge(table, node->key_size, node->row_size);
     if (table == TABLE_REVISIONS && !node->tombstone)
         buffer->appended_bytes += (uint64_t)sign * bytes;
 }
@@ -161,11 +166,19 @@ static uint8_t page_share_of(const struct write_buffer *buffer, enum state_table
 
 struct buffer_usage buffer_usage_of(const struct write_buffer *buffer)
 {
-    uint64_t shares = 0;
-    for (int table = 0; table < TABLE_REVISIONS; table++)
-        shares += buffer->tables[table].page_shares;
-    return (struct buffer_usage){ buffer->bytes, buffer->appended_bytes, shares / PAGE_SHARES,
-                                  buffer->tables[TABLE_REVISIONS].page_shares / PAGE_SHARES };
+    return (struct buffer_usage){ .bytes = buffer->bytes,
+                                  .appended_bytes = buffer->appended_bytes,
+                                  .charge = buffer->charge,
+                                  .segments = buffer->segments,
+                                  .index_pages = buffer->page_shares[0] / PAGE_SHARES,
+                                  .swept_pages = buffer->page_shares[1] / PAGE_SHARES };
+}
+
+uint64_t buffer_rewritten_bytes(const struct buffer_usage *buffer, const struct state_stats *store)
+{
+    uint64_t used = store->used_bytes, revisions = MIN(store->revisions_bytes, used);
+    return MIN(buffer->index_pages * store->space.page_bytes, used - revisions) +
+           MIN(buffer->swept_pages * store->space.page_bytes, revisions > 0 ? revisions : used);
 }
 
 /* ---- changing */

@@ -32,13 +32,13 @@ struct buffer_table {
     RB_HEAD(buffer_tree, buffer_node) tree;
     struct buffer_node *last;   /* the greatest; keys that arrive in order need no search */
     struct buffer_node *finger; /* where the latest search ended; the next one often ends nearby */
-    uint64_t page_shares;
 };
 
 struct write_buffer { /* zeros: empty */
     struct buffer_table tables[STATE_TABLES];
     size_t n;
-    uint64_t bytes, appended_bytes;
+    uint64_t bytes, appended_bytes, charge, segments; /* see struct buffer_usage */
+    uint64_t page_shares[2];                          /* of the other tables, of TABLE_REVISIONS */
     /* Hints for the estimate of pages, set by the writer: */
     bool dense;         /* it changes neighbouring keys, which share pages */
     bool scattered;     /* it inserts changes between older ones */

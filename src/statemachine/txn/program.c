@@ -51,6 +51,7 @@ static void begin(struct program_run *run, uint64_t revision, uint32_t n)
     run->values.size = 0;
     run->revision = run->oldest = revision;
     run->changes = run->next = 0;
+    run->growth = (struct growth){ 0 };
     run->ranges = run->compared = 0;
     run->outcome = (struct command_result){ .n = n, .results = results };
 }
@@ -58,7 +59,7 @@ static void begin(struct program_run *run, uint64_t revision, uint32_t n)
 static bool can_fail(const struct kv_op *op)
 {
     return op->type != KV_SKIP && (op->scope != SCOPE_KEY || op->condition != CONDITION_NONE ||
-                                   op->lease != 0 || op->type == KV_ADD || op->type == KV_GET);
+                                   op->type == KV_SET || op->type == KV_ADD || op->type == KV_GET);
 }
 
 /* To delete a million keys and take that back holds up all other writes for seconds, and a client

@@ -11,6 +11,7 @@ struct program_run {
     uint64_t revision; /* of the state before it; 0: it is not under way */
     uint64_t oldest;   /* revision that it reads */
     uint32_t changes;  /* that it has made */
+    struct growth growth; /* that the trial of a revert has counted */
     bool is_trial;     /* see needs_trial */
     uint32_t next;     /* the current operation, */
     bool in_range;     /* which is part of the way through its keys: */

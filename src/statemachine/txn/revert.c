@@ -115,10 +115,12 @@ static enum err revert_key(const struct step *step, struct slice key)
         return OK;
     }
     report(step, key, exists(&then) ? REVERT_PUT : REVERT_DELETE);
+    step->result->put_bytes += key_data_bytes(key.size, exists(&then) ? &then.row : NULL);
     if (exists(&then))
-        step->result->put_bytes += REVERT_KEY_OVERHEAD + key.size + then.row.value_size;
-    if (!op->dry_run && step->result->put_bytes > op->number)
-        return ERR_NO_SPACE;
+        growth_add_put(&step->run->growth, key.size, exists(&now) ? &now.row : NULL,
+                       then.row.value_size, false);
+    else
+        step->run->growth.data_bytes -= (int64_t)key_data_bytes(key.size, &now.row);
     return only_counts ? OK : write_change(step, key, &then, &now);
 }
 
@@ -163,7 +165,9 @@ static enum err check_revisions(const struct step *step)
 enum err operation_revert(const struct step *step)
 {
     enum err err = step->run->in_range ? OK : check_revisions(step);
-    if (err != OK)
-        return err;
-    return step->op->scope == SCOPE_KEY ? revert_key(step, step->op->key) : revert_range(step);
+    if (err == OK)
+        err = step->op->scope == SCOPE_KEY ? revert_key(step, step->op->key) : revert_range(step);
+    if (err == OK && step->run->is_trial && !step->run->in_range)
+        err = charges_check(step->sm, step->run->growth);
+    return err;
 }

@@ -33,8 +33,12 @@ static enum err read_page(const struct step *step, struct kv_position view, bool
 /* Accounts for what was appended to run->values since it had this size. */
 static enum err add_value(const struct step *step, size_t before)
 {
-    step->result->value.size = step->run->values.size - before;
-    return step->run->values.size > BATCH_RESULT_MAX ? ERR_TOO_LARGE : OK;
+    const struct program_run *run = step->run;
+    step->result->value.size = run->values.size - before;
+    if (run->values.size > BATCH_RESULT_MAX)
+        return ERR_TOO_LARGE;
+    bool is_logged = run == step->sm->run;
+    return is_logged ? charges_check_result(step->sm, run->outcome.n, run->values.size) : OK;
 }
 
 /* ---- writes.  `before`: the key's latest version, or NULL. */
@@ -43,8 +47,14 @@ static enum err put(const struct step *step, const struct version *before, struc
                     uint64_t lease)
 {
     struct index_row row;
-    enum err err = mvcc_put(&step->sm->mvcc, step->op->key, before != NULL ? &before->row : NULL,
-                            value, lease, &row, step->work);
+    const struct index_row *old = before != NULL ? &before->row : NULL;
+    struct growth growth = { 0 };
+    growth_add_put(&growth, step->op->key.size, old, value.size, lease != 0);
+    if (step->run->is_trial) /* it has not freed the quota of its range */
+        growth.data_bytes = 0;
+    enum err err = charges_check(step->sm, growth);
+    if (err == OK)
+        err = mvcc_put(&step->sm->mvcc, step->op->key, old, value, lease, &row, step->work);
     if (err != OK)
         return err;
     leases_move(step->sm, step->op->key, before != NULL ? before->row.lease : 0, lease);

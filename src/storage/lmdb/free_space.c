@@ -1,6 +1,6 @@
 /* free_space.c - measures the space left in an environment's map and on its disk, counts the pages
  * that readers pin, and allocates blocks before a commit.  A full disk is thus detected before
- * anything is written; src/node/health/disk_full.c decides what the node does about it. */
+ * anything is written; src/node/health/space.c decides what the node does about it. */
 #include "free_space.h"
 
 #include <holdfast/log.h>

@@ -158,6 +158,12 @@ static enum err log_meta_get(struct log_store *store, const char *key, char *out
     return OK;
 }
 
+static void log_allocate(struct log_store *store, uint64_t bytes)
+{
+    struct log_memory *log = self(store);
+    memory_allocate(log->disk, &log->disk->log_file, bytes, &log->options);
+}
+
 static void log_stats_get(struct log_store *store, struct log_stats *out)
 {
     struct log_memory *log = self(store);
@@ -165,7 +171,7 @@ static void log_stats_get(struct log_store *store, struct log_stats *out)
     out->map_bytes = log->options.log_map_bytes > 0 ? log->options.log_map_bytes
                                                     : (uint64_t)1 << DEFAULT_BYTES_LOG2;
     out->used_bytes = log->disk->log.bytes;
-    out->space = memory_space(out->map_bytes, out->used_bytes);
+    out->space = memory_space(log->disk, &log->disk->log_file, out->map_bytes);
 }
 
 static void log_close(struct log_store *store)
@@ -186,6 +192,7 @@ static const struct log_store_ops ops = {
     .read = log_read,
     .boot = log_boot,
     .meta_get = log_meta_get,
+    .allocate = log_allocate,
     .stats = log_stats_get,
     .close = log_close,
 };

@@ -9,18 +9,32 @@
 #include <holdfast/panic.h>
 
 #include <stdlib.h>
+#include <sys/param.h>
+
+/* ---- space */
+
+struct store_space memory_space(const struct memory_disk *disk, const struct memory_file *file,
+                                uint64_t map_bytes)
+{
+    return (struct store_space){ .allocated_bytes = MIN(file->allocated_bytes, map_bytes),
+                                 .limit_bytes = map_bytes,
+                                 .disk_bytes = disk->free_bytes,
+                                 .snapshot_bytes = map_bytes,
+                                 .page_bytes = file->page_bytes };
+}
+
+void memory_allocate(struct memory_disk *disk, struct memory_file *file, uint64_t bytes,
+                     const struct storage_options *options)
+{
+    uint64_t growth = MIN(bytes - MIN(bytes, file->allocated_bytes), disk->free_bytes);
+    file->allocated_bytes += growth;
+    if (disk->free_bytes != UINT64_MAX)
+        disk->free_bytes -= growth;
+    if (options->wake != NULL)
+        options->wake(options->wake_arg);
+}
 
 /* ---- the log */
-
-struct store_space memory_space(uint64_t map_bytes, uint64_t used_bytes)
-{
-    uint64_t usable = map_bytes / 10 * 9, last = map_bytes / 20 * 19;
-    uint64_t bytes = usable > used_bytes ? usable - used_bytes : 0;
-    return (struct store_space) { .bytes = bytes,
-                                  .spare_bytes = bytes,
-                                  .emergency_bytes = last > used_bytes ? last - used_bytes : 0,
-                                  .snapshot_bytes = usable };
-}
 
 struct blob *memory_log_at(const struct memory_log *log, raft_index index)
 {
@@ -145,7 +159,7 @@ struct memory_row *memory_row_new(struct slice key, size_t stored_size)
 
 size_t memory_row_bytes(const struct memory_row *row)
 {
-    return sizeof *row + row->key.size + row->stored_size;
+    return row->key.size + row->stored_size;
 }
 
 static void row_free(struct memory_row *row)
@@ -216,6 +230,8 @@ struct memory_disk *memory_disk_new(const struct identity *identity)
     if (memcmp(identity->incarnation, none, INCARNATION_SIZE) == 0)
         random_bytes(disk->identity.incarnation, INCARNATION_SIZE);
     disk->log.first = 1;
+    disk->free_bytes = UINT64_MAX;
+    disk->log_file.page_bytes = disk->state_file.page_bytes = 4096;
     for (unsigned i = 0; i < STATE_TABLES; i++)
         RB_INIT(&disk->tables[i]);
 

@@ -34,6 +34,11 @@ struct memory_incoming {
     size_t size, synced;  /* bytes received; bytes that survive a crash */
 };
 
+struct memory_file {
+    uint64_t allocated_bytes;
+    uint32_t page_bytes; /* the unit of the node's reserves */
+};
+
 struct log_memory;
 struct state_memory;
 struct snapshot_memory;
@@ -42,6 +47,9 @@ struct memory_disk {
     struct identity identity;
     bool held, full;
     bool damaged; /* the state was; its tables are empty until a snapshot is installed */
+
+    uint64_t free_bytes; /* UINT64_MAX: it has no size */
+    struct memory_file log_file, state_file;
 
     struct memory_log log;
     raft_term term;
@@ -78,8 +86,12 @@ void memory_finish_install(struct memory_disk *disk);
 MUST_CHECK enum err memory_verify_state(struct memory_disk *disk); /* ERR_CORRUPT */
 void memory_incoming_drop(struct memory_disk *disk);
 
+struct store_space memory_space(const struct memory_disk *disk, const struct memory_file *file,
+                                uint64_t map_bytes);
+void memory_allocate(struct memory_disk *disk, struct memory_file *file, uint64_t bytes,
+                     const struct storage_options *options);
+
 /* The stored data. */
-struct store_space memory_space(uint64_t map_bytes, uint64_t used_bytes);
 void memory_log_erase_from(struct memory_log *log, raft_index first);
 void memory_log_move_base(struct memory_log *log, raft_index base, raft_term base_term);
 void memory_log_append(struct memory_log *log, raft_index index, struct slice record);

@@ -239,6 +239,12 @@ static enum err state_step(struct state_cursor *cursor, bool backward, struct sl
                    found_key, value);
 }
 
+static void state_allocate(struct state_store *store, uint64_t bytes)
+{
+    struct state_memory *state = self(store);
+    memory_allocate(state->disk, &state->disk->state_file, bytes, &state->options);
+}
+
 static void state_stats_get(struct state_store *store, struct state_stats *out)
 {
     struct state_memory *state = self(store);
@@ -247,7 +253,7 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
                                                         : (uint64_t)1 << DEFAULT_BYTES_LOG2;
     out->used_bytes = state->disk->state_bytes;
     out->revisions_bytes = 0;
-    out->space = memory_space(out->map_bytes, out->used_bytes);
+    out->space = memory_space(state->disk, &state->disk->state_file, out->map_bytes);
 }
 
 static void state_close(struct state_store *store)
@@ -274,6 +280,7 @@ static const struct state_store_ops ops = {
     .seek = state_seek,
     .step = state_step,
     .install = state_install,
+    .allocate = state_allocate,
     .stats = state_stats_get,
     .close = state_close,
 };

@@ -92,7 +92,7 @@ static unsigned fields_allowed(const struct kv_op *op)
     case KV_SKIP:
         return FIELD_SKIP;
     case KV_REVERT:
-        return keys | FIELD_AS_OF | FIELD_REVISION | (op->dry_run ? FIELD_DRY_RUN : FIELD_NUMBER);
+        return keys | FIELD_AS_OF | FIELD_REVISION | FIELD_DRY_RUN;
     }
     return 0;
 }
@@ -116,7 +116,7 @@ static bool op_valid(const struct kv_op *op, unsigned fields, uint32_t left, uin
         return false;
     if (op->type == KV_GUARD && !comparison_valid(op))
         return false;
-    if (op->type == KV_REVERT && (n > 1 || op->as_of == 0 || (op->number == 0 && !op->dry_run)))
+    if (op->type == KV_REVERT && (n > 1 || op->as_of == 0))
         return false;
     if (op->ttl_ms != 0 && !lease_ttl_valid(op->ttl_ms))
         return false;
@@ -267,25 +267,6 @@ enum err command_decode_program(struct slice body, struct kv_op *ops, struct com
     }
     *out = (struct command){ .type = COMMAND_PROGRAM, .n = n, .ops = ops };
     return reader_ended(&reader) && says_it_writes == writes ? OK : ERR_CORRUPT;
-}
-
-struct blob *command_limit_revert(struct slice command, uint64_t bytes)
-{
-    struct slice body = command_body(command);
-    struct reader reader = reader_of(body);
-    struct kv_op op;
-    bool is_program = read_u8(&reader) == COMMAND_PROGRAM;
-    read_u8(&reader);
-    bytes += bytes == 0; /* a field of 0 is not encoded, and no key fits in either */
-    if (!is_program || read_u16(&reader) != 1 || !read_op(&reader, &op, 0, 1) ||
-        op.type != KV_REVERT || op.number <= bytes)
-        return NULL;
-    op.number = bytes;
-    struct blob *copy = blob_copy(command);
-    struct writer writer = writer_of(copy->data + command.size - body.size + HEADER_SIZE,
-                                     body.size - HEADER_SIZE);
-    write_op(&writer, &op);
-    return copy;
 }
 
 bool command_is_readonly_program(struct slice body)

@@ -1,7 +1,7 @@
 /* frame_report.c - a member's status report: its free space, and what it has measured. */
 #include "frame.h"
 
-enum { HEADER_SIZE = 28, LINK_SIZE = 12 };
+enum { HEADER_SIZE = 44, LINK_SIZE = 12 };
 
 size_t frame_report_size(const struct frame *frame)
 {
@@ -12,8 +12,10 @@ void frame_report_write(struct writer *writer, const struct frame *frame)
 {
     const struct member_health *health = &frame->report.health;
     ASSERT(health->n <= MEMBERS_MAX && frame->report.pause_ms / PAUSE_STEP_MS <= UINT8_MAX);
-    write_u64(writer, frame->report.free_bytes);
-    write_u64(writer, frame->report.last);
+    write_u64(writer, frame->report.space.window);
+    write_u64(writer, frame->report.space.free_bytes);
+    write_u64(writer, frame->report.space.entry_bytes);
+    write_u64(writer, frame->report.space.wanted_bytes);
     write_u32(writer, health->log_write_us);
     write_u8(writer, health->symptoms);
     write_u8(writer, health->degraded);
@@ -29,8 +31,10 @@ void frame_report_write(struct writer *writer, const struct frame *frame)
 bool frame_report_read(struct reader *reader, struct frame *out)
 {
     struct member_health *health = &out->report.health;
-    out->report.free_bytes = read_u64(reader);
-    out->report.last = read_u64(reader);
+    out->report.space.window = read_u64(reader);
+    out->report.space.free_bytes = read_u64(reader);
+    out->report.space.entry_bytes = read_u64(reader);
+    out->report.space.wanted_bytes = read_u64(reader);
     health->log_write_us = read_u32(reader);
     health->symptoms = read_u8(reader);
     health->degraded = read_u8(reader);

@@ -1,0 +1,25 @@
+/* window.h - the leader's side of flow control: combines the members' reports into the window that
+ * it logs, and decides whether a write is proposed, waits or is refused. */
+#ifndef NODE_HEALTH_WINDOW_H
+#define NODE_HEALTH_WINDOW_H
+
+#include "../node_private.h"
+
+void window_start(struct node *node);
+void window_on_report(struct node *node, raft_id from, const struct frame *frame);
+void window_run(struct node *node); /* before the writes of each iteration */
+
+/* A COMMAND_WINDOW if the logged one is out of date, else NULL.  The caller owns it. */
+struct blob *window_next_command(const struct node *node);
+
+/* `pending`: the expected charges of the writes that were admitted before. */
+bool window_admits(const struct node *node, const struct op *op, uint64_t pending);
+/* For the oldest write that is not admitted.  True: the members are asked for more, and it should
+ * wait.  False: it is to be refused. */
+bool window_may_grow_for(struct node *node, const struct op *op);
+
+/* How large the history may be: the free space of the member that has least, or 0 while a write
+ * waits for a compaction. */
+uint64_t window_history_limit(const struct node *node);
+
+#endif

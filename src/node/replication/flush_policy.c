@@ -1,0 +1,50 @@
+/* flush_policy.c - lets changes gather for as long as that saves writes and fits into memory. */
+#include "flush_policy.h"
+
+#include "../health/space.h"
+
+enum {
+    APPENDED_FLUSH_BYTES = 4 * 1024 * 1024,
+    WORK_FLUSH_BYTES = 4 * WORK_BUFFER_BYTES, /* what a unit of work may add to a flush */
+    /* LMDB writes a transaction of more than 512 MiB in several pieces. */
+    CACHE_BYTES_MAX = 640 * 1024 * 1024,
+};
+
+static uint64_t cache_bytes(const struct node *node)
+{
+    return min_u64(node->config.cache_bytes, CACHE_BYTES_MAX);
+}
+
+static uint64_t rewritten_bytes(const struct node *node, const struct buffer_usage *buffer)
+{
+    return buffer_rewritten_bytes(buffer, &space_last_sample(node)->state);
+}
+
+/* The buffer, and the pages that LMDB holds during its flush. */
+static uint64_t memory_bytes(const struct node *node, const struct buffer_usage *buffer)
+{
+    return buffer->bytes + max_u64(buffer->bytes, buffer->charge) + rewritten_bytes(node, buffer);
+}
+
+/* The open part, with its pages, may take 3/4.  The rest is for writes during its flush. */
+uint64_t flush_limit_work(const struct node *node, uint64_t work)
+{
+    uint64_t cache = cache_bytes(node);
+    struct buffer_usage open, sealed;
+    statemachine_buffer_usage(node->sm, &open, &sealed);
+    uint64_t left = min_u64(excess(cache - cache / 4, memory_bytes(node, &open)),
+                            excess(cache, open.bytes + memory_bytes(node, &sealed)));
+    return left == 0 ? 0 : min_u64(work, 1 + left / WORK_FLUSH_BYTES);
+}
+
+/* Waiting helps with pages that are rewritten, which may change again, but not with appended ones:
+ * once those are most of a flush, waiting only makes the flush longer. */
+bool flush_is_due(const struct node *node)
+{
+    struct buffer_usage open, sealed;
+    statemachine_buffer_usage(node->sm, &open, &sealed);
+    /* Differs between nodes, so that a majority is rarely flushing concurrently. */
+    uint64_t jitter = node->config.identity.id % APPENDED_FLUSH_BYTES;
+    return memory_bytes(node, &open) >= cache_bytes(node) / 8 * 5 ||
+           open.appended_bytes >= jitter + max_u64(APPENDED_FLUSH_BYTES, rewritten_bytes(node, &open));
+}

@@ -1,0 +1,115 @@
+/* charges.c - enforces the window and the quota (docs/internals/STORAGE.md, "Space").
+ *
+ * Everything here is replicated, so each node refuses the same writes.  A program is checked at
+ * each put, and rolled back.  Other commands have no undo, and are checked before they begin. */
+#include "statemachine_private.h"
+
+enum {
+    /* Deletes must work in a full store, and their results are stored for retries.  So results may
+     * pass the window by this much, and that of a short program which deletes is never refused. */
+    OVERDRAFT_BYTES = 512 * 1024,
+    SHORT_PROGRAM_OPS = 8,
+    RESULT_HEAD_BYTES = 64, /* of a stored result, and of each operation's part in it, at most */
+};
+
+/* ---- what a command costs */
+
+static bool adds_rights(const struct command *command)
+{
+    struct auth_edit edit;
+    if (command->type == COMMAND_EDIT_AUTH && edit_decode(command->subject, &edit))
+        return edit.kind == EDIT_ADD_ROLE || edit.kind == EDIT_GRANT_ROLE ||
+               edit.kind == EDIT_GRANT_PERMISSION;
+    return command->type == COMMAND_SET_ROLE || command->type == COMMAND_SET_TOKEN;
+}
+
+/* Its rows outside the tables of keys. */
+static uint64_t rows_charge(const struct command *command)
+{
+    uint64_t leases = command->type == COMMAND_SET_LEASE;
+    struct lease_info lease;
+    if (adds_rights(command))
+        return state_row_charge(TABLE_AUTH, 1 + IDENTITY_NAME_MAX, command->subject.size);
+    if (command->type == COMMAND_IMPORT && command->import.action == IMPORT_SET_LEASES)
+        for (struct slice items = command->import.items; import_next_lease(&items, &lease);)
+            leases++;
+    return leases * state_row_charge(TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);
+}
+
+/* As if each put created its key, and all branches ran. */
+static struct growth growth_of(const struct command *command)
+{
+    struct growth all = { .charge = rows_charge(command) };
+    struct kv_item item;
+    for (const struct kv_op *op = command->ops; op != NULL && op < command->ops + command->n; op++)
+        if (op->type == KV_SET || op->type == KV_ADD)
+            growth_add_put(&all, op->key.size, NULL, op->value.size, op->lease != 0);
+    if (command->type == COMMAND_IMPORT && command->import.action != IMPORT_SET_LEASES)
+        for (struct slice items = command->import.items; kv_items_next(&items, &item);)
+            if (item.version != 0)
+                growth_add_put(&all, item.key.size, NULL, item.value.size, item.lease != 0);
+    return all;
+}
+
+uint64_t statemachine_expected_charge(const struct command *command)
+{
+    return growth_of(command).charge;
+}
+
+/* ---- checks */
+
+static enum err check_window(struct statemachine *sm, uint64_t charge, uint64_t overdraft)
+{
+    uint64_t total = sm->mvcc.charged + charge;
+    if (charge == 0 || total <= sm->window || total - sm->window <= overdraft)
+        return OK;
+    sm->needed_bytes = total - sm->applied_charged;
+    return ERR_NO_SPACE;
+}
+
+/* Above the quota, an entry may still replace data with no more. */
+enum err charges_check(struct statemachine *sm, struct growth growth)
+{
+    uint64_t data = sm->mvcc.data_bytes + (uint64_t)growth.data_bytes;
+    if (sm->quota > 0 && data > sm->quota && data > sm->applied_data_bytes && growth.data_bytes > 0)
+        return ERR_NO_SPACE;
+    return check_window(sm, growth.charge, 0);
+}
+
+enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t value_bytes)
+{
+    if (sm->idempotency.key.size == 0)
+        return OK;
+    size_t size = (1 + (size_t)ops) * RESULT_HEAD_BYTES + value_bytes;
+    return check_window(sm, state_row_charge(TABLE_IDEMPOTENCY, IDEMPOTENCY_ROW_KEY_MAX, size),
+                        OVERDRAFT_BYTES);
+}
+
+enum err charges_begin(struct statemachine *sm, const struct command *command)
+{
+    if (command->type != COMMAND_PROGRAM)
+        return charges_check(sm, growth_of(command));
+    return command->n > SHORT_PROGRAM_OPS ? charges_check_result(sm, command->n, 0) : OK;
+}
+
+void charges_end(struct statemachine *sm, const struct command *command, bool changed_keys,
+                 struct command_result *result)
+{
+    if (result->replayed || (result->err != OK && !idempotency_stores(result->err)))
+        return;
+    if (result->err == OK && command->type != COMMAND_PROGRAM) {
+        sm->mvcc.charged += rows_charge(command);
+    } else if (!changed_keys && charges_check_result(sm, result->n, 0) != OK) {
+        result->err = ERR_NO_SPACE;
+        result->n = 0;
+    }
+}
+
+struct state_account statemachine_account(const struct statemachine *sm)
+{
+    return (struct state_account){ .charged = sm->mvcc.charged,
+                                   .window = sm->window,
+                                   .data_bytes = sm->mvcc.data_bytes,
+                                   .quota = sm->quota,
+                                   .durable = sm->durable_charges };
+}
