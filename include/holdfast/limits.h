@@ -56,7 +56,6 @@ enum {
     SNAPSHOT_CHUNK_MAX = 1024 * 1024,        /* of a snapshot, in one frame */
     SNAPSHOT_RETRY_MS = 500,                /* a follower's retry delay */
     SNAPSHOT_CREATING_MS = 400,             /* the same while its snapshot is being created */
-    SNAPSHOT_NO_SPACE_MS = 1000,            /* the same if the sender has no space for a snapshot */
     BACKUPS_MAX = 2,                        /* concurrent snapshots for clients */
     READS_MAX = 64 * 1024,                  /* reads waiting for their index */
     AUTH_RECHECKS_MAX = 1024,               /* of those, rechecks of a local access denial */

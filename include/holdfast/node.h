@@ -167,7 +167,6 @@ struct node_status {
     uint64_t majority_round_trip_us; /* 0: not known */
     int64_t clock_ahead_ms;     /* relative to the clocks of a majority */
     bool disk_stalled, stopping, no_space;
-    bool no_snapshot_space; /* for a snapshot that a follower needs */
     long pinned_by;         /* the process whose pinned pages cause no_space; else 0 */
     bool space_low;         /* the disk or the quota will soon refuse writes */
     uint64_t data_bytes;    /* live keys and values, as the quota counts them */

@@ -296,9 +296,9 @@ struct snapshot_job {
     /* BEGIN: if it fits only in place of the state, removes that and ends the process as if the
      * state were damaged, so that the next start repairs it. */
     bool may_discard_state;
-    /* COPY: if space is short, it may be `streamed`: read from the state itself, without a file.
+    /* COPY: if space is short, it is `streamed`: read from the state itself, without a file.
      * Until it is dropped, that pins all pages that the state frees. */
-    bool may_stream, streamed;
+    bool streamed;
     const struct state_checks *checks; /* COPY, VERIFY, REWRITE: see verifier_init */
     void *user;                /* the submitter's */
 };

@@ -605,8 +605,7 @@ struct frame {
         } snapshot_open;
         struct {
             uint64_t file;     /* the sender's number for it; 0: retry later, see wait_ms */
-            uint32_t wait_ms;  /* file 0: retry after this delay; if SNAPSHOT_NO_SPACE_MS or more,
-                                * ask another node */
+            uint32_t wait_ms;  /* file 0: retry after this delay */
             struct snapshot_info info;
             struct slice configuration; /* as of info.index, encoded, not decoded yet; may be
                                          * empty */

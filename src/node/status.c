@@ -66,7 +66,6 @@ void node_status(const struct node *node, struct node_status *out)
         .log_write_us = log_writer_us(node),
         .disk_stalled = node->disk_stalled,
         .stopping = node->stopping,
-        .no_snapshot_space = sender_lacks_space(node),
         .defragmenting = defrag_is_running(node),
         .last_backup_ms = statemachine_last_backup_ms(node->sm),
     };

@@ -376,7 +376,7 @@ static void run_full(void *arg)
     crash_require(snapshot_do(&h, &copy) == ERR_NO_SPACE, "a copy without space");
     crash_require(rewrite_log(&h, NULL) == ERR_NO_SPACE, "a copy of the log without space");
     crash_require(rewrite_state(&h) == ERR_NO_SPACE, "a copy of the state without space");
-    struct snapshot_job backup = { .type = SNAPSHOT_COPY, .may_stream = true };
+    struct snapshot_job backup = { .type = SNAPSHOT_COPY };
     crash_require(snapshot_do(&h, &backup) == OK && backup.streamed, "a backup without space");
     crash_shared->fail_write = 0;
     put_state(&h, OLD - 2); /* these would reuse its pages */

@@ -85,7 +85,6 @@ const ADVICE = {
   disk_slow: "See what uses its disk: iostat -x 1",
   clock_wrong: "On its machine: timedatectl set-ntp true",
   no_space: "Delete keys, or free space on its disk: df -h",
-  no_snapshot_space: "Free space on its disk: df -h",
   quota: "Delete keys, or raise quota in the configuration, then: holdfast reload",
   state_damaged: "It repairs itself from another member. Check its disk and memory.",
   certificate_expires: "Replace the certificate, then: holdfast reload",

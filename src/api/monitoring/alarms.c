@@ -18,7 +18,6 @@ const char *alarm_name(enum alarm alarm)
         [ALARM_CLOCK_WRONG] = "clock_wrong",
         [ALARM_NO_SPACE] = "no_space",
         [ALARM_QUOTA] = "quota",
-        [ALARM_NO_SNAPSHOT_SPACE] = "no_snapshot_space",
         [ALARM_STATE_DAMAGED] = "state_damaged",
         [ALARM_STATE_DIFFERS] = "state_differs",
         [ALARM_STATE_UNDECIDED] = "state_undecided",
@@ -39,7 +38,6 @@ void alarms_of(const struct api *api, const struct node_status *status, bool rai
     raised[ALARM_CLOCK_WRONG] = status->degraded >> DEGRADED_CLOCK & 1;
     raised[ALARM_NO_SPACE] = status->no_space;
     raised[ALARM_QUOTA] = status->at_quota;
-    raised[ALARM_NO_SNAPSHOT_SPACE] = status->no_snapshot_space;
     raised[ALARM_STATE_DAMAGED] = status->repairing;
     raised[ALARM_STATE_DIFFERS] = status->divergence == DIVERGENCE_CONFIRMED;
     raised[ALARM_STATE_UNDECIDED] = status->divergence == DIVERGENCE_UNDECIDED;

@@ -46,8 +46,7 @@ struct fetch {
         INSTALLING, /* the state store swaps */
     } phase;
     raft_id from;
-    uint32_t
-        source_index; /* 0: the leader; if it lacks space for a snapshot, each member in turn */
+    uint32_t source_index; /* of the peer that a stateless node asks */
     uint64_t request, file;
     struct snapshot_info info;
     uint64_t asked_ms;            /* when the last request was sent */
@@ -104,29 +103,24 @@ static void back_off(struct node *node)
 {
     struct fetch *fetch = node->fetch;
     reset(node);
-    fetch->source_index += node->stateless;
+    fetch->source_index++;
     fetch->backoff_ms =
         min_u64(2 * fetch->backoff_ms + BACKOFF_MIN_MS, timeouts(node, BACKOFF_MAX_TIMEOUTS));
     fetch->next_ms = node_now(node) + fetch->backoff_ms;
 }
 
-/* Any member's snapshot will do if the leader's log continues from it.  The leader has a slot of
- * its own, because this node's configuration may be too old to list it. */
 static raft_id choose_sender(const struct node *node)
 {
-    if (node->stateless)
-        return node->peers[node->fetch->source_index % node->n_peers].id;
-    const struct raft_members *members = &configs_current(node)->members;
-    uint32_t source_index = node->fetch->source_index % (members->n + 1);
-    raft_id id = source_index > 0 ? members->at[source_index - 1].id : node->leader;
-    return id != node->config.identity.id ? id : node->leader;
+    return node->stateless ? node->peers[node->fetch->source_index % node->n_peers].id
+                           : node->leader;
 }
 
 /* Only a snapshot after this index is of use. */
 static raft_index useless_up_to(const struct node *node)
 {
-    raft_index base = raft_first_index(node->raft) - 1;
-    return !node->stateless ? node->commit : base > 0 ? base - 1 : 0;
+    if (node->stateless)
+        return excess(raft_first_index(node->raft), 2);
+    return space_is_stalled(node) ? raft_last_index(node->raft) : statemachine_applied(node->sm);
 }
 
 static void send_open(struct node *node)
@@ -165,7 +159,6 @@ void fetch_wanted(struct node *node)
     if (fetch->phase != IDLE || fetch->job_in_flight || now < fetch->next_ms || node->rewriting)
         return;
     fetch->from = node->leader;
-    fetch->source_index = 0;
     fetch->begun_ms = now;
     log_info("needs a snapshot", "leader=%016" PRIx64 " applied=%" PRIu64, node->leader,
              statemachine_applied(node->sm));
@@ -252,8 +245,7 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
         /* Adjust asked_ms so that the retry is due after `wait`. */
         uint64_t late = timeouts(node, RETRY_TIMEOUTS);
         uint64_t wait = min_u64(frame->snapshot_open_reply.wait_ms, late);
-        fetch->source_index += frame->snapshot_open_reply.wait_ms >=
-                               (node->stateless ? SNAPSHOT_RETRY_MS : SNAPSHOT_NO_SPACE_MS);
+        fetch->source_index += frame->snapshot_open_reply.wait_ms >= SNAPSHOT_RETRY_MS;
         fetch->progress_ms = now + wait; /* the next sender gets a full timeout */
         fetch->asked_ms = now - (late - wait);
         return;
@@ -460,8 +452,7 @@ void fetch_run(struct node *node)
         log_info("no longer needs a snapshot", "applied=%" PRIu64, statemachine_applied(node->sm));
         reset(node);
     } else if (now >= fetch->progress_ms + progress_timeout_ms(node)) {
-        fetch->source_index +=
-            fetch->phase == OPENING && (fetch->source_index > 0 || node->stateless);
+        fetch->source_index += fetch->phase == OPENING;
         reopen(node);
     } else if (fetch->phase == READING) {
         request_chunks(node);

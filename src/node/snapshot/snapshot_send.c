@@ -4,7 +4,7 @@
  * continues from; a backup needs all that was applied when it was asked for.  One snapshot can
  * serve several.  The snapshot store's thread does the work on files.  Transfers to followers are
  * rate-limited, so that clients hardly notice, and a follower that is silent for too long loses its
- * slot.  A backup is ended if it holds space that writes need. */
+ * slot.  A transfer is ended if it holds space that writes need. */
 #include "snapshots.h"
 
 #include "../health/space.h"
@@ -24,7 +24,7 @@ enum {
     IDLE_TIMEOUTS = 20,              /* election timeouts without a request: the follower is gone */
     SLOW_BYTES_PER_MS = 1024 * 1024 / 1000, /* a backup that is read at a lower rate, on average, */
     SLOW_AFTER_MS = 10 * 1000,              /* for this long is evicted for another */
-    PINNED_BYTES_MIN = 1024 * 1024, /* a streamed backup may pin this much even on a full disk */
+    PINNED_BYTES_MIN = 1024 * 1024, /* a streamed snapshot may pin this much even on a full disk */
     /* pause between snapshots for followers, as a multiple of the last one's time */
     CREATE_PAUSE = 3,
 };
@@ -74,7 +74,6 @@ struct snapshot_sender {
     uint64_t sweep_ms;
     /* a follower that rejects every snapshot must not keep the disk busy */
     uint64_t next_snapshot_ms;
-    uint64_t no_space_ms; /* when the last snapshot failed for lack of disk space; 0: it did not */
 };
 
 void sender_start(struct node *node)
@@ -220,7 +219,7 @@ static uint64_t state_replacements(const struct node *node)
     return node->stats.snapshots_installed + node->stats.defrags;
 }
 
-static void create_snapshot(struct node *node, struct snapshot *snapshot, bool for_backup)
+static void create_snapshot(struct node *node, struct snapshot *snapshot)
 {
     *snapshot = (struct snapshot) { .state = FILE_CREATING,
                                     .info.index = statemachine_durable(node->sm),
@@ -228,8 +227,7 @@ static void create_snapshot(struct node *node, struct snapshot *snapshot, bool f
                                     .replacements = state_replacements(node),
                                     .used_ms = node_now(node) };
     snapshot->job = (struct snapshot_job){
-        .type = SNAPSHOT_COPY, .checks = &node_state_checks, .user = snapshot,
-        .may_stream = for_backup
+        .type = SNAPSHOT_COPY, .checks = &node_state_checks, .user = snapshot
     };
     node->snapshots->ops->submit(node->snapshots, &snapshot->job);
 }
@@ -248,9 +246,7 @@ static bool is_usable_by(const struct node *node, const struct snapshot *snapsho
         return false;
     if (receiver->follower == 0)
         return snapshot->info.index >= receiver->applied &&
-               snapshot->swept >= receiver->compacted && (ready || snapshot->job.may_stream);
-    if (ready ? snapshot->job.streamed : snapshot->job.may_stream)
-        return false; /* a follower would pin the state's pages for too long */
+               snapshot->swept >= receiver->compacted;
     return !ready || (snapshot->info.index + 1 >= raft_first_index(node->raft) &&
                       snapshot->info.index > receiver->applied &&
                       fits(receiver, snapshot->info.size));
@@ -268,8 +264,8 @@ static raft_index configuration_index(const struct node *node)
 static bool is_flushed_for(const struct node *node, const struct receiver *receiver)
 {
     raft_index durable = statemachine_durable(node->sm);
-    if (receiver->follower != 0) /* at 0 it holds the first configuration alone */
-        return durable > 0 && durable >= configuration_index(node);
+    if (receiver->follower != 0)
+        return durable > receiver->applied && durable >= configuration_index(node);
     return node_has_flushed(node, receiver->applied, receiver->compacted) &&
            (durable > 0 || !statemachine_unsaved(node->sm));
 }
@@ -291,7 +287,7 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
         if (slot == NULL || paused || !is_flushed_for(node, receiver) || node->installing ||
             !fits(receiver, space_last_sample(node)->state.used_bytes))
             return false;
-        create_snapshot(node, slot, receiver->follower == 0);
+        create_snapshot(node, slot);
         chosen = slot;
     }
     receiver->snapshot = chosen;
@@ -317,7 +313,8 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
         if (s->files[i].state == FILE_READY && frame->snapshot_open.damaged_checksum != 0 &&
             s->files[i].info.checksum == frame->snapshot_open.damaged_checksum)
             s->files[i].damaged = true;
-    node_demand_flush(node, configuration_index(node), 0);
+    raft_index useful = min_u64(frame->snapshot_open.applied, excess(node->commit, 1)) + 1;
+    node_demand_flush(node, max_u64(configuration_index(node), useful), 0);
     if (receiver == NULL)
         receiver = find_follower(s, 0);
     if (receiver != NULL) {
@@ -541,21 +538,6 @@ static bool take_configuration(struct node *node, struct snapshot *snapshot)
     return true;
 }
 
-bool sender_lacks_space(const struct node *node)
-{
-    uint64_t since_ms = node->sender->no_space_ms;
-    return since_ms != 0 && node_now(node) < since_ms + idle_ms(node);
-}
-
-static void note_space_error(struct node *node, enum err err)
-{
-    if (err == ERR_NO_SPACE && !sender_lacks_space(node))
-        log_error("not enough disk space for a snapshot that a follower needs; free at least the "
-                  "size of the data",
-                  "see=\"holdfast doctor\"");
-    node->sender->no_space_ms = err == ERR_NO_SPACE ? node_now(node) : 0;
-}
-
 static void on_created(struct node *node, struct snapshot *snapshot)
 {
     enum err err = snapshot->job.err;
@@ -570,21 +552,18 @@ static void on_created(struct node *node, struct snapshot *snapshot)
     if (snapshot->job.streamed)
         snapshot->pinned_bytes = space_sample_now(node)->state.space.pinned_bytes;
     node->stats.snapshot_copies += err == OK;
-    if (err != OK && err != ERR_NO_SPACE)
+    if (err != OK)
         log_warn("the state could not be copied", "err=%s", err_name(err));
     for (int i = 0; i < RECEIVERS_MAX; i++) {
         struct receiver *receiver = &node->sender->receivers[i];
         if (receiver->number == 0 || receiver->snapshot != snapshot)
             continue;
-        if (receiver->follower != 0)
-            note_space_error(node, err);
         if (err == OK && (receiver->follower == 0 || !snapshot->damaged)) {
             open_snapshot(node, receiver);
         } else if (receiver->follower == 0) {
             end_backup(node, receiver, err);
         } else {
-            reply_retry_later(node, receiver->follower, receiver->request,
-                              err == ERR_NO_SPACE ? SNAPSHOT_NO_SPACE_MS : SNAPSHOT_RETRY_MS);
+            reply_retry_later(node, receiver->follower, receiver->request, SNAPSHOT_RETRY_MS);
             *receiver = (struct receiver){ 0 };
         }
     }
@@ -617,16 +596,26 @@ static bool is_gone(const struct node *node, const struct receiver *receiver, ui
            configuration_slot(configs_current(node), receiver->follower) < 0;
 }
 
+/* A snapshot without a file pins the state's pages, and more of them with every flush. */
+static bool is_pinning(const struct node *node, const struct snapshot *snapshot)
+{
+    return snapshot->state == FILE_READY && snapshot->job.streamed &&
+           snapshot->replacements == state_replacements(node);
+}
+
 /* It holds more space than is left for writes.  A file does not grow, so it may stay while the
- * client makes progress.  Pinned pages grow with every flush. */
-static bool endangers_writes(const struct node *node, const struct receiver *backup)
+ * receiver makes progress. */
+static bool endangers_writes(const struct node *node, const struct receiver *receiver)
 {
     const struct space_sample *space = space_last_sample(node);
-    const struct snapshot *snapshot = backup->snapshot;
-    bool pins = snapshot->job.streamed && snapshot->replacements == state_replacements(node);
+    const struct snapshot *snapshot = receiver->snapshot;
+    bool pins = is_pinning(node, snapshot);
     uint64_t held = pins ? space->state.space.pinned_bytes : snapshot->info.size;
+    if (pins && space_is_stalled(node))
+        return true;
     return held > space->report.free_bytes &&
-           (is_slow(node, backup) || (pins && held > snapshot->pinned_bytes + PINNED_BYTES_MIN));
+           ((receiver->follower == 0 && is_slow(node, receiver)) ||
+            (pins && held > snapshot->pinned_bytes + PINNED_BYTES_MIN));
 }
 
 static void run_backup(struct node *node, struct receiver *backup)
@@ -646,10 +635,11 @@ static void sweep(struct node *node, uint64_t now)
     struct snapshot_sender *s = node->sender;
     for (int i = 0; i < FOLLOWERS_MAX; i++)
         if (s->receivers[i].number != 0 && !s->receivers[i].opening &&
-            is_gone(node, &s->receivers[i], now))
+            (is_gone(node, &s->receivers[i], now) || endangers_writes(node, &s->receivers[i])))
             s->receivers[i] = (struct receiver){ 0 };
     for (int i = 0; i < SNAPSHOT_FILES_MAX; i++)
-        if (s->files[i].damaged || now >= s->files[i].used_ms + idle_ms(node))
+        if (s->files[i].damaged || is_pinning(node, &s->files[i]) ||
+            space_last_sample(node)->is_tight || now >= s->files[i].used_ms + idle_ms(node))
             drop_if_unused(node, &s->files[i]);
 }
 
@@ -669,7 +659,7 @@ void sender_run(struct node *node)
         run_backup(node, &s->receivers[i]);
     if (!has_snapshots(s))
         return;
-    if (now >= s->sweep_ms) {
+    if (now >= s->sweep_ms || space_last_sample(node)->is_tight) {
         s->sweep_ms = now + idle_ms(node) / 8;
         sweep(node, now);
     }

@@ -19,8 +19,6 @@ void sender_submit_backup(struct node *node, struct op *op); /* OP_BACKUP_* */
 void sender_refuse_waiting(struct node *node);            /* ends backups that wait for something */
 
 void sender_drop_unused(struct node *node); /* the snapshots that are kept for later followers */
-/* Whether a recent snapshot for a follower failed for lack of space. */
-bool sender_lacks_space(const struct node *node);
 /* The index of the oldest snapshot that a follower fetches, and its size; UINT64_MAX: none does. */
 raft_index sender_oldest_index(const struct node *node, uint64_t *size);
 

@@ -134,8 +134,6 @@ static enum err create_snapshot(struct snapshot_memory *store, struct snapshot_j
     if (file == NULL)
         return ERR_OVERLOADED;
     job->streamed = store->disk->full;
-    if (job->streamed && !job->may_stream)
-        return ERR_NO_SPACE;
     if (memory_verify_state(store->disk) != OK)
         return ERR_CORRUPT;
     file->number = ++store->last_number;

@@ -27,9 +27,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* A backup is written to a file, so that its client can take its time, if that takes at most a
+/* A snapshot is written to a file, so that its receiver can take its time, if that takes at most a
  * quarter of the free space.  Otherwise it is streamed, because writes need the space more. */
-enum { BACKUP_SPACE_PART = 4 };
+enum { COPY_SPACE_PART = 4 };
 
 struct outgoing {
     uint64_t number; /* 0: a free slot */
@@ -156,17 +156,12 @@ static enum err prepare_stream(struct outgoing *file, struct snapshot_job *job)
 static enum err copy_into(struct snapshot_lmdb *store, struct state_env *state,
                           struct outgoing *file, struct snapshot_job *job)
 {
-    uint64_t needed = snapshot_bytes(state) * (job->may_stream ? BACKUP_SPACE_PART : 1);
-    if (needed > files_free_bytes(store->path) && !job->may_stream)
-        files_free_now();
-    bool fits = needed <= files_free_bytes(store->path);
-    if (!fits && !job->may_stream)
-        return ERR_NO_SPACE; /* the log needs the disk, too */
+    bool fits = snapshot_bytes(state) <= files_free_bytes(store->path) / COPY_SPACE_PART;
     enum err err = state_image_open(&file->image, state);
     if (err != OK)
         return err;
     err = fits ? write_file(store, file, job) : ERR_NO_SPACE;
-    if (err == ERR_NO_SPACE && job->may_stream && (err = remove_file(store, file)) == OK)
+    if (err == ERR_NO_SPACE && (err = remove_file(store, file)) == OK)
         err = prepare_stream(file, job);
     file->size = job->info.size;
     return err == ERR_CORRUPT ? ERR_IO : err; /* the state was sound a moment ago */

@@ -544,11 +544,6 @@ static void check_alarms(struct report *report, const struct observed_node *node
           "delete keys, free space on the disk, stop the process that its /status names as "
           "pinned_by, or "
           "start it with larger maps" },
-        { "no_snapshot_space",
-          "the disk of its --data-dir has no space for a snapshot, without which a "
-          "member that is far behind cannot catch up",
-          "free the size of the data plus 16 MiB on that disk, or move the directory to a "
-          "larger one" },
         { "quota", "its data is at the quota: writes are refused, deletes still work",
           "delete keys, or start the nodes with a larger --quota" },
         { "state_damaged", "its state is damaged: it serves no clients until it has repaired it",

@@ -1,0 +1,235 @@
+"""Fills and empties a cluster on small file systems of different sizes, with every kind of write.
+
+The writes come in bursts from hundreds of connections, while another program takes and releases the disks' space and nodes
+are killed.  No node may exit, the digests must agree, a refused write must leave nothing behind, and the space must be
+usable again.  HOLDFAST_FILL_SECONDS: how long to go on after the first two rounds (0)."""
+import base64
+import collections
+import contextlib
+import http.client
+import itertools
+import json
+import os
+import random
+import shutil
+import subprocess
+import time
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+from support.cluster import PATIENCE, STABLE_LEADER, Cluster, env_int, main, wait_for
+
+SECONDS = env_int("HOLDFAST_FILL_SECONDS", 0)
+CONNECTIONS = 200
+KEY_SIZES = (0, 0, 0, 440, 450, 2050, 8100)
+VALUE_SIZES = (0, 10, 300, 1990, 2100, 3000, 4096, 7000, 100_000, 700_000)
+# `probe`: a request that answers 200 if the write was applied, and 404 if not; or None.
+Write = collections.namedtuple("Write", "method path body probe", defaults=(None,))
+
+
+def encoded(text):
+    return base64.b64encode(text.encode()).decode()
+
+
+class Writes:
+    """Draws the writes of one round.  Those that are checked use a name of their own."""
+    numbers = itertools.count(1)
+
+    def __init__(self, lease, revision):
+        self.lease, self.revision = lease, revision
+        self.key_sizes, self.value_sizes = random.sample(KEY_SIZES, 2), random.sample(VALUE_SIZES, 3)
+        self.kinds = [getattr(self, name) for name in dir(self) if name.startswith("draw_")]
+        self.weights = [random.choice((1, 1, 5)) + 3 * (kind == self.draw_batch) for kind in self.kinds]
+
+    def draw(self):
+        return random.choices(self.kinds, self.weights)[0]()
+
+    def key(self):
+        return f"fill/{random.randrange(16):x}/{next(self.numbers)}/".ljust(random.choice(self.key_sizes), "k")
+
+    def value(self):
+        return "v" * random.choice(self.value_sizes)
+
+    def draw_put(self):
+        path = "/kv/" + self.key()
+        query = random.choice(("", "?ttl=1h", f"?lease={self.lease}"))
+        return Write("PUT", path + query, {"value": self.value()}, path)
+
+    def draw_batch(self):
+        key, value = self.key(), self.value()
+        keys = [f"{key}{i}" for i in range(min(1000, 1 + 300_000 // (len(key) + len(value))))]
+        return Write("POST", "/batch", {"operations": [{"type": "set", "key": key, "value": value} for key in keys]},
+                     "/kv/" + random.choice((keys[0], keys[-1])))
+
+    def draw_transaction(self):
+        key = self.key()
+        return Write("POST", "/txn", {"if": [{"key": key, "exists": False}], "then": [
+            {"type": "delete", "prefix": "fill/hot/1"}, {"type": "add", "key": key, "by": 1},
+            {"type": "get", "key": "fill/large"}]}, "/kv/" + key)
+
+    def draw_overwrite(self):
+        return Write("PUT", f"/kv/fill/hot/{random.randrange(40)}", {"value": self.value()})
+
+    def draw_delete(self):
+        return Write("DELETE", f"/kv?prefix=fill/hot/{random.randrange(40)}", None)
+
+    def draw_expiring_put(self):
+        return Write("PUT", f"/kv/{self.key()}?ttl=1s", {"value": self.value()})
+
+    def draw_ignore_value(self):
+        return Write("POST", "/v3/kv/put", {"key": encoded("fill/large"), "ignore_value": True})
+
+    def draw_revert(self):
+        return Write("POST", "/revert", {"prefix": "fill/hot/", "to": self.revision})
+
+    def draw_lease(self):
+        return Write("POST", "/leases", {"ttl": "2s"})
+
+    def draw_lock(self):
+        return Write("POST", f"/locks/fill/lock{next(self.numbers)}?ttl=2s", None)
+
+    def draw_role(self):
+        return Write("PUT", f"/auth/roles/r{random.randrange(20)}", {"permissions": [{"key": self.key()[:400], "access": "read"}]})
+
+
+def send(node, write, headers):
+    """Returns applied, no_space, not_applied or unknown."""
+    try:
+        response = node.request(write.method, write.path, write.body and json.dumps(write.body), headers)
+    except (OSError, http.client.HTTPException):
+        return "unknown"
+    assert response.status not in (400, 500), (write.path, response)
+    if response.code() == "no_space":
+        assert response.outcome() == "not_applied", response
+        return "no_space"
+    return "applied" if response.status < 300 else response.outcome() or "unknown"
+
+
+class Fill(unittest.TestCase):
+    def setUp(self):
+        self.cluster = Cluster(3, "--idempotency-window=1s", f"--timeout={5 * PATIENCE:.0f}s", environment=STABLE_LEADER)
+        self.pool = self.enterContext(ThreadPoolExecutor(CONNECTIONS))
+        self.counts = collections.Counter()
+
+    def mount_disks(self, stack):
+        for node, mib in zip(self.cluster.nodes, random.sample((48, 56, 57, 64, 80), 3)):
+            os.makedirs(node.data)
+            if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={mib}m,mode=700", "none", node.data],
+                              stderr=subprocess.DEVNULL, check=False).returncode != 0:
+                self.skipTest("a small disk cannot be mounted: needs root")
+            stack.callback(subprocess.run, ["umount", "-l", node.data], check=True)
+            print(f"{node.name} has {mib} MiB")
+
+    def must(self, method, path, body=None):
+        """Asks the leader until the answer is final.  A node that has no space does not serve."""
+        def final():
+            self.expect_running()
+            with contextlib.suppress(OSError, http.client.HTTPException):
+                response = self.cluster.wait_leader().request(method, path, body and json.dumps(body))
+                self.assertFalse(method == "DELETE" and response.code() == "no_space", response)
+                return response if response.status not in (429, 503, 504) else None
+        return wait_for(f"{method} {path[:50]} is answered", final, 60)
+
+    def expect_running(self):
+        self.assertEqual([node.process.poll() for node in self.cluster.nodes], [None] * 3, "a node has exited")
+
+    # ---- faults
+
+    def take_space(self, node):
+        with open(f"{node.data}/other-program", "ab") as file, contextlib.suppress(OSError):
+            os.posix_fallocate(file.fileno(), file.tell(), shutil.disk_usage(node.data).free)
+            self.counts["disks filled"] += 1
+
+    def release_space(self, node):
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(f"{node.data}/other-program")
+
+    def restart(self, node):
+        self.expect_running()
+        node.kill()
+        node.start()
+        self.counts["kills"] += 1
+
+    # ---- a round
+
+    def burst(self, writes):
+        """True if most of the space is gone."""
+        drawn = [writes.draw() for _ in range(CONNECTIONS)]
+        futures = [self.pool.submit(send, random.choice(self.cluster.nodes), write,
+                                    {"Idempotency-Key": f"k{next(Writes.numbers)}"} if random.random() < 0.3 else {})
+                   for write in drawn]
+        fault = random.choice((self.take_space, self.take_space, self.release_space, self.restart))
+        for node in random.sample(self.cluster.nodes, random.choice((0, 1, 1, 3))):
+            fault(node)
+        outcomes = [future.result() for future in futures]
+        self.counts.update(outcomes)
+        for write, outcome in zip(drawn, outcomes):
+            if write.probe and outcome != "unknown":
+                self.assertEqual(self.must("HEAD", write.probe).status, 200 if outcome == "applied" else 404,
+                                 f"{write.path[:50]} was {outcome}")
+        return outcomes.count("no_space") > CONNECTIONS // 10
+
+    def fill(self, writes):
+        wait_for("the cluster is full", lambda: self.burst(writes), 300)
+
+    def round(self):
+        self.must("PUT", "/kv/fill/large", {"value": "v" * 200_000})
+        revision = self.must("PUT", "/kv/fill/hot/1", {"value": "v" * 500_000}).json()["revision"]
+        lease = self.must("POST", "/leases", {"ttl": "1h"}).json()["lease"]
+        self.fill(Writes(lease, revision))
+        for part in random.sample(range(16), 8): # scatters the free pages
+            self.assertEqual(self.must("DELETE", f"/kv?prefix=fill/{part:x}/").status, 200)
+        self.fill(Writes(lease, revision))
+        for node in self.cluster.nodes:
+            self.take_space(node)
+        self.assertIn(self.must("DELETE", f"/leases/{lease}").status, (200, 404)) # 404: a retry
+        self.empty()
+
+    def empty(self):
+        """Afterwards all nodes have caught up, and agree."""
+        self.assertEqual(self.must("DELETE", "/kv?prefix=fill/").status, 200)
+        for node in self.cluster.nodes:
+            self.release_space(node)
+
+        def at_one_index():
+            self.must("PUT", "/kv/ready", {"value": ""})
+            time.sleep(0.1)
+            statuses = [node.status() for node in self.cluster.nodes]
+            return all(statuses) and len({status["applied_index"] for status in statuses}) == 1 and statuses
+        statuses = wait_for("all nodes have applied the same entries", at_one_index, 60)
+        self.assertEqual(len({status["digest"] for status in statuses}), 1, statuses)
+
+    def capacity(self):
+        """The bytes of values that fit."""
+        value, stored, refused_since = b"v" * 100_000, 0, None
+        while refused_since is None or time.monotonic() < refused_since + 2: # stored results and leases have expired
+            self.expect_running()
+            with contextlib.suppress(OSError, http.client.HTTPException):
+                response = self.cluster.wait_leader().put(f"fill/capacity/{stored}", value)
+                if response.status == 200:
+                    stored, refused_since = stored + 1, None
+                elif response.code() == "no_space":
+                    refused_since = refused_since or time.monotonic()
+                    time.sleep(0.1)
+        self.empty()
+        return stored * len(value)
+
+    def test_the_cluster_survives_being_filled_and_emptied(self):
+        with contextlib.ExitStack() as stack:
+            stack.push(self.cluster)
+            self.mount_disks(stack)
+            self.cluster.start().wait_ready()
+            first, end = self.capacity(), time.monotonic() + SECONDS
+            self.assertGreater(first, 16 << 20)
+            for number in itertools.count(2, 2):
+                self.round()
+                self.round()
+                capacity = self.capacity()
+                print(f"round {number}: {capacity / first:.0%} of {first} bytes fit; {dict(self.counts)}", flush=True)
+                self.assertGreaterEqual(capacity, 0.9 * first)
+                if time.monotonic() > end:
+                    break
+
+
+if __name__ == "__main__":
+    main()
