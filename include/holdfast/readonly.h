@@ -18,7 +18,7 @@ struct directory_scan {
     bool incoming_known;       /* the incoming snapshot's info could be read */
     bool incoming_verified;
     struct snapshot_info incoming_info;
-    uint64_t disk_free_bytes, disk_bytes; /* of the file system; 0: not known */
+    uint64_t disk_free_bytes, disk_bytes; /* of the file system; disk_bytes 0: it has no size */
 };
 
 /* ERR_NOT_FOUND (there is no such directory), ERR_IO, with details in `message`. */

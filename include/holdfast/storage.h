@@ -6,7 +6,7 @@
  * completion is delivered.
  *
  * A failed commit ends the process (panic, EXIT_STATUS_IO), except a full disk or map, found before
- * anything is written (ERR_NO_SPACE).  A record that does not match its checksum gives ERR_CORRUPT
+ * anything is written: the job waits.  A record that does not match its checksum gives ERR_CORRUPT
  * when read; the caller stops serving. */
 #ifndef HOLDFAST_STORAGE_H
 #define HOLDFAST_STORAGE_H
@@ -119,7 +119,8 @@ struct log_store_ops {
      * stays.  NULL in the in-memory store, which has no files to defragment. */
     void (*rewrite)(struct log_store *, log_rewritten_fn *done, void *arg);
     /* Raises `allocated_bytes` to at least `bytes` in the background, and then wakes the loop.  If
-     * the file system refuses, `disk_bytes` is 0 for a second. */
+     * the file system refuses, `disk_bytes` is 0 for a second.  Ignored while the file is being
+     * replaced.  A new file may own less than it uses, because it has no tail yet. */
     void (*allocate)(struct log_store *, uint64_t bytes);
     void (*stats)(struct log_store *, struct log_stats *out);
     void (*close)(struct log_store *); /* finishes what was submitted, frees the store */

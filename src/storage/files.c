@@ -118,11 +118,29 @@ void files_remove_environment(int *code, const char *path, const char *name)
     files_remove_directory(code, path, name);
 }
 
-static bool is_space_ample(int fd, off_t file_size)
+static struct disk_size size_of_disk(int result, const struct statvfs *disk)
+{
+    if (result != 0 || disk->f_blocks == 0)
+        return (struct disk_size){ 0, UINT64_MAX };
+    return (struct disk_size){ (uint64_t)disk->f_blocks * disk->f_frsize,
+                               (uint64_t)disk->f_bavail * disk->f_frsize };
+}
+
+struct disk_size files_disk(int fd)
 {
     struct statvfs disk;
-    return fstatvfs(fd, &disk) == 0 &&
-           (uint64_t)disk.f_bavail * disk.f_frsize >= 2 * (uint64_t)file_size;
+    return size_of_disk(fstatvfs(fd, &disk), &disk);
+}
+
+struct disk_size files_disk_at(const char *path)
+{
+    struct statvfs disk;
+    return size_of_disk(statvfs(path, &disk), &disk);
+}
+
+static bool is_space_ample(int fd, off_t file_size)
+{
+    return files_disk(fd).free_bytes >= 2 * (uint64_t)file_size;
 }
 
 static void *free_in_steps(void *arg)
@@ -166,15 +184,6 @@ void files_free_now(void)
     while (atomic_load(&n_freeing) > 0)
         usleep(1000);
     atomic_fetch_sub(&n_hurrying, 1);
-}
-
-uint64_t files_free_bytes(const char *path)
-{
-    struct statvfs disk;
-    if (statvfs(path, &disk) != 0)
-        return UINT64_MAX; /* unknown: let the write fail */
-    uint64_t free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
-    return free_bytes > DISK_RESERVE_BYTES ? free_bytes - DISK_RESERVE_BYTES : 0;
 }
 
 int files_write(int fd, const void *data, size_t size, uint64_t offset)

@@ -34,8 +34,12 @@ void files_close_paced(int fd);
 /* Frees the rest of all such files, and waits for that.  Due before giving up for lack of space. */
 void files_free_now(void);
 
-/* Free bytes on the file system of `path`, less DISK_RESERVE_BYTES. */
-uint64_t files_free_bytes(const char *path);
+/* A file system.  If it has no size (ramfs), or does not say, they are 0 and UINT64_MAX. */
+struct disk_size {
+    uint64_t total_bytes, free_bytes;
+};
+struct disk_size files_disk(int fd);
+struct disk_size files_disk_at(const char *path);
 
 /* Writes all `size` bytes.  0 or errno. */
 int files_write(int fd, const void *data, size_t size, uint64_t offset);

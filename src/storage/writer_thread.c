@@ -22,9 +22,9 @@ struct writer {
     pthread_t thread;
 
     pthread_mutex_t mutex;
-    pthread_cond_t more; /* `submitted` is not empty, or `stopping` */
+    pthread_cond_t more; /* `submitted` is not empty, or one of the flags is set */
     struct storage_queue submitted, completed;
-    bool stopping;
+    bool stopping, idle_requested;
 };
 
 static struct timespec from_now(long ms)
@@ -48,13 +48,21 @@ static bool wait_until(struct writer *writer, const struct timespec *until)
 static bool take(struct writer *writer, struct storage_queue *jobs)
 {
     pthread_mutex_lock(&writer->mutex);
-    while (STAILQ_EMPTY(jobs) && STAILQ_EMPTY(&writer->submitted) && !writer->stopping) {
+    while (writer->idle_requested ||
+           (STAILQ_EMPTY(jobs) && STAILQ_EMPTY(&writer->submitted) && !writer->stopping)) {
         struct timespec until = from_now(IDLE_MS);
-        if (wait_until(writer, &until) || writer->idle == NULL)
+        bool requested = writer->idle_requested;
+        writer->idle_requested = false;
+        if (!requested && (wait_until(writer, &until) || writer->idle == NULL))
             continue;
         pthread_mutex_unlock(&writer->mutex);
         writer->idle(writer->arg);
+        if (requested && writer->wake != NULL)
+            writer->wake(writer->wake_arg);
         pthread_mutex_lock(&writer->mutex);
+        if (!STAILQ_EMPTY(jobs)) /* repeated requests must not starve them */
+            break;
+        STAILQ_CONCAT(jobs, &writer->submitted);
     }
     STAILQ_CONCAT(jobs, &writer->submitted);
     pthread_mutex_unlock(&writer->mutex);
@@ -130,6 +138,14 @@ void writer_submit(struct writer *writer, struct storage_link *job)
     pthread_mutex_unlock(&writer->mutex);
     if (idle)
         pthread_cond_signal(&writer->more);
+}
+
+void writer_request_idle(struct writer *writer)
+{
+    pthread_mutex_lock(&writer->mutex);
+    writer->idle_requested = true;
+    pthread_mutex_unlock(&writer->mutex);
+    pthread_cond_signal(&writer->more);
 }
 
 void writer_drain(struct writer *writer, writer_done_fn *done, void *arg)

@@ -11,7 +11,7 @@ struct writer;
  * ends the process), and appends them to `done` in order.  If there is no space, it leaves `jobs`
  * unchanged and `done` empty, and is called again soon. */
 typedef void writer_work_fn(void *arg, struct storage_queue *jobs, struct storage_queue *done);
-/* Runs on the writer thread, a few times a second while it has no jobs. */
+/* Runs on the writer thread, a few times a second while it has no jobs, and on request. */
 typedef void writer_idle_fn(void *arg);
 typedef void writer_done_fn(void *arg, struct storage_link *job);
 
@@ -20,6 +20,8 @@ typedef void writer_done_fn(void *arg, struct storage_link *job);
 struct writer *writer_new(const char *name, writer_work_fn *work, writer_idle_fn *idle, void *arg,
                           const struct storage_options *wake);
 void writer_submit(struct writer *writer, struct storage_link *job);
+/* Runs `idle` before the next job or retry, and then wakes the loop. */
+void writer_request_idle(struct writer *writer);
 /* Delivers the finished jobs, oldest first. */
 void writer_drain(struct writer *writer, writer_done_fn *done, void *arg);
 /* Finishes the queued jobs, except those blocked on space, and passes all undelivered jobs to

@@ -20,6 +20,7 @@ enum { FLUSH_BYTES = 8 * 1024 * 1024, FLUSH_POLL_US = 1000 };
 struct restore {
     struct restore_point point;
     uint64_t keys; /* at that point */
+    struct statemachine *sm; /* outlives the store, which may still have its batch */
 };
 
 /* ---- the state */
@@ -29,18 +30,18 @@ static void on_flushed(void *sm, struct state_job *job)
     statemachine_flushed(sm, job);
 }
 
-/* The store would wait for space without end, so that is checked first. */
+/* The store would wait for space without end. */
 static enum err flush(struct statemachine *sm, struct state_store *state)
 {
     struct state_stats stats;
     raft_index applied;
-    state->ops->stats(state, &stats);
-    if (stats.space.emergency_bytes < statemachine_unsaved_bytes(sm))
-        return ERR_NO_SPACE;
     state->ops->submit(state, statemachine_seal(sm, &applied));
     while (statemachine_sealed(sm)) {
         usleep(FLUSH_POLL_US);
         state->ops->drain(state, on_flushed, sm);
+        state->ops->stats(state, &stats);
+        if (stats.space.blocked)
+            return ERR_NO_SPACE;
     }
     return OK;
 }
@@ -48,8 +49,8 @@ static enum err flush(struct statemachine *sm, struct state_store *state)
 static enum err edit_state(void *arg, struct state_store *state)
 {
     struct restore *restore = arg;
-    struct statemachine *sm;
-    enum err err = statemachine_new(state, &sm);
+    enum err err = statemachine_new(state, &restore->sm);
+    struct statemachine *sm = restore->sm;
     for (bool done = false; err == OK && !done;) {
         uint64_t work = WORK_SLICE;
         err = statemachine_restore(sm, &restore->point, &work, &done);
@@ -58,7 +59,6 @@ static enum err edit_state(void *arg, struct state_store *state)
     }
     if (err == OK)
         restore->keys = statemachine_keys(sm);
-    statemachine_free(sm);
     return err;
 }
 

@@ -283,14 +283,6 @@ START_TEST(writes_wait_if_a_full_disk_is_detected_before_the_commit)
 }
 END_TEST
 
-START_TEST(a_full_lmdb_map_is_fatal)
-{
-    struct workload work = { .seed = 6, .log_to = 100000,
-                             .options = { .log_map_bytes = 256 * 1024 } };
-    ck_assert_int_eq(run_on_failing_disk(work, 99999), EXIT_STATUS_IO);
-}
-END_TEST
-
 int main(void)
 {
     /* What survives a kill, or our power loss, does not depend on what is below the files, and
@@ -304,7 +296,6 @@ int main(void)
     tcase_add_test(tcase, a_failed_fsync_is_fatal);
     tcase_add_test(tcase, a_full_disk_during_a_commit_is_fatal);
     tcase_add_test(tcase, writes_wait_if_a_full_disk_is_detected_before_the_commit);
-    tcase_add_test(tcase, a_full_lmdb_map_is_fatal);
     tcase_add_test(tcase, directory_creation_is_atomic);
     tcase_add_test(tcase, directory_creation_is_atomic_if_the_cleanup_is_killed_too);
     tcase_add_test(tcase, acknowledged_writes_survive_a_kill_at_any_step);

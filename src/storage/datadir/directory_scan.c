@@ -18,7 +18,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 static bool has_files(const char *path, const char *name)
@@ -69,7 +68,7 @@ static void find_incoming(const char *path, struct directory_scan *out)
 
 enum err directory_scan(const char *path, struct directory_scan *out, char *message)
 {
-    struct statvfs disk;
+    struct disk_size disk = files_disk_at(path);
     struct dirent *entry;
     memset(out, 0, sizeof *out);
     DIR *dir = opendir(path);
@@ -84,10 +83,8 @@ enum err directory_scan(const char *path, struct directory_scan *out, char *mess
     closedir(dir);
     out->running = directory_is_locked(path, &out->holder);
     find_incoming(path, out);
-    if (statvfs(path, &disk) == 0) {
-        out->disk_free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
-        out->disk_bytes = (uint64_t)disk.f_blocks * disk.f_frsize;
-    }
+    out->disk_free_bytes = disk.free_bytes;
+    out->disk_bytes = disk.total_bytes;
     return OK;
 }
 

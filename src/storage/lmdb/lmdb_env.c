@@ -79,6 +79,11 @@ enum err lmdb_err(int code)
     }
 }
 
+bool lmdb_is_disk_full(int code)
+{
+    return code == ENOSPC || code == EDQUOT;
+}
+
 enum err storage_fail(char *message, enum err err, const char *format, ...)
 {
     va_list args;
@@ -177,7 +182,7 @@ static int allocate_lock_file(const char *path)
     if (fd < 0)
         return 0; /* LMDB reports any real error */
     bool is_full = fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOCK_FILE_BYTES) != 0 &&
-                   (errno == ENOSPC || errno == EDQUOT);
+                   lmdb_is_disk_full(errno);
     close(fd);
     if (is_full)
         unlink(file);
@@ -350,6 +355,13 @@ uint64_t lmdb_map_bytes(MDB_env *env)
     return info.me_mapsize;
 }
 
+uint32_t lmdb_page_bytes(MDB_env *env)
+{
+    MDB_stat stat;
+    mdb_env_stat(env, &stat);
+    return stat.ms_psize;
+}
+
 static uint64_t database_bytes(MDB_txn *txn, MDB_dbi dbi)
 {
     MDB_stat stat;
@@ -366,6 +378,23 @@ uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n)
     for (size_t i = 0; i < n; i++)
         bytes += database_bytes(txn, dbis[i]);
     return bytes;
+}
+
+uint64_t lmdb_count_freed(MDB_txn *txn, size_t *last)
+{
+    MDB_cursor *cursor;
+    size_t from = *last + 1, pages = 0, count;
+    MDB_val key = { sizeof from, &from }, value;
+    if (mdb_cursor_open(txn, 0, &cursor) != 0)
+        return 0;
+    int code = mdb_cursor_get(cursor, &key, &value, MDB_SET_RANGE);
+    for (; code == 0; code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) {
+        memcpy(&count, value.mv_data, sizeof count);
+        memcpy(last, key.mv_data, sizeof *last);
+        pages += count;
+    }
+    mdb_cursor_close(cursor);
+    return pages;
 }
 
 int lmdb_release_readers(MDB_env *env)

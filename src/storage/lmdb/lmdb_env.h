@@ -19,6 +19,7 @@ enum { LMDB_TRUNCATED = -30700, LMDB_BAD_CHECKSUM = -30701 };
 
 /* The only place where LMDB's codes (and errno's, which LMDB returns too) become ours. */
 enum err lmdb_err(int code);
+bool lmdb_is_disk_full(int code);
 
 /* Formats `message` (STORAGE_MESSAGE_MAX bytes) and returns `err`. */
 enum err storage_fail(char *message, enum err err, const char *format, ...)
@@ -50,7 +51,10 @@ int lmdb_check_length(MDB_env *env);
 
 /* Bytes of the pages in use by the databases, the free list and the root. */
 uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n);
+/* The free pages that transactions after *last have freed.  Advances *last.  `txn` only reads. */
+uint64_t lmdb_count_freed(MDB_txn *txn, size_t *last);
 uint64_t lmdb_map_bytes(MDB_env *env);
+uint32_t lmdb_page_bytes(MDB_env *env);
 
 /* Writer thread: clears the slots of dead readers, and refreshes the loop's reader, so that neither
  * pins pages.  0 or LMDB's code. */

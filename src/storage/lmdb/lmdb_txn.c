@@ -1,12 +1,10 @@
 /* lmdb_txn.c - a write transaction with a sticky error.  The first failure aborts the transaction
- * and turns later calls into no-ops.  This file also decides whether a failed commit can be retried
- * or must end the process. */
+ * and turns later calls into no-ops. */
 #include "lmdb_txn.h"
+#include "lmdb_private.h"
 #include "../value_checksum.h"
 
 #include <holdfast/panic.h>
-
-#include <errno.h>
 
 /* Records the first failure and aborts the transaction. */
 static void check(struct lmdb_txn *txn, int code)
@@ -25,6 +23,8 @@ void lmdb_txn_begin(struct lmdb_txn *txn, MDB_env *env)
     check(txn, lmdb_release_readers(env));
     if (txn->code == 0)
         check(txn, mdb_txn_begin(env, NULL, 0, &txn->txn));
+    if (txn->code == 0)
+        lmdb_private_check(txn->txn);
 }
 
 MDB_dbi lmdb_txn_database(struct lmdb_txn *txn, const char *name, unsigned flags)
@@ -123,13 +123,6 @@ uint64_t lmdb_txn_used_bytes(struct lmdb_txn *txn, const MDB_dbi *dbis, size_t n
     return txn->code == 0 ? lmdb_used_bytes(txn->txn, dbis, n) : 0;
 }
 
-void lmdb_txn_preallocate(struct lmdb_txn *txn, const struct free_space *space, uint64_t used,
-                          uint64_t bytes)
-{
-    if (txn->code == 0)
-        check(txn, free_space_preallocate(space, mdb_txn_env(txn->txn), used, bytes));
-}
-
 int lmdb_txn_commit(struct lmdb_txn *txn)
 {
     if (txn->code != 0)
@@ -138,28 +131,16 @@ int lmdb_txn_commit(struct lmdb_txn *txn)
     MDB_env *env = mdb_txn_env(ending);
     txn->txn = NULL; /* mdb_txn_commit frees it whatever it returns */
     int code = mdb_txn_commit(ending);
-    txn->written = code != MDB_MAP_FULL; /* LMDB finds all its pages before it writes the first */
+    txn->committing = true;
     check(txn, code == 0 ? loop_reader_refresh(env) : code);
     return txn->code;
-}
-
-bool lmdb_txn_can_retry(const struct lmdb_txn *txn, MDB_env *env)
-{
-    if (txn->written)
-        return false;
-    return txn->code == ENOSPC || (txn->code == MDB_MAP_FULL && free_space_is_pinned(env));
 }
 
 _Noreturn void lmdb_txn_panic(MDB_env *env, int code, const char *what)
 {
     const char *path = "?";
     mdb_env_get_path(env, &path);
-    if (code == MDB_MAP_FULL)
-        panic(EXIT_STATUS_IO,
-              "cannot write the %s in %s: its map of %llu bytes is full; nothing of this write was "
-              "acknowledged; start with a larger map",
-              what, path, (unsigned long long)lmdb_map_bytes(env));
-    if (code == ENOSPC || code == EDQUOT)
+    if (lmdb_is_disk_full(code))
         panic(EXIT_STATUS_IO,
               "cannot write the %s in %s: the disk is full; nothing of this write was "
               "acknowledged; free some space and start again",

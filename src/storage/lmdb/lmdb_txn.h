@@ -9,12 +9,12 @@
 #ifndef STORAGE_LMDB_LMDB_TXN_H
 #define STORAGE_LMDB_LMDB_TXN_H
 
-#include "free_space.h"
+#include "lmdb_env.h"
 
 struct lmdb_txn {
     MDB_txn *txn; /* NULL once it has failed or ended */
     int code;     /* of the first failure; 0: none */
-    bool written; /* the commit has begun to write */
+    bool committing; /* all changes were made, and the commit has begun */
     MDB_cursor *cursor; /* at the latest change, or NULL; ends with the transaction */
 };
 
@@ -36,15 +36,8 @@ void lmdb_txn_put_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put 
 /* The same for the state, whose rows have a checksum. */
 void lmdb_txn_put_state_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row);
 uint64_t lmdb_txn_used_bytes(struct lmdb_txn *txn, const MDB_dbi *dbis, size_t n);
-/* Reserves disk blocks for a commit of about `bytes`; see free_space_preallocate. */
-void lmdb_txn_preallocate(struct lmdb_txn *txn, const struct free_space *space, uint64_t used,
-                          uint64_t bytes);
 /* 0: the transaction is durable.  Otherwise the code of the first failure. */
 MUST_CHECK int lmdb_txn_commit(struct lmdb_txn *txn);
-
-/* True if nothing was written, and the cause is a full disk or a reader that pins pages.  The
- * transaction may be retried once there is space. */
-bool lmdb_txn_can_retry(const struct lmdb_txn *txn, MDB_env *env);
 
 /* Ends the process after a failed commit: the next commit could succeed although this one's data
  * never reached the disk.  `what` is "log" or "state". */

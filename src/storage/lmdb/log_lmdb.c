@@ -4,16 +4,16 @@
  * completes only after its commit is on the disk.  The loop thread reads durable data, in the
  * transaction that the writer has begun for it (loop_reader.h). */
 #include "commit_stats.h"
-#include "lmdb_txn.h"
+#include "committer.h"
 #include "log_rewrite.h"
 #include "log_row.h"
 #include "page_waits.h"
+#include "pinned_pages.h"
 #include "../meta_rows.h"
 #include "../term_runs.h"
 #include "../crash_point.h"
 #include "../writer_thread.h"
 
-#include <holdfast/clock.h>
 #include <holdfast/log.h>
 #include <holdfast/memory_limit.h>
 #include <holdfast/panic.h>
@@ -21,15 +21,12 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 _Static_assert(sizeof(size_t) == sizeof(raft_index), "MDB_INTEGERKEY wants a size_t");
 
 /* The limit of one group commit: far below the 131,071 dirty pages at which LMDB starts to
  * spill. */
 enum { TRANSACTION_BYTES_MAX = 64 * 1024 * 1024 };
-/* What a commit writes in addition to the entries, with a row that is cut at each end. */
-enum { COMMIT_BYTES = 64 * 1024 + 2 * LOG_ROW_SIZE_MAX };
 
 struct bounds {
     raft_index compacted;   /* the base */
@@ -55,11 +52,12 @@ struct log_lmdb {
     MDB_env *retired;
     struct writer *writer;
     struct commit_stats stats;
+    struct committer committer;
 
     struct bounds bounds;   /* the writer's, like the next */
-    bool blocked;           /* waiting for free space */
+    bool single_pages; /* for the rows of this transaction */
 
-    struct free_space space;
+    struct pinned_pages pinned;
     MDB_env *reading;   /* the loop's, like all below */
     MDB_txn *txn;       /* during a read */
     MDB_cursor *cursor; /* on `log`; renewed for each read */
@@ -112,17 +110,6 @@ static void move_base(struct log_lmdb *log, struct lmdb_txn *txn, const struct l
     crash_point("log: head erased");
 }
 
-/* A shared row needs adjacent pages, which a file may lack however many of its pages are free. */
-static bool can_grow(struct log_lmdb *log, uint64_t bytes)
-{
-    MDB_envinfo info;
-    uint64_t needed = 2 * bytes + COMMIT_BYTES;
-    mdb_env_info(log->env, &info);
-    uint64_t end = (info.me_last_pgno + 1) * (uint64_t)getpagesize();
-    return end + needed <= info.me_mapsize &&
-           free_space_preallocate(&log->space, log->env, end, needed) == 0;
-}
-
 /* Adds their size to *bytes, those of the transaction. */
 static void write_entries(struct log_lmdb *log, struct lmdb_txn *txn, const struct log_job *job,
                           uint64_t *bytes)
@@ -131,7 +118,7 @@ static void write_entries(struct log_lmdb *log, struct lmdb_txn *txn, const stru
     ASSERT(job->first == log->bounds.last + 1);
     for (uint32_t i = 0; i < job->n; i++)
         *bytes += job->entries[i].record.size;
-    bool share_rows = job->n > 1 && can_grow(log, *bytes);
+    bool share_rows = !log->single_pages;
     for (uint32_t i = 0; i < job->n;)
         i += log_row_append(txn, log->log, log->bounds.next_row++, job->first + i, job->entries + i,
                             share_rows ? job->n - i : 1);
@@ -156,55 +143,53 @@ static void write_job(struct log_lmdb *log, struct lmdb_txn *txn, const struct l
         lmdb_txn_put_meta(txn, log->meta, &job->meta[i]);
 }
 
-/* Nothing was written: restores the bounds and queues the jobs again. */
-static void requeue(struct log_lmdb *log, const struct bounds *before, struct storage_queue *jobs,
-                    struct storage_queue *done)
-{
-    log->bounds = *before;
-    STAILQ_CONCAT(done, jobs);
-    STAILQ_CONCAT(jobs, done);
-    if (!log->blocked)
-        log_error("no space for the log; writes are blocked until space is freed", "path=%s",
-                  log->path);
-    log->blocked = true;
-}
-
 static bool is_log_job(const struct log_lmdb *log, const struct storage_link *link)
 {
     return link != NULL && link != &log->rewrite.link && link != &log->retire;
 }
 
-/* Writes the queued jobs in one transaction (group commit). */
+/* The jobs of one transaction (group commit). */
+struct group {
+    struct log_lmdb *log;
+    struct bounds before;
+    const struct storage_link *first, *end;
+    uint64_t entries, bytes, used;
+};
+
+static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attempt)
+{
+    struct group *group = arg;
+    struct log_lmdb *log = group->log;
+    log->bounds = group->before;
+    log->single_pages = attempt >= ATTEMPT_SINGLE_PAGES;
+    bool alone = attempt >= ATTEMPT_ALL_SPACE; /* the jobs did not fit together */
+    group->entries = group->bytes = 0;
+    group->end = group->first;
+    do {
+        const struct log_job *job = (const struct log_job *)group->end;
+        write_job(log, txn, job, &group->bytes);
+        group->entries += job->n;
+        group->end = STAILQ_NEXT(group->end, next);
+    } while (is_log_job(log, group->end) && !alone &&
+             group->bytes < memory_budget(TRANSACTION_BYTES_MAX));
+    group->used = lmdb_txn_used_bytes(txn, (MDB_dbi[]){ log->log, log->meta }, 2);
+    crash_point("log: before commit");
+    return group->entries > 0 ? group->used : 0; /* a full log can still vote, and be compacted */
+}
+
 static void write_jobs(struct log_lmdb *log, struct storage_queue *jobs, struct storage_queue *done)
 {
-    struct lmdb_txn txn;
-    struct bounds before = log->bounds;
-    uint64_t entries = 0, bytes = 0;
-    lmdb_txn_begin(&txn, log->env);
-    do {
-        struct storage_link *link = queue_pop(jobs);
-        const struct log_job *job = (const struct log_job *)link;
-        write_job(log, &txn, job, &bytes);
-        entries += job->n;
-        STAILQ_INSERT_TAIL(done, link, next);
-        /* Blocked jobs are retried one by one: together they may not fit. */
-    } while (is_log_job(log, STAILQ_FIRST(jobs)) && !log->blocked &&
-             bytes < memory_budget(TRANSACTION_BYTES_MAX));
-    uint64_t used = lmdb_txn_used_bytes(&txn, (MDB_dbi[]){ log->log, log->meta }, 2);
-    lmdb_txn_preallocate(&txn, &log->space, used, 2 * bytes + COMMIT_BYTES);
-    crash_point("log: before commit");
-    uint64_t began_us = clock_monotonic_us();
-    int code = lmdb_txn_commit(&txn);
-    bool several = STAILQ_NEXT(STAILQ_FIRST(done), next) != NULL;
-    if (code != 0 && (lmdb_txn_can_retry(&txn, log->env) || (code == MDB_MAP_FULL && several))) {
-        requeue(log, &before, jobs, done);
+    struct group group = { .log = log, .before = log->bounds, .first = STAILQ_FIRST(jobs) };
+    if (!committer_write(&log->committer, ATTEMPT_FIRST, build_group, &group)) {
+        log->bounds = group.before;
         return;
     }
-    if (code != 0)
-        lmdb_txn_panic(log->env, code, "log");
     crash_point("log: after commit");
-    log->blocked = log->blocked && !STAILQ_EMPTY(jobs);
-    commit_stats_add(&log->stats, entries, bytes, clock_monotonic_us() - began_us, used);
+    while (STAILQ_FIRST(jobs) != group.end) {
+        struct storage_link *link = queue_pop(jobs);
+        STAILQ_INSERT_TAIL(done, link, next);
+    }
+    commit_stats_add(&log->stats, group.entries, group.bytes, log->committer.commit_us, group.used);
 }
 
 /* 0 or LMDB's code. */
@@ -217,7 +202,11 @@ static int open_databases(struct log_lmdb *log, MDB_dbi *entries, MDB_dbi *meta)
     uint64_t used = lmdb_txn_used_bytes(&txn, (MDB_dbi[]){ *entries, *meta }, 2);
     atomic_store(&log->stats.used_bytes, used);
     int code = lmdb_txn_commit(&txn);
-    return code == 0 ? loop_reader_attach(log->env) : code;
+    if (code == 0)
+        code = loop_reader_attach(log->env);
+    if (code == 0)
+        committer_attach(&log->committer, "log", log->env, used);
+    return code;
 }
 
 static enum err replace_file(struct log_lmdb *log)
@@ -255,8 +244,16 @@ static void work(void *arg, struct storage_queue *jobs, struct storage_queue *do
 
 static void on_idle(void *arg)
 {
-    const struct log_lmdb *log = arg;
-    lmdb_release_readers(log->env); /* the next write reports a failure */
+    committer_maintain(&self(arg)->committer);
+}
+
+static void log_allocate(struct log_store *store, uint64_t bytes)
+{
+    struct log_lmdb *log = self(store);
+    if (log->rewrite.pending)
+        return;
+    allocation_request(&log->committer.allocation, bytes);
+    writer_request_idle(log->writer);
 }
 
 static void log_submit(struct log_store *store, struct log_job *job)
@@ -297,7 +294,7 @@ static void deliver(void *arg, struct storage_link *link)
         close_cursor(log);
         log->retired = log->reading;
         log->reading = log->env;
-        free_space_move(&log->space, log->env);
+        log->pinned = (struct pinned_pages){ 0 };
         writer_submit(log->writer, &log->retire);
     } else {
         log->rewrite.pending = false;
@@ -470,7 +467,9 @@ static void log_stats_get(struct log_store *store, struct log_stats *out)
     out->commit_us_max = commit_stats_get(&log->stats.commit_us_max);
     out->map_bytes = lmdb_map_bytes(log->reading);
     out->used_bytes = commit_stats_get(&log->stats.used_bytes);
-    free_space_measure(&log->space, out->used_bytes, &out->space);
+    allocation_measure(&log->committer.allocation, log->reading, &out->space);
+    pinned_pages_measure(&log->pinned, log->reading, out->used_bytes, &out->space);
+    out->space.blocked = log->committer.blocked;
 }
 
 /* ---- opening and closing */
@@ -493,6 +492,7 @@ static void log_close(struct log_store *store)
         lmdb_env_close(log->reading);
     if (log->env != NULL)
         lmdb_env_close(log->env);
+    committer_fini(&log->committer);
     free(log);
 }
 
@@ -503,6 +503,7 @@ static const struct log_store_ops ops = {
     .boot = log_boot,
     .meta_get = log_meta_get,
     .rewrite = log_submit_rewrite,
+    .allocate = log_allocate,
     .stats = log_stats_get,
     .close = log_close,
 };
@@ -541,7 +542,6 @@ enum err log_lmdb_open(struct data_directory *dir, const struct storage_options 
     snprintf(log->path, sizeof log->path, "%s/log", dir->path);
     enum err err = lmdb_env_open(log->path, options->log_map_bytes, false, &log->env, message);
     log->reading = log->env;
-    free_space_init(&log->space, log->env, LOG_RESERVE_BYTES);
     if (err == OK)
         err = load(log, message);
     if (err == OK) {

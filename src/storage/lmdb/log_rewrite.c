@@ -7,7 +7,7 @@
 #include "../files.h"
 #include "../snapshot/page_check.h"
 #include "../snapshot/page_image.h"
-#include "free_space.h"
+#include "allocation.h"
 
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
@@ -53,7 +53,7 @@ static enum err copy_log(MDB_env *env, const char *path)
     enum err err = lmdb_err(mdb_env_get_fd(env, &fd));
     if (err == OK)
         err = pages_check(fd, &(struct page_visitor) { .integer_keys = true, .image = image });
-    if (err == OK && image_size(image) > free_space_for_snapshot(path, UINT64_MAX, 0))
+    if (err == OK && image_size(image) > allocation_for_snapshot(path, UINT64_MAX, 0))
         err = ERR_NO_SPACE;
     if (err == OK)
         err = write_copy(image, path);

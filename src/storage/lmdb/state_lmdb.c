@@ -4,20 +4,21 @@
  * All values carry a checksum (value_checksum.h), which also covers the key.  Installing a snapshot
  * replaces the whole environment; the loop reads the old one until it receives the completion. */
 #include "commit_stats.h"
+#include "committer.h"
+#include "lmdb_private.h"
 #include "paced_flush.h"
 #include "page_format.h"
 #include "page_waits.h"
+#include "pinned_pages.h"
 #include "long_keys.h"
 #include "readahead.h"
 #include "state_env.h"
 #include "../cancel.h"
 #include "../crash_point.h"
-#include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../value_checksum.h"
 #include "../writer_thread.h"
 
-#include <holdfast/clock.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 
@@ -25,7 +26,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-enum { COMMIT_BYTES = 256 * 1024, LARGE_FLUSH_BYTES = 2 * 1024 * 1024 };
+enum { LARGE_FLUSH_BYTES = 2 * 1024 * 1024 };
 
 struct install {
     struct storage_link link; /* in the writer's queue; at most one at a time */
@@ -41,9 +42,9 @@ struct state_lmdb {
     struct state_env *writing; /* the writer's; differs from `env` during an installation */
     struct commit_stats stats;
     atomic_uint_fast64_t revisions_bytes;
-    bool blocked; /* the writer waits for free space */
+    struct committer committer;
 
-    struct free_space space;   /* of `env` */
+    struct pinned_pages pinned;   /* of `env` */
     struct state_env *env;     /* the loop's, like all below */
     struct install install;
     bool installing;
@@ -85,100 +86,48 @@ static void write_change(struct state_lmdb *state, struct lmdb_txn *txn,
         value_store(change->table, change->key, change->value, buf);
 }
 
-/* Deletes and sweeps change too many adjacent rows to assume a page for each: on a full disk that
- * much space is not there. */
-static bool is_counted(const struct state_change *change)
-{
-    return change->value.data == NULL || change->table == TABLE_DELETED;
-}
+struct flush {
+    struct state_lmdb *state;
+    const struct state_job *job;
+    uint64_t bytes, used_before, used, revisions_bytes;
+};
 
-/* The pages of a table in which such changes lie. */
-static uint64_t counted_pages(struct state_lmdb *state, struct lmdb_txn *txn,
-                              const struct state_job *job, enum state_table table)
+static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attempt)
 {
-    const MDB_dbi *dbis = state->writing->dbis;
-    struct table_cursor cursor;
-    uint64_t pages = 0;
-    uintptr_t last = UINTPTR_MAX;
-    if (txn->code != 0 ||
-        table_cursor_open(&cursor, txn->txn, dbis[table], dbis[DATABASE_LONG_KEYS]) != 0)
-        return 0; /* let the write fail */
-    for (size_t i = 0; i < job->n; i++) {
-        const struct state_change *change = &job->changes[i];
-        if (change->table != table || !(is_counted(change) || table == TABLE_REVISIONS))
-            continue;
-        bool found = table_cursor_seek(&cursor, change->key, false) == 0;
-        if (!found && table == TABLE_REVISIONS) /* the rest is appended; imports also insert */
-            break;
-        uintptr_t page = found ? (uintptr_t)cursor.key.data / PAGE_BYTES : 0;
-        pages += page != last ? key_segments(change->key) : 0;
-        last = page;
+    struct flush *flush = arg;
+    const struct state_env *env = flush->state->writing;
+    (void)attempt;
+    flush->bytes = 0;
+    flush->used_before = lmdb_txn_used_bytes(txn, env->dbis, STATE_DATABASES);
+    for (size_t i = 0; i < flush->job->n; i++) {
+        const struct state_change *change = &flush->job->changes[i];
+        write_change(flush->state, txn, change);
+        flush->bytes += change->key.size + change->value.size;
+        crash_point("state: change put");
     }
-    table_cursor_close(&cursor);
-    return 2 * pages; /* each may be merged with a neighbour */
-}
-
-/* LMDB reuses the pages that a commit has freed only after one more commit, and a reader that
- * begins before that pins them all.  So after a large sweep a row is stored again, unchanged. */
-static void release_freed_pages(struct state_lmdb *state, uint64_t used)
-{
-    struct meta_put row;
-    struct lmdb_txn txn;
-    meta_of_cluster(state->cluster, &row);
-    lmdb_txn_begin(&txn, state->writing->env);
-    lmdb_txn_put_state_meta(&txn, state->writing->dbis[TABLE_META], &row);
-    lmdb_txn_preallocate(&txn, &state->space, used, COMMIT_BYTES);
-    paced_flush_enable(false);
-    int code = lmdb_txn_commit(&txn);
-    if (code != 0 && txn.written)
-        lmdb_txn_panic(state->writing->env, code, "state");
+    if (txn->code != 0)
+        return 0;
+    flush->used = lmdb_txn_used_bytes(txn, env->dbis, STATE_DATABASES);
+    flush->revisions_bytes = lmdb_txn_used_bytes(txn, &env->dbis[TABLE_REVISIONS], 1) -
+                             lmdb_txn_used_bytes(txn, NULL, 0);
+    /* Each page that it writes either adds to those in use, or replaces a freed one. */
+    uint64_t freed = lmdb_private_freed_pages(txn->txn)[0] * lmdb_page_bytes(env->env);
+    paced_flush_enable(flush->used + freed >= flush->used_before + LARGE_FLUSH_BYTES);
+    crash_point("state: before commit");
+    return flush->used > flush->used_before ? flush->used : 0;
 }
 
 /* False: there is no space now, and nothing was written. */
 static bool write_job(struct state_lmdb *state, struct state_job *job)
 {
-    const MDB_dbi *dbis = state->writing->dbis;
-    uint64_t index_pages = 0, bytes = 0, link_bytes = 0;
-    struct lmdb_txn txn;
-    lmdb_txn_begin(&txn, state->writing->env);
-    uint64_t swept = counted_pages(state, &txn, job, TABLE_REVISIONS);
-    for (enum state_table table = 0; table < TABLE_REVISIONS; table++)
-        index_pages += counted_pages(state, &txn, job, table);
-    for (size_t i = 0; i < job->n; i++) {
-        const struct state_change *change = &job->changes[i];
-        write_change(state, &txn, change);
-        if (change->table != TABLE_REVISIONS && !is_counted(change))
-            index_pages += key_segments(change->key);
-        link_bytes += (key_segments(change->key) - 1) * KEY_SEGMENT_SIZE;
-        bytes += change->key.size + change->value.size;
-        crash_point("state: change put");
-    }
-    uint64_t used = lmdb_txn_used_bytes(&txn, dbis, STATE_DATABASES);
-    uint64_t revisions =
-        lmdb_txn_used_bytes(&txn, &dbis[TABLE_REVISIONS], 1) - lmdb_txn_used_bytes(&txn, NULL, 0);
-    /* Those pages, or all that there are; and the new bytes, in pages that are half full. */
-    uint64_t rewritten = MIN(index_pages * PAGE_BYTES, used - revisions) +
-                         MIN(swept * PAGE_BYTES, revisions) + 2 * (bytes + link_bytes) +
-                         COMMIT_BYTES;
-    lmdb_txn_preallocate(&txn, &state->space, used, rewritten);
-    paced_flush_enable(rewritten >= LARGE_FLUSH_BYTES);
-    crash_point("state: before commit");
-    uint64_t began_us = clock_monotonic_us();
-    int code = lmdb_txn_commit(&txn);
-    if (code != 0 && lmdb_txn_can_retry(&txn, state->writing->env)) {
-        if (!state->blocked)
-            log_error("no space for the state; its write is blocked", "path=%s", state->path);
-        state->blocked = true;
+    struct flush flush = { .state = state, .job = job };
+    if (!committer_write(&state->committer, ATTEMPT_SINGLE_PAGES, build_flush, &flush))
         return false;
-    }
-    if (code != 0)
-        lmdb_txn_panic(state->writing->env, code, "state");
     crash_point("state: after commit");
-    if (used + LARGE_FLUSH_BYTES <= commit_stats_get(&state->stats.used_bytes))
-        release_freed_pages(state, used);
-    commit_stats_add(&state->stats, job->n, bytes, clock_monotonic_us() - began_us, used);
-    atomic_store(&state->revisions_bytes, revisions);
-    state->blocked = false;
+    if (flush.used + LARGE_FLUSH_BYTES <= flush.used_before) /* before a new reader pins them */
+        committer_release_pages(&state->committer);
+    commit_stats_add(&state->stats, job->n, flush.bytes, state->committer.commit_us, flush.used);
+    atomic_store(&state->revisions_bytes, flush.revisions_bytes);
     return true;
 }
 
@@ -194,12 +143,23 @@ static void swap_state(struct state_lmdb *state)
                                   message);
     if (err != OK)
         panic(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_IO, "%s", message);
+    committer_attach(&state->committer, "state", state->writing->env, state->writing->used_bytes);
     atomic_store(&state->stats.used_bytes, state->writing->used_bytes);
     atomic_store(&state->revisions_bytes, 0);
     code = swap_clear(state->directory);
     if (code != 0)
         log_warn("the replaced state was not removed", "path=%s why=\"%s\"", state->directory,
                  mdb_strerror(code));
+}
+
+/* An installation makes the jobs before it obsolete. */
+static void skip_to_install(struct state_lmdb *state, struct storage_queue *jobs)
+{
+    struct storage_link *link = STAILQ_FIRST(jobs);
+    while (link != NULL && link != &state->install.link)
+        link = STAILQ_NEXT(link, next);
+    while (link != NULL && STAILQ_FIRST(jobs) != link)
+        queue_pop(jobs);
 }
 
 static void write_jobs(void *arg, struct storage_queue *jobs, struct storage_queue *done)
@@ -212,6 +172,7 @@ static void write_jobs(void *arg, struct storage_queue *jobs, struct storage_que
         state_env_unref(state->retired); /* closing frees the disk's blocks, which takes time */
     else if (!write_job(state, (struct state_job *)link)) {
         STAILQ_INSERT_HEAD(jobs, link, next);
+        skip_to_install(state, jobs);
         return;
     }
     STAILQ_INSERT_TAIL(done, link, next);
@@ -219,8 +180,16 @@ static void write_jobs(void *arg, struct storage_queue *jobs, struct storage_que
 
 static void on_idle(void *arg)
 {
-    const struct state_lmdb *state = arg;
-    lmdb_release_readers(state->writing->env); /* the next write reports a failure */
+    committer_maintain(&self(arg)->committer);
+}
+
+static void state_allocate(struct state_store *store, uint64_t bytes)
+{
+    struct state_lmdb *state = self(store);
+    if (state->installing)
+        return;
+    allocation_request(&state->committer.allocation, bytes);
+    writer_request_idle(state->writer);
 }
 
 static void state_submit(struct state_store *store, struct state_job *job)
@@ -246,7 +215,7 @@ static void finish_install(struct state_lmdb *state)
     ASSERT(!state->reading);
     state->retired = state->env;
     state->env = state->writing;
-    free_space_move(&state->space, state->env->env);
+    state->pinned = (struct pinned_pages){ 0 };
     state->installing = false;
     writer_submit(state->writer, &state->retire);
     state->install.done(state->install.arg);
@@ -479,7 +448,9 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
     out->map_bytes = lmdb_map_bytes(state->env->env);
     out->used_bytes = commit_stats_get(&state->stats.used_bytes);
     out->revisions_bytes = atomic_load(&state->revisions_bytes);
-    free_space_measure(&state->space, out->used_bytes, &out->space);
+    allocation_measure(&state->committer.allocation, state->env->env, &out->space);
+    pinned_pages_measure(&state->pinned, state->env->env, out->used_bytes, &out->space);
+    out->space.blocked = state->committer.blocked;
 }
 
 /* ---- opening and closing */
@@ -499,6 +470,7 @@ static void state_close(struct state_store *store)
     if (state->writing != state->env) /* installed, but the completion was not delivered */
         state_env_unref(state->writing);
     state_env_unref(state->env);
+    committer_fini(&state->committer);
     free(state);
 }
 
@@ -514,6 +486,7 @@ static const struct state_store_ops ops = {
     .step = state_step,
     .skip = state_skip,
     .install = state_install,
+    .allocate = state_allocate,
     .stats = state_stats_get,
     .close = state_close,
 };
@@ -534,7 +507,7 @@ enum err state_lmdb_open(struct data_directory *dir, const struct storage_option
                                   state->cluster, &state->env, message);
     if (err == OK) {
         state->writing = state->env;
-        free_space_init(&state->space, state->env->env, DISK_RESERVE_BYTES);
+        committer_attach(&state->committer, "state", state->env->env, state->env->used_bytes);
         atomic_store(&state->stats.used_bytes, state->env->used_bytes);
         state->writer = writer_new("state-writer", write_jobs, on_idle, state, options);
         if (state->writer == NULL)

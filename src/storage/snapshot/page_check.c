@@ -351,6 +351,9 @@ enum err pages_check(int fd, const struct page_visitor *visitor)
            check_tree(&check, &check.meta.free, true, false) && is_complete(&check);
     if (good && visitor->image != NULL)
         image_finish(visitor->image);
+    for (uint64_t page = 0; good && visitor->unlisted != NULL && page <= check.meta.last_page; page++)
+        if (claim_page(&check, page))
+            visitor->unlisted(visitor->arg, page);
     free(check.seen);
     return good ? OK : check.cancelled ? ERR_SHUTTING_DOWN : check.io_failed ? ERR_IO : ERR_CORRUPT;
 }

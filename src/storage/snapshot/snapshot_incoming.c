@@ -3,7 +3,7 @@
  * and cluster id into it, only after all of it has been verified. */
 #include "snapshot_incoming.h"
 #include "../files.h"
-#include "../lmdb/free_space.h"
+#include "../lmdb/allocation.h"
 #include "../lmdb/lmdb_txn.h"
 #include "../meta_rows.h"
 #include "../cancel.h"
@@ -109,13 +109,13 @@ static enum err check_space(const struct incoming *in, const struct snapshot_inf
     struct stat state;
     if (info->size == 0)
         return ERR_CORRUPT;
-    if (info->size > free_space_for_snapshot(path, map, 0))
+    if (info->size > allocation_for_snapshot(path, map, 0))
         files_free_now();
-    if (info->size <= free_space_for_snapshot(path, map, 0))
+    if (info->size <= allocation_for_snapshot(path, map, 0))
         return OK;
     if (!may_discard_state || files_join(file, path, STATE_DIRECTORY "/data.mdb") != 0 ||
         stat(file, &state) != 0 ||
-        info->size > free_space_for_snapshot(path, map, (uint64_t)state.st_size) ||
+        info->size > allocation_for_snapshot(path, map, (uint64_t)state.st_blocks * S_BLKSIZE) ||
         unlink(file) != 0)
         return ERR_NO_SPACE;
     panic(EXIT_STATUS_CORRUPT,

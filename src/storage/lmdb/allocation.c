@@ -1,0 +1,141 @@
+/* allocation.c - allocates blocks before LMDB writes to them, so that no other program can take
+ * them.  The node decides how far ahead. */
+#include "allocation.h"
+#include "../files.h"
+
+#include <holdfast/clock.h>
+#include <holdfast/panic.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { STEP_BYTES = 1024 * 1024, REFUSED_MS = 1000 };
+
+struct data_file {
+    int fd;
+    uint64_t length, block_bytes;
+};
+
+static uint64_t remaining(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
+}
+
+static struct data_file file_of(MDB_env *env)
+{
+    struct stat file;
+    int fd = -1;
+    if (mdb_env_get_fd(env, &fd) != 0 || fstat(fd, &file) != 0)
+        panic(EXIT_STATUS_IO, "cannot measure a data file: %s", mdb_strerror(errno));
+    return (struct data_file){ fd, (uint64_t)file.st_size, (uint64_t)file.st_blocks * S_BLKSIZE };
+}
+
+/* False: the file system refuses. */
+static bool allocate(struct allocation *allocation, int fd, uint64_t from, uint64_t to)
+{
+    int result = fallocate(fd, FALLOC_FL_KEEP_SIZE, (off_t)from, (off_t)(to - from));
+    if (result != 0 && (lmdb_is_disk_full(errno) || errno == EFBIG || errno == EINTR))
+        return false;
+    allocation->pretends = result != 0; /* the next commit reports a broken disk */
+    return true;
+}
+
+static uint64_t owned_bytes(const struct allocation *allocation, MDB_env *env)
+{
+    uint64_t owned = allocation->owned_bytes;
+    if (allocation->pretends) {
+        struct data_file file = file_of(env);
+        owned -= remaining(remaining(owned, file.length), files_disk(file.fd).free_bytes);
+    }
+    return MIN(owned, lmdb_map_bytes(env));
+}
+
+/* Rounding down leaves out the file system's own blocks.  Allocating fills the holes of a sparse
+ * copy; a full XFS refuses even if there are none. */
+void allocation_find(struct allocation *allocation, MDB_env *env)
+{
+    struct data_file file = file_of(env);
+    uint64_t owned = MAX(file.length, file.block_bytes / STEP_BYTES * STEP_BYTES);
+    if (!allocate(allocation, file.fd, 0, owned) && file_of(env).block_bytes < owned) {
+        off_t hole = lseek(file.fd, 0, SEEK_HOLE);
+        owned = (uint64_t)MAX(hole, 0);
+    }
+    allocation->owned_bytes = owned;
+    allocation->requested_bytes = 0;
+    allocation->refused_until_ms = 0;
+}
+
+uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t bytes,
+                         uint64_t reserve_bytes)
+{
+    bytes = MIN(bytes, lmdb_map_bytes(env));
+    if (bytes > allocation->owned_bytes) {
+        struct data_file file = file_of(env);
+        bytes = roundup(MAX(bytes, file.length), STEP_BYTES);
+        uint64_t missing = remaining(bytes, allocation->pretends ? file.length : file.block_bytes);
+        /* Asks first, because ext4 keeps the blocks of a failed attempt. */
+        if (missing + reserve_bytes <= files_disk(file.fd).free_bytes &&
+            allocate(allocation, file.fd, allocation->owned_bytes, bytes))
+            allocation->owned_bytes = bytes;
+    }
+    return owned_bytes(allocation, env);
+}
+
+void allocation_request(struct allocation *allocation, uint64_t bytes)
+{
+    if (bytes > allocation->requested_bytes)
+        allocation->requested_bytes = bytes;
+}
+
+void allocation_serve_request(struct allocation *allocation, MDB_env *env)
+{
+    uint64_t bytes = atomic_exchange(&allocation->requested_bytes, 0);
+    if (bytes == 0)
+        return;
+    bytes = MIN(bytes, lmdb_map_bytes(env) - ALLOCATION_TAIL_BYTES) + ALLOCATION_TAIL_BYTES;
+    if (allocation_grow(allocation, env, bytes, 0) < bytes)
+        allocation->refused_until_ms = clock_monotonic_ms() + REFUSED_MS;
+}
+
+void allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint64_t bytes)
+{
+    struct data_file file = file_of(env);
+    uint64_t length = MIN(roundup(bytes, STEP_BYTES), owned_bytes(allocation, env));
+    if (length > file.length && ftruncate(file.fd, (off_t)length) != 0)
+        return; /* the commit lengthens the file itself */
+}
+
+/* Beside the old state it may take most of the reserve, because that state is removed next. */
+static uint64_t largest_snapshot(uint64_t free_bytes, uint64_t map_bytes, uint64_t removed_bytes)
+{
+    uint64_t beside = remaining(free_bytes, DISK_RESERVE_BYTES / 8);
+    uint64_t instead = remaining(MIN(free_bytes, INT64_MAX) + removed_bytes, DISK_RESERVE_BYTES);
+    return MIN(remaining(map_bytes, ALLOCATION_TAIL_BYTES), MAX(beside, instead));
+}
+
+uint64_t allocation_for_snapshot(const char *path, uint64_t map_bytes, uint64_t removed_bytes)
+{
+    return largest_snapshot(files_disk_at(path).free_bytes, map_bytes, removed_bytes);
+}
+
+void allocation_measure(const struct allocation *allocation, MDB_env *env, struct store_space *out)
+{
+    uint64_t owned = owned_bytes(allocation, env), map = lmdb_map_bytes(env);
+    struct data_file file = file_of(env);
+    uint64_t disk = files_disk(file.fd).free_bytes;
+    *out = (struct store_space){
+        .allocated_bytes = remaining(owned, ALLOCATION_TAIL_BYTES),
+        .limit_bytes = remaining(map, ALLOCATION_TAIL_BYTES),
+        .disk_bytes = disk,
+        .snapshot_bytes = largest_snapshot(disk, map, file.block_bytes),
+        .file_bytes = file.length,
+        .page_bytes = lmdb_page_bytes(env),
+    };
+    if (clock_monotonic_ms() < allocation->refused_until_ms)
+        out->disk_bytes = 0;
+    else if (allocation->pretends && disk != UINT64_MAX)
+        out->disk_bytes = remaining(disk, remaining(owned, file.length));
+}

@@ -1,0 +1,69 @@
+/* pinned_pages.c - finds the oldest reader, and counts the pages freed since it began. */
+#include "pinned_pages.h"
+
+#include <holdfast/log.h>
+
+#include <stdio.h>
+#include <sys/param.h>
+
+struct readers {
+    MDB_env *env;
+    size_t oldest;  /* as in struct pinned_pages */
+    long oldest_id;
+};
+
+/* A line of LMDB's list: process, thread, and the transaction or "-". */
+static int note_reader(const char *line, void *arg)
+{
+    struct readers *readers = arg;
+    size_t thread, transaction;
+    long id;
+    if (sscanf(line, "%ld %zx %zu", &id, &thread, &transaction) != 3 ||
+        (id == reader_own_id() && loop_reader_owns(readers->env, thread)))
+        return 0;
+    if (readers->oldest == 0 || transaction < readers->oldest) {
+        readers->oldest = transaction;
+        readers->oldest_id = id;
+    }
+    return 0;
+}
+
+/* The node can only name a process that has a pid in its namespace. */
+static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long id, uint64_t used,
+ struct store_space *out)
+{
+    const char *path = "?";
+    uint64_t capacity =
+        out->allocated_bytes + MIN(out->disk_bytes, out->limit_bytes - out->allocated_bytes);
+    bool pins_half = used + 2 * out->pinned_bytes >= capacity; /* of what is not in use */
+    if (id != pinned->pinning_id && reader_find_process(env, id, &pinned->pinning_pid))
+        pinned->pinning_id = id;
+    out->pinned_by = pinned->pinning_pid;
+    if (id != pinned->pinning_id || out->pinned_by != 0 || !pins_half ||
+        pinned->logged)
+        return;
+    pinned->logged = true;
+    mdb_env_get_path(env, &path);
+    log_warn("a process in another container is reading the data directory and pinning free pages; "
+             "stop it before the storage is full",
+             "path=%s pinned=%llu", path, (unsigned long long)out->pinned_bytes);
+}
+
+void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t used, struct store_space *out)
+{
+    struct readers readers = { .env = env }; /* the loop's own read is about to end */
+    mdb_reader_list(env, note_reader, &readers);
+    if (readers.oldest != pinned->oldest) {
+        pinned->oldest = readers.oldest;
+        pinned->counted = readers.oldest - 1;
+        pinned->pages = 0;
+        pinned->logged = false;
+    }
+    if (readers.oldest != 0) { /* pinned records do not change, so each is counted only once */
+        pinned->pages += lmdb_count_freed(loop_reader_begin(env), &pinned->counted);
+        loop_reader_end(env);
+    }
+    out->pinned_bytes = pinned->pages * out->page_bytes;
+    if (pinned->pages > 0 && readers.oldest_id != reader_own_id())
+        name_pinning_process(pinned, env, readers.oldest_id, used, out);
+}
