@@ -107,6 +107,7 @@ static int make(const struct options *options, struct node_config *config,
     server_data_path(options, path, sizeof path);
     identity->cluster = new_cluster(identity->cluster, backup->info.checksum, &restore->point);
     enum err err = data_directory_restore(path, identity, backup->path, &adopt, &info, message);
+    statemachine_free(restore->sm);
     if (err != OK) {
         usage_error("%s", message);
         return err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE;
