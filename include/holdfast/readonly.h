@@ -55,7 +55,7 @@ bool readonly_number(struct readonly *readonly, const char *key, uint64_t *out);
 
 struct readonly_entry {
     raft_index index;
-    struct slice bytes;   /* as stored */
+    struct slice bytes;   /* as stored; valid only during the callback */
     enum err err;         /* OK, or ERR_CORRUPT: it does not match its checksum */
     struct record record; /* if OK */
 };

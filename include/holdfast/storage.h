@@ -100,7 +100,8 @@ struct log_stats {
 struct log_store;
 
 typedef void log_done_fn(void *arg, struct log_job *job /* takes */);
-/* Called for consecutive entries; `record` is valid until read returns.  Return false to stop. */
+/* Called for consecutive entries; `record` is valid until read returns, and may take memory until
+ * then.  Return false to stop. */
 typedef bool log_read_fn(void *arg, raft_index index, struct slice record);
 typedef void log_rewritten_fn(void *arg, enum err err);
 

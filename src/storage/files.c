@@ -121,9 +121,9 @@ void files_remove_environment(int *code, const char *path, const char *name)
 static struct disk_size size_of_disk(int result, const struct statvfs *disk)
 {
     if (result != 0 || disk->f_blocks == 0)
-        return (struct disk_size){ 0, UINT64_MAX };
-    return (struct disk_size){ (uint64_t)disk->f_blocks * disk->f_frsize,
-                               (uint64_t)disk->f_bavail * disk->f_frsize };
+        return (struct disk_size) { 0, UINT64_MAX };
+    return (struct disk_size) { (uint64_t)disk->f_blocks * disk->f_frsize,
+                                (uint64_t)disk->f_bavail * disk->f_frsize };
 }
 
 struct disk_size files_disk(int fd)

@@ -55,7 +55,7 @@ static void on_wake(void *arg)
 
 void harness_open(struct harness *h)
 {
-    struct storage_options options = { .wake = on_wake, .wake_arg = h };
+    struct storage_options options = { h->map_bytes, h->map_bytes, on_wake, h };
     if (h->kind == KIND_MEMORY) {
         h->log = log_memory_open(h->disk, &options);
         h->state = state_memory_open(h->disk, &options);

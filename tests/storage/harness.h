@@ -15,6 +15,7 @@ struct harness {
     char dir[64];       /* LMDB: a fresh directory under TMPDIR or /tmp; "" before the first open */
     char message[STORAGE_MESSAGE_MAX];
     struct identity identity;
+    uint64_t map_bytes; /* of both stores, from the next open on; 0: the default */
     struct data_directory *data_directory;
     struct memory_disk *disk;
     struct log_store *log;

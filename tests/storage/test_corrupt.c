@@ -1,6 +1,7 @@
 /* test_corrupt.c - reads detect corrupt data.  It is never served, and the log is never truncated
  * because of it. */
 #include "harness.h"
+#include "src/storage/lmdb/log_row.h"
 #include "tests/support/memory_faults.h"
 
 #include <lmdb.h>
@@ -276,8 +277,8 @@ END_TEST
 
 static void make_hole(MDB_txn *txn, MDB_dbi dbi)
 {
-    size_t index = 3;
-    MDB_val key = { sizeof index, &index };
+    unsigned char buf[LOG_KEY_SIZE];
+    MDB_val key = val_of(log_key(3, LOG_PART_LAST, buf));
     ck_assert_int_eq(mdb_del(txn, dbi, &key, NULL), 0);
 }
 
@@ -285,8 +286,8 @@ static size_t flipped_bit;
 
 static void flip_in_row(MDB_txn *txn, MDB_dbi dbi)
 {
-    unsigned char copy[1024];
-    MDB_val key = { sizeof(size_t), &(size_t){ 6 } }, value;
+    unsigned char copy[1024], buf[LOG_KEY_SIZE];
+    MDB_val key = val_of(log_key(6, LOG_PART_LAST, buf)), value;
     ck_assert_int_eq(mdb_get(txn, dbi, &key, &value), 0);
     value.mv_data = memcpy(copy, value.mv_data, value.mv_size);
     copy[flipped_bit / 8] ^= (unsigned char)(1u << flipped_bit % 8);

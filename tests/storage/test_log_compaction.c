@@ -1,6 +1,7 @@
 /* test_log_compaction.c - log compaction: the base index and term are kept, and the space is
  * reused.  Most tests run on both the LMDB store and the in-memory store. */
 #include "harness.h"
+#include "src/storage/lmdb/log_row.h"
 
 #include <lmdb.h>
 #include <stdio.h>
@@ -217,13 +218,14 @@ static void edit_log(const char *key, const char *text, raft_index erased)
     MDB_txn *txn;
     MDB_dbi log, meta;
     MDB_val k = { strlen(key), (void *)(uintptr_t)key }, v = { strlen(text), (void *)(uintptr_t)text };
-    MDB_val number = { sizeof erased, &erased };
+    unsigned char buf[LOG_KEY_SIZE];
+    MDB_val number = val_of(log_key(erased, LOG_PART_LAST, buf));
     snprintf(path, sizeof path, "%s/log", h.dir);
     ck_assert_int_eq(mdb_env_create(&env), 0);
     ck_assert_int_eq(mdb_env_set_maxdbs(env, 4), 0);
     ck_assert_int_eq(mdb_env_open(env, path, 0, 0640), 0);
     ck_assert_int_eq(mdb_txn_begin(env, NULL, 0, &txn), 0);
-    ck_assert_int_eq(mdb_dbi_open(txn, "log", MDB_INTEGERKEY, &log), 0);
+    ck_assert_int_eq(mdb_dbi_open(txn, "log", 0, &log), 0);
     ck_assert_int_eq(mdb_dbi_open(txn, "meta", 0, &meta), 0);
     ck_assert_int_eq(mdb_put(txn, meta, &k, &v, 0), 0);
     ck_assert(erased == 0 || mdb_del(txn, log, &number, NULL) == 0);

@@ -224,6 +224,7 @@ void configs_log(const struct node *node)
 struct collection {
     struct node *node;
     raft_index next;
+    size_t bytes;     /* of the current read */
     bool unsupported; /* an entry raises the cluster version beyond this program */
 };
 
@@ -239,7 +240,8 @@ static bool collect(void *arg, raft_index index, struct slice bytes)
             append(collection->node, index, &configuration);
     }
     collection->next = index + 1;
-    return true;
+    collection->bytes += bytes.size;
+    return collection->bytes < RECORD_SIZE_MAX; /* a read may hold its records in memory */
 }
 
 static void initial_configuration(const struct node_config *config, struct configuration *out)
@@ -274,9 +276,9 @@ enum err configs_boot(struct node *node, raft_index first, raft_index last, char
         statemachine_bootstrap(node->sm, &base.configuration);
     }
     append(node, base.index, &base.configuration);
-    struct collection collection = { node, applied + 1 > first ? applied + 1 : first, false };
+    struct collection collection = { node, applied + 1 > first ? applied + 1 : first, 0, false };
     enum err err = OK;
-    if (collection.next <= last)
+    for (; err == OK && collection.next <= last; collection.bytes = 0)
         err = node->log->ops->read(node->log, collection.next, collect, &collection);
     if (collection.unsupported) {
         snprintf(message, STORAGE_MESSAGE_MAX,

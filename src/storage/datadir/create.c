@@ -36,7 +36,7 @@ static void write_log(struct lmdb_txn *txn, const struct creation *creation)
     meta_of_identity(creation->identity, rows);
     meta_of_vote(creation->info.term, 0, rows + IDENTITY_ROWS);
     meta_of_base(creation->info.index, creation->info.term, base);
-    MDB_dbi entries = lmdb_txn_database(txn, "log", MDB_CREATE | MDB_INTEGERKEY);
+    MDB_dbi entries = lmdb_txn_database(txn, "log", MDB_CREATE);
     MDB_dbi meta = lmdb_txn_database(txn, "meta", MDB_CREATE);
     put_rows(txn, meta, rows, IDENTITY_ROWS + VOTE_ROWS);
     if (creation->info.index > 0)

@@ -66,6 +66,7 @@ static int open_in(const char *path, const char *name)
 
 struct log_scan {
     bool wants_entries, in_entries;
+    struct log_joiner joiner;
     raft_index damaged; /* the first such entry; 0: none */
 };
 
@@ -81,27 +82,28 @@ static void on_row(void *arg, struct slice key, struct slice stored)
     struct log_row row;
     if (!scan->in_entries || scan->damaged != 0)
         return;
-    if (!log_row_decode(key, stored, &row)) {
-        scan->damaged = index_of_key(val_of(key));
+    enum err err = log_joiner_add(&scan->joiner, key, stored, &row);
+    if (err == ERR_CORRUPT)
+        scan->damaged = log_key_index(key);
+    if (err != OK)
         return;
-    }
     for (raft_index index = row.first; index <= row.last && scan->damaged == 0; index++)
         if (record_decode(index, log_row_take(&row), &(struct record){ 0 }) != OK)
             scan->damaged = index;
+    log_joiner_clear(&scan->joiner);
 }
 
 enum err startup_check_log(const char *path, enum startup_check check, char *message)
 {
     static const char advice[] = "stopping and leaving the log untouched; " DAMAGE_ADVICE;
     struct log_scan scan = { .wants_entries = check == CHECK_REQUESTED };
-    const struct page_visitor visitor = {
-        .database = on_database, .row = on_row, .arg = &scan, .integer_keys = true
-    };
+    const struct page_visitor visitor = { .database = on_database, .row = on_row, .arg = &scan };
     bool due = check == CHECK_REQUESTED || (check == CHECK_ROUTINE && is_small(path, LOG_FILE));
     int fd = open_in(path, LOG_FILE);
     if (fd < 0)
         return OK;
     enum err err = due || pages_may_hide_a_commit(fd) ? pages_check(fd, &visitor) : OK;
+    log_joiner_clear(&scan.joiner);
     close(fd);
     if (err != OK)
         return storage_fail(message, ERR_CORRUPT, "a page of %.250s/" LOG_FILE " is %s; %s", path,

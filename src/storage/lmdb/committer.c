@@ -5,11 +5,12 @@
  * LMDB lists the pages that a commit frees in one row, which needs adjacent pages if they are more
  * than about 500.  The tail provides those, but in a file that cannot grow it wears out: once used,
  * its pages are reused like all others.  The last attempt therefore leaves the freed pages out, and
- * small commits list them right afterwards.  After a crash in between, the next start finds them. */
+ * small commits list them right afterwards.  After a crash in between, the next start finds them.
+ */
 #include "committer.h"
+#include "../snapshot/page_check.h"
 #include "lmdb_private.h"
 #include "paced_flush.h"
-#include "../snapshot/page_check.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
@@ -29,11 +30,11 @@ static void add_unlisted(void *arg, uint64_t page)
 /* Reads the whole file, but only if its pages do not add up.  The first two are LMDB's headers. */
 static void find_unlisted(struct committer *committer, uint64_t used_bytes)
 {
-    const struct page_visitor visitor = { .unlisted = add_unlisted, .arg = committer, .integer_keys = true };
+    const struct page_visitor visitor = { .unlisted = add_unlisted, .arg = committer };
     MDB_env *env = committer->env;
     MDB_envinfo info;
     int fd;
-    uint64_t listed = lmdb_count_freed(loop_reader_begin(env), &(size_t){ 0 });
+    uint64_t listed = lmdb_count_freed(loop_reader_begin(env), &(size_t) { 0 });
     loop_reader_end(env);
     mdb_env_info(env, &info);
     if (2 + used_bytes / lmdb_page_bytes(env) + listed <= info.me_last_pgno &&
@@ -41,7 +42,8 @@ static void find_unlisted(struct committer *committer, uint64_t used_bytes)
         lmdb_txn_panic(env, MDB_CORRUPTED, committer->name);
 }
 
-void committer_attach(struct committer *committer, const char *name, MDB_env *env, uint64_t used_bytes)
+void committer_attach(struct committer *committer, const char *name, MDB_env *env,
+                      uint64_t used_bytes)
 {
     committer->name = name;
     committer->env = env;
@@ -72,8 +74,9 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     mdb_env_info(env, &info);
     uint64_t page = lmdb_page_bytes(env), end = lmdb_private_end_page(txn->txn) * page;
     uint64_t list = lmdb_private_freed_pages(txn->txn)[0] * sizeof(size_t);
-    uint64_t owned = allocation_grow(&committer->allocation, env, end + list + ALLOCATION_TAIL_BYTES,
-                                     attempt < ATTEMPT_ALL_SPACE ? DISK_RESERVE_BYTES : 0);
+    uint64_t owned =
+        allocation_grow(&committer->allocation, env, end + list + ALLOCATION_TAIL_BYTES,
+                        attempt < ATTEMPT_ALL_SPACE ? DISK_RESERVE_BYTES : 0);
     bool grows = end > (info.me_last_pgno + 1) * page;
     if (end > owned || (used > 0 && (grows ? end : used) + ALLOCATION_TAIL_BYTES > owned)) {
         lmdb_txn_fail(txn, MDB_MAP_FULL);

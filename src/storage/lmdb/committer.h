@@ -25,11 +25,13 @@ struct committer {
     size_t n_unlisted;
 };
 
-/* Makes the changes.  Returns the bytes in use afterwards, or 0 if they may take the file's tail. */
+/* Makes the changes.  Returns the bytes in use afterwards, or 0 if they may take the file's tail.
+ */
 typedef uint64_t committer_build_fn(void *arg, struct lmdb_txn *txn, enum attempt attempt);
 
 /* Starts afresh on `env`.  `committer` is zeroed, or was used for the file that `env` replaces. */
-void committer_attach(struct committer *committer, const char *name, MDB_env *env, uint64_t used_bytes);
+void committer_attach(struct committer *committer, const char *name, MDB_env *env,
+                      uint64_t used_bytes);
 void committer_fini(struct committer *committer);
 
 /* True: the transaction is durable.  False: it does not fit now, and nothing of it was written.

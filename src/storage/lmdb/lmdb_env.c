@@ -181,8 +181,8 @@ static int allocate_lock_file(const char *path)
     int fd = open(file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, files_mode(0600));
     if (fd < 0)
         return 0; /* LMDB reports any real error */
-    bool is_full = fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOCK_FILE_BYTES) != 0 &&
-                   lmdb_is_disk_full(errno);
+    bool is_full =
+        fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOCK_FILE_BYTES) != 0 && lmdb_is_disk_full(errno);
     close(fd);
     if (is_full)
         unlink(file);

@@ -70,13 +70,4 @@ static inline struct slice slice_of_val(MDB_val val)
     return slice_of(val.mv_data, val.mv_size);
 }
 
-/* The index in a key of the log; 0 if the key has the wrong size. */
-static inline raft_index index_of_key(MDB_val key)
-{
-    raft_index index = 0;
-    if (key.mv_size == sizeof index)
-        memcpy(&index, key.mv_data, sizeof index);
-    return index;
-}
-
 #endif

@@ -1,8 +1,8 @@
 /* lmdb_txn.c - a write transaction with a sticky error.  The first failure aborts the transaction
  * and turns later calls into no-ops. */
 #include "lmdb_txn.h"
-#include "lmdb_private.h"
 #include "../value_checksum.h"
+#include "lmdb_private.h"
 
 #include <holdfast/panic.h>
 
@@ -36,8 +36,8 @@ MDB_dbi lmdb_txn_database(struct lmdb_txn *txn, const char *name, unsigned flags
 }
 
 /* Changes come in the order of their keys, and a cursor stays on its page without a search from
- * the root.  NULL after a failure. */
-static MDB_cursor *cursor_on(struct lmdb_txn *txn, MDB_dbi dbi)
+ * the root. */
+MDB_cursor *lmdb_txn_cursor(struct lmdb_txn *txn, MDB_dbi dbi)
 {
     if (txn->code == 0 && txn->cursor != NULL && mdb_cursor_dbi(txn->cursor) != dbi) {
         mdb_cursor_close(txn->cursor);
@@ -59,7 +59,7 @@ void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, struct sl
 unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
                                 bool last)
 {
-    MDB_cursor *cursor = cursor_on(txn, dbi);
+    MDB_cursor *cursor = lmdb_txn_cursor(txn, dbi);
     if (cursor == NULL)
         return NULL;
     MDB_val k = val_of(key), v = { .mv_size = size };
@@ -70,7 +70,7 @@ unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice 
 
 void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key)
 {
-    MDB_cursor *cursor = cursor_on(txn, dbi);
+    MDB_cursor *cursor = lmdb_txn_cursor(txn, dbi);
     if (cursor == NULL)
         return;
     MDB_val k = val_of(key);
@@ -82,7 +82,7 @@ void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key)
 
 bool lmdb_txn_seek(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *key, struct slice *value)
 {
-    MDB_cursor *cursor = cursor_on(txn, dbi);
+    MDB_cursor *cursor = lmdb_txn_cursor(txn, dbi);
     if (cursor == NULL)
         return false;
     MDB_val k = val_of(*key), v = { 0 };

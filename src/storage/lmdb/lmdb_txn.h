@@ -14,13 +14,14 @@
 struct lmdb_txn {
     MDB_txn *txn; /* NULL once it has failed or ended */
     int code;     /* of the first failure; 0: none */
-    bool committing; /* all changes were made, and the commit has begun */
+    bool committing;    /* all changes were made, and the commit has begun */
     MDB_cursor *cursor; /* at the latest change, or NULL; ends with the transaction */
 };
 
 void lmdb_txn_begin(struct lmdb_txn *txn, MDB_env *env);
 /* `flags` of mdb_dbi_open; 0 after a failure. */
 MDB_dbi lmdb_txn_database(struct lmdb_txn *txn, const char *name, unsigned flags);
+MDB_cursor *lmdb_txn_cursor(struct lmdb_txn *txn, MDB_dbi dbi); /* borrowed; NULL after a failure */
 void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, struct slice value);
 /* Reserves a buffer for a value, to be filled before the next call; NULL after a failure.  `last`:
  * the key is probably greater than all others; then pages get full, which saves half of them. */

@@ -3,16 +3,16 @@
  * The writer thread owns the write transaction, and commits all queued jobs together.  A job
  * completes only after its commit is on the disk.  The loop thread reads durable data, in the
  * transaction that the writer has begun for it (loop_reader.h). */
+#include "../crash_point.h"
+#include "../meta_rows.h"
+#include "../term_runs.h"
+#include "../writer_thread.h"
 #include "commit_stats.h"
 #include "committer.h"
 #include "log_rewrite.h"
 #include "log_row.h"
 #include "page_waits.h"
 #include "pinned_pages.h"
-#include "../meta_rows.h"
-#include "../term_runs.h"
-#include "../crash_point.h"
-#include "../writer_thread.h"
 
 #include <holdfast/log.h>
 #include <holdfast/memory_limit.h>
@@ -21,8 +21,6 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-
-_Static_assert(sizeof(size_t) == sizeof(raft_index), "MDB_INTEGERKEY wants a size_t");
 
 /* The limit of one group commit: far below the 131,071 dirty pages at which LMDB starts to
  * spill. */
@@ -55,7 +53,7 @@ struct log_lmdb {
     struct committer committer;
 
     struct bounds bounds;   /* the writer's, like the next */
-    bool single_pages; /* for the rows of this transaction */
+    bool single_pages;      /* for the rows of this transaction */
 
     struct pinned_pages pinned;
     MDB_env *reading;   /* the loop's, like all below */
@@ -118,10 +116,7 @@ static void write_entries(struct log_lmdb *log, struct lmdb_txn *txn, const stru
     ASSERT(job->first == log->bounds.last + 1);
     for (uint32_t i = 0; i < job->n; i++)
         *bytes += job->entries[i].record.size;
-    bool share_rows = !log->single_pages;
-    for (uint32_t i = 0; i < job->n;)
-        i += log_row_append(txn, log->log, log->bounds.next_row++, job->first + i, job->entries + i,
-                            share_rows ? job->n - i : 1);
+    log_rows_append(txn, log->log, &log->bounds.next_row, job, log->single_pages);
     log->bounds.last = job->first + job->n - 1;
 }
 
@@ -172,7 +167,7 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
         group->end = STAILQ_NEXT(group->end, next);
     } while (is_log_job(log, group->end) && !alone &&
              group->bytes < memory_budget(TRANSACTION_BYTES_MAX));
-    group->used = lmdb_txn_used_bytes(txn, (MDB_dbi[]){ log->log, log->meta }, 2);
+    group->used = lmdb_txn_used_bytes(txn, (MDB_dbi[]) { log->log, log->meta }, 2);
     crash_point("log: before commit");
     return group->entries > 0 ? group->used : 0; /* a full log can still vote, and be compacted */
 }
@@ -197,7 +192,7 @@ static int open_databases(struct log_lmdb *log, MDB_dbi *entries, MDB_dbi *meta)
 {
     struct lmdb_txn txn;
     lmdb_txn_begin(&txn, log->env);
-    *entries = lmdb_txn_database(&txn, "log", MDB_INTEGERKEY);
+    *entries = lmdb_txn_database(&txn, "log", 0);
     *meta = lmdb_txn_database(&txn, "meta", 0);
     uint64_t used = lmdb_txn_used_bytes(&txn, (MDB_dbi[]){ *entries, *meta }, 2);
     atomic_store(&log->stats.used_bytes, used);
@@ -294,7 +289,7 @@ static void deliver(void *arg, struct storage_link *link)
         close_cursor(log);
         log->retired = log->reading;
         log->reading = log->env;
-        log->pinned = (struct pinned_pages){ 0 };
+        log->pinned = (struct pinned_pages) { 0 };
         writer_submit(log->writer, &log->retire);
     } else {
         log->rewrite.pending = false;
@@ -327,16 +322,14 @@ static enum err damaged(const struct log_lmdb *log, raft_index index)
     return ERR_CORRUPT;
 }
 
-static enum err read_from(struct log_lmdb *log, raft_index first, log_read_fn *fn, void *arg)
+static enum err read_rows(struct log_lmdb *log, struct log_joiner *joiner, raft_index first,
+                          log_read_fn *fn, void *arg)
 {
-    MDB_val key = { sizeof first, &first }, value;
+    struct log_row row;
     raft_index index = first;
     page_waits_begin();
-    int code = mdb_cursor_get(log->cursor, &key, &value, MDB_SET_RANGE);
-    for (; code == 0; code = mdb_cursor_get(log->cursor, &key, &value, MDB_NEXT)) {
-        struct log_row row;
-        if (!log_row_decode(slice_of_val(key), slice_of_val(value), &row))
-            return damaged(log, index);
+    int code = log_joiner_read(joiner, log->cursor, first, &row);
+    for (; code == 0; code = log_joiner_read(joiner, log->cursor, 0, &row)) {
         if (row.first > index || row.last < index) /* compacted, or a hole */
             return index == first ? ERR_NOT_FOUND : ERR_CORRUPT;
         while (row.first < index)
@@ -350,7 +343,17 @@ static enum err read_from(struct log_lmdb *log, raft_index first, log_read_fn *f
                 return OK;
         }
     }
+    if (code == MDB_CORRUPTED)
+        return damaged(log, index);
     return code == MDB_NOTFOUND && index > first ? OK : lmdb_err(code);
+}
+
+static enum err read_from(struct log_lmdb *log, raft_index first, log_read_fn *fn, void *arg)
+{
+    struct log_joiner joiner = { 0 };
+    enum err err = read_rows(log, &joiner, first, fn, arg);
+    log_joiner_clear(&joiner);
+    return err;
 }
 
 static enum err log_read(struct log_store *store, raft_index first, log_read_fn *fn, void *arg)

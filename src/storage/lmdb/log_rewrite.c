@@ -40,7 +40,7 @@ static enum err write_copy(const struct image *image, const char *path)
     crash_point("log: copied");
     if (err == OK && fsync(fd) != 0)
         err = lmdb_err(errno);
-    if (err == OK && pages_check(fd, &(struct page_visitor) { .integer_keys = true }) != OK)
+    if (err == OK && pages_check(fd, &(struct page_visitor) { 0 }) != OK)
         err = ERR_IO;
     close(fd);
     return err;
@@ -52,7 +52,7 @@ static enum err copy_log(MDB_env *env, const char *path)
     struct image *image = image_new();
     enum err err = lmdb_err(mdb_env_get_fd(env, &fd));
     if (err == OK)
-        err = pages_check(fd, &(struct page_visitor) { .integer_keys = true, .image = image });
+        err = pages_check(fd, &(struct page_visitor) { .image = image });
     if (err == OK && image_size(image) > allocation_for_snapshot(path, UINT64_MAX, 0))
         err = ERR_NO_SPACE;
     if (err == OK)

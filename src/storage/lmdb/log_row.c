@@ -1,10 +1,32 @@
 /* log_row.c - packs log entries into rows.  A row needs no checksum of its own: a wrong count or
  * size yields records that do not match theirs. */
 #include "log_row.h"
+#include "page_format.h"
 
+#include <stdlib.h>
 #include <sys/param.h>
 
-enum { FIELD_SIZE = 4, HEADER_SIZE = 2 * FIELD_SIZE };
+enum { FIELD_SIZE = 4, HEADER_SIZE = 2 * FIELD_SIZE, INDEX_SIZE = 8 };
+
+struct joined_row {
+    struct joined_row *older;
+    raft_index last;
+    uint32_t parts;
+    size_t size, capacity;
+    unsigned char bytes[];
+};
+
+struct slice log_key(raft_index index, unsigned part, unsigned char out[LOG_KEY_SIZE])
+{
+    big_endian_put(out, index, INDEX_SIZE);
+    big_endian_put(out + INDEX_SIZE, part, LOG_KEY_SIZE - INDEX_SIZE);
+    return slice_of(out, LOG_KEY_SIZE);
+}
+
+raft_index log_key_index(struct slice key)
+{
+    return key.size == LOG_KEY_SIZE ? big_endian_get(key.data, INDEX_SIZE) : 0;
+}
 
 /* ---- reading */
 
@@ -23,134 +45,240 @@ static bool holds_a_record(struct slice records)
            little_endian_get(records.data, FIELD_SIZE) <= records.size - FIELD_SIZE;
 }
 
-bool log_row_decode(struct slice key, struct slice value, struct log_row *out)
+static bool decode(raft_index last, uint32_t parts, struct slice value, struct log_row *out)
 {
     const unsigned char *bytes = value.data;
-    raft_index last = index_of_key(val_of(key));
     if (value.size < HEADER_SIZE)
         return false;
     uint64_t count = little_endian_get(bytes + FIELD_SIZE, FIELD_SIZE);
     if (count == 0 || count > last || last == UINT64_MAX)
         return false;
-    *out = (struct log_row){ (uint32_t)little_endian_get(bytes, FIELD_SIZE), last - count + 1, last,
-                             slice_of(bytes + HEADER_SIZE, value.size - HEADER_SIZE) };
+    *out =
+        (struct log_row) { (uint32_t)little_endian_get(bytes, FIELD_SIZE), parts, last - count + 1,
+                           last, slice_of(bytes + HEADER_SIZE, value.size - HEADER_SIZE) };
     struct log_row rest = *out;
     while (rest.first <= last && holds_a_record(rest.records))
         log_row_take(&rest);
     return rest.first > last && rest.records.size == 0;
 }
 
-static int get_row(MDB_cursor *cursor, MDB_cursor_op op, struct log_row *out)
+enum err log_joiner_add(struct log_joiner *joiner, struct slice key, struct slice value,
+                        struct log_row *out)
 {
-    MDB_val key, value;
-    int code = mdb_cursor_get(cursor, &key, &value, op);
-    if (code != 0)
-        return code;
-    return log_row_decode(slice_of_val(key), slice_of_val(value), out) ? 0 : MDB_CORRUPTED;
+    raft_index last = log_key_index(key);
+    uint32_t expected = joiner->missing;
+    joiner->missing = 0;
+    if (last == 0)
+        return ERR_CORRUPT;
+    uint64_t part = big_endian_get((const char *)key.data + INDEX_SIZE, LOG_KEY_SIZE - INDEX_SIZE);
+    uint32_t parts = LOG_PART_LAST - (uint32_t)part + 1; /* from this one on */
+    if (expected == 0 && parts == 1)
+        return decode(last, 1, value, out) ? OK : ERR_CORRUPT;
+
+    struct joined_row *row = joiner->rows;
+    if (expected == 0) { /* no part is larger than the first */
+        if ((parts - 1) * value.size > HEADER_SIZE + FIELD_SIZE + RECORD_SIZE_MAX)
+            return ERR_CORRUPT;
+        row = memory_new(sizeof *row + parts * value.size);
+        *row = (struct joined_row) { joiner->rows, last, parts, 0, parts * value.size };
+        joiner->rows = row;
+    } else if (parts != expected || last != row->last || value.size > row->capacity - row->size) {
+        return ERR_CORRUPT;
+    }
+    slice_copy(row->bytes + row->size, value);
+    row->size += value.size;
+    joiner->missing = parts - 1;
+    if (joiner->missing > 0)
+        return ERR_NOT_FOUND;
+    return decode(last, row->parts, slice_of(row->bytes, row->size), out) ? OK : ERR_CORRUPT;
+}
+
+int log_joiner_read(struct log_joiner *joiner, MDB_cursor *cursor, raft_index index,
+                    struct log_row *out)
+{
+    unsigned char buf[LOG_KEY_SIZE];
+    MDB_val key = val_of(log_key(index, 0, buf)), value;
+    int code = mdb_cursor_get(cursor, &key, &value, index > 0 ? MDB_SET_RANGE : MDB_NEXT);
+    for (; code == 0; code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) {
+        enum err err = log_joiner_add(joiner, slice_of_val(key), slice_of_val(value), out);
+        if (err != ERR_NOT_FOUND)
+            return err == OK ? 0 : MDB_CORRUPTED;
+    }
+    return code == MDB_NOTFOUND && joiner->missing > 0 ? MDB_CORRUPTED : code;
+}
+
+void log_joiner_clear(struct log_joiner *joiner)
+{
+    while (joiner->rows != NULL) {
+        struct joined_row *row = joiner->rows;
+        joiner->rows = row->older;
+        free(row);
+    }
+    joiner->missing = 0;
 }
 
 int log_rows_bounds(MDB_cursor *cursor, raft_index *first, raft_index *last, uint32_t *next_number)
 {
+    struct log_joiner joiner = { 0 };
     struct log_row oldest, newest;
     MDB_stat stat;
-    int code = get_row(cursor, MDB_FIRST, &oldest);
+    MDB_val key;
+    int code = mdb_cursor_get(cursor, &key, NULL, MDB_LAST);
+    if (code != 0)
+        return code;
+    code = log_joiner_read(&joiner, cursor, log_key_index(slice_of_val(key)), &newest);
     if (code == 0)
-        code = get_row(cursor, MDB_LAST, &newest);
+        code = log_joiner_read(&joiner, cursor, 1, &oldest);
+    log_joiner_clear(&joiner);
     if (code == 0)
         code = mdb_stat(mdb_cursor_txn(cursor), mdb_cursor_dbi(cursor), &stat);
     if (code != 0)
-        return code;
+        return code == MDB_NOTFOUND ? MDB_CORRUPTED : code;
     *first = oldest.first;
     *last = newest.last;
-    *next_number = newest.number + 1;
+    *next_number = newest.number + newest.parts;
     return (uint32_t)stat.ms_entries == *next_number - oldest.number ? 0 : MDB_CORRUPTED;
 }
 
 /* ---- writing */
 
-/* Returns where the records go; NULL after a failure. */
-static unsigned char *reserve(struct lmdb_txn *txn, MDB_dbi dbi, const struct log_row *row)
+/* Fills the parts of one row, in order. */
+struct row_writer {
+    struct lmdb_txn *txn;
+    MDB_dbi dbi;
+    raft_index last;
+    size_t part_size, unreserved; /* bytes of the row */
+    unsigned char *at;            /* in the current part */
+    size_t free_bytes;
+};
+
+static size_t single_page_size(const struct lmdb_txn *txn)
 {
-    unsigned char *at = lmdb_txn_reserve(txn, dbi, slice_of(&row->last, sizeof row->last),
-                                         HEADER_SIZE + row->records.size, true);
-    if (at == NULL)
-        return NULL;
-    little_endian_put(at, row->number, FIELD_SIZE);
-    little_endian_put(at + FIELD_SIZE, row->last - row->first + 1, FIELD_SIZE);
-    return at + HEADER_SIZE;
+    return lmdb_page_bytes(mdb_txn_env(txn->txn)) - PAGE_HEADER_SIZE;
 }
 
-uint32_t log_row_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t number, raft_index first,
-                        const struct log_entry *entries, uint32_t n)
+static uint32_t parts_left(const struct row_writer *writer)
 {
-    size_t size = FIELD_SIZE + entries[0].record.size;
-    uint32_t count = 1;
-    while (count < n &&
-           HEADER_SIZE + size + FIELD_SIZE + entries[count].record.size <= LOG_ROW_SIZE_MAX)
-        size += FIELD_SIZE + entries[count++].record.size;
-    unsigned char *at =
-        reserve(txn, dbi, &(struct log_row){ number, first, first + count - 1, { NULL, size } });
-    for (uint32_t i = 0; at != NULL && i < count; i++) {
-        little_endian_put(at, entries[i].record.size, FIELD_SIZE);
-        at = slice_copy(at + FIELD_SIZE, entries[i].record);
+    return (uint32_t)howmany(writer->unreserved, writer->part_size);
+}
+
+static void put_bytes(struct row_writer *writer, struct slice bytes)
+{
+    while (bytes.size > 0) {
+        if (writer->free_bytes == 0) {
+            unsigned char buf[LOG_KEY_SIZE];
+            writer->free_bytes = MIN(writer->unreserved, writer->part_size);
+            writer->unreserved -= writer->free_bytes;
+            struct slice key = log_key(writer->last, LOG_PART_LAST - parts_left(writer), buf);
+            writer->at = lmdb_txn_reserve(writer->txn, writer->dbi, key, writer->free_bytes, true);
+        }
+        if (writer->at == NULL)
+            return;
+        size_t size = MIN(bytes.size, writer->free_bytes);
+        writer->at = slice_copy(writer->at, slice_of(bytes.data, size));
+        writer->free_bytes -= size;
+        bytes = slice_of((const char *)bytes.data + size, bytes.size - size);
     }
-    return count;
+}
+
+static void put_field(struct row_writer *writer, uint64_t number)
+{
+    unsigned char field[FIELD_SIZE];
+    little_endian_put(field, number, FIELD_SIZE);
+    put_bytes(writer, slice_of(field, FIELD_SIZE));
+}
+
+void log_rows_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t *number, const struct log_job *job,
+                     bool single_pages)
+{
+    const struct log_entry *entries = job->entries;
+    for (uint32_t i = 0, end = 0; i < job->n && txn->code == 0;) {
+        size_t size = HEADER_SIZE + FIELD_SIZE + entries[end++].record.size;
+        while (end < job->n && size + FIELD_SIZE + entries[end].record.size <= LOG_ROW_SIZE_MAX)
+            size += FIELD_SIZE + entries[end++].record.size;
+        struct row_writer writer = { txn, dbi, job->first + end - 1, .unreserved = size,
+                                     .part_size = single_pages ? single_page_size(txn) : size };
+        uint32_t parts = parts_left(&writer);
+        put_field(&writer, *number);
+        put_field(&writer, end - i);
+        for (; i < end; i++) {
+            put_field(&writer, entries[i].record.size);
+            put_bytes(&writer, entries[i].record);
+        }
+        *number += parts;
+    }
+}
+
+/* Deletes the rows that end with one of these entries.  Returns the highest such entry, or 0. */
+static raft_index delete_rows(struct lmdb_txn *txn, MDB_dbi dbi, raft_index first, raft_index last)
+{
+    unsigned char buf[LOG_KEY_SIZE];
+    struct slice from = log_key(first, 0, buf), key = from, value;
+    raft_index deleted = 0;
+    for (; lmdb_txn_seek(txn, dbi, &key, &value) && log_key_index(key) <= last; key = from) {
+        if (key.size != LOG_KEY_SIZE || slice_compare(key, from) <= 0) {
+            lmdb_txn_fail(txn, MDB_CORRUPTED); /* the keys do not ascend */
+            break;
+        }
+        deleted = log_key_index(key);
+        slice_copy(buf, key);
+        lmdb_txn_delete(txn, dbi, from);
+    }
+    return deleted;
 }
 
 /* The row that holds this entry.  False: `txn` has failed; a missing row fails it. */
-static bool find(struct lmdb_txn *txn, MDB_dbi dbi, raft_index index, struct log_row *out)
+static bool find(struct lmdb_txn *txn, MDB_dbi dbi, struct log_joiner *joiner, raft_index index,
+                 struct log_row *out)
 {
-    struct slice key = slice_of(&index, sizeof index), value;
-    if (lmdb_txn_seek(txn, dbi, &key, &value) && log_row_decode(key, value, out) &&
-        out->first <= index && index <= out->last)
+    MDB_cursor *cursor = lmdb_txn_cursor(txn, dbi);
+    if (cursor != NULL && log_joiner_read(joiner, cursor, index, out) == 0 && out->first <= index &&
+        index <= out->last)
         return true;
     lmdb_txn_fail(txn, MDB_CORRUPTED);
     return false;
 }
 
-/* Deletes a row that was just found, except for its entries from `first` to `last`, if any. */
-static void cut(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_index first,
-                raft_index last)
+/* Replaces a row that was just found by its first or its last entries, in single pages, which even
+ * a full log has.  Returns the number of the next row. */
+static uint32_t cut(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_index first,
+                    raft_index last)
 {
-    raft_index key = row.last;
-    struct blob *kept = NULL;
-    last = MIN(last, row.last);
-    if (MAX(first, row.first) <= last) {
-        while (row.first < first)
-            log_row_take(&row);
-        struct log_row rest = row;
-        while (rest.first <= last)
-            log_row_take(&rest);
-        row.last = last;
-        row.records.size -= rest.records.size;
-        kept = blob_copy(row.records); /* the delete may free its pages */
-    }
-    lmdb_txn_delete(txn, dbi, slice_of(&key, sizeof key));
-    unsigned char *at = kept != NULL ? reserve(txn, dbi, &row) : NULL;
-    if (at != NULL)
-        slice_copy(at, blob_slice(kept));
+    while (row.first < first)
+        log_row_take(&row);
+    struct log_row rest = row;
+    while (rest.first <= last)
+        log_row_take(&rest);
+    row.records.size -= rest.records.size;
+    struct blob *kept = blob_copy(row.records); /* the delete may free its pages */
+    struct row_writer writer = { txn, dbi, last, .unreserved = HEADER_SIZE + row.records.size,
+                                 .part_size = single_page_size(txn) };
+    uint32_t next = row.number + (last == row.last ? row.parts : parts_left(&writer));
+    delete_rows(txn, dbi, row.last, row.last);
+    put_field(&writer, next - parts_left(&writer));
+    put_field(&writer, last - first + 1);
+    put_bytes(&writer, blob_slice(kept));
     blob_unref(kept);
+    return next;
 }
 
 void log_rows_drop(struct lmdb_txn *txn, MDB_dbi dbi, raft_index last)
 {
+    struct log_joiner joiner = { 0 };
     struct log_row row;
-    raft_index index = 1;
-    for (; index <= last; index++) {
-        struct slice key = slice_of(&index, sizeof index), value;
-        if (!lmdb_txn_seek(txn, dbi, &key, &value) || index_of_key(val_of(key)) > last)
-            break;
-        index = MAX(index, index_of_key(val_of(key)));
-        lmdb_txn_delete(txn, dbi, slice_of(&index, sizeof index));
-    }
-    if (index <= last && find(txn, dbi, last, &row))
-        cut(txn, dbi, row, last + 1, UINT64_MAX);
+    if (delete_rows(txn, dbi, 1, last) < last && find(txn, dbi, &joiner, last, &row))
+        cut(txn, dbi, row, last + 1, row.last);
+    log_joiner_clear(&joiner);
 }
 
 uint32_t log_rows_truncate(struct lmdb_txn *txn, MDB_dbi dbi, raft_index first, raft_index last)
 {
-    struct log_row row = { 0 };
-    for (; last >= first && find(txn, dbi, last, &row); last = row.first - 1)
-        cut(txn, dbi, row, 0, first - 1);
-    return row.number + (row.first < first);
+    struct log_joiner joiner = { 0 };
+    struct log_row row;
+    uint32_t next = 0;
+    if (find(txn, dbi, &joiner, first, &row))
+        next = row.first < first ? cut(txn, dbi, row, row.first, first - 1) : row.number;
+    delete_rows(txn, dbi, first, last);
+    log_joiner_clear(&joiner);
+    return next;
 }

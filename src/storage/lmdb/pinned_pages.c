@@ -8,7 +8,7 @@
 
 struct readers {
     MDB_env *env;
-    size_t oldest;  /* as in struct pinned_pages */
+    size_t oldest; /* as in struct pinned_pages */
     long oldest_id;
 };
 
@@ -30,7 +30,7 @@ static int note_reader(const char *line, void *arg)
 
 /* The node can only name a process that has a pid in its namespace. */
 static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long id, uint64_t used,
- struct store_space *out)
+                                 struct store_space *out)
 {
     const char *path = "?";
     uint64_t capacity =
@@ -39,8 +39,7 @@ static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long
     if (id != pinned->pinning_id && reader_find_process(env, id, &pinned->pinning_pid))
         pinned->pinning_id = id;
     out->pinned_by = pinned->pinning_pid;
-    if (id != pinned->pinning_id || out->pinned_by != 0 || !pins_half ||
-        pinned->logged)
+    if (id != pinned->pinning_id || out->pinned_by != 0 || !pins_half || pinned->logged)
         return;
     pinned->logged = true;
     mdb_env_get_path(env, &path);
@@ -49,7 +48,8 @@ static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long
              "path=%s pinned=%llu", path, (unsigned long long)out->pinned_bytes);
 }
 
-void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t used, struct store_space *out)
+void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t used,
+                          struct store_space *out)
 {
     struct readers readers = { .env = env }; /* the loop's own read is about to end */
     mdb_reader_list(env, note_reader, &readers);

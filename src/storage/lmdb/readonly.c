@@ -141,14 +141,6 @@ void readonly_end(struct readonly *readonly)
 
 enum { LOG_DATABASE = 1 };
 
-/* A damaged page can point anywhere, and even form a cycle. */
-static bool ascends(const struct readonly *readonly, MDB_dbi dbi, MDB_val before, MDB_val key)
-{
-    if (readonly->which == READONLY_LOG && dbi == readonly->dbis[LOG_DATABASE])
-        return index_of_key(key) > index_of_key(before);
-    return slice_compare(slice_of_val(key), slice_of_val(before)) > 0;
-}
-
 /* Calls `visit` for each row of a database from `first` on; size 0: from its beginning. */
 typedef bool visit_fn(void *arg, MDB_val key, MDB_val value);
 
@@ -163,7 +155,8 @@ static enum err visit_all(struct readonly *readonly, MDB_dbi dbi, struct slice f
     code = table_cursor_seek(&cursor, first, false);
     while (code == 0) {
         MDB_val key = val_of(cursor.key), value = val_of(cursor.stored);
-        if (!ascends(readonly, dbi, before, key)) {
+        /* A damaged page can point anywhere, and even form a cycle. */
+        if (slice_compare(cursor.key, slice_of_val(before)) <= 0) {
             code = MDB_CORRUPTED;
             break;
         }
@@ -232,15 +225,26 @@ struct entries_visit {
     raft_index first;
     readonly_entry_fn *fn;
     void *arg;
+    struct log_joiner joiner;
 };
 
 static bool visit_entries(void *arg, MDB_val key, MDB_val value)
 {
     struct entries_visit *visit = arg;
-    struct readonly_entry entry = { index_of_key(key), slice_of_val(value), ERR_CORRUPT, { 0 } };
+    raft_index last = log_key_index(slice_of_val(key));
+    struct readonly_entry entry = { last, slice_of_val(value), ERR_CORRUPT, { 0 } };
     struct log_row row;
-    if (!log_row_decode(slice_of_val(key), slice_of_val(value), &row))
+    if (last != 0 && last < visit->first) /* the rest of a malformed row */
+        return true;
+    if (visit->joiner.missing == 0)
+        log_joiner_clear(&visit->joiner);
+    enum err err = log_joiner_add(&visit->joiner, slice_of_val(key), slice_of_val(value), &row);
+    if (err == ERR_NOT_FOUND)
+        return true;
+    if (err != OK) {
+        visit->first = last + 1;
         return visit->fn(visit->arg, &entry);
+    }
     while (row.first <= row.last) {
         entry = (struct readonly_entry){ .index = row.first };
         entry.bytes = log_row_take(&row);
@@ -256,9 +260,14 @@ static bool visit_entries(void *arg, MDB_val key, MDB_val value)
 enum err readonly_entries(struct readonly *readonly, raft_index first, readonly_entry_fn *fn,
                           void *arg)
 {
-    struct entries_visit visit = { first, fn, arg };
-    return visit_all(readonly, readonly->dbis[LOG_DATABASE], slice_of(&first, sizeof first),
-                     visit_entries, &visit);
+    struct entries_visit visit = { first, fn, arg, { 0 } };
+    unsigned char key[LOG_KEY_SIZE];
+    enum err err = visit_all(readonly, readonly->dbis[LOG_DATABASE], log_key(first, 0, key),
+                             visit_entries, &visit);
+    if (err == OK && visit.joiner.missing > 0)
+        err = ERR_CORRUPT;
+    log_joiner_clear(&visit.joiner);
+    return err;
 }
 
 enum err readonly_bounds(struct readonly *readonly, raft_index *first, raft_index *last)
@@ -319,7 +328,7 @@ enum err readonly_check_pages(struct readonly *readonly)
     if (err == OK)
         err = readonly_begin(readonly);
     if (err == OK)
-        err = pages_check(fd, &(struct page_visitor) { .integer_keys = true });
+        err = pages_check(fd, &(struct page_visitor) { 0 });
     readonly_end(readonly);
     return err;
 }

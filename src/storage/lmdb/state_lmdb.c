@@ -3,21 +3,21 @@
  * A batch is one transaction that includes the applied index, so the index always matches the data.
  * All values carry a checksum (value_checksum.h), which also covers the key.  Installing a snapshot
  * replaces the whole environment; the loop reads the old one until it receives the completion. */
-#include "commit_stats.h"
-#include "committer.h"
-#include "lmdb_private.h"
-#include "paced_flush.h"
-#include "page_format.h"
-#include "page_waits.h"
-#include "pinned_pages.h"
-#include "long_keys.h"
-#include "readahead.h"
-#include "state_env.h"
 #include "../cancel.h"
 #include "../crash_point.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../value_checksum.h"
 #include "../writer_thread.h"
+#include "commit_stats.h"
+#include "committer.h"
+#include "lmdb_private.h"
+#include "long_keys.h"
+#include "paced_flush.h"
+#include "page_format.h"
+#include "page_waits.h"
+#include "pinned_pages.h"
+#include "readahead.h"
+#include "state_env.h"
 
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
@@ -44,7 +44,7 @@ struct state_lmdb {
     atomic_uint_fast64_t revisions_bytes;
     struct committer committer;
 
-    struct pinned_pages pinned;   /* of `env` */
+    struct pinned_pages pinned; /* of `env` */
     struct state_env *env;     /* the loop's, like all below */
     struct install install;
     bool installing;
@@ -215,7 +215,7 @@ static void finish_install(struct state_lmdb *state)
     ASSERT(!state->reading);
     state->retired = state->env;
     state->env = state->writing;
-    state->pinned = (struct pinned_pages){ 0 };
+    state->pinned = (struct pinned_pages) { 0 };
     state->installing = false;
     writer_submit(state->writer, &state->retire);
     state->install.done(state->install.arg);

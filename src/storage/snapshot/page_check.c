@@ -196,7 +196,7 @@ static bool check_row(struct walk *walk, const struct node *node, struct slice k
         if (node->flags != NODE_TREE || value.size != sizeof tree)
             return false;
         memcpy(&tree, value.data, sizeof tree);
-        if (tree.flags != 0 && (tree.flags != MDB_INTEGERKEY || !visitor->integer_keys))
+        if (tree.flags != 0)
             return false;
         if (visitor->database != NULL)
             visitor->database(visitor->arg, key);
@@ -351,7 +351,8 @@ enum err pages_check(int fd, const struct page_visitor *visitor)
            check_tree(&check, &check.meta.free, true, false) && is_complete(&check);
     if (good && visitor->image != NULL)
         image_finish(visitor->image);
-    for (uint64_t page = 0; good && visitor->unlisted != NULL && page <= check.meta.last_page; page++)
+    for (uint64_t page = 0; good && visitor->unlisted != NULL && page <= check.meta.last_page;
+         page++)
         if (claim_page(&check, page))
             visitor->unlisted(visitor->arg, page);
     free(check.seen);

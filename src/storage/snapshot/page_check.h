@@ -17,7 +17,6 @@ struct page_visitor {
     bool (*proceed)(void *arg); /* before each page; false: ERR_SHUTTING_DOWN */
     void (*unlisted)(void *arg, uint64_t page); /* in a sound file: neither in use nor free */
     void *arg;
-    bool integer_keys; /* a database may have MDB_INTEGERKEY, as the log's does */
     struct image *image; /* a new one, which then shows the pages that were checked; or NULL */
 };
 

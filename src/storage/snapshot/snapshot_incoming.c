@@ -2,12 +2,12 @@
  * that a transfer resumes after a restart.  The file is adopted, by writing this node's incarnation
  * and cluster id into it, only after all of it has been verified. */
 #include "snapshot_incoming.h"
+#include "../cancel.h"
+#include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/allocation.h"
 #include "../lmdb/lmdb_txn.h"
 #include "../meta_rows.h"
-#include "../cancel.h"
-#include "../crash_point.h"
 #include "snapshot_swap.h"
 
 #include <holdfast/log.h>

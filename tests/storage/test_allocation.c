@@ -1,0 +1,379 @@
+/* test_allocation.c - what a store has allocated can be used, whatever happens to the disk, and a
+ * job that does not fit waits.  The tests with a file system of their own need root. */
+#include "harness.h"
+#include "src/storage/lmdb/committer.h"
+#include "src/storage/lmdb/lmdb_private.h"
+
+#include <holdfast/readonly.h>
+
+#include <fcntl.h>
+#include <sched.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/mount.h>
+#include <unistd.h>
+
+enum { MIB = 1024 * 1024, MAP = 16 * MIB, ROWS = MAP / 4096 };
+
+static struct harness h;
+
+static void setup(void)
+{
+    harness_init(&h, KIND_LMDB);
+    h.map_bytes = MAP;
+    harness_reopen(&h);
+}
+
+static void teardown(void)
+{
+    harness_close(&h);
+    umount2(h.dir, MNT_DETACH);
+    harness_fini(&h);
+}
+
+static const char *path_of(const char *name)
+{
+    static char path[128];
+    snprintf(path, sizeof path, "%s/%s", h.dir, name);
+    return path;
+}
+
+static struct log_stats log_now(void)
+{
+    struct log_stats stats;
+    h.log->ops->stats(h.log, &stats);
+    return stats;
+}
+
+static struct state_stats state_now(void)
+{
+    struct state_stats stats;
+    h.state->ops->stats(h.state, &stats);
+    return stats;
+}
+
+static void allocate_both(uint64_t bytes)
+{
+    h.log->ops->allocate(h.log, bytes);
+    h.state->ops->allocate(h.state, bytes);
+    while (log_now().space.allocated_bytes < bytes || state_now().space.allocated_bytes < bytes)
+        usleep(100);
+}
+
+/* False: the job waits for space. */
+static bool write_log(struct log_job *job)
+{
+    uint32_t before = h.n_done;
+    submit(&h, job);
+    while (wait_log(&h, 0), h.n_done == before && !log_now().space.blocked)
+        usleep(100);
+    return h.n_done > before;
+}
+
+/* Puts or deletes every `step`-th row; each takes a page.  False: the job waits for space. */
+static bool write_rows(unsigned first, unsigned end, unsigned step, bool put)
+{
+    static unsigned char keys[ROWS][4], value[4060];
+    static struct state_change changes[ROWS];
+    static struct state_job job = { .changes = changes };
+    uint32_t before = h.n_flushed;
+    job.n = 0;
+    for (unsigned i = first; i < end; i += step) {
+        big_endian_put(keys[i], i, sizeof keys[i]);
+        changes[job.n++] =
+            (struct state_change) { TABLE_REVISIONS, slice_of(keys[i], sizeof keys[i]),
+                                    put ? slice_of(value, sizeof value) : slice_of(NULL, 0) };
+    }
+    h.state->ops->submit(h.state, &job);
+    while (wait_state(&h, 0), h.n_flushed == before && !state_now().space.blocked)
+        usleep(100);
+    return h.n_flushed > before;
+}
+
+static void reopen_checked(void)
+{
+    harness_close(&h);
+    enum err err = data_directory_open_checked(h.dir, &h.identity, CHECK_REQUESTED,
+                                               &h.data_directory, h.message);
+    ck_assert_msg(err == OK, "%s", h.message);
+    harness_reopen(&h);
+}
+
+/* ---- small maps */
+
+START_TEST(allocated_blocks_survive_a_restart_but_not_a_rewrite)
+{
+    allocate_both(8 * MIB);
+    ck_assert(write_log(job_entries(1, 1, 1, 1, 100)));
+    harness_reopen(&h);
+    ck_assert_uint_eq(log_now().space.allocated_bytes, 8 * MIB);
+    ck_assert_uint_eq(log_now().space.file_bytes, MIB);
+    ck_assert_uint_eq(log_now().space.limit_bytes, MAP - ALLOCATION_TAIL_BYTES);
+    ck_assert_int_eq(rewrite_log(&h, NULL), OK);
+    ck_assert_uint_eq(log_now().space.allocated_bytes, 0);
+}
+END_TEST
+
+START_TEST(a_full_state_reuses_what_the_last_flush_freed)
+{
+    enum { FULL = ROWS / 16 * 14 };
+    ck_assert(write_rows(0, FULL, 1, true));
+    for (unsigned step = 1; step < 40; step++) {
+        ck_assert(write_rows(step, FULL, step % 9 + 1, false));
+        ck_assert(write_rows(step, FULL, step % 9 + 1, true));
+    }
+    ck_assert(!write_rows(FULL, ROWS, 1, true));
+}
+END_TEST
+
+START_TEST(an_installation_drops_a_blocked_job)
+{
+    struct harness leader;
+    struct snapshot_info info;
+    struct state_change applied[] = { set_text(TABLE_META, "applied_index", "5"),
+                                      set_text(TABLE_META, "applied_term", "1") };
+    harness_init(&leader, KIND_LMDB);
+    flush(&leader, applied, 2);
+    ck_assert(!write_rows(0, ROWS, 1, true));
+    allocate_both(8 * MIB); /* also while it is blocked */
+    snapshot_transfer(&leader, &h, MIB, &info);
+    ck_assert_int_eq(snapshot_verify(&h), OK);
+    snapshot_install(&h, &info, 1);
+    ck_assert_uint_eq(h.n_flushed, 0);
+    ck_assert_uint_eq(state_now().space.allocated_bytes, 0);
+    ck_assert(write_rows(0, 10, 1, true));
+    harness_fini(&leader);
+}
+END_TEST
+
+static bool count_sound(void *count, const struct readonly_entry *entry)
+{
+    *(uint64_t *)count += entry->err == OK;
+    return true;
+}
+
+static bool count_down(void *count, raft_index index, struct slice record)
+{
+    *(uint64_t *)count -= record_decode(index, record, &(struct record) { 0 }) == OK;
+    return true;
+}
+
+static void expect_entries(raft_index base, raft_index last)
+{
+    struct readonly *readonly;
+    uint64_t count = 0;
+    harness_close(&h);
+    ck_assert_int_eq(readonly_open(h.dir, READONLY_LOG, &readonly, h.message), OK);
+    ck_assert_int_eq(readonly_begin(readonly), OK);
+    ck_assert_int_eq(readonly_entries(readonly, 0, count_sound, &count), OK);
+    readonly_close(readonly);
+    ck_assert_uint_eq(count, last - base);
+    reopen_checked();
+    ck_assert_int_eq(h.log->ops->read(h.log, base + 1, count_down, &count), OK);
+    ck_assert_uint_eq(count, 0);
+}
+
+/* Each round fills the log as the node would, and then cuts it at both ends. */
+START_TEST(entries_of_any_size_can_use_all_free_pages_of_the_log)
+{
+    static const size_t sizes[] = { 2100, 11 * MIB, 34700, MIB, 300, 4100, 70000 };
+    struct state_change applied = set_text(TABLE_META, "applied_index", "99999999");
+    raft_index base = 0, last = 0;
+    flush(&h, &applied, 1);
+    for (unsigned round = 0; round < 14; round++) {
+        for (size_t size = sizes[round % 7]; size >= 300;) {
+            uint32_t n = (uint32_t)(1 + 200000 / size);
+            if (log_now().used_bytes + n * size + MIB / 4 > log_now().space.limit_bytes) {
+                size /= 3;
+                continue;
+            }
+            ck_assert(write_log(job_entries(1, last + 1, n, 1, size - RECORD_HEADER_SIZE)));
+            last += n;
+        }
+        last--;
+        ck_assert(write_log(job_entries(1, last + 1, 0, 0, 0)));
+        expect_entries(base, last);
+        base = last - 1 - (last - base) / 8;
+        ck_assert(write_log(job_base(1, base, 1)));
+    }
+    ck_assert_int_eq(rewrite_log(&h, NULL), OK);
+    expect_entries(base, last);
+    ck_assert(!write_log(job_entries(1, last + 1, 16, 1, MIB)));
+}
+END_TEST
+
+/* ---- a file whose tail is worn out */
+
+struct edit {
+    unsigned first, end, step;
+    bool put, loses_pages;
+    enum attempt attempt; /* the last one */
+};
+
+static uint64_t build_edit(void *arg, struct lmdb_txn *txn, enum attempt attempt)
+{
+    struct edit *edit = arg;
+    MDB_dbi dbi = lmdb_txn_database(txn, "log", 0);
+    for (unsigned i = edit->first; i < edit->end; i += edit->step) {
+        unsigned char key[4];
+        big_endian_put(key, i, sizeof key);
+        if (edit->put)
+            lmdb_txn_reserve(txn, dbi, slice_of(key, sizeof key), (size_t)getpagesize() - 16, true);
+        else
+            lmdb_txn_delete(txn, dbi, slice_of(key, sizeof key));
+    }
+    if (edit->loses_pages && txn->code == 0) /* as a crash after ATTEMPT_FREE_LATER does */
+        lmdb_private_freed_pages(txn->txn)[0] = 0;
+    edit->attempt = attempt;
+    return 0;
+}
+
+static void attach(struct committer *committer, MDB_env *env)
+{
+    struct lmdb_txn txn;
+    lmdb_txn_begin(&txn, env);
+    MDB_dbi dbis[] = { lmdb_txn_database(&txn, "log", 0), lmdb_txn_database(&txn, "meta", 0) };
+    uint64_t used = lmdb_txn_used_bytes(&txn, dbis, 2);
+    ck_assert_int_eq(lmdb_txn_commit(&txn), 0);
+    committer_attach(committer, "log", env, used);
+}
+
+static bool apply(struct committer *committer, struct edit *edit)
+{
+    return committer_write(committer, ATTEMPT_SINGLE_PAGES, build_edit, edit);
+}
+
+START_TEST(many_pages_can_be_freed_without_adjacent_free_pages)
+{
+    struct committer committer = { 0 };
+    MDB_env *env;
+    unsigned n = 0;
+    harness_close(&h);
+    ck_assert_int_eq(lmdb_env_open(path_of("log"), 4 * MAP, false, &env, h.message), OK);
+    ck_assert_int_eq(loop_reader_attach(env), 0);
+    attach(&committer, env);
+    for (unsigned more = 1024; more >= 16; more /= 2)
+        while (apply(&committer, &(struct edit) { n, n + more, 1, .put = true }))
+            n += more;
+    for (unsigned i = 0; i < 1000; i += 20)
+        ck_assert(apply(&committer, &(struct edit) { i, i + 20, 2, .put = false }));
+    struct edit sweep = { 1000, n, 1, .loses_pages = _i == 1 };
+    ck_assert(apply(&committer, &sweep));
+    if (sweep.loses_pages)
+        attach(&committer, env);
+    else if (getpagesize() == 4096)
+        ck_assert_int_eq(sweep.attempt, ATTEMPT_FREE_LATER);
+    ck_assert(apply(&committer, &(struct edit) { 1000, n, 1, .put = true }));
+    committer_fini(&committer);
+    lmdb_env_close(env);
+    struct readonly *readonly;
+    ck_assert_int_eq(readonly_open(h.dir, READONLY_LOG, &readonly, h.message), OK);
+    ck_assert_int_eq(readonly_check_pages(readonly), OK);
+    readonly_close(readonly);
+}
+END_TEST
+
+/* ---- small disks */
+
+static void move_to(const char *type, const char *options)
+{
+    harness_close(&h);
+    ck_assert_int_eq(mount("none", h.dir, type, 0, options), 0);
+    h.map_bytes = 0;
+    harness_open(&h);
+}
+
+static void fill_disk(void)
+{
+    static const char zeros[4096];
+    int fd = open(path_of("state/filler"), O_WRONLY | O_CREAT, 0600);
+    while (write(fd, zeros, sizeof zeros) > 0)
+        continue;
+    close(fd);
+}
+
+START_TEST(allocated_blocks_can_be_used_after_a_restart_on_a_full_disk)
+{
+    move_to("tmpfs", "size=24m,mode=700");
+    allocate_both(4 * MIB);
+    fill_disk();
+    harness_reopen(&h);
+    ck_assert_uint_eq(state_now().space.allocated_bytes, 4 * MIB);
+    ck_assert(write_rows(0, 950, 1, true));
+    ck_assert(write_log(job_entries(1, 1, 39, 1, 100000)));
+    ck_assert(!write_rows(950, 1100, 1, true));
+    ck_assert(!write_log(job_entries(2, 40, 5, 1, 100000)));
+    ck_assert_int_eq(unlink(path_of("state/filler")), 0);
+    wait_state(&h, 2);
+    wait_log(&h, 2);
+    ck_assert(!state_now().space.blocked);
+    h.state->ops->allocate(h.state, 100 * MIB);
+    while (state_now().space.disk_bytes != 0)
+        usleep(100);
+    ck_assert_uint_gt(log_now().space.disk_bytes, 0);
+}
+END_TEST
+
+START_TEST(the_holes_of_a_sparse_copy_do_not_count)
+{
+    move_to("tmpfs", "size=24m,mode=700");
+    harness_close(&h);
+    ck_assert_int_eq(truncate(path_of("state/data.mdb"), 8 * MIB), 0);
+    fill_disk();
+    harness_open(&h);
+    ck_assert_uint_eq(state_now().space.allocated_bytes, 0);
+    ck_assert(!write_rows(0, 100, 1, true));
+    ck_assert_int_eq(unlink(path_of("state/filler")), 0);
+    wait_state(&h, 1);
+}
+END_TEST
+
+START_TEST(recover_fails_on_a_full_disk)
+{
+    struct recovery recovery;
+    move_to("tmpfs", "size=24m,mode=700");
+    ck_assert(write_rows(0, 1, 1, true) && write_rows(0, 1, 1, false));
+    harness_close(&h);
+    fill_disk();
+    ck_assert_int_eq(data_directory_recover(h.dir, true, 0, &recovery, h.message), ERR_NO_SPACE);
+    ck_assert_ptr_nonnull(strstr(h.message, "cannot write the log"));
+}
+END_TEST
+
+START_TEST(a_file_system_without_a_size_is_not_full)
+{
+    move_to(_i == 0 ? "ramfs" : "tmpfs", _i == 0 ? "mode=700" : "size=0,mode=700");
+    allocate_both(2 * MIB);
+    ck_assert(write_rows(0, 1000, 1, true));
+    ck_assert_uint_eq(state_now().space.disk_bytes, UINT64_MAX);
+    ck_assert_uint_eq(state_now().space.snapshot_bytes, state_now().space.limit_bytes);
+    ck_assert_int_eq(rewrite_log(&h, NULL), OK);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("allocation");
+    TCase *tcase = tcase_create("LMDB");
+    tcase_add_checked_fixture(tcase, setup, teardown);
+    tcase_set_timeout(tcase, 120);
+    tcase_add_test(tcase, allocated_blocks_survive_a_restart_but_not_a_rewrite);
+    tcase_add_test(tcase, a_full_state_reuses_what_the_last_flush_freed);
+    tcase_add_test(tcase, an_installation_drops_a_blocked_job);
+    tcase_add_test(tcase, entries_of_any_size_can_use_all_free_pages_of_the_log);
+    tcase_add_loop_test(tcase, many_pages_can_be_freed_without_adjacent_free_pages, 0, 2);
+    if (unshare(CLONE_NEWNS) == 0 && mount("none", "/", "none", MS_REC | MS_PRIVATE, NULL) == 0) {
+        tcase_add_test(tcase, allocated_blocks_can_be_used_after_a_restart_on_a_full_disk);
+        tcase_add_test(tcase, the_holes_of_a_sparse_copy_do_not_count);
+        tcase_add_test(tcase, recover_fails_on_a_full_disk);
+        tcase_add_loop_test(tcase, a_file_system_without_a_size_is_not_full, 0, 2);
+    } else {
+        puts("skipping the tests with small disks: they need root");
+    }
+    suite_add_tcase(suite, tcase);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_NORMAL);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}
