@@ -74,7 +74,7 @@ uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t b
     bytes = MIN(bytes, lmdb_map_bytes(env));
     if (bytes > allocation->owned_bytes) {
         struct data_file file = file_of(env);
-        bytes = roundup(MAX(bytes, file.length), STEP_BYTES);
+        bytes = howmany(MAX(bytes, file.length), STEP_BYTES) * STEP_BYTES;
         uint64_t missing = remaining(bytes, allocation->pretends ? file.length : file.block_bytes);
         /* Asks first, because ext4 keeps the blocks of a failed attempt. */
         if (missing + reserve_bytes <= files_disk(file.fd).free_bytes &&
@@ -103,7 +103,7 @@ void allocation_serve_request(struct allocation *allocation, MDB_env *env)
 void allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint64_t bytes)
 {
     struct data_file file = file_of(env);
-    uint64_t length = MIN(roundup(bytes, STEP_BYTES), owned_bytes(allocation, env));
+    uint64_t length = MIN(howmany(bytes, STEP_BYTES) * STEP_BYTES, owned_bytes(allocation, env));
     if (length > file.length && ftruncate(file.fd, (off_t)length) != 0)
         return; /* the commit lengthens the file itself */
 }
