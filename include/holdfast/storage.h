@@ -161,17 +161,22 @@ static inline bool state_table_is_replicated(enum state_table table)
 /* Keys of every table have 1..STATE_KEY_MAX bytes: a client's key, and some bytes around it. */
 enum { STATE_KEY_MAX = KEY_SIZE_MAX + 32 };
 
+/* A row whose key, value and checksum exceed this is stored in parts: two would not fit in a page
+ * of 4 KiB. */
+enum { STATE_WHOLE_ROW_MAX = 2030 };
+
 /* The most that a new row adds to the pages in use, with its links and its share of unused space in
- * pages, whatever their size.  Part of the replicated rules: all nodes must agree on it. */
-static inline uint64_t state_row_charge(enum state_table table, size_t key_size, size_t value_size)
-{
-    (void)table;
-    return 2 * (20 + key_size + value_size);
-}
+ * pages, whatever their size.  Part of the replicated rules: all nodes must agree on it.
+ *
+ * In TABLE_REVISIONS the row must be appended; charge one that is inserted there as TABLE_KEYS.
+ * The share of an inserted row is that in a page which was split in half.  One flush may split more
+ * pages than its rows pay for; STATE_ROW_REWRITE_PAGES covers those. */
+uint64_t state_row_charge(enum state_table table, size_t key_size, size_t value_size);
 
 /* The most pages that a flush takes in addition, for each key segment of a row that it does not
- * append: the leaf, its neighbour or other half, and the branches above them. */
-enum { STATE_ROW_REWRITE_PAGES = 4 };
+ * append: the leaf, its neighbour or other half, and the branches above them; and the same for the
+ * parts of its old value.  The top and the end of each tree are rewritten once for all rows. */
+enum { STATE_ROW_REWRITE_PAGES = 8 };
 
 struct state_change {
     enum state_table table;
@@ -190,7 +195,7 @@ struct state_job {
 struct state_stats {
     uint64_t commits, changes_written, commit_us_total, commit_us_max;
     uint64_t map_bytes, used_bytes;
-    uint64_t revisions_bytes; /* of used_bytes: TABLE_REVISIONS; 0: not known */
+    uint64_t revisions_bytes; /* of used_bytes: TABLE_REVISIONS and all parts; 0: not known */
     struct store_space space;
 };
 
@@ -206,15 +211,20 @@ struct state_store_ops {
     void (*drain)(struct state_store *, state_done_fn *done, void *arg);
 
     /* A read sees one consistent state from begin to end; slices live until end.  Not nested;
-     * to be ended within the same call of a handler, since an open read pins pages. */
+     * to be ended within the same call of a handler, since an open read pins pages.
+     * Only the slices of a cursor's last two rows stay valid. */
     enum err (*read_begin)(struct state_store *);
     void (*read_end)(struct state_store *);
+    /* Rows in parts are returned as copies.  A long read notes the store's `copies`, and passes that
+     * number here to end the life of all slices returned since, except those of open cursors.  NULL
+     * in a store that makes no copies. */
+    void (*release)(struct state_store *, size_t copies);
     enum err (*get)(struct state_store *, enum state_table, struct slice key, struct slice *value);
     struct state_cursor *(*cursor_open)(struct state_store *, enum state_table);
     void (*cursor_close)(struct state_cursor *);
     /* Places the cursor on the first key >= `key` (forward) or the last key <= `key` (backward);
      * `key` of size 0: the first, or the last, of all.  ERR_NOT_FOUND: no such key. `value` NULL:
-     * only the key is returned, and the checksum of a value above 2 KiB is not verified; the same
+     * only the key is returned, and the checksum of a value in parts is not verified; the same
      * for `step`. */
     enum err (*seek)(struct state_cursor *, struct slice key, bool backward,
                      struct slice *found_key, struct slice *value);
@@ -241,6 +251,7 @@ struct state_store_ops {
 struct state_store {
     const struct state_store_ops *ops;
     bool damaged; /* when it was opened.  It reads as empty until a snapshot is installed */
+    size_t copies; /* that the current read holds; see `release` */
     bool exceeds_memory; /* as of the last read: it is too large to stay in the page cache */
     uint64_t waited_us; /* by all reads so far, for pages that were not in memory */
 };

@@ -19,15 +19,19 @@ static void meta_checksum(struct slice key, struct slice content, unsigned char 
     memcpy(out, text, META_CHECKSUM_SIZE);
 }
 
+void value_checksum(enum state_table table, struct slice key, struct slice content,
+                    unsigned char *out)
+{
+    if (table == TABLE_META)
+        meta_checksum(key, content, out);
+    else
+        little_endian_put(out, row_checksum(table, key, content), VALUE_CHECKSUM_SIZE);
+}
+
 void value_store(enum state_table table, struct slice key, struct slice content,
                  unsigned char *out)
 {
-    slice_copy(out, content);
-    if (table == TABLE_META)
-        meta_checksum(key, content, out + content.size);
-    else
-        little_endian_put(out + content.size, row_checksum(table, key, content),
-                          VALUE_CHECKSUM_SIZE);
+    value_checksum(table, key, content, slice_copy(out, content));
 }
 
 static enum err load_meta(struct slice key, struct slice stored, struct slice *content)

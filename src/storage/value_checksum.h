@@ -10,6 +10,10 @@ enum { VALUE_CHECKSUM_SIZE = 8, META_CHECKSUM_SIZE = 18 };
 /* Bytes that follow the content. */
 size_t value_overhead(enum state_table table);
 
+/* Writes the checksum alone: value_overhead(table) bytes. */
+void value_checksum(enum state_table table, struct slice key, struct slice content,
+                    unsigned char *out);
+
 /* Writes content and checksum to `out`: content.size + value_overhead(table) bytes. */
 void value_store(enum state_table table, struct slice key, struct slice content,
                  unsigned char *out);

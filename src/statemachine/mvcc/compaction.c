@@ -116,7 +116,9 @@ enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint64_t time_m
     /* The oldest revision usually has to stay, so it is tried first. */
     for (uint64_t middle = low; low < high; middle = low + (high - low) / 2) {
         bool expendable;
+        size_t mark = tables_mark(&mvcc->tables);
         enum err err = is_expendable(mvcc, middle, bytes, time_ms, &expendable);
+        tables_release(&mvcc->tables, mark);
         if (err != OK)
             return err;
         if (expendable) {

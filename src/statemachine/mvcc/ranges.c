@@ -88,11 +88,13 @@ static enum err add_item(struct listing *listing, struct slice key, struct versi
         list_result_end_with_more(listing->result);
         return OK;
     }
+    size_t mark = tables_mark(&listing->mvcc->tables);
     enum err err = with_value ? mvcc_read_value(listing->mvcc, key, version, listing->work) : OK;
     if (err != OK)
         return err;
     const struct kv_item item = version_item(key, version, with_value);
     kv_page_add(&listing->result->items, &item);
+    tables_release(&listing->mvcc->tables, mark);
     listing->result->n++;
     work_spend(listing->work, WORK_ITEM + key.size / WORK_READ_BYTES);
     return OK;

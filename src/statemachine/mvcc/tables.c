@@ -17,6 +17,7 @@ static enum err begin_read(struct tables *tables)
 
 void tables_end_read(struct tables *tables)
 {
+    tables_release(tables, 0);
     if (!tables->store_reading || tables->sharers > 0)
         return;
     tables->store->ops->read_end(tables->store);
@@ -189,8 +190,10 @@ enum err tables_for_each(struct tables *tables, enum state_table table, row_fn *
     struct walk walk;
     enum err err = walk_open(&walk, tables, table, &(struct walk_range){ 0 });
     while (err == OK && !walk.ended) {
+        size_t mark = tables_mark(tables);
         if (!walk.is_tombstone)
             err = fn(arg, walk.key, walk.row);
+        tables_release(tables, mark);
         if (err == OK)
             err = walk_next(&walk);
     }

@@ -2,7 +2,8 @@
  * sealed one over the store.  Which of the three has a row must never affect a result, because
  * nodes flush at different times.
  *
- * A row that was read is valid until tables_end_read, or until its key is written. */
+ * A row that was read is valid until tables_end_read, or until its key is written.  A walk keeps
+ * only its current row and the one before. */
 #ifndef STATEMACHINE_MVCC_TABLES_H
 #define STATEMACHINE_MVCC_TABLES_H
 
@@ -23,6 +24,19 @@ MUST_CHECK enum err tables_get(struct tables *tables, enum state_table table, st
                                struct slice *row);
 /* Due before control returns to the node: an open read pins pages. */
 void tables_end_read(struct tables *tables);
+
+/* Large rows take memory while they are valid.  So a loop that no budget of work limits takes a
+ * mark, and releases the rows that it has read since; open walks keep theirs. */
+static inline size_t tables_mark(const struct tables *tables)
+{
+    return tables->store->copies;
+}
+
+static inline void tables_release(struct tables *tables, size_t mark)
+{
+    if (tables->store->copies > mark)
+        tables->store->ops->release(tables->store, mark);
+}
 
 /* Replaces a row and keeps `sum`.  `old` is what the key has now; either may be NO_ROW. */
 void tables_replace(struct tables *tables, enum state_table table, struct slice key,

@@ -98,6 +98,7 @@ static enum err take_shortcut(struct mvcc *mvcc, struct kv_position view, struct
 static enum err rewind_link(struct mvcc *mvcc, struct kv_position view, struct slice key,
                             struct change_link *link, uint64_t *work)
 {
+    size_t mark = tables_mark(&mvcc->tables);
     for (int steps = 0; !kv_position_before(link->at, view); steps++) {
         struct change_row change;
         enum err err = OK;
@@ -108,6 +109,7 @@ static enum err rewind_link(struct mvcc *mvcc, struct kv_position view, struct s
         if (err != OK)
             return err;
         *link = (struct change_link){ change.previous, change.replaces };
+        tables_release(&mvcc->tables, mark);
     }
     return OK;
 }

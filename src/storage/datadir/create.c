@@ -6,6 +6,7 @@
 #include "create.h"
 #include "../crash_point.h"
 #include "../files.h"
+#include "../lmdb/long_keys.h"
 #include "../lmdb/state_env.h"
 #include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
@@ -64,14 +65,14 @@ static void write_state(struct lmdb_txn *txn, const struct creation *creation)
     meta_put_text(&rows[0], "format", STATE_FORMAT);
     meta_put_text(&rows[1], "incarnation", incarnation); /* pairs it with its log */
     meta_of_cluster(creation->identity->cluster, &rows[2]);
-    MDB_dbi meta = lmdb_txn_database(txn, "meta", MDB_CREATE);
+    MDB_dbi dbis[STATE_DATABASES];
+    for (unsigned i = 0; i < STATE_DATABASES; i++)
+        dbis[i] = lmdb_txn_database(txn, state_table_names[i], MDB_CREATE);
     for (unsigned i = 0; i < 3; i++)
-        lmdb_txn_put_state_meta(txn, meta, &rows[i]);
+        lmdb_txn_put_state_meta(txn, dbis[TABLE_META], &rows[i]);
     for (unsigned i = 0; creation->adopt && i < sizeof membership_rows / sizeof *membership_rows;
          i++)
-        lmdb_txn_delete(txn, meta, slice_text(membership_rows[i]));
-    for (unsigned i = 0; i < STATE_DATABASES; i++)
-        lmdb_txn_database(txn, state_table_names[i], MDB_CREATE);
+        table_delete(txn, dbis, TABLE_META, slice_text(membership_rows[i]));
 }
 
 typedef void fill_fn(struct lmdb_txn *txn, const struct creation *creation);

@@ -123,8 +123,7 @@ void directory_scan_rows(const char *path, enum readonly_env which, readonly_row
     const struct page_visitor visitor = { .database = on_database,
                                           .row = on_row,
                                           .proceed = proceed,
-                                          .arg = &scan,
-                                          .integer_keys = scan.is_log };
+                                          .arg = &scan };
     int code = files_join(file, path, scan.is_log ? "log/data.mdb" : "state/data.mdb");
     int fd = code == 0 ? open(file, O_RDONLY | O_CLOEXEC) : -1;
     if (fd < 0)

@@ -73,7 +73,7 @@ static enum err check_log(struct plan *plan, char *message)
     enum err err = open_part(file, &fd, found->log_fault, message);
     if (fd < 0)
         return err;
-    err = pages_check(fd, &(struct page_visitor) { .integer_keys = true });
+    err = pages_check(fd, &(struct page_visitor) { 0 });
     close(fd);
     err = err == OK ? data_directory_identity(plan->path, &found->identity, message) : ERR_CORRUPT;
     if (err == ERR_CORRUPT)
@@ -244,9 +244,9 @@ static raft_index next_index(const struct plan *plan)
 
 static void append(struct plan *plan, struct slice record)
 {
-    const struct log_entry entry = { .record = record };
-    log_row_append(plan->txn, plan->entries, plan->n_rows, next_index(plan), &entry, 1);
-    plan->n_rows++;
+    struct log_entry entry = { .record = record };
+    const struct log_job job = { .first = next_index(plan), .n = 1, .entries = &entry };
+    log_rows_append(plan->txn, plan->entries, &plan->n_rows, &job, false); /* in one row */
 }
 
 static bool copy_entry(void *arg, const struct readonly_entry *entry)

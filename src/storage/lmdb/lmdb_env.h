@@ -9,8 +9,8 @@
 
 #include <lmdb.h>
 
-/* The named databases of the state: its tables, then the one that long_keys.c shares among them. */
-enum { DATABASE_LONG_KEYS = STATE_TABLES, STATE_DATABASES };
+/* The named databases of the state: its tables, then the two that long_keys.c shares among them. */
+enum { DATABASE_LONG_KEYS = STATE_TABLES, DATABASE_PARTS, STATE_DATABASES };
 
 enum { ENV_DBS_MAX = STATE_DATABASES, ENV_READERS_MAX = 64, ENV_PATH_MAX = 4096 };
 

@@ -39,13 +39,9 @@ MDB_dbi lmdb_txn_database(struct lmdb_txn *txn, const char *name, unsigned flags
  * the root. */
 MDB_cursor *lmdb_txn_cursor(struct lmdb_txn *txn, MDB_dbi dbi)
 {
-    if (txn->code == 0 && txn->cursor != NULL && mdb_cursor_dbi(txn->cursor) != dbi) {
-        mdb_cursor_close(txn->cursor);
-        txn->cursor = NULL;
-    }
-    if (txn->code == 0 && txn->cursor == NULL)
-        check(txn, mdb_cursor_open(txn->txn, dbi, &txn->cursor));
-    return txn->code == 0 ? txn->cursor : NULL;
+    if (txn->code == 0 && txn->cursors[dbi] == NULL)
+        check(txn, mdb_cursor_open(txn->txn, dbi, &txn->cursors[dbi]));
+    return txn->code == 0 ? txn->cursors[dbi] : NULL;
 }
 
 void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, struct slice value)
@@ -68,25 +64,57 @@ unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice 
     return txn->code == 0 ? v.mv_data : NULL;
 }
 
-void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key)
+unsigned char *lmdb_txn_insert(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
+                               bool last, struct slice *old)
 {
     MDB_cursor *cursor = lmdb_txn_cursor(txn, dbi);
     if (cursor == NULL)
-        return;
-    MDB_val k = val_of(key);
-    int code = mdb_cursor_get(cursor, &k, NULL, MDB_SET);
-    if (code == 0)
-        code = mdb_cursor_del(cursor, 0);
-    check(txn, code == MDB_NOTFOUND ? 0 : code);
+        return NULL;
+    MDB_val k = val_of(key), v = { .mv_size = size };
+    int code = last ? mdb_cursor_put(cursor, &k, &v, MDB_RESERVE | MDB_APPEND) : MDB_KEYEXIST;
+    if (code == MDB_KEYEXIST)
+        code = mdb_cursor_put(cursor, &k, &v, MDB_RESERVE | MDB_NOOVERWRITE);
+    if (code == MDB_KEYEXIST)
+        *old = slice_of_val(v);
+    else
+        check(txn, code);
+    return code == 0 ? v.mv_data : NULL;
+}
+
+void lmdb_txn_replace_current(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key,
+                              struct slice value)
+{
+    MDB_val k = val_of(key), v = val_of(value);
+    if (txn->code == 0)
+        check(txn, mdb_cursor_put(txn->cursors[dbi], &k, &v, MDB_CURRENT));
+}
+
+void lmdb_txn_delete_current(struct lmdb_txn *txn, MDB_dbi dbi)
+{
+    if (txn->code == 0)
+        check(txn, mdb_cursor_del(txn->cursors[dbi], 0));
+}
+
+void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key)
+{
+    struct slice unused;
+    if (lmdb_txn_move(txn, dbi, MDB_SET, &key, &unused))
+        lmdb_txn_delete_current(txn, dbi);
 }
 
 bool lmdb_txn_seek(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *key, struct slice *value)
+{
+    return lmdb_txn_move(txn, dbi, MDB_SET_RANGE, key, value);
+}
+
+bool lmdb_txn_move(struct lmdb_txn *txn, MDB_dbi dbi, MDB_cursor_op op, struct slice *key,
+                   struct slice *value)
 {
     MDB_cursor *cursor = lmdb_txn_cursor(txn, dbi);
     if (cursor == NULL)
         return false;
     MDB_val k = val_of(*key), v = { 0 };
-    int code = mdb_cursor_get(cursor, &k, &v, MDB_SET_RANGE);
+    int code = mdb_cursor_get(cursor, &k, &v, op);
     check(txn, code == MDB_NOTFOUND ? 0 : code);
     *key = slice_of_val(k);
     *value = slice_of_val(v);

@@ -14,8 +14,9 @@
 struct lmdb_txn {
     MDB_txn *txn; /* NULL once it has failed or ended */
     int code;     /* of the first failure; 0: none */
-    bool committing;    /* all changes were made, and the commit has begun */
-    MDB_cursor *cursor; /* at the latest change, or NULL; ends with the transaction */
+    bool committing; /* all changes were made, and the commit has begun */
+    /* By handle, of which LMDB has two itself: at the current row, or NULL.  They end with `txn`. */
+    MDB_cursor *cursors[ENV_DBS_MAX + 2];
 };
 
 void lmdb_txn_begin(struct lmdb_txn *txn, MDB_env *env);
@@ -31,6 +32,16 @@ void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key); /* ne
 /* Moves *key to the first key that is not below it.  Both results last until the next change.
  * False if no such key exists, or after a failure. */
 bool lmdb_txn_seek(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *key, struct slice *value);
+/* The same for any operation of a cursor.  The row becomes the database's current one. */
+bool lmdb_txn_move(struct lmdb_txn *txn, MDB_dbi dbi, MDB_cursor_op op, struct slice *key,
+                   struct slice *value);
+/* As lmdb_txn_reserve, for a new key.  If the key exists, its row becomes the current one, *old is
+ * set to its value, and the result is NULL. */
+unsigned char *lmdb_txn_insert(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
+                               bool last, struct slice *old);
+void lmdb_txn_replace_current(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key,
+                              struct slice value);
+void lmdb_txn_delete_current(struct lmdb_txn *txn, MDB_dbi dbi);
 void lmdb_txn_fail(struct lmdb_txn *txn, int code); /* unless it has failed before */
 void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi); /* deletes all its keys */
 void lmdb_txn_put_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row);

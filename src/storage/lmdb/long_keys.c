@@ -12,9 +12,13 @@
  * A link is one byte longer than any segment, so it sorts directly after its own segment, where
  * the keys that continue it belong.  A cursor follows the links.  A get computes the ids and reads
  * only the leaf.  A leaf repeats the whole key, so that readers get it in one piece without a copy.
- * A link exists exactly as long as it has children. */
+ * A link exists exactly as long as it has children.
+ *
+ * A row that is too large to share a page, with a key of any length, has only an id as its value.
+ * The record with that id (parts.h) has the format of a leaf, so it can be verified by itself. */
 #include "long_keys.h"
 #include "page_format.h"
+#include "../value_checksum.h"
 
 #include <sha256.h>
 #include <unistd.h>
@@ -24,7 +28,6 @@ enum {
     LINK_SIZE = KEY_SEGMENT_SIZE + 1,
     LINK_MARKER = '+',
     ROW_KEY_MAX = ID_SIZE + LINK_SIZE,
-    LEAF_HEADER_SIZE = 3, /* table (1), size of the key (2) */
 };
 
 _Static_assert(ROW_KEY_MAX <= 511 && ID_SIZE == SHA256_DIGEST_LENGTH, "LMDB's limit; an id");
@@ -88,12 +91,20 @@ static bool decode_leaf(struct slice leaf, struct table_row *out)
     if (leaf.size < LEAF_HEADER_SIZE || bytes[0] >= STATE_TABLES)
         return false;
     size_t size = little_endian_get(bytes + 1, 2), rest = leaf.size - LEAF_HEADER_SIZE;
-    if (size <= KEY_SEGMENT_SIZE || size > STATE_KEY_MAX || size > rest)
+    if (size == 0 || size > STATE_KEY_MAX || size > rest)
         return false;
     out->table = (enum state_table)bytes[0];
     out->key = slice_of(bytes + LEAF_HEADER_SIZE, size);
     out->stored = slice_of(bytes + LEAF_HEADER_SIZE + size, rest - size);
     return true;
+}
+
+/* Sets *copy even if it fails. */
+static bool read_parts(MDB_txn *txn, const MDB_dbi *dbis, struct slice id, struct table_row *out,
+                       struct blob **copy, struct readahead *readahead)
+{
+    *copy = parts_read(txn, dbis[DATABASE_PARTS], id.data, readahead);
+    return *copy != NULL && decode_leaf(blob_slice(*copy), out);
 }
 
 static bool is_child(MDB_val key, const void *id)
@@ -115,20 +126,29 @@ static int get_long(MDB_txn *txn, MDB_dbi long_keys, enum state_table table, str
     int code = mdb_get(txn, long_keys, &k, &v);
     if (code != 0)
         return code;
-    if (!decode_leaf(slice_of_val(v), &row) || !slice_equal(row.key, key))
+    *stored = slice_of_val(v);
+    if (parts_is_id(*stored))
+        return 0;
+    if (!decode_leaf(*stored, &row) || !slice_equal(row.key, key))
         return MDB_CORRUPTED;
     *stored = row.stored;
     return 0;
 }
 
 int table_get(MDB_txn *txn, const MDB_dbi *dbis, enum state_table table, struct slice key,
-              struct slice *stored)
+              struct slice *stored, struct blob **copy, struct readahead *readahead)
 {
-    if (key.size > KEY_SEGMENT_SIZE)
-        return get_long(txn, dbis[DATABASE_LONG_KEYS], table, key, stored);
-    MDB_val k = val_of(key), v = { 0 };
-    int code = mdb_get(txn, dbis[table], &k, &v);
-    *stored = slice_of_val(v);
+    struct table_row row;
+    int code;
+    if (key.size > KEY_SEGMENT_SIZE) {
+        code = get_long(txn, dbis[DATABASE_LONG_KEYS], table, key, stored);
+    } else {
+        MDB_val k = val_of(key), v = { 0 };
+        code = mdb_get(txn, dbis[table], &k, &v);
+        *stored = slice_of_val(v);
+    }
+    if (code == 0 && parts_is_id(*stored) && read_parts(txn, dbis, *stored, &row, copy, readahead))
+        *stored = row.stored;
     return code;
 }
 
@@ -143,40 +163,107 @@ static bool has_children(struct lmdb_txn *txn, const MDB_dbi *dbis, const unsign
     return lmdb_txn_seek(txn, dbis[DATABASE_LONG_KEYS], &key, &value) && is_child(val_of(key), id);
 }
 
-unsigned char *table_reserve(struct lmdb_txn *txn, const MDB_dbi *dbis, enum state_table table,
-                             struct slice key, size_t size, bool last)
+static void encode_leaf_header(const struct state_change *change, unsigned char *out)
 {
-    if (key.size <= KEY_SEGMENT_SIZE)
-        return lmdb_txn_reserve(txn, dbis[table], key, size, last);
+    out[0] = (unsigned char)change->table;
+    little_endian_put(out + 1, change->key.size, 2);
+}
+
+static void write_parts(struct lmdb_txn *txn, const MDB_dbi *dbis,
+                        const struct state_change *change, unsigned char id[PARTS_ID_SIZE])
+{
+    unsigned char header[LEAF_HEADER_SIZE], sum[META_CHECKSUM_SIZE];
+    size_t sum_size = value_overhead(change->table);
+    struct slice pieces[] = { { header, sizeof header }, change->key, change->value,
+                              { sum, sum_size } };
+    encode_leaf_header(change, header);
+    value_checksum(change->table, change->key, change->value, sum);
+    parts_write(txn, dbis[DATABASE_PARTS], pieces,
+                sizeof header + change->key.size + change->value.size + sum_size, id);
+}
+
+/* `value` is that of a row which is about to be replaced or deleted. */
+static void delete_parts(struct lmdb_txn *txn, const MDB_dbi *dbis, struct slice value)
+{
+    unsigned char id[PARTS_ID_SIZE];
+    if (parts_is_id(value))
+        parts_delete(txn, dbis[DATABASE_PARTS], memcpy(id, value.data, sizeof id));
+}
+
+/* Writes the LMDB row with the key `row`, which holds the change's value. */
+static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, struct slice row,
+                    const struct state_change *change)
+{
+    unsigned char id[PARTS_ID_SIZE], replacement[STATE_WHOLE_ROW_MAX];
+    struct slice key = change->key, old;
+    size_t header = key.size > KEY_SEGMENT_SIZE ? LEAF_HEADER_SIZE + key.size : 0;
+    size_t size = header + change->value.size + value_overhead(change->table);
+    bool is_whole = row.size + size <= STATE_WHOLE_ROW_MAX;
+    if (!is_whole) {
+        write_parts(txn, dbis, change, id);
+        size = sizeof id;
+    }
+    unsigned char *out = lmdb_txn_insert(txn, dbi, row, size, dbi == dbis[TABLE_REVISIONS], &old);
+    if (txn->code != 0)
+        return;
+    if (out == NULL)
+        out = replacement;
+    if (is_whole && header > 0) {
+        encode_leaf_header(change, out);
+        slice_copy(out + LEAF_HEADER_SIZE, key);
+    }
+    if (is_whole)
+        value_store(change->table, key, change->value, out + header);
+    else
+        memcpy(out, id, sizeof id);
+    if (out == replacement) {
+        delete_parts(txn, dbis, old);
+        lmdb_txn_replace_current(txn, dbi, row, slice_of(replacement, size));
+    }
+}
+
+static void delete_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, struct slice row)
+{
+    struct slice old;
+    if (!lmdb_txn_move(txn, dbi, MDB_SET, &row, &old))
+        return;
+    delete_parts(txn, dbis, old);
+    lmdb_txn_delete_current(txn, dbi);
+}
+
+static void put_long(struct lmdb_txn *txn, const MDB_dbi *dbis, const struct state_change *change)
+{
+    enum state_table table = change->table;
     struct path path;
-    path_init(&path, table, key);
+    path_init(&path, table, change->key);
     size_t depth = path.leaf;
     while (depth > 0 && !has_children(txn, dbis, path.ids[depth]))
         depth--;
     for (; depth < path.leaf; depth++) /* the missing links */
         lmdb_txn_put(txn, database_at(dbis, table, depth), path_row(&path, depth),
                      slice_of(path.ids[depth + 1], ID_SIZE));
-    unsigned char *leaf = lmdb_txn_reserve(txn, dbis[DATABASE_LONG_KEYS], path_row(&path, depth),
-                                           LEAF_HEADER_SIZE + key.size + size, false);
-    if (leaf == NULL)
-        return NULL;
-    leaf[0] = (unsigned char)table;
-    little_endian_put(leaf + 1, key.size, 2);
-    slice_copy(leaf + LEAF_HEADER_SIZE, key);
-    return leaf + LEAF_HEADER_SIZE + key.size;
+    put_row(txn, dbis, dbis[DATABASE_LONG_KEYS], path_row(&path, depth), change);
+}
+
+void table_put(struct lmdb_txn *txn, const MDB_dbi *dbis, const struct state_change *change)
+{
+    if (change->key.size > KEY_SEGMENT_SIZE)
+        put_long(txn, dbis, change);
+    else
+        put_row(txn, dbis, dbis[change->table], change->key, change);
 }
 
 void table_delete(struct lmdb_txn *txn, const MDB_dbi *dbis, enum state_table table,
                   struct slice key)
 {
     if (key.size <= KEY_SEGMENT_SIZE) {
-        lmdb_txn_delete(txn, dbis[table], key);
+        delete_row(txn, dbis, dbis[table], key);
         return;
     }
     struct path path;
     path_init(&path, table, key);
     for (size_t depth = path.leaf;; depth--) {
-        lmdb_txn_delete(txn, database_at(dbis, table, depth), path_row(&path, depth));
+        delete_row(txn, dbis, database_at(dbis, table, depth), path_row(&path, depth));
         if (depth == 0 || has_children(txn, dbis, path.ids[depth]))
             return;
     }
@@ -184,10 +271,12 @@ void table_delete(struct lmdb_txn *txn, const MDB_dbi *dbis, enum state_table ta
 
 /* ---- cursors */
 
-int table_cursor_open(struct table_cursor *cursor, MDB_txn *txn, MDB_dbi table, MDB_dbi long_keys)
+int table_cursor_open(struct table_cursor *cursor, MDB_txn *txn, MDB_dbi table, const MDB_dbi *dbis)
 {
     cursor->long_keys = NULL;
-    cursor->long_keys_dbi = long_keys;
+    cursor->copies[0] = cursor->copies[1] = NULL;
+    cursor->readahead = NULL;
+    cursor->dbis = dbis;
     cursor->depth = 0;
     return mdb_cursor_open(txn, table, &cursor->table);
 }
@@ -197,6 +286,25 @@ void table_cursor_close(struct table_cursor *cursor)
     if (cursor->long_keys != NULL)
         mdb_cursor_close(cursor->long_keys);
     mdb_cursor_close(cursor->table);
+    for (int i = 0; i < 2; i++)
+        if (cursor->copies[i] != NULL)
+            blob_unref(cursor->copies[i]);
+}
+
+static bool join(struct table_cursor *cursor, struct slice id, struct table_row *out)
+{
+    blob_unref(cursor->copies[1]);
+    cursor->copies[1] = cursor->copies[0];
+    return read_parts(mdb_cursor_txn(cursor->table), cursor->dbis, id, out, &cursor->copies[0],
+                      cursor->readahead);
+}
+
+void table_cursor_join(struct table_cursor *cursor)
+{
+    struct table_row row;
+    if (cursor->dbis[DATABASE_PARTS] != 0 && cursor->depth == 0 &&
+        join(cursor, cursor->stored, &row))
+        cursor->stored = row.stored;
 }
 
 /* The LMDB row that a cursor has reached at its depth, if `code` is 0. */
@@ -236,13 +344,13 @@ static void move_to(struct table_cursor *cursor, struct position *at, struct sli
 static int enter_link(struct table_cursor *cursor, const struct position *at)
 {
     if (cursor->depth == KEY_SEGMENTS_MAX - 1 || at->value.mv_size != ID_SIZE ||
-        cursor->long_keys_dbi == 0)
+        cursor->dbis[DATABASE_LONG_KEYS] == 0)
         return MDB_CORRUPTED;
     cursor->links[cursor->depth].key = at->key;
     cursor->links[cursor->depth++].id = at->value.mv_data;
     if (cursor->long_keys != NULL)
         return 0;
-    return mdb_cursor_open(mdb_cursor_txn(cursor->table), cursor->long_keys_dbi,
+    return mdb_cursor_open(mdb_cursor_txn(cursor->table), cursor->dbis[DATABASE_LONG_KEYS],
                            &cursor->long_keys);
 }
 
@@ -273,6 +381,35 @@ static void ascend(struct table_cursor *cursor, struct position *at, bool backwa
         at->code = MDB_CORRUPTED;
 }
 
+/* A damaged id may lead to the sound record of another key. */
+static bool is_at(const struct table_cursor *cursor, const struct table_row *row)
+{
+    for (size_t depth = 0; depth <= cursor->depth; depth++) {
+        bool is_link = depth < cursor->depth;
+        struct slice key = is_link ? slice_of_val(cursor->links[depth].key) : cursor->key;
+        if (memcmp((const char *)key.data + (depth > 0 ? ID_SIZE : 0),
+                   (const char *)row->key.data + depth * KEY_SEGMENT_SIZE,
+                   is_link ? KEY_SEGMENT_SIZE : key.size - ID_SIZE) != 0)
+            return false;
+    }
+    return true;
+}
+
+/* Replaces the LMDB row in `key` and `stored` by the row that it holds. */
+static int open_leaf(struct table_cursor *cursor)
+{
+    struct table_row row;
+    bool is_in_parts = parts_is_id(cursor->stored);
+    if (!(is_in_parts ? join(cursor, cursor->stored, &row) : decode_leaf(cursor->stored, &row)) ||
+        row.key.size != cursor->depth * KEY_SEGMENT_SIZE + cursor->key.size - ID_SIZE)
+        return MDB_CORRUPTED;
+    if (is_in_parts && !is_at(cursor, &row))
+        return MDB_CORRUPTED;
+    cursor->key = row.key;
+    cursor->stored = row.stored;
+    return 0;
+}
+
 /* Continues from `at` to the nearest row that holds a key. */
 static int settle(struct table_cursor *cursor, struct position *at, bool backward)
 {
@@ -283,14 +420,9 @@ static int settle(struct table_cursor *cursor, struct position *at, bool backwar
         descend(cursor, at, backward);
     if (at->code != 0)
         return at->code;
-    struct table_row row = { .key = slice_of_val(at->key), .stored = slice_of_val(at->value) };
-    if (cursor->depth > 0 &&
-        (!decode_leaf(row.stored, &row) ||
-         row.key.size != cursor->depth * KEY_SEGMENT_SIZE + at->key.mv_size - ID_SIZE))
-        return MDB_CORRUPTED;
-    cursor->key = row.key;
-    cursor->stored = row.stored;
-    return 0;
+    cursor->key = slice_of_val(at->key);
+    cursor->stored = slice_of_val(at->value);
+    return cursor->depth > 0 ? open_leaf(cursor) : 0;
 }
 
 int table_cursor_seek(struct table_cursor *cursor, struct slice key, bool backward)
@@ -364,7 +496,7 @@ int table_cursor_leap(struct table_cursor *cursor, struct slice bound, uint64_t 
 /* ---- verification
  *
  * Each link and each leaf must be where its hash says.  The ids that links name must be those that
- * have rows: comparing their sums needs no memory. */
+ * have rows: comparing their sums needs no memory.  The same holds for the ids of parts. */
 
 static void check_link(struct long_keys_check *check, struct slice parent,
                        const unsigned char *link, struct slice value)
@@ -380,7 +512,7 @@ static bool check_leaf(struct long_keys_check *check, struct slice key, struct s
                        struct table_row *out)
 {
     struct path path;
-    if (!decode_leaf(value, out)) {
+    if (!decode_leaf(value, out) || out->key.size <= KEY_SEGMENT_SIZE) {
         check->malformed = true;
         return false;
     }
@@ -389,11 +521,28 @@ static bool check_leaf(struct long_keys_check *check, struct slice key, struct s
     return true;
 }
 
+/* Subtracts what the row that should name this record adds to the balance. */
+static bool check_record(struct long_keys_check *check, struct table_row *out)
+{
+    struct path path;
+    if (!decode_leaf(blob_slice(check->parts.record), out)) {
+        check->malformed = true;
+        return false;
+    }
+    path_init(&path, out->table, out->key);
+    check->balance -=
+        row_checksum(path.leaf > 0 ? DATABASE_LONG_KEYS : (unsigned)out->table,
+                     path_row(&path, path.leaf), slice_of(check->parts.id, PARTS_ID_SIZE));
+    return true;
+}
+
 bool long_keys_check_row(struct long_keys_check *check, unsigned database, struct slice key,
                          struct slice value, struct table_row *out)
 {
     const unsigned char *bytes = key.data, number = (unsigned char)database;
     size_t id_size = database == DATABASE_LONG_KEYS ? ID_SIZE : 0;
+    if (database == DATABASE_PARTS)
+        return parts_join(&check->parts, key, value) && check_record(check, out);
     if (key.size <= id_size || key.size > id_size + LINK_SIZE) {
         check->malformed = true;
         return false;
@@ -407,13 +556,19 @@ bool long_keys_check_row(struct long_keys_check *check, unsigned database, struc
                    bytes + id_size, value);
         return false;
     }
+    if (parts_is_id(value)) {
+        check->balance += row_checksum(database, key, value);
+        return false;
+    }
     if (id_size > 0)
         return check_leaf(check, key, value, out);
     *out = (struct table_row){ (enum state_table)database, key, value };
     return true;
 }
 
-bool long_keys_are_intact(const struct long_keys_check *check)
+bool long_keys_check_finish(struct long_keys_check *check)
 {
-    return !check->malformed && check->balance == 0;
+    blob_unref(check->parts.record);
+    return !check->malformed && check->balance == 0 && !check->parts.malformed &&
+           check->parts.missing == 0;
 }

@@ -19,6 +19,7 @@ enum {
     PAGE_HEADER_SIZE = 16,
     NODE_HEADER_SIZE = 8,
     KEY_MAX = 511,
+    VALUE_MAX = 256 << 20, /* far above any row; bounds what a forged file can make us allocate */
 };
 
 struct page {

@@ -149,11 +149,13 @@ static enum err visit_all(struct readonly *readonly, MDB_dbi dbi, struct slice f
 {
     struct table_cursor cursor;
     MDB_val before = { 0, NULL };
-    int code = table_cursor_open(&cursor, readonly->txn, dbi, readonly->dbis[DATABASE_LONG_KEYS]);
+    int code = table_cursor_open(&cursor, readonly->txn, dbi, readonly->dbis);
     if (code != 0)
         return lmdb_err(code);
     code = table_cursor_seek(&cursor, first, false);
     while (code == 0) {
+        if (parts_is_id(cursor.stored))
+            table_cursor_join(&cursor);
         MDB_val key = val_of(cursor.key), value = val_of(cursor.stored);
         /* A damaged page can point anywhere, and even form a cycle. */
         if (slice_compare(cursor.key, slice_of_val(before)) <= 0) {

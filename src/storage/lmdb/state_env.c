@@ -18,6 +18,7 @@ const char *const state_table_names[STATE_DATABASES] = {
     [TABLE_VERSIONS] = "versions",
     [TABLE_REVISIONS] = "revisions",
     [DATABASE_LONG_KEYS] = "long_keys",
+    [DATABASE_PARTS] = "parts",
 };
 
 static void put_cluster(struct lmdb_txn *txn, MDB_dbi meta, uint64_t cluster)

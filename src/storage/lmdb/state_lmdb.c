@@ -52,7 +52,9 @@ struct state_lmdb {
     struct state_env *retired;
 
     MDB_txn *txn; /* while `reading` */
-    struct readahead readahead[STATE_TABLES];
+    struct readahead readahead[STATE_DATABASES];
+    struct blob **copies; /* base.copies of them: rows in parts that this read has returned */
+    size_t copies_capacity;
     bool reading;
     unsigned cursors; /* open; none outlives its read */
 };
@@ -75,15 +77,10 @@ static void write_change(struct state_lmdb *state, struct lmdb_txn *txn,
                          const struct state_change *change)
 {
     const MDB_dbi *dbis = state->writing->dbis;
-    if (change->value.data == NULL) {
+    if (change->value.data == NULL)
         table_delete(txn, dbis, change->table, change->key);
-        return;
-    }
-    size_t size = change->value.size + value_overhead(change->table);
-    bool is_appended = change->table == TABLE_REVISIONS;
-    unsigned char *buf = table_reserve(txn, dbis, change->table, change->key, size, is_appended);
-    if (buf != NULL)
-        value_store(change->table, change->key, change->value, buf);
+    else
+        table_put(txn, dbis, change);
 }
 
 struct flush {
@@ -108,7 +105,8 @@ static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attemp
     if (txn->code != 0)
         return 0;
     flush->used = lmdb_txn_used_bytes(txn, env->dbis, STATE_DATABASES);
-    flush->revisions_bytes = lmdb_txn_used_bytes(txn, &env->dbis[TABLE_REVISIONS], 1) -
+    const MDB_dbi appended[] = { env->dbis[TABLE_REVISIONS], env->dbis[DATABASE_PARTS] };
+    flush->revisions_bytes = lmdb_txn_used_bytes(txn, appended, 2) -
                              lmdb_txn_used_bytes(txn, NULL, 0);
     /* Each page that it writes either adds to those in use, or replaces a freed one. */
     uint64_t freed = lmdb_private_freed_pages(txn->txn)[0] * lmdb_page_bytes(env->env);
@@ -261,10 +259,27 @@ static enum err state_read_begin(struct state_store *store)
     return OK;
 }
 
+/* Takes the reference. */
+static void keep_copy(struct state_lmdb *state, struct blob *copy)
+{
+    if (state->base.copies == state->copies_capacity) {
+        state->copies_capacity = MAX(16, 2 * state->copies_capacity);
+        state->copies = memory_grow(state->copies, state->copies_capacity, sizeof *state->copies);
+    }
+    state->copies[state->base.copies++] = copy;
+}
+
+static void state_release(struct state_store *store, size_t copies)
+{
+    while (store->copies > copies)
+        blob_unref(self(store)->copies[--store->copies]);
+}
+
 static void state_read_end(struct state_store *store)
 {
     struct state_lmdb *state = self(store);
     ASSERT(state->reading && state->cursors == 0);
+    state_release(store, 0);
     state->reading = false;
     loop_reader_end(state->env->env);
 }
@@ -281,10 +296,18 @@ static void print_key(struct slice key, char *out, size_t size)
     }
 }
 
-static enum err load(struct state_lmdb *state, enum state_table table, struct slice key,
-                     struct slice stored, struct slice *value)
+static struct readahead *parts_readahead(struct state_lmdb *state)
 {
-    if (state->base.exceeds_memory)
+    return state->base.exceeds_memory ? &state->readahead[DATABASE_PARTS] : NULL;
+}
+
+/* `copy`: the latest that was made, which may hold `stored`; or NULL. */
+static enum err load(struct state_lmdb *state, enum state_table table, struct slice key,
+                     struct slice stored, const struct blob *copy, struct slice *value)
+{
+    if (copy != NULL && (uintptr_t)stored.data - (uintptr_t)copy->data < copy->size)
+        state->base.waited_us += page_waits_note(NULL); /* copies reuse their addresses */
+    else if (state->base.exceeds_memory)
         readahead_row(&state->readahead[table], stored);
     enum err err = value_load(table, key, stored, value);
     state->base.waited_us += page_waits_note(stored.data);
@@ -297,12 +320,27 @@ static enum err load(struct state_lmdb *state, enum state_table table, struct sl
     return err;
 }
 
+static enum err load_current(struct state_lmdb *state, enum state_table table,
+                             struct table_cursor *at, struct slice *value)
+{
+    if (parts_is_id(at->stored))
+        table_cursor_join(at);
+    return load(state, table, at->key, at->stored, at->copies[0], value);
+}
+
+static int open_cursor(struct state_lmdb *state, enum state_table table, struct table_cursor *out)
+{
+    int code = table_cursor_open(out, state->txn, state->env->dbis[table], state->env->dbis);
+    out->readahead = parts_readahead(state);
+    return code;
+}
+
 /* `side`: 1 if the row must follow `key`, -1 if it must precede it. */
 static enum err check_neighbour(struct state_lmdb *state, enum state_table table,
-                                const struct table_cursor *row, struct slice key, int side)
+                                struct table_cursor *row, struct slice key, int side)
 {
     struct slice unused;
-    enum err err = load(state, table, row->key, row->stored, &unused);
+    enum err err = load_current(state, table, row, &unused);
     return err == OK && side * slice_compare(row->key, key) <= 0 ? ERR_CORRUPT : err;
 }
 
@@ -311,8 +349,7 @@ static enum err check_neighbour(struct state_lmdb *state, enum state_table table
 static enum err check_absent(struct state_lmdb *state, enum state_table table, struct slice key)
 {
     struct table_cursor cursor;
-    const MDB_dbi *dbis = state->env->dbis;
-    int code = table_cursor_open(&cursor, state->txn, dbis[table], dbis[DATABASE_LONG_KEYS]);
+    int code = open_cursor(state, table, &cursor);
     if (code != 0)
         return lmdb_err(code);
     code = table_cursor_seek(&cursor, key, false);
@@ -335,11 +372,15 @@ static enum err state_get(struct state_store *store, enum state_table table, str
     if (key.size == 0) /* LMDB would call it an error */
         return ERR_NOT_FOUND;
     struct slice stored;
-    int code = table_get(state->txn, state->env->dbis, table, key, &stored);
+    struct blob *copy = NULL;
+    int code =
+        table_get(state->txn, state->env->dbis, table, key, &stored, &copy, parts_readahead(state));
+    if (copy != NULL)
+        keep_copy(state, copy);
     enum err err = code == MDB_NOTFOUND ? check_absent(state, table, key) : OK;
     if (code != 0)
         return err != OK ? err : lmdb_err(code);
-    return load(state, table, key, stored, value);
+    return load(state, table, key, stored, copy, value);
 }
 
 static struct state_cursor *state_cursor_open(struct state_store *store, enum state_table table)
@@ -350,8 +391,7 @@ static struct state_cursor *state_cursor_open(struct state_store *store, enum st
     cursor->store = state;
     cursor->table = table;
     /* Fails only if memory runs out. */
-    int code = table_cursor_open(&cursor->at, state->txn, state->env->dbis[table],
-                                 state->env->dbis[DATABASE_LONG_KEYS]);
+    int code = open_cursor(state, table, &cursor->at);
     if (code != 0)
         panic(EXIT_STATUS_IO, "cannot read %s: %s", state->path, mdb_strerror(code));
     state->cursors++;
@@ -362,6 +402,9 @@ static void state_cursor_close(struct state_cursor *cursor)
 {
     if (cursor == NULL)
         return;
+    for (int i = 0; i < 2; i++)
+        if (cursor->at.copies[i] != NULL)
+            keep_copy(cursor->store, blob_ref(cursor->at.copies[i]));
     table_cursor_close(&cursor->at);
     cursor->store->cursors--;
     free(cursor);
@@ -374,11 +417,10 @@ static enum err finish(struct state_cursor *cursor, int code, struct slice *foun
     if (code != 0)
         return lmdb_err(code);
     *found_key = cursor->at.key;
-    if (value == NULL && cursor->at.stored.size > PAGE_BYTES / 2) /* it has pages of its own */
+    if (value == NULL && parts_is_id(cursor->at.stored))
         return OK;
     struct slice unused;
-    return load(cursor->store, cursor->table, *found_key, cursor->at.stored,
-                value != NULL ? value : &unused);
+    return load_current(cursor->store, cursor->table, &cursor->at, value != NULL ? value : &unused);
 }
 
 static enum err state_seek(struct state_cursor *cursor, struct slice key, bool backward,
@@ -398,14 +440,14 @@ static enum err state_step(struct state_cursor *cursor, bool backward, struct sl
     return finish(cursor, table_cursor_step(&cursor->at, backward), found_key, value);
 }
 
-/* Stops before a long key, which takes more work, and after a wait for the disk. */
+/* Stops at or before a long key, which takes more work, and after a wait for the disk. */
 static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint64_t *steps,
                            struct slice *found_key)
 {
     struct state_lmdb *state = cursor->store;
     struct table_cursor *at = &cursor->at;
     struct slice key = at->key, stored = at->stored, unused;
-    uint64_t most = *steps, waited_us = 0;
+    uint64_t most = key.size > KEY_SEGMENT_SIZE ? 0 : *steps, waited_us = 0;
     bool is_past = false;
     int code = 0;
     ASSERT(cursor->positioned);
@@ -428,7 +470,8 @@ static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint
         waited_us = page_waits_note(key.data);
     }
     state->base.waited_us += waited_us;
-    enum err err = *steps > 0 ? load(state, cursor->table, key, stored, &unused) : OK;
+    bool verifies = *steps > 0 && !parts_is_id(stored);
+    enum err err = verifies ? load(state, cursor->table, key, stored, NULL, &unused) : OK;
     if (err == OK && is_past && (code == 0 || code == MDB_NOTFOUND))
         code = code == 0 ? table_cursor_step(at, true) : table_cursor_seek(at, key, false);
     if (code == MDB_NOTFOUND || (code == 0 && !slice_equal(at->key, key)))
@@ -479,6 +522,7 @@ static const struct state_store_ops ops = {
     .drain = state_drain,
     .read_begin = state_read_begin,
     .read_end = state_read_end,
+    .release = state_release,
     .get = state_get,
     .cursor_open = state_cursor_open,
     .cursor_close = state_cursor_close,
@@ -535,6 +579,7 @@ static enum err view_read_begin(struct state_store *store)
 static void view_read_end(struct state_store *store)
 {
     ASSERT(self(store)->reading && self(store)->cursors == 0);
+    state_release(store, 0);
     self(store)->reading = false;
 }
 
@@ -546,6 +591,7 @@ static enum err view_step(struct state_cursor *cursor, bool backward, struct sli
 
 static void view_close(struct state_store *store)
 {
+    free(self(store)->copies);
     free(store);
 }
 
@@ -554,6 +600,7 @@ struct state_store *state_lmdb_view_new(struct state_env *env)
     static const struct state_store_ops view_ops = {
         .read_begin = view_read_begin,
         .read_end = view_read_end,
+        .release = state_release,
         .get = state_get,
         .cursor_open = state_cursor_open,
         .cursor_close = state_cursor_close,

@@ -17,7 +17,6 @@
 #include <sys/stat.h>
 
 enum {
-    VALUE_MAX = 256 << 20, /* far above any row; bounds what a forged file can make us allocate */
     DEPTH_MAX = 30,        /* LMDB supports 32 */
     NOSUBDIR = 0x4000,     /* may have been on when the file was made */
 };

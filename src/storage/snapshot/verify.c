@@ -159,6 +159,7 @@ enum err verify_pages(struct verifier *verifier, int fd)
         .image = verifier->image
     };
     enum err err = pages_check(fd, &visitor);
+    bool is_linked = long_keys_check_finish(&scan.long_keys);
     if (err != OK)
         return FAULT(verifier, err, "cannot be read after its first %" PRIu64 " keys: %s",
                      verifier->keys,
@@ -174,8 +175,9 @@ enum err verify_pages(struct verifier *verifier, int fd)
         return FAULT(verifier, ERR_CORRUPT, "%s", refusal + strlen("it "));
     if (scan.n_tables != STATE_DATABASES)
         return FAULT(verifier, ERR_CORRUPT, "lacks one of its databases");
-    if (!long_keys_are_intact(&scan.long_keys))
-        return FAULT(verifier, ERR_CORRUPT, "has a long key whose rows are damaged or missing");
+    if (!is_linked)
+        return FAULT(verifier, ERR_CORRUPT,
+                     "has a long key or a large value whose rows are damaged or missing");
     return verifier_compare(verifier);
 }
 

@@ -1,0 +1,160 @@
+/* parts.c - cuts a record into whole pages, and its remainder into small rows that share pages.
+ *
+ * The key of a part is the record's id, then the complement of the bytes that remain from this part
+ * on.  So the parts are in order, the first tells the size, and a gap is evident.  With pages of
+ * 4 KiB, a record of 8,800 bytes is:
+ *
+ *     id ~8800 -> 4080 bytes      a page of its own
+ *     id ~4720 -> 4080 bytes      another, anywhere in the file
+ *     id ~640  ->  488 bytes      an eighth of a leaf
+ *     id ~152  ->  152 bytes
+ *
+ * A new record gets the highest id, so parts are always appended, and fill their leaves. */
+#include "parts.h"
+#include "page_format.h"
+#include "readahead.h"
+
+#include <sys/param.h>
+
+enum {
+    REMAINING_SIZE = 4,
+    PART_KEY_SIZE = PARTS_ID_SIZE + REMAINING_SIZE,
+    PART_OVERHEAD = NODE_HEADER_SIZE + PART_KEY_SIZE + 3, /* with its offset and padding */
+    SMALL_PARTS_PER_PAGE = 8, /* at most one such share of a page stays empty */
+};
+
+static bool belongs_to(struct slice key, const void *id)
+{
+    return key.size == PART_KEY_SIZE && memcmp(key.data, id, PARTS_ID_SIZE) == 0;
+}
+
+static size_t remaining_at(struct slice key)
+{
+    return UINT32_MAX - big_endian_get((const char *)key.data + PARTS_ID_SIZE, REMAINING_SIZE);
+}
+
+/* ---- writing */
+
+static size_t part_size(size_t page_size, size_t remaining)
+{
+    size_t whole = page_size - PAGE_HEADER_SIZE, share = whole / SMALL_PARTS_PER_PAGE;
+    return MIN(remaining, remaining >= whole - share ? whole : share - PART_OVERHEAD);
+}
+
+/* Moves `size` bytes from the pieces to `out`.  Returns the piece to continue with. */
+static struct slice *gather(struct slice *piece, unsigned char *out, size_t size)
+{
+    for (; piece->size < size; piece++) {
+        out = slice_copy(out, *piece);
+        size -= piece->size;
+    }
+    memcpy(out, piece->data, size);
+    *piece = slice_of((const char *)piece->data + size, piece->size - size);
+    return piece;
+}
+
+void parts_write(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *pieces, size_t size,
+                 unsigned char id[PARTS_ID_SIZE])
+{
+    unsigned char key[PART_KEY_SIZE];
+    MDB_stat stat;
+    struct slice last = { 0 }, unused;
+    bool found = lmdb_txn_move(txn, dbi, MDB_LAST, &last, &unused) && last.size == PART_KEY_SIZE;
+    uint64_t highest = found ? big_endian_get(last.data, PARTS_ID_SIZE) : 0;
+    big_endian_put(id, highest + 1, PARTS_ID_SIZE);
+    memcpy(key, id, PARTS_ID_SIZE);
+    if (txn->code != 0)
+        return;
+    mdb_env_stat(mdb_txn_env(txn->txn), &stat);
+    while (size > 0) {
+        size_t n = part_size(stat.ms_psize, size);
+        big_endian_put(key + PARTS_ID_SIZE, UINT32_MAX - size, REMAINING_SIZE);
+        unsigned char *out = lmdb_txn_reserve(txn, dbi, slice_of(key, sizeof key), n, true);
+        if (out == NULL)
+            return;
+        pieces = gather(pieces, out, n);
+        size -= n;
+    }
+}
+
+void parts_delete(struct lmdb_txn *txn, MDB_dbi dbi, const void *id)
+{
+    struct slice key = slice_of(id, PARTS_ID_SIZE), part;
+    bool found = lmdb_txn_seek(txn, dbi, &key, &part);
+    while (found && belongs_to(key, id)) {
+        bool is_last = remaining_at(key) == part.size;
+        lmdb_txn_delete_current(txn, dbi);
+        found = !is_last && lmdb_txn_move(txn, dbi, MDB_NEXT, &key, &part);
+    }
+}
+
+/* ---- reading */
+
+bool parts_join(struct parts_joiner *joiner, struct slice key, struct slice part)
+{
+    size_t remaining = key.size == PART_KEY_SIZE ? remaining_at(key) : 0;
+    if (part.size == 0 || part.size > remaining || remaining > VALUE_MAX) {
+        joiner->malformed = true;
+        return false;
+    }
+    if (joiner->record == NULL || !belongs_to(key, joiner->id)) {
+        joiner->malformed |= joiner->missing > 0;
+        blob_unref(joiner->record);
+        joiner->record = blob_new(remaining);
+        joiner->missing = remaining;
+        memcpy(joiner->id, key.data, PARTS_ID_SIZE);
+    }
+    if (remaining != joiner->missing) {
+        joiner->malformed = true;
+        return false;
+    }
+    slice_copy(joiner->record->data + joiner->record->size - remaining, part);
+    joiner->missing -= part.size;
+    return joiner->missing == 0;
+}
+
+/* `op`: MDB_SET_RANGE for the record's first part, then MDB_NEXT. */
+static bool move(MDB_cursor *cursor, const void *id, MDB_cursor_op op, MDB_val *key, MDB_val *part)
+{
+    *key = val_of(slice_of(id, PARTS_ID_SIZE));
+    return mdb_cursor_get(cursor, key, part, op) == 0 && belongs_to(slice_of_val(*key), id);
+}
+
+/* Requests each run of adjacent pages.  Finding a part does not touch its page. */
+static void request_pages(MDB_cursor *cursor, const void *id, struct readahead *readahead)
+{
+    MDB_val key, part;
+    struct slice run = { 0 };
+    for (MDB_cursor_op op = MDB_SET_RANGE; move(cursor, id, op, &key, &part); op = MDB_NEXT) {
+        const char *page = (const char *)part.mv_data - PAGE_HEADER_SIZE;
+        bool is_in_leaf = part.mv_data == (char *)key.mv_data + key.mv_size;
+        if (run.size > 0 && is_in_leaf)
+            break;
+        if (run.size > 0 && page != (const char *)run.data + run.size) {
+            readahead_row(readahead, run);
+            run.size = 0;
+        }
+        run = slice_of(page - run.size, run.size + PAGE_HEADER_SIZE + part.mv_size);
+    }
+    readahead_row(readahead, run);
+}
+
+struct blob *parts_read(MDB_txn *txn, MDB_dbi dbi, const void *id, struct readahead *readahead)
+{
+    struct parts_joiner joiner = { 0 };
+    MDB_cursor *cursor;
+    MDB_val key, part;
+    bool complete = false;
+    if (mdb_cursor_open(txn, dbi, &cursor) != 0)
+        return NULL;
+    if (readahead != NULL)
+        request_pages(cursor, id, readahead);
+    for (MDB_cursor_op op = MDB_SET_RANGE;
+         !complete && !joiner.malformed && move(cursor, id, op, &key, &part); op = MDB_NEXT)
+        complete = parts_join(&joiner, slice_of_val(key), slice_of_val(part));
+    mdb_cursor_close(cursor);
+    if (complete)
+        return joiner.record;
+    blob_unref(joiner.record);
+    return NULL;
+}

@@ -1,0 +1,39 @@
+/* parts.h - stores a large record in the database `parts`, in rows of at most one page.
+ *
+ * LMDB needs adjacent pages for a larger value, and rounds it up to whole pages.  Parts can use any
+ * free page, and waste little. */
+#ifndef STORAGE_LMDB_PARTS_H
+#define STORAGE_LMDB_PARTS_H
+
+#include "lmdb_txn.h"
+
+struct readahead;
+
+/* An id is shorter than a checksum, so its size distinguishes it from every stored value. */
+enum { PARTS_ID_SIZE = 7 };
+
+static inline bool parts_is_id(struct slice value)
+{
+    return value.size == PARTS_ID_SIZE;
+}
+
+/* Appends a record: the first `size` bytes of the `pieces`, which are consumed. */
+void parts_write(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *pieces, size_t size,
+                 unsigned char id[PARTS_ID_SIZE]);
+void parts_delete(struct lmdb_txn *txn, MDB_dbi dbi, const void *id);
+
+/* A copy of the record; NULL if a part is missing or misplaced.  `readahead` may be NULL. */
+struct blob *parts_read(MDB_txn *txn, MDB_dbi dbi, const void *id, struct readahead *readahead);
+
+/* Joins the rows of `parts`, which need not be trusted.  Starts zeroed. */
+struct parts_joiner {
+    struct blob *record; /* the latest; the caller releases the last one */
+    size_t missing;      /* bytes at its end */
+    unsigned char id[PARTS_ID_SIZE];
+    bool malformed;
+};
+
+/* Takes the next row.  True: it has completed `record`. */
+bool parts_join(struct parts_joiner *joiner, struct slice key, struct slice part);
+
+#endif
