@@ -241,7 +241,7 @@ bool space_wants_flush(const struct node *node)
     uint64_t free_bytes = excess(sample->report.free_bytes, sample->report.wanted_bytes);
     bool frees = statemachine_swept(node->sm) > statemachine_durable_swept(node->sm) &&
                  (sample->is_tight || free_bytes / 4 <= statemachine_history_bytes(node->sm));
-    return frees || unflushed > free_bytes / 4 || sample->is_log_short || node->apply_waits ||
+    return frees || unflushed > free_bytes / 8 || sample->is_log_short || node->apply_waits ||
            space_limit_work(node, 1, 0) == 0;
 }
 

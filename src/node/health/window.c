@@ -140,9 +140,10 @@ static bool gives_way(struct node *node, uint64_t charge)
 {
     struct window *w = node->window;
     uint64_t since_ms = node_now(node) - w->transfer_ms, timeout_ms = raft_commit_timeout(node->raft);
+    uint64_t margin = 8 * space_last_sample(node)->step_bytes;
     if (w->transfer_ms != 0 && since_ms < 10 * timeout_ms)
         return since_ms < timeout_ms;
-    w->must_transfer |= w->others.free_bytes > charge + DISK_RESERVE_BYTES && !node->stopping;
+    w->must_transfer |= w->others.free_bytes > charge + margin && !node->stopping;
     if (w->must_transfer)
         node_wake(node);
     return w->must_transfer;

@@ -112,7 +112,7 @@ class Fill(unittest.TestCase):
         self.counts = collections.Counter()
 
     def mount_disks(self, stack):
-        for node, mib in zip(self.cluster.nodes, random.sample((48, 56, 57, 64, 80), 3)):
+        for node, mib in zip(self.cluster.nodes, random.sample((56, 72, 73, 80, 96), 3)):
             os.makedirs(node.data)
             if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={mib}m,mode=700", "none", node.data],
                               stderr=subprocess.DEVNULL, check=False).returncode != 0:
