@@ -508,7 +508,7 @@ enum { CHANGE_WHY_MAX = 400 };
 struct space_report {
     uint64_t window;       /* its file has blocks for the charges up to this total */
     uint64_t free_bytes;   /* the most that it could promise beyond its last flush */
-    uint64_t entry_bytes;  /* the largest entry that its log could take */
+    uint64_t entry_bytes;  /* the largest entry that its log could take; 0: it is stalled */
     uint64_t wanted_bytes; /* from a leader: the charge of a write that waits */
 };
 

@@ -43,6 +43,7 @@ struct space {
     uint64_t log_left_bytes;   /* allocated for entries then */
     uint64_t flushable_bytes;  /* that the state can get */
     uint64_t stalled_ms;       /* since when; 0: it is not stalled */
+    uint64_t unblocked_ms;     /* when no flush waited for space last */
     uint64_t alarm_until_ms;
     bool alarm;
     long pinned_by;                       /* the process that is the cause of the alarm, or 0 */
@@ -121,7 +122,7 @@ static void measure_state(struct node *node)
     space->flushable_bytes =
         excess(state->allocated_bytes + growable(state, DISK_RESERVE_BYTES / 2), taken);
     sample->report.window = excess(account.durable.charged + state->allocated_bytes, bound);
-    sample->report.free_bytes = space_is_stalled(node) ? 0 : excess(capacity, bound);
+    sample->report.free_bytes = excess(capacity, bound);
     sample->report.wanted_bytes = space->state.wanted_bytes;
     sample->step_bytes = pages(state, STEP_PAGES);
     sample->is_tight = sample->report.free_bytes < pages(state, AHEAD_PAGES_MAX);
@@ -170,10 +171,14 @@ const struct space_sample *space_sample_now(struct node *node)
     sample->at_ms = node_now(node);
     measure_log(node);
     measure_state(node);
+    if (!sample->state.space.blocked)
+        space->unblocked_ms = sample->at_ms;
+    if (space_is_stalled(node))
+        sample->report.free_bytes = sample->report.entry_bytes = 0;
     update_alarm(node);
     if (now->window != last->window || now->wanted_bytes > last->wanted_bytes ||
         (sample->is_tight && now->free_bytes != last->free_bytes) ||
-        (now->entry_bytes < COMMAND_SIZE_MAX && now->entry_bytes != last->entry_bytes)) {
+        (min_u64(now->entry_bytes, last->entry_bytes) < COMMAND_SIZE_MAX && now->entry_bytes != last->entry_bytes)) {
         sample->changes++;
         node_wake(node);
     }
@@ -314,9 +319,8 @@ void space_run(struct node *node)
     struct space *space = node->space;
     uint64_t now_ms = node_now(node);
     bool is_due = now_ms >= space->decay_ms, was_stalled = space_is_stalled(node);
-    bool is_stalled = !node->installing && (space->sample.state.space.blocked ||
-                                            (node->apply_waits && !statemachine_unsaved(node->sm) &&
-                                             !statemachine_sealed(node->sm)));
+    bool can_flush = statemachine_unsaved(node->sm) || statemachine_sealed(node->sm);
+    bool is_stalled = !node->installing && (can_flush ? space->sample.at_ms > space->unblocked_ms + CHECK_MS : node->apply_waits);
     if (is_due) {
         space->decay_ms = now_ms + CHECK_MS;
         decay(&space->log, now_ms);

@@ -20,7 +20,7 @@ struct window {
     bool is_known;              /* a majority has reported */
     struct space_report quorum; /* what this node and a majority have */
     struct space_report others; /* what a majority without this node has */
-    raft_id successor;          /* the other voter with the most space */
+    raft_id successor;          /* the other voter with the most space; 0: all are stalled */
     uint64_t least_free_bytes;
     uint32_t changes;           /* of this node's own report, when these were computed; */
     uint64_t valid_until_ms;    /* 0: a report has arrived since */
@@ -68,6 +68,7 @@ static void combine_reports(struct node *node)
                                   entry_bytes[MEMBERS_MAX + 1] = { UINT64_MAX };
     uint32_t n = 1, half = configs_voters(configs_current(node)) / 2;
     w->least_free_bytes = own->free_bytes;
+    w->successor = 0;
     for (uint32_t i = 0; i < members->n; i++) {
         const struct peer *peer = peers_find(node, members->at[i].id);
         if (peer == NULL || node_now(node) >= peer->space.valid_until_ms)
@@ -76,7 +77,7 @@ static void combine_reports(struct node *node)
         w->least_free_bytes = min_u64(w->least_free_bytes, report->free_bytes);
         if (!members->at[i].voter)
             continue;
-        if (report->free_bytes >= free_bytes[1])
+        if (report->free_bytes >= free_bytes[1] && report->entry_bytes > 0)
             w->successor = peer->id;
         insert_sorted(window, n, report->window);
         insert_sorted(free_bytes, n, report->free_bytes);
@@ -117,7 +118,7 @@ bool window_admits(const struct node *node, const struct op *op, uint64_t pendin
     const struct window *w = node->window;
     struct state_account logged = statemachine_account(node->sm);
     uint64_t window = w->is_known ? min_u64(logged.window, w->quorum.window) : logged.window;
-    if (space_is_stalled(node) || (w->is_known && !fits_log(node, &w->quorum, op)))
+    if (w->is_known && !fits_log(node, &w->quorum, op))
         return false;
     return op->write.charge == 0 ||
            (logged.window != WINDOW_UNSET && logged.quota == node->config.quota &&
@@ -152,7 +153,7 @@ static bool gives_way(struct node *node, uint64_t charge)
 bool window_may_grow_for(struct node *node, const struct op *op)
 {
     struct window *w = node->window;
-    bool is_loggable = fits_log(node, &w->quorum, op) && !space_is_stalled(node);
+    bool is_loggable = fits_log(node, &w->quorum, op);
     bool is_free = !w->is_known || (is_loggable && op->write.charge <= w->quorum.free_bytes);
     if (is_free || (is_loggable && may_fit_after_compaction(node, op))) {
         w->has_waiter = true;
@@ -160,7 +161,8 @@ bool window_may_grow_for(struct node *node, const struct op *op)
         space_want(node, op->write.charge);
         return true;
     }
-    if (fits_log(node, &w->others, op) && gives_way(node, op->write.charge))
+    if (space_is_stalled(node) ? w->successor != 0
+                               : fits_log(node, &w->others, op) && gives_way(node, op->write.charge))
         return true;
     if (!is_loggable || w->quorum.free_bytes < COMMAND_SIZE_MAX) /* else the write is just huge */
         space_note_refusal(node);
@@ -186,9 +188,9 @@ void window_run(struct node *node)
         w->changes = own->changes;
         combine_reports(node);
     }
-    if (space_is_stalled(node))
-        gives_way(node, 0);
-    if (w->must_transfer) {
+    /* A stalled leader cannot even delete, so a full member does better. */
+    w->must_transfer |= space_is_stalled(node) && node_now(node) > w->transfer_ms + raft_commit_timeout(node->raft);
+    if (w->must_transfer && w->successor != 0) {
         log_warn("out of disk space, handing over leadership", "to=%016" PRIx64, w->successor);
         w->transfer_ms = node_now(node);
         core_transfer_leadership(node, w->successor);

@@ -64,7 +64,7 @@ class Writes:
     def draw_transaction(self):
         key = self.key()
         return Write("POST", "/txn", {"if": [{"key": key, "exists": False}], "then": [
-            {"type": "delete", "prefix": "fill/hot/1"}, {"type": "add", "key": key, "by": 1},
+            {"type": "delete_prefix", "prefix": "fill/hot/1"}, {"type": "add", "key": key, "by": 1},
             {"type": "get", "key": "fill/large"}]}, "/kv/" + key)
 
     def draw_overwrite(self):
@@ -119,6 +119,10 @@ class Fill(unittest.TestCase):
                 self.skipTest("a small disk cannot be mounted: needs root")
             stack.callback(subprocess.run, ["umount", "-l", node.data], check=True)
             print(f"{node.name} has {mib} MiB")
+
+    def describe_failure(self, problem, *_):
+        for node in self.cluster.nodes if problem else ():
+            print(node.name, node.status(), subprocess.getoutput(f"cd {node.data} && du -sm * | xargs"))
 
     def must(self, method, path, body=None):
         """Asks the leader until the answer is final.  A node that has no space does not serve."""
@@ -218,6 +222,7 @@ class Fill(unittest.TestCase):
         with contextlib.ExitStack() as stack:
             stack.push(self.cluster)
             self.mount_disks(stack)
+            stack.push(self.describe_failure)
             self.cluster.start().wait_ready()
             first, end = self.capacity(), time.monotonic() + SECONDS
             self.assertGreater(first, 16 << 20)

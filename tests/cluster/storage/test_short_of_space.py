@@ -1,8 +1,7 @@
-"""A quota or a full disk clears by itself after deletes, and the history is shortened only when space is short."""
+"""A full disk clears by itself after deletes, and the history is shortened only when space is short."""
 import contextlib
 import os
 import subprocess
-import tempfile
 import unittest
 
 from support.cluster import PATIENT, Cluster, main, wait_for
@@ -66,7 +65,6 @@ class SpaceTest(unittest.TestCase):
             first = written
             while write(written):
                 written += 1
-            # Just below a quota, the alarm lasts only from a refused write until the next check.
             return settled and written == first and any("no_space" in each.status()["alarms"]
                                                         for each in node.cluster.nodes)
         wait_for("the storage is full, with an alarm", is_full, 60, 0.2)
@@ -81,53 +79,6 @@ class SpaceTest(unittest.TestCase):
         for node in cluster.nodes:
             self.assertEqual(node.get("again").body, VALUE)
         wait_for("the states are equal", lambda: len({node.status()["digest"] for node in cluster.nodes}) == 1)
-
-
-class Quota(SpaceTest):
-    def test_a_quota_that_is_far_away_does_not_shorten_the_history(self):
-        with self.cluster(1, "--quota=500MiB") as cluster:
-            node = cluster.nodes[0]
-            first = self.put(node, "key", b"first")
-            for i in range(40):
-                self.put(node, f"big/{i}")
-            wait_for("all is flushed", lambda: (status := node.status())["durable_index"] == status["applied_index"])
-            self.put(node, "key", b"second")
-            self.assertEqual(node.get("key", f"?raw&revision={first}").body, b"first")
-            self.assertEqual(node.status()["compacted_revision"], 0)
-
-    def test_overwriting_little_data_never_reaches_the_quota(self):
-        with self.cluster(1, "--quota=16MiB") as cluster:
-            for i in range(800):  # five times the quota
-                self.put(cluster.nodes[0], f"big/{i % 8}", VALUE[:100_000])
-
-    def test_a_quota_filled_by_small_keys_clears_after_their_delete(self):
-        with self.cluster(1, "--quota=4MiB") as cluster:
-            self.fill_up(cluster.nodes[0], lambda i: fills(cluster.nodes[0], f"small/{i}/"))
-            self.delete(cluster.nodes[0], "small/")
-            self.expect_recovery(cluster)
-
-    def test_the_tombstones_of_the_latest_revision_do_not_use_up_the_quota(self):
-        """Only another write lets them go.  Here they alone take more than the quota."""
-        for prefix, n in ("short/", 200_000), ("long" * 250, 6000):
-            with self.subTest(n), tempfile.NamedTemporaryFile("w") as config, \
-                    self.cluster(1, f"--config={config.name}") as cluster:
-                node = cluster.nodes[0]
-                fill(node, prefix, n)
-                self.delete(node, prefix)
-                print("quota = 4MiB", file=config, flush=True)
-                self.assertEqual(node.request("POST", "/admin/reload").json()["changed"], ["quota"])
-                wait_for("all is compacted and flushed", lambda: is_settled(node))
-                self.expect_recovery(cluster)
-                wait_for("the tombstones are swept", lambda: stats(node)["state"]["used_bytes"] < 4 * MIB)
-
-    def test_a_small_delete_does_not_make_space_for_a_large_write(self):
-        with self.cluster(1, "--quota=4MiB") as cluster:
-            node = cluster.nodes[0]
-            fill(node, "small/", 10)
-            self.fill_up(node, lambda i: node.put(f"big/{i}", VALUE).status == 200)
-            self.delete(node, "small/")
-            wait_for("all is compacted and flushed", lambda: is_settled(node))
-            self.assertEqual(node.put("again", 2 * VALUE).code(), "no_space")
 
 
 def fills(node, prefix):

@@ -321,30 +321,22 @@ class SnapshotSpace(unittest.TestCase):
             self.skipTest("a small disk cannot be mounted: needs root")
         disks.callback(subprocess.run, ["umount", "-l", folder], check=True)
 
-    def test_no_space_for_a_snapshot_raises_an_alarm_and_another_member_sends_it(self):
-        with ChaosCluster(3, "--flush-interval=100ms", "--log-keep=1") as cluster, \
-                ExitStack() as disks, ExitStack() as more:
+    def test_a_member_without_space_for_a_copy_streams_the_snapshot(self):
+        with ChaosCluster(3, "--flush-interval=100ms", "--log-keep=1") as cluster, ExitStack() as disks:
             leader, lagging, other = settle(cluster)
             last = lagging.status()["log_last_index"]
             lagging.kill()
             self.small_disk(leader, disks)
-            self.small_disk(other, more)
+            self.small_disk(other, disks)
 
             def leave_behind():
                 self.assertEqual(leader.put("key", b"value").status, 200)
                 return all(node.status()["log_first_index"] > last + 10 for node in (leader, other))
             wait_for("the logs begin behind what it has", leave_behind)
             lagging.start()
-            for node in (leader, other):
-                wait_for("it raises the alarm", lambda: node.status()["alarms"] == ["no_snapshot_space"])
-            output = subprocess.run([PROGRAM, "doctor", f"--endpoints={leader.http_addr}"], capture_output=True,
-                                  text=True, check=False)
-            self.assertEqual(output.returncode, 1, output.stdout)
-            self.assertIn(f"problem  {leader.name}: alarm no_snapshot_space: the disk", output.stdout)
-            self.assertIn("only 2 have caught up", output.stdout)
-            more.close()
             wait_for("it has caught up", lambda: lagging.status()["applied_index"] > last + 10)
             self.assertEqual(lagging.get("key").body, b"value")
+            self.assertIn("to send it without a copy", leader.log() + other.log())
 
 
 class Directories(unittest.TestCase):
