@@ -215,9 +215,9 @@ struct state_store_ops {
      * Only the slices of a cursor's last two rows stay valid. */
     enum err (*read_begin)(struct state_store *);
     void (*read_end)(struct state_store *);
-    /* Rows in parts are returned as copies.  A long read notes the store's `copies`, and passes that
-     * number here to end the life of all slices returned since, except those of open cursors.  NULL
-     * in a store that makes no copies. */
+    /* Rows in parts are returned as copies.  A long read notes the store's `copies`, and passes
+     * that number here to end the life of all slices returned since, except those of open cursors.
+     * NULL in a store that makes no copies. */
     void (*release)(struct state_store *, size_t copies);
     enum err (*get)(struct state_store *, enum state_table, struct slice key, struct slice *value);
     struct state_cursor *(*cursor_open)(struct state_store *, enum state_table);
@@ -251,7 +251,7 @@ struct state_store_ops {
 struct state_store {
     const struct state_store_ops *ops;
     bool damaged; /* when it was opened.  It reads as empty until a snapshot is installed */
-    size_t copies; /* that the current read holds; see `release` */
+    size_t copies;       /* that the current read holds; see `release` */
     bool exceeds_memory; /* as of the last read: it is too large to stay in the page cache */
     uint64_t waited_us; /* by all reads so far, for pages that were not in memory */
 };

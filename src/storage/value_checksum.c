@@ -28,8 +28,7 @@ void value_checksum(enum state_table table, struct slice key, struct slice conte
         little_endian_put(out, row_checksum(table, key, content), VALUE_CHECKSUM_SIZE);
 }
 
-void value_store(enum state_table table, struct slice key, struct slice content,
-                 unsigned char *out)
+void value_store(enum state_table table, struct slice key, struct slice content, unsigned char *out)
 {
     value_checksum(table, key, content, slice_copy(out, content));
 }

@@ -30,7 +30,10 @@ void state_file_unpin(MDB_txn *pin)
 static void write_empty_file(const char *path, uint32_t page_bytes)
 {
     const struct meta meta = {
-        .magic = 0xBEEFC0DE, .version = 1, .map_size = 1 << 20, .last_page = 1,
+        .magic = 0xBEEFC0DE,
+        .version = 1,
+        .map_size = 1 << 20,
+        .last_page = 1,
         .free = { .pad = page_bytes, .flags = MDB_INTEGERKEY, .root = UINT64_MAX },
         .names = { .root = UINT64_MAX },
     };

@@ -1,9 +1,9 @@
 /* test_parts.c - rows that are stored in parts: they read as they were written, their copies take
  * bounded memory, and damage is found.  test_long_keys.c compares them with the memory store. */
-#include "state_file.h"
 #include "src/statemachine/mvcc/tables.h"
 #include "src/storage/lmdb/long_keys.h"
 #include "src/storage/lmdb/state_env.h"
+#include "state_file.h"
 
 #include <holdfast/readonly.h>
 #include <holdfast/verify.h>
@@ -30,8 +30,8 @@ static void write_rows(size_t n, size_t key_size, size_t size, size_t step)
         noise[i] = (unsigned char)rand();
     for (size_t i = 0; i < n; i++) {
         big_endian_put(keys[i], i, 2);
-        rows[i] = (struct state_change){ table, { keys[i], key_size },
-                                         { noise + i, size + i * step } };
+        rows[i] =
+            (struct state_change) { table, { keys[i], key_size }, { noise + i, size + i * step } };
     }
     flush(&h, rows, n);
 }
@@ -122,8 +122,18 @@ END_TEST
 
 /* ---- damage, made with LMDB itself so that all pages stay valid */
 
-enum damage { FIRST_LOST, MIDDLE_LOST, LAST_LOST, ALL_LOST, FLIPPED, SHORTENED, MOVED, OTHER_ID,
-              ROW_LOST, DAMAGES };
+enum damage {
+    FIRST_LOST,
+    MIDDLE_LOST,
+    LAST_LOST,
+    ALL_LOST,
+    FLIPPED,
+    SHORTENED,
+    MOVED,
+    OTHER_ID,
+    ROW_LOST,
+    DAMAGES
+};
 
 static const unsigned char first_id[PARTS_ID_SIZE] = { [PARTS_ID_SIZE - 1] = 1 };
 

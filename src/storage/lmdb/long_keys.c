@@ -17,8 +17,8 @@
  * A row that is too large to share a page, with a key of any length, has only an id as its value.
  * The record with that id (parts.h) has the format of a leaf, so it can be verified by itself. */
 #include "long_keys.h"
-#include "page_format.h"
 #include "../value_checksum.h"
+#include "page_format.h"
 
 #include <sha256.h>
 #include <unistd.h>
@@ -174,8 +174,9 @@ static void write_parts(struct lmdb_txn *txn, const MDB_dbi *dbis,
 {
     unsigned char header[LEAF_HEADER_SIZE], sum[META_CHECKSUM_SIZE];
     size_t sum_size = value_overhead(change->table);
-    struct slice pieces[] = { { header, sizeof header }, change->key, change->value,
-                              { sum, sum_size } };
+    struct slice pieces[] = {
+        { header, sizeof header }, change->key, change->value, { sum, sum_size }
+    };
     encode_leaf_header(change, header);
     value_checksum(change->table, change->key, change->value, sum);
     parts_write(txn, dbis[DATABASE_PARTS], pieces,

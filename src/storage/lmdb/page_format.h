@@ -12,7 +12,7 @@ enum {
     PAGE_OVERFLOW = 4,
     PAGE_META = 8, /* flags of a page */
     NODE_BIG = 1,
-    NODE_TREE = 2, /* flags of a node: its value is in pages of its own; is a tree */
+    NODE_TREE = 2,     /* flags of a node: its value is in pages of its own; is a tree */
     PAGE_BYTES = 4096, /* the usual size, for estimates */
     PAGE_SIZE_MIN = 512,
     PAGE_SIZE_MAX = 32 * 1024,

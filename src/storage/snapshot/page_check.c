@@ -17,8 +17,8 @@
 #include <sys/stat.h>
 
 enum {
-    DEPTH_MAX = 30,        /* LMDB supports 32 */
-    NOSUBDIR = 0x4000,     /* may have been on when the file was made */
+    DEPTH_MAX = 30,    /* LMDB supports 32 */
+    NOSUBDIR = 0x4000, /* may have been on when the file was made */
 };
 
 static const uint32_t magic = 0xBEEFC0DE;
