@@ -291,6 +291,7 @@ enum snapshot_job_type {
     SNAPSHOT_ABORT,  /* drops the incoming one */
     SNAPSHOT_SCRUB,  /* verifies the state, slowly.  ERR_CORRUPT: it is damaged; ERR_OVERLOADED:
                       * gave way to another job */
+    SNAPSHOT_END_SCRUB, /* does nothing, but a scrub gives way to it */
     SNAPSHOT_REWRITE, /* -> info.  A copy of the state becomes the verified incoming snapshot,
                        * replacing any other.  Do not flush until it is installed */
 };

@@ -649,7 +649,7 @@ static void snapshot_done(void *arg, struct snapshot_job *job)
 {
     if (job->type <= SNAPSHOT_DROP)
         sender_job_done(arg, job);
-    else if (job->type == SNAPSHOT_SCRUB)
+    else if (job->type == SNAPSHOT_SCRUB || job->type == SNAPSHOT_END_SCRUB)
         scrub_done(arg, job);
     else if (job->type == SNAPSHOT_REWRITE)
         defrag_job_done(arg, job);

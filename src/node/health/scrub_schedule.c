@@ -3,16 +3,18 @@
  * members take turns. */
 #include "scrub_schedule.h"
 
+#include "space.h"
+
 #include <inttypes.h>
 
 enum {
     FIRST_AFTER_MS = 10 * 60 * 1000, /* up to twice as long */
-    RETRY_MS = 60 * 1000,            /* after it gave way to a snapshot */
+    RETRY_MS = 60 * 1000,            /* after it gave way to a snapshot, or to writes */
 };
 
 struct scrub {
-    struct snapshot_job job;
-    bool running;
+    struct snapshot_job job, end_job;
+    bool running, ending;
     uint64_t since_ms;    /* the start of the node, or the start or end of the last attempt */
     uint64_t wait_max_ms; /* from then, if the interval is longer */
     uint64_t ended_wall_ms;
@@ -37,6 +39,13 @@ uint64_t scrub_deadline(const struct node *node)
 void scrub_run(struct node *node, uint64_t now_ms)
 {
     struct scrub *scrub = node->scrub;
+    const struct space_sample *space = space_last_sample(node);
+    if (scrub->running && !scrub->ending &&
+        space->state.space.pinned_bytes > space->report.free_bytes + space->step_bytes) {
+        scrub->ending = true;
+        scrub->end_job = (struct snapshot_job){ .type = SNAPSHOT_END_SCRUB };
+        node->snapshots->ops->submit(node->snapshots, &scrub->end_job);
+    }
     if (now_ms < scrub_deadline(node))
         return;
     scrub->running = true;
@@ -49,6 +58,10 @@ void scrub_done(struct node *node, const struct snapshot_job *job)
 {
     struct scrub *scrub = node->scrub;
     uint64_t ms = node_now(node) - scrub->since_ms;
+    if (job->type == SNAPSHOT_END_SCRUB) {
+        scrub->ending = false;
+        return;
+    }
     scrub->running = false;
     scrub->since_ms = node_now(node);
     scrub->wait_max_ms = job->err == OK ? UINT64_MAX : RETRY_MS;

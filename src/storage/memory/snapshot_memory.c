@@ -299,6 +299,8 @@ static enum err work(struct snapshot_memory *store, struct snapshot_job *job)
         return OK;
     case SNAPSHOT_SCRUB:
         return memory_verify_state(store->disk);
+    case SNAPSHOT_END_SCRUB:
+        return OK;
     case SNAPSHOT_REWRITE: /* there are no files; see log_store_ops.rewrite */
         break;
     }

@@ -268,6 +268,8 @@ static enum err work(struct snapshot_lmdb *store, struct task *task)
         return incoming_abort(&store->incoming);
     case SNAPSHOT_SCRUB:
         return scrub_state(task->state, &store->waiting);
+    case SNAPSHOT_END_SCRUB:
+        return OK;
     case SNAPSHOT_REWRITE:
         return rewrite_state(store, task);
     }

@@ -107,7 +107,8 @@ def send(node, write, headers):
 
 class Fill(unittest.TestCase):
     def setUp(self):
-        self.cluster = Cluster(3, "--idempotency-window=1s", f"--timeout={5 * PATIENCE:.0f}s", environment=STABLE_LEADER)
+        self.cluster = Cluster(3, "--idempotency-window=1s", "--scrub-interval=2s", f"--timeout={5 * PATIENCE:.0f}s",
+                               environment=STABLE_LEADER)
         self.pool = self.enterContext(ThreadPoolExecutor(CONNECTIONS))
         self.counts = collections.Counter()
 
