@@ -172,7 +172,9 @@ bool window_may_grow_for(struct node *node, const struct op *op)
 uint64_t window_history_limit(const struct node *node)
 {
     const struct window *w = node->window;
-    return !w->is_known ? UINT64_MAX : w->needs_compaction ? 0 : w->least_free_bytes;
+    if (!w->is_known)
+        return UINT64_MAX;
+    return w->needs_compaction ? 0 : excess(w->least_free_bytes, space_last_sample(node)->step_bytes);
 }
 
 void window_run(struct node *node)

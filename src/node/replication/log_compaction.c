@@ -13,7 +13,7 @@
 
 enum {
     STEP_ENTRIES = 512, /* dropped in one write of the log */
-    KEEP_PART = 8,      /* what is kept takes at most this fraction of the log's capacity */
+    KEEP_PART = 4,      /* what is kept takes at most this fraction of the log's capacity */
     FETCH_KEEPS = 4,    /* multiplies the bytes kept while a snapshot is being fetched */
     GOAL_STEP_PART = 10, /* the goal moves by a tenth of what is kept, */
     GOAL_STEP_MAX = 10000, /* at most by this many entries */

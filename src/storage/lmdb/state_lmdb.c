@@ -26,7 +26,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-enum { LARGE_FLUSH_BYTES = 2 * 1024 * 1024 };
+enum { LARGE_FLUSH_BYTES = 1024 * 1024 };
 
 struct install {
     struct storage_link link; /* in the writer's queue; at most one at a time */

@@ -109,7 +109,7 @@ class Stop(unittest.TestCase):
             configure("log-level = info\ntimeout = 4s\nmax-timeout = 6s\nquota = 1GiB\nhttp-threads = 2\nid = other\n")
             self.assertEqual(node.request("POST", "/admin/reload").json(),
                              {"changed": ["quota", "timeout", "max-timeout"], "needs_restart": ["http-threads"], "files": [], "refused": None})
-            self.assertEqual(node.request("GET", "/stats").json()["state"]["quota_bytes"], 1 << 30)
+            wait_for("the quota is logged", lambda: node.request("GET", "/stats").json()["state"]["quota_bytes"] == 1 << 30)
             self.assertEqual(node.request("GET", "/kv/a?timeout=7s").status, 400)
             self.assertEqual(node.request("POST", "/admin/reload").json(),
                              {"changed": [], "needs_restart": ["http-threads"], "files": [], "refused": None})

@@ -334,7 +334,7 @@ class SnapshotSpace(unittest.TestCase):
                 return all(node.status()["log_first_index"] > last + 10 for node in (leader, other))
             wait_for("the logs begin behind what it has", leave_behind)
             lagging.start()
-            wait_for("it has caught up", lambda: lagging.status()["applied_index"] > last + 10)
+            wait_for("it has caught up", lambda: (lagging.status() or {}).get("applied_index", 0) > last + 10)
             self.assertEqual(lagging.get("key").body, b"value")
             self.assertIn("to send it without a copy", leader.log() + other.log())
 
