@@ -332,9 +332,6 @@ START_TEST(status_names_state_and_alarms)
         node->status.role = rows[i].role;
         ck_assert_str_eq(rest_text(rest_get(&rest, "/status"), "state"), rows[i].state);
     }
-    node->status.no_snapshot_space = true;
-    ck_assert_ptr_nonnull(strstr(rest_get(&rest, "/status")->body, "\"alarms\":[\"no_snapshot_space\"]"));
-    node->status.no_snapshot_space = false;
     node->status.disk_stalled = node->status.no_space = true;
     node->status.leader = 0;
     node->status.leader_http[0] = '\0';

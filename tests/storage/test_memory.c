@@ -240,7 +240,8 @@ START_TEST(pending_snapshot_writes_are_lost_in_a_crash)
     ck_assert_int_eq(snapshot_do(&h, &read), ERR_NOT_FOUND);
     memory_disk_fill(h.disk, true);
     copy = (struct snapshot_job){ .type = SNAPSHOT_COPY };
-    ck_assert_int_eq(snapshot_do(&h, &copy), ERR_NO_SPACE);
+    ck_assert_int_eq(snapshot_do(&h, &copy), OK);
+    ck_assert(copy.streamed);
     fini();
 }
 END_TEST

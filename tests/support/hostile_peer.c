@@ -457,8 +457,10 @@ static void fill_other_small(struct hostile *h, struct frame *frame)
         frame->acknowledged.term = a_term(h);
         frame->acknowledged.index = 1 + about(h, h->last) / 2;
     } else if (frame->type == FRAME_REPORT) {
-        frame->report.free_bytes = about(h, 100000);
-        frame->report.last = about(h, h->last);
+        frame->report.space.free_bytes = about(h, 100000);
+        frame->report.space.window = about(h, 100000);
+        frame->report.space.entry_bytes = about(h, 100000);
+        frame->report.space.wanted_bytes = about(h, 1000);
         frame->report.write_ms = (uint32_t)about(h, 2);
         frame->report.pause_ms = frame->report.write_ms % 256 * PAUSE_STEP_MS;
         frame->report.health.log_write_us = (uint32_t)about(h, 1000);

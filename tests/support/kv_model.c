@@ -1,16 +1,19 @@
-/* kv_model.c - the model.  It is written from the headers, and shares only the codecs with the
- * state machine.  A program that fails is undone by dropping the end of the list of changes. */
+/* kv_model.c - the model.  It is written from the headers, and shares only the codecs and the
+ * charge of a put with the state machine.  A program that fails is undone by dropping the end of
+ * the list of changes. */
 #include "kv_model.h"
+#include "src/statemachine/mvcc/rows.h"
 
 #include <holdfast/panic.h>
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 void model_init(struct model *model)
 {
-    *model = (struct model){ .revision = 1 };
+    *model = (struct model){ .revision = 1, .window = WINDOW_UNSET };
 }
 
 void model_fini(struct model *model)
@@ -151,6 +154,7 @@ struct run {
     struct model *model;
     struct kv_position before, now; /* views */
     uint64_t compacted;
+    uint64_t charged, data_bytes; /* of the model before it */
     struct command command;
     struct command_result result;
     struct kv_op ops[PROGRAM_OPS_MAX];
@@ -178,7 +182,12 @@ static const struct kv_item *change(struct run *run, struct slice name, const st
     const struct kv_item *old = model_get(model, run->now, name);
     struct model_change new = { .at = run->now, .deleted = value == NULL, .previous = key->latest };
     new.item = (struct kv_item){ .key = blob_slice(key->key), .revision = run->now.revision };
+    if (old != NULL)
+        model->data_bytes -= KEY_OVERHEAD + name.size + old->value.size;
     if (value != NULL) {
+        model->data_bytes += KEY_OVERHEAD + name.size + value->size;
+        model->charged += change_row_charge(&(struct change_row){
+            .key = name, .value = *value, .version = 1, .lease = lease, .replaces = old != NULL });
         new.value = blob_copy(*value);
         new.item.value = blob_slice(new.value);
         new.item.value_size = (uint32_t)value->size;
@@ -194,7 +203,15 @@ static const struct kv_item *change(struct run *run, struct slice name, const st
     return &model->changes[model->n_changes - 1].item;
 }
 
-static void undo(struct run *run)
+static void drop_values(struct run *run)
+{
+    for (uint32_t i = 0; i < run->command.n; i++) {
+        blob_unref(run->values[i]);
+        run->values[i] = NULL;
+    }
+}
+
+static void undo(struct run *run, const struct model_leases *leases)
 {
     struct model *model = run->model;
     for (; run->now.sub > 0; run->now.sub--) {
@@ -202,6 +219,11 @@ static void undo(struct run *run)
         intern_key(model, last->item.key)->latest = last->previous;
         blob_unref(last->value);
     }
+    drop_values(run);
+    model->leases = *leases;
+    model->charged = run->charged;
+    model->data_bytes = run->data_bytes;
+    run->result.otherwise = false;
 }
 
 /* ---- operations */
@@ -371,7 +393,7 @@ static enum err revert_key(struct run *run, const struct kv_op *op, size_t i,
     if (op->dry_run || action == REVERT_SKIP)
         return OK;
     change(run, key, then != NULL ? &then->value : NULL, 0);
-    return result->put_bytes > op->number ? ERR_NO_SPACE : OK;
+    return OK;
 }
 
 static enum err run_revert(struct run *run, const struct kv_op *op, struct kv_result *result)
@@ -420,32 +442,69 @@ static enum err run_op(struct run *run, const struct kv_op *op, struct kv_result
 
 /* ---- commands */
 
-static enum err run_program(struct run *run)
+static enum err run_ops(struct run *run, uint64_t quota)
 {
-    const struct model_leases leases = run->model->leases;
+    const struct model *model = run->model;
     for (uint32_t i = 0; i < run->command.n; i++)
         run->results[i] = (struct kv_result){ .type = KV_SKIP };
     for (uint32_t i = 0; i < run->command.n; i++) {
+        uint64_t charged = model->charged;
         enum err err = run_op(run, &run->ops[i], &run->results[i]);
+        bool exceeds_quota = quota > 0 && model->data_bytes > MAX(quota, run->data_bytes);
+        if (err == OK && (exceeds_quota || model->charged > MAX(model->window, charged)))
+            err = ERR_NO_SPACE;
         if (err != OK) {
-            undo(run);
-            run->model->leases = leases;
-            run->result.otherwise = false;
             run->result.failed_op = i;
             return err;
         }
         if (!run->results[i].holds)
             i += run->ops[i].skip;
     }
-    run->result.n = run->command.n;
     return OK;
+}
+
+/* If more than deletes and guards of single keys follow the delete of a range, any other failure
+ * takes precedence over the quota. */
+static bool checks_quota_last(const struct run *run)
+{
+    bool deletes_range = false;
+    for (const struct kv_op *op = run->ops; op < run->ops + run->command.n; op++) {
+        bool is_plain = op->scope == SCOPE_KEY && op->condition == CONDITION_NONE &&
+                        (op->type == KV_DELETE || op->type == KV_GUARD || op->type == KV_SKIP);
+        if (deletes_range && !is_plain)
+            return true;
+        deletes_range |= op->type == KV_DELETE && op->scope != SCOPE_KEY;
+    }
+    return false;
+}
+
+static enum err run_program(struct run *run)
+{
+    struct model *model = run->model;
+    const struct model_leases leases = model->leases;
+    enum err err = OK;
+    if (model->quota > 0 && checks_quota_last(run)) {
+        err = run_ops(run, 0);
+        undo(run, &leases);
+    }
+    if (err == OK)
+        err = run_ops(run, model->quota);
+    if (err == OK)
+        run->result.n = run->command.n;
+    else
+        undo(run, &leases);
+    return err;
 }
 
 static enum err run_grant(struct run *run)
 {
     const struct lease_info *asked = &run->command.lease, *old = find_lease(run->model, asked->id);
+    uint64_t charge = state_row_charge(TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);
+    if (run->model->charged + charge > run->model->window)
+        return ERR_NO_SPACE;
     if (old != NULL && old->ttl_ms != asked->ttl_ms)
         return ERR_BAD_REQUEST;
+    run->model->charged += charge;
     if (old == NULL)
         add_lease(run->model,
                   (struct lease_info){ asked->id, asked->ttl_ms, .granted = run->result.index });
@@ -493,6 +552,8 @@ static struct run *run_begin(struct model *model, struct slice command, uint64_t
     run.model = model;
     run.before = run.now = kv_view_at(revision);
     run.compacted = compacted;
+    run.charged = model->charged;
+    run.data_bytes = model->data_bytes;
     run.result = (struct command_result){ .results = run.results, .revision = revision };
     if (command_decode(command, run.ops, &run.command) != OK)
         run.command = (struct command){ 0 };
@@ -502,10 +563,7 @@ static struct run *run_begin(struct model *model, struct slice command, uint64_t
 static struct blob *run_end(struct run *run)
 {
     struct blob *encoded = result_encode(&run->result);
-    for (uint32_t i = 0; i < run->command.n; i++) {
-        blob_unref(run->values[i]);
-        run->values[i] = NULL;
-    }
+    drop_values(run);
     return encoded;
 }
 
@@ -520,6 +578,10 @@ static enum err run_command(struct run *run)
         return run_revoke(run);
     case COMMAND_COMPACT:
         return run_compact(run->model, run->command.revision);
+    case COMMAND_WINDOW:
+        run->model->window = run->command.window;
+        run->model->quota = run->command.quota;
+        return OK;
     default:
         return ERR_BAD_REQUEST;
     }

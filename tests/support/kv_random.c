@@ -254,8 +254,6 @@ static struct blob *random_revert(struct kv_random *random, const struct model *
         op.key.size = 0;
     if (random_one_in(random, 3))
         op.revision = random_one_in(random, 2) ? model->revision : random_revision(random, model);
-    if (!dry_run)
-        op.number = random_one_in(random, 8) ? 1 + random_below(random, 1000) : UINT64_MAX;
     return encode(&op, 1);
 }
 

@@ -81,9 +81,7 @@ END_TEST
 START_TEST(a_voter_that_cannot_catch_up_adds_no_fault_tolerance)
 {
     cluster.nodes[1].fetching = true;
-    strcpy(cluster.nodes[0].alarms, "no_snapshot_space");
-    expect(1, 2, "warning  quorum: 3 of 3 voters are up, but only 2 have caught up: one more failure may stop");
-    ck_assert_ptr_nonnull(strstr(text, "problem  n1: alarm no_snapshot_space: the disk of its --data-dir has no space"));
+    expect(0, 2, "warning  quorum: 3 of 3 voters are up, but only 2 have caught up: one more failure may stop");
 }
 END_TEST
 

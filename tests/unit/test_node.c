@@ -90,7 +90,7 @@ END_TEST
  * time that what was pending is stored. */
 START_TEST(a_full_store_keeps_refusing_writes_after_a_flush)
 {
-    enum { MAP = 16 * 1024, VALUE = 1000, ROUNDS = 100 };
+    enum { RESERVE = 4 << 20, ROOM = 1 << 20, MAP = RESERVE + ROOM, VALUE = 20000, ROUNDS = 100 };
     struct cluster_options options = { .n = 1, .seed = 5, .disk_min_ms = 1, .disk_max_ms = 2,
                                        .state_map_bytes = MAP };
     struct cluster *cluster = cluster_new(&options);
@@ -108,8 +108,8 @@ START_TEST(a_full_store_keeps_refusing_writes_after_a_flush)
         taken += op.err == OK;
         cluster_run(cluster, 3000); /* it is stored, and free space was checked */
     }
-    ck_assert_uint_gt(taken * VALUE, MAP / 2);
-    ck_assert_msg(taken * VALUE <= MAP, "%u writes of %d bytes were taken", taken, VALUE);
+    ck_assert_uint_gt(taken * VALUE, ROOM / 2);
+    ck_assert_msg(taken * VALUE <= ROOM, "%u writes of %d bytes were taken", taken, VALUE);
     cluster_free(cluster);
 }
 END_TEST

@@ -524,8 +524,7 @@ START_TEST(a_full_disk_postpones_a_snapshot_fetch)
 END_TEST
 
 /* B56 */
-/* Another member sends its own; while none has space, all that were asked raise the alarm. */
-START_TEST(a_sender_without_space_for_a_snapshot_is_skipped)
+START_TEST(a_sender_without_space_for_a_copy_streams_the_snapshot)
 {
     for (uint64_t seed = 1; seed <= 6; seed++) {
         struct cluster *cluster = new_cluster(3, seed, KEEP);
@@ -533,15 +532,9 @@ START_TEST(a_sender_without_space_for_a_snapshot_is_skipped)
         memory_disk_fill(cluster_disk(cluster, leader), true);
         memory_disk_fill(cluster_disk(cluster, other), true);
         cluster_restart(cluster, lagging);
-        cluster_run(cluster, 8000);
-        ck_assert_uint_eq(stats_of(cluster, lagging).snapshots_installed, 0);
-        ck_assert(status_of(cluster, leader).no_snapshot_space && status_of(cluster, other).no_snapshot_space);
-        memory_disk_fill(cluster_disk(cluster, other), false);
         must_catch_up(cluster, lagging, leader);
         ck_assert_uint_eq(stats_of(cluster, lagging).snapshots_installed, 1);
-        ck_assert_uint_eq(stats_of(cluster, other).snapshots_sent, 1);
-        cluster_run(cluster, 20000);
-        ck_assert(!status_of(cluster, leader).no_snapshot_space && !status_of(cluster, other).no_snapshot_space);
+        ck_assert_uint_eq(stats_of(cluster, leader).snapshots_sent, 1);
         cluster_free(cluster);
     }
 }
@@ -662,7 +655,7 @@ int main(void)
     tcase_add_test(tcase, when_the_sender_dies_another_one_sends);
     tcase_add_test(tcase, a_corrupt_snapshot_is_refused_and_fetched_again);
     tcase_add_test(tcase, a_full_disk_postpones_a_snapshot_fetch);
-    tcase_add_test(tcase, a_sender_without_space_for_a_snapshot_is_skipped);
+    tcase_add_test(tcase, a_sender_without_space_for_a_copy_streams_the_snapshot);
     tcase_add_test(tcase, repeated_snapshot_transfers_keep_the_state_correct);
     tcase_add_test(tcase, a_pending_write_covered_by_a_snapshot_has_an_unknown_outcome);
     tcase_add_test(tcase, followers_beyond_the_transfer_limit_get_their_snapshot_later);

@@ -272,7 +272,7 @@ START_TEST(a_large_delete_and_its_sweep_need_a_bounded_write_buffer)
     begin_large(&m);
     m.between = read_and_flush_slice;
     uint64_t before = statemachine_revision(m.sm);
-    uint64_t reserved = statemachine_tombstone_bytes(m.sm);
+    uint64_t reserved = statemachine_account(m.sm).durable.prepaid;
     struct state_stats stats[2];
     m.store->ops->stats(m.store, &stats[0]);
     ck_assert_uint_eq(apply_one(&m, op_delete_prefix("k"))->results[0].deleted, LARGE);
@@ -280,7 +280,7 @@ START_TEST(a_large_delete_and_its_sweep_need_a_bounded_write_buffer)
     flush_slice(&m);
     ck_assert_uint_gt(slices, 10);
     m.store->ops->stats(m.store, &stats[1]);
-    ck_assert_uint_le(stats[1].used_bytes, stats[0].used_bytes + reserved + reserved / 4);
+    ck_assert_uint_le(stats[1].used_bytes, stats[0].used_bytes + reserved);
     expect_keys(&m, before, LARGE);
     expect_keys(&m, before + 1, 0);
 

@@ -86,41 +86,6 @@ START_TEST(a_compaction_moves_only_forward_and_not_into_the_future)
 }
 END_TEST
 
-static uint64_t kept_delete_bytes(struct machine *m)
-{
-    uint64_t bytes;
-    ck_assert_int_eq(statemachine_kept_delete_bytes(m->sm, &bytes), OK);
-    return bytes;
-}
-
-START_TEST(a_delete_is_reported_as_kept_while_it_is_the_latest_revision_and_compacted)
-{
-    struct machine m;
-    machine_init(&m);
-    ck_assert_uint_eq(kept_delete_bytes(&m), 0);
-    set_many(&m, "a", 100);
-    machine_compact(&m, statemachine_revision(m.sm));
-    ck_assert_uint_eq(kept_delete_bytes(&m), 0);
-    apply_one(&m, op_delete_prefix("a"));
-    uint64_t bytes = statemachine_history_bytes(m.sm);
-    ck_assert_uint_eq(kept_delete_bytes(&m), 0);
-    machine_compact(&m, statemachine_revision(m.sm));
-    ck_assert_uint_eq(kept_delete_bytes(&m), bytes);
-    machine_flush(&m);
-    machine_crash(&m, 0);
-    ck_assert_uint_eq(kept_delete_bytes(&m), bytes);
-    set(&m, "b", "1");
-    ck_assert_uint_eq(kept_delete_bytes(&m), 0);
-    const struct kv_op mixed[][2] = { { op_delete("b"), op_set("c", "1") },
-                                      { op_set("b", "1"), op_delete("c") } };
-    for (size_t i = 0; i < 2; i++) {
-        machine_compact(&m, apply_ops(&m, mixed[i], 2)->revision);
-        ck_assert_uint_gt(kept_delete_bytes(&m), 0);
-    }
-    machine_fini(&m);
-}
-END_TEST
-
 START_TEST(a_sweep_keeps_the_compaction_revision_with_its_deletes)
 {
     struct machine m;
@@ -278,7 +243,7 @@ END_TEST
 
 static struct kv_op op_revert(const char *prefix, uint64_t to)
 {
-    return (struct kv_op){ KV_REVERT, SCOPE_PREFIX, slice_text(prefix), .as_of = to, .number = UINT64_MAX };
+    return (struct kv_op){ KV_REVERT, SCOPE_PREFIX, slice_text(prefix), .as_of = to };
 }
 
 static size_t most_unsaved;
@@ -290,7 +255,7 @@ static void note_and_flush(struct machine *m)
     machine_flush_if_needed(m);
 }
 
-START_TEST(a_revert_pauses_between_large_values_and_stays_within_its_limit)
+START_TEST(a_revert_pauses_between_large_values_and_stays_within_the_quota)
 {
     enum { KEYS = 8, SIZE = 200 * 1000, BYTES = KEYS * (KEY_OVERHEAD + 2 + SIZE) };
     static char value[SIZE + 1];
@@ -304,27 +269,24 @@ START_TEST(a_revert_pauses_between_large_values_and_stays_within_its_limit)
     m.part = 100;
     m.between = note_and_flush;
 
-    struct blob *unlimited = program_of(op_revert("k", KEYS + 1));
-    ck_assert_int_eq(machine_apply(&m, command_limit_revert(blob_slice(unlimited), BYTES - 1))->err, ERR_NO_SPACE);
+    machine_apply(&m, command_encode_window(WINDOW_UNSET, BYTES - 1));
+    ck_assert_int_eq(apply_one(&m, op_revert("k", KEYS + 1))->err, ERR_NO_SPACE);
     ck_assert_uint_eq(most_unsaved, 0); /* nothing was written and rolled back */
-    ck_assert_int_eq(machine_apply(&m, command_limit_revert(blob_slice(unlimited), BYTES))->err, OK);
+    machine_apply(&m, command_encode_window(WINDOW_UNSET, BYTES));
+    ck_assert_int_eq(apply_one(&m, op_revert("k", KEYS + 1))->err, OK);
     ck_assert(m.result.results[0].put == KEYS && m.result.revision == KEYS + 3);
     ck_assert(most_unsaved > SIZE && most_unsaved < 2 * SIZE);
-    blob_unref(unlimited);
     machine_fini(&m);
 }
 END_TEST
 
-START_TEST(a_revert_is_alone_in_its_program_and_has_a_revision_and_a_limit)
+START_TEST(a_revert_is_alone_in_its_program_and_has_a_revision)
 {
     struct kv_op ops[] = { op_revert("k", 1), op_get("k") };
     ck_assert_ptr_null(command_encode_program(ops, 2));
-    ops[0].number = 0;
-    ck_assert_ptr_null(command_encode_program(ops, 1));
     ops[0].dry_run = true;
     struct blob *preview = batch_of(ops, 1);
     ck_assert(command_is_readonly(blob_slice(preview)));
-    ck_assert_ptr_null(command_limit_revert(blob_slice(preview), 0));
     blob_unref(preview);
     ops[0].as_of = 0;
     ck_assert_ptr_null(command_encode_program(ops, 1));
@@ -337,14 +299,13 @@ int main(void)
         each_change_comes_with_the_version_that_it_replaced,
         the_changes_of_a_program_are_in_its_order,
         a_compaction_moves_only_forward_and_not_into_the_future,
-        a_delete_is_reported_as_kept_while_it_is_the_latest_revision_and_compacted,
         a_sweep_keeps_the_compaction_revision_with_its_deletes,
         the_revision_to_compact_at_follows_from_size_and_age,
         the_flushes_of_a_sweep_do_not_rewrite_the_same_pages,
         a_sweep_of_more_than_its_queue_holds_leaves_nothing_behind_after_a_crash,
         a_large_delete_keeps_its_values_and_adds_little_history,
-        a_revert_pauses_between_large_values_and_stays_within_its_limit,
-        a_revert_is_alone_in_its_program_and_has_a_revision_and_a_limit,
+        a_revert_pauses_between_large_values_and_stays_within_the_quota,
+        a_revert_is_alone_in_its_program_and_has_a_revision,
     };
     return run_tests("history", tests, sizeof tests / sizeof tests[0], 60);
 }

@@ -110,9 +110,6 @@ START_TEST(clearing_frees_the_values_without_a_later_compaction)
     restart_if(true, &m);
     machine_flush(&m);
     ck_assert_uint_eq(count_rows(m.store, TABLE_REVISIONS), 2); /* their tombstones */
-    uint64_t kept; /* raises the quota, and each key loaded from now on would add to it */
-    ck_assert_int_eq(statemachine_kept_delete_bytes(m.sm, &kept), OK);
-    ck_assert_uint_eq(kept, 0);
     machine_fini(&m);
 }
 END_TEST

@@ -21,7 +21,7 @@ enum { REPLICAS = 3, READS = 6, ENTRIES = 400, PARTS_MAX = 1000 * 1000 };
 struct entry {
     struct record record;
     struct blob *payload, *wanted;
-    uint64_t revision, compacted, keys, leases, saved_results;
+    uint64_t revision, compacted, keys, leases, saved_results, data_bytes, charged;
 
     /* From the first replica that applied it: */
     struct blob *result;
@@ -62,7 +62,7 @@ static struct {
     uint64_t installs, reads_across_loads, reads_compacted, reads_in_entry, reads_ahead;
     uint64_t reads_deferred, rollbacks, retries_after_compaction, hot_keys;
     uint64_t clocks_behind, histories_compacted;
-    uint64_t reverted, reverts_skipped, reverts_too_large;
+    uint64_t reverted, reverts_skipped, over_quota, over_window;
 } seen;
 
 static bool one_in(struct world *world, uint64_t n)
@@ -112,6 +112,8 @@ static void append(struct world *world, struct blob *payload /* takes; NULL: a n
     entry->keys = model_count(model, model->revision);
     entry->leases = model->leases.n;
     entry->saved_results = model->n_saved;
+    entry->data_bytes = model->data_bytes;
+    entry->charged = model->charged;
     record_time(world, entry);
 }
 
@@ -128,6 +130,20 @@ static struct blob *with_idempotency_key(struct world *world, struct blob *comma
     return keyed;
 }
 
+/* Such a run stores no results, because the model does not know their charge. */
+static bool has_windows(const struct world *world)
+{
+    return world->seed % 3 == 0;
+}
+
+static struct blob *random_window(struct world *world)
+{
+    uint64_t window = world->model.charged + random_below(&world->random, 200 * 1000);
+    uint64_t quota = random_below(&world->random, 2 * world->model.data_bytes + 1);
+    return command_encode_window(has_windows(world) && one_in(world, 2) ? window : WINDOW_UNSET,
+                                 one_in(world, 3) ? quota : 0);
+}
+
 static struct blob *next_command(struct world *world)
 {
     struct blob *earlier = world->log[random_below(&world->random, world->last + 1)].payload;
@@ -135,8 +151,10 @@ static struct blob *next_command(struct world *world)
         return blob_ref(earlier);
     if (one_in(world, 100))
         return one_in(world, 2) ? NULL : blob_copy(slice_text("no command"));
+    if (one_in(world, 30))
+        return random_window(world);
     struct blob *command = random_command(&world->random, &world->model);
-    return one_in(world, 10) ? with_idempotency_key(world, command) : command;
+    return !has_windows(world) && one_in(world, 10) ? with_idempotency_key(world, command) : command;
 }
 
 /* ---- what always holds */
@@ -160,6 +178,9 @@ static void check_counters(struct world *world, struct replica *replica)
     if (statemachine_is_applying(sm))
         return;
     EXPECT_EQ(statemachine_keys(sm), entry->keys);
+    EXPECT_EQ(statemachine_account(sm).data_bytes, entry->data_bytes);
+    if (has_windows(world))
+        EXPECT_EQ(statemachine_account(sm).charged, entry->charged);
     EXPECT_EQ(statemachine_count_leases(sm, &leased_keys), entry->leases);
     EXPECT_EQ(statemachine_idempotency_keys(sm), entry->saved_results);
     EXPECT_EQ(statemachine_history_bytes(sm), entry->history_bytes);
@@ -291,7 +312,8 @@ static void apply_part(struct world *world, struct replica *replica)
             seen.reverted += result.results[0].put > 0 && result.results[0].deleted > 0;
             seen.reverts_skipped += result.results[0].skipped;
         }
-        seen.reverts_too_large += result.err == ERR_NO_SPACE;
+        seen.over_quota += result.err == ERR_NO_SPACE && result.needed_bytes == 0;
+        seen.over_window += result.needed_bytes > 0;
         seen.retries_after_compaction += result.replayed && result.revision < entry->compacted;
     }
     EXPECT(slice_equal(blob_slice(encoded), blob_slice(entry->result)));
@@ -597,7 +619,8 @@ static void run_seeds(enum kind kind, bool tiny_budgets, uint64_t share)
     EXPECT(seen.installs > 0 && seen.reads_across_loads > 0 && seen.reads_compacted > 0);
     EXPECT(seen.reads_in_entry > 0 && seen.reads_ahead > 0 && seen.reads_deferred > 0);
     EXPECT(seen.rollbacks > 0 && seen.retries_after_compaction > 0 && seen.hot_keys > 0);
-    EXPECT(seen.reverted > 0 && seen.reverts_skipped > 0 && seen.reverts_too_large > 0);
+    EXPECT(seen.reverted > 0 && seen.reverts_skipped > 0);
+    EXPECT(seen.over_quota > 0 && seen.over_window > 0);
 }
 
 START_TEST(replicas_match_the_model)

@@ -1,5 +1,7 @@
 /* Simulates a diverged node. `lose-key DIRECTORY KEY` deletes the key from the index of a
  * stopped node, and updates the counters and the digest to match. */
+#include "src/statemachine/mvcc/rows.h"
+
 #include <holdfast/statemachine.h>
 
 #include <inttypes.h>
@@ -51,7 +53,7 @@ int main(int argc, char **argv)
         return 2;
     }
     const char *key = argv[2];
-    char keys_text[32], bytes_text[32], digest_text[32];
+    char keys_text[32], bytes_text[32], prepaid_text[32], digest_text[32];
     struct state_store *store = open_store(argv[1]);
     struct statemachine *sm;
     if (statemachine_new(store, &sm) != OK || store->ops->read_begin(store) != OK) {
@@ -63,16 +65,22 @@ int main(int argc, char **argv)
     uint64_t sum = statemachine_digest(sm) - state_digest(0, revision, compacted, keys) -
                    row_checksum(TABLE_KEYS, slice_text(key), get(store, TABLE_KEYS, key));
     snprintf(keys_text, sizeof keys_text, "%" PRIu64, keys - 1);
+    struct index_row row;
+    if (!index_row_decode(get(store, TABLE_KEYS, key), &row))
+        return 1;
     snprintf(bytes_text, sizeof bytes_text, "%" PRIu64,
-             get_number(store, "key_bytes") - strlen(key));
+             get_number(store, "data_bytes") - key_data_bytes(strlen(key), &row));
+    snprintf(prepaid_text, sizeof prepaid_text, "%" PRIu64,
+             get_number(store, "prepaid_bytes") - delete_charge(strlen(key)));
     snprintf(digest_text, sizeof digest_text, "%016" PRIx64,
              state_digest(sum, revision, compacted, keys - 1));
     store->ops->read_end(store);
     statemachine_free(sm);
 
-    struct state_change changes[] = { change_of(TABLE_META, "digest", digest_text),
-                                      change_of(TABLE_META, "key_bytes", bytes_text),
+    struct state_change changes[] = { change_of(TABLE_META, "data_bytes", bytes_text),
+                                      change_of(TABLE_META, "digest", digest_text),
                                       change_of(TABLE_META, "keys", keys_text),
+                                      change_of(TABLE_META, "prepaid_bytes", prepaid_text),
                                       change_of(TABLE_KEYS, key, NULL) };
     struct state_job job = { .changes = changes, .n = sizeof changes / sizeof changes[0] };
     store->ops->submit(store, &job);
