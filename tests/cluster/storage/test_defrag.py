@@ -52,7 +52,8 @@ def leave_free(node, size):
     """Fills the rest of the node's disk with a file."""
     def is_settled():
         disk = os.statvfs(node.data)
-        return (disk.f_blocks - disk.f_bfree) * disk.f_frsize <= size_of(node.data) + MIB // 4
+        allocated = sum(of_each_file(node.data, lambda file: 512 * file.stat().st_blocks).values())
+        return (disk.f_blocks - disk.f_bfree) * disk.f_frsize <= allocated + MIB // 4
     wait_for("the node has closed the files that it has removed", is_settled)
     with open(node.data + "/filler", "ab") as filler:
         disk = os.statvfs(node.data)
@@ -181,8 +182,8 @@ class Defrag(unittest.TestCase):
             with_space = self.saved(node)
             wait_flushed(node)
             wait_for("the copy is removed", lambda: os.listdir(node.data + "/snapshot") == [])
-            leave_free(node, 3 * MIB // 2) # a tenth of the reserve, from which the node still flushes
-            wait_for("writes are refused", lambda: "no_space" in (node.status() or {}).get("alarms", ""))
+            leave_free(node, 3 * MIB // 2)
+            wait_for("the node says so", lambda: node.status()["space"]["low"] == "disk")
             self.assertAlmostEqual(len(self.saved(node, "--consistency=stale")), len(with_space), delta=64 * 1024)
             self.assertIn("without a copy", node.log())
             self.assertEqual(ask(node, "POST", "/v3/maintenance/snapshot", {}).status, 200)
