@@ -83,9 +83,13 @@ uint64_t admission_address_key(const struct admission *admission, const char *ad
 /* Milliseconds that this client must wait; 0: the request is admitted and charged `bytes`. */
 uint64_t admission_admit(struct admission *admission, uint64_t client_key, size_t bytes,
                          uint64_t now_ms);
-/* Counts bytes of a response, which may delay later requests. */
+/* Counts bytes of a response or of copied values, which may delay later requests. */
 void admission_charge(struct admission *admission, uint64_t client_key, uint64_t bytes,
                       uint64_t now_ms);
+/* For a request that was admitted with `own` bytes; 0: it would still be. */
+uint64_t admission_bytes_wait_ms(struct admission *admission, uint64_t client_key, size_t own,
+                                 uint64_t now_ms);
+bool admission_limits_bytes(const struct admission *admission);
 bool admission_has_limits(
     const struct admission *admission); /* else the above need not be called */
 

@@ -389,7 +389,8 @@ struct kv_result {
                                                   * `revision` is its `as_of` */
     uint64_t deleted;         /* delete, revert: how many keys */
     uint64_t put, skipped;    /* revert: the same */
-    uint64_t put_bytes;       /* revert: of the keys and values put, with KEY_OVERHEAD */
+    uint64_t put_bytes;       /* revert: of the keys and values put, with KEY_OVERHEAD.
+                               * Set: of the value that it kept */
     struct kv_position view;  /* get, if deferred */
     struct slice value;       /* add: the sum.  Get: its items, for kv_items_next; none if the key
                                * is absent.  Revert: the first keys of each enum revert_action,

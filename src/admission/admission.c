@@ -275,14 +275,20 @@ uint64_t admission_client_key(const struct admission *admission,
     return address_key;
 }
 
+uint64_t admission_bytes_wait_ms(struct admission *admission, uint64_t client_key, size_t own,
+                                 uint64_t now_ms)
+{
+    return max_u64(rate_limiter_wait_without_ms(admission->identity_bytes, client_key, own, now_ms),
+                   rate_limiter_wait_without_ms(admission->bytes, 0, own, now_ms));
+}
+
 uint64_t admission_admit(struct admission *admission, uint64_t client_key, size_t bytes,
                          uint64_t now_ms)
 {
     uint64_t wait_ms =
         max_u64(rate_limiter_wait_ms(admission->identity_requests, client_key, now_ms),
-                rate_limiter_wait_ms(admission->identity_bytes, client_key, now_ms));
+                admission_bytes_wait_ms(admission, client_key, 0, now_ms));
     wait_ms = max_u64(wait_ms, rate_limiter_wait_ms(admission->requests, 0, now_ms));
-    wait_ms = max_u64(wait_ms, rate_limiter_wait_ms(admission->bytes, 0, now_ms));
     if (wait_ms > 0)
         return wait_ms;
     rate_limiter_charge(admission->identity_requests, client_key, 1, now_ms);
@@ -298,12 +304,17 @@ void admission_charge(struct admission *admission, uint64_t client_key, uint64_t
     rate_limiter_charge(admission->bytes, 0, bytes, now_ms);
 }
 
+bool admission_limits_bytes(const struct admission *admission)
+{
+    return rate_limiter_is_enabled(admission->bytes) ||
+           rate_limiter_is_enabled(admission->identity_bytes);
+}
+
 bool admission_has_limits(const struct admission *admission)
 {
     return rate_limiter_is_enabled(admission->requests) ||
-           rate_limiter_is_enabled(admission->bytes) ||
            rate_limiter_is_enabled(admission->identity_requests) ||
-           rate_limiter_is_enabled(admission->identity_bytes);
+           admission_limits_bytes(admission);
 }
 
 bool admission_has_failures(const struct admission *admission, uint64_t now_ms)

@@ -93,12 +93,18 @@ static struct bucket *find(struct rate_limiter *limiter, uint64_t client_key, ui
 
 uint64_t rate_limiter_wait_ms(struct rate_limiter *limiter, uint64_t client_key, uint64_t now_ms)
 {
+    return rate_limiter_wait_without_ms(limiter, client_key, 0, now_ms);
+}
+
+uint64_t rate_limiter_wait_without_ms(struct rate_limiter *limiter, uint64_t client_key,
+                                      uint64_t units, uint64_t now_ms)
+{
     uint64_t wait_ms = 0;
     if (!limiter->limited)
         return 0;
     pthread_mutex_lock(&limiter->mutex);
     const struct bucket *bucket = find(limiter, client_key, now_ms, false);
-    uint64_t full = limiter->limit * limiter->window_ms;
+    uint64_t full = (limiter->limit + units) * limiter->window_ms;
     if (bucket != NULL && bucket->fill >= full)
         wait_ms = (bucket->fill - full) / limiter->limit + 1;
     pthread_mutex_unlock(&limiter->mutex);

@@ -21,6 +21,9 @@ bool rate_limiter_is_enabled(const struct rate_limiter *limiter);
 
 uint64_t rate_limiter_wait_ms(struct rate_limiter *limiter, uint64_t client_key,
                               uint64_t now_ms); /* 0: admitted */
+/* The same, as if these units had not been charged. */
+uint64_t rate_limiter_wait_without_ms(struct rate_limiter *limiter, uint64_t client_key,
+                                      uint64_t units, uint64_t now_ms);
 void rate_limiter_charge(struct rate_limiter *limiter, uint64_t client_key, uint64_t units,
                          uint64_t now_ms);
 

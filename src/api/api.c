@@ -51,6 +51,7 @@ enum err api_new(struct event_base *base, const struct api_config *config, struc
     api->started_ms = config->now_ms(config->arg);
     api->routes = routes_all(&api->n_routes);
     budgets_init(api);
+    TAILQ_INIT(&api->copying.calls);
     api->workers = memory_new_array(config->http_threads + 1, sizeof *api->workers);
     enum err err = start_workers(api, message);
     if (err == OK)

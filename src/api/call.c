@@ -5,6 +5,7 @@
  * to the loop and gets them back. */
 #include "call.h"
 #include "client_budgets.h"
+#include "copying_writes.h"
 #include "monitoring/trace_spans.h"
 
 #include <holdfast/admission.h>
@@ -173,20 +174,82 @@ static void on_returned(struct call *call)
         call->refused(call);
 }
 
-static void on_op_completed(struct op *op)
+/* Completes the op as the node would with a full queue. */
+static void refuse_op(struct call *call)
 {
-    struct call *call = op->user;
+    call_release_op(call);
+    op_clear_result(&call->op);
+    call->op.err = ERR_OVERLOADED;
+    call->op.outcome = OUTCOME_NOT_APPLIED;
+    call->op.elsewhere = false;
+    call->node = *worker_node_status(call->worker);
+    call->finish(call);
+}
+
+static void on_rate_exceeded(struct call *call)
+{
+    call->submitted = false;
+    if (call->abandoned) {
+        call_end(call);
+        return;
+    }
+    call->is_over_limit = true;
+    call->worker->rate_limited++;
+    overload_record(OVERLOAD_RATE);
+    refuse_op(call);
+}
+
+static void return_to_worker(struct call *call, void (*next)(struct call *))
+{
     if (call->abandoned) { /* the server may be gone, too */
         call->submitted = false;
         call_end(call);
         return;
     }
-    call_from_main(call, call->worker, on_returned);
+    call_from_main(call, call->worker, next);
+}
+
+/* The node may complete each one at once, which must not lead to recursion. */
+static void submit_due_copying(struct api *api)
+{
+    if (api->copying.is_submitting)
+        return;
+    api->copying.is_submitting = true;
+    for (struct call *call; (call = copying_next(api)) != NULL;) {
+        uint64_t now_ms = call_now_ms(call);
+        uint64_t wait_ms = admission_bytes_wait_ms(api->config.admission, call->client_key,
+                                                   call->metered_bytes, now_ms);
+        if (wait_ms == 0 && now_ms < call->op.deadline_ms && !api->detached) {
+            /* A short timeout would hide the size of a write that is applied anyway. */
+            call->op.deadline_ms = now_ms + api->defaults.timeout_max_ms;
+            node_submit(api->node, &call->op);
+        } else {
+            call->retry_after_s = (wait_ms + 999) / 1000;
+            copying_end(call, now_ms);
+            return_to_worker(call, on_rate_exceeded);
+        }
+    }
+    api->copying.is_submitting = false;
+}
+
+static void on_op_completed(struct op *op)
+{
+    struct call *call = op->user;
+    if (call->copying.is_metered) {
+        copying_end(call, call_now_ms(call));
+        submit_due_copying(call->worker->api);
+    }
+    return_to_worker(call, on_returned);
 }
 
 static void submit(struct call *call)
 {
-    node_submit(call->worker->api->node, &call->op);
+    if (call->copying.is_metered) {
+        copying_begin(call);
+        submit_due_copying(call->worker->api);
+    } else {
+        node_submit(call->worker->api->node, &call->op);
+    }
 }
 
 struct op *call_prepare(struct call *call, enum op_type type)
@@ -249,18 +312,6 @@ void call_read_available(struct call *call, void (*finish)(struct call *))
     submit_with(call, &available, finish);
 }
 
-/* Completes the op as the node would with a full queue. */
-static void refuse_op(struct call *call)
-{
-    call_release_op(call);
-    op_clear_result(&call->op);
-    call->op.err = ERR_OVERLOADED;
-    call->op.outcome = OUTCOME_NOT_APPLIED;
-    call->op.elsewhere = false;
-    call->node = *worker_node_status(call->worker);
-    call->finish(call);
-}
-
 void call_submit_again(struct call *call)
 {
     if (!call_hold_op(call)) {
@@ -268,6 +319,7 @@ void call_submit_again(struct call *call)
         return;
     }
     call->op.client = call->client_key;
+    call->copying.is_metered = copying_is_metered(call);
     call->submitted = true;
     call_to_main(call, call->worker, submit);
 }

@@ -97,6 +97,12 @@ struct call {
     uint64_t held[API_BUDGETS];        /* see client_budgets.h */
     bool gives_way;                    /* it must end, because other clients need what it holds */
     bool is_metered;
+    size_t metered_bytes;              /* of the request */
+    struct { /* see copying_writes.h */
+        bool is_metered;
+        TAILQ_ENTRY(call) link;
+        struct call *next_due;
+    } copying;
     bool is_audited;                   /* its line was written before the response */
     bool is_over_limit;                /* refused by a rate limit */
     char address[HTTP_PEER_MAX];       /* the client's, once answered, if there is an audit log */
@@ -219,6 +225,7 @@ void call_reject(struct call *call, enum err err, const char *hint, const char *
 void call_fail_err(struct call *call, enum err err, const char *message);
 /* Responds to a failed op with an error, or with a redirect to the leader if requested. */
 void call_fail_op(struct call *call);
+void call_explain_no_space(const struct call *call, struct problem *problem);
 /* True: the operation has failed, and the call has ended with its error. */
 bool call_op_failed(struct call *call);
 /* With ERR_COMPACTED, also reports the oldest available revision. */

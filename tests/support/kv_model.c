@@ -261,6 +261,7 @@ static enum err run_set(struct run *run, const struct kv_op *op, const struct kv
         add_lease(run->model, (struct lease_info){ op->lease, op->ttl_ms, .single = true });
     else if (op->lease != 0 && (lease == NULL || lease->single))
         return ERR_NO_LEASE;
+    result->put_bytes = op->keep_value ? old->value.size : 0;
     put(run, op->key, op->keep_value ? old->value : op->value,
         op->keep_lease ? old->lease : op->lease, result);
     return OK;

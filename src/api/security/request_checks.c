@@ -267,6 +267,7 @@ static bool is_within_limits(struct call *call, struct problem *problem)
         return true;
     call->is_metered = true;
     size_t bytes = http_request_target(call->http).size + http_request_body(call->http).size;
+    call->metered_bytes = bytes;
     uint64_t wait_ms = admission_admit(admission, call->client_key, bytes, call_now_ms(call));
     call->worker->rate_limited += wait_ms > 0;
     return wait_ms == 0 ||

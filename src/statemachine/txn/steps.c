@@ -74,6 +74,7 @@ static enum err set(const struct step *step, struct version *before)
         err = mvcc_read_value(&step->sm->mvcc, op->key, before, step->work);
     if (err != OK)
         return err;
+    step->result->put_bytes = op->keep_value ? before->value.size : 0;
     return put(step, before, op->keep_value ? before->value : op->value,
                op->keep_lease ? before->row.lease : op->lease);
 }

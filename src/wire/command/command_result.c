@@ -13,13 +13,14 @@ enum {
     FLAG_CREATED = 1 << 1,
     FLAG_MORE = 1 << 2,
     FLAG_DEFERRED = 1 << 3,
+    FLAG_COPIED = 1 << 4,
 };
 
 /* ---- the result of one operation */
 
 /* The flags that a type of result may have. */
 static const uint8_t flags_of[KV_REVERT + 1] = {
-    [KV_SET] = FLAG_CREATED,
+    [KV_SET] = FLAG_CREATED | FLAG_COPIED,
     [KV_ADD] = FLAG_CREATED,
     [KV_GET] = FLAG_MORE | FLAG_DEFERRED,
     [KV_GUARD] = FLAG_HOLDS,
@@ -33,6 +34,11 @@ static bool type_valid(unsigned type)
 static bool has_revisions(const struct kv_result *result)
 {
     return result->type == KV_SET || result->type == KV_ADD;
+}
+
+static bool has_copied(const struct kv_result *result)
+{
+    return result->type == KV_SET && result->put_bytes > 0;
 }
 
 static bool has_view(const struct kv_result *result)
@@ -54,12 +60,13 @@ static size_t op_result_size(const struct kv_result *result)
 {
     return 2u + (has_revisions(result) ? 24u : 0) + (result->type == KV_DELETE ? 8u : 0) +
            (result->type == KV_REVERT ? 40u : 0) + (has_view(result) ? 12u : 0) +
-           (has_value(result) ? 4 + result->value.size : 0);
+           (has_copied(result) ? 4u : 0) + (has_value(result) ? 4 + result->value.size : 0);
 }
 
 static void write_op_result(struct writer *writer, const struct kv_result *result)
 {
     int flags = (result->holds ? FLAG_HOLDS : 0) | (result->created ? FLAG_CREATED : 0) |
+                (has_copied(result) ? FLAG_COPIED : 0) |
                 (result->deferred ? FLAG_DEFERRED : result->more ? FLAG_MORE : 0);
 
     ASSERT(type_valid(result->type));
@@ -70,6 +77,8 @@ static void write_op_result(struct writer *writer, const struct kv_result *resul
         write_u64(writer, result->create_revision);
         write_u64(writer, result->version);
     }
+    if (has_copied(result))
+        write_u32(writer, (uint32_t)result->put_bytes);
     if (result->type == KV_DELETE)
         write_u64(writer, result->deleted);
     if (result->type == KV_REVERT) {
@@ -115,6 +124,8 @@ static bool read_op_result(struct reader *reader, struct kv_result *out)
         out->create_revision = read_u64(reader);
         out->version = read_u64(reader);
     }
+    if ((flags & FLAG_COPIED) && (out->put_bytes = read_u32(reader)) == 0)
+        return false;
     if (type == KV_DELETE)
         out->deleted = read_u64(reader);
     if (type == KV_REVERT) {
