@@ -8,11 +8,7 @@ tests:
       - { series: 'holdfast_is_leader{job="holdfast",instance="b"}', values: "0x28" }
       - { series: 'holdfast_member_silence_seconds{job="holdfast",instance="a",member="c"}', values: "0x2 60x26" }
       - { series: 'holdfast_alarm{job="holdfast",instance="a",alarm="no_space"}', values: "0x4 1x24" }
-      - { series: 'holdfast_quota_bytes{job="holdfast",instance="a"}', values: "0x28" }
-      - { series: 'holdfast_state_used_bytes{job="holdfast",instance="a"}', values: "900x28" }
-      - { series: 'holdfast_state_pinned_bytes{job="holdfast",instance="a"}', values: "0x28" }
-      - { series: 'holdfast_state_map_bytes{job="holdfast",instance="a"}', values: "1e12x28" }
-      - { series: 'holdfast_state_free_bytes{job="holdfast",instance="a"}', values: "100x28" }
+      - { series: 'holdfast_space_low{job="holdfast",instance="a"}', values: "1x28" }
     alert_rule_test:
       - { eval_time: 1m, alertname: HoldfastNoLeader, exp_alerts: [] }
       - eval_time: 4m
@@ -37,7 +33,7 @@ tests:
         alertname: HoldfastStorageFilling
         exp_alerts:
           - exp_labels: { severity: warning, job: holdfast, instance: a }
-            exp_annotations: { summary: "The state of a uses 90% of its space." }
+            exp_annotations: { summary: "a is near its quota, or short of disk space." }
   - interval: 1m
     input_series:
       - { series: 'holdfast_certificate_expiry_timestamp_seconds{instance="a"}', values: "86400x9" }

@@ -38,13 +38,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is {{ $value | humanize }} entries behind the leader."
       - alert: HoldfastStorageFilling
-        expr: (holdfast_state_used_bytes + holdfast_state_pinned_bytes)
-          / (holdfast_state_used_bytes + holdfast_state_pinned_bytes + holdfast_state_free_bytes) > 0.8
-          or holdfast_state_used_bytes / (holdfast_quota_bytes > 0) > 0.8
+        expr: holdfast_space_low == 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The state of {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its space."
+          summary: "{{ $labels.instance }} is near its quota, or short of disk space."
       - alert: HoldfastDiskFilling
         expr: predict_linear(holdfast_state_free_bytes[1h], 6 * 3600) < 0
         for: 30m

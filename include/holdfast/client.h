@@ -79,7 +79,7 @@ enum holdfast_error {
     HOLDFAST_OVERLOADED,    /* 429 */
     HOLDFAST_NO_LEADER,     /* no leader until the deadline */
     HOLDFAST_TOO_STALE,     /* max_stale_ms or min_revision could not be met */
-    HOLDFAST_NO_SPACE,      /* the nodes' quota is used up; deletes still work */
+    HOLDFAST_NO_SPACE,      /* the quota or the disks are full; deletes still work */
     HOLDFAST_SHUTTING_DOWN, /* the last node asked is going down */
     HOLDFAST_STATE_DIFFERS, /* its data differs from the other members' */
     HOLDFAST_TIMEOUT,       /* no answer before the deadline */

@@ -278,8 +278,8 @@ static const char *default_hint(enum err err, enum outcome outcome)
     case ERR_TOO_STALE:
         return "increase max_stale, ask another node, or use consistency=linearizable";
     case ERR_NO_SPACE:
-        return "free disk space, or increase the map sizes; holdfast doctor shows which nodes lack "
-               "space, and their logs say why; reads still work";
+        return "delete keys, free disk space, or increase the map sizes; holdfast doctor shows "
+               "which nodes lack space; reads and deletes still work";
     case ERR_SHUTTING_DOWN:
         return "ask another node";
     case ERR_IMPORTING:
@@ -465,31 +465,24 @@ static void fail_result(struct call *call)
     call_fail_with(call, &failure);
 }
 
-/* Names the reader that pins free pages, or the quota if that may be the cause.  A follower that
- * forwarded the write knows only its own quota. */
-static void explain_no_space(const struct call *call, struct problem *problem)
+/* Only a refusal by the quota has a result. */
+void call_explain_no_space(const struct call *call, struct problem *problem)
 {
     const struct node_status *status = &call->node;
-    if (call->is_read) {
+    if (op_write_result(&call->op) != NULL)
+        problem_set(problem, ERR_NO_SPACE,
+                    "delete keys, or raise --quota on all nodes; reads and deletes still work",
+                    "the data would exceed its quota of %" PRIu64 " bytes", status->quota);
+    else if (call->is_read && !call->is_write)
         problem_set(problem, ERR_NO_SPACE, "ask another node, or read with ?consistency=stale",
                     "no space left: this node cannot store the newest data");
-        return;
-    }
-    if (status->role == RAFT_LEADER && status->pinned_by != 0 && !status->at_quota) {
+    else if (status->role == RAFT_LEADER && status->pinned_by != 0)
         problem_set(problem, ERR_NO_SPACE, "terminate or resume that process; reads still work",
                     "process %ld on this node's machine is reading the data directory and "
                     "pinning its free pages: the storage is full", status->pinned_by);
-        return;
-    }
-    if (status->quota == 0 || (status->role == RAFT_LEADER && !status->at_quota))
-        return;
-    problem_set(problem, ERR_NO_SPACE,
-                "delete unneeded keys, or start the nodes with a larger --quota; reads and "
-                "deletes still work",
-                status->role == RAFT_LEADER
-                    ? "the data has used up its quota of %llu bytes"
-                    : "the leader's storage is full, or the quota of %llu bytes is used up",
-                (unsigned long long)status->quota);
+    else
+        problem_set(problem, ERR_NO_SPACE, "",
+                    "the storage is full: too few members have disk space for this write");
 }
 
 /* 307, to the same target at the leader, without the parameter that brought us here. */
@@ -531,7 +524,7 @@ void call_fail_op(struct call *call)
         redirect_to_leader(call);
         return;
     }
-    if (op_write_result(op) != NULL) {
+    if (op_write_result(op) != NULL && op->err != ERR_NO_SPACE) {
         fail_result(call);
         return;
     }
@@ -546,7 +539,7 @@ void call_fail_op(struct call *call)
     if (op->err == ERR_SHUTTING_DOWN && call->node.repairing)
         problem_set(&problem, op->err, "", "this node is repairing its damaged state");
     if (op->err == ERR_NO_SPACE)
-        explain_no_space(call, &problem);
+        call_explain_no_space(call, &problem);
     const struct api_config *config = &call->worker->api->config;
     uint64_t waited_ms = (config->now_us(config->arg) - call->started_us) / 1000;
     if (op->err == ERR_TIMEOUT && op_is_write(op) && op->outcome == OUTCOME_UNKNOWN)

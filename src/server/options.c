@@ -125,9 +125,9 @@ static bool check_together(struct options *out, char *why)
     if (out->timeout_ms > out->timeout_max_ms)
         return reject(why, "timeout (%llums) is above max-timeout (%llums)",
                       (unsigned long long)out->timeout_ms, (unsigned long long)out->timeout_max_ms);
-    if (out->quota > 0 && out->state_map_bytes > 0 && out->quota > out->state_map_bytes / 10 * 9)
-        return reject(why, "a quota above nine tenths of state-map-size is never reached: make it "
-                           "smaller, or the map larger");
+    if (out->state_map_bytes > 0 && out->quota > out->state_map_bytes)
+        return reject(why, "a quota above state-map-size is never reached: make it smaller, or the "
+                           "map larger");
     if (out->memory_bytes > 0 && out->cache_bytes > out->memory_bytes)
         return reject(why, "cache-size is above memory, of which it is a part: make it smaller, or "
                            "leave it out");

@@ -240,7 +240,7 @@ const struct flag options_table[] = {
       .max = WATCH_WAIT_MAX_MS, .groups = OPTION_LIVE },
     { "log-keep", "N", "log entries kept for slow followers, at most 256MiB", flag_count,
       AT(log_keep), .fallback = "100000", .max = 1000ULL * 1000 * 1000, .groups = OPTION_LIVE },
-    { "quota", "SIZE", "maximum size of the data; 0: no quota", flag_size, AT(quota),
+    { "quota", "SIZE", "maximum size of the live data; 0: no quota", flag_size, AT(quota),
       .fallback = "0", .max = 64 * TIB, .groups = OPTION_LIVE },
     { "snapshot-rate", "SIZE", "maximum snapshot bytes sent per second; 0: unlimited", flag_size,
       AT(snapshot_rate), .fallback = "64MiB", .max = TIB, .groups = OPTION_LIVE },

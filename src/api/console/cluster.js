@@ -65,10 +65,15 @@ async function backUp() {
 }
 
 function showFigures(status, stats) {
+  const { space } = status;
   render($("cluster-actions"), mayAdminister("backup") && button("", "Download a backup", backUp));
   render($("figures"), facts({
     "Keys": status.keys == null ? "–" : number(status.keys), "Revision": status.revision ?? "catching up",
-    "Data": size(stats.state.used_bytes), "Connections": number(stats.connections.open),
+    "Data": size(space.data_bytes), "Connections": number(stats.connections.open),
+  }));
+  render($("space"), facts({
+    "Data": size(space.data_bytes), "History": size(space.history_bytes), "Reusable": size(space.reusable_bytes),
+    "Free": size(space.free_bytes), "Quota": space.quota_bytes ? size(space.quota_bytes) : "none",
   }));
   render($("node"), facts({
     "Name": status.name, "Role": status.state, "Term": status.term, "Log": size(stats.log.used_bytes),
@@ -95,8 +100,13 @@ const DEGRADED_ALARMS = { disk: "disk_slow", network: "network_slow", clock: "cl
 const alarmLine = (name, alarm) =>
   `Alarm on ${name}: ${alarm}. ${ADVICE[alarm] ?? "For figures and advice: holdfast doctor"}`;
 
+const lowSpaceLine = ({ name, space }) => space.low === "quota"
+  ? `The data is near the quota. ${ADVICE.quota}` : `Space is running low on ${name}. ${ADVICE.no_space}`;
+
 export const troubles = (info, status) => [
-  ...status.alarms.map(alarm => alarmLine(status.name, alarm)),
+  ...status.alarms.filter(alarm => alarm !== "no_space" || !status.alarms.includes("quota")) // the quota raises both
+    .map(alarm => alarmLine(status.name, alarm)),
+  ...status.space.low && !status.alarms.includes("no_space") ? [lowSpaceLine(status)] : [],
   ...info.members.filter(member => !member.self).flatMap(member =>
     (member.degraded ?? []).map(cause => alarmLine(nameOf(member), DEGRADED_ALARMS[cause]))),
   ...info.leader ? [] : ["The cluster has no leader: writes fail until more than half of the voters reach each other."],

@@ -23,11 +23,11 @@ const struct metric etcd_metrics_table[] = {
     ROW("server_proposals_failed_total", COUNTER, ONE, node.proposals_failed,
         "Writes that failed by a timeout, by overload or for lack of a leader."),
     ROW("server_quota_backend_bytes", GAUGE, ONE, etcd.quota_bytes,
-        "Size at which the state is full, by the quota, the disk or the map size."),
-    ROW("mvcc_db_total_size_in_bytes", GAUGE, ONE, etcd.size_bytes,
-        "As holdfast_state_file_bytes."),
-    ROW("mvcc_db_total_size_in_use_in_bytes", GAUGE, ONE, node.state.used_bytes,
-        "As holdfast_state_used_bytes."),
+        "The most data that fits, by the quota, the disk or the map size."),
+    ROW("mvcc_db_total_size_in_bytes", GAUGE, ONE, status.data_bytes,
+        "As holdfast_state_data_bytes, because alerts compare it with the quota."),
+    ROW("mvcc_db_total_size_in_use_in_bytes", GAUGE, ONE, status.data_bytes,
+        "The same: free pages never cause a refusal."),
     ROW("disk_wal_fsync_duration_seconds", HISTOGRAM, US, node.log_us,
         "As holdfast_log_write_seconds."),
     ROW("disk_backend_commit_duration_seconds", HISTOGRAM, US, node.flush_us,
@@ -49,11 +49,10 @@ const size_t etcd_metrics_n = sizeof etcd_metrics_table / sizeof etcd_metrics_ta
 void etcd_metrics_derive(struct collected *collected)
 {
     const struct node_status *status = &collected->status;
-    const struct state_stats *state = &collected->node.state;
-    uint64_t fits = state->used_bytes + status->free_bytes;
+    bool is_disk_full = status->no_space && !status->at_quota;
+    uint64_t fits = status->data_bytes + (is_disk_full ? 0 : status->free_bytes);
     collected->etcd.has_leader = status->leader != 0;
     collected->etcd.is_leader = status->role == RAFT_LEADER;
     collected->etcd.is_learner = status->learner;
-    collected->etcd.size_bytes = MAX(state->space.file_bytes, state->used_bytes);
     collected->etcd.quota_bytes = status->quota > 0 ? MIN(status->quota, fits) : fits;
 }

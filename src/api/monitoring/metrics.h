@@ -9,6 +9,7 @@
 /* Everything that one request for statistics gathers, from the node and from all threads. */
 struct collected {
     struct node_status status;
+    uint64_t space_low; /* of `status`, as a number */
     struct node_stats node;
     struct node_cluster cluster;
     struct leader_view view; /* if `has_progress` */
@@ -24,7 +25,7 @@ struct collected {
     uint64_t errors[ERR_COUNT], rate_limited, certificate_expiry_s, log_lines_dropped;
     struct tracer_stats tracer;
     struct { /* of etcd_metrics_derive */
-        uint64_t has_leader, is_leader, is_learner, size_bytes, quota_bytes;
+        uint64_t has_leader, is_leader, is_learner, quota_bytes;
     } etcd;
     /* of collect_metrics.c */
     unsigned next_worker;

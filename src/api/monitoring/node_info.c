@@ -138,6 +138,21 @@ static void write_integrity(struct json *out, const struct node_status *status)
     json_bool(out, "defragmenting", status->defragmenting);
 }
 
+static void write_space(struct json *out, const struct node_status *status)
+{
+    json_open(out, "space", '{');
+    json_u64(out, "data_bytes", status->data_bytes);
+    json_u64(out, "history_bytes", status->history_bytes);
+    json_u64(out, "reusable_bytes", status->reusable_bytes);
+    json_u64(out, "free_bytes", status->free_bytes);
+    json_u64_or_null(out, "quota_bytes", status->quota > 0, status->quota);
+    if (status->space_low)
+        json_text(out, "low", status->near_quota ? "quota" : "disk");
+    else
+        json_null(out, "low");
+    json_close(out, '}');
+}
+
 static void status_done(struct call *call)
 {
     const struct api *api = call->worker->api;
@@ -188,6 +203,7 @@ static void status_done(struct call *call)
     write_links(&out, call->op.cluster);
     write_fetch(&out, status);
     write_integrity(&out, status);
+    write_space(&out, status);
     tls_status_write(&out, api, status->wall_ms);
     info_write_alarms(&out, api, status);
     write_limits_reached(&out);

@@ -81,10 +81,10 @@ static void fail_revision(struct call *call)
 static void fail_no_space(struct call *call)
 {
     struct problem problem;
-    problem_set(&problem, ERR_NO_SPACE,
-                "free disk space, raise --quota, or revert fewer keys at a time",
-                "a member has no space or quota for these values; a revert needs twice the bytes "
-                "that its preview reports");
+    call_explain_no_space(call, &problem);
+    snprintf(problem.hint, sizeof problem.hint, "revert fewer keys, delete others, or %s",
+             op_write_result(&call->op) != NULL ? "raise --quota on all nodes"
+                                                : "free disk space; see holdfast doctor");
     call_fail_with(call, &(struct failure){ &problem, OUTCOME_NOT_APPLIED, .is_final = true });
 }
 
@@ -105,7 +105,7 @@ static void on_reverted(struct call *call)
     else if (err == ERR_CONDITION_FAILED)
         call_reject(call, err, "GET /history shows the changes; preview the revert again",
                     "the keys have changed since revision %" PRIu64, reverting->op.revision);
-    else if (err == ERR_NO_SPACE && result != NULL)
+    else if (err == ERR_NO_SPACE && call->is_write)
         fail_no_space(call);
     else if (err == OK && result->n != 1)
         fail_damaged(call);

@@ -15,6 +15,7 @@
 
 enum {
     CHECK_MS = 1000,
+    WARN_MS = 10 * 60 * 1000,
     HOLD_MS = 3000, /* an alarm outlasts its cause, and a stall precedes a snapshot, by this */
     /* In pages: */
     STEP_PAGES = 64,
@@ -44,7 +45,7 @@ struct space {
     uint64_t flushable_bytes;  /* that the state can get */
     uint64_t stalled_ms;       /* since when; 0: it is not stalled */
     uint64_t unblocked_ms;     /* when no flush waited for space last */
-    uint64_t alarm_until_ms;
+    uint64_t alarm_until_ms, warn_ms;
     bool alarm;
     long pinned_by;                       /* the process that is the cause of the alarm, or 0 */
     uint64_t refused_data, refused_quota; /* when the quota last refused a write; else 0 */
@@ -314,6 +315,19 @@ static void decay(struct demand *demand, uint64_t now_ms)
         demand->wanted_bytes = 0;
 }
 
+static void warn_if_low(struct node *node)
+{
+    struct node_status status;
+    space_status(node, &status);
+    if (!status.space_low || node_now(node) < node->space->warn_ms)
+        return;
+    node->space->warn_ms = node_now(node) + WARN_MS;
+    log_warn("space is running low",
+             "cause=%s data=%" PRIu64 " free=%" PRIu64 " quota=%" PRIu64 " see=\"holdfast doctor\"",
+             status.near_quota ? "quota" : "disk", status.data_bytes, status.free_bytes,
+             status.quota);
+}
+
 void space_run(struct node *node)
 {
     struct space *space = node->space;
@@ -325,6 +339,7 @@ void space_run(struct node *node)
         space->decay_ms = now_ms + CHECK_MS;
         decay(&space->log, now_ms);
         decay(&space->state, now_ms);
+        warn_if_low(node);
     }
     if (is_stalled != was_stalled)
         space->stalled_ms = is_stalled ? now_ms : 0;
@@ -372,6 +387,7 @@ void space_status(const struct node *node, struct node_status *out)
     const struct state_stats *state = &space->sample.state;
     struct state_account account = statemachine_account(node->sm);
     out->data_bytes = account.data_bytes;
+    out->history_bytes = statemachine_history_bytes(node->sm);
     out->reusable_bytes =
         excess(state->space.allocated_bytes, state->used_bytes + state->space.pinned_bytes);
     out->free_bytes =
@@ -381,7 +397,10 @@ void space_status(const struct node *node, struct node_status *out)
     out->quota = account.window != WINDOW_UNSET ? account.quota : node->config.quota;
     out->at_quota = space->refused_quota > 0 || (out->quota > 0 && out->data_bytes >= out->quota);
     out->no_space = space->alarm || out->at_quota;
-    out->space_low = is_near_quota(&account) ||
-                     out->free_bytes < (out->data_bytes + account.durable.prepaid) / (LOW_PART - 1);
+    out->near_quota = is_near_quota(&account);
+    out->space_low = out->near_quota ||
+                     space->sample.report.free_bytes <
+                         max_u64((out->data_bytes + account.durable.prepaid) / (LOW_PART - 1),
+                                 DISK_RESERVE_BYTES);
     out->pinned_by = space->pinned_by;
 }

@@ -85,6 +85,12 @@ struct observed_link { /* from a node to a member that it cannot connect to */
     char id[20], step[16], why[256], raft_addr[ADDRESS_MAX + 1];
 };
 
+struct observed_space {
+    bool known;
+    uint64_t data, history, reusable, free, quota; /* bytes; quota UINT64_MAX: none */
+    char low[8];                                   /* "quota", "disk" or "" */
+};
+
 struct observed_node {
     char url[HOLDFAST_URL_MAX];
     bool responds;
@@ -100,6 +106,7 @@ struct observed_node {
     uint64_t turned_away[OVERLOADS]; /* in total, by each limit that was reached recently */
     uint64_t file_bytes, unused_bytes; /* 0, UINT64_MAX: not known */
     uint64_t time_ms, last_backup_ms;  /* the same */
+    struct observed_space space;
     bool stopping, fetching, receiving;
     bool repaired, compacted_early; /* as in struct node_status */
     bool bootstrapping; /* waits for the other initial members */
@@ -109,6 +116,11 @@ struct observed_node {
     int64_t clock_ms;     /* ahead of ours, */
     int64_t clock_error_ms; /* possible error */
 };
+
+/* doctor_space.c */
+#define QUOTA_ADVICE "delete keys, or raise quota in each node's configuration, then: holdfast reload"
+#define DISK_ADVICE "delete keys, or free space on the disk; if that has enough, raise --state-map-size"
+void doctor_check_space(struct report *report, const struct observed_node *node, const char *label);
 
 struct observed_member { /* as the leader sees it */
     char id[20], name[NODE_NAME_MAX + 1], role[16], http_addr[ADDRESS_MAX + 1],

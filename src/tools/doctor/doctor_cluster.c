@@ -66,6 +66,17 @@ static void read_waiting_for(const cJSON *list, struct observed_node *out)
     }
 }
 
+static void read_space(const cJSON *json, struct observed_space *out)
+{
+    out->known = cJSON_IsObject(json);
+    out->data = number(json, "data_bytes");
+    out->history = number(json, "history_bytes");
+    out->reusable = number(json, "reusable_bytes");
+    out->free = number(json, "free_bytes");
+    out->quota = number(json, "quota_bytes");
+    copy_text(json, "low", out->low, sizeof out->low);
+}
+
 static void read_limits(const cJSON *list, uint64_t turned_away[OVERLOADS])
 {
     const cJSON *item;
@@ -94,6 +105,7 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     join_alarms(cJSON_GetObjectItemCaseSensitive(json, "alarms"), out->alarms, sizeof out->alarms);
     read_unreachable(cJSON_GetObjectItemCaseSensitive(json, "unreachable"), out);
     read_limits(cJSON_GetObjectItemCaseSensitive(json, "limits_reached"), out->turned_away);
+    read_space(cJSON_GetObjectItemCaseSensitive(json, "space"), &out->space);
     out->term = number(json, "term");
     out->heartbeat_ms = number(json, "heartbeat_ms");
     out->log_write_us = number(json, "log_write_us");

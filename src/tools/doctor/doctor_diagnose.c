@@ -17,8 +17,6 @@ enum {
     LAG_MAX = 10 * 1000,      /* entries */
     SLOW_DISK_US = 20 * 1000, /* a log write that takes longer, */
     SLOWER_TIMES = 5,         /* and this many times as long as on any other node */
-    UNUSED_BYTES_MIN = 64 * 1024 * 1024, /* a defragmentation is worthwhile from here on, */
-    UNUSED_PART = 2,                     /* if that is also this part of the files */
     BACKUP_AGE_MAX_HOURS = 48,
 };
 
@@ -540,12 +538,10 @@ static void check_alarms(struct report *report, const struct observed_node *node
         { "clock_wrong", "its clock is wrong", "on its machine: timedatectl set-ntp true" },
         { "certificate_expires", "a certificate expires within 14 days, or has expired",
           "replace the file (holdfast cert issue), then: holdfast reload" },
-        { "no_space", "its storage is full: writes are refused",
-          "delete keys, free space on the disk, stop the process that its /status names as "
-          "pinned_by, or "
-          "start it with larger maps" },
+        { "no_space", "its storage is full, or a majority's: writes are refused",
+          DISK_ADVICE "; if its /status has pinned_by, stop that process" },
         { "quota", "its data is at the quota: writes are refused, deletes still work",
-          "delete keys, or start the nodes with a larger --quota" },
+          QUOTA_ADVICE },
         { "state_damaged", "its state is damaged: it serves no clients until it has repaired it",
           "keep the other members running, and check its disk; if all members are damaged, "
           "run holdfast recover on one, or restore a backup" },
@@ -582,11 +578,6 @@ static void check_events(struct report *report, const struct observed_node *node
     if (node->repaired)
         warning(report, node_label(node), "check its disk and memory; a restart ends this warning",
                 "has repaired its damaged state since it was started");
-    if (node->compacted_early)
-        warning(report, node_label(node),
-                "delete keys, raise --quota, or free space on the fullest member's disk",
-                "has compacted the history early within the last ten minutes, because a member is "
-                "short of space: watchers that fall behind are cancelled sooner");
     if (node->stopping)
         warning(report, node_label(node), "", "is stopping");
 }
@@ -705,18 +696,6 @@ static void check_limits(struct report *report, const struct observed_node *node
                     overload_report(limit).what, node->turned_away[limit]);
 }
 
-static void check_unused_space(struct report *report, const struct observed_node *node)
-{
-    char unused[TEXT_SIZE_MAX], all[TEXT_SIZE_MAX];
-    if (node->unused_bytes == UINT64_MAX || node->unused_bytes < UNUSED_BYTES_MIN ||
-        node->unused_bytes < node->file_bytes / UNUSED_PART)
-        return;
-    text_size(node->unused_bytes, unused);
-    text_size(node->file_bytes, all);
-    warning(report, node_label(node), "unless the data will grow again: holdfast defrag",
-            "%s of the %s in its files are unused", unused, all);
-}
-
 /* A cluster without any backup may be a test, or be saved by other means. */
 static void check_backup(struct report *report, const struct observed_cluster *cluster)
 {
@@ -760,7 +739,7 @@ void doctor_diagnose(struct report *report, const struct observed_cluster *clust
             continue;
         check_alarms(report, &cluster->nodes[i]);
         check_events(report, &cluster->nodes[i]);
-        check_unused_space(report, &cluster->nodes[i]);
+        doctor_check_space(report, &cluster->nodes[i], node_label(&cluster->nodes[i]));
     }
     for (uint32_t i = 0; i < cluster->n_members; i++)
         check_lag(report, cluster, &cluster->members[i]);

@@ -60,13 +60,14 @@ static void check_disk(struct directory_check *check)
     const struct directory_scan *found = &check->directory;
     const uint64_t critical = (uint64_t)64 << 20, low = (uint64_t)1 << 30;
     char available[TEXT_SIZE_MAX], all[TEXT_SIZE_MAX];
-    if (found->disk_bytes == 0)
-        return;
     text_size(found->disk_free_bytes, available);
     text_size(found->disk_bytes, all);
-    if (found->disk_free_bytes < critical)
+    if (found->disk_bytes == 0)
+        passed(check->report, "disk", "the file system has no size: only the maps limit the files");
+    else if (found->disk_free_bytes < critical)
         problem(check->report, "disk", "free some disk space",
-                "%s of %s are free: writes are refused, or will be soon", available, all);
+                "%s of %s are free: writes are refused once the files must grow",
+                available, all);
     else if (found->disk_free_bytes < low && found->disk_free_bytes < found->disk_bytes / 4)
         warning(check->report, "disk", "free some disk space", "only %s of %s are free", available,
                 all);

@@ -98,12 +98,9 @@ static void check_space(struct directory_check *check, struct readonly *readonly
     text_size(stats.used_bytes, used);
     text_size(stats.map_bytes, map);
     snprintf(todo, sizeof todo, "delete keys, or start the node with a larger %s", flag);
-    if (percent >= 90)
-        problem(check->report, name, todo, "%s of the map's %s are in use: writes are refused",
-                used, map);
-    else if (percent >= 75)
+    if (percent >= 80)
         warning(check->report, name, todo,
-                "%s of the map's %s are in use: above 90 %% writes are refused", used, map);
+                "%s of the map's %s are in use: writes that do not fit are refused", used, map);
 }
 
 /* ---- readers */

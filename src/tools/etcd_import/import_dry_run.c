@@ -83,7 +83,8 @@ static void list_quota(const struct etcd *etcd)
     const char *line = metrics != NULL ? strstr(metrics, name) : NULL;
     double mib = line != NULL ? strtod(line + strlen(name), NULL) / (1024 * 1024) : 0;
     if (mib >= 1)
-        printf("- the quota; to keep it, start the nodes with --quota=%.0fMiB\n", mib);
+        printf("- the quota; start the nodes with --quota=%.0fMiB, which counts only live data\n",
+               mib);
     else
         puts("- the quota, if there is one; see --quota");
     free(metrics);

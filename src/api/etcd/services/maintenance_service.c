@@ -56,7 +56,7 @@ void etcd_status(struct call *call)
 static const struct rpc_error cannot_disarm[] = {
     [ETCD__ALARM_TYPE__NOSPACE] = { GRPC_FAILED_PRECONDITION,
                                     "the alarm NOSPACE ends by itself once there is space: delete "
-                                    "keys and compact, or see `holdfast doctor`" },
+                                    "keys, or see `holdfast doctor`" },
     [ETCD__ALARM_TYPE__CORRUPT] = { GRPC_FAILED_PRECONDITION,
                                     "the alarm CORRUPT ends by itself once this node is repaired: "
                                     "see `holdfast doctor`" },
