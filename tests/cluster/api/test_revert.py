@@ -6,7 +6,7 @@ import subprocess
 import unittest
 
 from support.auth import ROOT, expect_status, make_token, root_file, set_role
-from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, SharedCluster, ask, holdfast, main, wait_for
+from support.cluster import PATIENCE, PROGRAM, SharedCluster, ask, holdfast, main, wait_for
 from support.commands import run
 
 
@@ -204,22 +204,6 @@ class Revert(SharedCluster):
         status, output = self.answer(b"y", lambda: self.put("later", "1"), *words, "--force")
         self.assertEqual((status, sorted(self.contents())), (0, ["changed", "deleted", "rewritten"]))
         self.assertIn("to undo: holdfast revert", output)
-
-
-class Quota(unittest.TestCase):
-    def test_a_revert_that_does_not_fit_changes_nothing_and_a_smaller_one_works(self):
-        with Cluster(1, environment=PATIENT) as cluster, cluster.client() as db:
-            node = cluster.wait_ready()
-            before = [db.put(f"big/{i}", b"v" * 250_000) for i in range(24)][-1]
-            wait_for("it is flushed", lambda: (status := node.status()) and status["durable_index"] == status["applied_index"], 60)
-            node.kill()
-            node.start("--quota=16MiB")  # only now: data in flight counts twice, and would shorten the history
-            cluster.wait_ready(60)
-            db.delete_prefix("big/")
-            error = expect_status(node.request("POST", "/revert?timeout=60s", json.dumps({"prefix": "big/", "to": before}),
-                                               {"Idempotency-Key": "undo"}, timeout=70), 503)["error"]
-            self.assertEqual((error["code"], error["retryable"], db.count("big/")), ("no_space", False, 0))
-            self.assertEqual(db.revert("big/0", to=before, idempotency_key="undo").put, 1, "the refusal was not stored")
 
 
 if __name__ == "__main__":

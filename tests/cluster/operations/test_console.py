@@ -11,7 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from support import ram_disk
 from support.browser import Browser
-from support.cluster import STABLE_LEADER, Cluster, SharedCluster, ask, env_int, main, wait_for
+from support.cluster import STABLE_LEADER, Cluster, SharedCluster, ask, env_int, main, metrics, series, wait_for
+from support.commands import run
 
 KEYS = env_int("HOLDFAST_CONSOLE_KEYS", 6000)
 LARGE_LINES = 255 if KEYS >= 1_000_000 else 9
@@ -475,6 +476,32 @@ class Tokens(Page):
                           if "403" in counts], [], "the console asked for something that the token may not do")
         self.as_root("DELETE", "/auth/tokens/billing")
         self.see("#sign-in-error", "not valid")
+
+
+class Space(Page):
+    def test_status_metrics_doctor_and_console_show_the_same_figures(self):
+        names = {"data": "state_data", "history": "history", "reusable": "state_reusable", "free": "state_free", "quota": "quota"}
+
+        def size(n):
+            step = max(n.bit_length() - 1, 0) // 10
+            return f"{n / 1024 ** step:.1f} {' KMG'[step]}iB" if step else f"{n} B"
+
+        def differences():
+            space, measured = node.status()["space"], series(metrics(node))
+            report = run("doctor", f"--endpoints={node.url}").stdout
+            return [(name, n, shown, report) for name, metric in names.items() for n in [space[f"{name}_bytes"]]
+                    for shown in [browser.text(f"#space [data-id={name.title()}] dd")]
+                    if measured[f"holdfast_{metric}_bytes"] != n or f"{name} {size(n)}" not in report or shown != size(n)]
+
+        # The map limits what is free, because other tests change the disk.
+        with Cluster(1, "--quota=1MiB", "--state-map-size=64MiB", environment=STABLE_LEADER) as cluster:
+            node = cluster.wait_ready()
+            for _ in range(3):
+                node.put("large", bytes(900_000))
+            browser.open(f"{node.url}/ui#/cluster")
+            self.until("the figures agree", differences, lambda found: not found)
+            self.see("body", "The data is near the quota.")
+            self.review("space")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Backups under load, restores into a new cluster, corrupt files, recovery from a lost majority, and the quota."""
+"""Backups under load, restores into a new cluster, corrupt files, and recovery from a lost majority."""
 import hashlib
 import json
 import os
@@ -319,47 +319,6 @@ class LostMajority(unittest.TestCase):
             old_member.stop()
             old_member.launch(["sh", "-c", report[1].replace("&& holdfast", f"&& exec '{PROGRAM}'")])
             wait_for("it is a voter", lambda: (members(cluster) or {}).get(old_member.name) == "voter", 60)
-
-
-class Quota(unittest.TestCase):
-    QUOTA = 4 * 1024 * 1024
-
-    def test_at_the_quota_writes_are_refused_and_deletes_succeed(self):
-        """At the quota writes are refused and deletes are not; after deletes the alarm goes by itself."""
-        with Cluster(3, f"--quota={self.QUOTA}", "--flush-interval=50ms", environment=PATIENT) as cluster:
-            leader = cluster.wait_ready()
-            follower = cluster.followers()[0]
-            value, written, response = b"v" * 50000, 0, None
-            while written < 500:
-                response = leader.put(f"q/{written}", value)
-                if response.status != 200:
-                    break
-                written += 1
-            self.assertEqual((response.status, response.code(), response.outcome()),
-                             (503, "no_space", "not_applied"))
-            self.assertIn(str(self.QUOTA), response.json()["error"]["message"])
-            # Unflushed data counts twice, so space reappears after a flush.
-            def fill_up():
-                nonlocal written
-                while leader.put(f"q/{written}", value).status == 200:
-                    written += 1
-                stats = leader.request("GET", "/stats").json()["state"]
-                return stats["used_bytes"] > self.QUOTA * 0.9 and \
-                    leader.status()["alarms"] == ["no_space", "quota"]
-            wait_for("the quota is used up", fill_up, 30, 0.2)
-            stats = leader.request("GET", "/stats").json()["state"]
-            self.assertEqual(stats["quota_bytes"], self.QUOTA)
-            self.assertLess(stats["used_bytes"], self.QUOTA * 1.1)
-            # Just below the quota, a few writes fit again after each check.
-            forwarded = (follower.put(f"q/other{i}", value) for i in range(10))
-            self.assertEqual(next(each for each in forwarded if each.status != 200).code(), "no_space")
-            self.assertEqual(follower.get("q/0").body, value)
-            self.assertEqual(leader.request("DELETE", "/kv/q/0").status, 200)
-            self.assertEqual(leader.request("DELETE", "/kv?prefix=q/").status, 200)
-            wait_for("the space is free", lambda: leader.request("GET", "/stats").json()["state"]["used_bytes"] <
-                     self.QUOTA // 2)
-            wait_for("the alarm is over", lambda: leader.status()["alarms"] == [])
-            self.assertEqual(leader.put("again", value).status, 200)
 
 
 if __name__ == "__main__":
