@@ -169,7 +169,7 @@ struct node_status {
     bool disk_stalled, stopping, no_space;
     long pinned_by;         /* the process whose pinned pages cause no_space; else 0 */
     bool space_low;         /* the disk or the quota will soon refuse writes */
-    bool near_quota;        /* it is the quota */
+    bool near_quota;        /* the quota comes first */
     uint64_t data_bytes;    /* live keys and values, as the quota counts them */
     uint64_t history_bytes; /* of the changes after the compaction revision */
     uint64_t reusable_bytes; /* allocated for the state, and not in use */

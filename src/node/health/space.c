@@ -397,10 +397,10 @@ void space_status(const struct node *node, struct node_status *out)
     out->quota = account.window != WINDOW_UNSET ? account.quota : node->config.quota;
     out->at_quota = space->refused_quota > 0 || (out->quota > 0 && out->data_bytes >= out->quota);
     out->no_space = space->alarm || out->at_quota;
-    out->near_quota = is_near_quota(&account);
-    out->space_low = out->near_quota ||
-                     space->sample.report.free_bytes <
-                         max_u64((out->data_bytes + account.durable.prepaid) / (LOW_PART - 1),
-                                 DISK_RESERVE_BYTES);
+    uint64_t low_bytes = (out->data_bytes + account.durable.prepaid) / (LOW_PART - 1);
+    bool is_disk_low = space->sample.report.free_bytes < max_u64(low_bytes, DISK_RESERVE_BYTES);
+    out->space_low = is_disk_low || is_near_quota(&account);
+    out->near_quota = is_near_quota(&account) &&
+                      excess(out->quota, out->data_bytes) <= space->sample.report.free_bytes;
     out->pinned_by = space->pinned_by;
 }

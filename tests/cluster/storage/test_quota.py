@@ -190,10 +190,10 @@ class CopiedValues(Configured):
             connection.connect()
         self.configure(f"identity-bytes = {self.RATE}", self.follower)
         self.addCleanup(self.configure, "identity-bytes = 1GiB", self.follower)
-        self.leader.pause()  # so that none is applied before the last is sent
+        self.follower.pause()  # so that they arrive at once
         for connection, body in zip(connections, bodies):
             connection.request("POST", path, json.dumps(body))
-        self.leader.resume()
+        self.follower.resume()
         return {connection.getresponse().status for connection in connections}
 
     def assert_limited(self, path, bodies):
@@ -216,7 +216,7 @@ class CopiedValues(Configured):
 
     def test_a_single_request_above_the_limit_is_served(self):
         self.db.put("q/k", "small")
-        large = {"key": "cS9s", "value": "A" * 4 * self.RATE}
+        large = {"key": "cS9s", "value": "A" * (self.RATE + 10_000)}
         self.assertEqual(self.burst("/v3/kv/txn", [{"success": [{"request_put": KEEP}, {"request_put": large}]}]), {200})
 
     def test_copies_within_the_limit_all_succeed(self):
@@ -232,9 +232,9 @@ class FullStorage(unittest.TestCase):
             while put(leader, f"q/{len(warnings)}", 500_000).status == 200:
                 warnings.append(leader.status()["space"]["low"])
             self.assertIsNone(warnings[0])
-            self.assertIn("disk", warnings[:-1])
+            self.assertEqual(warnings[-5:], ["disk"] * 5)
             for node in cluster.nodes:
-                batch = [{"type": "set", "key": f"more/{i}", "value": "v" * 1_000_000} for i in range(2)]
+                batch = [{"type": "set", "key": f"more/{i}", "value": "v" * 750_000} for i in range(2)]
                 error = expect_status(node.request("POST", "/batch", json.dumps({"operations": batch})), 503)["error"]
                 self.assertIn("disk space", error["message"])
                 self.assertNotIn("quota", str(error))
