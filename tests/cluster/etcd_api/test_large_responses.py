@@ -246,7 +246,7 @@ class Interruptions(Streaming):
         self.assert_same(pairs(widened(delete).receive()["prev_kvs"]), items)
 
     def test_a_sweep_ends_streams_and_an_applied_write_is_not_reported_as_refused(self):
-        channel = self.start("--quota=48MiB") # only a full node sweeps what is being read
+        channel = self.start("--state-map-size=64MiB") # only a full node sweeps what is being read
         fill(channel, b"old", 100, 200_000)
         listing, gateway, watch, delete = self.begin_streams(b"old")
         written = []
@@ -254,7 +254,7 @@ class Interruptions(Streaming):
         def write_one():
             if self.cluster.nodes[0].put(f"new/{len(written)}", bytes(MIB)).status == 200:
                 written.append(1)
-            return len(written) > 32
+            return len(written) > 48
         wait_for("the deleted keys have made way for new ones", write_one, 60)
         self.assert_ends(widened(listing), 11, "compacted")
         self.assert_cut(gateway)
