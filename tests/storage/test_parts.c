@@ -12,7 +12,7 @@
 
 enum { ROWS = 1000 };
 
-static const enum state_table table = TABLE_DELETED;
+static const enum state_table table = TABLE_REVISIONS;
 static struct harness h;
 static unsigned char noise[64 * 1024];
 static struct state_change rows[ROWS];
@@ -70,6 +70,29 @@ START_TEST(values_of_any_size_replace_each_other)
         expect_rows(ROWS);
     }
     ck_assert_int_eq(close_and_verify(), OK); /* no part is left behind */
+}
+END_TEST
+
+START_TEST(deleting_scattered_values_frees_their_share_of_pages)
+{
+    static struct state_change deletes[ROWS];
+    size_t n = ROWS;
+    state_file_init(&h, _i ? 16384 : 4096);
+    uint64_t empty = state_file_used_bytes(&h);
+    write_rows(n, 12, 3000, 0);
+    uint64_t each = (state_file_used_bytes(&h) - empty) / n;
+    for (size_t stride = 4; stride > 1; stride--) {
+        size_t kept = 0, deleted = 0;
+        for (size_t i = 0; i < n; i++)
+            if (i % stride == 0)
+                deletes[deleted++] = (struct state_change) { table, rows[i].key, NO_ROW };
+            else
+                rows[kept++] = rows[i];
+        flush(&h, deletes, deleted);
+        expect_rows(n = kept);
+        ck_assert_uint_lt(state_file_used_bytes(&h) - empty, n * each * 6 / 5);
+    }
+    ck_assert_int_eq(close_and_verify(), OK);
 }
 END_TEST
 
@@ -210,6 +233,7 @@ int main(void)
     tcase_set_timeout(tcase, 120);
     tcase_add_checked_fixture(tcase, NULL, teardown);
     tcase_add_loop_test(tcase, values_of_any_size_replace_each_other, 0, 4);
+    tcase_add_loop_test(tcase, deleting_scattered_values_frees_their_share_of_pages, 0, 2);
     tcase_add_test(tcase, a_long_row_of_meta_is_shown_whole);
     tcase_add_test(tcase, a_long_read_holds_few_copies);
     tcase_add_loop_test(tcase, reads_and_the_verifier_find_damaged_parts, 0, 2 * DAMAGES);

@@ -183,12 +183,15 @@ static void write_parts(struct lmdb_txn *txn, const MDB_dbi *dbis,
                 sizeof header + change->key.size + change->value.size + sum_size, id);
 }
 
-/* `value` is that of a row which is about to be replaced or deleted. */
-static void delete_parts(struct lmdb_txn *txn, const MDB_dbi *dbis, struct slice value)
+/* `value` is that of a row which is about to be replaced or deleted.  False: it has no parts. */
+static bool delete_parts(struct lmdb_txn *txn, const MDB_dbi *dbis, struct slice value,
+                         unsigned char id[PARTS_ID_SIZE])
 {
-    unsigned char id[PARTS_ID_SIZE];
-    if (parts_is_id(value))
-        parts_delete(txn, dbis[DATABASE_PARTS], memcpy(id, value.data, sizeof id));
+    if (!parts_is_id(value))
+        return false;
+    slice_copy(id, value);
+    parts_delete(txn, dbis[DATABASE_PARTS], id);
+    return true;
 }
 
 /* Writes the LMDB row with the key `row`, which holds the change's value. */
@@ -218,18 +221,39 @@ static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, stru
     else
         memcpy(out, id, sizeof id);
     if (out == replacement) {
-        delete_parts(txn, dbis, old);
+        delete_parts(txn, dbis, old, id);
         lmdb_txn_replace_current(txn, dbi, row, slice_of(replacement, size));
+    }
+}
+
+/* Gaps in the leaves of `parts` are never filled, so deleting every other record would free no
+ * page.  The records between two gaps are written again instead of their half-empty leaves. */
+static void close_gap(struct lmdb_txn *txn, const MDB_dbi *dbis, const unsigned char *deleted)
+{
+    unsigned char ids[PARTS_STRANDED_MAX][PARTS_ID_SIZE];
+    size_t n = parts_find_stranded(txn, dbis[DATABASE_PARTS], deleted, ids);
+    for (size_t i = 0; i < n && txn->code == 0; i++) {
+        struct table_row row;
+        struct slice value;
+        struct blob *copy;
+        if (read_parts(txn->txn, dbis, slice_of(ids[i], PARTS_ID_SIZE), &row, &copy, NULL) &&
+            row.table == TABLE_REVISIONS &&
+            value_load(row.table, row.key, row.stored, &value) == OK)
+            table_put(txn, dbis, &(struct state_change) { row.table, row.key, value });
+        blob_unref(copy);
     }
 }
 
 static void delete_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, struct slice row)
 {
+    unsigned char id[PARTS_ID_SIZE];
     struct slice old;
     if (!lmdb_txn_move(txn, dbi, MDB_SET, &row, &old))
         return;
-    delete_parts(txn, dbis, old);
+    bool had_parts = delete_parts(txn, dbis, old, id);
     lmdb_txn_delete_current(txn, dbi);
+    if (had_parts && dbi == dbis[TABLE_REVISIONS])
+        close_gap(txn, dbis, id);
 }
 
 static void put_long(struct lmdb_txn *txn, const MDB_dbi *dbis, const struct state_change *change)

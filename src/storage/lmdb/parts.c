@@ -33,6 +33,11 @@ static size_t remaining_at(struct slice key)
     return UINT32_MAX - big_endian_get((const char *)key.data + PARTS_ID_SIZE, REMAINING_SIZE);
 }
 
+static bool is_in_leaf(struct slice key, struct slice part)
+{
+    return part.data == (const char *)key.data + key.size;
+}
+
 /* ---- writing */
 
 static size_t part_size(size_t page_size, size_t remaining)
@@ -88,6 +93,26 @@ void parts_delete(struct lmdb_txn *txn, MDB_dbi dbi, const void *id)
     }
 }
 
+size_t parts_find_stranded(struct lmdb_txn *txn, MDB_dbi dbi, const void *id,
+                           unsigned char out[PARTS_STRANDED_MAX][PARTS_ID_SIZE])
+{
+    uint64_t at = txn->swept_record, end = big_endian_get(id, PARTS_ID_SIZE);
+    size_t n = 0;
+    txn->swept_record = end;
+    while (at != 0 && at + 1 < end) {
+        unsigned char next[PARTS_ID_SIZE];
+        big_endian_put(next, at + 1, sizeof next);
+        struct slice key = slice_of(next, sizeof next), part;
+        if (!lmdb_txn_seek(txn, dbi, &key, &part) || key.size != PART_KEY_SIZE ||
+            (at = big_endian_get(key.data, PARTS_ID_SIZE)) > end)
+            break;
+        if (n == PARTS_STRANDED_MAX || !is_in_leaf(key, part))
+            return 0;
+        memcpy(out[n++], key.data, PARTS_ID_SIZE);
+    }
+    return n;
+}
+
 /* ---- reading */
 
 bool parts_join(struct parts_joiner *joiner, struct slice key, struct slice part)
@@ -127,8 +152,7 @@ static void request_pages(MDB_cursor *cursor, const void *id, struct readahead *
     struct slice run = { 0 };
     for (MDB_cursor_op op = MDB_SET_RANGE; move(cursor, id, op, &key, &part); op = MDB_NEXT) {
         const char *page = (const char *)part.mv_data - PAGE_HEADER_SIZE;
-        bool is_in_leaf = part.mv_data == (char *)key.mv_data + key.mv_size;
-        if (run.size > 0 && is_in_leaf)
+        if (run.size > 0 && is_in_leaf(slice_of_val(key), slice_of_val(part)))
             break;
         if (run.size > 0 && page != (const char *)run.data + run.size) {
             readahead_row(readahead, run);

@@ -10,7 +10,7 @@
 struct readahead;
 
 /* An id is shorter than a checksum, so its size distinguishes it from every stored value. */
-enum { PARTS_ID_SIZE = 7 };
+enum { PARTS_ID_SIZE = 7, PARTS_STRANDED_MAX = 3 };
 
 static inline bool parts_is_id(struct slice value)
 {
@@ -21,6 +21,11 @@ static inline bool parts_is_id(struct slice value)
 void parts_write(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *pieces, size_t size,
                  unsigned char id[PARTS_ID_SIZE]);
 void parts_delete(struct lmdb_txn *txn, MDB_dbi dbi, const void *id);
+
+/* Call after deleting record `id` in a sweep.  If only a few records remain between it and the
+ * transaction's previous one, none with a page of its own, returns their number and their ids. */
+size_t parts_find_stranded(struct lmdb_txn *txn, MDB_dbi dbi, const void *id,
+                           unsigned char out[PARTS_STRANDED_MAX][PARTS_ID_SIZE]);
 
 /* A copy of the record; NULL if a part is missing or misplaced.  `readahead` may be NULL. */
 struct blob *parts_read(MDB_txn *txn, MDB_dbi dbi, const void *id, struct readahead *readahead);
