@@ -101,9 +101,9 @@ static bool decode_leaf(struct slice leaf, struct table_row *out)
 
 /* Sets *copy even if it fails. */
 static bool read_parts(MDB_txn *txn, const MDB_dbi *dbis, struct slice id, struct table_row *out,
-                       struct blob **copy, struct readahead *readahead)
+                       struct blob **copy, struct parts_reader *parts)
 {
-    *copy = parts_read(txn, dbis[DATABASE_PARTS], id.data, readahead);
+    *copy = parts_read(txn, dbis[DATABASE_PARTS], id.data, parts);
     return *copy != NULL && decode_leaf(blob_slice(*copy), out);
 }
 
@@ -136,7 +136,7 @@ static int get_long(MDB_txn *txn, MDB_dbi long_keys, enum state_table table, str
 }
 
 int table_get(MDB_txn *txn, const MDB_dbi *dbis, enum state_table table, struct slice key,
-              struct slice *stored, struct blob **copy, struct readahead *readahead)
+              struct slice *stored, struct blob **copy, struct parts_reader *parts)
 {
     struct table_row row;
     int code;
@@ -147,7 +147,7 @@ int table_get(MDB_txn *txn, const MDB_dbi *dbis, enum state_table table, struct 
         code = mdb_get(txn, dbis[table], &k, &v);
         *stored = slice_of_val(v);
     }
-    if (code == 0 && parts_is_id(*stored) && read_parts(txn, dbis, *stored, &row, copy, readahead))
+    if (code == 0 && parts_is_id(*stored) && read_parts(txn, dbis, *stored, &row, copy, parts))
         *stored = row.stored;
     return code;
 }
@@ -300,7 +300,7 @@ int table_cursor_open(struct table_cursor *cursor, MDB_txn *txn, MDB_dbi table, 
 {
     cursor->long_keys = NULL;
     cursor->copies[0] = cursor->copies[1] = NULL;
-    cursor->readahead = NULL;
+    cursor->parts = NULL;
     cursor->dbis = dbis;
     cursor->depth = 0;
     return mdb_cursor_open(txn, table, &cursor->table);
@@ -321,7 +321,7 @@ static bool join(struct table_cursor *cursor, struct slice id, struct table_row 
     blob_unref(cursor->copies[1]);
     cursor->copies[1] = cursor->copies[0];
     return read_parts(mdb_cursor_txn(cursor->table), cursor->dbis, id, out, &cursor->copies[0],
-                      cursor->readahead);
+                      cursor->parts);
 }
 
 void table_cursor_join(struct table_cursor *cursor)

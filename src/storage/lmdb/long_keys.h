@@ -25,10 +25,10 @@ static inline size_t key_segments(struct slice key)
 
 /* ---- single keys */
 
-/* Sets *copy only if it makes one, even after a failure; the caller releases it.  `readahead` is
- * for the parts, or NULL. */
+/* Sets *copy only if it makes one, even after a failure; the caller releases it.  `parts` may be
+ * NULL. */
 int table_get(MDB_txn *txn, const MDB_dbi *dbis, enum state_table table, struct slice key,
-              struct slice *stored, struct blob **copy, struct readahead *readahead);
+              struct slice *stored, struct blob **copy, struct parts_reader *parts);
 /* Adds the checksum. */
 void table_put(struct lmdb_txn *txn, const MDB_dbi *dbis, const struct state_change *change);
 void table_delete(struct lmdb_txn *txn, const MDB_dbi *dbis, enum state_table table,
@@ -39,7 +39,7 @@ void table_delete(struct lmdb_txn *txn, const MDB_dbi *dbis, enum state_table ta
 struct table_cursor {
     struct slice key, stored; /* the position, after a seek or step has returned 0 */
     struct blob *copies[2];   /* the latest row in parts, and the one before; or NULL */
-    struct readahead *readahead; /* for parts; NULL unless the caller sets it */
+    struct parts_reader *parts; /* NULL unless the caller sets it */
 
     /* Private. */
     MDB_cursor *table, *long_keys; /* the second is opened on first use */

@@ -163,22 +163,39 @@ static void request_pages(MDB_cursor *cursor, const void *id, struct readahead *
     readahead_row(readahead, run);
 }
 
-struct blob *parts_read(MDB_txn *txn, MDB_dbi dbi, const void *id, struct readahead *readahead)
+struct blob *parts_read(MDB_txn *txn, MDB_dbi dbi, const void *id, struct parts_reader *reader)
 {
+    struct parts_reader own = { 0 };
     struct parts_joiner joiner = { 0 };
-    MDB_cursor *cursor;
     MDB_val key, part;
+    uint64_t number = big_endian_get(id, PARTS_ID_SIZE);
     bool complete = false;
-    if (mdb_cursor_open(txn, dbi, &cursor) != 0)
+    if (reader == NULL)
+        reader = &own;
+    if (reader->cursor == NULL && mdb_cursor_open(txn, dbi, &reader->cursor) != 0)
         return NULL;
-    if (readahead != NULL)
-        request_pages(cursor, id, readahead);
-    for (MDB_cursor_op op = MDB_SET_RANGE;
-         !complete && !joiner.malformed && move(cursor, id, op, &key, &part); op = MDB_NEXT)
+    MDB_cursor_op op = MDB_SET_RANGE;
+    if (reader->readahead != NULL)
+        request_pages(reader->cursor, id, reader->readahead);
+    else if (number == reader->next)
+        op = MDB_NEXT;
+    for (; !complete && !joiner.malformed && move(reader->cursor, id, op, &key, &part);
+         op = MDB_NEXT) {
+        if (joiner.record == NULL)
+            reader->first = part.mv_data;
         complete = parts_join(&joiner, slice_of_val(key), slice_of_val(part));
-    mdb_cursor_close(cursor);
+    }
+    reader->next = complete ? number + 1 : 0;
+    parts_reader_reset(&own);
     if (complete)
         return joiner.record;
     blob_unref(joiner.record);
     return NULL;
+}
+
+void parts_reader_reset(struct parts_reader *reader)
+{
+    if (reader->cursor != NULL)
+        mdb_cursor_close(reader->cursor);
+    *reader = (struct parts_reader) { 0 };
 }

@@ -27,8 +27,19 @@ void parts_delete(struct lmdb_txn *txn, MDB_dbi dbi, const void *id);
 size_t parts_find_stranded(struct lmdb_txn *txn, MDB_dbi dbi, const void *id,
                            unsigned char out[PARTS_STRANDED_MAX][PARTS_ID_SIZE]);
 
-/* A copy of the record; NULL if a part is missing or misplaced.  `readahead` may be NULL. */
-struct blob *parts_read(MDB_txn *txn, MDB_dbi dbi, const void *id, struct readahead *readahead);
+/* Lets the reads of one transaction share a cursor: the next record then needs no search.  Starts
+ * zeroed. */
+struct parts_reader {
+    struct readahead *readahead; /* or NULL */
+    const void *first;           /* the first part of the latest record, in the map */
+    MDB_cursor *cursor;
+    uint64_t next; /* the id after the record at whose end the cursor is; or 0 */
+};
+
+/* A copy of the record; NULL if a part is missing or misplaced.  `reader` may be NULL. */
+struct blob *parts_read(MDB_txn *txn, MDB_dbi dbi, const void *id, struct parts_reader *reader);
+/* Due before the transaction ends.  The reader can then be used for another. */
+void parts_reader_reset(struct parts_reader *reader);
 
 /* Joins the rows of `parts`, which need not be trusted.  Starts zeroed. */
 struct parts_joiner {

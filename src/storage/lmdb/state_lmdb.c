@@ -55,6 +55,7 @@ struct state_lmdb {
     struct readahead readahead[STATE_DATABASES];
     struct blob **copies; /* base.copies of them: rows in parts that this read has returned */
     size_t copies_capacity;
+    struct parts_reader parts;
     bool reading;
     unsigned cursors; /* open; none outlives its read */
 };
@@ -247,16 +248,23 @@ struct state_env *state_lmdb_env(struct state_store *store)
 
 /* ---- reading, on the loop's thread */
 
-static enum err state_read_begin(struct state_store *store)
+static enum err begin_reading(struct state_store *store)
 {
     struct state_lmdb *state = self(store);
     ASSERT(!state->reading);
-    state->txn = loop_reader_begin(state->env->env);
     state->reading = true;
-    readahead_adjust(state->env, state->txn, commit_stats_get(&state->stats.used_bytes));
-    store->exceeds_memory = atomic_load(&state->env->exceeds_memory);
+    state->parts.readahead = store->exceeds_memory ? &state->readahead[DATABASE_PARTS] : NULL;
     page_waits_begin();
     return OK;
+}
+
+static enum err state_read_begin(struct state_store *store)
+{
+    struct state_lmdb *state = self(store);
+    state->txn = loop_reader_begin(state->env->env);
+    readahead_adjust(state->env, state->txn, commit_stats_get(&state->stats.used_bytes));
+    store->exceeds_memory = atomic_load(&state->env->exceeds_memory);
+    return begin_reading(store);
 }
 
 /* Takes the reference. */
@@ -275,13 +283,19 @@ static void state_release(struct state_store *store, size_t copies)
         blob_unref(self(store)->copies[--store->copies]);
 }
 
-static void state_read_end(struct state_store *store)
+static void end_reading(struct state_store *store)
 {
     struct state_lmdb *state = self(store);
     ASSERT(state->reading && state->cursors == 0);
     state_release(store, 0);
+    parts_reader_reset(&state->parts);
     state->reading = false;
-    loop_reader_end(state->env->env);
+}
+
+static void state_read_end(struct state_store *store)
+{
+    end_reading(store);
+    loop_reader_end(self(store)->env->env);
 }
 
 /* Percent-encodes the key, which may contain any byte. */
@@ -296,21 +310,15 @@ static void print_key(struct slice key, char *out, size_t size)
     }
 }
 
-static struct readahead *parts_readahead(struct state_lmdb *state)
-{
-    return state->base.exceeds_memory ? &state->readahead[DATABASE_PARTS] : NULL;
-}
-
 /* `copy`: the latest that was made, which may hold `stored`; or NULL. */
 static enum err load(struct state_lmdb *state, enum state_table table, struct slice key,
                      struct slice stored, const struct blob *copy, struct slice *value)
 {
-    if (copy != NULL && (uintptr_t)stored.data - (uintptr_t)copy->data < copy->size)
-        state->base.waited_us += page_waits_note(NULL); /* copies reuse their addresses */
-    else if (state->base.exceeds_memory)
+    bool is_copy = copy != NULL && (uintptr_t)stored.data - (uintptr_t)copy->data < copy->size;
+    if (state->base.exceeds_memory && !is_copy)
         readahead_row(&state->readahead[table], stored);
     enum err err = value_load(table, key, stored, value);
-    state->base.waited_us += page_waits_note(stored.data);
+    state->base.waited_us += page_waits_note(is_copy ? state->parts.first : stored.data);
     if (err == OK)
         return OK;
     char printed[512];
@@ -331,7 +339,7 @@ static enum err load_current(struct state_lmdb *state, enum state_table table,
 static int open_cursor(struct state_lmdb *state, enum state_table table, struct table_cursor *out)
 {
     int code = table_cursor_open(out, state->txn, state->env->dbis[table], state->env->dbis);
-    out->readahead = parts_readahead(state);
+    out->parts = &state->parts;
     return code;
 }
 
@@ -373,8 +381,7 @@ static enum err state_get(struct state_store *store, enum state_table table, str
         return ERR_NOT_FOUND;
     struct slice stored;
     struct blob *copy = NULL;
-    int code =
-        table_get(state->txn, state->env->dbis, table, key, &stored, &copy, parts_readahead(state));
+    int code = table_get(state->txn, state->env->dbis, table, key, &stored, &copy, &state->parts);
     if (copy != NULL)
         keep_copy(state, copy);
     enum err err = code == MDB_NOTFOUND ? check_absent(state, table, key) : OK;
@@ -568,21 +575,6 @@ enum err state_lmdb_open(struct data_directory *dir, const struct storage_option
 
 /* ---- a read-only store on a transaction of the caller's */
 
-static enum err view_read_begin(struct state_store *store)
-{
-    ASSERT(!self(store)->reading);
-    self(store)->reading = true;
-    page_waits_begin();
-    return OK;
-}
-
-static void view_read_end(struct state_store *store)
-{
-    ASSERT(self(store)->reading && self(store)->cursors == 0);
-    state_release(store, 0);
-    self(store)->reading = false;
-}
-
 static enum err view_step(struct state_cursor *cursor, bool backward, struct slice *found_key,
                           struct slice *value)
 {
@@ -598,8 +590,8 @@ static void view_close(struct state_store *store)
 struct state_store *state_lmdb_view_new(struct state_env *env)
 {
     static const struct state_store_ops view_ops = {
-        .read_begin = view_read_begin,
-        .read_end = view_read_end,
+        .read_begin = begin_reading,
+        .read_end = end_reading,
         .release = state_release,
         .get = state_get,
         .cursor_open = state_cursor_open,
