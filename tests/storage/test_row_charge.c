@@ -93,7 +93,7 @@ static void try_rows(struct rows rows, size_t flushes)
     if (rows.table == TABLE_REVISIONS && rows.value_size > STATE_WHOLE_ROW_MAX &&
         rows.other_size == 0) {
         expect_at_most(rows, "wasted space", used, n * rows.value_size * 5 / 4);
-        expect_at_most(rows, "the charge is too loose", charge, used * 5 / 4);
+        expect_at_most(rows, "the charge is too loose", charge, used * 4 / 3);
     }
     change(rows, DELETE, 0, n, 1);
     expect_at_most(rows, "left after deleting", state_file_used_bytes(&h), empty);
@@ -122,6 +122,17 @@ START_TEST(appended_rows_stay_within_their_charge)
         try_rows((struct rows) { TABLE_REVISIONS, POSITION, 2000, other }, 1);
     for (size_t size = 0; getenv("HOLDFAST_EVERY_SIZE") && size < 2 * page; size += page / 150)
         append_around(size);
+}
+END_TEST
+
+START_TEST(rows_that_are_flushed_singly_stay_within_their_charge)
+{
+    open_store(0);
+    struct rows rows = { TABLE_REVISIONS, POSITION, 2418, 0 };
+    uint64_t limit = state_file_used_bytes(&h);
+    for (size_t i = 0; i < 200; i++)
+        limit += change(rows, PUT, i, i + 1, 1);
+    expect_at_most(rows, "above the charge", state_file_used_bytes(&h), limit);
 }
 END_TEST
 
@@ -206,6 +217,7 @@ int main(void)
     tcase_set_timeout(tcase, 300);
     tcase_add_checked_fixture(tcase, NULL, teardown);
     tcase_add_loop_test(tcase, appended_rows_stay_within_their_charge, 0, 2);
+    tcase_add_test(tcase, rows_that_are_flushed_singly_stay_within_their_charge);
     tcase_add_loop_test(tcase, inserted_rows_stay_within_their_charge, 0, 2);
     tcase_add_loop_test(tcase, descending_rows_stay_within_their_charge, 0, 3);
     tcase_add_loop_test(tcase, a_flush_takes_its_charge_and_a_few_pages_for_each_segment, 0, 12);

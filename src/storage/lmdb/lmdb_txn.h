@@ -17,7 +17,10 @@ struct lmdb_txn {
     bool committing; /* all changes were made, and the commit has begun */
     /* By handle, of which LMDB has two itself: at the current row, or NULL.  They end with `txn`. */
     MDB_cursor *cursors[ENV_DBS_MAX + 2];
-    uint64_t swept_record; /* see parts_find_stranded */
+    struct {
+        uint64_t swept;   /* the id of the record that was swept last; 0: none */
+        size_t leaf_used; /* bytes of the last leaf; 0: not known */
+    } parts;              /* for parts.c */
 };
 
 void lmdb_txn_begin(struct lmdb_txn *txn, MDB_env *env);

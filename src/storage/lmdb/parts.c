@@ -6,8 +6,8 @@
  *
  *     id ~8800 -> 4080 bytes      a page of its own
  *     id ~4720 -> 4080 bytes      another, anywhere in the file
- *     id ~640  ->  488 bytes      an eighth of a leaf
- *     id ~152  ->  152 bytes
+ *     id ~640  ->  500 bytes      what still fits in the last leaf
+ *     id ~140  ->  140 bytes
  *
  * A new record gets the highest id, so parts are always appended, and fill their leaves. */
 #include "parts.h"
@@ -40,10 +40,29 @@ static bool is_in_leaf(struct slice key, struct slice part)
 
 /* ---- writing */
 
-static size_t part_size(size_t page_size, size_t remaining)
+/* Fills the last leaf with as few rows as possible.  LMDB does not tell how full it is, so parts
+ * are small until the transaction has begun a new one. */
+static size_t part_size(size_t page_size, size_t leaf_used, size_t remaining)
 {
     size_t whole = page_size - PAGE_HEADER_SIZE, share = whole / SMALL_PARTS_PER_PAGE;
-    return MIN(remaining, remaining >= whole - share ? whole : share - PART_OVERHEAD);
+    size_t node = leaf_used == 0 ? share : whole / 2;
+    if (remaining >= whole - share)
+        return MIN(remaining, whole);
+    if (leaf_used + 2 * PART_OVERHEAD < whole)
+        node = MIN(node, whole - leaf_used);
+    return MIN(remaining, node - PART_OVERHEAD);
+}
+
+/* `stat` is from before the part was appended, and is updated. */
+static void note_part(struct lmdb_txn *txn, MDB_dbi dbi, MDB_stat *stat, size_t size)
+{
+    size_t leaves = stat->ms_leaf_pages;
+    size_t node = PART_OVERHEAD + (size > stat->ms_psize / 2 ? sizeof(uint64_t) : size - size % 2);
+    mdb_stat(txn->txn, dbi, stat);
+    if (stat->ms_leaf_pages > leaves)
+        txn->parts.leaf_used = node;
+    else if (txn->parts.leaf_used > 0)
+        txn->parts.leaf_used += node;
 }
 
 /* Moves `size` bytes from the pieces to `out`.  Returns the piece to continue with. */
@@ -70,14 +89,15 @@ void parts_write(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *pieces, size_t
     memcpy(key, id, PARTS_ID_SIZE);
     if (txn->code != 0)
         return;
-    mdb_env_stat(mdb_txn_env(txn->txn), &stat);
+    mdb_stat(txn->txn, dbi, &stat);
     while (size > 0) {
-        size_t n = part_size(stat.ms_psize, size);
+        size_t n = part_size(stat.ms_psize, txn->parts.leaf_used, size);
         big_endian_put(key + PARTS_ID_SIZE, UINT32_MAX - size, REMAINING_SIZE);
         unsigned char *out = lmdb_txn_reserve(txn, dbi, slice_of(key, sizeof key), n, true);
         if (out == NULL)
             return;
         pieces = gather(pieces, out, n);
+        note_part(txn, dbi, &stat, n);
         size -= n;
     }
 }
@@ -96,9 +116,9 @@ void parts_delete(struct lmdb_txn *txn, MDB_dbi dbi, const void *id)
 size_t parts_find_stranded(struct lmdb_txn *txn, MDB_dbi dbi, const void *id,
                            unsigned char out[PARTS_STRANDED_MAX][PARTS_ID_SIZE])
 {
-    uint64_t at = txn->swept_record, end = big_endian_get(id, PARTS_ID_SIZE);
+    uint64_t at = txn->parts.swept, end = big_endian_get(id, PARTS_ID_SIZE);
     size_t n = 0;
-    txn->swept_record = end;
+    txn->parts.swept = end;
     while (at != 0 && at + 1 < end) {
         unsigned char next[PARTS_ID_SIZE];
         big_endian_put(next, at + 1, sizeof next);
