@@ -335,7 +335,8 @@ START_TEST(recover_fails_on_a_full_disk)
     ck_assert(write_rows(0, 1, 1, true) && write_rows(0, 1, 1, false));
     harness_close(&h);
     fill_disk();
-    ck_assert_int_eq(data_directory_recover(h.dir, true, 0, &recovery, h.message), ERR_NO_SPACE);
+    const struct recovery_request request = { . = true };
+    ck_assert_int_eq(data_directory_recover(h.dir, &request, &recovery, h.message), ERR_NO_SPACE);
     ck_assert_ptr_nonnull(strstr(h.message, "cannot write the log"));
 }
 END_TEST

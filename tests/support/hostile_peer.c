@@ -198,6 +198,10 @@ static struct blob *noise(struct hostile *h, size_t most)
 static struct blob *a_command(struct hostile *h)
 {
     uint64_t dice = hostile_random(h, 8);
+    if (dice == 3) {
+        uint64_t window = about(h, 100000);
+        return command_encode_window(window, about(h, 1000));
+    }
     return dice == 0 ? noise(h, 200) : dice == 1 ? an_announcement(h) : dice == 2 ? a_txn(h) : a_batch(h);
 }
 
