@@ -11,6 +11,7 @@ enum {
     USABLE_BYTES = PAGE_BYTES - PAGE_HEADER_SIZE,
     NODE_OVERHEAD = NODE_HEADER_SIZE + 3, /* with its offset and padding */
     SHARED_GAP_BYTES = 240,
+    OPTIONAL_BYTES = 20, /* a change is charged with a lease and a link, which it may lack */
 };
 
 /* Each page has a key in a branch.  Branches are half full, and have branches of their own: even
@@ -57,10 +58,10 @@ uint64_t state_row_charge(enum state_table table, size_t key_size, size_t value_
         key_size = KEY_PREFIX_ID_SIZE + key_size - links * KEY_SEGMENT_SIZE;
         stored = leaf;
     }
-    if (key_size + stored > STATE_WHOLE_ROW_MAX) {
-        bytes += in_parts(leaf);
-        stored = PARTS_ID_SIZE;
-    }
-    bool is_appended = table == TABLE_REVISIONS && !is_long;
-    return bytes + (is_appended ? appended(key_size, stored) : inserted(key_size, stored));
+    uint64_t (*row)(size_t, size_t) = table == TABLE_REVISIONS && !is_long ? appended : inserted;
+    if (key_size + stored <= STATE_WHOLE_ROW_MAX)
+        return bytes + row(key_size, stored);
+    bool may_be_whole = key_size + stored <= STATE_WHOLE_ROW_MAX + OPTIONAL_BYTES;
+    return bytes + MAX(in_parts(leaf) + row(key_size, PARTS_ID_SIZE),
+                       may_be_whole ? row(key_size, STATE_WHOLE_ROW_MAX - key_size) : 0);
 }
