@@ -5,7 +5,8 @@
  * real_network.c carries bodies; real_client.c asks and writes the history; real_invariants.c checks the
  * invariants against the oracle (global state that only the simulator knows); real_auth.c checks
  * permissions against a model; real_leases.c keeps leases; real_watches.c watches; real_retries.c
- * repeats writes; real_programs.c and real_store.c compare the store with a model; real_run.c injects faults. */
+ * repeats writes; real_programs.c and real_store.c compare the store with a model; real_space.c fills the
+ * disks; real_run.c injects faults. */
 #ifndef SIM_REAL_REAL_H
 #define SIM_REAL_REAL_H
 
@@ -24,6 +25,7 @@ enum {
     REAL_TERMS_MAX = 4096,
     REAL_LOG_MAX = 16384,
     REAL_FRAMES_MAX = 512,
+    REAL_FILL_BYTES = 4000,   /* the largest value of real_space.c */
     REAL_FLOOD_FRAMES = 5000, /* of one node in a tenth of a second */
 };
 
@@ -103,6 +105,7 @@ struct real_options {
     bool programs;         /* clients send random programs, and a model checks all revisions */
     uint32_t unfinished_crashes; /* a node crashes when its disk holds part of an entry */
     uint64_t history_bytes, history_age_ms, quota;
+    bool small_disks;      /* a client and another program fill them */
     bool leases;           /* clients keep leases */
     bool watches;          /* clients watch */
     bool txns;             /* some writes are transactions or additions, and the first key is a counter */
@@ -132,7 +135,7 @@ enum real_counter {
     REAL_READS_ACROSS_FLUSHES, REAL_READS_ACROSS_SWEEPS, REAL_READS_ACROSS_INSTALLS,
     REAL_RANGES_WATCHED, REAL_LEADER_COMPACTIONS, REAL_CLIENT_COMPACTIONS, REAL_SWEEPS,
     REAL_QUOTA_REFUSALS, REAL_UNFINISHED_FLUSHES, REAL_UNFINISHED_LOADS, REAL_SHOWN_EARLY,
-    REAL_AUTH_EDITS,
+    REAL_AUTH_EDITS, REAL_WINDOWS, REAL_SPACE_REFUSALS, REAL_SPACE_STALLS, REAL_REFILLS,
     REAL_LEASE_RUNS, REAL_LEASES_KEPT, REAL_LEASES_ENDED,
     REAL_WATCH_RUNS, REAL_WATCHED, REAL_WATCHES_COMPACTED,
     REAL_REPLAYED, REAL_RESENT, REAL_LOCKS_TAKEN, REAL_SLOW_MACHINES, REAL_COUNTERS
@@ -199,6 +202,7 @@ struct real_world {
     } entry[REAL_LOG_MAX];          /* by index */
     uint64_t digest[REAL_LOG_MAX];  /* of the state after each entry; 0: not seen yet */
     uint64_t reported[REAL_LOG_MAX];    /* the state machine's own digest there */
+    uint64_t account[REAL_LOG_MAX]; /* a checksum of its account there */
     raft_index acked_index;         /* highest index of an acknowledged write */
     uint32_t n_acked;
     struct {
@@ -209,7 +213,7 @@ struct real_world {
 };
 
 enum real_event { REAL_PROGRAM, REAL_TIMER, REAL_DELIVER, REAL_DISK, REAL_CLIENT, REAL_FAULT, REAL_CHANGE, REAL_RESTART, REAL_RESUME, REAL_GIVE_UP, REAL_LINGERED, REAL_AUTH, REAL_LEASE, REAL_WATCH,
-    REAL_RETRY };
+    REAL_RETRY, REAL_SPACE };
 
 struct real_world *real_world(void); /* one for all runs of this process */
 
@@ -299,6 +303,7 @@ void real_store_begin(struct real_world *w);
 void real_store_committed(struct real_world *w, const struct record *record);
 void real_store_started(struct real_world *w, uint32_t i);
 void real_store_turn(struct real_world *w, uint32_t i);
+bool real_has_unfinished_entry(struct memory_disk *disk);
 bool real_store_wants_crash(struct real_world *w, uint32_t i); /* after a write to its state */
 void real_store_heal(struct real_world *w);
 void real_programs_next(struct real_world *w, uint32_t client);
@@ -309,6 +314,23 @@ void real_leases_next(struct real_world *w);
 void real_leases_committed(struct real_world *w, const struct record *record);
 bool real_leases_remain(const struct real_world *w); /* granted, and not ended */
 uint64_t real_lease_promised_us(const struct real_world *w); /* of LEASE_TTL_MIN_MS */
+
+/* ---- real_space.c */
+struct real_filler { /* its latest write */
+    uint64_t asked_us;
+    bool is_waiting;
+    enum err err;
+};
+void real_space_options(struct real_world *w);
+void real_space_new_disk(struct real_world *w, uint32_t i);
+void real_space_next(struct real_world *w);
+/* Puts a new key through any node.  0 bytes: deletes all such keys. */
+const struct real_filler *real_space_write(struct real_world *w, uint32_t value_bytes);
+void real_space_heal(struct real_world *w);
+void real_space_started(uint32_t i);
+void real_space_promised(uint32_t i, uint64_t window);
+void real_space_committed(struct real_world *w, const struct record *record);
+void real_space_turn(struct real_world *w, uint32_t i);
 
 /* ---- real_retries.c */
 void real_retries_begin(struct real_world *w);

@@ -418,6 +418,7 @@ static void new_disk(struct real_world *w, uint32_t i)
         identity.incarnation[k] = (unsigned char)(sim_draw(&w->random) | 1);
     m->disk = memory_disk_new(&identity);
     memory_disk_hold(m->disk, true);
+    real_space_new_disk(w, i);
 }
 
 /* As many as the data survives; while members change, one, and never the only voter.  A node that

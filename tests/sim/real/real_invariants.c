@@ -31,6 +31,7 @@ static bool on_entry(void *arg, raft_index index, struct slice bytes)
     if (query->first) {
         real_auth_committed(real_world(), &record);
         real_leases_committed(real_world(), &record);
+        real_space_committed(real_world(), &record);
         real_store_committed(real_world(), &record);
     }
     return false;
@@ -221,6 +222,7 @@ void real_check_turn(struct real_world *w, uint32_t i)
     real_check_commit(w, m);
     check_state(w, m);
     real_store_turn(w, i);
+    real_space_turn(w, i);
     real_check_repair(w, m);
 }
 
@@ -235,6 +237,7 @@ void real_check_start(struct real_world *w, uint32_t i)
          m->node->term, m->disk_term);
     raft_index applied = statemachine_applied(m->node->sm);
     real_store_started(w, i);
+    real_space_started(i);
     w->coverage[REAL_REPLAYS] += applied > 0 && applied < m->disk->log.last;
     MUST(applied <= w->committed, "n%u starts with a state that nobody committed", i + 1);
 }
@@ -352,6 +355,8 @@ void real_check_frame(struct real_world *w, uint32_t from, uint32_t to, const st
          from + 1);
     if (sim_trace_file != NULL)
         trace_frame(w, from, to, &decoded);
+    if (decoded.type == FRAME_REPORT)
+        real_space_promised(from, decoded.report.space.window);
     if (decoded.type == FRAME_RAFT && w->node[from].node != NULL)
         check_message(w, &w->node[from], &decoded.raft.msg);
 }

@@ -466,6 +466,10 @@ static void run_next_event(struct real_world *w)
         if (!w->healed)
             real_retries_next(w);
         break;
+    case REAL_SPACE:
+        if (!w->healed)
+            real_space_next(w);
+        break;
     case REAL_WATCH:
         if (!w->healed)
             real_watches_next(w, event.a);
@@ -537,6 +541,7 @@ static void heal(struct real_world *w)
     restart_stale_leaders(w);
     real_snapshot_heal(w);
     real_store_heal(w);
+    real_space_heal(w);
     for (uint32_t i = 0; i < w->options.n; i++) {
         struct real_node *m = &w->node[i];
         m->stalled_until_us = 0;
@@ -621,6 +626,39 @@ static void must_write(struct real_world *w)
         }
         run_next_event(w);
     }
+}
+
+/* Repeats a write of real_space.c until it is applied, or gets `tolerated`. */
+static enum err must_fill(struct real_world *w, uint32_t bytes, enum err tolerated)
+{
+    for (uint64_t end = w->now_us + deadline_us(w) + 6000000;;) {
+        MUST(is_in_time(w, end), "I25: %s", bytes == 0 ? "no delete works" : "writes do not resume");
+        const struct real_filler *filler = real_space_write(w, bytes);
+        while (filler->is_waiting || (filler->err != OK && w->now_us < filler->asked_us + 20000))
+            run_next_event(w);
+        if (filler->err == OK || filler->err == tolerated)
+            return filler->err;
+    }
+}
+
+static void must_empty(struct real_world *w)
+{
+    while (w->now_us < w->healed_us + 2500 * (uint64_t)w->options.timeout_ms)
+        run_next_event(w); /* earlier puts may still arrive */
+    must_fill(w, 0, OK);
+    must_fill(w, 1, OK);
+}
+
+/* The disks fill up, and after a delete they hold as much again, less its tombstones. */
+static void must_refill(struct real_world *w)
+{
+    uint32_t n = 0;
+    while (must_fill(w, REAL_FILL_BYTES, ERR_NO_SPACE) == OK)
+        MUST(++n < 100, "I25: the disks never fill up");
+    must_empty(w);
+    for (uint32_t i = 1; i < n; i++)
+        must_fill(w, REAL_FILL_BYTES, OK);
+    w->coverage[REAL_REFILLS] += n > 1;
 }
 
 static void must_converge(struct real_world *w, const char *when)
@@ -715,16 +753,21 @@ void real_run_seed(uint64_t seed, uint64_t *coverage)
     real_begin(w, seed, coverage);
     draw_options(w);
     draw_machine(w);
+    real_space_options(w);
     begin(w);
     for (uint64_t end = w->now_us + 1000 * (uint64_t)w->options.safety_ms; w->now_us < end;)
         run_next_event(w);
     heal(w);
     if (real_can_do_without(w)) {
+        if (w->options.small_disks)
+            must_empty(w);
         must_write(w);
         must_converge(w, "after healing");
         return_minority(w);
         must_end_leases(w);
         must_keep_leader(w);
+        if (w->options.small_disks)
+            must_refill(w);
         must_converge(w, "in the end");
         real_check_converged(w);
         read_all(w);

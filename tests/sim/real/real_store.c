@@ -90,7 +90,7 @@ void real_store_begin(struct real_world *w)
     check_on_failure = on_difference;
 
     kv_random_init(&store->random, w->seed);
-    store->random.reverts = w->options.programs && w->seed % 24 == 4;
+    store->random.reverts = w->options.programs && (w->seed % 24 == 4 || w->options.small_disks);
     for (uint32_t i = 0; i < store->random.n_keys; i++) {
         struct blob *key = store->random.keys[i];
         size_t size = key->size < REAL_KEY_BYTES ? key->size : REAL_KEY_BYTES;
@@ -123,12 +123,13 @@ void real_store_committed(struct real_world *w, const struct record *record)
         count_entry(w, &command, compacted);
     }
     store->after[++store->last] =
-        (struct real_entry){ result, store->model.revision, store->model.compacted };
+        (struct real_entry){ result, store->model.revision, store->model.compacted,
+                             store->model.data_bytes, store->model.charged };
 }
 
 /* ---- the nodes' state machines */
 
-static bool has_unfinished_entry(struct memory_disk *disk)
+bool real_has_unfinished_entry(struct memory_disk *disk)
 {
     struct slice key = slice_text(META_UNFINISHED_KEYS);
     const struct memory_row *row = memory_table_seek(&disk->tables[TABLE_META], key);
@@ -137,7 +138,7 @@ static bool has_unfinished_entry(struct memory_disk *disk)
 
 bool real_store_wants_crash(struct real_world *w, uint32_t i)
 {
-    if (!w->options.programs || !has_unfinished_entry(w->node[i].disk))
+    if (!w->options.programs || !real_has_unfinished_entry(w->node[i].disk))
         return false;
     w->coverage[REAL_UNFINISHED_FLUSHES]++;
     return sim_chance(&w->random, w->options.unfinished_crashes);
@@ -169,6 +170,11 @@ static void check_numbers(const struct real_node *m)
     EXPECT_EQ(statemachine_applied_revision(sm), applied->revision);
     EXPECT_EQ(statemachine_compacted(sm), applied->compacted);
     EXPECT(statemachine_horizon(sm) <= applied->compacted);
+    if (statemachine_is_applying(sm))
+        return;
+    EXPECT_EQ(statemachine_account(sm).data_bytes, applied->data_bytes);
+    if (!real_world()->options.auth)
+        EXPECT_EQ(statemachine_account(sm).charged, applied->charged);
 }
 
 static void check_random_read(struct statemachine *sm)

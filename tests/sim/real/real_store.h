@@ -10,7 +10,7 @@ enum { REAL_KEY_BYTES = 4, REAL_VALUE_BYTES = 40 };
 
 struct real_entry {
     struct blob *result; /* encoded; NULL: the entry is not for the model */
-    uint64_t revision, compacted;
+    uint64_t revision, compacted, data_bytes, charged;
 };
 
 extern struct real_store {
