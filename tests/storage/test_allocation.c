@@ -335,7 +335,7 @@ START_TEST(recover_fails_on_a_full_disk)
     ck_assert(write_rows(0, 1, 1, true) && write_rows(0, 1, 1, false));
     harness_close(&h);
     fill_disk();
-    const struct recovery_request request = { . = true };
+    const struct recovery_request request = { .name = "node1", .raft_addr = "127.0.0.1:1" };
     ck_assert_int_eq(data_directory_recover(h.dir, &request, &recovery, h.message), ERR_NO_SPACE);
     ck_assert_ptr_nonnull(strstr(h.message, "cannot write the log"));
 }

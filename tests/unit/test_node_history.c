@@ -159,11 +159,11 @@ END_TEST
 
 START_TEST(the_leader_compacts_for_a_follower_that_is_short_of_space)
 {
-    enum { MAP = 400 * VALUE };
+    enum { RESERVE = 4 << 20, MAP = 400 * VALUE };
     start((struct cluster_options){ 0 });
     uint32_t small = (leader + 1) % NODES;
     cluster_crash(cluster, small, 0);
-    cluster_set_state_map(cluster, small, MAP);
+    cluster_set_state_map(cluster, small, RESERVE + MAP);
     cluster_restart(cluster, small);
     overwrite(MAP / CHANGE_BYTES_MAX / 4);
     cluster_run(cluster, SWEPT_MS);

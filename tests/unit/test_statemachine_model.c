@@ -151,7 +151,7 @@ static struct blob *next_command(struct world *world)
         return blob_ref(earlier);
     if (one_in(world, 100))
         return one_in(world, 2) ? NULL : blob_copy(slice_text("no command"));
-    if (one_in(world, 30))
+    if ((has_windows(world) || world->seed % 10 == 0) && one_in(world, 30))
         return random_window(world);
     struct blob *command = random_command(&world->random, &world->model);
     return !has_windows(world) && one_in(world, 10) ? with_idempotency_key(world, command) : command;
@@ -521,6 +521,7 @@ static void settle(struct world *world)
 /* The compaction revision keeps its own changes; here that is one, of a live key. */
 static void expect_only_live_rows(struct world *world)
 {
+    append(world, command_encode_window(WINDOW_UNSET, 0));
     append(world, program_of(op_set("last", "1")));
     append(world, command_encode_compact(world->model.revision));
     settle(world);

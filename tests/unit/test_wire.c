@@ -340,6 +340,20 @@ static void expect_corrupt(struct blob *command)
     blob_unref(command);
 }
 
+START_TEST(a_window_has_two_numbers_and_nothing_else)
+{
+    struct blob *command = command_encode_window(UINT64_MAX - 1, UINT64_C(8) << 30);
+    struct command back;
+    ck_assert_int_eq(command_decode(blob_slice(command), ops_out, &back), OK);
+    ck_assert_int_eq(back.type, COMMAND_WINDOW);
+    ck_assert(back.window == UINT64_MAX - 1 && back.quota == UINT64_C(8) << 30);
+    for (size_t size = 1; size < command->size; size++)
+        expect_corrupt(blob_copy(slice_of(command->data, size)));
+    command->data[7] = 1;
+    expect_corrupt(command);
+}
+END_TEST
+
 START_TEST(invalid_headers_are_refused)
 {
     struct member_info member = sample_member();
@@ -711,8 +725,8 @@ START_TEST(results_and_identities_match_the_golden_bytes)
     struct envelope envelope = sample_envelope();
     envelope_encode(&envelope, bytes);
     expect_hex(slice_of(bytes, ENVELOPE_SIZE),
-               "484f4c4446415354060002000300000088776655443322110100000000000000ffffffffffffffff"
-               "f0f1f2f3f4f5f6f7f8f9fafbfcfdfeffc690b108ebcdc61b");
+               "484f4c4446415354070002000300000088776655443322110100000000000000ffffffffffffffff"
+               "f0f1f2f3f4f5f6f7f8f9fafbfcfdfeff92ccea679531278f");
 
     ck_assert_uint_eq(id_of_address("localhost:9001"), UINT64_C(0x3aebbdfe4de41190));
     ck_assert_uint_eq(cluster_id_of((raft_id[]){ 1, 2, 3 }, 3),
@@ -736,6 +750,7 @@ int main(void)
     tcase_add_test(tcase, transactions_compile_to_guards_and_a_skip);
     tcase_add_test(tcase, each_part_of_the_header_is_set_without_changing_the_other);
     tcase_add_test(tcase, invalid_headers_are_refused);
+    tcase_add_test(tcase, a_window_has_two_numbers_and_nothing_else);
     tcase_add_test(tcase, an_idempotency_key_sends_a_read_through_the_log);
     tcase_add_test(tcase, lease_commands_have_fixed_sizes);
     tcase_add_test(tcase, published_member_attributes_round_trip);
