@@ -44,10 +44,15 @@ static struct growth growth_of(const struct command *command)
     for (const struct kv_op *op = command->ops; op != NULL && op < command->ops + command->n; op++)
         if (op->type == KV_SET || op->type == KV_ADD)
             growth_add_put(&all, op->key.size, NULL, op->value.size, op->lease != 0);
-    if (command->type == COMMAND_IMPORT && command->import.action != IMPORT_SET_LEASES)
-        for (struct slice items = command->import.items; kv_items_next(&items, &item);)
-            if (item.version != 0)
-                growth_add_put(&all, item.key.size, NULL, item.value.size, item.lease != 0);
+    if (command->type != COMMAND_IMPORT || command->import.action == IMPORT_SET_LEASES)
+        return all;
+    for (struct slice items = command->import.items; kv_items_next(&items, &item);) {
+        if (item.version == 0)
+            continue;
+        growth_add_put(&all, item.key.size, NULL, item.value.size, item.lease != 0);
+        if (command->import.action == IMPORT_LOAD)
+            all.charge += load_surcharge(item.key.size, item.value.size);
+    }
     return all;
 }
 

@@ -170,9 +170,14 @@ uint64_t delete_charge(size_t key_size)
            state_row_charge(TABLE_DELETED, key_size, POSITION_SIZE);
 }
 
+static size_t put_row_max(size_t key_size, size_t value_size)
+{
+    return head_size(FLAG_PUT | FLAG_LEASE | FLAG_PREVIOUS) + key_size + value_size;
+}
+
 static uint64_t put_charge(size_t key_size, size_t value_size, bool creates, bool has_lease)
 {
-    size_t change_size = head_size(FLAG_PUT | FLAG_LEASE | FLAG_PREVIOUS) + key_size + value_size;
+    size_t change_size = put_row_max(key_size, value_size);
     uint64_t charge = state_row_charge(TABLE_REVISIONS, POSITION_SIZE, change_size) +
                       state_row_charge(TABLE_VERSIONS, 2 + key_size + POSITION_SIZE, 0);
     if (creates)
@@ -188,6 +193,14 @@ uint64_t change_row_charge(const struct change_row *change)
     if (change->version == 0)
         return 0;
     return put_charge(change->key.size, change->value.size, !change->replaces, change->lease != 0);
+}
+
+uint64_t load_surcharge(size_t key_size, size_t value_size)
+{
+    size_t size = put_row_max(key_size, value_size);
+    uint64_t inserted = state_row_charge(TABLE_KEYS, POSITION_SIZE, size);
+    uint64_t appended = state_row_charge(TABLE_REVISIONS, POSITION_SIZE, size);
+    return inserted > appended ? inserted - appended : 0;
 }
 
 uint64_t key_data_bytes(size_t key_size, const struct index_row *row)

@@ -62,6 +62,8 @@ enum { LEASE_ID_SIZE = 8, LEASE_ROW_SIZE = 49 };
 
 uint64_t delete_charge(size_t key_size); /* part of the charge of the put that creates the key */
 uint64_t change_row_charge(const struct change_row *change);
+/* For a put of mvcc_load, in addition: its row is inserted, which leaves pages half empty. */
+uint64_t load_surcharge(size_t key_size, size_t value_size);
 /* What a key counts towards the quota.  `row` NULL: it is absent. */
 uint64_t key_data_bytes(size_t key_size, const struct index_row *row);
 

@@ -132,6 +132,7 @@ enum err mvcc_load(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
     if (err != OK)
         return err;
     insert(mvcc, &change, work);
+    mvcc->charged += load_surcharge(item->key.size, item->value.size);
     *after = index_row_of(&change);
     set_live(mvcc, item->key, NULL, after);
     return OK;

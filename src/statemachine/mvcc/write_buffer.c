@@ -138,8 +138,9 @@ static void account(struct write_buffer *buffer, enum state_table table,
     buffer->page_shares[table == TABLE_REVISIONS] += (uint64_t)sign * node->page_share;
     if (node->page_share > 0)
         buffer->segments += (uint64_t)sign * (1u + (node->key_size - 1u) / KEY_SEGMENT_SIZE);
+    enum state_table like = table == TABLE_REVISIONS && node->page_share > 0 ? TABLE_KEYS : table;
     if (!node->tombstone)
-        buffer->charge += (uint64_t)sign * state_row_charge(table, node->key_size, node->row_size);
+        buffer->charge += (uint64_t)sign * state_row_charge(like, node->key_size, node->row_size);
     if (table == TABLE_REVISIONS && !node->tombstone)
         buffer->appended_bytes += (uint64_t)sign * bytes;
 }
