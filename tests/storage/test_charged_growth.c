@@ -223,7 +223,8 @@ START_TEST(rows_that_an_import_inserts_are_paid_for)
     begin_trial(1);
     t.key_size = 4;
     t.value_size = imported_sizes[_i];
-    t.keys = t.flush_every = KEYS_MAX;
+    t.keys = KEYS_MAX;
+    t.flush_every = 10;
     t.stride = UINT32_MAX;
     t.mixes_values = false;
     import_keys();

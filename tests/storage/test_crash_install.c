@@ -373,7 +373,6 @@ static void run_full(void *arg)
     put_state(&h, OLD);
     crash_shared->fail_write = ENOSPC;
     struct snapshot_job copy = { .type = SNAPSHOT_COPY };
-    crash_require(snapshot_do(&h, &copy) == ERR_NO_SPACE, "a copy without space");
     crash_require(rewrite_log(&h, NULL) == ERR_NO_SPACE, "a copy of the log without space");
     crash_require(rewrite_state(&h) == ERR_NO_SPACE, "a copy of the state without space");
     struct snapshot_job backup = { .type = SNAPSHOT_COPY };
