@@ -25,7 +25,8 @@ static void find_mutant(const struct planted *p, struct found *found)
         if (!result.failed)
             continue;
         found->found = true;
-        snprintf(found->why, sizeof found->why, "%.150s", result.why);
+        snprintf(found->why, sizeof found->why, "seed %" PRIu64 ": %.130s", p->first_seed + n,
+                 result.why);
         found->why[strcspn(found->why, "\n")] = '\0';
         return;
     }

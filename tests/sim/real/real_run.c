@@ -649,12 +649,20 @@ static void must_empty(struct real_world *w)
     must_fill(w, 1, OK);
 }
 
+static uint32_t must_fill_up(struct real_world *w, uint32_t bytes)
+{
+    uint32_t n = 0;
+    while (must_fill(w, bytes, ERR_NO_SPACE) == OK)
+        MUST(++n < 500, "I25: the disks never fill up");
+    return n;
+}
+
 /* The disks fill up, and after a delete they hold as much again, less its tombstones. */
 static void must_refill(struct real_world *w)
 {
-    uint32_t n = 0;
-    while (must_fill(w, REAL_FILL_BYTES, ERR_NO_SPACE) == OK)
-        MUST(++n < 100, "I25: the disks never fill up");
+    uint32_t n = must_fill_up(w, REAL_FILL_BYTES);
+    must_fill_up(w, 500);
+    must_fill_up(w, 1);
     must_empty(w);
     for (uint32_t i = 1; i < n; i++)
         must_fill(w, REAL_FILL_BYTES, OK);
