@@ -32,17 +32,22 @@ static uint64_t below(uint64_t n)
 
 static size_t draw_key_size(void)
 {
-    static const size_t edges[] = { 16, 16, 16, 200, KEY_SEGMENT_SIZE, 2 * KEY_SEGMENT_SIZE,
-                                    STATE_WHOLE_ROW_MAX, 4096, KEY_SIZE_MAX };
-    size_t size = edges[below(sizeof edges / sizeof edges[0])] + 4 - below(20); /* tables add to it */
+    static const size_t edges[] = {
+        16,   16,          16, 200, KEY_SEGMENT_SIZE, 2 * KEY_SEGMENT_SIZE, STATE_WHOLE_ROW_MAX,
+        4096, KEY_SIZE_MAX
+    };
+    size_t size =
+        edges[below(sizeof edges / sizeof edges[0])] + 4 - below(20); /* tables add to it */
     return MAX(4, MIN(size, KEY_SIZE_MAX));
 }
 
 /* The key and up to 100 bytes share the row with the value. */
 static size_t draw_value_size(void)
 {
-    const size_t edges[] = { 0, 300, 4096 / 6, 4096 / 4, 4096 / 3, STATE_WHOLE_ROW_MAX, t.page / 2,
-                             t.page, t.page + STATE_WHOLE_ROW_MAX, 2 * t.page, 9 * t.page };
+    const size_t edges[] = { 0,          300,       4096 / 6,
+                             4096 / 4,   4096 / 3,  STATE_WHOLE_ROW_MAX,
+                             t.page / 2, t.page,    t.page + STATE_WHOLE_ROW_MAX,
+                             2 * t.page, 9 * t.page };
     size_t edge = edges[below(sizeof edges / sizeof edges[0])], rest = t.key_size + 40 + below(60);
     return edge - MIN(edge, rest);
 }
@@ -68,7 +73,8 @@ static void expect_at_most(const char *what, uint64_t bytes, uint64_t bound)
     ck_assert_msg(bytes <= bound + SHARED_PAGES * t.page,
                   "HOLDFAST_SEED=%" PRIu64 ", %u keys of %zu bytes, values of %zu, entry %" PRIu64
                   ": %s %" PRIu64 " bytes, more than %" PRIu64,
-                  t.seed, t.keys, t.key_size, t.value_size, statemachine_applied(t.sm), what, bytes, bound);
+                  t.seed, t.keys, t.key_size, t.value_size, statemachine_applied(t.sm), what, bytes,
+                  bound);
 }
 
 /* While a reader pins all free pages, the file grows by every page that the flush takes. */
@@ -78,7 +84,7 @@ static void flush_and_check(void)
     struct state_account before = statemachine_account(t.sm);
     uint64_t file = state_file_bytes(&t.h), used = state_file_used_bytes(&t.h);
     statemachine_buffer_usage(t.sm, &open, &sealed);
-    struct state_job *job = statemachine_seal(t.sm, &(raft_index){ 0 });
+    struct state_job *job = statemachine_seal(t.sm, &(raft_index) { 0 });
     if (job == NULL)
         return;
     t.h.state->ops->submit(t.h.state, job);
@@ -89,7 +95,8 @@ static void flush_and_check(void)
     expect_at_most("a flush took", state_file_bytes(&t.h) - file, open.charge + rewritten);
     t.paid_bytes += before.charged - before.durable.charged;
     expect_at_most("in use or prepaid are",
-                   state_file_used_bytes(&t.h) + statemachine_account(t.sm).durable.prepaid, t.paid_bytes);
+                   state_file_used_bytes(&t.h) + statemachine_account(t.sm).durable.prepaid,
+                   t.paid_bytes);
 }
 
 /* What one phase has overpaid must not hide a deficit of the next. */
@@ -119,7 +126,8 @@ static void change(struct kv_op op)
     struct blob *command = command_encode_program(ops, 2);
     snprintf(key, sizeof key, "%" PRIx64, next_random(&t.random));
     const struct idempotency idempotency = { .key = slice_text(key), .window_ms = 60000 };
-    apply(t.has_results ? command_encode_idempotent(&idempotency, blob_slice(command)) : blob_ref(command));
+    apply(t.has_results ? command_encode_idempotent(&idempotency, blob_slice(command))
+                        : blob_ref(command));
     blob_unref(command);
 }
 
@@ -138,7 +146,7 @@ static void put_keys(bool has_leases)
 
 static void import(enum import_action action, struct slice items)
 {
-    apply(command_encode_import(&(struct import_step){ action, 1, 1, UINT64_C(1) << 33, items }));
+    apply(command_encode_import(&(struct import_step) { action, 1, 1, UINT64_C(1) << 33, items }));
 }
 
 /* Their revisions come in any order. */
@@ -162,10 +170,11 @@ static void import_keys(void)
 static void sweep(void)
 {
     apply(command_encode_compact(statemachine_revision(t.sm)));
-    while (statemachine_is_sweeping(t.sm) || statemachine_horizon(t.sm) < statemachine_compacted(t.sm)) {
+    while (statemachine_is_sweeping(t.sm) ||
+           statemachine_horizon(t.sm) < statemachine_compacted(t.sm)) {
         if (!statemachine_is_sweeping(t.sm))
             statemachine_begin_sweep(t.sm, UINT64_MAX);
-        ck_assert_int_eq(statemachine_sweep(t.sm, &(uint64_t){ WORK_SLICE }), OK);
+        ck_assert_int_eq(statemachine_sweep(t.sm, &(uint64_t) { WORK_SLICE }), OK);
         flush_and_check();
     }
     end_phase();
@@ -174,7 +183,7 @@ static void sweep(void)
 static void begin_trial(uint64_t seed)
 {
     static const uint32_t strides[] = { 1, UINT32_MAX, 2654435761 }; /* up, down, scattered */
-    t = (struct trial){ .seed = seed, .random = seed, .page = seed % 4 == 0 ? 16384 : 4096 };
+    t = (struct trial) { .seed = seed, .random = seed, .page = seed % 4 == 0 ? 16384 : 4096 };
     t.key_size = draw_key_size();
     t.value_size = draw_value_size();
     t.keys = (uint32_t)MIN(KEYS_MAX, TRIAL_PAGES * t.page / (t.key_size + t.value_size));
@@ -199,11 +208,11 @@ START_TEST(the_file_grows_by_no_more_than_the_charge_and_what_a_flush_rewrites)
         put_keys(false);
     uint64_t full = statemachine_revision(t.sm);
     for (uint32_t i = 0; i < t.keys; i += 2)
-        change((struct kv_op){ KV_DELETE, .key = key_of(i) });
+        change((struct kv_op) { KV_DELETE, .key = key_of(i) });
     end_phase();
-    apply(program_of((struct kv_op){ KV_REVERT, SCOPE_PREFIX, .as_of = full }));
+    apply(program_of((struct kv_op) { KV_REVERT, SCOPE_PREFIX, .as_of = full }));
     sweep();
-    apply(command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = 60000 }));
+    apply(command_encode_lease(&(struct lease_info) { .id = LEASE, .ttl_ms = 60000 }));
     put_keys(t.has_leases);
     apply(command_encode_end_lease(LEASE));
     apply(program_of(op_delete_prefix("")));

@@ -29,12 +29,12 @@ static struct blob *put(const char *key, const char *value)
 
 static struct blob *grant(uint64_t id)
 {
-    return command_encode_lease(&(struct lease_info){ .id = id, .ttl_ms = 60000 });
+    return command_encode_lease(&(struct lease_info) { .id = id, .ttl_ms = 60000 });
 }
 
 static struct blob *revert(uint64_t to)
 {
-    return program_of((struct kv_op){ KV_REVERT, SCOPE_PREFIX, .as_of = to });
+    return program_of((struct kv_op) { KV_REVERT, SCOPE_PREFIX, .as_of = to });
 }
 
 static struct blob *keyed(const char *key, struct blob *command /* takes */)
@@ -47,8 +47,8 @@ static struct blob *keyed(const char *key, struct blob *command /* takes */)
 
 static struct blob *import(enum import_action action, uint64_t revision, struct kv_page *items)
 {
-    struct blob *command =
-        command_encode_import(&(struct import_step){ action, 1, 1, revision, kv_page_slice(items) });
+    struct blob *command = command_encode_import(
+        &(struct import_step) { action, 1, 1, revision, kv_page_slice(items) });
     kv_page_clear(items);
     return command;
 }
@@ -92,12 +92,12 @@ START_TEST(a_command_needs_exactly_its_charge)
     expect_predicted_charge(put("a", "1"));
     expect_predicted_charge(grant(7));
     expect_predicted_charge(batch_of(ops, 3));
-    expect_predicted_charge(command_encode_role(&(struct auth_role){ .name = slice_text("r") }));
+    expect_predicted_charge(command_encode_role(&(struct auth_role) { .name = slice_text("r") }));
     expect(command_encode_delete_role(slice_text("r")), OK);
     machine_fini(&m);
     machine_init(&m); /* after the first role, each entry changes the digest */
     expect_predicted_charge(
-        command_encode_edit(&(struct auth_edit){ EDIT_ADD_ROLE, .role = slice_text("s") }));
+        command_encode_edit(&(struct auth_edit) { EDIT_ADD_ROLE, .role = slice_text("s") }));
     machine_fini(&m);
 }
 END_TEST
@@ -106,8 +106,12 @@ START_TEST(a_step_of_an_import_needs_exactly_its_charge)
 {
     static char value[500];
     struct kv_page items = { 0 };
-    struct kv_item item = { .key = slice_text("a"), .value = { value, sizeof value }, .revision = 2,
-                            .value_size = sizeof value, .create_revision = 2, .version = 1 };
+    struct kv_item item = { .key = slice_text("a"),
+                            .value = { value, sizeof value },
+                            .revision = 2,
+                            .value_size = sizeof value,
+                            .create_revision = 2,
+                            .version = 1 };
     machine_init(&m);
     leave_room(0);
     expect(import(IMPORT_BEGIN, 5, &items), OK);
@@ -118,7 +122,7 @@ START_TEST(a_step_of_an_import_needs_exactly_its_charge)
     kv_page_add(&items, &item);
     expect_predicted_charge(import(IMPORT_APPEND, 5, &items));
     for (uint64_t id = 1; id <= 2; id++)
-        import_add_lease(&items, &(struct lease_info){ .id = id, .ttl_ms = 60000 });
+        import_add_lease(&items, &(struct lease_info) { .id = id, .ttl_ms = 60000 });
     expect_predicted_charge(import(IMPORT_SET_LEASES, 0, &items));
     machine_fini(&m);
 }
@@ -231,7 +235,8 @@ START_TEST(stored_results_have_an_overdraft_and_short_deletes_need_none)
     ck_assert_uint_gt(charged(), OVERDRAFT);
     expect_overdraft(keyed("value", program_of(op_get("k0000000"))), OK);
     expect_overdraft(keyed("nothing", program_of(op_delete("absent"))), OK);
-    expect_overdraft(keyed("failure", program_of(if_exists(op_delete("absent")))), ERR_CONDITION_FAILED);
+    expect_overdraft(keyed("failure", program_of(if_exists(op_delete("absent")))),
+                     ERR_CONDITION_FAILED);
     expect_overdraft(keyed("long", batch_of(deletes, SHORT_OPS + 1)), OK);
     expect(batch_of(deletes, SHORT_OPS + 1), OK);
     deletes[0] = op_delete("k0000002");

@@ -83,7 +83,8 @@ static void on_answer(struct op *op)
     struct request *request = op->user;
     if (op->err == ERR_NO_SPACE) {
         MUST(op->outcome == OUTCOME_NOT_APPLIED, "I25: a refused write may have been applied");
-        MUST(!request->deletes || (op->write.result == NULL && was_any_stalled(w, request->asked_us)),
+        MUST(!request->deletes ||
+                 (op->write.result == NULL && was_any_stalled(w, request->asked_us)),
              "I25: a delete is refused");
         w->coverage[REAL_SPACE_REFUSALS] += op->write.result == NULL;
     }
@@ -100,7 +101,7 @@ const struct real_filler *real_space_write(struct real_world *w, uint32_t value_
     static const char value[REAL_FILL_BYTES];
     char key[32];
     uint32_t i = sim_below(&all.dice, w->options.n);
-    all.filler = (struct real_filler){ .asked_us = w->now_us, .err = ERR_TIMEOUT };
+    all.filler = (struct real_filler) { .asked_us = w->now_us, .err = ERR_TIMEOUT };
     if (!real_is_up(w, i) || w->node[i].paused || (w->healed && !real_is_member(w, i)))
         return &all.filler;
     /* The leader cannot tell from a put that keeps the value how much it writes. */
@@ -109,18 +110,20 @@ const struct real_filler *real_space_write(struct real_world *w, uint32_t value_
              keeps_value ? all.next_key - sim_below(&all.dice, 8) : ++all.next_key);
     struct kv_op kv = { .type = KV_SET, .key = slice_text(key), .value = { value, value_bytes } };
     if (value_bytes == 0)
-        kv = (struct kv_op){ .type = KV_DELETE, .scope = SCOPE_PREFIX, .key = slice_text("fill/") };
+        kv =
+            (struct kv_op) { .type = KV_DELETE, .scope = SCOPE_PREFIX, .key = slice_text("fill/") };
     else if (keeps_value)
-        kv = (struct kv_op){ KV_SET, .key = kv.key, .keep_value = true, .condition = CONDITION_EXISTS };
+        kv = (struct kv_op) { KV_SET, .key = kv.key, .keep_value = true,
+                              .condition = CONDITION_EXISTS };
     struct request *request = memory_new(sizeof *request);
     request->asked_us = w->now_us;
     request->deletes = value_bytes == 0;
-    request->op = (struct op){ .type = OP_WRITE,
-                               .deadline_ms = real_local_ms(&w->node[i]) +
-                                              (w->healed ? 3000 : w->options.timeout_ms),
-                               .write.command = command_encode_program(&kv, 1),
-                               .done = on_answer,
-                               .user = request };
+    request->op = (struct op) { .type = OP_WRITE,
+                                .deadline_ms = real_local_ms(&w->node[i]) +
+                                               (w->healed ? 3000 : w->options.timeout_ms),
+                                .write.command = command_encode_program(&kv, 1),
+                                .done = on_answer,
+                                .user = request };
     all.filler.is_waiting = true;
     TRACE("%10" PRIu64 "  the filler writes %u bytes on n%u", w->now_us, value_bytes, i + 1);
     real_submit_op(w, i, &request->op);
@@ -161,7 +164,7 @@ void real_space_heal(struct real_world *w)
 
 void real_space_started(uint32_t i)
 {
-    all.bounds[i] = (struct bounds){ 0 };
+    all.bounds[i] = (struct bounds) { 0 };
 }
 
 void real_space_promised(uint32_t i, uint64_t window)
@@ -188,7 +191,8 @@ static void check_account(struct real_world *w, uint32_t i)
 {
     const struct statemachine *sm = w->node[i].node->sm;
     struct state_account account = statemachine_account(sm);
-    const uint64_t numbers[] = { account.charged, account.window, account.data_bytes, account.quota };
+    const uint64_t numbers[] = { account.charged, account.window, account.data_bytes,
+                                 account.quota };
     uint64_t sum = checksum(1, slice_of(numbers, sizeof numbers));
     uint64_t *agreed = &w->account[statemachine_applied(sm)];
     MUST(*agreed == 0 || *agreed == sum,
@@ -204,8 +208,10 @@ static void check_file(struct real_world *w, uint32_t i)
     struct bounds *bounds = &all.bounds[i];
     struct charges durable = statemachine_account(w->node[i].node->sm).durable;
     uint64_t needed = disk->state_bytes + durable.prepaid, owned = disk->state_file.allocated_bytes;
-    uint64_t paid = bounds->charged == 0 ? needed : bounds->bytes + durable.charged - bounds->charged;
-    MUST(needed <= paid + UNCHARGED_BYTES, "I25: the state of n%u grows by more than was charged", i + 1);
+    uint64_t paid =
+        bounds->charged == 0 ? needed : bounds->bytes + durable.charged - bounds->charged;
+    MUST(needed <= paid + UNCHARGED_BYTES, "I25: the state of n%u grows by more than was charged",
+         i + 1);
     MUST(needed <= owned || durable.charged > bounds->window || bounds->window == 0,
          "I25: n%u has promised more than its file holds", i + 1);
     MUST(disk->state_bytes <= owned || !bounds->cannot_grow,
