@@ -660,6 +660,10 @@ static uint32_t must_fill_up(struct real_world *w, uint32_t bytes)
 /* The disks fill up, and after a delete they hold as much again, less its tombstones. */
 static void must_refill(struct real_world *w)
 {
+    uint64_t expired_us = w->now_us + 4000000; /* the last report of a node that is down */
+    for (uint32_t i = 0; i < w->options.n; i++)
+        while (!real_is_up(w, i) && w->now_us < expired_us)
+            run_next_event(w);
     uint32_t n = must_fill_up(w, REAL_FILL_BYTES);
     must_fill_up(w, 500);
     must_fill_up(w, 1);

@@ -52,7 +52,7 @@ void real_store_configure(const struct real_world *w, struct node_config *config
     config->history_bytes = w->options.history_bytes;
     config->history_age_ms = w->options.history_age_ms;
     config->cache_bytes = w->options.cache_bytes;
-    config->quota = w->options.quota;
+    config->quota = w->options.quota >> config->identity.id % 5; /* a new leader may lower it */
 }
 
 void real_store_heal(struct real_world *w)
@@ -125,6 +125,15 @@ void real_store_committed(struct real_world *w, const struct record *record)
     store->after[++store->last] =
         (struct real_entry){ result, store->model.revision, store->model.compacted,
                              store->model.data_bytes, store->model.charged };
+}
+
+bool real_store_refused(raft_index index)
+{
+    static struct kv_result results[PROGRAM_OPS_MAX];
+    struct command_result result;
+    const struct blob *encoded = index <= real_store.last ? real_store.after[index].result : NULL;
+    return encoded != NULL && result_decode(blob_slice(encoded), results, &result) == OK &&
+           result.err == ERR_NO_SPACE;
 }
 
 /* ---- the nodes' state machines */
