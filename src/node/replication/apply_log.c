@@ -24,7 +24,7 @@ struct applying {
     uint64_t work;          /* left for this iteration */
     uint64_t applied_ms;    /* when something was last applied */
     uint64_t unsaved_ms;    /* since when applied state waits for the state store */
-    uint64_t rationed_ms;   /* when a full burst of small flushes is allowed again */
+    uint64_t refilled_ms;   /* when a full burst of small flushes is allowed again */
     struct state_job *job;  /* sealed, waits for the log to be durable up to job_applied */
     raft_index job_applied;
     bool submitted;
@@ -126,7 +126,7 @@ static uint64_t idle_deadline(const struct node *node)
     uint64_t idle_ms = applying->applied_ms + min_u64(interval_ms / IDLE_FLUSH_PART, IDLE_FLUSH_MS);
     if (statemachine_is_sweeping(node->sm))
         return UINT64_MAX;
-    return is_flush_small(node) ? max_u64(idle_ms + burst_ms, applying->rationed_ms) - burst_ms
+    return is_flush_small(node) ? max_u64(idle_ms + burst_ms, applying->refilled_ms) - burst_ms
                                 : idle_ms;
 }
 
@@ -154,8 +154,8 @@ void apply_flush(struct node *node)
     struct applying *applying = node->applying;
     if (applying->job == NULL && node_now(node) >= apply_deadline(node)) {
         if (is_flush_small(node) && node_now(node) >= idle_deadline(node))
-            applying->rationed_ms =
-                max_u64(applying->rationed_ms, node_now(node)) + node->config.flush_ms;
+            applying->refilled_ms =
+                max_u64(applying->refilled_ms, node_now(node)) + node->config.flush_ms;
         applying->job = statemachine_seal(node->sm, &applying->job_applied);
         applying->replay_bytes = 0;
     }

@@ -194,8 +194,9 @@ class Backups(unittest.TestCase):
             with open(os.path.join(cluster.directory, "new", "x", "letter"), "w") as file:
                 file.write("mine")
             done = run("restore", good, *flags)
-            self.assertEqual(done.returncode, 2)
+            self.assertEqual(done.returncode, 0, "as at a start, another file is only worth a warning")
             self.assertIn("letter", done.stderr)
+            self.assertIn("letter", os.listdir(os.path.join(cluster.directory, "new", "x")))
 
     def test_an_existing_file_is_overwritten_only_with_force(self):
         with Cluster(1, environment=PATIENT) as cluster:
