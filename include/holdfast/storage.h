@@ -345,8 +345,9 @@ MUST_CHECK enum err data_directory_open_checked(const char *path, struct identit
                                                 enum startup_check check,
                                                 struct data_directory **out, char *message);
 void data_directory_close(struct data_directory *dir);
-/* For root in another user's directory: gives root's files to that user.  Closing does so too. */
-void data_directory_hand_over(const char *path);
+/* For root, before it uses another user's directory or starts a thread: from now on the process
+ * accesses files as that user (file_user.h).  A new directory counts as its parent's owner's. */
+MUST_CHECK enum err data_directory_act_as_owner(const char *path, char *message);
 /* Reads a directory's identity without opening it for use.  ERR_NOT_FOUND: not initialised yet;
  * ERR_IO, ERR_CORRUPT or ERR_FOREIGN with a message. */
 MUST_CHECK enum err data_directory_identity(const char *path, struct identity *out, char *message);
@@ -413,6 +414,7 @@ struct recovery {
     uint64_t revision, keys;
     raft_index last; /* the last entry that is kept; at least `applied` */
     raft_term last_term;
+    uint64_t lost;    /* entries after `last`, with a `log_fault`; 0: unknown */
     uint64_t last_ms; /* the time of the newest data; 0: unknown */
     /* Why a part cannot be used in full: "is missing"; "": it can.  Such a part is set aside. */
     char log_fault[STORAGE_MESSAGE_MAX], state_fault[STORAGE_MESSAGE_MAX];
@@ -423,6 +425,7 @@ struct recovery_request {
     const char *name;
     const char *raft_addr;             /* until the node starts, if the log has none */
     uint64_t min_revision;             /* of the COMMAND_JUMP */
+    uint64_t from_cluster;             /* the only one that the node may leave; 0: any */
     const struct state_checks *checks; /* as for verifier_init */
     bool (*confirm)(void *arg, const struct recovery *found); /* false: change nothing; or NULL */
     void *arg;

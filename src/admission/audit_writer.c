@@ -7,6 +7,7 @@
 
 #include <holdfast/clock.h>
 #include <holdfast/descriptors.h>
+#include <holdfast/file_user.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 #include <holdfast/thread.h>
@@ -44,7 +45,10 @@ struct audit {
 
 static int open_file(const char *path)
 {
-    return open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK | O_NOCTTY, 0600);
+    file_user_suspend();
+    int fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK | O_NOCTTY, 0600);
+    file_user_resume();
+    return fd;
 }
 
 /* ---- the thread */

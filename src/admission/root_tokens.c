@@ -8,6 +8,7 @@
 
 #include "credential.h"
 
+#include <holdfast/file_user.h>
 #include <holdfast/log.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/values.h>
@@ -62,7 +63,7 @@ static bool add_line(struct slice line, const char *path, struct digests *out, c
 static bool load(const char *path, struct digests *out, struct stat *seen, char *why)
 {
     char text[FILE_SIZE_MAX + 1];
-    if (stat(path, seen) != 0) /* first, so that the next check detects any later change */
+    if (file_user_stat(path, seen) != 0) /* first, so that a later change is detected */
         memset(seen, 0, sizeof *seen);
     size_t size;
     bool good = secret_file_protect_and_read(path, FILE_SIZE_MAX, text, &size, why);
@@ -132,7 +133,7 @@ static bool has_changed(const struct root_tokens *tokens)
 {
     const struct stat *seen = &tokens->seen;
     struct stat now;
-    if (stat(tokens->path, &now) != 0)
+    if (file_user_stat(tokens->path, &now) != 0)
         return false;
     return now.st_ino != seen->st_ino || now.st_size != seen->st_size ||
            now.st_mtim.tv_sec != seen->st_mtim.tv_sec ||

@@ -1,6 +1,7 @@
 /* secret_file.c - reads keys and tokens, refusing files that other users can read, and writes files
  * atomically through a temporary name. */
 #include <holdfast/descriptors.h>
+#include <holdfast/file_user.h>
 #include <holdfast/log.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/values.h>
@@ -121,7 +122,10 @@ bool secret_file_read(const char *path, size_t max, char *out, size_t *size, cha
 
 bool secret_file_protect_and_read(const char *path, size_t max, char *out, size_t *size, char *why)
 {
-    return read_secret(path, true, max, out, size, why);
+    file_user_suspend();
+    bool ok = read_secret(path, true, max, out, size, why);
+    file_user_resume();
+    return ok;
 }
 
 /* Makes the new directory entry durable, if the file system supports it. */

@@ -23,6 +23,7 @@ struct status_table {
     cJSON *rows;                        /* for people */
     char seen[HOLDFAST_NODES_MAX][32];  /* ids of the nodes that are listed */
     size_t n_seen;
+    cJSON *waiting_for; /* of a node whose new cluster has not started; or NULL */
     unsigned answered, written;
 };
 
@@ -68,6 +69,20 @@ static void add_status(struct status_table *status_table, const char *address,
     cJSON_AddItemToArray(status_table->rows, row);
 }
 
+/* Members announce their HTTP addresses through the log, so at a first start we cannot ask them. */
+static bool is_waiting(const struct status_table *table, const struct holdfast_member *member)
+{
+    const cJSON *item;
+    if (member == NULL || !cJSON_IsArray(table->waiting_for))
+        return false;
+    cJSON_ArrayForEach(item, table->waiting_for)
+    {
+        if (cJSON_IsString(item) && strcmp(item->valuestring, member->raft_addr) == 0)
+            return false;
+    }
+    return true;
+}
+
 /* A member that was never started has no name yet, and is known by its raft address. */
 static void add_unreachable(struct status_table *status_table, const struct holdfast_member *member,
                             const char *address)
@@ -83,7 +98,8 @@ static void add_unreachable(struct status_table *status_table, const struct hold
     if (member != NULL)
         cJSON_AddStringToObject(row, "raft_addr", member->raft_addr);
     cJSON_AddStringToObject(row, status_table->flags->json ? "http_addr" : "endpoint", address);
-    cJSON_AddStringToObject(row, "state", "unreachable");
+    cJSON_AddStringToObject(row, "state",
+                            is_waiting(status_table, member) ? "waiting" : "unreachable");
     if (!status_table->flags->json) {
         cJSON_AddItemToArray(status_table->rows, row);
         return;
@@ -105,6 +121,10 @@ static void query_node(struct session *session, const char *url, struct status_t
         if (status_table->info == NULL)
             add_unreachable(status_table, NULL, address);
     } else if (mark_listed(status_table, result->status->id)) {
+        cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
+        if (status_table->waiting_for == NULL)
+            status_table->waiting_for = cJSON_DetachItemFromObject(json, "waiting_for");
+        cJSON_Delete(json);
         status_table->answered++;
         client_note(session, result);
         if (status_table->flags->json)
@@ -148,6 +168,7 @@ int client_status(struct session *session, const struct client_flags *flags, int
     else
         client_print_rows(status_table.rows, sizeof names / sizeof names[0], headings, names);
     cJSON_Delete(status_table.rows);
+    cJSON_Delete(status_table.waiting_for);
     holdfast_result_free(info);
     if (status_table.answered > 0)
         return COMMAND_OK;

@@ -136,10 +136,12 @@ void peers_greet(struct node *node, raft_id to)
     peers_send(node, to, LANE_CONTROL, false, &(struct frame){ .type = FRAME_INFO, .request = 0 });
 }
 
+/* A recovered node leaves its old cluster alone: it may be a copy of a running member. */
 void peers_greet_all(struct node *node)
 {
     for (uint32_t i = 0; i < node->n_peers; i++)
-        peers_greet(node, node->peers[i].id);
+        if (node->peers[i].member || node->config.identity.recovered_at == 0)
+            peers_greet(node, node->peers[i].id);
 }
 
 /* A request id is a random number per process run (high bits) and a counter.  Requests arrive in

@@ -48,23 +48,29 @@ static void on_unsent(void *arg, raft_id peer, struct slice frame)
         process->events.on_unsent(process->events.arg, peer, frame);
 }
 
-/* Not while this cluster has a leader: then the peer was recovered by mistake. */
-static void log_former(struct process *process, raft_id peer)
+/* For a peer that has gone on in another cluster.  Not while this cluster has a leader: then the
+ * peer was recovered by mistake. */
+static void log_former(struct process *process, raft_id peer, const char *why)
 {
     struct node_member members[MEMBERS_MAX];
     struct node_status status;
     uint32_t n = node_members(process->node, members);
     uint64_t now = clock_monotonic_ms();
     node_status(process->node, &status);
-    if (status.leader != 0 ||
+    bool is_late = status.bootstrapping && strstr(why, "--join=") != NULL;
+    if (status.leader != 0 || (!is_late && strncmp(why, "recovered:", 10) != 0) ||
         (process->former_logged_ms != 0 && now - process->former_logged_ms < FORMER_AGAIN_MS))
         return;
     for (uint32_t i = 0; i < n; i++) {
         if (members[i].id != peer)
             continue;
         char *command = server_rejoin_command(process, members[i].raft_addr, NULL);
-        log_error("this node still belongs to the old cluster, which another member left with "
-                  "holdfast recover; to move it to the new one, stop it and run this",
+        log_error(status.bootstrapping
+                      ? "another member has begun a cluster without this node; to join it, stop "
+                        "this node and run this"
+                      : "this node still belongs to the old cluster, which another member left "
+                        "with holdfast recover; if the old majority is lost for good, stop this "
+                        "node and run this",
                   "command=\"%s\"", command);
         free(command);
         process->former_logged_ms = now;
@@ -75,8 +81,8 @@ static void on_refused(void *arg, raft_id peer, const char *why)
 {
     struct process *process = arg;
     process->refused_by = peer;
-    if (node_exists(process) && strncmp(why, "recovered:", 10) == 0)
-        log_former(process, peer);
+    if (node_exists(process))
+        log_former(process, peer, why);
     if (node_exists(process))
         process->events.on_refused(process->events.arg, peer, why);
 }

@@ -1,6 +1,7 @@
 /* directory_advice.c - shell commands for a data directory that its node cannot use, shared by the
  * server, doctor and recover.  The directory may hold the last copy of the data, and only the
- * operator knows whether it does, so no command deletes anything. */
+ * operator knows whether it does, so no command deletes anything.  A command that moves data fails
+ * when it is repeated, because its target exists. */
 #include "process.h"
 
 #include <holdfast/readonly.h>
@@ -31,7 +32,6 @@ void server_print_word(FILE *out, const char *word)
 
 /* ---- commands */
 
-/* `mv` would put the directory into one that is there. */
 void server_aside_path(const char *path, char out[ASIDE_PATH_MAX])
 {
     snprintf(out, ASIDE_PATH_MAX, "%s.old", path);
@@ -59,7 +59,7 @@ char *server_aside_command(const char *path)
     require_memory(out != NULL);
     if (is_movable(path)) {
         server_aside_path(path, aside);
-        fputs("mv", out);
+        fputs("mv -T", out);
         server_print_word(out, path);
     } else {
         snprintf(inner, sizeof inner, "%s/node", path);

@@ -194,8 +194,6 @@ static int open_lmdb(struct process *process, struct storage_options *options)
     if (err == OK)
         err = snapshot_lmdb_open(process->directory, process->state, options, &process->snapshots,
                                  message);
-    if (err == OK)
-        data_directory_hand_over(path);
     return err == OK ? EXIT_STATUS_OK : refuse_start_for(err, message);
 }
 

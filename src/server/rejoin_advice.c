@@ -6,6 +6,7 @@
 #include <holdfast/panic.h>
 #include <holdfast/text.h>
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -25,7 +26,7 @@ static void list_others(const struct process *process, const char *path, char ou
         server_stored_peers(path, out);
 }
 
-/* Takes `before`, the command that prepares the directory.  `entry` is "join" or "peers". */
+/* Takes `before`, the command that prepares the directory, or NULL.  `entry`: "join" or "peers". */
 static char *start_command(const struct process *process, char *before, const char *entry,
                            const char *addresses, const char *replace)
 {
@@ -33,7 +34,9 @@ static char *start_command(const struct process *process, char *before, const ch
     size_t size;
     FILE *out = open_memstream(&text, &size);
     require_memory(out != NULL);
-    fprintf(out, "%s && holdfast server", before);
+    if (before != NULL)
+        fprintf(out, "%s && ", before);
+    fputs("holdfast server", out);
     free(before);
     for (int i = 1; i < process->argc; i++) {
         const char *value;
@@ -87,11 +90,13 @@ void server_advise_on_damage(const struct process *process)
 
 void server_advise_on_first_start(const struct process *process, const char *first, bool restored)
 {
-    char path[DATA_PATH_MAX];
+    char path[DATA_PATH_MAX], recover[64], *before = NULL;
     bool is_first = strcmp(first, process->options.raft_addr) == 0;
     server_data_path(&process->options, path, sizeof path);
-    char *before = is_first && restored ? server_tool_command("recover --yes", path)
-                                        : server_aside_command(path);
+    snprintf(recover, sizeof recover, "recover --yes --from-cluster=%016" PRIx64,
+             process->config.identity.cluster);
+    if (restored) /* else the start recreates the directory, as long as it is unused */
+        before = is_first ? server_tool_command(recover, path) : server_aside_command(path);
     char *command = start_command(process, before, is_first ? "peers" : "join", first, NULL);
     log_info("if the missing members have never run and cannot start now, stop the running nodes, "
              "and run on each the command that it logged last; only one may begin without --join",

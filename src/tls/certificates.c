@@ -2,6 +2,7 @@
 #include "tls_private.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/file_user.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/values.h>
 
@@ -126,9 +127,11 @@ SSL_CTX *certificates_context(const struct tls_files *files, bool server, char *
     SSL_CTX *context = context_new(server, !files->both, why);
     if (context == NULL)
         return NULL;
-    if (load_identity(context, files, why) && check_server_purpose(context, files, why) &&
-        (!path_is_set(files->ca) || load_ca(context, files, server, why)) &&
-        SSL_CTX_set_session_id_context(context, name, sizeof name - 1) == 1)
+    file_user_suspend();
+    bool loaded = load_identity(context, files, why) && check_server_purpose(context, files, why) &&
+                  (!path_is_set(files->ca) || load_ca(context, files, server, why));
+    file_user_resume();
+    if (loaded && SSL_CTX_set_session_id_context(context, name, sizeof name - 1) == 1)
         return context;
     SSL_CTX_free(context);
     return NULL;

@@ -4,6 +4,7 @@
 #include "tls_state.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/file_user.h>
 #include <holdfast/values.h>
 
 #include <stdlib.h>
@@ -18,7 +19,7 @@ static void stat_files(const struct tls *tls, struct stamps *out)
     struct stat status;
     memset(out, 0, sizeof *out);
     for (int i = 0; i < FILES; i++) {
-        if (!path_is_set(paths[i]) || stat(paths[i], &status) != 0)
+        if (!path_is_set(paths[i]) || file_user_stat(paths[i], &status) != 0)
             continue;
         out->at[i][0] = (uint64_t)status.st_ino;
         out->at[i][1] = (uint64_t)status.st_size;

@@ -15,6 +15,8 @@ static const struct flag own_flags[] = {
     { "min-revision", "N", "continue at this revision or above, even with a wrong clock",
       flag_count, AT(min_revision), .min = 1, .max = JUMP_REVISION_MAX,
       .groups = OPTION_RESTORE | OPTION_RECOVER },
+    { "from-cluster", "ID", "change the node only if it is still in this cluster", flag_text,
+      AT(from_cluster), .groups = OPTION_RECOVER },
     { "yes", NULL, "do not ask for confirmation", flag_true, AT(yes), .groups = OPTION_RECOVER },
     { .name = NULL },
 };

@@ -7,9 +7,10 @@
 #include <holdfast/statemachine.h>
 
 struct new_cluster_flags {
-    const char *at;        /* restore; NULL: not given */
-    uint64_t min_revision; /* 0: not given */
-    bool yes;              /* recover */
+    const char *at;           /* restore; NULL: not given */
+    const char *from_cluster; /* recover; the same */
+    uint64_t min_revision;    /* 0: not given */
+    bool yes;                 /* recover */
 };
 
 /* options_read, for a command that also takes these flags, by the groups of `usage`. */

@@ -3,6 +3,7 @@
 #include "offline.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/storage.h>
 #include <holdfast/text.h>
 
 #include <dirent.h>
@@ -78,7 +79,7 @@ static bool find_only(const char *data_dir, char out[OPTION_PATH_MAX])
     return n == 1;
 }
 
-bool offline_find_directory(const char *data_dir, const char *id, char out[OPTION_PATH_MAX])
+static bool find_directory(const char *data_dir, const char *id, char out[OPTION_PATH_MAX])
 {
     char name[NODE_NAME_MAX + 1], why[WHY_MAX], denied[OPTION_PATH_MAX] = "";
     if (id == NULL && is_node(data_dir, denied) && strlen(data_dir) < OPTION_PATH_MAX) {
@@ -100,6 +101,17 @@ bool offline_find_directory(const char *data_dir, const char *id, char out[OPTIO
                     "node with --id",
                     data_dir, name);
     return false;
+}
+
+bool offline_find_directory(const char *data_dir, const char *id, char out[OPTION_PATH_MAX])
+{
+    char message[STORAGE_MESSAGE_MAX];
+    if (!find_directory(data_dir, id, out))
+        return false;
+    enum err err = data_directory_act_as_owner(out, message);
+    if (err != OK)
+        usage_error("%s", message);
+    return err == OK;
 }
 
 /* ---- files that cannot be read */

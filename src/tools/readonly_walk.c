@@ -174,7 +174,8 @@ static enum err read_keys(void *arg, struct statemachine *sm, bool *done)
     while (!*done && bytes < VIEW_BYTES && kv_page_next(&page.items, &at, &listed)) {
         struct blob *buffer = NULL;
         bool is_damaged = statemachine_get(sm, view, listed.key, SIZE_MAX, &item, &buffer) != OK;
-        *done = !keys->fn(keys->walk->arg, is_damaged ? &listed : &item, is_damaged);
+        struct key_lease lease = statemachine_key_lease(sm, is_damaged ? 0 : item.lease);
+        *done = !keys->fn(keys->walk->arg, is_damaged ? &listed : &item, lease, is_damaged);
         blob_unref(buffer);
         bytes += listed.value_size;
     }

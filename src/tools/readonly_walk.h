@@ -33,7 +33,8 @@ typedef enum err walk_page_fn(void *arg, struct statemachine *sm, bool *done);
 MUST_CHECK enum err walk_statemachine(struct walk *walk, walk_page_fn *fn, void *arg);
 
 /* Returns false to end the walk.  `is_damaged`: the value cannot be read, and is left out. */
-typedef bool walk_key_fn(void *arg, const struct kv_item *item, bool is_damaged);
+typedef bool walk_key_fn(void *arg, const struct kv_item *item, struct key_lease lease,
+                         bool is_damaged);
 /* The live keys that begin with `prefix`, which has at most KEY_SIZE_MAX bytes. */
 MUST_CHECK enum err walk_keys(struct walk *walk, struct slice prefix, walk_key_fn *fn);
 

@@ -3,6 +3,7 @@
 #include "new_cluster.h"
 
 #include <holdfast/command_line.h>
+#include <holdfast/readonly.h>
 #include <holdfast/server.h>
 #include <holdfast/text.h>
 #include <holdfast/tools.h>
@@ -31,7 +32,7 @@ static void describe(const char *path, const struct recovery *r)
         printf("  its state: %" PRIu64 " keys at revision %" PRIu64 ", entry %" PRIu64 " applied\n",
                r->keys, r->revision, r->applied);
     if (r->diverged)
-        puts("    it DIFFERS from the data of other members, and will count as right");
+        puts("    it DIFFERS from the data of other members, and becomes authoritative");
     if (r->log_fault[0] != '\0')
         printf("  its log %s\n"
                "    a new one is written; an old one is kept as log/damaged-*.mdb\n",
@@ -47,6 +48,13 @@ static void explain(const struct recovery *r)
         printf("The entries %" PRIu64 " to %" PRIu64
                " will count as committed, acknowledged or not.\n",
                r->applied + 1, r->last);
+    if (r->lost > 0)
+        printf("%" PRIu64 " later %s LOST.\n", r->lost, r->lost == 1 ? "entry IS" : "entries ARE");
+    else if (r->log_fault[0] != '\0')
+        puts("The log cannot tell how many later entries are lost.");
+    if (r->log_fault[0] != '\0')
+        puts("Lost entries may have changed access: AUTHENTICATION MAY BE OFF, and revoked tokens\n"
+             "and passwords may work again.  Check that before clients can reach the node.");
     printf("Anything that was acknowledged after entry %" PRIu64 " IS LOST.\n"
            "If several nodes survive, recover the one whose data ends at the highest term, and of\n"
            "those at the highest entry.  If a backup is newer, restore that instead.\n\n"
@@ -88,7 +96,24 @@ static bool confirm(void *arg, const struct recovery *found)
     return dialogue->confirmed;
 }
 
-static int fail(enum err err, const char *path, const char *message)
+/* If repeated, the commands overwrite neither the file nor newer values. */
+static void advise_export(const char *path, const char *name)
+{
+    char message[STORAGE_MESSAGE_MAX];
+    struct directory_scan scan;
+    if (directory_scan(path, &scan, message) != OK || !scan.state)
+        return;
+    char *export = server_tool_command("inspect state --export", path);
+    fprintf(stderr,
+            "To save the keys that are still sound, first run `(umask 077; set -C; %s >./%s.keys)`."
+            "\nThen move the directory as above, start the node, and run "
+            "`holdfast import --partial ./%s.keys && mv ./%s.keys ./%s.imported`.\n"
+            "That saves no users, roles or tokens, and no writes that were only in the log.\n",
+            export, name, name, name, name);
+    free(export);
+}
+
+static int fail(enum err err, const char *path, const char *name, const char *message)
 {
     if (err != ERR_CORRUPT)
         return usage_error("%s", message);
@@ -97,6 +122,7 @@ static int fail(enum err err, const char *path, const char *message)
                 "FILE, then this node's flags",
                 message, aside);
     free(aside);
+    advise_export(path, name);
     return EXIT_STATUS_CORRUPT;
 }
 
@@ -106,17 +132,22 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
     struct recovery recovery;
     if (options->storage != STORAGE_LMDB)
         return usage_error("recover works on a data directory, and --storage=memory has none");
+    uint64_t from_cluster = 0;
+    if (flags->from_cluster != NULL &&
+        !text_read_id(slice_text(flags->from_cluster), &from_cluster))
+        return usage_error("--from-cluster must be 16 hexadecimal digits");
     server_data_path(options, path, sizeof path);
     struct dialogue dialogue = { .path = path, .flags = flags };
     const struct recovery_request request = { .name = options->id,
                                               .raft_addr = options->raft_addr,
                                               .min_revision = flags->min_revision,
+                                              .from_cluster = from_cluster,
                                               .checks = &node_state_checks,
                                               .confirm = confirm,
                                               .arg = &dialogue };
     enum err err = data_directory_recover(path, &request, &recovery, message);
     if (err != OK)
-        return fail(err, path, message);
+        return fail(err, path, options->id, message);
     if (!recovery.done && !dialogue.confirmed)
         return EXIT_STATUS_USAGE;
     const char *raft_addr = recovery.identity.raft_addr;

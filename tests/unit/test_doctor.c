@@ -213,8 +213,12 @@ START_TEST(a_node_left_in_the_old_cluster_after_recovery_is_reported)
     strcpy(cluster.nodes[1].cluster, "old");
     strcpy(cluster.nodes[1].id, "1"); /* ids do not distinguish clusters */
     cluster.n_nodes = 2;
-    expect(1, 1, "problem  n2: still belongs to the old cluster old, which n1 left through holdfast recover; stop "
-                 "it, move its data directory away, and start it with its flags, but with --join=h:9001");
+    cluster.nodes[1].leader[0] = '\0';
+    expect(1, 1,
+           "problem  n2: still belongs to the old cluster old, which n1 left through holdfast "
+           "recover; "
+           "if its majority is lost, stop "
+           "it, move its data directory away, and start it with its flags, but with --join=h:9001");
     ck_assert_ptr_nonnull(strstr(text, "quorum: there is only one voter"));
 }
 END_TEST

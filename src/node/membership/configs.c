@@ -108,8 +108,11 @@ static void update_peers(struct node *node)
         ids[i] = node->peers[i].id;
         node->peers[i].member = false;
     }
-    for (uint32_t i = node->configs->n; i-- > 0;)
+    for (uint32_t i = node->configs->n; i-- > 0;) {
         add_member_peers(node, &node->configs->at[i].configuration);
+        if (node->configs->at[i].index == node->config.identity.recovered_at)
+            break; /* earlier members are in the old cluster */
+    }
     for (uint32_t i = 0; i < n; i++) {
         struct peer *peer = peers_find(node, ids[i]);
         if (was[i] && peer != NULL && !peer->member)

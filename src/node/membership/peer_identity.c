@@ -14,7 +14,8 @@
 
 enum { REFUSED_FOR_MS = 10 * 1000 };
 
-/* Refusals begin with a word that the refused node understands. */
+/* Refusals begin with a word that the refused node understands.  Both nodes log them, so they say
+ * which node they mean. */
 static const char REPLACED[] = "replaced", REMOVED[] = "removed", RECOVERED[] = "recovered",
                   KNOWN[] = "known";
 
@@ -24,13 +25,12 @@ static enum verdict refuse_former(struct node *node, const struct envelope *enve
     const struct identity *own = &node->config.identity;
     snprintf(why, REFUSAL_MAX,
              "%s: node %s has left the cluster %016" PRIx64 " by holdfast recover and formed the "
-             "cluster %016" PRIx64 "; to join it, move your data directory aside and use "
-             "--join=%s",
-             RECOVERED, own->name, own->recovered_from, own->cluster, own->raft_addr);
+             "cluster %016" PRIx64,
+             RECOVERED, own->name, own->recovered_from, own->cluster);
     if (peers_may_log(node, NULL))
         log_warn("refused a member of the old cluster, which this node left with holdfast recover",
-                 "from=%016" PRIx64 " raft_addr=%s advice=\"to add it, move its data directory "
-                 "aside and start it with --join=%s\"",
+                 "from=%016" PRIx64 " raft_addr=%s advice=\"if the old majority is lost for good, "
+                 "move that member's data directory aside and start it with --join=%s\"",
                  envelope->from, envelope->raft_addr != NULL ? envelope->raft_addr : "",
                  own->raft_addr);
     return VERDICT_REFUSED;
@@ -120,16 +120,15 @@ static enum verdict refuse_cluster(struct node *node, const struct envelope *env
     list_members(node, members, sizeof members);
     int used = snprintf(why, REFUSAL_MAX,
                         "node %s is in cluster %016" PRIx64
-                        " with the members %s; yours is %016" PRIx64 ": ",
+                        " with the members %s; the refused node is in %016" PRIx64 ": ",
                         own->name, own->cluster, members, envelope->cluster);
     if (configs_bootstrapping(node) && is_fresh_cluster_id(node, envelope->cluster))
         snprintf(why + used, REFUSAL_MAX - (size_t)used,
-                 "this cluster started from a backup: move your data directory away, and restore "
-                 "the same file too (holdfast restore FILE, then your flags)");
+                 "this cluster started from a backup: the refused node must restore the same file "
+                 "too, into an empty data directory (holdfast restore FILE, then its flags)");
     else if (node->leader != 0) /* else there may be nothing to join */
         snprintf(why + used, REFUSAL_MAX - (size_t)used,
-                 "to join it, move your data directory aside and use --join=%s instead of "
-                 "--peers",
+                 "it can join with an empty data directory and --join=%s instead of --peers",
                  own->raft_addr);
     else
         snprintf(why + used, REFUSAL_MAX - (size_t)used,

@@ -158,6 +158,8 @@ static bool join_identity(struct process *process, bool *known, bool *damaged, c
     enum err err = ERR_NOT_FOUND;
     server_data_path(options, path, sizeof path);
     if (options->storage == STORAGE_LMDB)
+        err = data_directory_act_as_owner(path, message);
+    if (err == OK)
         err = data_directory_identity(path, identity, message);
     *damaged = err == ERR_CORRUPT;
     if (err != OK && err != ERR_NOT_FOUND)

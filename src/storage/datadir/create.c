@@ -10,6 +10,8 @@
 #include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
 
+#include <holdfast/file_user.h>
+
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -102,7 +104,9 @@ static enum err copy_snapshot(const char *state, const char *snapshot, char *mes
 {
     char file[ENV_PATH_MAX];
     MDB_env *env;
+    file_user_suspend();
     int code = lmdb_open_snapshot(snapshot, &env);
+    file_user_resume();
     if (code != 0)
         return storage_fail_code(message, code, "read", snapshot);
     code = files_join(file, state, "data.mdb");

@@ -194,7 +194,8 @@ static enum err ensure_directory(const char *path, struct contents *found, char 
         return storage_fail_code(message, code, "access the data directory", path);
     if (code != 0)
         return storage_fail_code(message, code, "create the data directory", path);
-    return read_contents(path, found, message);
+    enum err err = directory_check_path(path, message);
+    return err == OK ? read_contents(path, found, message) : err;
 }
 
 enum err data_directory_open(const char *path, struct identity *identity,
@@ -237,10 +238,8 @@ void data_directory_close(struct data_directory *dir)
 {
     if (dir == NULL)
         return;
-    if (dir->lock_fd >= 0) {
-        data_directory_hand_over(dir->path);
+    if (dir->lock_fd >= 0)
         close(dir->lock_fd); /* and so unlocks */
-    }
     free(dir->path);
     free(dir);
 }
@@ -290,7 +289,6 @@ enum err data_directory_restore(const char *path, struct identity *identity, con
     struct creation creation = { .identity = identity, .snapshot = file, .adopt = adopt };
     struct identity other;
     int fd = -1;
-    bool is_new = access(path, F_OK) != 0;
     verifier_init(&verifier, NULL);
     enum err err = verify_snapshot(&verifier, file);
     *info = verifier.info;
@@ -298,6 +296,8 @@ enum err data_directory_restore(const char *path, struct identity *identity, con
         err = verifier_match(&verifier, info, identity->cluster);
     if (err != OK)
         verify_explain(&verifier, file, message);
+    if (err == OK)
+        err = data_directory_act_as_owner(path, message);
     if (err == OK)
         err = ensure_directory(path, &found, message);
     if (err == OK && found.log && data_directory_identity(path, &other, message) == ERR_FOREIGN)
@@ -309,11 +309,7 @@ enum err data_directory_restore(const char *path, struct identity *identity, con
     creation.info = *info;
     if (err == OK)
         err = create_from_snapshot(path, identity, &creation, message);
-    if (err == OK && is_new) /* sudo holdfast restore, for a service */
-        directory_inherit_owner(path);
-    if (fd >= 0) {
-        data_directory_hand_over(path);
+    if (fd >= 0)
         close(fd);
-    }
     return err;
 }

@@ -2,13 +2,14 @@
  *
  * Other users lose their access to the directory, or else to Holdfast's files in it.  Group
  * permissions are up to the operator: if our group may write to the directory, it may also use the
- * new files.  Root may use any directory, and leaves it usable for its owner. */
+ * new files.  Root uses another user's directory with that user's rights. */
 #include "directory_access.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
 #include "../snapshot/snapshot_swap.h"
 #include "create.h"
 
+#include <holdfast/file_user.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 
@@ -20,7 +21,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { USER_NAME_SIZE = 33, DEPTH_MAX = 3 /* creating/log/data.mdb */ };
+enum { USER_NAME_SIZE = 33, NO_GROUP = 65534, DEPTH_MAX = 3 /* creating/log/data.mdb */ };
 
 bool directory_uses_name(const char *name)
 {
@@ -42,7 +43,7 @@ bool directory_uses_name(const char *name)
 static bool our_group_may_write(const struct stat *folder)
 {
     return (folder->st_mode & (S_IRWXG | S_ISVTX)) == S_IRWXG &&
-           (folder->st_gid == getegid() || group_member(folder->st_gid));
+           (folder->st_gid == file_user_group() || group_member(folder->st_gid));
 }
 
 bool directory_is_group_volume(const char *path)
@@ -111,34 +112,87 @@ static bool close_file(int fd, const struct stat *file, const struct stat *top)
     return S_ISLNK(file->st_mode) || (file->st_mode & S_IRWXO) == 0 || close_to_others(path, file);
 }
 
-/* A file with a second link may be one of root's own. */
-static bool give_to_owner(int fd, const struct stat *file, const struct stat *top)
+/* ---- the path */
+
+struct path_owners {
+    struct stat owner; /* the first link that is not root's, or else the last part that exists */
+    int taken_size;    /* of the first part that any user could have created; 0: none */
+    uid_t taken_by;
+};
+
+static bool is_taken(const struct stat *part, const struct stat *parent)
 {
-    return file->st_uid != 0 || (!S_ISDIR(file->st_mode) && file->st_nlink > 1) ||
-           fchownat(fd, "", top->st_uid, top->st_gid, AT_EMPTY_PATH) == 0;
+    return (parent->st_mode & S_IWOTH) != 0 && !has_trusted_owner(-1, part, parent) &&
+           (geteuid() == 0 || !S_ISDIR(part->st_mode) || !our_group_may_write(part));
+}
+
+static struct path_owners find_owners(const char *path)
+{
+    struct path_owners found = { 0 };
+    struct stat parent, part;
+    char prefix[ENV_PATH_MAX];
+    if (stat(path[0] == '/' ? "/" : ".", &parent) != 0)
+        return found;
+    for (int size = 1; path[size - 1] != '\0'; size++) {
+        if (path[size] != '/' && path[size] != '\0')
+            continue;
+        snprintf(prefix, sizeof prefix, "%.*s", size, path);
+        if (lstat(prefix, &part) != 0)
+            break;
+        if (found.taken_size == 0 && is_taken(&part, &parent)) {
+            found.taken_size = size;
+            found.taken_by = part.st_uid;
+        }
+        if (found.owner.st_uid == 0 && S_ISLNK(part.st_mode))
+            found.owner = part;
+        if (stat(prefix, &parent) != 0)
+            break;
+    }
+    if (found.owner.st_uid == 0)
+        found.owner = parent;
+    return found;
+}
+
+enum err directory_check_path(const char *path, char *message)
+{
+    char owner[USER_NAME_SIZE];
+    const struct path_owners found = find_owners(path);
+    if (found.taken_size == 0)
+        return OK;
+    return storage_fail(message, ERR_FOREIGN,
+                        "%.*s belongs to the user %s, and any user could have created it there; "
+                        "run this as that user, or choose another --data-dir",
+                        found.taken_size, path, user_name(found.taken_by, owner));
+}
+
+static bool is_open_to_owner(int fd, const struct stat *file, const struct stat *top)
+{
+    (void)fd, (void)top;
+    return file->st_uid != 0 || (file->st_mode & S_IWGRP) != 0;
+}
+
+enum err data_directory_act_as_owner(const char *path, char *message)
+{
+    char name[USER_NAME_SIZE];
+    const struct stat owner = find_owners(path).owner;
+    if (owner.st_uid == 0 || !file_user_is_root())
+        return OK;
+    user_name(owner.st_uid, name);
+    if (!S_ISLNK(owner.st_mode) && !walk(AT_FDCWD, path, 1, is_open_to_owner, &owner))
+        return storage_fail(message, ERR_FOREIGN,
+                            "the data directory %.150s belongs to the user %s, but root owns files "
+                            "in it; if you trust that user: chown -R %s '%.150s'",
+                            path, name, name, path);
+    /* `chown USER` leaves root's group, whose rights the user does not have. */
+    if (!file_user_set(owner.st_uid, owner.st_gid != 0 ? owner.st_gid : NO_GROUP, path))
+        return storage_fail(message, ERR_FOREIGN,
+                            "the data directory %.300s belongs to the user %s, and this process "
+                            "may not change its user; run it as that user",
+                            path, name);
+    return OK;
 }
 
 /* ---- the directory */
-
-void data_directory_hand_over(const char *path)
-{
-    struct stat top;
-    if (geteuid() == 0 && stat(path, &top) == 0 && top.st_uid != 0 &&
-        !walk(AT_FDCWD, path, 1, give_to_owner, &top))
-        log_warn("cannot give the new files to the owner of the data directory", "path=%s", path);
-}
-
-void directory_inherit_owner(const char *path)
-{
-    struct stat parent;
-    int fd = geteuid() == 0 ? open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC) : -1;
-    if (fd < 0)
-        return;
-    if (fstatat(fd, "..", &parent, 0) == 0 && parent.st_uid != 0 &&
-        fchown(fd, parent.st_uid, parent.st_gid) == 0)
-        log_warn("gave the data directory to the owner of its parent", "path=%s", path);
-    close(fd);
-}
 
 enum err directory_protect(const char *path, char *message)
 {

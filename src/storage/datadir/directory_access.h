@@ -14,7 +14,8 @@ bool directory_is_group_volume(const char *path);
  * another user may have planted files. */
 MUST_CHECK enum err directory_protect(const char *path, char *message);
 
-/* For root: gives a directory that it has created to the owner of its parent. */
-void directory_inherit_owner(const char *path);
+/* Before data is stored in `path`.  ERR_FOREIGN: another user has taken a part of the path, in a
+ * directory where anyone can. */
+MUST_CHECK enum err directory_check_path(const char *path, char *message);
 
 #endif

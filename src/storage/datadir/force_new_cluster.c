@@ -54,6 +54,15 @@ static bool has_fault(const char *fault)
 
 /* ---- what is usable */
 
+/* An error that proves no damage must not cost any data. */
+static enum err fail_to_read(const struct plan *plan, const char *part, char *message)
+{
+    return storage_fail(message, ERR_IO,
+                        "cannot read %.300s/%s, which may be sound; try again, and if the disk is "
+                        "failing, recover a copy of the directory on another disk",
+                        plan->path, part);
+}
+
 /* Of the reasons why a file does not open, only its absence is damage; *fd is -1 then. */
 static enum err open_part(const char *file, int *fd, char *fault, char *message)
 {
@@ -64,6 +73,7 @@ static enum err open_part(const char *file, int *fd, char *fault, char *message)
     return OK;
 }
 
+/* After check_state.  The log's rows have no checksums, but a sound state proves the format. */
 static enum err check_log(struct plan *plan, char *message)
 {
     struct recovery *found = plan->found;
@@ -75,7 +85,14 @@ static enum err check_log(struct plan *plan, char *message)
         return err;
     err = pages_check(fd, &(struct page_visitor) { .integer_keys = true });
     close(fd);
-    err = err == OK ? data_directory_identity(plan->path, &found->identity, message) : ERR_CORRUPT;
+    if (err != OK && err != ERR_CORRUPT)
+        return fail_to_read(plan, "log", message);
+    if (err == OK)
+        err = data_directory_identity(plan->path, &found->identity, message);
+    if (err == ERR_FOREIGN && !has_fault(found->state_fault)) {
+        SET_FAULT(found->log_fault, "does not name the format that the state has");
+        return OK;
+    }
     if (err == ERR_CORRUPT)
         SET_FAULT(found->log_fault, "has a damaged or missing page");
     return err == ERR_CORRUPT ? OK : err;
@@ -91,7 +108,10 @@ static enum err check_state(struct plan *plan, struct verifier *verifier, char *
     if (fd < 0)
         return err;
     close(fd);
-    if (verify_snapshot(verifier, file) != OK)
+    err = verify_snapshot(verifier, file);
+    if (err != OK && err != ERR_CORRUPT)
+        return fail_to_read(plan, STATE_DIRECTORY, message);
+    if (err != OK)
         SET_FAULT(plan->found->state_fault, "%s", verifier->fault);
     if (verifier->unsupported)
         return storage_fail(message, ERR_FOREIGN, "%.200s %s", file, verifier->fault);
@@ -151,21 +171,24 @@ static bool accept_entry(void *arg, const struct readonly_entry *entry)
 static enum err read_entries(struct plan *plan, char *message)
 {
     struct recovery *found = plan->found;
-    raft_index first, last;
+    raft_index first, last = 0;
     enum err err = readonly_open(plan->path, READONLY_LOG, &plan->log, message);
     if (err != OK)
         return err;
-    if (readonly_begin(plan->log) != OK ||
-        readonly_entries(plan->log, found->applied, accept_entry, plan) != OK ||
-        readonly_bounds(plan->log, &first, &last) != OK) {
+    err = readonly_begin(plan->log);
+    if (err == OK)
+        err = readonly_entries(plan->log, found->applied, accept_entry, plan);
+    if (err == OK)
+        err = readonly_bounds(plan->log, &first, &last);
+    if (err == OK && last == 0)
+        readonly_number(plan->log, "base_index", &last);
+    if (err == ERR_CORRUPT || err == ERR_NOT_FOUND)
         SET_FAULT(found->log_fault, "has a gap or a damaged row");
-    } else if (!has_fault(found->log_fault)) {
-        if (last == 0)
-            readonly_number(plan->log, "base_index", &last);
-        if (last != found->last)
-            SET_FAULT(found->log_fault, "ends at entry %" PRIu64 ", and does not fit the state",
-                      last);
-    }
+    else if (err != OK)
+        return fail_to_read(plan, "log", message);
+    else if (!has_fault(found->log_fault) && last != found->last)
+        SET_FAULT(found->log_fault, "ends at entry %" PRIu64 ", and does not fit the state", last);
+    found->lost = err == OK && last > found->last ? last - found->last : 0;
     if (plan->unsupported)
         return storage_fail(message, ERR_FOREIGN,
                             "the log in %.300s needs a higher cluster version; use the version of "
@@ -178,9 +201,9 @@ static enum err examine(struct plan *plan, bool has_incoming, char *message)
 {
     struct recovery *found = plan->found;
     struct verifier verifier;
-    enum err err = check_log(plan, message);
+    enum err err = check_state(plan, &verifier, message);
     if (err == OK)
-        err = check_state(plan, &verifier, message);
+        err = check_log(plan, message);
     if (err == OK && has_incoming && !has_fault(found->log_fault)) {
         err = swap_recover(plan->path, !has_fault(found->state_fault), &found->identity, message);
         if (err == OK || err == ERR_CORRUPT) /* without the snapshot, the old state still counts */
@@ -192,7 +215,8 @@ static enum err examine(struct plan *plan, bool has_incoming, char *message)
         err = read_entries(plan, message);
     bool is_sound = !has_fault(found->log_fault) && !has_fault(found->state_fault);
     found->done = is_sound && !found->diverged && found->identity.raft_addr[0] == '\0' &&
-                  strcmp(found->identity.name, plan->request->name) == 0;
+                  strcmp(found->identity.name, plan->request->name) == 0 &&
+                  plan->request->min_revision == 0;
     if (err != OK || is_sound || found->last > 0)
         return err;
     return storage_fail(message, ERR_CORRUPT,
@@ -201,7 +225,30 @@ static enum err examine(struct plan *plan, bool has_incoming, char *message)
                         has_fault(found->log_fault) ? found->log_fault : "is empty");
 }
 
+/* A command that names the old cluster can be repeated without splitting the new one. */
+static enum err check_cluster(const struct plan *plan, char *message)
+{
+    const struct identity *identity = &plan->found->identity;
+    uint64_t from = plan->request->from_cluster;
+    if (from == 0 || from == identity->cluster)
+        return OK;
+    plan->found->done = from == identity->recovered_from && plan->request->min_revision == 0;
+    if (plan->found->done)
+        return OK;
+    return storage_fail(message, ERR_FOREIGN,
+                        "%.300s is in the cluster %016" PRIx64 ", not in %016" PRIx64
+                        "; nothing was changed",
+                        plan->path, identity->cluster, from);
+}
+
 /* ---- the new log */
+
+/* A cluster that a recovery has made, and that never ran, does not count. */
+static uint64_t old_cluster(const struct identity *old)
+{
+    return old->raft_addr[0] == '\0' && old->recovered_from != 0 ? old->recovered_from
+                                                                 : old->cluster;
+}
 
 /* The first start stores the raft address, so the directory may move to another machine. */
 static void choose_identity(struct plan *plan)
@@ -285,7 +332,7 @@ static void extend_log(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_dbi
     append_new(plan, term, RAFT_DATA, encode_jump(plan->request->min_revision));
     append_new(plan, term, RAFT_MEMBERS, encode_configuration(&plan->identity));
     snprintf(origin, sizeof origin, META_RECOVERED_AT "%" PRIu64 META_RECOVERED_FROM "%016" PRIx64,
-             next_index(plan) - 1, found->identity.cluster);
+             next_index(plan) - 1, old_cluster(&found->identity));
     meta_of_vote(term, plan->identity.id, rows);
     meta_put_text(&rows[VOTE_ROWS], META_ORIGIN, origin);
     for (unsigned i = 0; i < VOTE_ROWS + 1; i++)
@@ -324,17 +371,34 @@ static enum err replace_log(const struct plan *plan, char *message)
     return code == 0 ? OK : storage_fail_code(message, code, "replace the log in", path);
 }
 
-static enum err replace_state(const struct plan *plan, char *message)
+/* Undoes the first half of an interrupted swap, which can then be made again. */
+static enum err put_back_old_state(const char *path, char *message)
+{
+    int code = 0;
+    files_move(&code, path, OLD_STATE_DIRECTORY, STATE_DIRECTORY);
+    files_sync(&code, path, ".");
+    bool has_state = code == ENOTEMPTY || code == EEXIST || code == ENOTDIR;
+    return code == 0 || has_state ? OK : storage_fail_code(message, code, "write", path);
+}
+
+static void keep_state(int *code, const struct plan *plan, const char *name)
 {
     char kept[48];
+    snprintf(kept, sizeof kept, "state.damaged-%016" PRIx64 "%s", plan->identity.cluster,
+             name + strlen(STATE_DIRECTORY));
+    files_move(code, plan->path, name, kept);
+    if (*code == ENOENT)
+        *code = 0;
+}
+
+static enum err replace_state(const struct plan *plan, char *message)
+{
     int code = 0;
     enum err err = create_empty_state(plan->path, &plan->identity, message);
     if (err != OK)
         return err;
-    snprintf(kept, sizeof kept, "state.damaged-%016" PRIx64, plan->identity.cluster);
-    files_move(&code, plan->path, STATE_DIRECTORY, kept);
-    if (code == ENOENT)
-        code = 0;
+    keep_state(&code, plan, OLD_STATE_DIRECTORY); /* the next start would delete it */
+    keep_state(&code, plan, STATE_DIRECTORY);
     files_move(&code, plan->path, EMPTY_STATE_DIRECTORY, STATE_DIRECTORY);
     files_sync(&code, plan->path, ".");
     return code == 0 ? OK : storage_fail_code(message, code, "replace the state in", plan->path);
@@ -389,24 +453,30 @@ enum err data_directory_recover(const char *path, const struct recovery_request 
     int lock;
     memset(out, 0, sizeof *out);
     enum err err = directory_scan(path, &scan, message);
-    if (err == ERR_NOT_FOUND || (err == OK && !scan.log && !scan.state))
+    if (err == ERR_NOT_FOUND || (err == OK && !scan.log && !scan.state && !scan.old_state))
         return storage_fail(message, ERR_NOT_FOUND,
                             "there is no node in %.300s; use the --data-dir and --id that it was "
                             "started with",
                             path);
+    if (err == OK)
+        err = data_directory_act_as_owner(path, message);
     if (err == OK)
         err = directory_protect(path, message);
     if (err == OK)
         err = directory_lock(path, &lock, message);
     if (err != OK)
         return err;
-    err = examine(&plan, scan.incoming, message);
+    if (scan.old_state && !scan.state)
+        err = put_back_old_state(path, message);
+    if (err == OK)
+        err = examine(&plan, scan.incoming, message);
+    if (err == OK)
+        err = check_cluster(&plan, message);
     if (err == OK && !out->done &&
         (request->confirm == NULL || request->confirm(request->arg, out)))
         err = carry_out(&plan, message);
     crash_point("recover: done");
     readonly_close(plan.log);
-    data_directory_hand_over(path);
     close(lock);
     return err;
 }

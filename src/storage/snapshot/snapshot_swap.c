@@ -95,6 +95,8 @@ static enum err check_incoming(const char *path, raft_index install, const char 
         err = ERR_CORRUPT;
     if (err == OK)
         return OK;
+    if (err == ERR_IO || err == ERR_NO_SPACE)
+        return storage_fail(message, err, "cannot read %.300s: %s", incoming, err_text(err));
     return storage_fail(message, ERR_CORRUPT,
                         "the log in %.200s continues after a snapshot at entry %" PRIu64 ", "
                         "which is not in %.60s (%s); " DAMAGE_ADVICE,

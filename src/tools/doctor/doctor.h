@@ -91,7 +91,7 @@ struct observed_node {
     char why[HOLDFAST_MESSAGE_MAX]; /* if it does not respond */
     char id[20], name[NODE_NAME_MAX + 1], cluster[20], recovered_from[20], state[16], leader[20],
         digest[20], version[32], alarms[128];
-    uint64_t term, commit, applied;
+    uint64_t term, commit, applied, keys;
     uint64_t heartbeat_ms;
     uint64_t log_write_us; /* 0, UINT64_MAX: not known */
     double round_trip_us, clock_ahead_ms; /* compared with a majority, as it has measured */
@@ -146,6 +146,10 @@ uint64_t doctor_silence_limit_ms(const struct observed_cluster *cluster);
 /* The leader reaches exactly the members that we reach, and so do the other nodes.  If not, a
  * member may just have started or stopped. */
 bool doctor_views_agree(const struct observed_cluster *cluster);
+/* True: `foreign` is in a second cluster that serves data, which is reported.  `recovered`: the
+ * node that has left that cluster, or NULL. */
+bool doctor_check_split(struct report *report, const struct observed_cluster *cluster,
+                        const struct observed_node *foreign, const struct observed_node *recovered);
 void doctor_diagnose(struct report *report, const struct observed_cluster *cluster);
 
 #endif

@@ -99,6 +99,7 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     out->log_write_us = number(json, "log_write_us");
     out->round_trip_us = cJSON_GetNumberValue(cJSON_GetObjectItem(json, "majority_round_trip_us"));
     out->clock_ahead_ms = cJSON_GetNumberValue(cJSON_GetObjectItem(json, "clock_ahead_ms"));
+    out->keys = number(json, "keys");
     out->commit = number(json, "commit_index");
     out->applied = number(json, "applied_index");
     out->stopping = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "stopping"));

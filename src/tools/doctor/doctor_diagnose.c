@@ -108,6 +108,15 @@ static const struct observed_link *failed_link(const struct observed_cluster *cl
     return found;
 }
 
+/* The reason with which this member refuses a node, or NULL. */
+static const char *refusal_by(const struct observed_cluster *cluster,
+                              const struct observed_member *member)
+{
+    const struct observed_node *from;
+    const struct observed_link *link = failed_link(cluster, member, &from);
+    return link != NULL && strcmp(link->step, "refused") == 0 ? link->why : NULL;
+}
+
 bool doctor_views_agree(const struct observed_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->n_members; i++) {
@@ -294,6 +303,8 @@ static void check_member(struct report *report, const struct observed_cluster *c
     } else if (node == NULL && find_replacement(cluster, member) != NULL)
         problem(report, name, todo, "the node at %s belongs to another cluster%s", at,
                 is_bootstrapping(cluster) ? "" : ": its --data-dir was empty, or is an old one");
+    else if (node == NULL && refusal_by(cluster, member) != NULL)
+        problem(report, name, "", "is running, but refuses: %s", refusal_by(cluster, member));
     else if (node == NULL && !reachable)
         problem(report, name, todo, "does not answer at %s%s", at,
                 cluster->from_leader ? ", and the leader cannot reach it" : "");
@@ -352,7 +363,9 @@ static void report_foreign_node(struct report *report, const struct observed_clu
 {
     const struct observed_node *recovered = recovered_from(cluster, node);
     const char *join = join_address(cluster, NULL);
-    char todo[ADDRESS_MAX + 160];
+    char todo[ADDRESS_MAX + 200];
+    if (doctor_check_split(report, cluster, node, recovered))
+        return;
     for (uint32_t i = 0; i < cluster->n_members; i++) {
         if (recovered != NULL && strcmp(cluster->members[i].id, recovered->id) == 0)
             join = cluster->members[i].raft_addr;
@@ -360,9 +373,9 @@ static void report_foreign_node(struct report *report, const struct observed_clu
             return; /* reported with the member */
     }
     snprintf(todo, sizeof todo,
-             "%sstop it, move its data directory away, and start it with its flags, but with "
+             "%s, stop it, move its data directory away, and start it with its flags, but with "
              "--join=%s instead of --peers",
-             recovered == NULL ? "to add it to this cluster, " : "", join);
+             recovered == NULL ? "to add it to this cluster" : "if its majority is lost", join);
     if (recovered != NULL)
         problem(report, node_label(node), todo,
                 "still belongs to the old cluster %s, which %s left through holdfast recover",
@@ -388,24 +401,31 @@ static void check_cluster_ids(struct report *report, const struct observed_clust
 /* The same advice as in the nodes' logs: the running node with the lowest address begins alone. */
 static void report_bootstrap(struct report *report, const struct observed_cluster *cluster)
 {
-    char todo[3 * ADDRESS_MAX + 400] = "check that all members can reach each other";
+    char todo[3 * ADDRESS_MAX + 500] = "check that all members can reach each other";
     const char *first = NULL;
-    bool restored = false, missing = false;
+    bool restored = false, missing = false, refused = false;
     for (uint32_t i = 0; i < cluster->n_members; i++) {
         const struct observed_member *member = &cluster->members[i];
         const struct observed_node *node = node_of(cluster, member->id);
+        refused |= refusal_by(cluster, member) != NULL;
         restored |= node != NULL && node->applied > 0;
         if (!is_reachable(cluster, member))
             missing = true;
         else if (first == NULL || strcmp(member->raft_addr, first) < 0)
             first = member->raft_addr;
     }
-    if (missing && first != NULL)
+    char recover[96];
+    snprintf(recover, sizeof recover,
+             "run `holdfast recover --from-cluster=%s` with its flags and ", cluster->id);
+    if (refused)
+        strcpy(todo, "some run in another cluster; if it has a leader, each waiting node's log has "
+                     "the command to join it");
+    else if (missing && first != NULL)
         snprintf(todo, sizeof todo,
                  "start the missing members; if they have never run and cannot start now, stop the "
                  "nodes; on %s %sstart with `--peers=%s`; on the others, now or later, %sstart "
                  "with `--join=%s` instead of --peers; each node's log has its whole command",
-                 first, restored ? "run `holdfast recover` with its flags and " : "", first,
+                 first, restored ? recover : "", first,
                  restored ? "move the data directory aside and " : "", first);
     problem(report, "leader", todo,
             "no leader yet: a new cluster forms once all of its initial members have started");

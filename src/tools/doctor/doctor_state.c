@@ -55,8 +55,9 @@ static void on_row(void *arg, enum state_table table, struct slice key, const ch
         report_row(check, row_names[table], key, damage);
 }
 
-static bool on_key(void *arg, const struct kv_item *item, bool is_damaged)
+static bool on_key(void *arg, const struct kv_item *item, struct key_lease lease, bool is_damaged)
 {
+    (void)lease;
     struct state_check *check = arg;
     if (is_damaged && check->damaged_values++ < DAMAGE_SHOWN_MAX)
         report_row(check, "value of key", item->key, "does not match its checksum");

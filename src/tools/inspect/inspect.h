@@ -25,7 +25,7 @@ extern const char *const inspect_table_names[]; /* ends with NULL */
 
 struct inspect {
     char path[OPTION_PATH_MAX]; /* of the node's directory */
-    bool json;
+    bool json, export;
     uint64_t from, to, limit; /* UINT64_MAX: no bound */
     struct slice prefix;
     size_t table;     /* enum inspect_table */

@@ -69,8 +69,9 @@ static void write_item_json(struct json *json, const struct kv_item *item)
 
 /* ---- keys */
 
-static bool show_key(void *arg, const struct kv_item *item, bool is_damaged)
+static bool show_key(void *arg, const struct kv_item *item, struct key_lease lease, bool is_damaged)
 {
+    (void)lease;
     struct keys_walk *walk = arg;
     FILE *out = walk->inspect->out;
     struct json *json = begin_line(walk);
@@ -90,6 +91,31 @@ static bool show_key(void *arg, const struct kv_item *item, bool is_damaged)
     }
     end_line(walk);
     walk->inspect->damaged += is_damaged;
+    return wants_more(walk);
+}
+
+/* A line for `holdfast import`. */
+static bool export_key(void *arg, const struct kv_item *item, struct key_lease lease,
+                       bool is_damaged)
+{
+    struct keys_walk *walk = arg;
+    struct json *json = &walk->json;
+    if (is_damaged) {
+        fputs("holdfast: skipping the damaged key ", stderr);
+        text_quote(stderr, item->key, KEY_SHOWN_MAX);
+        fputc('\n', stderr);
+        walk->inspect->damaged++;
+        return true;
+    }
+    json_init_object(json);
+    json_bytes(json, "key", item->key);
+    json_bytes(json, "value", item->value);
+    if (lease.ttl_ms != 0)
+        json_u64(json, "ttl_ms", lease.ttl_ms);
+    if (lease.ttl_ms != 0 && !lease.single)
+        json_id(json, "lease", item->lease);
+    json_print_object(json, walk->inspect->out);
+    walk->shown++;
     return wants_more(walk);
 }
 
@@ -208,7 +234,7 @@ enum err inspect_walk_keys(struct inspect *inspect, struct readonly *readonly)
     if (inspect->prefix.size > KEY_SIZE_MAX)
         return OK; /* no key is this long */
     if (inspect->table == INSPECT_KV)
-        return walk_keys(&walk, inspect->prefix, show_key);
+        return walk_keys(&walk, inspect->prefix, inspect->export ? export_key : show_key);
     enum err err = walk_statemachine(
         &walk, inspect->table == INSPECT_HISTORY ? show_changes : show_leases, &keys);
     blob_unref(keys.after);

@@ -32,6 +32,8 @@ static const struct flag flags[] = {
     { "percent", NULL, "the prefix is percent-encoded: a%20b, %00", flag_true, AT(percent) },
     { "table", "TABLE", "state: kv, history, leases, members, auth, idempotency or meta",
       flag_choice, AT(inspect.table), .fallback = "kv", .words = inspect_table_names },
+    { "export", NULL, "state: the sound keys, for holdfast import --partial", flag_true,
+      AT(inspect.export) },
     { "output", "KIND", "text (default) or json: one object per line, with whole values",
       flag_output, AT(inspect.json) },
     { .name = NULL },
@@ -63,6 +65,10 @@ static bool check(struct command_options *options, const char *what)
     }
     if ((inspect->from > 0 || inspect->to < UINT64_MAX) && strcmp(what, "log") != 0) {
         usage_error("--from and --to are for inspect log");
+        return false;
+    }
+    if (inspect->export && (inspect->table != INSPECT_KV || strcmp(what, "state") != 0)) {
+        usage_error("--export is for inspect state, without --table");
         return false;
     }
     if (options->prefix != NULL) {

@@ -3,6 +3,7 @@
 import contextlib
 import fcntl
 import os
+import pathlib
 import re
 import shutil
 import signal
@@ -175,7 +176,7 @@ class GroupVolume(unittest.TestCase):
                 (5001, "chgrp 0 . && chmod 1777 .", "cannot remove other users' access"),
                 (5001, "chmod 2777 .", "cannot remove other users' access"), # an emptyDir with an fsGroup
                 (5001, "chown 5001 . && touch .keep && mkdir -m 0 lost+found .snapshot", "holds other files"),
-                (0, "chown 5001 .", "belongs to another user"),
+                (0, f"chown 5001 . && chown 0 {secret}", "belongs to another user"),
                 (5001, f"chown 5001 . && chmod 644 {secret}", "removed other users' access to a file with a secret"),
                 (0, f"chown 0:1 {secret} && chmod 640 {secret}", "a group has access to a file with a secret")):
             with self.subTest(script):
@@ -198,6 +199,8 @@ class GroupVolume(unittest.TestCase):
         os.chmod(self.volume, 0o700)
         self.assertEqual(commands.backup(start_service(), file).returncode, 0)
         self.node.kill()
+        os.rename(f"{self.node.data}/log", f"{self.volume}/disk")
+        os.symlink("../disk", f"{self.node.data}/log")
         commands.output_of("recover", "--yes", *self.node.flags())
         commands.run("doctor", f"--data-dir={self.volume}")
         start_service().kill()
@@ -206,6 +209,32 @@ class GroupVolume(unittest.TestCase):
         self.start_as(0, 0)
         self.cluster.wait_ready().kill()
         start_service()
+
+    def test_root_does_not_follow_the_owners_links_to_its_own_files(self):
+        victim = pathlib.Path(self.cluster.directory, "victim", "data.mdb")
+        victim.parent.mkdir()
+        victim.write_bytes(b"root's")
+        self.start_as(5001, 5000)
+        self.cluster.wait_ready().stop()
+        server, recover = ["server", *self.node.flags()], ["recover", "--yes", *self.node.flags()]
+        tools = [server, recover, *([*tool, f"--data-dir={self.node.data}"] for tool in (["doctor"], ["inspect", "meta"]))]
+        for name, target, users in (("/log/lock.mdb", victim, tools), ("/state/lock.mdb", victim, tools),
+                                    ("/log/new", victim.parent, [recover]), ("", victim.parent, [server])):
+            link = self.node.data + name
+            run("rm", "-rf", link)
+            os.symlink(target, link)
+            os.lchown(link, 5001, 5000)
+            for words in users:
+                self.assertNotEqual(commands.run(*words).returncode, 0, (name, words))
+                self.assertEqual([file.read_bytes() for file in victim.parent.iterdir()], [b"root's"], (name, words))
+            os.remove(link)
+
+    def test_a_directory_that_any_user_could_have_created_is_refused(self):
+        os.chmod(self.volume, 0o1777)
+        os.mkdir(self.node.data)
+        os.chown(self.node.data, 5001, 5000)
+        self.assertIn("any user could have created it", commands.run("server", *self.node.flags()).stderr)
+        self.assertEqual(os.listdir(self.node.data), [])
 
     def test_a_secret_on_the_volume_may_be_open_to_the_group_but_not_to_others(self):
         path = shutil.copy(auth.root_file(self.cluster), self.volume)

@@ -6,6 +6,7 @@ With three nodes, log and doctor take turns, and a lone survivor gets a quarter 
 tries everything."""
 import collections
 import glob
+import itertools
 import os
 import pathlib
 import shutil
@@ -15,7 +16,7 @@ import unittest
 from support import advice, ram_disk
 from support.cluster import PATIENCE, SEED, Cluster, ask, env_int, main, wait_for
 from support.commands import backup, doctor_problems, restore, run
-from support.disk_faults import flip
+from support.disk_faults import CALL_READ, FAILED, FILE_LOG, FILE_STATE, Faults, flip
 from support.members import settle, wait_members
 
 setUpModule = ram_disk.use_in_module
@@ -83,6 +84,7 @@ DAMAGES = {
     "a later entry is damaged": Damage(flip_value(LOG, 8), state="early", keys=8),
     "the state is older than the log's start": Damage(log="compacted", state="early", keys=EARLY),
     "the state's folder is lost": Damage(lose("state")),
+    "the state is named state.old": Damage(lambda data: os.rename(f"{data}/state", f"{data}/state.old"), log="early"),
     "the state's file is lost": Damage(lose(STATE), heals=True),
     "the state is truncated": Damage(cut(STATE, 8192), heals=True),
     "a value is damaged": Damage(flip_value(STATE, 2), heals=True),
@@ -151,9 +153,11 @@ class Copies(unittest.TestCase):
         self.assertTrue(logs | states <= self.files(), "nothing changes without a confirmation")
         done = advice.paste(command + " --yes")
         if damage.keys is None:
-            self.assertEqual(advice.paste(*advice.quoted(done.stderr)).returncode, 0)
+            self.assertEqual(advice.paste(advice.quoted(done.stderr)[0]).returncode, 0)
             done = run("restore", self.backup, *self.node.flags(), "--peers=")
         self.assertEqual(done.returncode, 0, done.stderr)
+        if damage.keys not in (None, ALL):
+            self.assertRegex(done.stdout, r"\d+ later entries ARE LOST.\n.*AUTHENTICATION MAY BE OFF")
         self.assertTrue(damage.keys == ALL or logs <= self.files(), "a log with unused entries is kept")
         self.assertTrue(not damage.heals or states <= self.files(), "a damaged state is kept")
         self.assertNotRegex(run("doctor", f"--data-dir={self.node.data}").stdout, "problem +(?!disk)\\w+:")
@@ -171,6 +175,51 @@ class OneNode(Copies):
                 command, = self.ask_doctor()
                 self.assertEqual(self.ask_log(), [command])
                 self.recover(command, damage)
+
+    def test_a_damaged_format_row_does_not_hide_a_sound_state(self):
+        for text in b"format", b"holdfast-log":
+            self.inflict(Damage(lambda data, text=text: flip(f"{data}/{LOG}", text)))
+            self.recover(f"holdfast recover --data-dir {self.data}", Damage())
+
+    def test_an_old_state_beside_a_damaged_one_is_kept(self):
+        self.inflict(Damage(cut(STATE, 8192)))
+        shutil.copytree(f"{self.cluster.directory}/late/node1/state", f"{self.node.data}/state.old")
+        old = self.files("node1/state.old")
+        self.recover(f"holdfast recover --data-dir {self.data}", Damage())
+        self.assertTrue(old <= self.files())
+
+    def test_a_read_error_is_not_taken_for_damage(self):
+        self.inflict(Damage(state="early"))
+        faults = Faults(f"{self.cluster.directory}/faults")
+        self.addCleanup(faults.close)
+        for file in FILE_LOG, FILE_STATE:
+            for skip in itertools.count():
+                faults.set(FAILED, 0)
+                faults.fail(CALL_READ, file, skip=skip)
+                done = run("recover", *self.node.flags(), stdin=subprocess.DEVNULL, env=os.environ | faults.environment())
+                if not faults.get(FAILED):
+                    break
+                self.assertEqual((done.returncode, done.stdout), (2, ""), (file, skip))
+            self.assertGreater(skip, 0)
+
+    def test_a_second_recovery_applies_its_minimum_revision(self):
+        self.reset()
+        for flags in [], [f"--min-revision={9 * 10**13}"]:
+            self.assertEqual(run("recover", "--yes", *flags, *self.node.flags()).returncode, 0)
+        self.assertEqual(values(self.node.start()), first(ALL))
+        self.assertGreaterEqual(self.node.status()["revision"], 9 * 10**13)
+
+    def test_the_sound_keys_of_a_damaged_state_are_saved(self):
+        def paste(command):
+            return advice.paste(f"cd {self.data}; export HOLDFAST_ENDPOINTS={self.node.url}; {command}")
+        self.inflict(DAMAGES["a value is damaged and the log compacted"])
+        aside, save, load = advice.quoted(run("recover", *self.node.flags()).stderr)
+        self.assertIn('"key2"', paste(save).stderr)
+        paste(aside)
+        self.assertEqual(values(self.node.start()), [])
+        for command, succeeds in (save, False), (aside, False), (load, True), (load, False):
+            self.assertEqual(paste(command).returncode == 0, succeeds, command)
+        self.assertEqual(values(self.node), first(2) + first(ALL)[3:])
 
     def test_a_copy_is_recovered_under_another_name_and_address(self):
         self.inflict(Damage(log="early"))
@@ -195,6 +244,8 @@ class ThreeNodes(Copies):
             advice.start_with(self.node, commands[1])
         self.assertEqual(values(self.node), first(ALL))
         self.assertTrue(files <= self.files("**/*.old/*"), "the old files are kept")
+        advice.paste(commands[0])
+        self.assertTrue(os.path.exists(f"{self.node.data}/{LOG}"), "a second paste moves nothing")
 
     def start_others(self):
         for node in self.cluster.nodes[1:]:
@@ -230,6 +281,19 @@ class ThreeNodes(Copies):
             node.kill()
         self.recover(f"holdfast recover --data-dir {self.data}", Damage())
 
+    def test_after_a_mistaken_recovery_nobody_advises_dropping_the_majority(self):
+        self.reset()
+        self.start_others()
+        other = self.cluster.nodes[1]
+        before = len(other.log())
+        self.assertEqual(run("recover", "--yes", *self.node.flags()).returncode, 0)
+        self.assertEqual(values(self.node.start()), first(ALL))
+        self.assertEqual(ask(other, "PUT", "/kv/newer", {"value": "1"}).status, 200)
+        found = run("doctor", f"--endpoints={self.node.url},{other.url}").stdout
+        self.assertEqual(found.count("two clusters are serving"), 1, found)
+        self.assertEqual(["newer" in advice.paste(command).stdout for command in advice.quoted(found)], [True, False])
+        self.assertNotRegex(found + other.log()[before:], "data directory a|refused a peer")
+
     def test_a_directory_that_is_a_link_or_a_mount_point_stays_on_its_disk(self):
         for script in 'ln -s disk "$0"', 'mkdir "$0" && mount --bind disk "$0"':
             with self.subTest(script):
@@ -258,7 +322,26 @@ class ThreeNodes(Copies):
             node.start()
         wait_for("both advise that the first begins alone", lambda: all(
             "".join(advice.logged(node)[before[node]:]).endswith(running[0].raft_addr) for node in running))
+        wait_for("status calls only the missing node unreachable",
+                 lambda: run("status", f"--endpoints={running[0].url}").stdout.count("unreachable") == 1)
         return missing, *running
+
+    def follow_logs(self, missing, *running):
+        commands = {node: advice.logged(node)[-1] for node in running}
+        clusters = set()
+        for _ in range(2): # the second paste only restarts the founder
+            for node in running[:1] if clusters else running:
+                node.stop()
+                node.launch(advice.shell(commands[node]))
+            wait_members(self.cluster, [node.name for node in running])
+            clusters.add(wait_for("it answers", running[0].status)["cluster_id"])
+        self.assertEqual(len(clusters), 1)
+        before = len(advice.logged(missing))
+        missing.start()
+        command = wait_for("the late node logs how to join", lambda: advice.logged(missing)[before:])[-1]
+        self.assertNotRegex(doctor_problems(missing), "does not answer|--peers=")
+        missing.stop()
+        missing.launch(advice.shell(command))
 
     def follow_doctor(self, missing, founder, joiner):
         leader, absent = doctor_problems(joiner).splitlines()
@@ -280,12 +363,10 @@ class ThreeNodes(Copies):
             with self.subTest(restored=restored, by_log=by_log):
                 missing, *running = self.start_two(restored)
                 if by_log:
-                    for node in running:
-                        node.stop()
-                        node.launch(advice.shell(advice.logged(node)[-1]))
+                    self.follow_logs(missing, *running)
                 else:
                     self.follow_doctor(missing, *running)
-                wait_members(self.cluster, [node.name for node in (running if by_log else self.cluster.nodes)])
+                wait_members(self.cluster, [node.name for node in self.cluster.nodes])
                 self.assertEqual(values(running[1]), first(EARLY if restored else 0))
 
 

@@ -17,7 +17,7 @@ def quoted(text):
 
 def shell(command):
     """A server at the end replaces the shell, so that it gets the signals."""
-    command = command.replace("&& holdfast server", "&& exec holdfast server")
+    command = command.replace("holdfast server", "exec holdfast server")
     return ["sh", "-c", re.sub(r"(?<!\S)holdfast(?= )", shlex.quote(os.path.abspath(PROGRAM)), command)]
 
 

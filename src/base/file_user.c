@@ -1,0 +1,83 @@
+/* file_user.c - changes the file system user id, which Linux keeps per thread; see setfsuid(2). */
+#include <holdfast/file_user.h>
+
+#include <errno.h>
+#include <grp.h>
+#include <linux/capability.h>
+#include <sys/fsuid.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+static uid_t file_user; /* 0: not set */
+static bool keeps_search;
+static _Thread_local unsigned suspensions;
+
+struct capabilities {
+    struct __user_cap_header_struct header;
+    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3];
+};
+
+static struct capabilities get_capabilities(void)
+{
+    struct capabilities own = { .header.version = _LINUX_CAPABILITY_VERSION_3 };
+    syscall(SYS_capget, &own.header, own.sets);
+    return own;
+}
+
+bool file_user_is_root(void)
+{
+    return geteuid() == 0 &&
+           (get_capabilities().sets[0].effective & CAP_TO_MASK(CAP_DAC_OVERRIDE)) != 0;
+}
+
+static void switch_to(uid_t user)
+{
+    int code = errno;
+    if (file_user == 0)
+        return;
+    setfsuid(user);
+    if (keeps_search) {
+        struct capabilities own = get_capabilities();
+        own.sets[0].effective |= CAP_TO_MASK(CAP_DAC_READ_SEARCH);
+        syscall(SYS_capset, &own.header, own.sets); /* if not, the next access reports EACCES */
+    }
+    errno = code;
+}
+
+bool file_user_set(uid_t user, gid_t group, const char *path)
+{
+    struct stat found;
+    if (setgroups(0, NULL) != 0)
+        return false;
+    setfsgid(group);
+    file_user = user;
+    switch_to(user);
+    keeps_search = lstat(path, &found) != 0 && errno == EACCES;
+    switch_to(user);
+    return (uid_t)setfsuid((uid_t)-1) == user && file_user_group() == group;
+}
+
+gid_t file_user_group(void)
+{
+    return file_user != 0 ? (gid_t)setfsgid((gid_t)-1) : getegid();
+}
+
+void file_user_suspend(void)
+{
+    if (suspensions++ == 0)
+        switch_to(0);
+}
+
+void file_user_resume(void)
+{
+    if (--suspensions == 0)
+        switch_to(file_user);
+}
+
+int file_user_stat(const char *path, struct stat *out)
+{
+    file_user_suspend();
+    int result = stat(path, out);
+    file_user_resume();
+    return result;
+}
