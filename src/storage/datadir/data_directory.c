@@ -141,6 +141,13 @@ static enum err read_contents(const char *path, struct contents *found, char *me
                      : storage_fail_code(message, code, "read", path);
 }
 
+static void warn_of_other_files(const char *path, const struct contents *found)
+{
+    if (found->other[0] != '\0')
+        log_warn("creating a node in a directory that holds other files", "path=%s file=\"%s\"",
+                 path, found->other);
+}
+
 /* ---- opening */
 
 /* A damaged state cannot say whether the log waits for a snapshot.  The repair installs one. */
@@ -170,9 +177,7 @@ static enum err recover_or_create(struct data_directory *dir, struct identity *i
         return err;
     if (found.log)
         return recover(dir, identity, found.state, check, message);
-    if (found.other[0] != '\0')
-        log_warn("creating a node in a directory that holds other files", "path=%s file=\"%s\"",
-                 path, found.other);
+    warn_of_other_files(path, &found);
     if (!identity->incarnation_chosen)
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     identity->incarnation_chosen = false; /* it is for one directory only */
@@ -276,6 +281,7 @@ static enum err create_from_snapshot(const char *path, struct identity *identity
         err = create_clean_up(path, false, message);
     if (err != OK)
         return err;
+    warn_of_other_files(path, &found);
     random_bytes(identity->incarnation, INCARNATION_SIZE);
     return create_environments(path, creation, message);
 }
