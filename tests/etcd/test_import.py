@@ -317,6 +317,9 @@ class Import(unittest.TestCase):
         self.assertEqual(re.sub(r"\S+Z", "time", self.check(holdfast("history", "--prefix=", *ours), 0)).splitlines(),
                          [f"{revision}\t{'time' if revision > loaded else '-'}\tput\t{key}\t{value}"
                           for revision, key, value in reversed(puts) if revision >= loaded - 1])
+        with node.cluster.client() as db:
+            self.assertEqual({(change.revision > loaded, change.time is not None) for change in db.history("a")},
+                             {(True, True), (False, False)})
         self.assertEqual(*(side.call(RANGE, **ALL, revision=loaded)["kvs"] for side in (self.connect(node.url), source)))
         self.check(holdfast("revert", "--prefix=a", "--yes", f"--to={loaded - 1}", *ours), 1, "no longer retained")
         self.check(holdfast("revert", "--prefix=a", "--yes", f"--to={loaded}", *ours), 0, "put 1, deleted 0")
@@ -436,14 +439,14 @@ class Import(unittest.TestCase):
         add_role(source, b"app", *permissions, (READ, b"k", b"m"), (WRITE, b"k", b"m")) # etcd keeps both
         with contextlib.suppress(Status): # only etcd 3.4 takes an empty range
             add_role(source, b"idle", (READ, b"b", b"a"))
-        for user in (b"root", b"old", b"root"), (b"-it's", b"old", b"app"), (b"host", b"", b"app", b"idle"), \
+        for user in (b"root", b"old", b"root"), (b"-it's:me", b"old", b"app"), (b"host", b"", b"app", b"idle"), \
                     (b"fired", b"old", b"root"):
             add_user(source, *user)
         auth(source, "AuthEnable")
         root = self.as_user("root", "old")
         self.assertNotIn('"host"', self.check(holdfast("etcd-import", "--dry-run", etcd.url, *root), 0,
                                               "authentication is enabled", 'user "fired"', "4 users and 2 roles"))
-        self.check(holdfast("etcd-import", "--dry-run", etcd.url, *self.as_user("-it's", "old")), 3, "with the role root")
+        self.check(holdfast("etcd-import", "--dry-run", etcd.url, *self.as_user("-it's:me", "old")), 3, "with the role root")
 
         node = self.enterContext(single_node())
         target = self.connect(node.url)
@@ -459,7 +462,7 @@ class Import(unittest.TestCase):
 
         self.paste(advice, "new")
         flags = *root, f"--token-file={self.folder}/import.token"
-        self.assertEqual(self.paste(self.read_until(self.follow(etcd, node, *flags), "following etcd"), "new"), 2)
+        self.assertEqual(self.paste(self.read_until(self.follow(etcd, node, *flags), "following etcd"), "new"), 3)
         token = login(source, b"root", b"old")
         auth(source, "UserDelete", token=token, name=b"fired")
         auth(source, "UserAdd", token=token, name=b"late", password=b"old")
@@ -469,7 +472,7 @@ class Import(unittest.TestCase):
         login(target, b"late", b"new")
         self.assertEqual(users_of(target, login(target, b"root", b"new")),
                          {**users_of(source, token), b"fired": [], b"etcd-import": [b"root"]})
-        token = login(target, b"-it's", b"new")
+        token = login(target, b"-it's:me", b"new")
         self.assertEqual(permissions_of(target, b"app", token), {*permissions, (READWRITE, b"k", b"m")})
         self.assertEqual([node.request("GET", "/kv/app/a", None, headers).status
                           for headers in ({}, {"Authorization": f"Bearer {token}"})], [401, 200])

@@ -181,6 +181,15 @@ int import_copy_access(struct move *move)
     return COMMAND_OK;
 }
 
+static void print_user_command(const struct etcd *to, bool needs_login, const char *verb,
+                               const char *name)
+{
+    print_command(stdout, "etcdctl", to, needs_login ? " --user=root user " : " user ");
+    fputs(verb, stdout);
+    print_word(stdout, name[0] == '-' ? " -- " : " ", name);
+    putchar('\n');
+}
+
 void import_advise_passwords(const struct move *move)
 {
     struct protection found = { 0 };
@@ -197,9 +206,11 @@ void import_advise_passwords(const struct move *move)
             if (found.user && accounts_find_user(&move->existing, AUTH_ROOT) == NULL)
                 puts("    # log in with the root token as root's password");
         }
-        print_command(stdout, "etcdctl", move->to, found.user ? " --user=root" : "");
-        fputs(move->has_added_users ? " user passwd" : " user add", stdout);
-        print_word(stdout, name[0] == '-' ? " -- " : " ", name);
-        putchar('\n');
+        bool exists = move->has_added_users;
+        if (!exists && strchr(name, ':') != NULL) { /* a plain `add` takes it for NAME:PASSWORD */
+            print_user_command(move->to, found.user, "add --no-password", name);
+            exists = true;
+        }
+        print_user_command(move->to, found.user, exists ? "passwd" : "add", name);
     }
 }
