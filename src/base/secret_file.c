@@ -48,7 +48,7 @@ static bool is_on_group_volume(const char *path, const struct stat *about)
 /* Containers get their secrets on read-only mounts, by default with mode 0644 or 0444.  There the
  * mount decides who sees them.  Elsewhere a root-owned file may be group-readable, so that a
  * non-root server can read its key. */
-static bool others_may_read(int fd, const char *path, const struct stat *about)
+static bool others_have_access(int fd, const char *path, const struct stat *about)
 {
     struct statvfs mount;
     if (!S_ISREG(about->st_mode) || (fstatvfs(fd, &mount) == 0 && (mount.f_flag & ST_RDONLY) != 0))
@@ -80,7 +80,15 @@ static bool check_file(int fd, const char *path, bool may_protect, char *why)
         return reject(why, "cannot read %s: %s", path, strerror(errno));
     if (S_ISDIR(about.st_mode))
         return reject(why, "%s is a directory, not a file", path);
-    if (others_may_read(fd, path, &about) && !(may_protect && protect(fd, path, &about)))
+    if (!others_have_access(fd, path, &about))
+        return true;
+    /* Another user may have added a secret already, so a chmod alone does not make it safe. */
+    if ((about.st_mode & (is_on_group_volume(path, &about) ? 002 : 022)) != 0)
+        return reject(why,
+                      "others may write to a file with a secret; check its content, then: "
+                      "chmod %s '%s'",
+                      about.st_uid == geteuid() || geteuid() == 0 ? "600" : "640", path);
+    if (!may_protect || !protect(fd, path, &about))
         return reject(why, "%s holds a secret, but others may read it: chmod 600 %s", path, path);
     return true;
 }

@@ -190,6 +190,13 @@ START_TEST(a_bad_root_token_file_is_refused_with_a_hint)
         ck_assert(!admission_open(&config, &admission, why));
         ck_assert_msg(strstr(why, cases[i].help) != NULL && strstr(why, "01234") == NULL, "%s", why);
     }
+    const mode_t writable[] = { 0660, 0602, 0666 };
+    for (size_t i = 0; i < sizeof writable / sizeof writable[0]; i++) {
+        write_file("0123456789abcdef\n", writable[i]);
+        ck_assert(!admission_open(&config, &admission, why));
+        ck_assert_msg(strstr(why, "may write") != NULL && strstr(why, "chmod 600 ") != NULL, "%s",
+                      why);
+    }
 }
 END_TEST
 

@@ -104,7 +104,7 @@ static bool close_to_others(const char *path, const struct stat *file)
     return chmod(path, file->st_mode & 07777 & ~(mode_t)S_IRWXO) == 0;
 }
 
-static bool close_file(int fd, const struct stat *file, const struct stat *top)
+static bool remove_world_access(int fd, const struct stat *file, const struct stat *top)
 {
     char path[32];
     (void)top;
@@ -219,7 +219,7 @@ enum err directory_protect(const char *path, char *message)
         return OK;
     if (close_to_others(path, &top))
         log_warn("removed other users' access to the data directory", "path=%s", path);
-    else if (!walk(AT_FDCWD, path, 1, close_file, &top) || (top.st_mode & S_IWOTH) != 0)
+    else if (!walk(AT_FDCWD, path, 1, remove_world_access, &top) || (top.st_mode & S_IWOTH) != 0)
         log_warn("cannot remove other users' access to the data directory; new files are private",
                  "advice=\"as root: chown -R %s '%s'\"", user_name(geteuid(), self), path);
     return OK;
