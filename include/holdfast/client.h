@@ -449,6 +449,7 @@ enum holdfast_aspect {
     HOLDFAST_HAS_REVISION,
     HOLDFAST_HAS_CREATE_REVISION,
     HOLDFAST_HAS_VERSION,
+    HOLDFAST_IS_UNLEASED, /* it is absent, or has neither a lease nor a time to live */
 };
 
 enum holdfast_relation {

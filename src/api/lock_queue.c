@@ -112,6 +112,14 @@ static struct blob *encode_if_waiting(const struct lock_waiter *waiter, struct k
     return command_encode_txn(ops, 2, 1, 0);
 }
 
+void lock_queue_remove(struct call *call, uint64_t lease, void (*finish)(struct call *))
+{
+    struct slice key = lock_queue_key(call->ctx, lease);
+    const struct kv_op ops[] = { guard(key, ASPECT_LEASE, RELATION_EQ, lease),
+                                 { KV_DELETE, .key = key } };
+    call_write(call, command_encode_txn(ops, 1, 1, 0), finish);
+}
+
 void lock_queue_clean_up(struct call *call, struct blob *command)
 {
     if (call->worker->api->detached) {
@@ -153,7 +161,7 @@ static void on_watched(struct call *call)
     struct lock_waiter *waiter = call->ctx;
     call->started_us = config->now_us(config->arg); /* waiting does not count as a slow request */
     if (call->op.watch.changes.size > 0 || call->op.err == ERR_COMPACTED)
-        waiter->watch.lower.size = 0; /* the predecessor may be another key now */
+        waiter->needs_scan = true;
     if (waiter->ttl_ms == 0) {
         continue_waiting(call);
     } else if (!is_interrupted(call)) {
@@ -176,7 +184,7 @@ static void continue_waiting(struct call *call)
     }
     if (is_interrupted(call))
         return;
-    if (waiter->watch.lower.size == 0) {
+    if (waiter->needs_scan) {
         find_predecessor(call);
     } else if (waiter->ttl_ms != 0 && now_ms >= waiter->deadline_ms) {
         const struct kv_op dequeue = { KV_DELETE, .key = waiter->key };
@@ -195,10 +203,11 @@ static void examine_key(struct lock_waiter *waiter, const struct kv_item *item)
     if (position == waiter->position && slice_equal(item->key, waiter->key)) {
         waiter->found_own = item->lease == waiter->lease;
     } else if (position < waiter->position &&
-               (waiter->watch.lower.size == 0 || position > waiter->predecessor_position)) {
+               (!waiter->found_predecessor || position > waiter->predecessor_position)) {
         blob_unref(waiter->predecessor);
         waiter->predecessor = blob_new(item->key.size + 1);
         *(char *)mempcpy(waiter->predecessor->data, item->key.data, item->key.size) = '\0';
+        waiter->found_predecessor = true;
         waiter->predecessor_position = position;
         waiter->predecessor_lease = item->lease;
         waiter->watch.lower = slice_of(waiter->predecessor->data, item->key.size);
@@ -213,7 +222,7 @@ static void on_scanned(struct call *call)
         return;
     if (call->op.err == ERR_COMPACTED) {
         find_predecessor(call);
-    } else if (!waiter->found_own || waiter->watch.lower.size == 0) {
+    } else if (!waiter->found_own || !waiter->found_predecessor) {
         waiter->done(call, waiter->found_own ? LOCK_ACQUIRED : LOCK_REMOVED);
     } else {
         waiter->watch.next = kv_view_at(call->op.read.seen_revision);
@@ -224,7 +233,7 @@ static void on_scanned(struct call *call)
 static void find_predecessor(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
-    waiter->found_own = false;
+    waiter->found_own = waiter->found_predecessor = waiter->needs_scan = false;
     waiter->watch = (struct watch_cursor) { .keys_only = true };
     lock_queue_scan(call, examine_key, on_scanned);
 }

@@ -51,7 +51,8 @@ struct lock_waiter {
     char *suffix;
     void (*visit)(struct lock_waiter *waiter, const struct kv_item *item);
     void (*scanned)(struct call *call);
-    bool found_own;
+    bool found_own, found_predecessor; /* in the latest scan */
+    bool needs_scan;                   /* the predecessor has changed since */
     struct blob *predecessor; /* its key and a NUL; NULL: none is known */
     uint64_t predecessor_position, predecessor_lease;
 };
@@ -65,8 +66,10 @@ void lock_queue_scan(struct call *call, void (*visit)(struct lock_waiter *, cons
                      void (*finish)(struct call *));
 /* Writes the waiter's key, waits for its turn, and calls `done`, once. */
 void lock_queue_enter(struct call *call, struct slice value);
+/* Deletes a candidate's key.  The result has `otherwise` if the key is not bound to `lease`. */
+void lock_queue_remove(struct call *call, uint64_t lease, void (*finish)(struct call *));
 
-/* These are for a call that is about to fail.  They run in the background, even while stopping. */
+/* These are for a call that is about to end.  They run in the background, even while stopping. */
 /* Deletes the waiter's key, unless another copy may need it. */
 void lock_queue_abandon(struct call *call);
 /* Takes the reference. */

@@ -34,7 +34,8 @@ static void describe_preview(const struct holdfast_reverted *reverted, char *out
     if (reverted->time[0] != '\0')
         snprintf(time, sizeof time, " (%.40s)", reverted->time);
     if (reverted->skipped > 0)
-        snprintf(skipped, sizeof skipped, ", skip %" PRIu64 " with a lease", reverted->skipped);
+        snprintf(skipped, sizeof skipped, ", skip %" PRIu64 " leased key%s", reverted->skipped,
+                 reverted->skipped == 1 ? "" : "s");
     snprintf(out, size, "would revert to revision %" PRIu64 "%s: put %" PRIu64 ", delete %" PRIu64
              "%s", reverted->to, time, reverted->put, reverted->deleted, skipped);
 }
@@ -48,7 +49,8 @@ static void print_reverted(const struct client_flags *flags, const struct holdfa
     else
         printf("put %" PRIu64 ", deleted %" PRIu64, reverted->put, reverted->deleted);
     if (reverted->skipped > 0)
-        printf(", skipped %" PRIu64 " with a lease", reverted->skipped);
+        printf(", skipped %" PRIu64 " leased key%s", reverted->skipped,
+               reverted->skipped == 1 ? "" : "s");
     printf(", revision %" PRIu64 "\n", result->revision);
     if (reverted->skipped == 0)
         return;

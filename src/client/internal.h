@@ -285,6 +285,8 @@ extern const char *const op_type_names[];
 struct cJSON;
 /* The body parsed, or NULL. */
 struct cJSON *response_parse(const struct buffer *body);
+/* The bytes belong to `result`.  False: there is no key. */
+bool response_read_key(struct result *result, const struct cJSON *json, struct holdfast_bytes *out);
 /* A plain request reached a port that speaks TLS, and was not read any further. */
 bool response_requires_tls(const struct cJSON *json);
 /* Parses an error response; false if it is not from Holdfast. */

@@ -172,16 +172,22 @@ static void lease_free(struct holdfast_lease *lease)
     free(lease);
 }
 
-static bool read_grant(struct holdfast_lease *lease, const struct holdfast_result *r)
+static bool read_grant(struct holdfast_lease *lease, struct holdfast_result *r)
 {
-    cJSON *json = response_parse(&((const struct result *)r)->body);
+    struct result *result = (struct result *)r;
+    struct holdfast_bytes key;
+    cJSON *json = response_parse(&result->body);
     const char *id = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "lease"));
     double token = cJSON_GetNumberValue(cJSON_GetObjectItemCaseSensitive(json, "token"));
     bool valid = id != NULL && strlen(id) == ID_SIZE && strspn(id, "0123456789abcdef") == ID_SIZE;
     if (valid)
         memcpy(lease->id, id, ID_SIZE);
-    if (token > 0 && token < 0x1p63)
+    if (token > 0 && token < 0x1p63) { /* a lock */
         lease->token = (uint64_t)token;
+        valid = valid && response_read_key(result, json, &key);
+        if (valid)
+            buffer_add(&lease->key, key.data, key.size);
+    }
     cJSON_Delete(json);
     return valid;
 }
@@ -190,8 +196,6 @@ static bool read_grant(struct holdfast_lease *lease, const struct holdfast_resul
 static struct holdfast_result *start(struct holdfast_lease *lease)
 {
     sigset_t all, before;
-    if (lease->key.size > 0)
-        buffer_text(&lease->key, lease->id);
     if (lease->key.failed)
         return result_no_memory(HOLDFAST_UNKNOWN);
     /* The grant may be old: the request has waited, or was a retry. */
@@ -221,9 +225,10 @@ static struct holdfast_result *start_renewing(struct holdfast_lease *lease,
 {
     struct holdfast_result *failure = granted;
     if (granted->error == HOLDFAST_OK) {
-        failure = read_grant(lease, granted)
-                      ? start(lease)
-                      : result_failure(HOLDFAST_BROKEN_ANSWER, "the response has no lease");
+        failure =
+            read_grant(lease, granted)
+                ? start(lease)
+                : result_failure(HOLDFAST_BROKEN_ANSWER, "the response lacks the lease or key");
         if (failure == NULL) {
             *out = lease;
             return granted;
@@ -317,8 +322,6 @@ struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes
     *out = NULL;
     if (lease == NULL)
         return result_no_memory(HOLDFAST_NOT_APPLIED);
-    buffer_add(&lease->key, name.data, name.size);
-    buffer_text(&lease->key, "/"); /* start() adds the lease */
     uint64_t begun_ms = monotonic_ms(), wait_ms = lease->options.wait_ms, left_ms = wait_ms;
     for (;;) {
         struct holdfast_result *r = request_lock(lease, name, min_u64(left_ms, WAIT_MAX_MS));

@@ -455,13 +455,15 @@ static bool add_comparison(struct buffer *body, const struct holdfast_comparison
     enum holdfast_aspect aspect = comparison->aspect;
     bool any_prefix = comparison->is_prefix && comparison->key.size == 0;
     if ((!any_prefix && !key_is_valid(comparison->key)) ||
-        (unsigned)aspect > HOLDFAST_HAS_VERSION ||
+        (unsigned)aspect > HOLDFAST_IS_UNLEASED ||
         (unsigned)comparison->relation > HOLDFAST_GREATER_OR_EQUAL ||
         (comparison->value.size > 0 && comparison->value.data == NULL))
         return false;
     buffer_text(body, first ? "{\"" : ",{\"");
     if (aspect <= HOLDFAST_IS_ABSENT) {
         buffer_format(body, "exists\":%s", aspect == HOLDFAST_IS_PRESENT ? "true" : "false");
+    } else if (aspect == HOLDFAST_IS_UNLEASED) {
+        buffer_text(body, "leased\":false");
     } else if (aspect == HOLDFAST_HAS_VALUE) {
         /* In base64 it is the outer member that says so: for JSON both are the same. */
         buffer_text(body, "value_b64\":{\"");

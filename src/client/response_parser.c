@@ -78,6 +78,11 @@ static bool read_bytes(struct result *result, const cJSON *json, const char *nam
     return true;
 }
 
+bool response_read_key(struct result *result, const cJSON *json, struct holdfast_bytes *out)
+{
+    return read_bytes(result, json, "key", out) && out->data != NULL && out->size > 0;
+}
+
 /* ---- errors */
 
 static const struct {

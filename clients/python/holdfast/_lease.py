@@ -13,7 +13,7 @@ from typing import TypeVar
 from ._caller import Caller, Request
 from ._errors import Error, LeaseLost, Locked, Unavailable
 from ._io import now
-from ._values import Data, duration, member
+from ._values import Data, duration, member, read_key
 
 _RENEWALS = 3  # in each time to live
 _LOCK_RENEW_MAX_S = 1.0
@@ -144,7 +144,7 @@ class AsyncLock(AsyncLease):
                 if now() >= begun + self._wait or error.code == "tls":
                     raise
             else:
-                self.key, self.token = f"{self._name}/{response['lease']}", response["token"]
+                self.key, self.token = read_key(response), response["token"]
                 return str(response["lease"])
 
     async def _check_key(self, lease: str, timeout: float) -> None:

@@ -51,7 +51,7 @@ def _bytes(json: Json, name: str) -> bytes | None:
     return None if json.get(name) is None else to_bytes(json[name])
 
 
-def _key(json: Json) -> str:
+def read_key(json: Json) -> str:
     return (_bytes(json, "key") or _bytes(json, "prefix") or b"").decode("utf-8", "surrogateescape")
 
 
@@ -151,30 +151,30 @@ class TxnResult:
 
 
 def read_item(json: Json) -> Item:
-    return Item(_key(json), _bytes(json, "value") or b"", json["revision"], json["create_revision"],
+    return Item(read_key(json), _bytes(json, "value") or b"", json["revision"], json["create_revision"],
                 json["version"], json["ttl_ms"] / 1000 if "ttl_ms" in json else None)
 
 
 def read_event(json: Json, revision: int) -> Event:
-    return Event(json["type"], _key(json), _bytes(json, "value") or b"",
+    return Event(json["type"], read_key(json), _bytes(json, "value") or b"",
                  json.get("revision", revision), json.get("create_revision", 0),
                  json.get("version", 0), _bytes(json, "previous"))
 
 
 def read_past_change(json: Json) -> PastChange:
     time = datetime.fromisoformat(json["time"].replace("Z", "+00:00")) if "time" in json else None
-    return PastChange(json["type"], _key(json), _bytes(json, "value") or b"", json["revision"],
+    return PastChange(json["type"], read_key(json), _bytes(json, "value") or b"", json["revision"],
                       time)
 
 
 def read_reverted(json: Json) -> Reverted:
     return Reverted(json["revision"], json["to"], json["put"], json["deleted"], json["skipped"],
-                    [(key["action"], _key(key)) for key in json["keys"]])
+                    [(key["action"], read_key(key)) for key in json["keys"]])
 
 
 def _read_result(json: Json, revision: int) -> Result:
     items = Listing(map(read_item, json.get("kvs", ())), revision, json.get("more", False))
-    return Result(json["type"], _key(json), _bytes(json, "value"), json.get("revision", 0),
+    return Result(json["type"], read_key(json), _bytes(json, "value"), json.get("revision", 0),
                   json.get("version", 0), json.get("deleted", 0), items)
 
 

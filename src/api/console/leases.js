@@ -1,6 +1,6 @@
 // Locks with their holders and queues, and leases with their keys.
 import { may } from "./access.js";
-import { absent, get, live, send } from "./api.js";
+import { absent, get, live, request, send } from "./api.js";
 import { display, encode, fromText, keyRange, member } from "./bytes.js";
 import { $, address, ask, button, countdown, counted, duration, empty, failureNote, h, keyLink, leaseLink, number, render, table, toast } from "./dom.js";
 
@@ -18,8 +18,9 @@ const timeLeft = lease => h("span.left", {},
 
 const mayRevoke = lease => lease?.keys.every(key => may("write", keyRange(key)));
 
-async function revoke(lease, title, text, yes) {
-  if (!await ask(title, text, { yes, danger: true })) return;
+async function revoke(lease) {
+  const text = `This deletes ${counted(lease.keys_count, "key")}. Keys with a lease cannot be restored.`;
+  if (!await ask("Revoke this lease?", text, { yes: "Revoke", danger: true })) return;
   const { deleted } = await send("DELETE", `leases/${lease.lease}`);
   toast(`The lease has ended, and ${counted(deleted, "key")} with it.`);
 }
@@ -31,9 +32,11 @@ function lockNames({ lease, keys }) {
   return keys.filter(key => key.endsWith(suffix)).map(key => key.slice(0, -suffix.length));
 }
 
+const lockPath = name => `locks/${encode(name).replaceAll("/", "%2F")}`;
+
 // Null if it is free by now, if the token may not read it, or if only etcd's API allows its name.
 async function readLock(name, signal) {
-  const lock = await get(`locks/${encode(name).replaceAll("/", "%2F")}`, {}, signal)
+  const lock = await get(lockPath(name), {}, signal)
     .catch(failure => [400, 403].includes(failure.status) ? null : absent(failure));
   return lock?.held ? { ...lock, name, lease: await readLease(lock.lease, signal) } : null;
 }
@@ -47,17 +50,22 @@ async function readLocks(cursor, signal) {
 
 const client = item => display(member(item, "value").slice(0, 60)) || "(unnamed)";
 
+async function release({ name, lease }) {
+  if (!await ask(`Release ${display(name)}?`, "This deletes its holder's key. The holder may keep working until it notices.",
+    { yes: "Release", danger: true })) return;
+  await request("DELETE", lockPath(name), { lease: lease.lease });
+  toast("The lock is released.");
+}
+
 function lockRow(lock) {
   const { name, waiters, lease } = lock, queue = waiters.slice(0, WAITERS_SHOWN).map(client);
-  const release = () => revoke(lease, `Release ${display(name)}?`,
-    `This revokes its holder's lease, with ${counted(lease.keys_count, "key")}. ` +
-    "The holder finds out only at its next keepalive, and may keep working until then.", "Release");
   return h("tr", { "data-id": name }, h("th", { scope: "row" }, keyLink(member(lock, "key"), display(name))),
     h("td", { "data-label": "Holder" }, client(lock)),
     h("td", { "data-label": "Fencing token" }, lock.token),
     h("td", { "data-label": "Expires in" }, lease ? timeLeft(lease) : "–"),
     h("td", { "data-label": "Waiting" }, queue.join(", ") || "–", waiters.length > queue.length && ` and ${waiters.length - queue.length} more`),
-    h("td.actions", {}, mayRevoke(lease) && button(".danger", "Release", release, display(name))));
+    h("td.actions", {}, lease && may("write", keyRange(member(lock, "key"))) &&
+      button(".danger", "Release", () => release(lock), display(name))));
 }
 
 function showLocks(place, signal) {
@@ -76,8 +84,7 @@ function showLocks(place, signal) {
 
 function leaseRow(lease, isAlone) {
   const keys = isAlone ? lease.keys : lease.keys.slice(0, KEYS_SHOWN), others = lease.keys_count - keys.length;
-  const end = () => revoke(lease, "Revoke this lease?",
-    `This deletes ${counted(lease.keys_count, "key")}. Keys with a lease cannot be restored.`, "Revoke");
+  const end = () => revoke(lease);
   return h("tr", { "data-id": lease.lease }, h("th", { scope: "row" }, leaseLink(lease.lease)),
     h("td", { "data-label": "TTL" }, duration(lease.ttl_ms)), h("td", { "data-label": "Expires in" }, timeLeft(lease)),
     h("td", { "data-label": "Keys" }, h("div.links", {}, keys.map(key => keyLink(key)),

@@ -312,31 +312,39 @@ void lock_get(struct call *call)
 
 /* ---- DELETE /locks/{lock}?lease= */
 
+static void fail_not_held(struct call *call)
+{
+    call_fail_err(call, ERR_NO_LEASE, "this lease does not hold the lock; it may have expired");
+}
+
 static void reply_released(struct call *call)
 {
     const struct lock_waiter *waiter = call->ctx;
     struct json out;
     if (call_op_failed(call))
         return;
+    if (call->op.write.result->otherwise) {
+        fail_not_held(call);
+        return;
+    }
+    /* The lease may have other keys, such as the other locks of an etcd session. */
+    if (!call->replayed)
+        lock_queue_clean_up(call, command_encode_end_unused_lease(call->parameters.lease));
     json_init_object(&out);
     json_bytes(&out, "lock", waiter->name);
     json_u64(&out, "revision", call->op.write.result->revision);
     call_reply_object(call, 200, &out);
 }
 
+/* An earlier copy may have released the lock: then the write returns the stored response. */
 static void release_if_held(struct call *call)
 {
-    if (call->op.err != OK && call->op.err != ERR_KEY_NOT_FOUND) {
+    if (call->op.err != OK && call->op.err != ERR_KEY_NOT_FOUND)
         call_fail_op(call);
-    } else if (call->op.err == OK && call->op.get.item.lease == call->parameters.lease) {
-        call_write(call, command_encode_end_lease(call->parameters.lease), reply_released);
-    } else if (idempotency_is_given(&call->idempotency)) {
-        /* An earlier copy may have released it.  Ending a lease that was never granted changes
-         * nothing, and returns the stored response if there is one. */
-        call_write(call, command_encode_end_lease(random_id()), reply_released);
-    } else {
-        call_fail_err(call, ERR_NO_LEASE, "this lease does not hold the lock; it may have expired");
-    }
+    else if (call->op.err == OK || idempotency_is_given(&call->idempotency))
+        lock_queue_remove(call, call->parameters.lease, reply_released);
+    else
+        fail_not_held(call);
 }
 
 void lock_release(struct call *call)

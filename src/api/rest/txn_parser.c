@@ -15,6 +15,7 @@ enum {
     MEMBER_PREFIX,
     MEMBER_PREFIX_B64,
     MEMBER_EXISTS,
+    MEMBER_LEASED,
     MEMBER_VALUE,
     MEMBER_VALUE_B64,
     MEMBER_REVISION,
@@ -29,6 +30,7 @@ static const struct json_member_spec members[MEMBERS] = {
     [MEMBER_PREFIX] = { "prefix", JSON_STRING },
     [MEMBER_PREFIX_B64] = { "prefix_b64", JSON_BASE64 },
     [MEMBER_EXISTS] = { "exists", JSON_BOOL },
+    [MEMBER_LEASED] = { "leased", JSON_BOOL },
     [MEMBER_VALUE] = { "value", JSON_ANY },
     [MEMBER_VALUE_B64] = { "value_b64", JSON_ANY },
     [MEMBER_REVISION] = { "revision", JSON_ANY },
@@ -36,7 +38,7 @@ static const struct json_member_spec members[MEMBERS] = {
     [MEMBER_VERSION] = { "version", JSON_ANY },
 };
 
-/* What the members from EXISTS on compare, and what they hold. */
+/* What the members from VALUE on compare, and what they hold. */
 static const struct {
     enum kv_aspect aspect;
     enum json_type type;
@@ -155,13 +157,18 @@ static bool read_comparison(struct reading *r, const struct cJSON *element)
     if (values[MEMBER_EXISTS].present &&
         !add_comparison(r, ASPECT_EXISTS, RELATION_EQ, &values[MEMBER_EXISTS]))
         return false;
+    if (values[MEMBER_LEASED].present &&
+        !add_comparison(r, ASPECT_LEASE, values[MEMBER_LEASED].count ? RELATION_NE : RELATION_EQ,
+                        &(struct json_value) { 0 }))
+        return false;
     for (unsigned i = MEMBER_VALUE; i < MEMBERS; i++)
         if (values[i].present && !read_aspect(r, i, values[i].any))
             return false;
     return r->txn->n_if > before ||
            problem_set(r->problem, ERR_BAD_REQUEST, "as in {\"key\":\"a\",\"revision\":58}",
-                       "%snothing to compare; specify exists, value, revision, create_revision "
-                       "or version", r->where);
+                       "%snothing to compare; specify exists, leased, value, revision, "
+                       "create_revision or version",
+                       r->where);
 }
 
 static bool read_operations(struct txn *txn, const char *name, const struct cJSON *first,

@@ -4,8 +4,8 @@
  * expires before its last key is written, the remaining keys get another.
  *
  * A key with a lease may be a lock, whose holder only renews the lease.  So such a key never
- * replaces an existing one.  The candidates of lock_key.h are not written at all: they would block
- * a queue. */
+ * replaces an existing one, and is never replaced.  The candidates of lock_key.h are not written at
+ * all: they would block a queue. */
 #include "import_batches.h"
 
 #include "progress_line.h"
@@ -23,8 +23,9 @@
 
 enum {
     THREADS = 4,
-    BATCH_BYTES = 512 * 1024, /* fits every --max-request-size */
-    BATCH_LEASES = 32,        /* granting them must take less than the shortest time to live */
+    BATCH_KEYS = BATCH_OPS_MAX / 2, /* each has a comparison */
+    BATCH_BYTES = 512 * 1024,       /* fits every --max-request-size */
+    BATCH_LEASES = 32, /* granting them must take less than the shortest time to live */
     PARALLEL_VALUE_MAX = 2 * 1024 * 1024, /* larger ones are held by one thread at a time */
     ATTEMPTS_MAX = 20,
     LEASE_TEXT = 17,
@@ -49,7 +50,8 @@ struct importer {
 };
 
 struct batch {
-    struct holdfast_op ops[BATCH_OPS_MAX];
+    struct holdfast_op ops[BATCH_KEYS];
+    struct holdfast_comparison comparisons[BATCH_KEYS];
     size_t n;
     unsigned char *bytes; /* of the keys and values */
     size_t size, capacity;
@@ -154,12 +156,12 @@ static struct holdfast_bytes add_bytes(struct batch *batch, struct slice bytes)
 static bool add_item(struct importer *importer, struct batch *batch, const struct export_item *item)
 {
     size_t size = item->key.size + item->value.size;
-    struct holdfast_op op = { .type = HOLDFAST_OP_SET, .conditional = item->lease != 0 };
+    struct holdfast_op op = { .type = HOLDFAST_OP_SET };
     if (lock_key_parse(item->key, item->lease, &(struct slice) { 0 })) {
         importer->outcome.skipped++;
         return true;
     }
-    if (batch->n == BATCH_OPS_MAX || (batch->n > 0 && batch->size + size > BATCH_BYTES))
+    if (batch->n == BATCH_KEYS || (batch->n > 0 && batch->size + size > BATCH_BYTES))
         return false;
     if (item->lease == 0)
         op.ttl_ms = item->ttl_ms;
@@ -171,6 +173,9 @@ static bool add_item(struct importer *importer, struct batch *batch, const struc
     }
     op.key = add_bytes(batch, item->key);
     op.value = add_bytes(batch, item->value);
+    batch->comparisons[batch->n] = (struct holdfast_comparison) {
+        .key = op.key, .aspect = item->lease != 0 ? HOLDFAST_IS_ABSENT : HOLDFAST_IS_UNLEASED
+    };
     batch->ops[batch->n++] = op;
     return true;
 }
@@ -185,18 +190,44 @@ static bool fill(struct importer *importer, struct batch *batch)
 
 /* ---- sending */
 
-/* In a batch the key counts towards the limit, too.  So the largest values need a put. */
+/* A put can only compare the revision, so this looks at the lease first. */
+static struct holdfast_result *send_put(const struct importer *importer,
+                                        const struct holdfast_op *op)
+{
+    struct holdfast_call call = *importer->call;
+    struct holdfast_range range = HOLDFAST_RANGE_INIT;
+    range.prefix = op->key;
+    range.limit = 1;
+    range.keys_only = true;
+    struct holdfast_result *found = holdfast_list(importer->db, &range, &call);
+    if (found->error != HOLDFAST_OK)
+        return found;
+    bool may_replace = op->lease == NULL && found->n_kvs == 1 &&
+                       found->kvs->key.size == op->key.size && found->kvs->lease_ttl_ms == 0;
+    call.conditional = true;
+    call.if_revision = may_replace ? found->kvs->revision : 0;
+    call.ttl_ms = op->ttl_ms;
+    call.lease = op->lease;
+    holdfast_result_free(found);
+    return holdfast_put(importer->db, op->key, op->value, &call);
+}
+
+/* In a transaction the key counts towards the limit, too.  So the largest values need a put. */
+static bool needs_put(const struct batch *batch)
+{
+    return batch->size > BATCH_BYTES;
+}
+
 static struct holdfast_result *send_batch(const struct importer *importer,
                                           const struct batch *batch, size_t first, size_t n)
 {
-    const struct holdfast_op *op = &batch->ops[first];
-    struct holdfast_call call = *importer->call;
-    if (batch->size <= BATCH_BYTES)
-        return holdfast_batch(importer->db, op, n, &call);
-    call.conditional = op->conditional;
-    call.ttl_ms = op->ttl_ms;
-    call.lease = op->lease;
-    return holdfast_put(importer->db, op->key, op->value, &call);
+    struct holdfast_txn txn = HOLDFAST_TXN_INIT;
+    if (needs_put(batch))
+        return send_put(importer, &batch->ops[first]);
+    txn.comparisons = &batch->comparisons[first];
+    txn.then_ops = &batch->ops[first];
+    txn.n_comparisons = txn.n_then = n;
+    return holdfast_txn(importer->db, &txn, importer->call);
 }
 
 /* Releases the mutex meanwhile.  NULL: a lease could not be granted. */
@@ -214,14 +245,16 @@ static struct holdfast_result *write_part(struct importer *importer, struct batc
     return NULL;
 }
 
-/* One existing key fails the whole part, so its halves are written separately. */
+/* One key to skip fails the whole part, so its halves are written separately. */
 static void write_batch(struct importer *importer, struct batch *batch, size_t first, size_t n)
 {
     struct import_outcome *outcome = &importer->outcome;
     struct holdfast_result *result;
     if (outcome->failure != NULL || (result = write_part(importer, batch, first, n)) == NULL)
         return;
-    if (result->error != HOLDFAST_CONDITION_FAILED) {
+    bool is_refused = needs_put(batch) ? result->error == HOLDFAST_CONDITION_FAILED
+                                       : result->error == HOLDFAST_OK && !result->succeeded;
+    if (!is_refused) {
         outcome->revision = MAX(outcome->revision, result->revision);
         outcome->keys += note_result(importer, result) ? n : 0;
         return;

@@ -124,8 +124,8 @@ static void print_outcome(const struct client_flags *flags, const struct import_
         printf("imported %" PRIu64 " key%s, revision %" PRIu64 "\n", outcome->keys,
                outcome->keys == 1 ? "" : "s", outcome->revision);
     if (!flags->json && outcome->skipped > 0)
-        printf("skipped %" PRIu64 " with a lease: locks, and keys that exist already\n",
-               outcome->skipped);
+        printf("skipped %" PRIu64 " leased key%s\n", outcome->skipped,
+               outcome->skipped == 1 ? "" : "s");
 }
 
 static int write_all(struct session *session, const struct client_flags *flags,

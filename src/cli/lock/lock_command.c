@@ -9,10 +9,12 @@
 #include "../session.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/descriptors.h>
 #include <holdfast/limits.h>
 
 #include <cjson/cJSON.h>
 #include <errno.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -119,13 +121,31 @@ static int acquire(struct lock *lock, struct session *session, const struct clie
     return COMMAND_OK;
 }
 
+static void *write_line(void *line)
+{
+    descriptors_write_all(STDOUT_FILENO, line, strlen(line));
+    return NULL;
+}
+
+/* The output may block.  So it has its own thread, and avoids stdio, which exit() would flush. */
+static bool print_token(const struct lock *lock)
+{
+    static char line[sizeof lock->token + 1];
+    pthread_t thread;
+    snprintf(line, sizeof line, "%s\n", lock->token);
+    int error = pthread_create(&thread, NULL, write_line, line);
+    if (error == 0)
+        pthread_detach(thread);
+    else
+        fprintf(stderr, "holdfast: cannot start a thread: %s\n", strerror(error));
+    return error == 0;
+}
+
 /* ---- the command */
 
 static bool start(struct lock *lock, char **argv)
 {
     pid_t parent = getpid();
-    if (argv[0] == NULL)
-        return true;
     descendants_adopt();
     lock->child = fork();
     if (lock->child == 0) {
@@ -203,6 +223,27 @@ static uint64_t enforce(struct lock *lock)
     return 0;
 }
 
+/* A stopped process renews nothing.  So the command stops first, and continues only with the lock.
+ * Without a command the user of the lock is unknown, so this process keeps running. */
+static void suspend(struct lock *lock, int signal)
+{
+    sigset_t only;
+    if (lock->child == 0 || lock->lost)
+        return;
+    kill(lock->child, SIGSTOP);
+    for (size_t before = 0, n; (n = descendants_signal(SIGSTOP, 0)) != before;)
+        before = n; /* one may have forked meanwhile */
+    sigemptyset(&only);
+    sigaddset(&only, signal);
+    raise(signal);
+    sigprocmask(SIG_UNBLOCK, &only, NULL); /* returns after SIGCONT */
+    sigprocmask(SIG_BLOCK, &only, NULL);
+    if (holdfast_lease_left_ms(lock->lease) > 0)
+        signal_all(lock, SIGCONT);
+    else
+        lock->lost = true;
+}
+
 /* Waits for the command to exit or, without a command, for a signal. */
 static int hold(struct lock *lock)
 {
@@ -216,6 +257,10 @@ static int hold(struct lock *lock)
         int signal = sigtimedwait(&lock->signals, &info, &timeout);
         if (signal <= 0 || signal == SIGCHLD)
             continue;
+        if (signal == SIGTSTP || signal == SIGTTIN || signal == SIGTTOU) {
+            suspend(lock, signal);
+            continue;
+        }
         if (lock->child == 0)
             return COMMAND_OK;
         bool ends = signal == SIGTERM || signal == SIGINT || signal == SIGQUIT;
@@ -252,24 +297,21 @@ static _Noreturn void exit_lost(const struct lock *lock)
 
 int client_lock(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
-    static const int passed[] = { SIGCHLD, SIGUSR1, SIGUSR2 };
+    static const int awaited[] = { SIGCHLD, SIGUSR1, SIGUSR2, SIGTSTP, SIGTTIN, SIGTTOU };
     struct lock lock = { 0 };
     if (session->in_shell)
         return usage_error("lock is not available in the shell");
     if (argv[0][0] == '\0' || strlen(argv[0]) > LOCK_NAME_MAX)
         return usage_error("a lock name must be 1 to %d bytes", LOCK_NAME_MAX);
     sigemptyset(&lock.signals);
-    for (size_t i = 0; i < sizeof passed / sizeof passed[0]; i++)
-        sigaddset(&lock.signals, passed[i]);
+    for (size_t i = 0; i < sizeof awaited / sizeof awaited[0]; i++)
+        sigaddset(&lock.signals, awaited[i]);
     interrupt_add_signals(&lock.signals);
     int status = acquire(&lock, session, flags, argv[0]);
     if (status != COMMAND_OK)
         return status;
-    if (argc == 1) {
-        printf("%s\n", lock.token);
-        fflush(stdout);
-    }
-    status = start(&lock, argv + 1) ? hold(&lock) : NOT_RUN;
+    bool started = argc == 1 ? print_token(&lock) : start(&lock, argv + 1);
+    status = started ? hold(&lock) : NOT_RUN;
     bool lost = lock.lost;
     if (lock.child > 0 && (lost || lock.interrupted))
         end_descendants(&lock);

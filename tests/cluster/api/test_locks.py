@@ -4,6 +4,7 @@ import base64
 import contextlib
 import json
 import os
+import pathlib
 import select
 import signal
 import subprocess
@@ -79,6 +80,17 @@ class Locks(SharedCluster):
             self.assertTrue(state["token"] < held["token"] < int(won["leader"]["rev"]))
             self.assertGreaterEqual(int(won["header"]["revision"]), released["revision"])
             etcd(nodes[0], "election/resign", leader=won["leader"])
+
+    def test_a_release_leaves_the_other_locks_of_a_lease(self):
+        node, names = self.cluster.nodes[0], ("session/a", "session/b")
+        lease = int(etcd(node, "lease/grant", TTL=600)["ID"])
+        for name in names:
+            etcd(node, "lock/lock", name=b64(name), lease=lease)
+        for name in names:
+            self.assertEqual(take(node, name, "early").status, 409)
+            self.assertEqual(node.request("DELETE", f"/locks/{name}?lease={lease:016x}").status, 200)
+            self.assertEqual(take(node, name, "next").status, 200)
+        wait_for("the unused lease ends", lambda: node.request("GET", f"/leases/{lease:016x}").status == 404)
 
     def test_data_and_nested_locks_do_not_block_a_lock(self):
         node = self.cluster.nodes[0]
@@ -212,8 +224,8 @@ class Locks(SharedCluster):
     def run_command(self, *arguments):
         return subprocess.run(self.command(*arguments), capture_output=True, text=True, check=False, timeout=60 * PATIENCE)
 
-    def start_command(self, *arguments, stderr=None):
-        process = subprocess.Popen(self.command(*arguments), stdout=subprocess.PIPE, stderr=stderr, text=True)
+    def start_command(self, *arguments, **options):
+        process = subprocess.Popen(self.command(*arguments), stdout=subprocess.PIPE, text=True, **options)
         self.addCleanup(process.stdout.close)
         self.addCleanup(process.kill)
         return process
@@ -283,7 +295,7 @@ class Locks(SharedCluster):
         self.assertEqual(process.wait(20 * PATIENCE), 128 + signal.SIGTERM)
         self.assertFalse(os.path.exists(grandchild))
 
-    def test_losing_the_lock_terminates_descendant_processes_even_if_stderr_blocks(self):
+    def test_losing_the_lock_terminates_descendant_processes_even_if_output_blocks(self):
         unread, full = os.pipe2(os.O_NONBLOCK)
         for end in unread, full:
             self.addCleanup(os.close, end)
@@ -292,12 +304,26 @@ class Locks(SharedCluster):
                 os.write(full, bytes(4096))
         os.set_blocking(full, True)
         process, grandchild = self.start_family("orphans", stderr=full)
-        alone = self.start_command("lock", "alone", stderr=full)
-        alone.stdout.readline()
+        alone = subprocess.Popen(self.command("lock", "alone"), stdout=full, stderr=full)
+        self.addCleanup(alone.kill)
+        wait_for("it renews the lock, and prints the token", lambda: len(os.listdir(f"/proc/{alone.pid}/task")) >= 3)
         self.revoke("orphans")
         self.revoke("alone")
         self.assertEqual([each.wait(20 * PATIENCE) for each in (process, alone)], [3, 3])
         self.assertFalse(os.path.exists(grandchild))
+
+    def test_the_command_is_suspended_with_its_holder(self):
+        process, grandchild = self.start_family("suspended", process_group=0)
+
+        def stopped():
+            return {") T " in pathlib.Path(entry, "stat").read_text("utf-8") for entry in (grandchild, f"/proc/{process.pid}")}
+        for number in signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU:
+            process.send_signal(number)
+            wait_for("both stop", lambda: stopped() == {True})
+            process.send_signal(signal.SIGCONT)
+            wait_for("both continue", lambda: stopped() == {False})
+        process.terminate()
+        self.assertEqual(process.wait(20 * PATIENCE), 128 + signal.SIGTERM)
 
     def test_signals_reach_the_command(self):
         process = self.start_command("lock", "signals", "--", "sh", "-c", "trap 'exit 9' TERM; echo ready; while :; do sleep 0.05; done")
@@ -334,6 +360,18 @@ class Locks(SharedCluster):
                     restore()
                     first, *others, last = db.list("kept/")
                     self.assertEqual((first.text, others, last.text), ("old", locks, "old"))
+
+    def test_an_import_skips_keys_that_have_a_lease_by_now(self):
+        with self.cluster.client() as db, db.lease(600) as lease:
+            keys = [(f"since/{kind}/{size}", size, options) for size in (1, 600_000)
+                    for kind, options in (("lease", {"lease": lease.id}), ("ttl", {"ttl": 600}), ("plain", {}))]
+            for key, size, _ in keys:
+                db.put(key, "x" * size)
+            export = self.run_command("export", "--prefix=since/").stdout
+            for key, _, options in keys:
+                db.put(key, "live", **options)
+            self.assertIn("skipped 4 leased keys", subprocess.check_output(self.command("import", "-"), input=export, text=True))
+            self.assertEqual([item.key for item in db.list("since/") if item.text != "live"], ["since/plain/1", "since/plain/600000"])
 
     def revoke(self, name):
         lease = self.cluster.nodes[0].request("GET", f"/locks/{name}").json()["lease"]

@@ -167,7 +167,7 @@ class Revert(SharedCluster):
         mistaken, p = self.contents(), self.prefix
         self.assertRegex(self.command(*words, "--dry-run").stdout,
                          rf"^put\t{p}changed\nput\t{p}deleted\ndelete\t{p}created\nskip\t{p}expiring\n"
-                         r"would revert to revision \d+ \(\S+Z\): put 2, delete 1, skip 1 with a lease\n$")
+                         r"would revert to revision \d+ \(\S+Z\): put 2, delete 1, skip 1 leased key\n$")
         self.assertEqual(json.loads(self.command(*words, "--dry-run", "--output=json").stdout)["put"], 2)
         refused = self.command(*words)
         self.assertEqual((refused.returncode, "--yes" in refused.stderr), (2, True))

@@ -298,6 +298,16 @@ class Keys(Page, SharedCluster):
         self.stored("shop/features/search", b'{"name": "features/search", "enabled": true}')
         self.stored("shop/later", b"stays")
 
+    def test_a_version_without_a_time_is_shown_as_imported(self):
+        self.db.put("imported", "from etcd")
+        self.open("leases")
+        browser.run("""const json = Response.prototype.json;
+            Response.prototype.json = async function () {
+                return JSON.parse(JSON.stringify(await json.call(this), (name, value) => name === "time" ? undefined : value));
+            };
+            location.hash = location.hash.replace("leases", "keys?key=imported");""")
+        self.see("#history", "before the import")
+
     def test_a_long_history_is_shown_in_steps(self):
         for i in range(12):
             self.db.put("steps", f"value{i}")
