@@ -22,17 +22,17 @@
 
 /* What a client must be allowed to do before a route's handler runs (request_checks.c). */
 enum route_needs {
-    NEEDS_PROBE = 1,   /* health probes: no credential and no rate limit */
-    NEEDS_NOTHING,     /* no credential */
-    NEEDS_OPTIONAL,    /* without a valid identity the handler runs with call->is_stranger */
-    NEEDS_DISCOVERY,   /* an identity; nothing with --open-discovery */
-    NEEDS_IDENTITY,    /* any valid one */
-    NEEDS_KEYS,        /* the node checks permissions on the operation's keys */
-    NEEDS_MEMBERS,     /* these are areas of administrators (auth.h) */
+    NEEDS_PROBE = 1, /* health probes: no credential and no rate limit */
+    NEEDS_NOTHING,   /* no credential */
+    NEEDS_OPTIONAL,  /* without a valid identity the handler runs with call->is_anonymous */
+    NEEDS_DISCOVERY, /* an identity; nothing with --open-discovery */
+    NEEDS_IDENTITY,  /* any valid one */
+    NEEDS_KEYS,      /* the node checks permissions on the operation's keys */
+    NEEDS_MEMBERS,   /* these are areas of administrators (auth.h) */
     NEEDS_BACKUP,
     NEEDS_AUTH,
     NEEDS_OPERATE,
-    NEEDS_PEER,        /* not for clients at all */
+    NEEDS_PEER, /* not for clients at all */
 };
 
 struct route {
@@ -91,7 +91,7 @@ struct call {
     void (*refused)(struct call *);    /* replaces `finish` if the node denies access; or NULL */
     void (*on_denied)(struct call *);  /* the handler's, before that response is sent; or NULL */
     bool is_probe;                     /* arrived on the probe port, which needs no credential */
-    bool is_stranger;                  /* the node requires an identity, and the client has none */
+    bool is_anonymous;                 /* the node requires an identity, and the client has none */
     uint64_t client_key;               /* for rate limits and budgets, if `has_client` */
     bool has_client;                   /* else it is a peer's, a probe's, or the server's own */
     uint64_t held[API_BUDGETS];        /* see client_budgets.h */

@@ -23,7 +23,7 @@ void budgets_init(struct api *api)
     api->budgets[BUDGET_WATCHES] = budget_below(WATCHES_MAX);
     api->budgets[BUDGET_WRITES] = budget_below(memory_budget(PROPOSALS_BYTES_MAX));
     api->budgets[BUDGET_LOGINS] = budget_below(LOGINS_MAX);
-    api->budgets[BUDGET_STRANGERS] = budget_below(STRANGER_STREAMS_MAX);
+    api->budgets[BUDGET_ANONYMOUS] = budget_below(ANONYMOUS_STREAMS_MAX);
 }
 
 void budgets_fini(struct api *api)

@@ -57,7 +57,7 @@ enum api_budget {
     BUDGET_WATCHES,
     BUDGET_WRITES,
     BUDGET_LOGINS,
-    BUDGET_STRANGERS, /* open streams without an identity */
+    BUDGET_ANONYMOUS, /* open streams without an identity */
     API_BUDGETS
 };
 

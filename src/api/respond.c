@@ -547,6 +547,12 @@ void call_fail_op(struct call *call)
         problem_set(&problem, op->err, "", "this node is repairing its damaged state");
     if (op->err == ERR_NO_SPACE)
         explain_no_space(call, &problem);
+    if (op->err == ERR_NO_LEADER && call->parameters.consistency == CONSISTENCY_STALE &&
+        op->credential.kind != CREDENTIAL_ROOT && call_needs_identity(call))
+        problem_set(&problem, op->err,
+                    "use the root token; if there is none, restart this node with "
+                    "--root-token-file=FILE",
+                    "this node has no leader, and may be too far behind to verify this identity");
     const struct api_config *config = &call->worker->api->config;
     uint64_t waited_ms = (config->now_us(config->arg) - call->started_us) / 1000;
     if (op->err == ERR_TIMEOUT && op_is_write(op) && op->outcome == OUTCOME_UNKNOWN)

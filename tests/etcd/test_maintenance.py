@@ -115,6 +115,9 @@ class Maintenance(unittest.TestCase):
         wait_for("it has restarted", survivor.start().status)
         self.assertEqual(by_grpc(survivor, "Watch", admin[:20] + "A" * 43, LOCAL_CALLS["Watch"])[0], (14, "etcdserver: no leader"),
                          "a node that is behind cancels no watcher for a token that it does not know")
+        path = "/snapshot?consistency=stale&timeout=1s"
+        self.assertIn(b"use the root token", survivor.request("GET", path, None, {"Authorization": f"Bearer {admin}"}, 60).body)
+        self.assertEqual(survivor.request("GET", "/snapshot?consistency=stale", timeout=60).status, 200)
 
     def test_a_snapshot_is_restored_unless_it_is_corrupt(self):
         with single_node() as node, contextlib.closing(Cluster(1, "--timeout=60s")) as second:

@@ -354,7 +354,7 @@ void rpc_handle(struct call *call)
         rpc_fail(call, ETCD_CANCELLED);
     else if (rpc->arena.size > RPC_ARENA_SMALL && !rpc_reserve(call, rpc->arena.size))
         rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
-    else if (rpc->needs_leader && !call->is_stranger && call_node(call)->leader == 0)
+    else if (rpc->needs_leader && !call->is_anonymous && call_node(call)->leader == 0)
         call_submit(call, OP_STATUS, await_election); /* a worker's copy may be old */
     else
         rpc->method->handle(call);

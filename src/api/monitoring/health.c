@@ -73,7 +73,7 @@ static void health_done(struct call *call)
                   call->op.err != OK ? err_name(call->op.err) : local_fault_code(status));
         json_text(&out, "why", why);
     }
-    if (!call->is_stranger) {
+    if (!call->is_anonymous) {
         json_text(&out, "state", info_state_name(status->role));
         info_write_alarms(&out, call->worker->api, &call->node);
     }
@@ -82,7 +82,7 @@ static void health_done(struct call *call)
 
 void health_get(struct call *call)
 {
-    if (call->is_stranger)
+    if (call->is_anonymous)
         call->op.need.identity = false;
     call_limit_timeout(call);
     call_submit(call, call->parameters.serializable ? OP_STATUS : OP_BARRIER, health_done);

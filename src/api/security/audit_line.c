@@ -334,7 +334,7 @@ void audit_response(struct call *call, int status)
     if (!has_log(call) || call->is_audited)
         return;
     if (call->dialect != NULL && status != 429 &&
-        (call->is_stranger || (call->op.credential.kind == CREDENTIAL_NONE && status != 200)))
+        (call->is_anonymous || (call->op.credential.kind == CREDENTIAL_NONE && status != 200)))
         status = 401; /* etcd has other statuses for unauthenticated clients */
     http_request_peer(call->http, call->address);
     if (is_auditable(call, status))

@@ -54,7 +54,7 @@ static bool refuse_credential(struct call *call, const char *why, struct problem
                        "new one", "%s", why);
 }
 
-static bool is_anonymous(const struct call *call)
+static bool lacks_credential(const struct call *call)
 {
     return call->op.credential.kind == CREDENTIAL_UNCHECKED ||
            call->op.credential.kind == CREDENTIAL_NONE;
@@ -112,7 +112,7 @@ void call_explain_denial(const struct call *call, struct problem *problem)
                     "changes it",
                     "%s may not do this: it needs %s", problem_quote(slice_text(op->identity)).text,
                     op->why);
-    else if (is_anonymous(call))
+    else if (lacks_credential(call))
         refuse_anonymous(call, problem);
     else
         problem_set(problem, op->err, "", "%s", unknown_identity);
@@ -172,11 +172,15 @@ static void on_authorized(struct call *call)
         call_fail_op(call);
 }
 
-static bool admit_stranger(struct call *call)
+static bool admit_anonymous(struct call *call)
 {
-    if (call->route == NULL || call->route->needs != NEEDS_OPTIONAL || call->is_stranger)
+    if (call->route == NULL || call->route->needs != NEEDS_OPTIONAL || call->is_anonymous)
         return false;
-    call->is_stranger = true;
+    /* The response shows whether a token is valid, so a wrong one is refused like anywhere else.
+     * etcd's Watch does that itself. */
+    if (call->dialect == NULL && http_request_header(call->http, "Authorization") != NULL)
+        return false;
+    call->is_anonymous = true;
     call->is_over_limit = false; /* a lockout is no reason to refuse what needs no token */
     call->retry_after_s = 0;
     return true;
@@ -216,12 +220,12 @@ static void refused(struct call *call)
         return;
     if (call->on_denied != NULL)
         call->on_denied(call);
-    if (call->op.err == ERR_FORBIDDEN || is_anonymous(call))
+    if (call->op.err == ERR_FORBIDDEN || lacks_credential(call))
         call_explain_denial(call, &problem);
     else
         refuse_credential(call, unknown_identity, &problem);
     bool is_decoded = call->rpc != NULL && call->finish != on_authorized; /* it cannot restart */
-    if (!is_decoded && admit_stranger(call))
+    if (!is_decoded && admit_anonymous(call))
         call->route->handle(call);
     else
         call_fail(call, &problem);
@@ -284,7 +288,7 @@ bool call_admit(struct call *call, bool origin_ok, struct problem *problem)
     /* Rate limits take precedence, even without a valid credential: such requests count by
      * address. */
     struct problem limit, other;
-    bool identified = identify(call, origin_ok ? problem : &other) || admit_stranger(call);
+    bool identified = identify(call, origin_ok ? problem : &other) || admit_anonymous(call);
     set_client(call);
     if (is_within_limits(call, &limit))
         return origin_ok && identified;
@@ -300,7 +304,7 @@ void call_dispatch(struct call *call)
     enum credential_kind kind = call->op.credential.kind;
     enum route_needs needs = call->route->needs;
     if (kind == CREDENTIAL_UNCHECKED || kind == CREDENTIAL_ROOT || kind == CREDENTIAL_NODE ||
-        call->is_stranger || is_public_route(call) ||
+        call->is_anonymous || is_public_route(call) ||
         (needs == NEEDS_KEYS && !is_locked_out(call))) {
         call->route->handle(call);
         return;

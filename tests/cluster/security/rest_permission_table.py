@@ -59,7 +59,7 @@ ALLOWED = {
     "GET /status": ("GET", "/status", None, VALID),
     "GET /stats": ("GET", "/stats", None, VALID),
     "GET /metrics": ("GET", "/metrics", None, VALID),
-    "GET /health": ("GET", "/health", None, EVERYBODY),
+    "GET /health": ("GET", "/health", None, ["none", *VALID]),
     "GET /livez": ("GET", "/livez", None, EVERYBODY),
     "GET /readyz": ("GET", "/readyz", None, EVERYBODY),
     "GET /livez/{check}": ("GET", "/livez/serializable_read", None, EVERYBODY),

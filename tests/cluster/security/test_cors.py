@@ -72,9 +72,12 @@ class CrossOrigin(unittest.TestCase):
         with contextlib.closing(Connection(plain_port)) as plain:
             for path, status in ("/metrics", 200), ("/health", 200), ("/kv", 404):
                 self.assertEqual(plain.request("GET", path, None, name).status, status, path)
-        for headers in name, {"Authorization": "Basic eDp5"}, {"Authorization": f"Bearer {token[:20]}{'A' * 43}"}:
-            for path in "/health", "/health?serializable=true":
-                self.assertEqual(node.request("GET", path, None, headers).json(), {"healthy": True, "health": "true"})
+        for path in "/health", "/health?serializable=true":
+            self.assertEqual(node.request("GET", path, None, name).json(), {"healthy": True, "health": "true"})
+        guesses = [{"Authorization": "Basic eDp5"}, {"Authorization": f"Bearer {token[:20]}{'A' * 43}"}]
+        self.assertEqual([node.request("GET", "/health", None, guess).status for guess in guesses], [401, 401])
+        wait_for("guesses are limited", lambda: 429 in [node.request("GET", "/health", None, guess).status for guess in guesses * 20])
+        self.assertEqual(node.request("GET", "/health").status, 200)
         self.assertIn("alarms", node.request("GET", "/health", None, {"Authorization": f"Bearer {token}"}).json())
 
     def test_refusals_of_what_etcd_serves_without_an_identity_name_the_flag(self):

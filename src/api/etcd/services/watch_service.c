@@ -577,9 +577,9 @@ static void refuse_all(struct call *call)
     while ((request = stream_receive(call)) != NULL)
         if (request->create_request != NULL)
             refuse(call, denial_text(watching->no_identity, text));
-    /* Strangers keep only a few streams, and none of the memory that watchers need. */
+    /* Anonymous clients keep only a few streams, and none of the memory that watchers need. */
     if (call->rpc->reserved > 0 ||
-        (call->held[BUDGET_STRANGERS] == 0 && !call_hold(call, BUDGET_STRANGERS, 1)))
+        (call->held[BUDGET_ANONYMOUS] == 0 && !call_hold(call, BUDGET_ANONYMOUS, 1)))
         rpc_fail(call, watching->no_identity);
 }
 
@@ -587,10 +587,10 @@ void etcd_watch(struct call *call)
 {
     static const struct stream_events events = { .ready = on_ready, .closed = on_closed,
                                                  .may_pause = true };
-    static const struct stream_events stranger_events = { .ready = refuse_all };
+    static const struct stream_events anonymous_events = { .ready = refuse_all };
     struct watching *watching = rpc_state(call, sizeof *watching);
     watching->no_identity = rpc_identity_error(call);
     TAILQ_INIT(&watching->stalled);
     TAILQ_INIT(&watching->held);
-    stream_open(call, call->is_stranger ? &stranger_events : &events);
+    stream_open(call, call->is_anonymous ? &anonymous_events : &events);
 }
