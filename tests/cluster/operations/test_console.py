@@ -480,7 +480,7 @@ class Tokens(Page):
         self.see_all("#list button", [])
         browser.press("#views a", "Leases")
         self.see("#leases", "No leases")
-        self.gone("#locks")
+        self.see("#locks", "No locks are held")
         self.assertEqual([route for route, counts in self.as_root("GET", "/stats")["requests"]["by_route"].items()
                           if "403" in counts], [], "the console asked for something that the token may not do")
         self.as_root("DELETE", "/auth/tokens/billing")
