@@ -1,6 +1,7 @@
 /* secret_file.c - reads keys and tokens, refusing files that other users can read, and writes files
  * atomically through a temporary name. */
 #include <holdfast/descriptors.h>
+#include <holdfast/file_user.h>
 #include <holdfast/log.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/values.h>
@@ -47,7 +48,7 @@ static bool is_on_group_volume(const char *path, const struct stat *about)
 /* Containers get their secrets on read-only mounts, by default with mode 0644 or 0444.  There the
  * mount decides who sees them.  Elsewhere a root-owned file may be group-readable, so that a
  * non-root server can read its key. */
-static bool others_may_read(int fd, const char *path, const struct stat *about)
+static bool others_have_access(int fd, const char *path, const struct stat *about)
 {
     struct statvfs mount;
     if (!S_ISREG(about->st_mode) || (fstatvfs(fd, &mount) == 0 && (mount.f_flag & ST_RDONLY) != 0))
@@ -79,7 +80,15 @@ static bool check_file(int fd, const char *path, bool may_protect, char *why)
         return reject(why, "cannot read %s: %s", path, strerror(errno));
     if (S_ISDIR(about.st_mode))
         return reject(why, "%s is a directory, not a file", path);
-    if (others_may_read(fd, path, &about) && !(may_protect && protect(fd, path, &about)))
+    if (!others_have_access(fd, path, &about))
+        return true;
+    /* Another user may have added a secret already, so a chmod alone does not make it safe. */
+    if ((about.st_mode & (is_on_group_volume(path, &about) ? 002 : 022)) != 0)
+        return reject(why,
+                      "others may write to a file with a secret; check its content, then: "
+                      "chmod %s '%s'",
+                      about.st_uid == geteuid() || geteuid() == 0 ? "600" : "640", path);
+    if (!may_protect || !protect(fd, path, &about))
         return reject(why, "%s holds a secret, but others may read it: chmod 600 %s", path, path);
     return true;
 }
@@ -121,7 +130,10 @@ bool secret_file_read(const char *path, size_t max, char *out, size_t *size, cha
 
 bool secret_file_protect_and_read(const char *path, size_t max, char *out, size_t *size, char *why)
 {
-    return read_secret(path, true, max, out, size, why);
+    file_user_suspend();
+    bool ok = read_secret(path, true, max, out, size, why);
+    file_user_resume();
+    return ok;
 }
 
 /* Makes the new directory entry durable, if the file system supports it. */

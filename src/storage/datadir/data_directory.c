@@ -141,6 +141,13 @@ static enum err read_contents(const char *path, struct contents *found, char *me
                      : storage_fail_code(message, code, "read", path);
 }
 
+static void warn_of_other_files(const char *path, const struct contents *found)
+{
+    if (found->other[0] != '\0')
+        log_warn("creating a node in a directory that holds other files", "path=%s file=\"%s\"",
+                 path, found->other);
+}
+
 /* ---- opening */
 
 /* A damaged state cannot say whether the log waits for a snapshot.  The repair installs one. */
@@ -170,9 +177,7 @@ static enum err recover_or_create(struct data_directory *dir, struct identity *i
         return err;
     if (found.log)
         return recover(dir, identity, found.state, check, message);
-    if (found.other[0] != '\0')
-        log_warn("creating a node in a directory that holds other files", "path=%s file=\"%s\"",
-                 path, found.other);
+    warn_of_other_files(path, &found);
     if (!identity->incarnation_chosen)
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     identity->incarnation_chosen = false; /* it is for one directory only */
@@ -194,7 +199,8 @@ static enum err ensure_directory(const char *path, struct contents *found, char 
         return storage_fail_code(message, code, "access the data directory", path);
     if (code != 0)
         return storage_fail_code(message, code, "create the data directory", path);
-    return read_contents(path, found, message);
+    enum err err = directory_check_path(path, message);
+    return err == OK ? read_contents(path, found, message) : err;
 }
 
 enum err data_directory_open(const char *path, struct identity *identity,
@@ -237,10 +243,8 @@ void data_directory_close(struct data_directory *dir)
 {
     if (dir == NULL)
         return;
-    if (dir->lock_fd >= 0) {
-        data_directory_hand_over(dir->path);
+    if (dir->lock_fd >= 0)
         close(dir->lock_fd); /* and so unlocks */
-    }
     free(dir->path);
     free(dir);
 }
@@ -277,6 +281,7 @@ static enum err create_from_snapshot(const char *path, struct identity *identity
         err = create_clean_up(path, false, message);
     if (err != OK)
         return err;
+    warn_of_other_files(path, &found);
     random_bytes(identity->incarnation, INCARNATION_SIZE);
     return create_environments(path, creation, message);
 }
@@ -290,7 +295,6 @@ enum err data_directory_restore(const char *path, struct identity *identity, con
     struct creation creation = { .identity = identity, .snapshot = file, .adopt = adopt };
     struct identity other;
     int fd = -1;
-    bool is_new = access(path, F_OK) != 0;
     verifier_init(&verifier, NULL);
     enum err err = verify_snapshot(&verifier, file);
     *info = verifier.info;
@@ -298,6 +302,8 @@ enum err data_directory_restore(const char *path, struct identity *identity, con
         err = verifier_match(&verifier, info, identity->cluster);
     if (err != OK)
         verify_explain(&verifier, file, message);
+    if (err == OK)
+        err = data_directory_act_as_owner(path, message);
     if (err == OK)
         err = ensure_directory(path, &found, message);
     if (err == OK && found.log && data_directory_identity(path, &other, message) == ERR_FOREIGN)
@@ -309,11 +315,7 @@ enum err data_directory_restore(const char *path, struct identity *identity, con
     creation.info = *info;
     if (err == OK)
         err = create_from_snapshot(path, identity, &creation, message);
-    if (err == OK && is_new) /* sudo holdfast restore, for a service */
-        directory_inherit_owner(path);
-    if (fd >= 0) {
-        data_directory_hand_over(path);
+    if (fd >= 0)
         close(fd);
-    }
     return err;
 }
