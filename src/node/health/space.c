@@ -17,6 +17,7 @@ enum {
     CHECK_MS = 1000,
     WARN_MS = 10 * 60 * 1000,
     HOLD_MS = 3000, /* an alarm outlasts its cause, and a stall precedes a snapshot, by this */
+    LOG_LEAVES_BYTES = DISK_RESERVE_BYTES / 4, /* of the disk; the state leaves more */
     /* In pages: */
     STEP_PAGES = 64,
     RESERVE_PAGES = 1024,    /* of the state, for the pages that a flush rewrites */
@@ -82,7 +83,6 @@ static bool plan_allocation(struct demand *demand, const struct store_space *sto
 
 static void measure_log(struct node *node)
 {
-    enum { KEPT_BYTES = DISK_RESERVE_BYTES / 4 };
     struct space *space = node->space;
     struct space_sample *sample = &space->sample;
     const struct store_space *log = &sample->log.space;
@@ -98,9 +98,9 @@ static void measure_log(struct node *node)
     sample->is_log_short = needed + capacity / 8 > capacity;
     /* Old entries make way for new ones, unless a reader pins them. */
     sample->report.entry_bytes =
-        excess(log->allocated_bytes + growable(log, KEPT_BYTES),
+        excess(log->allocated_bytes + growable(log, LOG_LEAVES_BYTES),
                reserve + (log->pinned_bytes > 0 ? log->pinned_bytes + used : pages(log, STEP_PAGES)));
-    if (plan_allocation(&space->log, log, needed + log->pinned_bytes, KEPT_BYTES))
+    if (plan_allocation(&space->log, log, needed + log->pinned_bytes, LOG_LEAVES_BYTES))
         node->log->ops->allocate(node->log, space->log.requested_bytes);
 }
 
@@ -398,7 +398,8 @@ void space_status(const struct node *node, struct node_status *out)
     out->at_quota = space->refused_quota > 0 || (out->quota > 0 && out->data_bytes >= out->quota);
     out->no_space = space->alarm || out->at_quota;
     uint64_t low_bytes = (out->data_bytes + account.durable.prepaid) / (LOW_PART - 1);
-    bool is_disk_low = space->sample.report.free_bytes < max_u64(low_bytes, DISK_RESERVE_BYTES);
+    bool is_disk_low = space->sample.report.free_bytes < max_u64(low_bytes, DISK_RESERVE_BYTES) ||
+                       state->space.disk_bytes < LOG_LEAVES_BYTES; /* another program took it */
     out->space_low = is_disk_low || is_near_quota(&account);
     out->near_quota = is_near_quota(&account) &&
                       excess(out->quota, out->data_bytes) <= space->sample.report.free_bytes;

@@ -98,7 +98,13 @@ class Compaction(unittest.TestCase):
 
             with open(os.path.join(disk, "other"), "wb") as other: # leaves the reserve of 16 MiB, and 2 more
                 os.posix_fallocate(other.fileno(), 0, shutil.disk_usage(disk).free - (18 << 20))
-            wait_for("the log is dropped", lambda: (s := node.status())["log_first_index"] > s["log_last_index"] - 8)
+            wait_for("old entries are dropped", lambda: node.status()["log_first_index"] > 16)
+            log = os.path.join(node.data, "log", "data.mdb")
+            blocks = os.stat(log).st_blocks
+            for _ in range(64):  # these take space in the log only
+                self.assertEqual(node.put("key", bytes(1 << 20), headers={"If-None-Match": "*"}).status, 412)
+            self.assertGreater(node.status()["log_last_index"], 96)
+            self.assertLessEqual(os.stat(log).st_blocks, blocks, "new entries reuse the space of old ones")
 
 
 if __name__ == "__main__":
