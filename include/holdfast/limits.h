@@ -11,35 +11,35 @@ enum {
     REQUEST_SIZE_DEFAULT = 1536 * 1024,
     REQUEST_SIZE_MAX = 10 * 1024 * 1024,
     VALUE_SIZE_MAX = REQUEST_SIZE_MAX,
-    REQUEST_HEADERS_MAX = 16 * 1024,    /* without the request line */
-    BATCH_OPS_MAX = 1024,               /* per batch or transaction, comparisons included */
+    REQUEST_HEADERS_MAX = 16 * 1024, /* without the request line */
+    BATCH_OPS_MAX = 1024,            /* per batch or transaction, comparisons included */
     BATCH_RESULT_MAX = VALUE_SIZE_MAX + 1024 * 1024, /* total returned by its gets and lists */
     PROGRAM_OPS_MAX = BATCH_OPS_MAX + 1, /* a transaction also has a skip between its branches */
     PROGRAM_RANGES_MAX = 256,            /* ranges that one program compares, lists or deletes */
     PROGRAM_COMPARED_MAX = 10 * 1000 * 1000, /* keys in these comparisons, weighted by size */
-    KEY_SEGMENT_SIZE = 448, /* a longer key is stored in segments, and costs more to reach */
-    PAGE_KEYS_MAX = 1000,               /* keys in one page of a list */
-    PAGE_BYTES_MAX = 1024 * 1024,       /* per page, which has at least one key */
+    KEY_SEGMENT_SIZE = 448,       /* a longer key is stored in segments, and costs more to reach */
+    PAGE_KEYS_MAX = 1000,         /* keys in one page of a list */
+    PAGE_BYTES_MAX = 1024 * 1024, /* per page, which has at least one key */
     COMMAND_SIZE_MAX = REQUEST_SIZE_MAX + 1024 * 1024, /* one encoded command */
-    HTTP_THREADS_MAX = 16,              /* in addition to the main loop */
-    HTTP_BUFFERED_MAX = 128 * 1024 * 1024,  /* total of bodies and responses above 16 KiB */
-    GRPC_STREAMS_MAX = 4096,            /* calls at a time on one connection */
-    PEER_STREAMS_MAX = 4,               /* from one node; each may hold most of a body */
-    PEER_BUFFERED_MAX = 64 * 1024 * 1024,   /* HTTP_BUFFERED_MAX for non-members on the raft port */
+    HTTP_THREADS_MAX = 16,                             /* in addition to the main loop */
+    HTTP_BUFFERED_MAX = 128 * 1024 * 1024, /* total of bodies and responses above 16 KiB */
+    GRPC_STREAMS_MAX = 4096,               /* calls at a time on one connection */
+    PEER_STREAMS_MAX = 4,                  /* from one node; each may hold most of a body */
+    PEER_BUFFERED_MAX = 64 * 1024 * 1024,  /* HTTP_BUFFERED_MAX for non-members on the raft port */
     PEER_BODY_MAX = COMMAND_SIZE_MAX + 1024 * 1024, /* one exchange between nodes */
-    MEMBERS_MAX = 16,                   /* voters and learners */
+    MEMBERS_MAX = 16,                               /* voters and learners */
     VOTERS_MAX = 7,
-    NODE_NAME_MAX = 64,     /* the human name of a node */
+    NODE_NAME_MAX = 64,      /* the human name of a node */
     IDENTITY_NAME_MAX = 128, /* of a token, a role, or a client certificate */
     ROLES_MAX = 4096,
     ROLE_PERMISSIONS_MAX = 64, /* in one role */
     TOKENS_MAX = 4096,         /* new ones replace expired ones */
     PASSWORD_SIZE_MAX = 1024,
-    LOGINS_MAX = 256,              /* waiting for the cluster or for hashing */
-    ANONYMOUS_STREAMS_MAX = 256,   /* etcd's watch streams that stay open without an identity */
-    TOKEN_ROLES_MAX = 16,          /* of one token */
-    LEASES_MAX = 256 * 1024,       /* keys with a time to live count, too */
-    LOCK_NAME_MAX = KEY_SIZE_MAX - 32,   /* its keys add a lease */
+    LOGINS_MAX = 256,                  /* waiting for the cluster or for hashing */
+    ANONYMOUS_STREAMS_MAX = 256,       /* etcd's watch streams that stay open without an identity */
+    TOKEN_ROLES_MAX = 16,              /* of one token */
+    LEASES_MAX = 256 * 1024,           /* keys with a time to live count, too */
+    LOCK_NAME_MAX = KEY_SIZE_MAX - 32, /* its keys add a lease */
     LEASE_TTL_MIN_MS = 1000,
     IDEMPOTENCY_KEY_MAX = 64,
     IDEMPOTENCY_DONE_MAX = 16,                /* keys that one write acknowledges */
@@ -53,7 +53,7 @@ enum {
     EXPENSIVE_WRITES_MAX = 1024,            /* of these, expensive ones of each kind */
     EXPENSIVE_WRITES_BYTES_MAX = 16 * 1024 * 1024,
     LOG_KEEP_BYTES_MAX = 256 * 1024 * 1024, /* of entries kept for slow followers */
-    SNAPSHOT_CHUNK_MAX = 1024 * 1024,        /* of a snapshot, in one frame */
+    SNAPSHOT_CHUNK_MAX = 1024 * 1024,       /* of a snapshot, in one frame */
     SNAPSHOT_RETRY_MS = 500,                /* a follower's retry delay */
     SNAPSHOT_CREATING_MS = 400,             /* the same while its snapshot is being created */
     BACKUPS_MAX = 2,                        /* concurrent snapshots for clients */
@@ -69,8 +69,8 @@ enum {
     WATCH_BYTES = 256 * 1024,               /* whole revisions delivered to a watch at a time */
     WATCH_REVISION_BYTES = 1024 * 1024,     /* delivered at a time from one larger revision */
     WATCH_HEARTBEAT_MIN_MS = 100,
-    WATCH_WAIT_MAX_MS = 10 * 60 * 1000,  /* between heartbeats, and with ?wait= */
-    WAITS_MAX = 1024,                    /* reads waiting for a future revision */
+    WATCH_WAIT_MAX_MS = 10 * 60 * 1000, /* between heartbeats, and with ?wait= */
+    WAITS_MAX = 1024,                   /* reads waiting for a future revision */
 };
 
 #define LEASE_TTL_MAX_MS 9000000000000ULL /* as in etcd: 285 years */

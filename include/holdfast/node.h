@@ -173,7 +173,7 @@ struct node_status {
     uint64_t data_bytes;    /* live keys and values, as the quota counts them */
     uint64_t history_bytes; /* of the changes after the compaction revision */
     uint64_t reusable_bytes; /* allocated for the state, and not in use */
-    uint64_t free_bytes;    /* for new data on this node, in that file and on its disk */
+    uint64_t free_bytes;     /* for new data on this node, in that file and on its disk */
     bool at_quota;          /* the quota is reached */
     uint64_t quota;         /* 0: no quota */
     bool fetching;          /* a snapshot; progress is in the next two */

@@ -278,22 +278,22 @@ enum {
 #define META_UNFINISHED_DIGEST "unfinished_digest"
 
 enum snapshot_job_type {
-    SNAPSHOT_COPY,   /* -> info, file (a number that names it until SNAPSHOT_DROP).  Verifies the
-                      * state and the copy.  ERR_CORRUPT: the state is damaged */
-    SNAPSHOT_READ,   /* file, offset, size -> bytes */
-    SNAPSHOT_DROP,   /* file */
-    SNAPSHOT_BEGIN,  /* info -> offset: bytes of this snapshot already received (all, if it was
-                      * verified).  Any other incoming snapshot is dropped */
-    SNAPSHOT_WRITE,  /* offset (the end of the last write), bytes.  ERR_CORRUPT: wrong offset, or
-                      * beyond info.size; nothing is written, and BEGIN returns where to resume.
-                      * ERR_NO_SPACE, ERR_IO: dropped */
-    SNAPSHOT_VERIFY, /* verifies it against info and adopts it.  ERR_CORRUPT: dropped */
-    SNAPSHOT_ABORT,  /* drops the incoming one */
-    SNAPSHOT_SCRUB,  /* verifies the state, slowly.  ERR_CORRUPT: it is damaged; ERR_OVERLOADED:
-                      * gave way to another job */
+    SNAPSHOT_COPY,      /* -> info, file (a number that names it until SNAPSHOT_DROP).  Verifies the
+                         * state and the copy.  ERR_CORRUPT: the state is damaged */
+    SNAPSHOT_READ,      /* file, offset, size -> bytes */
+    SNAPSHOT_DROP,      /* file */
+    SNAPSHOT_BEGIN,     /* info -> offset: bytes of this snapshot already received (all, if it was
+                         * verified).  Any other incoming snapshot is dropped */
+    SNAPSHOT_WRITE,     /* offset (the end of the last write), bytes.  ERR_CORRUPT: wrong offset, or
+                         * beyond info.size; nothing is written, and BEGIN returns where to resume.
+                         * ERR_NO_SPACE, ERR_IO: dropped */
+    SNAPSHOT_VERIFY,    /* verifies it against info and adopts it.  ERR_CORRUPT: dropped */
+    SNAPSHOT_ABORT,     /* drops the incoming one */
+    SNAPSHOT_SCRUB,     /* verifies the state, slowly.  ERR_CORRUPT: it is damaged; ERR_OVERLOADED:
+                         * gave way to another job */
     SNAPSHOT_END_SCRUB, /* does nothing, but a scrub gives way to it */
-    SNAPSHOT_REWRITE, /* -> info.  A copy of the state becomes the verified incoming snapshot,
-                       * replacing any other.  Do not flush until it is installed */
+    SNAPSHOT_REWRITE,   /* -> info.  A copy of the state becomes the verified incoming snapshot,
+                         * replacing any other.  Do not flush until it is installed */
 };
 
 struct snapshot_job {

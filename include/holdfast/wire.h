@@ -93,19 +93,19 @@ enum command_type {
     COMMAND_DELETE_ROLE = 4,
     COMMAND_SET_TOKEN = 5,
     COMMAND_DELETE_TOKEN = 6,
-    COMMAND_TIME = 7,     /* only advances the state's clock to the entry's time stamp; no header */
-    COMMAND_HEADER = 8,   /* not a type of body: the first byte of a header */
-    COMMAND_COMPACT = 9,  /* revisions before this one can no longer be read */
+    COMMAND_TIME = 7,    /* only advances the state's clock to the entry's time stamp; no header */
+    COMMAND_HEADER = 8,  /* not a type of body: the first byte of a header */
+    COMMAND_COMPACT = 9, /* revisions before this one can no longer be read */
     COMMAND_SET_LEASE = 10,
-    COMMAND_END_LEASE = 11,  /* it has expired, or was revoked: its keys are deleted */
-    COMMAND_KEEP_LEASE = 12, /* answered by the leader; never in the log; no idempotency key */
-    COMMAND_EDIT_AUTH = 13,  /* a struct auth_edit */
-    COMMAND_RENEW_LEASE = 14, /* the leader may answer this lease's keepalives in this term */
-    COMMAND_LEASE_TIME = 15,  /* advances the lease clock */
+    COMMAND_END_LEASE = 11,       /* it has expired, or was revoked: its keys are deleted */
+    COMMAND_KEEP_LEASE = 12,      /* answered by the leader; never in the log; no idempotency key */
+    COMMAND_EDIT_AUTH = 13,       /* a struct auth_edit */
+    COMMAND_RENEW_LEASE = 14,     /* the leader may answer this lease's keepalives in this term */
+    COMMAND_LEASE_TIME = 15,      /* advances the lease clock */
     COMMAND_BACKUP_VERIFIED = 16, /* a client has verified a backup, at the entry's time */
-    COMMAND_JUMP = 17,        /* the revision jumps ahead, after `holdfast recover` */
-    COMMAND_IMPORT = 18,      /* a struct import_step */
-    COMMAND_WINDOW = 19,      /* the leader sets the window and the quota */
+    COMMAND_JUMP = 17,            /* the revision jumps ahead, after `holdfast recover` */
+    COMMAND_IMPORT = 18,          /* a struct import_step */
+    COMMAND_WINDOW = 19,          /* the leader sets the window and the quota */
 };
 
 /* A program is a flat list of operations, some of which skip those that follow.  Every write of

@@ -97,8 +97,8 @@ struct call {
     uint64_t held[API_BUDGETS];        /* see client_budgets.h */
     bool gives_way;                    /* it must end, because other clients need what it holds */
     bool is_metered;
-    size_t metered_bytes;              /* of the request */
-    struct { /* see copying_writes.h */
+    size_t metered_bytes; /* of the request */
+    struct {              /* see copying_writes.h */
         bool is_metered;
         TAILQ_ENTRY(call) link;
         struct call *next_due;

@@ -110,7 +110,7 @@ struct api {
     struct hasher *hasher;  /* NULL until a password is hashed */
     bool hasher_stopped;
     struct budget *budgets[API_BUDGETS];
-    struct { /* see copying_writes.h */
+    struct {                    /* see copying_writes.h */
         struct call_list calls; /* each client's first one is due, or with the node */
         struct call *due;
         bool is_submitting;

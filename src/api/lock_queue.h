@@ -53,7 +53,7 @@ struct lock_waiter {
     void (*scanned)(struct call *call);
     bool found_own, found_predecessor; /* in the latest scan */
     bool needs_scan;                   /* the predecessor has changed since */
-    struct blob *predecessor; /* its key and a NUL; NULL: none is known */
+    struct blob *predecessor;          /* its key and a NUL; NULL: none is known */
     uint64_t predecessor_position, predecessor_lease;
 };
 

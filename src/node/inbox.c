@@ -3,9 +3,9 @@
 #include "inbox.h"
 
 #include "health/digest_check.h"
+#include "health/health_probes.h"
 #include "health/space.h"
 #include "health/window.h"
-#include "health/health_probes.h"
 #include "membership/membership.h"
 #include "peers.h"
 #include "replication/follower_pacing.h"

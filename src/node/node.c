@@ -1,31 +1,31 @@
 /* node.c - the node's lifecycle: startup from the stores, loop iterations and shutdown.  Also
  * passes events between the modules. */
-#include "requests/authorization.h"
-#include "replication/apply_log.h"
-#include "requests/history_retention.h"
-#include "requests/requests.h"
-#include "replication/log_compaction.h"
-#include "membership/configs.h"
-#include "replication/raft_core.h"
 #include "health/digest_check.h"
-#include "inbox.h"
-#include "replication/log_writer.h"
-#include "membership/membership.h"
-#include "replication/outbox.h"
-#include "replication/follower_pacing.h"
-#include "peers.h"
 #include "health/health_probes.h"
 #include "health/latency.h"
-#include "replication/leader_promise.h"
-#include "membership/ack_receipt.h"
-#include "replication/entry_timestamp.h"
-#include "snapshot/snapshots.h"
-#include "health/space.h"
-#include "health/window.h"
 #include "health/repair.h"
 #include "health/scrub_schedule.h"
-#include "status.h"
+#include "health/space.h"
+#include "health/window.h"
+#include "inbox.h"
+#include "membership/ack_receipt.h"
+#include "membership/configs.h"
+#include "membership/membership.h"
+#include "peers.h"
+#include "replication/apply_log.h"
+#include "replication/entry_timestamp.h"
+#include "replication/follower_pacing.h"
+#include "replication/leader_promise.h"
+#include "replication/log_compaction.h"
+#include "replication/log_writer.h"
+#include "replication/outbox.h"
+#include "replication/raft_core.h"
+#include "requests/authorization.h"
+#include "requests/history_retention.h"
+#include "requests/requests.h"
 #include "requests/watches.h"
+#include "snapshot/snapshots.h"
+#include "status.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -705,11 +705,12 @@ void node_free(struct node *node)
     free(node->repair);
     free(node->scrub);
     free(node->defrag);
-    void *rest[] = { node->peers,   node->raft,       node->core,     node->outbox,  node->space,
-                     node->probes,  node->compaction, node->applying, node->digests, node->writes,
-                     node->reads,   node->leases,     node->stamp,    node->promise, node->receipts,
-                     node->promotion, node->retention, node->lease_clock, node->timers,
-                     node->latency, node->expiry, node->window };
+    void *rest[] = { node->peers,     node->raft,        node->core,       node->outbox,
+                     node->space,     node->probes,      node->compaction, node->applying,
+                     node->digests,   node->writes,      node->reads,      node->leases,
+                     node->stamp,     node->promise,     node->receipts,   node->promotion,
+                     node->retention, node->lease_clock, node->timers,     node->latency,
+                     node->expiry,    node->window };
     for (size_t i = 0; i < sizeof rest / sizeof rest[0]; i++)
         free(rest[i]);
     free(node);

@@ -61,7 +61,7 @@ struct peer {
         raft_index index;
         uint64_t proof;
     } receipt;
-    struct {                    /* window.c */
+    struct { /* window.c */
         struct space_report report;
         uint64_t valid_until_ms;
     } space;

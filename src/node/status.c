@@ -1,11 +1,11 @@
 /* status.c - builds the node's status, statistics and member list, and completes ops with them. */
 #include "status.h"
 
-#include "health/space.h"
 #include "health/health_probes.h"
 #include "health/latency.h"
 #include "health/repair.h"
 #include "health/scrub_schedule.h"
+#include "health/space.h"
 #include "membership/configs.h"
 #include "peers.h"
 #include "replication/log_writer.h"
@@ -41,7 +41,7 @@ static void leader_http(const struct node *node, char out[ADDRESS_MAX + 1])
 void node_status(const struct node *node, struct node_status *out)
 {
     uint64_t now_ms = node_now(node);
-    *out = (struct node_status){
+    *out = (struct node_status) {
         .id = node->config.identity.id,
         .leader = node->leader,
         .vote = node->vote,

@@ -93,6 +93,7 @@ enum err statemachine_verify(struct statemachine *sm)
         err = tables_for_each(&mvcc->tables, TABLE_REVISIONS, check_change, &check);
     tables_end_read(&mvcc->tables);
     bool agree = check.sum == mvcc->tables.sum && check.keys == mvcc->keys &&
-                 check.data_bytes == mvcc->data_bytes && check.prepaid == mvcc->prepaid && check.offset == mvcc->offset;
+                 check.data_bytes == mvcc->data_bytes && check.prepaid == mvcc->prepaid &&
+                 check.offset == mvcc->offset;
     return err != OK || agree ? err : ERR_CORRUPT;
 }

@@ -128,7 +128,7 @@ static void run_recover(void *arg)
 }
 
 static const struct {
-    const char *emptied;   /* a file; NULL: none */
+    const char *emptied;      /* a file; NULL: none */
     raft_index applied, last; /* the entries in between are kept */
 } damages[] = { { NULL, APPLIED, LAST }, { "log", APPLIED, APPLIED }, { "state", 0, LAST } };
 
@@ -163,7 +163,8 @@ START_TEST(a_killed_recovery_leaves_the_old_or_the_new_cluster)
         done += found.done;
         open_node();
         ck_assert_uint_ne(node.identity.cluster, identity_example().cluster);
-        expect_bounds(&node, applied, applied > 0 ? 2 : 0, found.done ? found.last : found.last + 2);
+        expect_bounds(&node, applied, applied > 0 ? 2 : 0,
+                      found.done ? found.last : found.last + 2);
         if (applied > 0)
             expect_value(&node, TABLE_KEYS, "a", "one");
         harness_close(&node);

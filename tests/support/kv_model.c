@@ -13,7 +13,7 @@
 
 void model_init(struct model *model)
 {
-    *model = (struct model){ .revision = 1, .window = WINDOW_UNSET };
+    *model = (struct model) { .revision = 1, .window = WINDOW_UNSET };
 }
 
 void model_fini(struct model *model)
@@ -186,7 +186,7 @@ static const struct kv_item *change(struct run *run, struct slice name, const st
         model->data_bytes -= KEY_OVERHEAD + name.size + old->value.size;
     if (value != NULL) {
         model->data_bytes += KEY_OVERHEAD + name.size + value->size;
-        model->charged += change_row_charge(&(struct change_row){
+        model->charged += change_row_charge(&(struct change_row) {
             .key = name, .value = *value, .version = 1, .lease = lease, .replaces = old != NULL });
         new.value = blob_copy(*value);
         new.item.value = blob_slice(new.value);

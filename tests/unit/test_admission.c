@@ -183,8 +183,10 @@ START_TEST(a_bad_root_token_file_is_refused_with_a_hint)
     token_make(&token, text);
     const struct {
         const char *text, *help;
-    } cases[] = { { "", "holdfast keygen" }, { "short\n", "holdfast keygen" },
-                  { text, "holdfast keygen" }, { "0123456789 abcdef\n", "space" } };
+    } cases[] = { { "", "holdfast keygen" },
+                  { "short\n", "holdfast keygen" },
+                  { text, "holdfast keygen" },
+                  { "0123456789 abcdef\n", "space" } };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         write_file(cases[i].text, 0600);
         ck_assert(!admission_open(&config, &admission, why));

@@ -81,7 +81,9 @@ END_TEST
 START_TEST(a_voter_that_cannot_catch_up_adds_no_fault_tolerance)
 {
     cluster.nodes[1].fetching = true;
-    expect(0, 2, "warning  quorum: 3 of 3 voters are up, but only 2 have caught up: one more failure may stop");
+    expect(0, 2,
+           "warning  quorum: 3 of 3 voters are up, but only 2 have caught up: one more failure may "
+           "stop");
 }
 END_TEST
 
@@ -248,7 +250,8 @@ static void set_bootstrapping(void)
         cluster.nodes[i].bootstrapping = true;
         cluster.members[i].silence_ms = UINT64_MAX;
         for (int j = 0; j < 3; j++)
-            strcpy(cluster.nodes[i].waiting_for[cluster.nodes[i].n_waiting_for++], cluster.members[j].raft_addr);
+            strcpy(cluster.nodes[i].waiting_for[cluster.nodes[i].n_waiting_for++],
+                   cluster.members[j].raft_addr);
     }
 }
 

@@ -531,13 +531,15 @@ START_TEST(only_one_incarnation_takes_over_an_added_id)
 }
 END_TEST
 
-/* The last one's place is reserved first, so the leader checks it before the learner that it replaces. */
+/* The last one's place is reserved first, so the leader checks it before the learner that it
+ * replaces. */
 START_TEST(a_learner_that_replaces_a_learner_takes_over_its_plan)
 {
     for (int late = 0; late < 3; late++) { /* neither, the first, the last */
         struct cluster *cluster = reliable_cluster(3, 47);
         uint32_t leader = must_lead(cluster), voter = (leader + 1) % 3;
-        uint32_t first = cluster_add_joiner(cluster, leader), last = cluster_add_joiner(cluster, leader);
+        uint32_t first = cluster_add_joiner(cluster, leader),
+                 last = cluster_add_joiner(cluster, leader);
         struct identity identity;
         cluster_pause(cluster, first, late == 1 ? 6000 : 3000);
         cluster_pause(cluster, last, late == 2 ? 6000 : 3000);

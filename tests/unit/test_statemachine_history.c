@@ -243,7 +243,7 @@ END_TEST
 
 static struct kv_op op_revert(const char *prefix, uint64_t to)
 {
-    return (struct kv_op){ KV_REVERT, SCOPE_PREFIX, slice_text(prefix), .as_of = to };
+    return (struct kv_op) { KV_REVERT, SCOPE_PREFIX, slice_text(prefix), .as_of = to };
 }
 
 static size_t most_unsaved;

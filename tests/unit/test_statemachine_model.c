@@ -154,7 +154,8 @@ static struct blob *next_command(struct world *world)
     if ((has_windows(world) || world->seed % 10 == 0) && one_in(world, 30))
         return random_window(world);
     struct blob *command = random_command(&world->random, &world->model);
-    return !has_windows(world) && one_in(world, 10) ? with_idempotency_key(world, command) : command;
+    return !has_windows(world) && one_in(world, 10) ? with_idempotency_key(world, command)
+                                                    : command;
 }
 
 /* ---- what always holds */

@@ -261,7 +261,7 @@ static inline void samples_init(struct samples *samples)
     frames[17].acknowledged.term = 9;
     frames[17].acknowledged.index = 103;
     frames[18] = (struct frame){ .type = FRAME_REPORT };
-    frames[18].report.space = (struct space_report){ UINT64_C(5) << 32, 1 << 20, 70000, 103 };
+    frames[18].report.space = (struct space_report) { UINT64_C(5) << 32, 1 << 20, 70000, 103 };
     frames[19] = (struct frame){ .type = FRAME_REPORT, .request = 5 };
     frames[19].report.write_ms = 2000;
     frames[19].report.pause_ms = 1500;

@@ -8,8 +8,8 @@
 #include "../replication/log_writer.h"
 #include "../replication/raft_core.h"
 #include "diagnosis.h"
-#include "space.h"
 #include "latency.h"
+#include "space.h"
 
 #include <inttypes.h>
 

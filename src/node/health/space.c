@@ -97,9 +97,9 @@ static void measure_log(struct node *node)
     sample->log_free_bytes = excess(capacity, used);
     sample->is_log_short = needed + capacity / 8 > capacity;
     /* Old entries make way for new ones, unless a reader pins them. */
-    sample->report.entry_bytes =
-        excess(log->allocated_bytes + growable(log, LOG_LEAVES_BYTES),
-               reserve + (log->pinned_bytes > 0 ? log->pinned_bytes + used : pages(log, STEP_PAGES)));
+    sample->report.entry_bytes = excess(
+        log->allocated_bytes + growable(log, LOG_LEAVES_BYTES),
+        reserve + (log->pinned_bytes > 0 ? log->pinned_bytes + used : pages(log, STEP_PAGES)));
     if (plan_allocation(&space->log, log, needed + log->pinned_bytes, LOG_LEAVES_BYTES))
         node->log->ops->allocate(node->log, space->log.requested_bytes);
 }
@@ -179,7 +179,8 @@ const struct space_sample *space_sample_now(struct node *node)
     update_alarm(node);
     if (now->window != last->window || now->wanted_bytes > last->wanted_bytes ||
         (sample->is_tight && now->free_bytes != last->free_bytes) ||
-        (min_u64(now->entry_bytes, last->entry_bytes) < COMMAND_SIZE_MAX && now->entry_bytes != last->entry_bytes)) {
+        (min_u64(now->entry_bytes, last->entry_bytes) < COMMAND_SIZE_MAX &&
+         now->entry_bytes != last->entry_bytes)) {
         sample->changes++;
         node_wake(node);
     }
@@ -219,8 +220,9 @@ void space_note_refusal(struct node *node)
 /* The most that its flush takes.  A page that is rewritten may split in two. */
 static uint64_t flush_bound(const struct state_stats *state, const struct buffer_usage *buffer)
 {
-    return buffer->charge + min_u64(pages(&state->space, STATE_ROW_REWRITE_PAGES * buffer->segments),
-                                    2 * state->used_bytes);
+    return buffer->charge +
+           min_u64(pages(&state->space, STATE_ROW_REWRITE_PAGES * buffer->segments),
+                   2 * state->used_bytes);
 }
 
 /* A unit of work cannot be divided, so part of the reserve stays.  A sweep gets more of the
@@ -334,7 +336,9 @@ void space_run(struct node *node)
     uint64_t now_ms = node_now(node);
     bool is_due = now_ms >= space->decay_ms, was_stalled = space_is_stalled(node);
     bool can_flush = statemachine_unsaved(node->sm) || statemachine_sealed(node->sm);
-    bool is_stalled = !node->installing && (can_flush ? space->sample.at_ms > space->unblocked_ms + CHECK_MS : node->apply_waits);
+    bool is_stalled =
+        !node->installing &&
+        (can_flush ? space->sample.at_ms > space->unblocked_ms + CHECK_MS : node->apply_waits);
     if (is_due) {
         space->decay_ms = now_ms + CHECK_MS;
         decay(&space->log, now_ms);

@@ -22,8 +22,8 @@ struct window {
     struct space_report others; /* what a majority without this node has */
     raft_id successor;          /* the other voter with the most space; 0: all are stalled */
     uint64_t least_free_bytes;
-    uint32_t changes;           /* of this node's own report, when these were computed; */
-    uint64_t valid_until_ms;    /* 0: a report has arrived since */
+    uint32_t changes;        /* of this node's own report, when these were computed; */
+    uint64_t valid_until_ms; /* 0: a report has arrived since */
 
     bool has_waiter, needs_compaction; /* in this iteration */
     bool must_transfer;
@@ -84,11 +84,12 @@ static void combine_reports(struct node *node)
         insert_sorted(entry_bytes, n++, report->entry_bytes);
     }
     w->is_known = n > half;
-    w->quorum = (struct space_report){ .window = min_u64(own->window, window[half]),
-                                       .free_bytes = min_u64(own->free_bytes, free_bytes[half]),
-                                       .entry_bytes = min_u64(own->entry_bytes, entry_bytes[half]) };
-    w->others = (struct space_report){ .free_bytes = free_bytes[half + 1],
-                                       .entry_bytes = entry_bytes[half + 1] };
+    w->quorum =
+        (struct space_report) { .window = min_u64(own->window, window[half]),
+                                .free_bytes = min_u64(own->free_bytes, free_bytes[half]),
+                                .entry_bytes = min_u64(own->entry_bytes, entry_bytes[half]) };
+    w->others = (struct space_report) { .free_bytes = free_bytes[half + 1],
+                                        .entry_bytes = entry_bytes[half + 1] };
 }
 
 struct blob *window_next_command(const struct node *node)
@@ -107,7 +108,8 @@ struct blob *window_next_command(const struct node *node)
 /* ---- writes */
 
 /* Puts leave the end of the log to deletes. */
-static bool fits_log(const struct node *node, const struct space_report *report, const struct op *op)
+static bool fits_log(const struct node *node, const struct space_report *report,
+                     const struct op *op)
 {
     uint64_t kept = op->write.charge > 0 ? space_last_sample(node)->step_bytes : 0;
     return op->write.command->size + kept < report->entry_bytes;
@@ -128,7 +130,8 @@ bool window_admits(const struct node *node, const struct op *op, uint64_t pendin
 /* A revert reads the history, so that must not be compacted for it. */
 static bool may_fit_after_compaction(const struct node *node, const struct op *op)
 {
-    uint64_t stored = space_last_sample(node)->state.used_bytes + statemachine_unsaved_bytes(node->sm);
+    uint64_t stored =
+        space_last_sample(node)->state.used_bytes + statemachine_unsaved_bytes(node->sm);
     uint64_t old_bytes = excess(stored, statemachine_account(node->sm).data_bytes);
     return !op->write.is_revert && node_now_us(node) < op->write.since_us + COMPACTION_WAIT_US &&
            statemachine_durable_swept(node->sm) < statemachine_revision(node->sm) &&
@@ -140,7 +143,8 @@ static bool may_fit_after_compaction(const struct node *node, const struct op *o
 static bool gives_way(struct node *node, uint64_t charge)
 {
     struct window *w = node->window;
-    uint64_t since_ms = node_now(node) - w->transfer_ms, timeout_ms = raft_commit_timeout(node->raft);
+    uint64_t since_ms = node_now(node) - w->transfer_ms,
+             timeout_ms = raft_commit_timeout(node->raft);
     uint64_t margin = 8 * space_last_sample(node)->step_bytes;
     if (w->transfer_ms != 0 && since_ms < 10 * timeout_ms)
         return since_ms < timeout_ms;
@@ -161,8 +165,9 @@ bool window_may_grow_for(struct node *node, const struct op *op)
         space_want(node, op->write.charge);
         return true;
     }
-    if (space_is_stalled(node) ? w->successor != 0
-                               : fits_log(node, &w->others, op) && gives_way(node, op->write.charge))
+    if (space_is_stalled(node)
+            ? w->successor != 0
+            : fits_log(node, &w->others, op) && gives_way(node, op->write.charge))
         return true;
     if (!is_loggable || w->quorum.free_bytes < COMMAND_SIZE_MAX) /* else the write is just huge */
         space_note_refusal(node);
@@ -174,7 +179,8 @@ uint64_t window_history_limit(const struct node *node)
     const struct window *w = node->window;
     if (!w->is_known)
         return UINT64_MAX;
-    return w->needs_compaction ? 0 : excess(w->least_free_bytes, space_last_sample(node)->step_bytes);
+    return w->needs_compaction ? 0
+                               : excess(w->least_free_bytes, space_last_sample(node)->step_bytes);
 }
 
 void window_run(struct node *node)
@@ -182,7 +188,7 @@ void window_run(struct node *node)
     struct window *w = node->window;
     const struct space_sample *own = space_last_sample(node);
     if (node->role != RAFT_LEADER) {
-        *w = (struct window){ .transfer_ms = w->transfer_ms };
+        *w = (struct window) { .transfer_ms = w->transfer_ms };
         return;
     }
     if (node_now(node) >= w->valid_until_ms || w->changes != own->changes) {
@@ -191,7 +197,8 @@ void window_run(struct node *node)
         combine_reports(node);
     }
     /* A stalled leader cannot even delete, so a full member does better. */
-    w->must_transfer |= space_is_stalled(node) && node_now(node) > w->transfer_ms + raft_commit_timeout(node->raft);
+    w->must_transfer |=
+        space_is_stalled(node) && node_now(node) > w->transfer_ms + raft_commit_timeout(node->raft);
     if (w->must_transfer && w->successor != 0) {
         log_warn("out of disk space, handing over leadership", "to=%016" PRIx64, w->successor);
         w->transfer_ms = node_now(node);

@@ -46,5 +46,6 @@ bool flush_is_due(const struct node *node)
     /* Differs between nodes, so that a majority is rarely flushing concurrently. */
     uint64_t jitter = node->config.identity.id % APPENDED_FLUSH_BYTES;
     return memory_bytes(node, &open) >= cache_bytes(node) / 8 * 5 ||
-           open.appended_bytes >= jitter + max_u64(APPENDED_FLUSH_BYTES, rewritten_bytes(node, &open));
+           open.appended_bytes >=
+               jitter + max_u64(APPENDED_FLUSH_BYTES, rewritten_bytes(node, &open));
 }

@@ -12,10 +12,10 @@
 #include "raft_core.h"
 
 enum {
-    STEP_ENTRIES = 512, /* dropped in one write of the log */
-    KEEP_PART = 4,      /* what is kept takes at most this fraction of the log's capacity */
-    FETCH_KEEPS = 4,    /* multiplies the bytes kept while a snapshot is being fetched */
-    GOAL_STEP_PART = 10, /* the goal moves by a tenth of what is kept, */
+    STEP_ENTRIES = 512,    /* dropped in one write of the log */
+    KEEP_PART = 4,         /* what is kept takes at most this fraction of the log's capacity */
+    FETCH_KEEPS = 4,       /* multiplies the bytes kept while a snapshot is being fetched */
+    GOAL_STEP_PART = 10,   /* the goal moves by a tenth of what is kept, */
     GOAL_STEP_MAX = 10000, /* at most by this many entries */
     ENTRIES_FOR_A_MEAN = 16,
 };
@@ -75,9 +75,8 @@ static void move_goal(struct node *node)
         if (entry_bytes > 0)
             keep = min_u64(keep, keep_bytes / entry_bytes);
         step = min_u64(keep / GOAL_STEP_PART + 1, GOAL_STEP_MAX);
-        goal =
-            retain_for_followers(node, excess(durable, keep),
-                                 keep < UINT64_MAX / 2 ? excess(durable, 2 * keep) : 0);
+        goal = retain_for_followers(node, excess(durable, keep),
+                                    keep < UINT64_MAX / 2 ? excess(durable, 2 * keep) : 0);
         /* Keep the entries after a snapshot in transfer, or it would be stale on arrival.  The
          * bound grows with the snapshot, so that a large transfer can finish (B54). */
         uint64_t size;

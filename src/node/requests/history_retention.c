@@ -1,7 +1,8 @@
 /* history_retention.c - proposes compactions, and schedules this node's sweeps.
  *
  * The history is as long as configured, but never larger than the space that is left on the member
- * that has least.  So it shrinks gradually as a disk fills, and is gone when a write needs its space.
+ * that has least.  So it shrinks gradually as a disk fills, and is gone when a write needs its
+ * space.
  *
  * Nothing here is urgent to the second, so it has no timer: the check of the free space wakes the
  * node often enough. */
@@ -19,10 +20,10 @@ enum {
     CHECK_MS = 20,
     SPARED_MS = 5000,
     WARN_MS = 60 * 1000,
-    RECENT_MS = 10 * 60 * 1000, /* the status reports an early compaction this long */
-    SWEEP_DELAY_MIN_MS = 1000, /* reads that have just begun get to hold their revision */
-    SWEEP_DELAY_MS = 5000,     /* per GiB of state, rounded up */
-    HOLD_MS = 30 * 1000,       /* a hold lasts one to two of these periods, */
+    RECENT_MS = 10 * 60 * 1000,  /* the status reports an early compaction this long */
+    SWEEP_DELAY_MIN_MS = 1000,   /* reads that have just begun get to hold their revision */
+    SWEEP_DELAY_MS = 5000,       /* per GiB of state, rounded up */
+    HOLD_MS = 30 * 1000,         /* a hold lasts one to two of these periods, */
     HOLD_MAX_MS = 5 * 60 * 1000, /* and holds delay a sweep by no more than this */
 };
 
@@ -180,7 +181,8 @@ static bool is_sweep_urgent(const struct node *node)
 static void sweep(struct node *node)
 {
     bool is_urgent = is_sweep_urgent(node);
-    uint64_t work = flush_limit_work(node, space_limit_work(node, is_urgent ? WORK_SLICE : WORK_SLICE / 8, 0));
+    uint64_t work =
+        flush_limit_work(node, space_limit_work(node, is_urgent ? WORK_SLICE : WORK_SLICE / 8, 0));
     if (work == 0 || (!is_urgent && statemachine_sealed(node->sm)))
         return;
     enum err err = statemachine_sweep(node->sm, &work);

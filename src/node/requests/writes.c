@@ -280,7 +280,7 @@ static void propose(struct node *node, enum write_cost cost)
     raft_index index = raft_last_index(node->raft) + 1;
     struct raft_event event = { .type = RAFT_PROPOSE, .propose = { kinds, n } };
     bool fits = space_take_for_log(node, size);
-    if (!fits || core_step(node, &event, &(struct source){ .ops = &batch }) != RAFT_OK) {
+    if (!fits || core_step(node, &event, &(struct source) { .ops = &batch }) != RAFT_OK) {
         TAILQ_CONCAT(&batch, from, link);
         TAILQ_CONCAT(from, &batch, link);
         if (!fits && !window_admits(node, TAILQ_FIRST(from), 0)) /* the log has lost space */

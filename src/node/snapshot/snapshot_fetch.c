@@ -136,7 +136,8 @@ static void send_open(struct node *node)
     const struct peer *peer = peers_find(node, fetch->from);
     frame.snapshot_open.damaged_checksum = peer != NULL ? peer->damaged_snapshot : 0;
     if (fetch->lacks_space)
-        frame.snapshot_open.max_size = space_last_sample(node)->state.space.snapshot_bytes | 1; /* not 0 */
+        frame.snapshot_open.max_size =
+            space_last_sample(node)->state.space.snapshot_bytes | 1; /* not 0 */
     peers_send(node, fetch->from, LANE_CONTROL, false, &frame);
 }
 
@@ -304,7 +305,8 @@ static void on_begun(struct node *node, const struct snapshot_job *job)
     fetch->lacks_space = job->err == ERR_NO_SPACE;
     if (job->err != OK || job->offset > fetch->info.size) {
         log_warn("a snapshot cannot be stored", "err=%s bytes=%" PRIu64 " space=%" PRIu64,
-                 err_name(job->err), fetch->info.size, space_last_sample(node)->state.space.snapshot_bytes);
+                 err_name(job->err), fetch->info.size,
+                 space_last_sample(node)->state.space.snapshot_bytes);
         back_off(node);
         return;
     }

@@ -20,8 +20,8 @@ enum {
     RECEIVERS_MAX = FOLLOWERS_MAX + BACKUPS_MAX,      /* followers' slots come first */
     FOLLOWER_CHUNKS_MAX = 16, /* outstanding per follower; more are ignored and must be retried */
     CHUNKS_MAX = FOLLOWERS_MAX * FOLLOWER_CHUNKS_MAX + 2 * BACKUPS_MAX,
-    BURST_US = 125 * 1000,                  /* burst window of the rate limit */
-    IDLE_TIMEOUTS = 20,              /* election timeouts without a request: the follower is gone */
+    BURST_US = 125 * 1000, /* burst window of the rate limit */
+    IDLE_TIMEOUTS = 20,    /* election timeouts without a request: the follower is gone */
     SLOW_BYTES_PER_MS = 1024 * 1024 / 1000, /* a backup that is read at a lower rate, on average, */
     SLOW_AFTER_MS = 10 * 1000,              /* for this long is evicted for another */
     PINNED_BYTES_MIN = 1024 * 1024, /* a streamed snapshot may pin this much even on a full disk */
@@ -226,9 +226,9 @@ static void create_snapshot(struct node *node, struct snapshot *snapshot)
                                     .swept = statemachine_durable_swept(node->sm),
                                     .replacements = state_replacements(node),
                                     .used_ms = node_now(node) };
-    snapshot->job = (struct snapshot_job){
-        .type = SNAPSHOT_COPY, .checks = &node_state_checks, .user = snapshot
-    };
+    snapshot->job = (struct snapshot_job) { .type = SNAPSHOT_COPY,
+                                            .checks = &node_state_checks,
+                                            .user = snapshot };
     node->snapshots->ops->submit(node->snapshots, &snapshot->job);
 }
 
@@ -245,8 +245,7 @@ static bool is_usable_by(const struct node *node, const struct snapshot *snapsho
     if (snapshot->damaged || (!ready && snapshot->state != FILE_CREATING))
         return false;
     if (receiver->follower == 0)
-        return snapshot->info.index >= receiver->applied &&
-               snapshot->swept >= receiver->compacted;
+        return snapshot->info.index >= receiver->applied && snapshot->swept >= receiver->compacted;
     return !ready || (snapshot->info.index + 1 >= raft_first_index(node->raft) &&
                       snapshot->info.index > receiver->applied &&
                       fits(receiver, snapshot->info.size));

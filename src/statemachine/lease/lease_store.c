@@ -88,14 +88,14 @@ static bool decode(struct slice key, struct slice row, struct lease *out)
     const unsigned char *bytes = row.data;
     if (key.size != LEASE_ID_SIZE || row.size != LEASE_ROW_SIZE || bytes[48] > 1)
         return false;
-    *out = (struct lease){ .info = { .id = big_endian_get(key.data, LEASE_ID_SIZE),
-                                     .ttl_ms = little_endian_get(bytes, 8),
-                                     .owner = little_endian_get(bytes + 8, 8),
-                                     .granted = little_endian_get(bytes + 16, 8),
-                                     .single = bytes[48] },
-                           .n_keys = little_endian_get(bytes + 24, 8),
-                           .renewed_term = little_endian_get(bytes + 32, 8),
-                           .silent_since_ms = little_endian_get(bytes + 40, 8) };
+    *out = (struct lease) { .info = { .id = big_endian_get(key.data, LEASE_ID_SIZE),
+                                      .ttl_ms = little_endian_get(bytes, 8),
+                                      .owner = little_endian_get(bytes + 8, 8),
+                                      .granted = little_endian_get(bytes + 16, 8),
+                                      .single = bytes[48] },
+                            .n_keys = little_endian_get(bytes + 24, 8),
+                            .renewed_term = little_endian_get(bytes + 32, 8),
+                            .silent_since_ms = little_endian_get(bytes + 40, 8) };
     return out->info.id != 0 && out->info.ttl_ms >= LEASE_TTL_MIN_MS &&
            out->info.ttl_ms <= LEASE_TTL_MAX_MS;
 }
@@ -528,7 +528,8 @@ static enum err load_one(void *arg, struct slice key, struct slice row)
 {
     struct leases *leases = arg;
     struct lease lease;
-    if (key.size == LEASE_ID_SIZE && big_endian_get(key.data, LEASE_ID_SIZE) == 0 && row.size == 8) {
+    if (key.size == LEASE_ID_SIZE && big_endian_get(key.data, LEASE_ID_SIZE) == 0 &&
+        row.size == 8) {
         leases->clock_ms = little_endian_get(row.data, 8);
         return OK;
     }

@@ -5,7 +5,7 @@
 enum {
     INDEX_ROW_MIN = INDEX_ROW_MAX - 8, /* without a lease */
     CHANGE_HEAD_SIZE = 19,             /* flags, size of the key, time, offset */
-    FLAG_PUT = 1 << 0,      /* create revision and version follow */
+    FLAG_PUT = 1 << 0,                 /* create revision and version follow */
     FLAG_LEASE = 1 << 1,
     FLAG_PREVIOUS = 1 << 2,
     FLAG_REPLACES = 1 << 3,

@@ -51,7 +51,7 @@ static void begin(struct program_run *run, uint64_t revision, uint32_t n)
     run->values.size = 0;
     run->revision = run->oldest = revision;
     run->changes = run->next = 0;
-    run->growth = (struct growth){ 0 };
+    run->growth = (struct growth) { 0 };
     run->ranges = run->compared = 0;
     run->outcome = (struct command_result){ .n = n, .results = results };
 }

@@ -120,10 +120,9 @@ void directory_scan_rows(const char *path, enum readonly_env which, readonly_row
 {
     char file[ENV_PATH_MAX];
     struct row_scan scan = { .is_log = which == READONLY_LOG, .fn = fn, .arg = arg };
-    const struct page_visitor visitor = { .database = on_database,
-                                          .row = on_row,
-                                          .proceed = proceed,
-                                          .arg = &scan };
+    const struct page_visitor visitor = {
+        .database = on_database, .row = on_row, .proceed = proceed, .arg = &scan
+    };
     int code = files_join(file, path, scan.is_log ? "log/data.mdb" : "state/data.mdb");
     int fd = code == 0 ? open(file, O_RDONLY | O_CLOEXEC) : -1;
     if (fd < 0)

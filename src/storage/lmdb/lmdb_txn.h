@@ -15,7 +15,8 @@ struct lmdb_txn {
     MDB_txn *txn; /* NULL once it has failed or ended */
     int code;     /* of the first failure; 0: none */
     bool committing; /* all changes were made, and the commit has begun */
-    /* By handle, of which LMDB has two itself: at the current row, or NULL.  They end with `txn`. */
+    /* By handle, of which LMDB has two itself: at the current row, or NULL.  They end with `txn`.
+     */
     MDB_cursor *cursors[ENV_DBS_MAX + 2];
     struct {
         uint64_t swept;   /* the id of the record that was swept last; 0: none */

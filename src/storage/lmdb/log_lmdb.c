@@ -43,7 +43,7 @@ struct rewrite {
 struct log_lmdb {
     struct log_store base;
     char path[ENV_PATH_MAX];
-    MDB_env *env;     /* the writer's; differs from `reading` during a rewrite */
+    MDB_env *env;      /* the writer's; differs from `reading` during a rewrite */
     MDB_dbi log, meta; /* the same in both */
     struct rewrite rewrite;
     struct storage_link retire; /* the job that closes the replaced environment */

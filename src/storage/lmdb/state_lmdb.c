@@ -107,8 +107,8 @@ static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attemp
         return 0;
     flush->used = lmdb_txn_used_bytes(txn, env->dbis, STATE_DATABASES);
     const MDB_dbi appended[] = { env->dbis[TABLE_REVISIONS], env->dbis[DATABASE_PARTS] };
-    flush->revisions_bytes = lmdb_txn_used_bytes(txn, appended, 2) -
-                             lmdb_txn_used_bytes(txn, NULL, 0);
+    flush->revisions_bytes =
+        lmdb_txn_used_bytes(txn, appended, 2) - lmdb_txn_used_bytes(txn, NULL, 0);
     /* Each page that it writes either adds to those in use, or replaces a freed one. */
     uint64_t freed = lmdb_private_freed_pages(txn->txn)[0] * lmdb_page_bytes(env->env);
     paced_flush_enable(flush->used + freed >= flush->used_before + LARGE_FLUSH_BYTES);

@@ -156,7 +156,8 @@ static enum err prepare_stream(struct outgoing *file, struct snapshot_job *job)
 static enum err copy_into(struct snapshot_lmdb *store, struct state_env *state,
                           struct outgoing *file, struct snapshot_job *job)
 {
-    bool fits = snapshot_bytes(state) * COPY_SPACE_PART + DISK_RESERVE_BYTES <= files_disk_at(store->path).free_bytes;
+    bool fits = snapshot_bytes(state) * COPY_SPACE_PART + DISK_RESERVE_BYTES <=
+                files_disk_at(store->path).free_bytes;
     enum err err = state_image_open(&file->image, state);
     if (err != OK)
         return err;

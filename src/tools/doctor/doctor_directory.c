@@ -66,8 +66,7 @@ static void check_disk(struct directory_check *check)
         passed(check->report, "disk", "the file system has no size: only the maps limit the files");
     else if (found->disk_free_bytes < critical)
         problem(check->report, "disk", "free some disk space",
-                "%s of %s are free: writes are refused once the files must grow",
-                available, all);
+                "%s of %s are free: writes are refused once the files must grow", available, all);
     else if (found->disk_free_bytes < low && found->disk_free_bytes < found->disk_bytes / 4)
         warning(check->report, "disk", "free some disk space", "only %s of %s are free", available,
                 all);

@@ -11,7 +11,12 @@
 
 #include <holdfast/wire.h>
 
-enum { ANNOUNCE_HEADER_SIZE = 16, REVISION_COMMAND_SIZE = 16, BACKUP_VERIFIED_SIZE = 8, WINDOW_SIZE = 24 };
+enum {
+    ANNOUNCE_HEADER_SIZE = 16,
+    REVISION_COMMAND_SIZE = 16,
+    BACKUP_VERIFIED_SIZE = 8,
+    WINDOW_SIZE = 24
+};
 
 /* ---- compactions and jumps */
 
@@ -60,7 +65,7 @@ struct blob *command_encode_window(uint64_t window, uint64_t quota)
 static enum err decode_window(struct reader *reader, struct command *out)
 {
     read_zeros(reader, 7);
-    *out = (struct command){ .type = COMMAND_WINDOW, .window = read_u64(reader) };
+    *out = (struct command) { .type = COMMAND_WINDOW, .window = read_u64(reader) };
     out->quota = read_u64(reader);
     return reader_ended(reader) ? OK : ERR_CORRUPT;
 }

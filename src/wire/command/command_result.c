@@ -67,7 +67,9 @@ static void write_op_result(struct writer *writer, const struct kv_result *resul
 {
     int flags = (result->holds ? FLAG_HOLDS : 0) | (result->created ? FLAG_CREATED : 0) |
                 (has_copied(result) ? FLAG_COPIED : 0) |
-                (result->deferred ? FLAG_DEFERRED : result->more ? FLAG_MORE : 0);
+                (result->deferred ? FLAG_DEFERRED
+                 : result->more   ? FLAG_MORE
+                                  : 0);
 
     ASSERT(type_valid(result->type));
     write_u8(writer, (uint8_t)result->type);

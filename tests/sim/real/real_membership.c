@@ -97,7 +97,8 @@ static uint32_t draw_learner(struct real_world *w, const struct raft_members *me
 }
 
 /* Turns a drawn change into one about any members, mostly learners.  An operator's request only
- * reserves a place.  A node's own has its incarnation, and takes the place reserved at its address. */
+ * reserves a place.  A node's own has its incarnation, and takes the place reserved at its address.
+ */
 static void vary_change(struct real_world *w, const struct configuration *now,
                         struct change_request *request)
 {
@@ -108,7 +109,8 @@ static void vary_change(struct real_world *w, const struct configuration *now,
     bool asks_itself = sim_below(r, 4) < (change->type == MEMBER_ADD ? 1u : 3u);
     bool claims = asks_itself && place->incarnation == 0 && real_exists(w, place->id);
     uint32_t joiner = claims ? real_slot(w, place->id) : draw_node(w, now, sim_below(r, 4) == 0);
-    raft_id joiner_id = claims || sim_below(r, 12) == 0 ? 0 : w->peers[joiner].id; /* 0: a new one */
+    raft_id joiner_id =
+        claims || sim_below(r, 12) == 0 ? 0 : w->peers[joiner].id; /* 0: a new one */
     change->id = change->type == MEMBER_ADD ? joiner_id : old->id;
     change->new_id = change->type == MEMBER_REPLACE ? joiner_id : 0;
     change->force = sim_below(r, 4) == 0;
@@ -131,7 +133,8 @@ static void stall_learners(struct real_world *w, const struct node *leader)
             continue;
         m->paused = true;
         w->coverage[REAL_LEARNER_STALLS]++;
-        sim_heap_add(&w->heap, (w->now_us / PERIOD_US + 1) * PERIOD_US, REAL_RESUME, i, m->boot_id, 0);
+        sim_heap_add(&w->heap, (w->now_us / PERIOD_US + 1) * PERIOD_US, REAL_RESUME, i, m->boot_id,
+                     0);
     }
 }
 

@@ -632,7 +632,8 @@ static void must_write(struct real_world *w)
 static enum err must_fill(struct real_world *w, uint32_t bytes, enum err tolerated)
 {
     for (uint64_t end = w->now_us + deadline_us(w) + 6000000;;) {
-        MUST(is_in_time(w, end), "I25: %s", bytes == 0 ? "no delete works" : "writes do not resume");
+        MUST(is_in_time(w, end), "I25: %s",
+             bytes == 0 ? "no delete works" : "writes do not resume");
         const struct real_filler *filler = real_space_write(w, bytes);
         while (filler->is_waiting || (filler->err != OK && w->now_us < filler->asked_us + 20000))
             run_next_event(w);

@@ -123,8 +123,8 @@ void real_store_committed(struct real_world *w, const struct record *record)
         count_entry(w, &command, compacted);
     }
     store->after[++store->last] =
-        (struct real_entry){ result, store->model.revision, store->model.compacted,
-                             store->model.data_bytes, store->model.charged };
+        (struct real_entry) { result, store->model.revision, store->model.compacted,
+                              store->model.data_bytes, store->model.charged };
 }
 
 bool real_store_refused(raft_index index)

@@ -19,8 +19,8 @@
 
 enum {
     NO_WATCHER = -1,
-    RESUMED_MAX = 16,             /* stalled watchers that resume at a time */
-    HEAD_SIZE_MAX = 128,          /* of a response without its events */
+    RESUMED_MAX = 16,    /* stalled watchers that resume at a time */
+    HEAD_SIZE_MAX = 128, /* of a response without its events */
     DENIAL_TEXT_MAX = 128,
 };
 
@@ -34,7 +34,7 @@ struct watcher {
     uint64_t future;        /* the revision that it starts at, if the store was not there yet */
     uint64_t notify_ms;     /* when its next progress notification is due, if it `notifies` */
     bool notifies, resumed;
-    bool has_own_id;        /* the client has chosen it */
+    bool has_own_id; /* the client has chosen it */
     struct watch_cursor watch;
     struct kv_position read_from; /* of its latest operation */
     size_t cost;              /* reserved for the watcher itself */
@@ -102,10 +102,10 @@ static char *denial_text(struct rpc_error error, char out[DENIAL_TEXT_MAX])
 static void refuse(struct call *call, const char *why)
 {
     respond(call, rpc_revision(worker_node_status(call->worker)),
-            (Etcd__WatchResponse){ .watch_id = NO_WATCHER,
-                                   .created = true,
-                                   .canceled = true,
-                                   .cancel_reason = field_of_text(why) });
+            (Etcd__WatchResponse) { .watch_id = NO_WATCHER,
+                                    .created = true,
+                                    .canceled = true,
+                                    .cancel_reason = field_of_text(why) });
 }
 
 /* ---- a watcher's state */
@@ -573,7 +573,7 @@ static void refuse_all(struct call *call)
     const Etcd__WatchRequest *request;
     char text[DENIAL_TEXT_MAX];
     if (!call_needs_identity(call))
-        rpc_fail(call, (struct rpc_error){ GRPC_UNAVAILABLE, "auth was disabled: watch again" });
+        rpc_fail(call, (struct rpc_error) { GRPC_UNAVAILABLE, "auth was disabled: watch again" });
     while ((request = stream_receive(call)) != NULL)
         if (request->create_request != NULL)
             refuse(call, denial_text(watching->no_identity, text));
