@@ -159,7 +159,7 @@ END_TEST
 
 START_TEST(the_leader_compacts_for_a_follower_that_is_short_of_space)
 {
-    enum { RESERVE = 4 << 20, MAP = 400 * VALUE };
+    enum { RESERVE = (1024 + 64) * 4096 /* and a step of the window */, MAP = 400 * VALUE };
     start((struct cluster_options){ 0 });
     uint32_t small = (leader + 1) % NODES;
     cluster_crash(cluster, small, 0);
