@@ -107,9 +107,9 @@ struct state_account {
     struct charges durable;     /* as of the last flush */
 };
 struct state_account statemachine_account(const struct statemachine *sm);
-/* The charge for what the command itself carries; 0 for deletes.  Applying may need more, such as
- * for a revert, or less. */
-uint64_t statemachine_expected_charge(const struct command *command);
+/* The charge for what the command itself carries; 0 for deletes, and for a retry whose result is
+ * stored.  Applying may need more, such as for a revert, or less. */
+uint64_t statemachine_expected_charge(const struct statemachine *sm, const struct command *command);
 
 /* ---- the write buffer: an open part, and a sealed one while a batch is in flight */
 

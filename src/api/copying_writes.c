@@ -22,9 +22,9 @@ bool copying_is_metered(const struct call *call)
 static struct call *first_of_client(struct api *api, uint64_t client_key)
 {
     struct call *call;
-    TAILQ_FOREACH(call, &api->copying.calls, copying.link)
-    if (call->client_key == client_key)
-        break;
+    TAILQ_FOREACH (call, &api->copying.calls, copying.link)
+        if (call->client_key == client_key)
+            break;
     return call;
 }
 

@@ -45,6 +45,22 @@ static int take_entries(const struct frame *frame, struct raft_entry *entries)
     return (int)i;
 }
 
+/* Shortens an append for which the log has no space, to what must get through: only a new leader
+ * can replace or commit the entries that fill it.  False: nothing is left of it. */
+static bool keep_essential(struct node *node, const struct record *records, struct raft_msg *msg)
+{
+    uint32_t n = 0;
+    bool matches = raft_term_at(node->raft, msg->append.prev) == msg->append.prev_term;
+    for (; matches && n < msg->append.n; n++) {
+        raft_term stored = raft_term_at(node->raft, records[n].index);
+        if (stored == 0 && records[n].kind == RAFT_DATA)
+            break;
+        matches = stored == 0 || stored == records[n].term;
+    }
+    msg->append.n = n;
+    return n > 0 || !matches;
+}
+
 static void note_fresh(struct node *node)
 {
     raft_index commit;
@@ -67,18 +83,19 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     if (msg->type == RAFT_APPEND) {
         if (node->n_log_writes >= LOG_WRITES_MAX - RESERVED_FROM_APPENDS)
             return; /* the disk is far behind; the leader will send it again */
-        if (!space_accepts_entries(node, frame->raft.records, frame->raft.record_bytes,
-                                   msg->append.n)) {
-            if (space_needs_snapshot(node))
-                fetch_wanted(node);
-            return;
-        }
         int n = take_entries(frame, entries);
         if (n < 0) {
             log_warn("a peer sent an invalid configuration", "peer=%016" PRIx64, from);
             return;
         }
         message.append.n = (uint32_t)n;
+        if (!space_accepts_entries(node, frame->raft.records, frame->raft.record_bytes,
+                                   msg->append.n)) {
+            if (space_needs_snapshot(node))
+                fetch_wanted(node);
+            if (!keep_essential(node, frame->raft.records, &message))
+                return;
+        }
         event.recv.entries = entries;
         source = (struct source){ .records = frame->raft.records,
                                    .bytes = frame->raft.record_bytes,

@@ -56,9 +56,9 @@ static struct growth growth_of(const struct command *command)
     return all;
 }
 
-uint64_t statemachine_expected_charge(const struct command *command)
+uint64_t statemachine_expected_charge(const struct statemachine *sm, const struct command *command)
 {
-    return growth_of(command).charge;
+    return idempotency_has_result(sm, command) ? 0 : growth_of(command).charge;
 }
 
 /* ---- checks */
@@ -72,7 +72,7 @@ static enum err check_window(struct statemachine *sm, uint64_t charge, uint64_t 
     return ERR_NO_SPACE;
 }
 
-/* Above the quota, an entry may still replace data with no more. */
+/* Above the quota, a put is allowed if the data does not grow. */
 enum err charges_check(struct statemachine *sm, struct growth growth)
 {
     uint64_t data = sm->mvcc.data_bytes + (uint64_t)growth.data_bytes;

@@ -170,6 +170,12 @@ static void replay(struct statemachine *sm, struct saved_result *saved_result,
     }
 }
 
+bool idempotency_has_result(const struct statemachine *sm, const struct command *command)
+{
+    struct slice key = command->idempotency.key;
+    return key.size > 0 && find(sm->saved_results, command->as, key) != NULL;
+}
+
 bool idempotency_find(struct statemachine *sm, const struct record *entry,
                       const struct command *command, struct command_result *result)
 {

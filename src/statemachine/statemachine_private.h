@@ -162,6 +162,7 @@ void idempotency_fini(struct statemachine *sm);
 /* Before a command with an idempotency key.  True: skip it; `result` is set. */
 bool idempotency_find(struct statemachine *sm, const struct record *entry,
                       const struct command *command, struct command_result *result);
+bool idempotency_has_result(const struct statemachine *sm, const struct command *command);
 bool idempotency_stores(enum err err); /* a result with this error is kept for retries */
 /* After each entry: stores its result, and drops results that are acknowledged or too old. */
 void idempotency_applied(struct statemachine *sm, const struct record *entry,

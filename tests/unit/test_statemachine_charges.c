@@ -58,7 +58,7 @@ static uint64_t expected_charge(const struct blob *command)
     static struct kv_op ops[PROGRAM_OPS_MAX];
     struct command decoded;
     ck_assert_int_eq(command_decode(blob_slice(command), ops, &decoded), OK);
-    return statemachine_expected_charge(&decoded);
+    return statemachine_expected_charge(m.sm, &decoded);
 }
 
 /* With one byte less it changes nothing. */
@@ -245,6 +245,51 @@ START_TEST(stored_results_have_an_overdraft_and_short_deletes_need_none)
 }
 END_TEST
 
+START_TEST(the_retry_of_an_applied_write_needs_no_space)
+{
+    struct blob *command = keyed("once", put("a", "1"));
+    machine_init(&m);
+    ck_assert_uint_gt(expected_charge(command), 0);
+    expect(blob_ref(command), OK);
+    leave_room(0);
+    ck_assert_uint_eq(expected_charge(command), 0);
+    expect(command, OK);
+    ck_assert(m.result.replayed);
+    machine_fini(&m);
+}
+END_TEST
+
+START_TEST(a_refusal_is_the_same_after_a_crash_at_any_point)
+{
+    struct kv_op ops[] = { op_set("a", "1"), op_set("b", "1"), op_set("c", "1") };
+    for (uint64_t i = 0; i < 3; i++) {
+        ops[i].lease = 7 + i;
+        ops[i].ttl_ms = 60000;
+    }
+    bool done = false;
+    for (int steps = 1; !done; steps++) {
+        struct blob *command = keyed("once", batch_of(ops, 3));
+        machine_init(&m);
+        set_quota(2 * ONE_KEY);
+        uint64_t before = charged();
+        const struct record entry = {
+            .index = 2, .term = 1, .kind = RAFT_DATA, .payload = blob_slice(command)
+        };
+        for (int i = 0; i < steps && !done; i++)
+            ck_assert_int_eq(
+                statemachine_apply_part(m.sm, &entry, &(uint64_t) { 1 }, &m.result, &done), OK);
+        machine_flush(&m);
+        machine_crash(&m, 0);
+        if (!done)
+            expect(blob_ref(command), ERR_NO_SPACE);
+        ck_assert_uint_eq(charged(), before);
+        ck_assert_ptr_null(statemachine_next_lease(m.sm, 0));
+        blob_unref(command);
+        machine_fini(&m);
+    }
+}
+END_TEST
+
 int main(void)
 {
     const TTest *tests[] = { a_command_needs_exactly_its_charge,
@@ -252,6 +297,8 @@ int main(void)
                              a_value_is_charged_even_if_the_command_does_not_carry_it,
                              whatever_frees_space_works_beyond_the_window_and_the_quota,
                              the_quota_limits_live_data,
+                             the_retry_of_an_applied_write_needs_no_space,
+                             a_refusal_is_the_same_after_a_crash_at_any_point,
                              above_the_quota_data_may_be_replaced_with_no_more,
                              stored_results_have_an_overdraft_and_short_deletes_need_none };
     return run_tests("charges", tests, sizeof tests / sizeof tests[0], 60);

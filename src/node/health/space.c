@@ -45,7 +45,7 @@ struct space {
     uint64_t log_left_bytes;   /* allocated for entries then */
     uint64_t flushable_bytes;  /* that the state can get */
     uint64_t stalled_ms;       /* since when; 0: it is not stalled */
-    uint64_t unblocked_ms;     /* when no flush waited for space last */
+    uint64_t unblocked_ms;     /* the last time that no flush was blocked */
     uint64_t alarm_until_ms, warn_ms;
     bool alarm;
     long pinned_by;                       /* the process that is the cause of the alarm, or 0 */

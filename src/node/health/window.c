@@ -107,7 +107,7 @@ struct blob *window_next_command(const struct node *node)
 
 /* ---- writes */
 
-/* Puts leave the end of the log to deletes. */
+/* Puts leave some log space free for deletes. */
 static bool fits_log(const struct node *node, const struct space_report *report,
                      const struct op *op)
 {
@@ -140,7 +140,7 @@ static bool may_fit_after_compaction(const struct node *node, const struct op *o
 
 /* True while a transfer is in progress.  Members with equal disks differ a little at any moment,
  * so the others must have clearly more. */
-static bool gives_way(struct node *node, uint64_t charge)
+static bool try_transfer(struct node *node, uint64_t charge)
 {
     struct window *w = node->window;
     uint64_t since_ms = node_now(node) - w->transfer_ms,
@@ -154,7 +154,7 @@ static bool gives_way(struct node *node, uint64_t charge)
     return w->must_transfer;
 }
 
-bool window_may_grow_for(struct node *node, const struct op *op)
+bool window_request_space(struct node *node, const struct op *op)
 {
     struct window *w = node->window;
     bool is_loggable = fits_log(node, &w->quorum, op);
@@ -167,7 +167,7 @@ bool window_may_grow_for(struct node *node, const struct op *op)
     }
     if (space_is_stalled(node)
             ? w->successor != 0
-            : fits_log(node, &w->others, op) && gives_way(node, op->write.charge))
+            : fits_log(node, &w->others, op) && try_transfer(node, op->write.charge))
         return true;
     if (!is_loggable || w->quorum.free_bytes < COMMAND_SIZE_MAX) /* else the write is just huge */
         space_note_refusal(node);

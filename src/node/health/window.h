@@ -16,7 +16,7 @@ struct blob *window_next_command(const struct node *node);
 bool window_admits(const struct node *node, const struct op *op, uint64_t pending);
 /* For the oldest write that is not admitted.  True: the members are asked for more, and it should
  * wait.  False: it is to be refused. */
-bool window_may_grow_for(struct node *node, const struct op *op);
+bool window_request_space(struct node *node, const struct op *op);
 
 /* How large the history may be: the free space of the member that has least, or 0 while a write
  * waits for a compaction. */

@@ -468,8 +468,7 @@ static void evict_oldest_waiters(struct node *node)
 static void serve_available(struct node *node, struct op_list *list)
 {
     struct op *op, *next;
-    TAILQ_FOREACH_SAFE(op, list, link, next)
-    {
+    TAILQ_FOREACH_SAFE (op, list, link, next) {
         if (op->read.stage != READ_STATE || op->read.consistency != CONSISTENCY_AVAILABLE)
             continue;
         TAILQ_REMOVE(list, op, link);

@@ -167,7 +167,7 @@ static void admit(struct node *node, struct op *op, bool has_waited)
     if (known && command.as != 0) /* an identity is one client, through whichever node it writes */
         op->client = command.as;
     if (permitted && op->write.charge == 0)
-        op->write.charge = statemachine_expected_charge(&command);
+        op->write.charge = statemachine_expected_charge(node->sm, &command);
     op->write.is_revert = known && write_is_revert(&command);
     bool is_next = has_waited || op->write.charge == 0 || TAILQ_EMPTY(&w->queues[NO_SPACE]);
     if (is_next && window_admits(node, op, w->pending_charge))
@@ -404,7 +404,7 @@ static void admit_as_space_allows(struct node *node)
     for (int i = 0; i < ADMISSIONS_PER_ITERATION && !TAILQ_EMPTY(waiting); i++) {
         if (window_admits(node, TAILQ_FIRST(waiting), node->writes->pending_charge))
             admit(node, op_list_pop(waiting), true);
-        else if (window_may_grow_for(node, TAILQ_FIRST(waiting)))
+        else if (window_request_space(node, TAILQ_FIRST(waiting)))
             return;
         else
             done(node, op_list_pop(waiting), ERR_NO_SPACE, OUTCOME_NOT_APPLIED);

@@ -75,8 +75,11 @@ static enum err set(const struct step *step, struct version *before)
     if (err != OK)
         return err;
     step->result->put_bytes = op->keep_value ? before->value.size : 0;
-    return put(step, before, op->keep_value ? before->value : op->value,
-               op->keep_lease ? before->row.lease : op->lease);
+    err = put(step, before, op->keep_value ? before->value : op->value,
+              op->keep_lease ? before->row.lease : op->lease);
+    if (err != OK && op->ttl_ms > 0) /* no change names the new lease, so a rollback misses it */
+        leases_drop(step->sm, op->lease);
+    return err;
 }
 
 /* The key keeps its lease. */

@@ -20,7 +20,7 @@ struct committer {
     struct allocation allocation;
     atomic_bool blocked; /* the last transaction did not fit */
     uint64_t commit_us;  /* of the last one that did */
-    bool released;       /* the pages which that one freed */
+    bool released;       /* the pages that the last commit freed are reusable */
     size_t *unlisted;    /* free pages that LMDB's list does not have yet */
     size_t n_unlisted;
 };

@@ -312,8 +312,7 @@ void table_cursor_close(struct table_cursor *cursor)
         mdb_cursor_close(cursor->long_keys);
     mdb_cursor_close(cursor->table);
     for (int i = 0; i < 2; i++)
-        if (cursor->copies[i] != NULL)
-            blob_unref(cursor->copies[i]);
+        blob_unref(cursor->copies[i]);
 }
 
 static bool join(struct table_cursor *cursor, struct slice id, struct table_row *out)

@@ -183,6 +183,14 @@ static void request_pages(MDB_cursor *cursor, const void *id, struct readahead *
     readahead_row(readahead, run);
 }
 
+/* A scan mostly continues in the next page, where the processor does not look ahead by itself. */
+static void prefetch_next_page(MDB_val part)
+{
+    enum { CACHE_LINE = 64, USUAL_PAGE = 4096 };
+    for (size_t at = 0; at < part.mv_size; at += CACHE_LINE)
+        __builtin_prefetch((const char *)part.mv_data + USUAL_PAGE + at);
+}
+
 struct blob *parts_read(MDB_txn *txn, MDB_dbi dbi, const void *id, struct parts_reader *reader)
 {
     struct parts_reader own = { 0 };
@@ -203,6 +211,8 @@ struct blob *parts_read(MDB_txn *txn, MDB_dbi dbi, const void *id, struct parts_
          op = MDB_NEXT) {
         if (joiner.record == NULL)
             reader->first = part.mv_data;
+        if (number == reader->next)
+            prefetch_next_page(part);
         complete = parts_join(&joiner, slice_of_val(key), slice_of_val(part));
     }
     reader->next = complete ? number + 1 : 0;

@@ -521,6 +521,7 @@ static void state_close(struct state_store *store)
         state_env_unref(state->writing);
     state_env_unref(state->env);
     committer_fini(&state->committer);
+    free(state->copies);
     free(state);
 }
 

@@ -1,8 +1,10 @@
 """A full disk clears by itself after deletes, and the history is shortened only when space is short."""
 import contextlib
+import json
 import os
 import subprocess
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 from support.cluster import PATIENT, Cluster, main, wait_for
 from support.members import lead
@@ -92,6 +94,27 @@ def fills(node, prefix):
 
 
 class FullDisks(SpaceTest):
+    def test_a_log_that_is_full_of_uncommitted_entries_follows_the_next_leader(self):
+        with self.cluster(3, "--election-timeout=2s", small=1, disk="32m") as cluster:
+            *others, small = cluster.nodes
+            lead(cluster, small)
+            self.put(small, "key", b"before")
+            for node in others:
+                node.kill()
+            deletes = json.dumps({"operations": [{"type": "DELETE", "key": f"{i:02000}"} for i in range(250)]})
+            with ThreadPoolExecutor(64) as pool:
+                list(pool.map(lambda _: small.request("POST", "/batch?timeout=1s", deletes), range(64)))
+            status = small.status()
+            self.assertIn(status["log_last_index"] - status["commit_index"], range(4, 64))
+            small.kill()
+            for node in others:
+                node.start()
+            cluster.wait_ready()
+            self.put(others[0], "key", 2 * VALUE)
+            small.start()
+            cluster.wait_applied()
+            self.assertEqual(small.get("key", "?consistency=stale").body, 2 * VALUE)
+
     def test_full_disks_clear_after_large_values_are_deleted(self):
         with self.cluster(3, small=3) as cluster:
             node = cluster.nodes[0]
