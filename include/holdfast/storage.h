@@ -251,6 +251,7 @@ struct state_store_ops {
 struct state_store {
     const struct state_store_ops *ops;
     bool damaged; /* when it was opened.  It reads as empty until a snapshot is installed */
+    bool discarded;      /* `damaged` only because it made way for a snapshot */
     size_t copies;       /* that the current read holds; see `release` */
     bool exceeds_memory; /* as of the last read: it is too large to stay in the page cache */
     uint64_t waited_us; /* by all reads so far, for pages that were not in memory */
@@ -358,6 +359,7 @@ struct data_directory {
     bool created; /* by this call: it was absent or empty before */
     struct identity identity;
     char damage[STORAGE_MESSAGE_MAX]; /* of the state: "has 1 damaged row"; "": none was found */
+    bool discarded;                   /* see state_store */
 };
 
 /* Opens or creates.  `identity` describes this node; its incarnation is filled in.  On failure

@@ -184,7 +184,7 @@ static int open_lmdb(struct process *process, struct storage_options *options)
     if (err == OK)
         err = data_directory_open_checked(path, &process->config.identity, process->check,
                                           &process->directory, message);
-    if (err == OK && process->directory->damage[0] != '\0')
+    if (err == OK && process->directory->damage[0] != '\0' && !process->directory->discarded)
         log_error("the state is damaged", "path=%s/state why=\"it %s\"", path,
                   process->directory->damage);
     if (err == OK)

@@ -109,7 +109,7 @@ void files_remove_directory(int *code, const char *path, const char *name)
 /* By name, never by pattern: a foreign file stays, and makes rmdir fail. */
 void files_remove_environment(int *code, const char *path, const char *name)
 {
-    static const char *const known[] = { "data.mdb", "lock.mdb", "info", "info.new" };
+    static const char *const known[] = { "data.mdb", "lock.mdb", "info", "info.new", "discarded" };
     char inner[64];
     for (size_t i = 0; i < sizeof known / sizeof *known; i++) {
         snprintf(inner, sizeof inner, "%s/%s", name, known[i]);

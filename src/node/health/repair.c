@@ -6,7 +6,8 @@
  *
  *   peer.0, peer.1, ...   id and raft address of another member; an empty row ends the list
  *   auth                  "enabled" if the state demands credentials, which /status still does
- *   repairs               "2", or "2 and one in progress"
+ *   repairs               "2", or "2 and one in progress".  A state that was discarded for lack of
+ *                         space is fetched in the same way, but is not counted
  *
  * The new state may be older than the damaged one, and may lack a revocation that clients have
  * seen.  So the repair stays in progress, across restarts, until the node has caught up. */
@@ -21,10 +22,11 @@
 #include <stdlib.h>
 
 static const char REPAIRS_ROW[] = "repairs", IN_PROGRESS[] = " and one in progress",
-                  AUTH_ROW[] = "auth", ENABLED[] = "enabled";
+                  REPLACING[] = " and a replacement in progress", AUTH_ROW[] = "auth",
+                  ENABLED[] = "enabled";
 
 struct repair {
-    bool in_progress;
+    bool in_progress, is_replacement;
     bool ending; /* the row that says so is being written */
     uint64_t completed, completed_at_start;
     uint64_t saved_peers; /* the sum of peer_hash over the rows */
@@ -110,14 +112,14 @@ void repair_sweep(struct node *node)
 
 struct progress_row {
     uint64_t completed;
-    bool in_progress;
+    bool in_progress, is_replacement;
 };
 
 static struct progress_row parse_progress(const char *text)
 {
     char *rest;
     uint64_t completed = strtoull(text, &rest, 10);
-    return (struct progress_row){ completed, strcmp(rest, IN_PROGRESS) == 0 };
+    return (struct progress_row) { completed, *rest != '\0', strcmp(rest, REPLACING) == 0 };
 }
 
 enum err repair_boot(struct node *node, char *message)
@@ -128,6 +130,7 @@ enum err repair_boot(struct node *node, char *message)
         struct progress_row row = parse_progress(text);
         repair->completed = repair->completed_at_start = row.completed;
         repair->in_progress = row.in_progress;
+        repair->is_replacement = row.is_replacement;
     }
     repair->saved_auth = get_row(node, AUTH_ROW, text) && strcmp(text, ENABLED) == 0;
     /* After `holdfast recover` the log knows better than the rows. */
@@ -155,8 +158,9 @@ void repair_start(struct node *node)
     node->installing = true;
     node->auth_enabled = node->repair->saved_auth;
     node->repair->in_progress = true;
+    node->repair->is_replacement = node->state->discarded;
     /* The log writes in order, so this is durable before any installation. */
-    save_progress(node, node->repair->completed, IN_PROGRESS);
+    save_progress(node, node->repair->completed, node->state->discarded ? REPLACING : IN_PROGRESS);
     log_warn("repairing the state from another member; until then this node serves no clients",
              "peers=%u log_first_index=%" PRIu64, node->n_peers, raft_first_index(node->raft));
 }
@@ -176,7 +180,7 @@ void repair_run(struct node *node)
     if (!has_caught_up(node))
         return;
     node->repair->ending = true;
-    save_progress(node, node->repair->completed + 1, "");
+    save_progress(node, node->repair->completed + !node->repair->is_replacement, "");
 }
 
 void repair_saved(struct node *node, const struct log_job *job)
@@ -185,6 +189,11 @@ void repair_saved(struct node *node, const struct log_job *job)
     if (text == NULL || parse_progress(text).in_progress)
         return;
     node->repair->in_progress = false;
+    if (node->repair->is_replacement) {
+        log_info("replaced the outdated state and serving again", "applied=%" PRIu64,
+                 statemachine_applied(node->sm));
+        return;
+    }
     node->repair->completed++;
     log_warn("repaired the state and serving again; check this node's disk and memory",
              "applied=%" PRIu64 " repairs=%" PRIu64, statemachine_applied(node->sm),

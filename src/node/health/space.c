@@ -46,8 +46,9 @@ struct space {
     uint64_t flushable_bytes;  /* that the state can get */
     uint64_t stalled_ms;       /* since when; 0: it is not stalled */
     uint64_t unblocked_ms;     /* the last time that no flush was blocked */
-    uint64_t alarm_until_ms, warn_ms;
-    bool alarm;
+    uint64_t alarm_until_ms;
+    uint64_t warn_ms[2]; /* of the next warning about the disk, and about the quota */
+    bool alarm, quotas_differ;
     long pinned_by;                       /* the process that is the cause of the alarm, or 0 */
     uint64_t refused_data, refused_quota; /* when the quota last refused a write; else 0 */
 };
@@ -321,13 +322,25 @@ static void warn_if_low(struct node *node)
 {
     struct node_status status;
     space_status(node, &status);
-    if (!status.space_low || node_now(node) < node->space->warn_ms)
+    uint64_t *warn_ms = &node->space->warn_ms[status.near_quota];
+    if (!status.space_low || node_now(node) < *warn_ms)
         return;
-    node->space->warn_ms = node_now(node) + WARN_MS;
+    *warn_ms = node_now(node) + WARN_MS;
     log_warn("space is running low",
              "cause=%s data=%" PRIu64 " free=%" PRIu64 " quota=%" PRIu64 " see=\"holdfast doctor\"",
              status.near_quota ? "quota" : "disk", status.data_bytes, status.free_bytes,
              status.quota);
+}
+
+static void warn_if_quotas_differ(struct node *node)
+{
+    struct state_account logged = statemachine_account(node->sm);
+    bool differ = logged.window != WINDOW_UNSET && logged.quota != node->config.quota &&
+                  node->role != RAFT_LEADER && statemachine_applied_term(node->sm) == node->term;
+    if (differ && !node->space->quotas_differ)
+        log_warn("this node's --quota differs from the leader's, and applies once it leads",
+                 "quota=%" PRIu64 " leader_quota=%" PRIu64, node->config.quota, logged.quota);
+    node->space->quotas_differ = differ;
 }
 
 void space_run(struct node *node)
@@ -344,6 +357,7 @@ void space_run(struct node *node)
         decay(&space->log, now_ms);
         decay(&space->state, now_ms);
         warn_if_low(node);
+        warn_if_quotas_differ(node);
     }
     if (is_stalled != was_stalled)
         space->stalled_ms = is_stalled ? now_ms : 0;

@@ -103,7 +103,11 @@ static enum err check(const struct node *node, const struct op *op)
         return ERR_STATE_DIFFERS;
     if (op->write.command->size > COMMAND_SIZE_MAX)
         return ERR_TOO_LARGE;
-    if (node->n_writes >= PROPOSALS_MAX || node->writes_bytes >= memory_budget(PROPOSALS_BYTES_MAX))
+    bool at_limit =
+        node->n_writes >= PROPOSALS_MAX || node->writes_bytes >= memory_budget(PROPOSALS_BYTES_MAX);
+    /* The queued writes may all be waiting for the next window. */
+    if (at_limit &&
+        !(op->write.local_only && command_has_type(blob_slice(op->write.command), COMMAND_WINDOW)))
         return ERR_OVERLOADED;
     return op->write.local_only && node->role != RAFT_LEADER ? ERR_NO_LEADER : OK;
 }
@@ -648,8 +652,10 @@ static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enu
     enum err err = ERR_TIMEOUT;
     if (node->stopping)
         err = ERR_SHUTTING_DOWN;
-    else if (outcome == OUTCOME_NOT_APPLIED)
-        err = node->leader == 0 ? ERR_NO_LEADER : ERR_OVERLOADED;
+    else if (outcome == OUTCOME_NOT_APPLIED && node->leader == 0)
+        err = ERR_NO_LEADER;
+    else if (outcome == OUTCOME_NOT_APPLIED && list != &node->writes->queues[NO_SPACE])
+        err = ERR_OVERLOADED; /* in NO_SPACE they have waited for the members, not their turn */
     op_list_expire(list, now_ms, outcome == OUTCOME_NOT_APPLIED, &over);
     for (struct op *op; (op = op_list_pop(&over)) != NULL;)
         done(node, op, err, outcome);

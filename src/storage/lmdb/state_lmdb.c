@@ -555,6 +555,7 @@ enum err state_lmdb_open(struct data_directory *dir, const struct storage_option
     char empty[ENV_PATH_MAX];
     snprintf(empty, sizeof empty, "%s/" EMPTY_STATE_DIRECTORY, dir->path);
     state->base.damaged = dir->damage[0] != '\0';
+    state->base.discarded = dir->discarded;
     enum err err = state_env_open(state->base.damaged ? empty : state->path, state->map_bytes,
                                   state->cluster, &state->env, message);
     if (err == OK) {

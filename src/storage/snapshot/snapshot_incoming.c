@@ -118,6 +118,8 @@ static enum err check_space(const struct incoming *in, const struct snapshot_inf
         info->size > allocation_for_snapshot(path, map, (uint64_t)state.st_blocks * S_BLKSIZE) ||
         unlink(file) != 0)
         return ERR_NO_SPACE;
+    if (files_join(file, path, DISCARDED_FILE) == 0) /* without it, the start reports damage */
+        mknod(file, S_IFREG | files_mode(0600), 0);
     panic(EXIT_STATUS_CORRUPT,
           "removed the outdated state in %s, because the disk has no space for both it and a "
           "snapshot of %" PRIu64 " bytes; the next start fetches the snapshot", path, info->size);

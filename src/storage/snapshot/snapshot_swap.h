@@ -5,6 +5,7 @@
 #include <holdfast/storage.h>
 
 #define STATE_DIRECTORY "state"
+#define DISCARDED_FILE "state/discarded" /* data.mdb was removed to make space for a snapshot */
 #define OLD_STATE_DIRECTORY "state.old"
 #define EMPTY_STATE_DIRECTORY "state.empty" /* stands in for a damaged state */
 #define CHECK_FILE "CHECK"                  /* requests a check at the next start */

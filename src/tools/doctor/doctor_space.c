@@ -8,9 +8,11 @@ enum {
     UNUSED_PART = 2,                     /* if that is also this part of the files */
 };
 
-static void report_figures(struct report *report, const struct observed_space *space,
+static void report_figures(struct report *report, const struct observed_node *node,
                            const char *label)
 {
+    const struct observed_space *space = &node->space;
+    const char *low = strstr(node->alarms, "no_space") == NULL ? space->low : "";
     char data[TEXT_SIZE_MAX], history[TEXT_SIZE_MAX], reusable[TEXT_SIZE_MAX], left[TEXT_SIZE_MAX];
     char quota[TEXT_SIZE_MAX] = "none", figures[5 * TEXT_SIZE_MAX + 64];
     text_size(space->data, data);
@@ -21,9 +23,9 @@ static void report_figures(struct report *report, const struct observed_space *s
         text_size(space->quota, quota);
     snprintf(figures, sizeof figures, "data %s, history %s, reusable %s, free %s, quota %s", data,
              history, reusable, left, quota);
-    if (strcmp(space->low, "quota") == 0)
+    if (strcmp(low, "quota") == 0)
         warning(report, label, QUOTA_ADVICE, "the data is near the quota: %s", figures);
-    else if (space->low[0] != '\0')
+    else if (low[0] != '\0')
         warning(report, label, DISK_ADVICE, "space is running low: %s", figures);
     else
         passed(report, label, "%s", figures);
@@ -44,7 +46,7 @@ static void check_unused(struct report *report, const struct observed_node *node
 void doctor_check_space(struct report *report, const struct observed_node *node, const char *label)
 {
     if (node->space.known)
-        report_figures(report, &node->space, label);
+        report_figures(report, node, label);
     if (node->compacted_early)
         warning(report, label, "delete keys, or free space on the fullest member's disk",
                 "has compacted the history early within the last ten minutes, because a member is "

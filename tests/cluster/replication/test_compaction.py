@@ -102,7 +102,7 @@ class Compaction(unittest.TestCase):
             log = os.path.join(node.data, "log", "data.mdb")
             blocks = os.stat(log).st_blocks
             for _ in range(64):  # these take space in the log only
-                self.assertEqual(node.put("key", bytes(1 << 20), headers={"If-None-Match": "*"}).status, 412)
+                self.assertEqual(node.put("key", bytes(1 << 20), "?if_revision=1").status, 412)
             self.assertGreater(node.status()["log_last_index"], 96)
             self.assertLessEqual(os.stat(log).st_blocks, blocks, "new entries reuse the space of old ones")
 

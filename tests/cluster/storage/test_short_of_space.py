@@ -2,6 +2,7 @@
 import contextlib
 import json
 import os
+import signal
 import subprocess
 import unittest
 from concurrent.futures import ThreadPoolExecutor
@@ -95,25 +96,26 @@ def fills(node, prefix):
 
 class FullDisks(SpaceTest):
     def test_a_log_that_is_full_of_uncommitted_entries_follows_the_next_leader(self):
-        with self.cluster(3, "--election-timeout=2s", small=1, disk="32m") as cluster:
+        with self.cluster(3, small=1, disk="32m") as cluster:
             *others, small = cluster.nodes
             lead(cluster, small)
             self.put(small, "key", b"before")
             for node in others:
-                node.kill()
-            deletes = json.dumps({"operations": [{"type": "DELETE", "key": f"{i:02000}"} for i in range(250)]})
+                node.process.send_signal(signal.SIGSTOP)
+            deletes = json.dumps({"operations": [{"type": "delete", "key": f"{i:02000}"} for i in range(250)]})
             with ThreadPoolExecutor(64) as pool:
-                list(pool.map(lambda _: small.request("POST", "/batch?timeout=1s", deletes), range(64)))
+                responses = list(pool.map(lambda _: small.request("POST", "/batch?timeout=2s", deletes), range(64)))
             status = small.status()
-            self.assertIn(status["log_last_index"] - status["commit_index"], range(4, 64))
+            self.assertIn(status["log_last_index"] - status["commit_index"], range(4, 64), responses[0])
             small.kill()
             for node in others:
+                node.kill()
                 node.start()
             cluster.wait_ready()
-            self.put(others[0], "key", 2 * VALUE)
+            self.put(others[0], "key", 2 * VALUE)  # arrives together with the leader's first entry
             small.start()
             cluster.wait_applied()
-            self.assertEqual(small.get("key", "?consistency=stale").body, 2 * VALUE)
+            self.assertEqual(small.get("key").body, 2 * VALUE)
 
     def test_full_disks_clear_after_large_values_are_deleted(self):
         with self.cluster(3, small=3) as cluster:
@@ -172,6 +174,8 @@ class SmallFollower(SpaceTest):
             self.delete(cluster.nodes[0], "big/0")
             self.expect_recovery(cluster)
             self.assertIn("removed the outdated state", cluster.nodes[2].log())
+            self.assertEqual(cluster.nodes[2].status()["repairs"], 0, "its hardware is not suspected")
+            self.assertNotIn("the state is damaged", cluster.nodes[2].log())
             self.assertEqual(count(cluster.nodes[2], "&prefix=big/").json()["count"], 40)
 
     def test_with_a_full_map_it_returns_after_deletes(self):
