@@ -270,6 +270,7 @@ START_TEST(a_refusal_is_the_same_after_a_crash_at_any_point)
     for (int steps = 1; !done; steps++) {
         struct blob *command = keyed("once", batch_of(ops, 3));
         machine_init(&m);
+        m.part = 1;
         set_quota(2 * ONE_KEY);
         uint64_t before = charged();
         const struct record entry = {
