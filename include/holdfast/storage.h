@@ -177,6 +177,8 @@ uint64_t state_row_charge(enum state_table table, size_t key_size, size_t value_
  * append: the leaf, its neighbour or other half, and the branches above them; and the same for the
  * parts of its old value.  The top and the end of each tree are rewritten once for all rows. */
 enum { STATE_ROW_REWRITE_PAGES = 8 };
+/* A state owns this many pages beyond those in use, for what a flush rewrites. */
+enum { STATE_RESERVE_PAGES = 1024 };
 
 struct state_change {
     enum state_table table;
@@ -293,8 +295,9 @@ enum snapshot_job_type {
     SNAPSHOT_SCRUB,     /* verifies the state, slowly.  ERR_CORRUPT: it is damaged; ERR_OVERLOADED:
                          * gave way to another job */
     SNAPSHOT_END_SCRUB, /* does nothing, but a scrub gives way to it */
-    SNAPSHOT_REWRITE,   /* -> info.  A copy of the state becomes the verified incoming snapshot,
-                         * replacing any other.  Do not flush until it is installed */
+    SNAPSHOT_REWRITE,   /* size -> info.  A copy of the state, which owns `size` more bytes, becomes
+                         * the verified incoming snapshot,   replacing any other.  Do not flush until it
+                         * is installed */
 };
 
 struct snapshot_job {

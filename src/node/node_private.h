@@ -70,6 +70,7 @@ struct node {
     bool installing;       /* a snapshot: nothing is applied or flushed meanwhile */
     bool apply_waits;      /* the next committed entry does not fit into the state's file */
     bool rewriting;        /* the state, to defragment it: no flush or fetch begins meanwhile */
+    bool snapshot_too_large; /* it needs one, and has no space for it */
     bool stateless;        /* the state is damaged, and `sm` is empty; implies `installing` */
     bool lost;             /* it has lost acknowledged writes, and will stop */
     uint64_t next_request; /* next request id; unique within this process */

@@ -46,6 +46,23 @@ static enum err flush(struct statemachine *sm, struct state_store *state)
     return OK;
 }
 
+/* Without them the node would start, but could not even delete. */
+static bool has_reserves(const struct statemachine *sm, struct state_store *state)
+{
+    struct state_stats stats;
+    state->ops->stats(state, &stats);
+    uint64_t needed = stats.used_bytes + STATE_RESERVE_PAGES * stats.space.page_bytes +
+                      statemachine_account(sm).durable.prepaid;
+    if (needed <= stats.space.limit_bytes &&
+        (needed <= stats.space.allocated_bytes ||
+         needed - stats.space.allocated_bytes + DISK_RESERVE_BYTES <= stats.space.disk_bytes))
+        return true;
+    char size[TEXT_SIZE_MAX];
+    text_size(needed + DISK_RESERVE_BYTES, size);
+    usage_error("with its reserves, this node needs %s of its disk and of --state-map-size", size);
+    return false;
+}
+
 static enum err edit_state(void *arg, struct state_store *state)
 {
     struct restore *restore = arg;
@@ -57,9 +74,10 @@ static enum err edit_state(void *arg, struct state_store *state)
         if (err == OK && (done || statemachine_unsaved_bytes(sm) >= FLUSH_BYTES))
             err = flush(sm, state);
     }
-    if (err == OK)
-        restore->keys = statemachine_keys(sm);
-    return err;
+    if (err != OK)
+        return err;
+    restore->keys = statemachine_keys(sm);
+    return has_reserves(sm, state) ? OK : ERR_NO_SPACE;
 }
 
 /* ---- the directory */

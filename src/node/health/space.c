@@ -20,7 +20,6 @@ enum {
     LOG_LEAVES_BYTES = DISK_RESERVE_BYTES / 4, /* of the disk; the state leaves more */
     /* In pages: */
     STEP_PAGES = 64,
-    RESERVE_PAGES = 1024,    /* of the state, for the pages that a flush rewrites */
     LOG_RESERVE_PAGES = 256, /* for votes, changes of the members, and dropping entries */
     AHEAD_PAGES_MIN = 512,
     AHEAD_PAGES_MAX = 16 * 1024,
@@ -116,7 +115,8 @@ static void measure_state(struct node *node)
     if (statemachine_sealed(node->sm)) /* the account does not have that flush yet */
         sample->state.used_bytes = used;
     uint64_t taken = sample->state.used_bytes + state->pinned_bytes;
-    uint64_t bound = taken + pages(state, RESERVE_PAGES) + account.durable.prepaid;
+    sample->reserve_bytes = pages(state, STATE_RESERVE_PAGES) + account.durable.prepaid;
+    uint64_t bound = taken + sample->reserve_bytes;
     uint64_t capacity = state->allocated_bytes + growable(state, DISK_RESERVE_BYTES);
     space->state.recent_bytes += excess(account.charged, space->charged);
     space->charged = account.charged;
@@ -156,7 +156,7 @@ static void update_alarm(struct node *node)
                   "pid=%ld pinned=%" PRIu64 " todo=\"kill -9 %ld\"", pid,
                   log->pinned_bytes + state->pinned_bytes, pid);
     else if (alarm && !space->alarm)
-        log_error("this node or a majority is out of space; deletes still work",
+        log_error("this node or a majority is out of space",
                   "free=%" PRIu64 " disk_free=%" PRIu64 " see=\"holdfast doctor\"",
                   sample->report.free_bytes, state->disk_bytes);
     else if (!alarm && space->alarm)
@@ -175,7 +175,7 @@ const struct space_sample *space_sample_now(struct node *node)
     measure_state(node);
     if (!sample->state.space.blocked)
         space->unblocked_ms = sample->at_ms;
-    if (space_is_stalled(node))
+    if (space_is_stalled(node) || node->snapshot_too_large)
         sample->report.free_bytes = sample->report.entry_bytes = 0;
     update_alarm(node);
     if (now->window != last->window || now->wanted_bytes > last->wanted_bytes ||
@@ -236,7 +236,7 @@ uint64_t space_limit_work(const struct node *node, uint64_t work, uint64_t entry
     statemachine_buffer_usage(node->sm, &open, &sealed);
     uint64_t taken = flush_bound(state, &open) + flush_bound(state, &sealed) +
                      min_u64(entry_bytes, excess(account.window, account.charged)) +
-                     pages(&state->space, RESERVE_PAGES) / (entry_bytes > 0 ? 2u : 4u);
+                     pages(&state->space, STATE_RESERVE_PAGES) / (entry_bytes > 0 ? 2u : 4u);
     uint64_t rows =
         excess(node->space->flushable_bytes, taken) / pages(&state->space, STATE_ROW_REWRITE_PAGES);
     return min_u64(work, rows * WORK_ROW_MIN);

@@ -13,6 +13,7 @@ struct space_sample {
 
     struct log_stats log;
     struct state_stats state; /* `used_bytes` leaves out a flush that is in flight */
+    uint64_t reserve_bytes;   /* that the state must own beyond its pages, for deletes */
     uint64_t log_free_bytes;  /* that the log may use for old entries */
     uint64_t step_bytes;      /* a smaller change of the window is not worth a message */
     bool is_log_short;        /* it should keep no old entries */

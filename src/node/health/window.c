@@ -35,6 +35,14 @@ void window_start(struct node *node)
     node->window = memory_new(sizeof *node->window);
 }
 
+/* A write stores what it carries, or copies what is stored.  Files never shrink, so a faulty leader
+ * must not make this node allocate far more. */
+static uint64_t largest_charge(const struct node *node)
+{
+    return 16 * (COMMAND_SIZE_MAX + space_last_sample(node)->state.used_bytes +
+                 statemachine_unsaved_bytes(node->sm));
+}
+
 void window_on_report(struct node *node, raft_id from, const struct frame *frame)
 {
     struct peer *peer = peers_find(node, from);
@@ -43,7 +51,7 @@ void window_on_report(struct node *node, raft_id from, const struct frame *frame
         node_now(node) + max_u64(REPORT_VALID_MS, raft_commit_timeout(node->raft));
     node->window->valid_until_ms = 0;
     if (from == node->leader)
-        space_want(node, frame->report.space.wanted_bytes);
+        space_want(node, min_u64(frame->report.space.wanted_bytes, largest_charge(node)));
     if (node->role == RAFT_LEADER)
         node_wake(node);
 }

@@ -47,6 +47,12 @@ static bool has_announced_name(const struct node *node, raft_id id)
     return false;
 }
 
+/* A voter without space for the data and its deletes could stop the cluster. */
+static bool has_space(const struct node *node, const struct peer *peer)
+{
+    return peer->space.report.window >= statemachine_account(node->sm).durable.charged;
+}
+
 /* True: the plan was changed. */
 static bool check_learner(struct node *node, uint32_t i, uint64_t now_ms, struct plan *plan)
 {
@@ -58,7 +64,8 @@ static bool check_learner(struct node *node, uint32_t i, uint64_t now_ms, struct
         return false;
     if (peer->learner.since_ms == 0)
         peer->learner.since_ms = now_ms;
-    bool ready = has_caught_up(node, peer, &progress) && has_announced_name(node, id);
+    bool ready = has_caught_up(node, peer, &progress) && has_announced_name(node, id) &&
+                 has_space(node, peer);
     if (ready && !current->stays[i])
         return plan_promote(plan, id) == OK;
     bool never_connected = progress.last_contact == 0 && progress.match == 0;

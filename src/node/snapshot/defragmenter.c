@@ -166,7 +166,7 @@ void defrag_job_done(struct node *node, const struct snapshot_job *job)
 {
     char row[META_TEXT_MAX];
     if (job->err != OK) {
-        fail_to_copy(node, job->err, "data", job->info.size);
+        fail_to_copy(node, job->err, "data", job->info.size + job->size);
         return;
     }
     ASSERT(job->info.index == statemachine_durable(node->sm));
@@ -239,8 +239,9 @@ void defrag_run(struct node *node, uint64_t now_ms)
     if (defrag->phase == PAUSING && !apply_is_flushing(node)) {
         sender_drop_unused(node);
         defrag->phase = REWRITING_STATE;
-        defrag->job =
-            (struct snapshot_job) { .type = SNAPSHOT_REWRITE, .checks = &node_state_checks };
+        defrag->job = (struct snapshot_job) { .type = SNAPSHOT_REWRITE,
+                                              .size = space_last_sample(node)->reserve_bytes,
+                                              .checks = &node_state_checks };
         node->snapshots->ops->submit(node->snapshots, &defrag->job);
     }
 }

@@ -434,6 +434,8 @@ static uint64_t next_attempt_ms(const struct node *node)
 void fetch_run(struct node *node)
 {
     struct fetch *fetch = node->fetch;
+    node->snapshot_too_large =
+        fetch->lacks_space && node_now(node) < fetch->wanted_ms + timeouts(node, UNWANTED_TIMEOUTS);
     uint64_t now = node_now(node);
     if (now >= next_attempt_ms(node)) {
         fetch->begun_ms = now;

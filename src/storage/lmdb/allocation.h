@@ -36,6 +36,9 @@ void allocation_request(struct allocation *allocation, uint64_t bytes);
 /* Sets all of *out; what concerns readers and jobs is 0. */
 void allocation_measure(const struct allocation *allocation, MDB_env *env, struct store_space *out);
 
+/* Gives a new file that is to replace another `bytes` and the tail.  False: there is no space. */
+bool allocation_prepare(int fd, uint64_t bytes);
+
 /* The largest snapshot that can be received on the file system of `path`, if a file with
  * `removed_bytes` of blocks may be removed for it. */
 uint64_t allocation_for_snapshot(const char *path, uint64_t map_bytes, uint64_t removed_bytes);

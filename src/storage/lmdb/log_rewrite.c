@@ -18,6 +18,8 @@
 
 #define COPY_FILE "copy.mdb"
 
+enum { SPARE_BYTES = DISK_RESERVE_BYTES / 8 }; /* for deletes, if the disk fills right afterwards */
+
 int log_rewrite_clean_up(const char *path)
 {
     char file[ENV_PATH_MAX];
@@ -36,7 +38,8 @@ static enum err write_copy(const struct image *image, const char *path)
     int fd = open(file, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, files_mode(0600));
     if (fd < 0)
         return lmdb_err(errno);
-    enum err err = image_write(image, fd);
+    bool fits = allocation_prepare(fd, image_size(image) + SPARE_BYTES);
+    enum err err = fits ? image_write(image, fd) : ERR_NO_SPACE;
     crash_point("log: copied");
     if (err == OK && fsync(fd) != 0)
         err = lmdb_err(errno);
@@ -53,8 +56,6 @@ static enum err copy_log(MDB_env *env, const char *path)
     enum err err = lmdb_err(mdb_env_get_fd(env, &fd));
     if (err == OK)
         err = pages_check(fd, &(struct page_visitor) { .image = image });
-    if (err == OK && image_size(image) > allocation_for_snapshot(path, UINT64_MAX, 0))
-        err = ERR_NO_SPACE;
     if (err == OK)
         err = write_copy(image, path);
     image_free(image);

@@ -4,15 +4,15 @@
  * It reads the state only in its own LMDB read transaction, in an environment to which it holds a
  * reference.  It shares nothing else with the other threads. */
 #include "../cancel.h"
+#include "../crash_point.h"
 #include "../files.h"
-#include "../lmdb/lmdb_env.h"
+#include "../lmdb/allocation.h"
+#include "../lmdb/state_env.h"
+#include "../writer_thread.h"
 #include "scrub.h"
 #include "snapshot_incoming.h"
-#include "../lmdb/state_env.h"
-#include "../crash_point.h"
 #include "snapshot_swap.h"
 #include "state_image.h"
-#include "../writer_thread.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
@@ -234,6 +234,8 @@ static enum err rewrite_state(struct snapshot_lmdb *store, struct task *task)
     job->info = image.info;
     if (err == OK)
         err = incoming_begin(&store->incoming, &job->info, false, &job->offset);
+    if (err == OK && !allocation_prepare(store->incoming.fd, job->info.size + job->size))
+        err = ERR_NO_SPACE;
     if (err == OK)
         err = image_read_all(image.pages, receive_part, &store->incoming);
     state_image_close(&image);

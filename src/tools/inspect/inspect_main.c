@@ -32,7 +32,7 @@ static const struct flag flags[] = {
     { "percent", NULL, "the prefix is percent-encoded: a%20b, %00", flag_true, AT(percent) },
     { "table", "TABLE", "state: kv, history, leases, members, auth, idempotency or meta",
       flag_choice, AT(inspect.table), .fallback = "kv", .words = inspect_table_names },
-    { "export", NULL, "state: the sound keys, for holdfast import --partial", flag_true,
+    { "export", NULL, "state: the sound keys, in the format of holdfast export", flag_true,
       AT(inspect.export) },
     { "output", "KIND", "text (default) or json: one object per line, with whole values",
       flag_output, AT(inspect.json) },

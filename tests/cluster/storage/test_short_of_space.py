@@ -7,8 +7,8 @@ import subprocess
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from support.cluster import PATIENT, Cluster, main, wait_for
-from support.members import lead
+from support.cluster import PATIENT, PROGRAM, Cluster, main, wait_for
+from support.members import Joiner, lead
 from support.overload import fill
 
 MIB = 1 << 20
@@ -30,6 +30,17 @@ def is_settled(node):
 
 class SpaceTest(unittest.TestCase):
     @contextlib.contextmanager
+    def small_disk(self, path, size):
+        os.makedirs(path)
+        if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size},mode=700", "none", path],
+                          stderr=subprocess.DEVNULL, check=False).returncode != 0:
+            self.skipTest("a small disk cannot be mounted: needs root")
+        try:
+            yield
+        finally:
+            subprocess.run(["umount", "-l", path], check=True)
+
+    @contextlib.contextmanager
     def cluster(self, n, *flags, small=0, disk="48m"):
         """The last `small` nodes have a small disk, or the smallest map if `disk` is None.  The first node leads."""
         with contextlib.ExitStack() as stack:
@@ -37,17 +48,13 @@ class SpaceTest(unittest.TestCase):
             stack.push(cluster)
             for i, node in enumerate(cluster.nodes):
                 if i >= n - small and disk is not None:
-                    os.makedirs(node.data)
-                    if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={disk},mode=700", "none", node.data],
-                                      stderr=subprocess.DEVNULL, check=False).returncode != 0:
-                        self.skipTest("a small disk cannot be mounted: needs root")
-                    stack.callback(subprocess.run, ["umount", "-l", node.data], check=True)
+                    stack.enter_context(self.small_disk(node.data, disk))
                 node.start(*(["--state-map-size=64MiB"] if i >= n - small and disk is None else []))
             cluster.wait_ready()
             lead(cluster, cluster.nodes[0])
             cluster.wait_ready()
             yield cluster
-            self.assertEqual(len(cluster.running()), n, "no node ended")
+            self.assertEqual(len(cluster.running()), len(cluster.nodes), "no node ended")
 
     def put(self, node, key, value=VALUE):
         response = node.put(key, value, "?timeout=30s", timeout=40)
@@ -92,6 +99,43 @@ def fills(node, prefix):
             raise
         return False
     return True
+
+
+class NewNodes(SpaceTest):
+    def join_with_too_little_space(self, values):
+        with self.cluster(1, "--log-keep=2", "--flush-interval=100ms") as cluster:
+            leader, new = cluster.nodes[0], Joiner(cluster, "small")
+            for i in range(values):
+                self.put(leader, f"big/{i}")
+            wait_for("the log is dropped", lambda: leader.status()["log_first_index"] > values - 4)
+            with self.small_disk(new.data, "44m"):
+                cluster.nodes.append(new)
+                new.start()
+                wait_for("it says so", lambda: "no_space" in (new.status() or {}).get("alarms", []), 40)
+                self.put(leader, "more", b"1")
+                wait_for("the history is dropped for it", lambda: is_settled(leader), 40)
+                self.assertNotIn("now a voter", new.log())
+                self.delete(leader, "big/")
+                wait_for("it is promoted", lambda: "now a voter" in new.log(), 60)
+                self.expect_recovery(cluster)
+
+    def test_a_learner_without_space_for_its_reserves_is_promoted_only_after_deletes(self):
+        self.join_with_too_little_space(40)
+
+    def test_a_learner_without_space_for_the_snapshot_catches_up_after_deletes(self):
+        self.join_with_too_little_space(80)
+
+    def test_a_restore_needs_space_for_the_reserves(self):
+        with self.cluster(1) as cluster:
+            for i in range(40):
+                self.put(cluster.nodes[0], f"big/{i}")
+            backup = os.path.join(cluster.directory, "backup")
+            subprocess.run([PROGRAM, "backup", backup, f"--endpoints={cluster.nodes[0].url}"], check=True)
+            for size, status in ("36m", 2), ("44m", 0):
+                with self.small_disk(backup + size, size):
+                    ran = subprocess.run([PROGRAM, "restore", backup, f"--data-dir={backup}{size}"],
+                                         capture_output=True, text=True, check=False)
+                    self.assertEqual((ran.returncode, "with its reserves" in ran.stderr), (status, status != 0), ran)
 
 
 class FullDisks(SpaceTest):
