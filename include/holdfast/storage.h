@@ -296,8 +296,8 @@ enum snapshot_job_type {
                          * gave way to another job */
     SNAPSHOT_END_SCRUB, /* does nothing, but a scrub gives way to it */
     SNAPSHOT_REWRITE,   /* size -> info.  A copy of the state, which owns `size` more bytes, becomes
-                         * the verified incoming snapshot,   replacing any other.  Do not flush until it
-                         * is installed */
+                         * the verified incoming snapshot, replacing any other.  Do not flush until
+                         * it is installed */
 };
 
 struct snapshot_job {

@@ -110,7 +110,7 @@ START_TEST(allocated_blocks_survive_a_restart_but_not_a_rewrite)
     ck_assert_uint_eq(log_now().space.file_bytes, MIB);
     ck_assert_uint_eq(log_now().space.limit_bytes, MAP - ALLOCATION_TAIL_BYTES);
     ck_assert_int_eq(rewrite_log(&h, NULL), OK);
-    ck_assert_uint_eq(log_now().space.allocated_bytes, 0);
+    ck_assert_uint_eq(log_now().space.allocated_bytes, 3 * MIB); /* only a reserve for deletes */
 }
 END_TEST
 

@@ -97,7 +97,8 @@ static void fail_to_copy(struct node *node, enum err err, const char *what, uint
 {
     char size[TEXT_SIZE_MAX], why[160];
     text_size(bytes, size);
-    snprintf(why, sizeof why, "this node's disk has no space for a copy of its %s, which takes %s",
+    snprintf(why, sizeof why,
+             "this node's disk has no space for a copy of its %s, which takes %s with its reserve",
              what, size);
     finish(node, err, err == ERR_NO_SPACE ? why : NULL);
 }
@@ -137,7 +138,8 @@ static void on_log_rewritten(void *arg, enum err err)
 {
     struct node *node = arg;
     if (err != OK) {
-        fail_to_copy(node, err, "log", space_sample_now(node)->log.used_bytes);
+        fail_to_copy(node, err, "log",
+                     space_sample_now(node)->log.used_bytes + DISK_RESERVE_BYTES / 4);
         return;
     }
     node->defrag->phase = PAUSING;
