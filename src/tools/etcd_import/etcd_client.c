@@ -218,16 +218,16 @@ static void try_login(struct etcd *etcd, char *name)
 
 static void try_as_stranger(struct etcd *etcd, const char *url, const char *cert)
 {
-    struct etcd stranger = {
+    struct etcd anonymous = {
         .config = { .cacert = etcd->config.cacert, .cert = cert, .key = etcd->config.key }
     };
     char name[] = "holdfast etcd-import probe"; /* explains the failure in the server's log */
-    if (etcd_open(&stranger, url) || fail_invalid(&stranger)) {
-        stranger.config.timeout_s = PROBE_TIMEOUT_S;
-        try_login(&stranger, name);
+    if (etcd_open(&anonymous, url) || fail_invalid(&anonymous)) {
+        anonymous.config.timeout_s = PROBE_TIMEOUT_S;
+        try_login(&anonymous, name);
     }
-    etcd->error = stranger.error;
-    etcd_close(&stranger);
+    etcd->error = anonymous.error;
+    etcd_close(&anonymous);
 }
 
 bool etcd_protection(struct etcd *etcd, const char *url, struct protection *out)

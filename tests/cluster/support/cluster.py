@@ -36,6 +36,8 @@ BUG = re.compile(r"assertion failed|Sanitizer|runtime error:|Segmentation fault"
 # Multiplies all timeouts, for sanitizers, valgrind and busy machines.
 PATIENCE = float(os.environ.get("HOLDFAST_PATIENCE", "1"))
 
+# `holdfast lock` exits at once when it has lost its lock, without joining its threads.
+os.environ.setdefault("TSAN_OPTIONS", "report_thread_leaks=0")
 
 # A process that waits for a CPU for longer than the default election timeout must not cause an election.
 if PATIENCE > 1:
