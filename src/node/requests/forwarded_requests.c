@@ -44,6 +44,8 @@ static void remote_free(struct remote *remote)
 
 static bool is_late_or_repeated(struct node *node, raft_id from, uint64_t request, raft_term term)
 {
+    if (term > node->term) /* nonsense, whose id must not make the peer's real requests look old */
+        return true;
     return peers_is_duplicate(peers_find(node, from), request) || term <= node->boot_term;
 }
 

@@ -15,8 +15,8 @@ from support.cluster import SEED, STABLE_LEADER, env_int, main, wait_for
 from support.hostile import (CHECK_MEMORY, MIB, Bystander, dial, drain, many, private_bytes, push,
                              response_statuses, send_raw)
 from support.load import Load
-from support.peer_protocol import (BODY_MAX, Body, damaged, exchange, handshake, recorded, shuffled_for_ever,
-                                   streamed)
+from support.peer_protocol import (BODY_MAX, Body, checksum, damaged, exchange, handshake, recorded,
+                                   shuffled_for_ever, streamed)
 
 SECONDS = env_int("HOLDFAST_HOSTILE_SECONDS", 2)
 PAUSE_S = 0.001 # between replayed bodies; any faster, and the attack itself would use up the CPUs
@@ -114,6 +114,17 @@ class Peers(unittest.TestCase):
                         self.assertIn(responses[0], (200, 409) if name in (
                             "a body cut short", "a frame of another kind", "more frames than there are",
                             "bytes behind the last frame") else (409,))
+
+    def test_a_forward_for_a_future_term_does_not_silence_its_sender(self):
+        """A report whose kind was changed reads like this."""
+        payload = struct.pack("<QI4xQ", 6 << 32 | 1, 1000, 1 << 40) + b"command"
+        frame = struct.pack("<IB3x", 16 + len(payload), 2) + payload
+        leader = self.own_id()
+        for body in {each.sender: each for each in map(Body, self.bodies) if each.receiver == leader}.values():
+            forged = body.signed(frames=checksum(frame) + frame, n_frames=1)
+            self.assertEqual(send_raw(self.port, exchange(b"/raft/bulk", forged)), [200])
+        for follower in self.cluster.followers():
+            self.assertEqual(follower.put("forwarded", b"1").status, 200)
 
     def test_a_non_member_cannot_make_a_node_stop(self):
         """Only members may report a removal or replacement."""
