@@ -9,26 +9,26 @@
 
 enum { SHA256_SIZE = 32, SHA256_TEXT_MAX = 65, SUMS_PATH_MAX = 4096 };
 
-struct sums;
+struct checksums;
 
-struct sums *sums_new(void);
-void sums_free(struct sums *sums); /* NULL is fine */
-void sums_reset(struct sums *sums);
-void sums_add(struct sums *sums, const void *data, size_t size);
-uint64_t sums_xxh3(const struct sums *sums);
-void sums_sha256(const struct sums *sums, char out[SHA256_TEXT_MAX]);
-void sums_sha256_bytes(const struct sums *sums, unsigned char out[SHA256_SIZE]);
+struct checksums *checksums_new(void);
+void checksums_free(struct checksums *sums); /* NULL is fine */
+void checksums_reset(struct checksums *sums);
+void checksums_add(struct checksums *sums, const void *data, size_t size);
+uint64_t checksums_xxh3(const struct checksums *sums);
+void checksums_sha256(const struct checksums *sums, char out[SHA256_TEXT_MAX]);
+void checksums_sha256_bytes(const struct checksums *sums, unsigned char out[SHA256_SIZE]);
 
 /* `<file>.sha256`, as `sha256sum -c` reads it in that directory; durable.  0 or errno. */
-int sums_write(const char *file, const char *sha256);
+int checksums_write(const char *file, const char *sha256);
 /* Reads `<file>.sha256`.  0; ENOENT: missing; EINVAL: malformed; or errno. */
-int sums_read(const char *file, char sha256[SHA256_TEXT_MAX]);
+int checksums_read(const char *file, char sha256[SHA256_TEXT_MAX]);
 /* SHA-256 of what is in the file now. 0 or errno. */
-int sums_of_file(const char *file, char sha256[SHA256_TEXT_MAX]);
+int checksums_of_file(const char *file, char sha256[SHA256_TEXT_MAX]);
 /* A file saved through etcd's API ends with the SHA-256 of the pages before it.  0: it matches;
  * ENOENT: there is none; EINVAL: it differs; or errno. */
-int sums_check_trailer(const char *file);
+int checksums_check_trailer(const char *file);
 /* Flushes the directory that the file is in. 0 or errno. */
-int sums_sync_directory(const char *file);
+int checksums_sync_directory(const char *file);
 
 #endif

@@ -5,7 +5,7 @@
 
 int cert_command(int argc, char **argv);
 int doctor_command(int argc, char **argv);
-int import_command(int argc, char **argv);
+int etcd_import_command(int argc, char **argv);
 int inspect_command(int argc, char **argv);
 int keygen_command(int argc, char **argv);
 int recover_command(int argc, char **argv);

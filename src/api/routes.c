@@ -274,9 +274,9 @@ static bool check_origin(struct call *call, struct problem *problem)
         .needs_origin = needs_origin(call),
         .reads = (http_request_method(call->http) & (HTTP_GET | HTTP_HEAD)) != 0,
     };
-    if (headers.origin != NULL && browser_origin_is_allowed(rules, headers.origin))
+    if (headers.origin != NULL && cross_origin_is_allowed(rules, headers.origin))
         call->origin = headers.origin;
-    if (browser_request_allowed(rules, &headers, problem))
+    if (cross_origin_allows_request(rules, &headers, problem))
         return true;
     call_log_default_refusal(call, REFUSAL_BROWSER, problem->hint);
     return false;

@@ -16,21 +16,21 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-struct sums {
+struct checksums {
     SHA256_CTX sha256;
     XXH3_state_t *xxh3;
 };
 
-struct sums *sums_new(void)
+struct checksums *checksums_new(void)
 {
-    struct sums *sums = memory_new(sizeof *sums);
+    struct checksums *sums = memory_new(sizeof *sums);
     sums->xxh3 = XXH3_createState();
     require_memory(sums->xxh3 != NULL);
-    sums_reset(sums);
+    checksums_reset(sums);
     return sums;
 }
 
-void sums_free(struct sums *sums)
+void checksums_free(struct checksums *sums)
 {
     if (sums == NULL)
         return;
@@ -38,37 +38,37 @@ void sums_free(struct sums *sums)
     free(sums);
 }
 
-void sums_reset(struct sums *sums)
+void checksums_reset(struct checksums *sums)
 {
     SHA256_Init(&sums->sha256);
     XXH3_64bits_reset(sums->xxh3);
 }
 
-void sums_add(struct sums *sums, const void *data, size_t size)
+void checksums_add(struct checksums *sums, const void *data, size_t size)
 {
     SHA256_Update(&sums->sha256, data, size);
     XXH3_64bits_update(sums->xxh3, data, size);
 }
 
-uint64_t sums_xxh3(const struct sums *sums)
+uint64_t checksums_xxh3(const struct checksums *sums)
 {
     return XXH3_64bits_digest(sums->xxh3);
 }
 
-void sums_sha256_bytes(const struct sums *sums, unsigned char out[SHA256_SIZE])
+void checksums_sha256_bytes(const struct checksums *sums, unsigned char out[SHA256_SIZE])
 {
     SHA256_CTX copy = sums->sha256;
     SHA256_Final(out, &copy);
 }
 
-void sums_sha256(const struct sums *sums, char out[SHA256_TEXT_MAX])
+void checksums_sha256(const struct checksums *sums, char out[SHA256_TEXT_MAX])
 {
     unsigned char digest[SHA256_SIZE];
-    sums_sha256_bytes(sums, digest);
+    checksums_sha256_bytes(sums, digest);
     hex_encode(slice_of(digest, sizeof digest), out);
 }
 
-int sums_sync_directory(const char *file)
+int checksums_sync_directory(const char *file)
 {
     char copy[SUMS_PATH_MAX];
     snprintf(copy, sizeof copy, "%s", file);
@@ -86,7 +86,7 @@ static int sum_name(char out[SUMS_PATH_MAX], const char *file, const char *end)
                                                                                   : ENAMETOOLONG;
 }
 
-int sums_write(const char *file, const char *sha256)
+int checksums_write(const char *file, const char *sha256)
 {
     char name[SUMS_PATH_MAX], part[SUMS_PATH_MAX];
     const char *slash = strrchr(file, '/');
@@ -105,10 +105,10 @@ int sums_write(const char *file, const char *sha256)
         code = errno;
     if (code == 0 && rename(part, name) != 0)
         code = errno;
-    return code == 0 ? sums_sync_directory(file) : code;
+    return code == 0 ? checksums_sync_directory(file) : code;
 }
 
-int sums_read(const char *file, char sha256[SHA256_TEXT_MAX])
+int checksums_read(const char *file, char sha256[SHA256_TEXT_MAX])
 {
     char name[SUMS_PATH_MAX], line[SHA256_TEXT_MAX] = "";
     int code = sum_name(name, file, "");
@@ -124,24 +124,24 @@ int sums_read(const char *file, char sha256[SHA256_TEXT_MAX])
     return code;
 }
 
-int sums_of_file(const char *file, char sha256[SHA256_TEXT_MAX])
+int checksums_of_file(const char *file, char sha256[SHA256_TEXT_MAX])
 {
     static unsigned char bytes[256 * 1024];
     ssize_t got = -1;
     int fd = open(file, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return errno;
-    struct sums *sums = sums_new();
+    struct checksums *sums = checksums_new();
     while ((got = read(fd, bytes, sizeof bytes)) > 0)
-        sums_add(sums, bytes, (size_t)got);
+        checksums_add(sums, bytes, (size_t)got);
     int code = got == 0 ? 0 : errno;
-    sums_sha256(sums, sha256);
-    sums_free(sums);
+    checksums_sha256(sums, sha256);
+    checksums_free(sums);
     close(fd);
     return code;
 }
 
-int sums_check_trailer(const char *file)
+int checksums_check_trailer(const char *file)
 {
     unsigned char block[512], digest[SHA256_SIZE];
     struct stat found;
@@ -150,12 +150,12 @@ int sums_check_trailer(const char *file)
     FILE *in = fopen(file, "re");
     if (in == NULL)
         return errno;
-    struct sums *sums = sums_new();
+    struct checksums *sums = checksums_new();
     size_t got;
     while ((got = fread(block, 1, sizeof block, in)) == sizeof block)
-        sums_add(sums, block, got);
-    sums_sha256_bytes(sums, digest);
-    sums_free(sums);
+        checksums_add(sums, block, got);
+    checksums_sha256_bytes(sums, digest);
+    checksums_free(sums);
     fclose(in);
     return got != SHA256_SIZE ? EIO : memcmp(block, digest, got) != 0 ? EINVAL : 0;
 }

@@ -27,7 +27,7 @@ struct target {
     const char *file; /* NULL: standard output */
     char part[SUMS_PATH_MAX];
     int fd;
-    struct sums *sums;
+    struct checksums *sums;
     struct holdfast_snapshot snapshot;
     char node[HOLDFAST_URL_MAX];
     uint64_t written;
@@ -69,14 +69,14 @@ static bool on_begin(void *arg, const struct holdfast_snapshot *snapshot)
     snprintf(target->node, sizeof target->node, "%s", snapshot->node);
     target->snapshot.node = target->node;
     target->written = 0;
-    sums_reset(target->sums);
+    checksums_reset(target->sums);
     return target->code == 0 && !target->cut;
 }
 
 static bool on_data(void *arg, const void *data, size_t size)
 {
     struct target *target = arg;
-    sums_add(target->sums, data, size);
+    checksums_add(target->sums, data, size);
     if (descriptors_write_all(target->fd, data, size) != size) {
         target->code = errno;
         return false;
@@ -135,9 +135,9 @@ static int finish_file(struct target *target, const char *sha256)
     if (code == 0 && rename(target->part, target->file) != 0)
         code = errno;
     if (code == 0)
-        code = sums_sync_directory(target->file);
+        code = checksums_sync_directory(target->file);
     if (code == 0)
-        code = sums_write(target->file, sha256);
+        code = checksums_write(target->file, sha256);
     return code == 0 ? COMMAND_OK : refuse_file("finish", target->file, code);
 }
 
@@ -145,7 +145,7 @@ static int check(const struct target *target)
 {
     const char *name = target->file != NULL ? target->file : "the output";
     if (target->written == target->snapshot.size &&
-        sums_xxh3(target->sums) == target->snapshot.checksum)
+        checksums_xxh3(target->sums) == target->snapshot.checksum)
         return COMMAND_OK;
     fprintf(stderr,
             "holdfast: the copy was damaged in transit from %s: %s is not a valid backup; try "
@@ -238,9 +238,9 @@ static int fetch(struct session *session, const struct client_flags *flags, stru
 static int save(struct session *session, const struct client_flags *flags, struct target *target)
 {
     char sha256[SHA256_TEXT_MAX];
-    target->sums = sums_new();
+    target->sums = checksums_new();
     int status = fetch(session, flags, target);
-    sums_sha256(target->sums, sha256);
+    checksums_sha256(target->sums, sha256);
     if (status == COMMAND_OK && target->file != NULL)
         status = verify(target);
     if (status == COMMAND_OK && target->file != NULL)
@@ -258,7 +258,7 @@ static int save(struct session *session, const struct client_flags *flags, struc
         record(session);
     if (target->file != NULL)
         close(target->fd);
-    sums_free(target->sums);
+    checksums_free(target->sums);
     return status;
 }
 

@@ -28,7 +28,7 @@ static const struct subcommand commands[] = {
     { "recover", "turn a stopped node into a new cluster after the majority is lost",
       recover_command },
     { "etcd-import", "copy the keys, leases and users of etcd into an empty cluster",
-      import_command },
+      etcd_import_command },
     { "keygen", "generate the key that nodes use to authenticate each other", keygen_command },
     { "cert", "create a certificate authority, and issue or show certificates", cert_command },
     { "version", "print the versions of the program and its libraries", version_command },

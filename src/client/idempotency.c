@@ -39,7 +39,7 @@ static void generate_key(char key[OWN_KEY_SIZE + 1])
         snprintf(key, OWN_KEY_SIZE + 1, "%016llx%016llx", bits[0], bits[1]);
 }
 
-const char *write_key_begin(struct holdfast *db, const struct request *request, const char *given,
+const char *idempotency_begin(struct holdfast *db, const struct request *request, const char *given,
                             uint32_t timeout_ms, struct write_key *out)
 {
     if (!takes_key(request))
@@ -64,7 +64,7 @@ const char *write_key_begin(struct holdfast *db, const struct request *request, 
     return NULL;
 }
 
-enum write_key_next write_key_next_step(struct write_key *key, const struct holdfast_result *r)
+enum write_key_next idempotency_next_step(struct write_key *key, const struct holdfast_result *r)
 {
     if (key->key[0] == '\0')
         return KEY_UNDECIDED;
@@ -87,7 +87,7 @@ static bool is_final(const struct holdfast_result *r)
            r->error == HOLDFAST_CONDITION_FAILED || r->error == HOLDFAST_CONFLICT;
 }
 
-void write_key_end(struct holdfast *db, struct write_key *key, struct holdfast_result *r)
+void idempotency_end(struct holdfast *db, struct write_key *key, struct holdfast_result *r)
 {
     explicit_bzero(key->token, strlen(key->token));
     if (key->outcome_unknown && !is_final(r))

@@ -258,13 +258,13 @@ struct write_key {
 };
 
 /* *out must be zeroed.  Returns NULL, or why `given`, the caller's key or NULL, is refused. */
-const char *write_key_begin(struct holdfast *db, const struct request *request, const char *given,
+const char *idempotency_begin(struct holdfast *db, const struct request *request, const char *given,
                             uint32_t timeout_ms, struct write_key *out);
 /* After each attempt. */
 enum write_key_next { KEY_UNDECIDED, KEY_SEND_AGAIN, KEY_SEND_WITHOUT };
-enum write_key_next write_key_next_step(struct write_key *key, const struct holdfast_result *r);
+enum write_key_next idempotency_next_step(struct write_key *key, const struct holdfast_result *r);
 /* Sets the outcome to reflect all attempts. */
-void write_key_end(struct holdfast *db, struct write_key *key, struct holdfast_result *r);
+void idempotency_end(struct holdfast *db, struct write_key *key, struct holdfast_result *r);
 
 /* ---- clock.c */
 

@@ -296,7 +296,7 @@ static enum verdict try_node(struct call *call, const char *node, uint64_t now)
                                ? handle_response(call, node, &exchange)
                                : handle_failure(call, node, &exchange);
     exchange_fini(&exchange);
-    enum write_key_next next = write_key_next_step(&call->key, &call->result->public);
+    enum write_key_next next = idempotency_next_step(&call->key, &call->result->public);
     result_prefer_response(call->result, &before);
     if (next == KEY_SEND_WITHOUT) {
         snprintf(call->next, sizeof(call->next), "%s", node);
@@ -475,7 +475,7 @@ static bool call_init(struct call *call, const struct holdfast_call *asked,
         call->only = only;
     }
     const char *refusal =
-        write_key_begin(db, call->request, asked->idempotency_key, timeout_ms, &call->key);
+        idempotency_begin(db, call->request, asked->idempotency_key, timeout_ms, &call->key);
     if (refusal != NULL) {
         result_error(call->result, HOLDFAST_BAD_ARGUMENT, "%s", refusal);
         return false;
@@ -517,7 +517,7 @@ void call_run(struct holdfast *db, const struct request *request, const struct h
     if (call.key.outcome_unknown && result->public.error != HOLDFAST_OK &&
         request_is_cancelled(request))
         withdraw(&call);
-    write_key_end(db, &call.key, &result->public);
+    idempotency_end(db, &call.key, &result->public);
     connection_return(db, call.connection);
     if (result->public.error == HOLDFAST_OK) {
         pthread_mutex_lock(&db->lock);

@@ -106,7 +106,7 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     node->stats.msgs_in[msg->type]++;
     if (msg->type == RAFT_APPEND_REPLY) {
         lost_on_rejection(node, msg);
-        pace_acknowledged(node, msg);
+        pacing_acknowledged(node, msg);
     }
     if (core_step(node, &event, &source) != RAFT_OK || msg->term != node->term ||
         from != node->leader)
@@ -134,9 +134,9 @@ static void on_report(struct node *node, raft_id from, const struct frame *frame
 }
 
 static void (*const handlers[])(struct node *node, raft_id from, const struct frame *frame) = {
-    [FRAME_FORWARD] = remote_on_write,
+    [FRAME_FORWARD] = forwarded_on_write,
     [FRAME_FORWARD_REPLY] = writes_on_reply,
-    [FRAME_READ_INDEX] = remote_on_read_index,
+    [FRAME_READ_INDEX] = forwarded_on_read_index,
     [FRAME_READ_INDEX_REPLY] = reads_on_reply,
     [FRAME_INFO] = on_info,
     [FRAME_INFO_REPLY] = info_on_reply,
@@ -144,7 +144,7 @@ static void (*const handlers[])(struct node *node, raft_id from, const struct fr
     [FRAME_SNAPSHOT_OPEN_REPLY] = fetch_on_open_reply,
     [FRAME_SNAPSHOT_READ] = sender_on_read,
     [FRAME_SNAPSHOT_CHUNK] = fetch_on_chunk,
-    [FRAME_CHANGE] = remote_on_change,
+    [FRAME_CHANGE] = forwarded_on_change,
     [FRAME_CHANGE_REPLY] = change_on_reply,
     [FRAME_DIGEST] = digest_on_request,
     [FRAME_DIGEST_REPLY] = digest_on_reply,
@@ -190,7 +190,7 @@ void inbox_unreachable(void *arg, raft_id id, enum lane lane)
     if (lane != LANE_BULK || peer == NULL)
         return;
     peer->silent = true;
-    pace_reset(node, peer);
+    pacing_reset(node, peer);
     struct raft_event event = { .type = RAFT_UNREACHABLE, .unreachable.peer = id };
     if (!core_is_stepping(node))
         core_step(node, &event, NULL);

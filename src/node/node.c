@@ -20,7 +20,7 @@
 #include "replication/log_writer.h"
 #include "replication/outbox.h"
 #include "replication/raft_core.h"
-#include "requests/authorization.h"
+#include "requests/access.h"
 #include "requests/history_retention.h"
 #include "requests/requests.h"
 #include "requests/watches.h"
@@ -78,7 +78,7 @@ static void on_step(struct node *node, const struct raft_update *update, bool ne
     if (!new_leader)
         return;
     for (uint32_t i = 0; i < node->n_peers; i++)
-        pace_reset(node, &node->peers[i]);
+        pacing_reset(node, &node->peers[i]);
     writes_new_leader(node);
     change_new_leader(node);
     promotion_new_leader(node);
@@ -240,7 +240,7 @@ static void start_modules(struct node *node, const struct log_boot *log)
     node->timers = memory_new(sizeof *node->timers);
     log_writer_start(node, log);
     outbox_start(node);
-    stamp_start(node);
+    timestamp_start(node);
     promise_start(node);
     receipt_start(node);
     promotion_start(node);
@@ -450,7 +450,7 @@ static uint64_t clock_deadline(const struct node *node)
     uint64_t expiry_ms = statemachine_next_expiry(node->sm);
     if (expiry_ms == 0 || node->role != RAFT_LEADER || node->stopping)
         return UINT64_MAX;
-    uint64_t stamp_ms = stamp_now(node);
+    uint64_t stamp_ms = timestamp_now(node);
     if (stamp_ms < expiry_ms) /* the clock may be set meanwhile */
         return node_now(node) + min_u64(expiry_ms - stamp_ms, CLOCK_CHECK_MS);
     return node->timers->clock_ms;

@@ -150,7 +150,7 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
     reply->vote_reply.candidate = msg->incarnation;
 }
 
-/* RULE (identity): a candidate that lost its disk can reach the same term again.  A late vote for
+/* A candidate that lost its disk can reach the same term again.  A late vote for
  * the log that it had then is no vote for the log that it has now (§5.4.1). */
 static bool is_for_other_incarnation(const struct raft *r, const struct raft_msg *msg)
 {

@@ -87,7 +87,7 @@ static void on_refused(void *arg, raft_id peer, const char *why)
         process->events.on_refused(process->events.arg, peer, why);
 }
 
-struct network_events server_watch_events(struct process *process)
+struct network_events cluster_log_events(struct process *process)
 {
     process->events = node_network_events(process->node);
     return (struct network_events) { .on_body = on_body,
@@ -258,7 +258,7 @@ static void on_timer(int fd, short what, void *arg)
         process->leader = status.leader;
 }
 
-void server_watch_start(struct process *process)
+void cluster_log_start(struct process *process)
 {
     process->waiting_since_ms = clock_monotonic_ms();
     process->watch_timer =

@@ -539,10 +539,10 @@ static void run(struct process *process)
     watch_signals(process);
     server_allow_restart(process);
     server_watch_tls(process);
-    struct network_events events = server_watch_events(process);
+    struct network_events events = cluster_log_events(process);
     transport_start(process->transport, &events);
     loop_start(&process->loop, process->node);
-    server_watch_start(process);
+    cluster_log_start(process);
     server_locator_start(process);
     systemd_notify("READY=1");
     if (event_base_dispatch(process->loop.base) < 0)

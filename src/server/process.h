@@ -138,8 +138,8 @@ void server_live_settings(const struct options *options, struct node_config *con
 bool server_reload(void *process, struct reloaded *out, char *why);
 
 /* The events for transport_start: those of the node, observed for the log. */
-struct network_events server_watch_events(struct process *process);
+struct network_events cluster_log_events(struct process *process);
 /* Starts to log the state of the cluster. */
-void server_watch_start(struct process *process);
+void cluster_log_start(struct process *process);
 
 #endif

@@ -28,7 +28,7 @@ static bool admit(struct statemachine *sm, const struct record *entry,
     else if (command->type == COMMAND_END_LEASE)
         result->err = leases_check_end(sm, command);
     if (result->err == OK && command->as != 0)
-        result->err = identities_authorize(sm, entry->time_ms, command, &result->failed_op);
+        result->err = auth_store_authorize(sm, entry->time_ms, command, &result->failed_op);
     if (result->err == OK)
         result->err = charges_begin(sm, command);
     return result->err == OK;
@@ -86,7 +86,7 @@ static enum err dispatch(struct statemachine *sm, const struct record *entry,
             result->err = members_announce(sm, &command->member, entry->payload);
         return OK;
     default:
-        identities_apply(sm, entry, command, result);
+        auth_store_apply(sm, entry, command, result);
         return OK;
     }
 }
@@ -153,7 +153,7 @@ enum err statemachine_apply_part(struct statemachine *sm, const struct record *e
     sm->applied = entry->index;
     sm->applied_term = entry->term;
     leases_applied(sm);
-    identities_applied(sm, entry);
+    auth_store_applied(sm, entry);
     if (!result->replayed)
         result->revision = sm->mvcc.revision;
     idempotency_applied(sm, entry, result);
@@ -173,7 +173,7 @@ enum err statemachine_query(struct statemachine *sm, struct program_run *run, st
     else if (begins && !statemachine_admits(sm, &command))
         result->err = ERR_UNAUTHENTICATED;
     else if (begins && command.as != 0)
-        result->err = identities_authorize(sm, 0, &command, &result->failed_op);
+        result->err = auth_store_authorize(sm, 0, &command, &result->failed_op);
     if (result->err == OK)
         err = program_continue(sm, run, &command, work, result);
     tables_end_read(&sm->mvcc.tables);

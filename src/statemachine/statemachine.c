@@ -186,7 +186,7 @@ static void put_meta(struct statemachine *sm)
     if (sm->last_backup_ms != 0)
         put_number(sm, BACKUP_ROW, sm->last_backup_ms, false);
     put_unfinished(sm);
-    identities_save_clock(sm);
+    auth_store_save_clock(sm);
     if (sm->divergence_unsaved)
         put_divergence(sm);
 }
@@ -196,7 +196,7 @@ static void put_meta(struct statemachine *sm)
 enum err statemachine_new(struct state_store *store, struct statemachine **out)
 {
     enum err (*const loaders[])(struct statemachine *) = {
-        load_meta,   load_divergence,  members_load,       identities_load,
+        load_meta,   load_divergence,  members_load,       auth_store_load,
         leases_load, idempotency_load, configuration_load, jump_load,
         load_last_backup, import_load,
     };
@@ -226,7 +226,7 @@ void statemachine_free(struct statemachine *sm)
     program_run_free(sm->run);
     blob_unref(sm->replayed);
     members_fini(sm);
-    identities_fini(sm);
+    auth_store_fini(sm);
     leases_fini(sm);
     idempotency_fini(sm);
     mvcc_fini(&sm->mvcc);

@@ -104,20 +104,20 @@ void members_forget(struct statemachine *sm, raft_id id);
 
 /* ---- auth/auth_store.c */
 
-MUST_CHECK enum err identities_load(struct statemachine *sm);
-void identities_fini(struct statemachine *sm);
+MUST_CHECK enum err auth_store_load(struct statemachine *sm);
+void auth_store_fini(struct statemachine *sm);
 /* A command about roles or tokens, or COMMAND_TIME. */
-void identities_apply(struct statemachine *sm, const struct record *entry,
+void auth_store_apply(struct statemachine *sm, const struct record *entry,
                       const struct command *command, struct command_result *result);
 /* May the identity do what the command asks for, at this time?  ERR_UNAUTHENTICATED: it is gone.
  * ERR_FORBIDDEN: not this operation.  The keys of a lease that ends are checked one by one. */
-enum err identities_authorize(const struct statemachine *sm, uint64_t time_ms,
+enum err auth_store_authorize(const struct statemachine *sm, uint64_t time_ms,
                               const struct command *command, uint32_t *failed_op);
 /* Moves the clock, once the entry has been applied. */
 /* Borrowed until the next apply.  An unknown token has none. */
-void identities_rights(const struct statemachine *sm, uint64_t token, struct auth_rights *out);
-void identities_applied(struct statemachine *sm, const struct record *entry);
-void identities_save_clock(struct statemachine *sm); /* with the next batch */
+void auth_store_rights(const struct statemachine *sm, uint64_t token, struct auth_rights *out);
+void auth_store_applied(struct statemachine *sm, const struct record *entry);
+void auth_store_save_clock(struct statemachine *sm); /* with the next batch */
 
 /* ---- lease/lease_store.c */
 

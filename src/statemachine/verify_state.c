@@ -85,7 +85,7 @@ enum err statemachine_verify(struct statemachine *sm)
     struct mvcc *mvcc = &sm->mvcc;
     struct check check = { .sm = sm, .offset = mvcc->compacted_offset };
     enum err err = OK;
-    identities_save_clock(sm);
+    auth_store_save_clock(sm);
     for (check.table = 0; err == OK && check.table < STATE_TABLES; check.table++)
         if (state_table_is_replicated(check.table))
             err = tables_for_each(&mvcc->tables, check.table, check_replicated, &check);

@@ -68,12 +68,12 @@ static enum err check_sha256(struct backup_file *backup)
 {
     char wanted[SHA256_TEXT_MAX], found[SHA256_TEXT_MAX];
     const char *path = backup->path, *damage = NULL;
-    int code = sums_read(path, wanted);
+    int code = checksums_read(path, wanted);
     if (code == EINVAL)
         damage = "has a .sha256 file that does not begin with a checksum";
-    else if (code == 0 && (code = sums_of_file(path, found)) == 0 && strcmp(wanted, found) != 0)
+    else if (code == 0 && (code = checksums_of_file(path, found)) == 0 && strcmp(wanted, found) != 0)
         damage = "is damaged: it does not match its .sha256 file";
-    else if (code == ENOENT && (code = sums_check_trailer(path)) == EINVAL)
+    else if (code == ENOENT && (code = checksums_check_trailer(path)) == EINVAL)
         damage = "is damaged: it does not match the SHA-256 at its end";
     backup->has_sha256 = code == 0;
     if (damage != NULL)

@@ -12,7 +12,7 @@ static const struct browser_rules rules = { .own_addr = "db.example.com:8001",
 static bool may(struct browser_headers headers)
 {
     struct problem problem = { 0 };
-    bool allowed = browser_request_allowed(&rules, &headers, &problem);
+    bool allowed = cross_origin_allows_request(&rules, &headers, &problem);
     ck_assert(allowed == (problem.message[0] == '\0'));
     ck_assert(allowed || (problem.err == ERR_FORBIDDEN && strstr(problem.message, "--allow-") != NULL));
     return allowed;

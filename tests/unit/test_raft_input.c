@@ -47,7 +47,7 @@ static void must_refuse(struct raft_msg msg, struct terms entries)
     must_change_nothing(msg, entries, RAFT_INVALID, 0);
 }
 
-/* One of the two has lost what was committed: the core reports it (RULE: identity). */
+/* One of the two has lost what was committed: the core reports it. */
 static void must_contradict(struct raft_msg msg, struct terms entries, raft_index index, bool committed)
 {
     must_change_nothing(msg, entries, RAFT_OK, RAFT_CONTRADICTED);

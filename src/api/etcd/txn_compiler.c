@@ -166,7 +166,7 @@ static bool writes_twice(const struct program *program)
     return false;
 }
 
-struct rpc_error program_compile(struct program *program, const Etcd__RequestOp *request)
+struct rpc_error txn_compile(struct program *program, const Etcd__RequestOp *request)
 {
     RETURN_ON_ERROR(compile(program, request));
     if (program->n_ops > BATCH_OPS_MAX)
@@ -295,7 +295,7 @@ static void respond(struct cursor *at, struct response_part *parent, const Etcd_
         respond_txn(at, parent, request->request_txn);
 }
 
-void program_respond(struct call *call, const struct program *program,
+void txn_respond(struct call *call, const struct program *program,
                      const Etcd__RequestOp *request)
 {
     const struct command_result *result = call->op.write.result;

@@ -14,10 +14,10 @@ struct program {
 };
 
 /* Fills a program that has only its arena.  It borrows from the request. */
-struct rpc_error program_compile(struct program *program, const Etcd__RequestOp *request);
+struct rpc_error txn_compile(struct program *program, const Etcd__RequestOp *request);
 /* Responds from the result in call->op, which has one item for each operation.  The program and the
  * request live as long as the call. */
-void program_respond(struct call *call, const struct program *program,
+void txn_respond(struct call *call, const struct program *program,
                      const Etcd__RequestOp *request);
 
 #endif

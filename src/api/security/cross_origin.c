@@ -56,7 +56,7 @@ static bool is_same_origin(const char *origin, const char *host)
     return authority != NULL && host != NULL && strcasecmp(authority + 3, host) == 0;
 }
 
-bool browser_origin_is_allowed(const struct browser_rules *rules, const char *origin)
+bool cross_origin_is_allowed(const struct browser_rules *rules, const char *origin)
 {
     return list_has(rules->origins, origin, strlen(origin), false);
 }
@@ -68,7 +68,7 @@ static bool is_navigation(const struct browser_headers *headers)
            strcmp(headers->fetch_mode, "navigate") == 0;
 }
 
-bool browser_request_allowed(const struct browser_rules *rules,
+bool cross_origin_allows_request(const struct browser_rules *rules,
                              const struct browser_headers *headers, struct problem *problem)
 {
     const char *site = headers->fetch_site;
@@ -80,7 +80,7 @@ bool browser_request_allowed(const struct browser_rules *rules,
                            problem_quote(slice_text(headers->host)).text);
     if (headers->origin != NULL) {
         if (is_same_origin(headers->origin, headers->host) ||
-            browser_origin_is_allowed(rules, headers->origin))
+            cross_origin_is_allowed(rules, headers->origin))
             return true;
         return problem_set(problem, ERR_FORBIDDEN,
                            "start the node with --allow-origin=ORIGIN to allow it",

@@ -26,9 +26,9 @@ struct browser_headers {
 /* False with ERR_FORBIDDEN in `problem`: the request comes from a page of another origin, or
  * may come from one through a name that this node does not know.  Programs such as curl send
  * neither Origin nor Sec-Fetch-Site.  The message names the flag that would allow it. */
-bool browser_request_allowed(const struct browser_rules *rules,
+bool cross_origin_allows_request(const struct browser_rules *rules,
                              const struct browser_headers *headers, struct problem *problem);
 /* This origin is in the list, so its pages may read the responses (CORS). */
-bool browser_origin_is_allowed(const struct browser_rules *rules, const char *origin);
+bool cross_origin_is_allowed(const struct browser_rules *rules, const char *origin);
 
 #endif

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-enum { FLAGS_MAX = 64, HELP_FLAG_MAX = 64 };
+enum { HELP_FLAG_MAX = 64 };
 
 /* ---- values */
 
@@ -128,14 +128,13 @@ const struct flag *flags_find(const struct flag *flags, unsigned groups, const c
 
 const char *flags_nearest(const struct flag *flags, unsigned groups, const char *name)
 {
-    const char *names[FLAGS_MAX], *meant = translate(name, strlen(name));
-    size_t n = 0;
+    const char *meant = translate(name, strlen(name)), *nearest = NULL;
     FOR_EACH_FLAG(flag, flags, groups)
     {
-        if (n < FLAGS_MAX)
-            names[n++] = flag->name;
+        const char *pair[] = { nearest != NULL ? nearest : flag->name, flag->name };
+        nearest = nearest_word(meant != NULL ? meant : name, pair, 2);
     }
-    return nearest_word(meant != NULL ? meant : name, names, n);
+    return nearest;
 }
 
 /* ---- a command line */

@@ -20,13 +20,13 @@ enum { READ_BYTES = 256 * 1024, LINE_BYTES_MAX = REQUEST_BODY_MAX(VALUE_SIZE_MAX
 
 void export_writer_init(struct export_writer *writer)
 {
-    writer->sums = sums_new();
+    writer->sums = checksums_new();
     writer->count = 0;
 }
 
 void export_writer_fini(struct export_writer *writer)
 {
-    sums_free(writer->sums);
+    checksums_free(writer->sums);
 }
 
 void export_write_item(struct export_writer *writer, const struct export_item *item)
@@ -41,7 +41,7 @@ void export_write_item(struct export_writer *writer, const struct export_item *i
         json_id(&line, "lease", item->lease);
     json_close(&line, '}');
     json_end(&line);
-    sums_add(writer->sums, line.data, line.size);
+    checksums_add(writer->sums, line.data, line.size);
     fwrite(line.data, 1, line.size, stdout);
     json_fini(&line);
     writer->count++;
@@ -51,7 +51,7 @@ void export_write_end(struct export_writer *writer, uint64_t revision)
 {
     char sha256[SHA256_TEXT_MAX];
     struct json line;
-    sums_sha256(writer->sums, sha256);
+    checksums_sha256(writer->sums, sha256);
     json_init_object(&line);
     json_u64(&line, "count", writer->count);
     json_u64(&line, "revision", revision);
@@ -65,13 +65,13 @@ void export_reader_init(struct export_reader *reader, int fd, int spool, bool ve
 {
     *reader = (struct export_reader){ .fd = fd, .spool = spool, .capacity = READ_BYTES };
     reader->buf = memory_new(reader->capacity);
-    reader->sums = verify ? sums_new() : NULL;
+    reader->sums = verify ? checksums_new() : NULL;
 }
 
 void export_reader_fini(struct export_reader *reader)
 {
     cJSON_Delete(reader->tree);
-    sums_free(reader->sums);
+    checksums_free(reader->sums);
     free(reader->buf);
 }
 
@@ -236,7 +236,7 @@ static bool read_end(struct export_reader *reader, cJSON *const *members)
         return reject(reader->why, "counts %" PRIu64 " keys, but the file has %" PRIu64 IF_EDITED,
                       count, reader->count);
     if (reader->sums != NULL)
-        sums_sha256(reader->sums, found);
+        checksums_sha256(reader->sums, found);
     reader->has_end = reader->sums == NULL || strcmp(wanted, found) == 0;
     return reader->has_end ||
            reject(reader->why, "has a checksum that does not match: the file is damaged" IF_EDITED);
@@ -258,7 +258,7 @@ static bool read_object(struct export_reader *reader, struct slice line, struct 
         reader->count++;
     }
     if (reader->sums != NULL)
-        sums_add(reader->sums, line.data, line.size);
+        checksums_add(reader->sums, line.data, line.size);
     return !*is_item || read_item(members, item, reader->why);
 }
 

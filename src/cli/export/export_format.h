@@ -21,7 +21,7 @@ struct export_item {
 /* ---- writing, to standard output */
 
 struct export_writer {
-    struct sums *sums;
+    struct checksums *sums;
     uint64_t count;
 };
 
@@ -43,7 +43,7 @@ struct export_reader {
     size_t start, size, capacity; /* the bytes from `start` to `size` are unread */
     bool at_eof;
     struct cJSON *tree;
-    struct sums *sums;
+    struct checksums *sums;
 };
 
 /* Borrows the descriptors.  All that is read is also written to `spool`, unless that is -1.

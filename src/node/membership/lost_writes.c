@@ -1,5 +1,5 @@
 /* lost_writes.c - detects that this node has lost acknowledged writes.  It is then not the same
- * voter any more (RULE: identity): its directory is an old copy, or its disk lost flushed data.
+ * voter any more: its directory is an old copy, or its disk lost flushed data.
  *
  * The leader returns a node's latest receipt of this term when that node starts, or refuses an
  * append below the receipt's index (most such refusals are only late, and the Raft core ignores

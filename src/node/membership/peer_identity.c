@@ -1,5 +1,5 @@
 /* peer_identity.c - checks the identity of a sender.  Each data directory has a random incarnation,
- * and the log records each member's (RULE: identity).  So a node whose disk was wiped cannot come
+ * and the log records each member's.  So a node whose disk was wiped cannot come
  * back under its old id and vote twice, whichever nodes met it before (B37).
  *
  * The Raft core counts no vote and no acknowledgement from another data directory.  Here such a

@@ -12,7 +12,7 @@ struct stamp {
     uint64_t offset_ms, adjusted_ms;
 };
 
-void stamp_start(struct node *node)
+void timestamp_start(struct node *node)
 {
     node->stamp = memory_new(sizeof *node->stamp);
 }
@@ -29,13 +29,13 @@ static uint64_t offset_at(const struct node *node, uint64_t now_ms)
     return stamp->offset_ms + (uint64_t)(off > most ? most : off < -most ? -most : off);
 }
 
-uint64_t stamp_now(const struct node *node)
+uint64_t timestamp_now(const struct node *node)
 {
     uint64_t now_ms = node_now(node);
     return now_ms + offset_at(node, now_ms);
 }
 
-uint64_t stamp_take(struct node *node)
+uint64_t timestamp_take(struct node *node)
 {
     struct stamp *stamp = node->stamp;
     uint64_t now_ms = node_now(node), offset = offset_at(node, now_ms);

@@ -4,8 +4,8 @@
 
 #include "../node_private.h"
 
-void stamp_start(struct node *node);
-uint64_t stamp_take(struct node *node);
-uint64_t stamp_now(const struct node *node); /* what stamp_take would return */
+void timestamp_start(struct node *node);
+uint64_t timestamp_take(struct node *node);
+uint64_t timestamp_now(const struct node *node); /* what timestamp_take would return */
 
 #endif

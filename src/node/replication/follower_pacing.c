@@ -14,7 +14,7 @@ enum {
     LAG_MAX = 16 * 1024, /* a follower that is further behind has to catch up first */
 };
 
-void pace_sent(struct node *node, struct peer *peer, raft_index last)
+void pacing_sent(struct node *node, struct peer *peer, raft_index last)
 {
     if (peer->pace.timed != 0)
         return;
@@ -82,7 +82,7 @@ static void rank_followers(struct node *node)
     }
 }
 
-void pace_acknowledged(struct node *node, const struct raft_msg *msg)
+void pacing_acknowledged(struct node *node, const struct raft_msg *msg)
 {
     struct peer *peer = peers_find(node, msg->from);
     if (peer == NULL || node->role != RAFT_LEADER || !msg->append_reply.ok ||
@@ -95,14 +95,14 @@ void pace_acknowledged(struct node *node, const struct raft_msg *msg)
 }
 
 /* Leadership changed or an append was lost: restart the measurement. */
-void pace_reset(struct node *node, struct peer *peer)
+void pacing_reset(struct node *node, struct peer *peer)
 {
     peer->pace.timed = 0;
     peer->pace.ack_us = 0;
     set_linger(node, peer, 0);
 }
 
-void pace_flush(struct node *node, raft_id id)
+void pacing_flush(struct node *node, raft_id id)
 {
     struct peer *peer = peers_find(node, id);
     if (peer == NULL || peer->pace.linger_ms == 0)
@@ -111,7 +111,7 @@ void pace_flush(struct node *node, raft_id id)
     node->network->ops->linger(node->network, id, peer->pace.linger_ms);
 }
 
-bool pace_is_immediate(struct node *node, raft_id id)
+bool pacing_is_immediate(struct node *node, raft_id id)
 {
     const struct peer *peer = peers_find(node, id);
     return peer == NULL || peer->pace.linger_ms == 0;

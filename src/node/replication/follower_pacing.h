@@ -4,10 +4,10 @@
 
 #include "../peers.h"
 
-void pace_sent(struct node *node, struct peer *peer, raft_index last); /* entries up to `last` */
-void pace_acknowledged(struct node *node, const struct raft_msg *msg);
-void pace_reset(struct node *node, struct peer *peer);
-void pace_flush(struct node *node, raft_id id); /* the peer waits for what is queued for it */
-bool pace_is_immediate(struct node *node, raft_id id);
+void pacing_sent(struct node *node, struct peer *peer, raft_index last); /* entries up to `last` */
+void pacing_acknowledged(struct node *node, const struct raft_msg *msg);
+void pacing_reset(struct node *node, struct peer *peer);
+void pacing_flush(struct node *node, raft_id id); /* the peer waits for what is queued for it */
+bool pacing_is_immediate(struct node *node, raft_id id);
 
 #endif

@@ -120,7 +120,7 @@ static void send_append(struct node *node, const struct raft_msg *msg)
         return; /* it waited while its entries were dropped; the core knows of that */
     if (!is_congested(node, msg)) {
         log_writer_read(node, msg->append.prev + 1, append_add, &append);
-        pace_sent(node, peer, msg->append.prev + msg->append.n - append.left);
+        pacing_sent(node, peer, msg->append.prev + msg->append.n - append.left);
     }
     if (append.left > 0) { /* after this step, RAFT_SENT makes the core resend the rest */
         peer->truncated_at = msg->append.prev + msg->append.n - append.left;
@@ -183,7 +183,7 @@ static void drop_one_held(struct node *node)
     memmove(box->held + i, box->held + i + 1, (box->n_held - i) * sizeof *box->held);
 }
 
-/* RULE (durability 1): a message waits for its ticket. */
+/* A message waits for its ticket. */
 void outbox_send(struct node *node, const struct raft_msg *msg)
 {
     struct outbox *box = node->outbox;

@@ -87,7 +87,7 @@ static void add_entries(struct node *node, struct log_job *job, const struct sou
 {
     const struct raft_update *u = &node->core->update;
     struct record record = { .index = u->save.first, .term = u->term, .kind = RAFT_NOOP,
-                             .time_ms = stamp_take(node) };
+                             .time_ms = timestamp_take(node) };
     job->first = u->save.first;
     configs_truncate(node, job->first);
     if (u->what & RAFT_SAVE_NOOP) {
@@ -150,7 +150,7 @@ static void send_messages(struct node *node, bool urgent)
     for (uint32_t i = 0; i < u->n_msgs; i++) {
         const struct raft_msg *msg = &u->msgs[i];
         bool entries = msg->type == RAFT_APPEND && msg->append.n > 0;
-        if ((entries && pace_is_immediate(node, msg->to)) != urgent)
+        if ((entries && pacing_is_immediate(node, msg->to)) != urgent)
             continue;
         any = true;
         outbox_send(node, msg);

@@ -75,7 +75,7 @@ static void on_write_done(struct op *op)
         frame.forward_reply.result = blob_slice(result);
     peers_send(remote->node, remote->from, LANE_BULK, true, &frame);
     if (has_deferred_reads(op->write.result)) /* the follower needs the entry for those */
-        pace_flush(remote->node, remote->from);
+        pacing_flush(remote->node, remote->from);
     const struct node_host *host = &remote->node->host;
     if (op->write.trace.size > 0 && host->traced != NULL)
         host->traced(host->arg, op, node_now_us(remote->node) - remote->arrived_us);
@@ -83,7 +83,7 @@ static void on_write_done(struct op *op)
     remote_free(remote);
 }
 
-void remote_on_write(struct node *node, raft_id from, const struct frame *frame)
+void forwarded_on_write(struct node *node, raft_id from, const struct frame *frame)
 {
     if (is_late_or_repeated(node, from, frame->request, frame->forward.term))
         return;
@@ -122,7 +122,7 @@ static void on_change_done(struct op *op)
     remote_free(remote);
 }
 
-void remote_on_change(struct node *node, raft_id from, const struct frame *frame)
+void forwarded_on_change(struct node *node, raft_id from, const struct frame *frame)
 {
     if (is_late_or_repeated(node, from, frame->request, frame->change.term))
         return;
@@ -146,7 +146,7 @@ static void on_read_index_done(struct op *op)
     remote_free(remote);
 }
 
-void remote_on_read_index(struct node *node, raft_id from, const struct frame *frame)
+void forwarded_on_read_index(struct node *node, raft_id from, const struct frame *frame)
 {
     struct remote *remote = remote_new(node, from, frame->request, OP_BARRIER, on_read_index_done);
     remote->op.deadline_ms = node_now(node) + raft_network_timeout(node->raft);
@@ -154,6 +154,6 @@ void remote_on_read_index(struct node *node, raft_id from, const struct frame *f
         refuse(node, &remote->op);
         return;
     }
-    pace_flush(node, from); /* it will wait for what is committed */
+    pacing_flush(node, from); /* it will wait for what is committed */
     reads_submit_index_only(node, &remote->op);
 }

@@ -5,7 +5,7 @@
  * because the op keeps its view. */
 #include "requests.h"
 
-#include "authorization.h"
+#include "access.h"
 #include "history_retention.h"
 
 enum {

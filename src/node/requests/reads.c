@@ -6,7 +6,7 @@
 #include "../health/space.h"
 #include "../peers.h"
 #include "../replication/raft_core.h"
-#include "authorization.h"
+#include "access.h"
 #include "fair_queue.h"
 
 enum {

@@ -111,8 +111,8 @@ void info_on_reply(struct node *node, raft_id from, const struct frame *frame);
 
 /* ---- forwarded_requests.c: client requests that followers forward to the leader */
 
-void remote_on_write(struct node *node, raft_id from, const struct frame *frame);
-void remote_on_change(struct node *node, raft_id from, const struct frame *frame);
-void remote_on_read_index(struct node *node, raft_id from, const struct frame *frame);
+void forwarded_on_write(struct node *node, raft_id from, const struct frame *frame);
+void forwarded_on_change(struct node *node, raft_id from, const struct frame *frame);
+void forwarded_on_read_index(struct node *node, raft_id from, const struct frame *frame);
 
 #endif

@@ -6,7 +6,7 @@
  * one after the other; each is submitted again for what follows. */
 #include "watches.h"
 
-#include "authorization.h"
+#include "access.h"
 #include "history_retention.h"
 #include "range_index.h"
 

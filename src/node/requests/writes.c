@@ -15,7 +15,7 @@
 #include "../replication/log_writer.h"
 #include "../replication/outbox.h"
 #include "../replication/raft_core.h"
-#include "authorization.h"
+#include "access.h"
 #include "batching.h"
 #include "expensive_writes.h"
 
@@ -314,8 +314,8 @@ static void propose(struct node *node, enum write_cost cost)
     }
 }
 
-/* A forwarded command is never sent again, unless it has an idempotency key (RULE: reads and
- * retries): if there is no answer, its outcome is unknown. */
+/* A forwarded command is never sent again, unless it has an idempotency key: if
+ * there is no answer, its outcome is unknown. */
 static void forward(struct node *node, struct op *op)
 {
     op->write.forwarded = (struct forwarded) { node->leader, ++node->next_request };

@@ -5,7 +5,7 @@
  * the addresses from --join, --peers and --discover are asked for GET /raft/whois.
  *
  * An answer only changes where this node looks for a member.  Ids, incarnations and the
- * configuration stay, and the peer links check them as always (RULE: identity). */
+ * configuration stay, and the peer links check them as always. */
 #include "../process.h"
 #include "discover.h"
 

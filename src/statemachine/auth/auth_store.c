@@ -77,7 +77,7 @@ static void delete_row(struct statemachine *sm, struct slice key, const struct b
     tables_replace(&sm->mvcc.tables, TABLE_AUTH, key, blob_slice(old), NO_ROW);
 }
 
-void identities_save_clock(struct statemachine *sm)
+void auth_store_save_clock(struct statemachine *sm)
 {
     if (sm->identities->clock_ms != 0)
         big_endian_put(buffer_put(&sm->mvcc.tables.open, TABLE_AUTH, slice_of("c", 1), 8, false),
@@ -187,7 +187,7 @@ static uint64_t clock_at(const struct statemachine *sm, uint64_t time_ms)
     return time_ms > clock_ms ? time_ms : clock_ms;
 }
 
-void identities_applied(struct statemachine *sm, const struct record *entry)
+void auth_store_applied(struct statemachine *sm, const struct record *entry)
 {
     struct identities *all = sm->identities;
     if (all->clock_ms == 0 && all->n_roles == 0 && all->n_tokens == 0)
@@ -481,7 +481,7 @@ static enum err apply_edit(struct statemachine *sm, struct slice bytes, struct k
     return OK;
 }
 
-void identities_apply(struct statemachine *sm, const struct record *entry,
+void auth_store_apply(struct statemachine *sm, const struct record *entry,
                       const struct command *command, struct command_result *result)
 {
     switch (command->type) {
@@ -545,7 +545,7 @@ bool statemachine_identify(const struct statemachine *sm, const struct credentia
     return true;
 }
 
-void identities_rights(const struct statemachine *sm, uint64_t token, struct auth_rights *out)
+void auth_store_rights(const struct statemachine *sm, uint64_t token, struct auth_rights *out)
 {
     struct auth_identity identity = { 0 };
     bool found;
@@ -593,10 +593,10 @@ bool statemachine_permits(const struct statemachine *sm, const struct command *c
 {
     uint32_t failed_op;
     return statemachine_admits(sm, command) &&
-           (command->as == 0 || identities_authorize(sm, 0, command, &failed_op) == OK);
+           (command->as == 0 || auth_store_authorize(sm, 0, command, &failed_op) == OK);
 }
 
-enum err identities_authorize(const struct statemachine *sm, uint64_t time_ms,
+enum err auth_store_authorize(const struct statemachine *sm, uint64_t time_ms,
                               const struct command *command, uint32_t *failed_op)
 {
     const struct identities *all = sm->identities;
@@ -703,7 +703,7 @@ static enum err load_one(void *arg, struct slice key, struct slice value)
     return valid ? OK : ERR_CORRUPT;
 }
 
-enum err identities_load(struct statemachine *sm)
+enum err auth_store_load(struct statemachine *sm)
 {
     sm->identities = memory_new(sizeof *sm->identities);
     enum err err = tables_for_each(&sm->mvcc.tables, TABLE_AUTH, load_one, sm->identities);
@@ -711,7 +711,7 @@ enum err identities_load(struct statemachine *sm)
     return err;
 }
 
-void identities_fini(struct statemachine *sm)
+void auth_store_fini(struct statemachine *sm)
 {
     struct identities *all = sm->identities;
     for (uint32_t i = 0; all != NULL && i < all->n_roles; i++)

@@ -231,7 +231,7 @@ enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
     struct auth_rights rights;
     if (token == 0)
         return OK;
-    identities_rights(sm, token, &rights);
+    auth_store_rights(sm, token, &rights);
     do {
         enum err err = seek_key(sm, id, &key, buf, work);
         if (err != OK || key.size == 0)

@@ -15,7 +15,7 @@ enum {
     RETRY_PAUSE_US = 200 * 1000,
     MESSAGE_MAX = 2 * VALUE_SIZE_MAX,
     /* etcd counts all remaining keys for each page, so pages must not be small. */
-    PAGE_BYTES = 3 * 1024 * 1024,
+    SCAN_BYTES = 3 * 1024 * 1024,
     PAGE_KEYS_FIRST = 100,
     PAGE_KEYS = 20 * 1000,
 };
@@ -314,11 +314,11 @@ static Etcd__RangeResponse *read_page(struct etcd *etcd, struct etcd_scan *scan)
         request.limit = (int64_t)scan->limit;
         Etcd__RangeResponse *page = call(etcd, "KV/Range", &request,
                                          &etcd__range_response__descriptor,
-                                         scan->limit > 1 ? 2 * PAGE_BYTES : MESSAGE_MAX);
+                                         scan->limit > 1 ? 2 * SCAN_BYTES : MESSAGE_MAX);
         if (page != NULL || etcd->error.code != GRPC_RESOURCE_EXHAUSTED || scan->limit == 1)
             return page;
         size_t size = etcd->error.size > 0 ? etcd->error.size : INT32_MAX; /* gRPC's own limit */
-        scan->limit = MAX(1, scan->limit * PAGE_BYTES / size);
+        scan->limit = MAX(1, scan->limit * SCAN_BYTES / size);
     }
 }
 
@@ -343,7 +343,7 @@ const Etcd__RangeResponse *etcd_next_page(struct etcd *etcd, struct etcd_scan *s
     blob_unref(scan->from);
     scan->from = blob_new(last.size + 1);
     *(char *)slice_copy(scan->from->data, last) = '\0';
-    scan->limit = MAX(1, MIN(MIN(4 * scan->limit, PAGE_KEYS), page->n_kvs * PAGE_BYTES / ++bytes));
+    scan->limit = MAX(1, MIN(MIN(4 * scan->limit, PAGE_KEYS), page->n_kvs * SCAN_BYTES / ++bytes));
     return page;
 }
 

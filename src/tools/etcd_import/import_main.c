@@ -125,7 +125,7 @@ static int use_cluster(struct import *import)
     return IMPORT_INCOMPLETE;
 }
 
-int import_command(int argc, char **argv)
+int etcd_import_command(int argc, char **argv)
 {
     static const struct usage usage = {
         .arguments = "ENDPOINT",

@@ -1,5 +1,5 @@
 /* core_lost_disk.c - tier 1: a disk is lost at any moment, and its node comes back with an empty one,
- * under its old id and with the flags of its first start (RULE: identity).
+ * under its old id and with the flags of its first start.
  *
  * One disk in a run: of three copies that is as many as may be lost.  The node is not notified that
  * it is refused, so it keeps asking, voting and acknowledging: none of it may count. */

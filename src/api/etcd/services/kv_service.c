@@ -32,7 +32,7 @@ static void on_program_result(struct call *call)
 {
     const struct txn_state *txn_state = call->rpc->state;
     if (!rpc_failed(call, (uint32_t)txn_state->program.n_ops))
-        program_respond(call, &txn_state->program, &txn_state->request);
+        txn_respond(call, &txn_state->program, &txn_state->request);
 }
 
 static void run(struct call *call, Etcd__RequestOp request)
@@ -41,7 +41,7 @@ static void run(struct call *call, Etcd__RequestOp request)
     struct program *program = &txn_state->program;
     txn_state->request = request;
     program->arena = &call->rpc->arena;
-    struct rpc_error error = program_compile(program, &request);
+    struct rpc_error error = txn_compile(program, &request);
     if (error.code != GRPC_OK) {
         rpc_fail(call, error);
         return;

@@ -11,7 +11,7 @@
 enum { PART_SIZE = 64 * 1024 };
 
 struct transfer {
-    struct sums *sums;
+    struct checksums *sums;
     uint64_t left;
     bool reading;
 };
@@ -33,7 +33,7 @@ static void send_chunk(struct call *child)
     if (child->op.err == OK) {
         struct slice part = blob_slice(child->op.backup_read.bytes);
         transfer->left -= part.size;
-        sums_add(transfer->sums, part.data, part.size);
+        checksums_add(transfer->sums, part.data, part.size);
         send_bytes(call, part);
     } else {
         rpc_fail(call, error_of(child->op.err, NULL));
@@ -47,7 +47,7 @@ static void send_trailer(struct call *call)
 {
     const struct transfer *transfer = call->rpc->state;
     unsigned char digest[SHA256_SIZE];
-    sums_sha256_bytes(transfer->sums, digest);
+    checksums_sha256_bytes(transfer->sums, digest);
     send_bytes(call, slice_of(digest, sizeof digest));
     log_info("sent a snapshot to a client", "index=%" PRIu64 " bytes=%" PRIu64,
              call->op.backup_open.info.index, call->op.backup_open.info.size);
@@ -76,7 +76,7 @@ static void on_closed(struct call *call)
 {
     struct transfer *transfer = call->rpc->state;
     call_close_backup(call->worker, call->op.backup_open.id);
-    sums_free(transfer->sums);
+    checksums_free(transfer->sums);
 }
 
 static void on_snapshot_created(struct call *call)
@@ -85,7 +85,7 @@ static void on_snapshot_created(struct call *call)
     if (rpc_failed(call, 0))
         return;
     struct transfer *transfer = rpc_state(call, sizeof *transfer);
-    transfer->sums = sums_new();
+    transfer->sums = checksums_new();
     transfer->left = call->op.backup_open.info.size;
     stream_open(call, &events);
 }

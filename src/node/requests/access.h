@@ -1,8 +1,8 @@
-/* authorization.h - authorization of operations.  op.h lists the permissions that each needs.
+/* access.h - authorization of operations.  op.h lists the permissions that each needs.
  *
  * Reads the state and modifies only the op; never completes it. */
-#ifndef NODE_REQUESTS_AUTHORIZATION_H
-#define NODE_REQUESTS_AUTHORIZATION_H
+#ifndef NODE_REQUESTS_ACCESS_H
+#define NODE_REQUESTS_ACCESS_H
 
 #include "../node_private.h"
 

@@ -1,4 +1,4 @@
-/* force_new_cluster.c - turns what is left of a node into a new single-node cluster.
+/* directory_recover.c - turns what is left of a node into a new single-node cluster.
  *
  * The data is the state, and the entries of the log that continue it.  Either part may be enough: a
  * state is complete up to its applied index, and a log that begins at entry 1 continues an empty

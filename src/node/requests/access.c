@@ -1,8 +1,8 @@
-/* authorization.c - authorizes operations against the roles and tokens that this node has applied.
+/* access.c - authorizes operations against the roles and tokens that this node has applied.
  *
  * The local state may lag, and lack a token just created through another node.  So a denied op is
  * rechecked against the latest state.  Every node checks a write once more when applying it. */
-#include "authorization.h"
+#include "access.h"
 
 #include "../membership/configs.h"
 #include "../peers.h"
