@@ -3,8 +3,8 @@
  *     cc holdfast-example.c $(pkg-config --cflags --libs libholdfast) -o holdfast-example
  *     ./holdfast-example http://localhost:8001,8002,8003
  *
- * For a cluster with TLS and tokens, HOLDFAST_CACERT names its authority's certificate, and HOLDFAST_TOKEN is a
- * token that may write example/.
+ * For a cluster with TLS and tokens, HOLDFAST_CACERT names its authority's certificate, and
+ * HOLDFAST_TOKEN is a token that may write example/.
  *
  * It leaves nothing behind in the store. */
 #include <holdfast/client.h>

@@ -9,8 +9,8 @@ enum { BACKUP_MESSAGE_MAX = 2 * STORAGE_MESSAGE_MAX };
 struct backup_file {
     const char *path;
     struct snapshot_info info;
-    bool has_sha256;         /* and it matches: in FILE.sha256, or at the end of the file */
-    struct statemachine *sm; /* only to be read */
+    bool has_sha256;              /* and it matches: in FILE.sha256, or at the end of the file */
+    struct statemachine *sm;      /* only to be read */
     struct moment oldest, latest; /* of its history */
     char message[BACKUP_MESSAGE_MAX]; /* after an error: what is wrong, and what to do */
     struct snapshot_file *file;       /* private */

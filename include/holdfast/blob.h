@@ -32,8 +32,8 @@ struct blob *blob_ref(struct blob *blob); /* returns its argument */
 void blob_unref(struct blob *blob);       /* NULL is fine */
 
 /* malloc and friends for small things; they exit when memory is exhausted. */
-void *memory_new(size_t size);            /* zeroed */
-void *memory_new_array(size_t count, size_t size); /* zeroed; checks the product */
+void *memory_new(size_t size);                           /* zeroed */
+void *memory_new_array(size_t count, size_t size);       /* zeroed; checks the product */
 void *memory_grow(void *old, size_t count, size_t size); /* realloc of count * size; not zeroed */
 char *memory_strdup(const char *text);
 

@@ -241,9 +241,9 @@ struct holdfast_reverted_key {
 
 /* What a revert did, or would do. */
 struct holdfast_reverted {
-    uint64_t to;                    /* the revision that it returned to, */
-    const char *time;               /* and its time or "" */
-    uint64_t put, deleted, skipped; /* keys */
+    uint64_t to;                              /* the revision that it returned to, */
+    const char *time;                         /* and its time or "" */
+    uint64_t put, deleted, skipped;           /* keys */
     const struct holdfast_reverted_key *keys; /* in order; at most 100 for each action */
     size_t n_keys;
 };
@@ -400,10 +400,10 @@ struct holdfast_result *holdfast_batch_json(struct holdfast *db, struct holdfast
 /* Whose changes to read: all zero but `size` reads those of all keys, in pages. */
 struct holdfast_history {
     size_t size;
-    struct holdfast_bytes key;    /* one key; or */
+    struct holdfast_bytes key; /* one key; or */
     struct holdfast_bytes prefix;
-    const char *cursor;           /* from the previous page; NULL: the first page */
-    uint32_t limit;               /* changes in a page; 0: the node's, 1,000 */
+    const char *cursor; /* from the previous page; NULL: the first page */
+    uint32_t limit;     /* changes in a page; 0: the node's, 1,000 */
     bool keys_only;
 };
 #define HOLDFAST_HISTORY_INIT                                                                      \
@@ -544,18 +544,18 @@ struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes
  * it then expires.  `lost` is not called after this has returned. */
 struct holdfast_result *holdfast_lease_close(struct holdfast_lease *lease);
 
-const char *holdfast_lease_id(const struct holdfast_lease *lease); /* for `holdfast_call.lease` */
+const char *holdfast_lease_id(const struct holdfast_lease *lease);  /* for `holdfast_call.lease` */
 const char *holdfast_lease_key(const struct holdfast_lease *lease); /* a lock's; else NULL */
-uint64_t holdfast_lease_token(const struct holdfast_lease *lease); /* a lock's fencing token */
+uint64_t holdfast_lease_token(const struct holdfast_lease *lease);  /* a lock's fencing token */
 /* It does not expire before this time has passed; 0: it may be gone. */
 uint64_t holdfast_lease_left_ms(struct holdfast_lease *lease);
 
 /* ---- watching */
 
 struct holdfast_event {
-    bool deleted;           /* else the key was created or replaced */
-    struct holdfast_kv kv;  /* only the key, if it was deleted */
-    bool has_previous;      /* with `previous`: there was a value, and it was kept */
+    bool deleted;          /* else the key was created or replaced */
+    struct holdfast_kv kv; /* only the key, if it was deleted */
+    bool has_previous;     /* with `previous`: there was a value, and it was kept */
     struct holdfast_bytes previous;
 };
 
@@ -564,8 +564,8 @@ struct holdfast_change {
     uint64_t revision;
     const struct holdfast_event *events;
     size_t n_events;
-    bool initial; /* with `initial`: the keys that existed at this revision */
-    bool synced;  /* the initial keys are complete; changes follow */
+    bool initial;               /* with `initial`: the keys that existed at this revision */
+    bool synced;                /* the initial keys are complete; changes follow */
     struct holdfast_bytes json; /* as the node wrote it, in one line */
 };
 
@@ -604,8 +604,8 @@ struct holdfast_snapshot {
     uint64_t size;     /* bytes */
     uint64_t checksum; /* XXH3, 64 bits, seed 0, of all of them */
     uint64_t index, term, revision, keys;
-    uint64_t digest;   /* as in `holdfast_status.digest` */
-    const char *node;  /* the node that sends it */
+    uint64_t digest;  /* as in `holdfast_status.digest` */
+    const char *node; /* the node that sends it */
 };
 
 /* Receives a snapshot.  `begin` is called before the first byte, and again if the library restarts

@@ -34,9 +34,9 @@ enum err {
     ERR_TOKEN_EXISTS,
     /* a lease does not exist, or has expired */
     ERR_NO_LEASE,
-    ERR_LOCK_HELD,        /* another client has the lock */
-    ERR_KEY_REUSED,  /* the idempotency key belongs to another request */
-    ERR_KEYS_FULL,   /* no further idempotency key can be stored */
+    ERR_LOCK_HELD,  /* another client has the lock */
+    ERR_KEY_REUSED, /* the idempotency key belongs to another request */
+    ERR_KEYS_FULL,  /* no further idempotency key can be stored */
     /* the history does not reach back to that revision */
     ERR_COMPACTED,
     /* the cluster could not serve it */
@@ -50,11 +50,11 @@ enum err {
     ERR_TIMEOUT,
     ERR_INTERNAL,
     /* storage and start-up; never sent over HTTP */
-    ERR_NOT_FOUND,   /* no such record, file or directory */
-    ERR_LOCKED,      /* another process holds the data directory */
-    ERR_FOREIGN,     /* the directory is another node's, another cluster's or not ours at all */
-    ERR_CORRUPT,     /* a checksum or a format does not match */
-    ERR_IO,          /* the operating system refused */
+    ERR_NOT_FOUND, /* no such record, file or directory */
+    ERR_LOCKED,    /* another process holds the data directory */
+    ERR_FOREIGN,   /* the directory is another node's, another cluster's or not ours at all */
+    ERR_CORRUPT,   /* a checksum or a format does not match */
+    ERR_IO,        /* the operating system refused */
     ERR_COUNT
 };
 

@@ -26,9 +26,9 @@ struct http_client_hint {
 struct http_client_request {
     const char *address; /* host:port; all addresses of the host are tried */
     struct http_client_hint hint;
-    struct tls *tls;        /* NULL: plain HTTP */
-    unsigned key;           /* as for tls_connect */
-    bool any_host;          /* the caller checks the certificate, with tls_matches_host */
+    struct tls *tls; /* NULL: plain HTTP */
+    unsigned key;    /* as for tls_connect */
+    bool any_host;   /* the caller checks the certificate, with tls_matches_host */
     const char *method, *path;
     const char *headers; /* lines that end in CRLF, or "" */
     struct slice body;
@@ -50,7 +50,7 @@ enum http_client_failure {
 /* Valid during the callback.  After a failure only the first three members are set. */
 struct http_client_response {
     enum http_client_failure failure;
-    char why[256]; /* the step that failed, and the reason */
+    char why[256];                /* the step that failed, and the reason */
     struct socket_address remote; /* that accepted the connection, if any */
     int status;
     struct blob *body;

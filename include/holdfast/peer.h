@@ -97,8 +97,8 @@ struct transport_config {
     unsigned char incarnation[INCARNATION_SIZE];
     uint32_t connect_timeout_ms;  /* for TCP, to each address of a peer */
     uint32_t response_timeout_ms; /* closes a connection that makes no progress for this long */
-    uint32_t connections_max;    /* from other nodes to this one; 0: 256 */
-    struct tls *tls;             /* of all connections; NULL: they are plain.  Borrowed */
+    uint32_t connections_max;     /* from other nodes to this one; 0: 256 */
+    struct tls *tls;              /* of all connections; NULL: they are plain.  Borrowed */
 };
 
 struct transport;

@@ -10,12 +10,12 @@
 /* ---- the directory */
 
 struct directory_scan {
-    bool exists, lock, log, state; /* the last two: with a data file in it */
+    bool exists, lock, log, state;              /* the last two: with a data file in it */
     bool creating, old_state, incoming, copies; /* temporary files and directories */
-    char other[256];           /* one unexpected file name, or "" */
-    bool running;              /* a process holds the lock */
-    long holder;               /* its pid; 0: it runs in another pid namespace */
-    bool incoming_known;       /* the incoming snapshot's info could be read */
+    char other[256];                            /* one unexpected file name, or "" */
+    bool running;                               /* a process holds the lock */
+    long holder;                                /* its pid; 0: it runs in another pid namespace */
+    bool incoming_known;                        /* the incoming snapshot's info could be read */
     bool incoming_verified;
     struct snapshot_info incoming_info;
     uint64_t disk_free_bytes, disk_bytes; /* of the file system; disk_bytes 0: it has no size */
@@ -89,7 +89,7 @@ MUST_CHECK enum err readonly_verify(struct readonly *readonly, struct verifier *
 
 struct readonly_stats {
     uint64_t map_bytes, file_bytes, used_bytes, page_bytes;
-    uint64_t transaction;    /* the last one */
+    uint64_t transaction; /* the last one */
     /* LMDB's rows: of the state, by table; of the log: [0] meta, [1] log.  Long keys that share
      * their first 448 bytes count as one. */
     uint64_t entries[STATE_TABLES];

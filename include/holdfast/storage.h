@@ -59,21 +59,21 @@ struct meta_put {
  *     first = 6, n = 1    erases 6 and 7, then stores a new 6 (a conflict with the leader)
  *     base = 4            compacts the log to 5..7 */
 struct log_job {
-    struct storage_link link;   /* private to the store while it owns the job */
-    raft_ticket ticket;         /* 0: a meta-only job */
+    struct storage_link link; /* private to the store while it owns the job */
+    raft_ticket ticket;       /* 0: a meta-only job */
     bool save_vote;
     raft_term term;
     raft_id vote;
-    raft_index base;            /* not 0: erases all entries up to base, whose term is remembered
-                                 * with it; done before `first`.  Never goes back: a lower one is
-                                 * ignored */
+    raft_index base; /* not 0: erases all entries up to base, whose term is remembered
+                      * with it; done before `first`.  Never goes back: a lower one is
+                      * ignored */
     raft_term base_term;
-    raft_index first;           /* 0: leaves entries alone; else erases the log from `first` on, */
-    uint32_t n;                 /* then stores n entries at first, first + 1, ... */
-    struct log_entry *entries;  /* array owned by the job */
+    raft_index first;          /* 0: leaves entries alone; else erases the log from `first` on, */
+    uint32_t n;                /* then stores n entries at first, first + 1, ... */
+    struct log_entry *entries; /* array owned by the job */
     uint32_t n_meta;
-    struct meta_put *meta;      /* array owned by the job */
-    uint64_t submitted_us;      /* the submitter's clock, for its own statistics */
+    struct meta_put *meta; /* array owned by the job */
+    uint64_t submitted_us; /* the submitter's clock, for its own statistics */
 };
 
 struct log_job *log_job_new(uint32_t n_entries, uint32_t n_meta);
@@ -83,10 +83,10 @@ void log_job_free(struct log_job *job); /* drops the owners' references; NULL is
 struct log_boot {
     raft_term term;
     raft_id vote;
-    raft_index base;         /* the log begins after it; 0 if nothing was ever compacted */
+    raft_index base; /* the log begins after it; 0 if nothing was ever compacted */
     raft_term base_term;
-    raft_index first, last;  /* first > last: empty; then last == base */
-    struct raft_run *runs;   /* malloc'ed; the caller frees it */
+    raft_index first, last; /* first > last: empty; then last == base */
+    struct raft_run *runs;  /* malloc'ed; the caller frees it */
     uint32_t n_runs;
 };
 
@@ -139,9 +139,9 @@ enum state_table {
     TABLE_META, /* readable text: applied index and term, revision, ... */
 
     /* Equal on all nodes, and part of the digest: */
-    TABLE_KEYS,        /* the index: each live key -> its latest change */
-    TABLE_MEMBERS,     /* id -> what the member announced */
-    TABLE_AUTH,        /* roles, tokens and their clock */
+    TABLE_KEYS,    /* the index: each live key -> its latest change */
+    TABLE_MEMBERS, /* id -> what the member announced */
+    TABLE_AUTH,    /* roles, tokens and their clock */
     TABLE_LEASES,
     TABLE_LEASE_KEYS,  /* (lease, key) */
     TABLE_IDEMPOTENCY, /* results for retries, and their clock */
@@ -191,7 +191,7 @@ struct state_job {
     struct storage_link link;
     struct state_change *changes; /* sorted by table, then key; no key twice */
     size_t n;
-    void *owner;                  /* the submitter's */
+    void *owner; /* the submitter's */
 };
 
 struct state_stats {
@@ -252,11 +252,11 @@ struct state_store_ops {
 
 struct state_store {
     const struct state_store_ops *ops;
-    bool damaged; /* when it was opened.  It reads as empty until a snapshot is installed */
+    bool damaged;        /* when it was opened.  It reads as empty until a snapshot is installed */
     bool discarded;      /* `damaged` only because it made way for a snapshot */
     size_t copies;       /* that the current read holds; see `release` */
     bool exceeds_memory; /* as of the last read: it is too large to stay in the page cache */
-    uint64_t waited_us; /* by all reads so far, for pages that were not in memory */
+    uint64_t waited_us;  /* by all reads so far, for pages that were not in memory */
 };
 
 /* ---- snapshots: the state as a file, created and verified by the snapshot thread
@@ -307,10 +307,10 @@ struct snapshot_job {
     size_t size;
     struct blob *bytes; /* WRITE: the job's reference; READ: the result, the submitter's */
     struct snapshot_info info;
-    enum err err;              /* OK, ERR_IO, ERR_NO_SPACE, ERR_CORRUPT, ERR_NOT_FOUND (no such
-                                * file), ERR_FOREIGN (VERIFY: of another cluster; dropped),
-                                * ERR_OVERLOADED (SNAPSHOT_FILES_MAX): none of them ends the
-                                * process */
+    enum err err; /* OK, ERR_IO, ERR_NO_SPACE, ERR_CORRUPT, ERR_NOT_FOUND (no such
+                   * file), ERR_FOREIGN (VERIFY: of another cluster; dropped),
+                   * ERR_OVERLOADED (SNAPSHOT_FILES_MAX): none of them ends the
+                   * process */
     /* BEGIN: if it fits only in place of the state, removes that and ends the process as if the
      * state were damaged, so that the next start repairs it. */
     bool may_discard_state;
@@ -318,7 +318,7 @@ struct snapshot_job {
      * Until it is dropped, that pins all pages that the state frees. */
     bool streamed;
     const struct state_checks *checks; /* COPY, VERIFY, REWRITE: see verifier_init */
-    void *user;                /* the submitter's */
+    void *user;                        /* the submitter's */
 };
 
 struct snapshot_store;
@@ -347,7 +347,7 @@ struct identity {
     bool incarnation_chosen; /* a joining node has generated it already.  Not stored */
     char name[NODE_NAME_MAX + 1];
     char raft_addr[ADDRESS_MAX + 1]; /* "": recovered, and not started since */
-    char members[META_TEXT_MAX]; /* initial raft addresses, sorted and comma-separated */
+    char members[META_TEXT_MAX];     /* initial raft addresses, sorted and comma-separated */
     uint64_t recovered_from; /* the cluster that `holdfast recover` took this node out of; 0:
                               * none */
     raft_index recovered_at; /* the last entry that it wrote */
@@ -413,8 +413,8 @@ MUST_CHECK enum err storage_check_maps(const struct storage_options *options, ch
 MUST_CHECK enum err log_lmdb_open(struct data_directory *dir, const struct storage_options *options,
                                   struct log_store **out, char *message);
 MUST_CHECK enum err state_lmdb_open(struct data_directory *dir,
-                                    const struct storage_options *options,
-                                    struct state_store **out, char *message);
+                                    const struct storage_options *options, struct state_store **out,
+                                    char *message);
 /* Of the same directory; closed before the state store that it copies from. */
 MUST_CHECK enum err snapshot_lmdb_open(struct data_directory *dir, struct state_store *state,
                                        const struct storage_options *options,

@@ -24,8 +24,8 @@ struct tls_files {
     const char *crl;         /* revoked ones */
     const char *cluster_key; /* instead of all of them: both sides know a key.  One or two lines,
                               * whose keys are both accepted */
-    bool required; /* require a client certificate; otherwise it is optional */
-    bool both;     /* also makes connections, and presents its own certificate there */
+    bool required;           /* require a client certificate; otherwise it is optional */
+    bool both;               /* also makes connections, and presents its own certificate there */
 };
 
 struct tls;

@@ -30,8 +30,8 @@ enum {
 
 struct admission {
     bool auth;
-    uint64_t seed;                   /* random, so that clients cannot construct hash collisions */
-    unsigned char secret[16];        /* the same, for secret_key_of */
+    uint64_t seed;            /* random, so that clients cannot construct hash collisions */
+    unsigned char secret[16]; /* the same, for secret_key_of */
     uint64_t login_ttl_ms;
     struct root_tokens *root_tokens; /* these may be NULL */
     struct audit *audit;
@@ -182,7 +182,7 @@ bool admission_identify(struct admission *admission, const char *authorization,
                         const char *certificate, uint64_t now_ms, struct credential *out, char *why)
 {
     struct authorization parsed;
-    *out = (struct credential) { .kind = CREDENTIAL_NONE };
+    *out = (struct credential){ .kind = CREDENTIAL_NONE };
     if (authorization == NULL) {
         if (certificate == NULL || certificate[0] == '\0' ||
             strlen(certificate) > IDENTITY_NAME_MAX)

@@ -58,8 +58,7 @@ static void reopen(struct audit *audit)
     int fd = open_file(audit->path);
     if (fd < 0) {
         log_error("cannot reopen the audit log; still writing to the old file",
-                  "file=%s why=\"%s\"",
-                  audit->path, strerror(errno));
+                  "file=%s why=\"%s\"", audit->path, strerror(errno));
         return;
     }
     close(audit->fd);

@@ -125,8 +125,8 @@ static bool read_secret(const char *text, size_t size, struct authorization *out
     if (size < CREDENTIAL_SECRET_MIN || size > CREDENTIAL_SECRET_MAX)
         return reject(why,
                       "the token in the Authorization header has %zu characters; a token must "
-                      "have %d to %d", size,
-                      CREDENTIAL_SECRET_MIN, CREDENTIAL_SECRET_MAX);
+                      "have %d to %d",
+                      size, CREDENTIAL_SECRET_MIN, CREDENTIAL_SECRET_MAX);
     memcpy(out->secret, text, size);
     out->secret[size] = '\0';
     out->size = size;
@@ -144,9 +144,8 @@ static bool read_basic(struct slice text, struct authorization *out, char *why)
     const unsigned char *colon = memchr(bytes, ':', size);
     size_t name = colon != NULL ? (size_t)(colon - bytes) : size;
     if (colon == NULL || name > IDENTITY_NAME_MAX || memchr(bytes, '\0', name) != NULL)
-        return reject(why,
-                      "Basic in the Authorization header must contain NAME:TOKEN, as sent by "
-                      "curl -u NAME:TOKEN");
+        return reject(why, "Basic in the Authorization header must contain NAME:TOKEN, as sent by "
+                           "curl -u NAME:TOKEN");
     memcpy(out->name, bytes, name);
     out->name[name] = '\0';
     if (size - name - 1 < CREDENTIAL_SECRET_MIN)

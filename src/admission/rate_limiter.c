@@ -87,7 +87,7 @@ static struct bucket *find(struct rate_limiter *limiter, uint64_t client_key, ui
     }
     if (!make)
         return NULL;
-    *emptiest = (struct bucket) { .client_key = client_key, .at_ms = now_ms };
+    *emptiest = (struct bucket){ .client_key = client_key, .at_ms = now_ms };
     return emptiest;
 }
 

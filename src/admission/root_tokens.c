@@ -49,8 +49,8 @@ static bool add_line(struct slice line, const char *path, struct digests *out, c
     if (line.size < CREDENTIAL_SECRET_MIN || line.size > CREDENTIAL_SECRET_MAX)
         return reject(why,
                       "%.300s: a token must have %d to %d characters, not %zu; to make one: "
-                      "holdfast keygen", path,
-                      CREDENTIAL_SECRET_MIN, CREDENTIAL_SECRET_MAX, line.size);
+                      "holdfast keygen",
+                      path, CREDENTIAL_SECRET_MIN, CREDENTIAL_SECRET_MAX, line.size);
     if (credential_is_token(line, &credential))
         return reject(why,
                       "%.300s contains a token issued by the cluster; to make one for root: "

@@ -80,7 +80,7 @@ struct json_value;
 bool past_read_when(const struct json_value *value, const char *name, struct when *out,
                     struct problem *problem);
 void past_write_time(struct json *out, const char *name, uint64_t time_ms); /* nothing if it is 0 */
-bool kv_body_is_plain(const struct call *call, struct problem *problem); /* not compressed */
+bool kv_body_is_plain(const struct call *call, struct problem *problem);    /* not compressed */
 /* Checks decoded bytes against --max-request-size.  `subject` begins the message: "the value has".
  * Operations that pass also fit into a command. */
 bool kv_request_fits(const struct call *call, const char *subject, size_t size,

@@ -35,7 +35,8 @@ bool idempotency_read(struct call *call, struct problem *problem)
     if (!idempotency_done_valid(done))
         return problem_set(problem, ERR_BAD_REQUEST, "",
                            "header Idempotency-Done takes at most %d keys, with one space between "
-                           "them", IDEMPOTENCY_DONE_MAX);
+                           "them",
+                           IDEMPOTENCY_DONE_MAX);
     call->idempotency.done = done;
     if (key.size == 0)
         return true;

@@ -227,7 +227,7 @@ static bool scan_value(struct validator *v)
 static struct validator validator_of(struct slice text, struct problem *problem)
 {
     struct json_scan in = json_scan_of(text);
-    return (struct validator) { .in = in, .begin = in.at, .copied = in.at, .problem = problem };
+    return (struct validator){ .in = in, .begin = in.at, .copied = in.at, .problem = problem };
 }
 
 static bool check_utf8(struct slice text, struct problem *problem)

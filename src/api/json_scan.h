@@ -33,7 +33,7 @@ struct json_scan {
 static inline struct json_scan json_scan_of(struct slice body)
 {
     const unsigned char *bytes = body.size > 0 ? body.data : "";
-    return (struct json_scan) { bytes, bytes + body.size };
+    return (struct json_scan){ bytes, bytes + body.size };
 }
 
 static inline bool json_scan_at_end(struct json_scan *s)

@@ -97,8 +97,8 @@ static void on_left(struct call *call)
 static struct kv_op guard(struct slice key, enum kv_aspect aspect, enum kv_relation relation,
                           uint64_t number)
 {
-    return (struct kv_op) { KV_GUARD, .key = key, .aspect = aspect, .relation = relation,
-                            .number = number };
+    return (struct kv_op){ KV_GUARD, .key = key, .aspect = aspect, .relation = relation,
+                           .number = number };
 }
 
 /* Applies `op` only if the predecessor is still ahead. */
@@ -130,7 +130,7 @@ void lock_queue_clean_up(struct call *call, struct blob *command)
     cleanup->op.credential.kind = CREDENTIAL_NODE; /* the client's may have been revoked */
     cleanup->parameters.timeout_ms = call->worker->stopping ? STOPPING_CLEANUP_MS : CLEANUP_MS;
     call_prepare(cleanup, OP_WRITE)->write =
-        (struct write_op) { .command = command, .is_cleanup = true };
+        (struct write_op){ .command = command, .is_cleanup = true };
     call_submit_op(cleanup, call_end);
 }
 
@@ -234,7 +234,7 @@ static void find_predecessor(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
     waiter->found_own = waiter->found_predecessor = waiter->needs_scan = false;
-    waiter->watch = (struct watch_cursor) { .keys_only = true };
+    waiter->watch = (struct watch_cursor){ .keys_only = true };
     lock_queue_scan(call, examine_key, on_scanned);
 }
 

@@ -293,10 +293,10 @@ static bool check_combination(struct parameters *o, struct problem *problem)
 }
 
 bool parameters_parse(const struct http_request *request, uint32_t accepted,
-                   const struct parameter_defaults *defaults, struct parameters *out,
-                   struct problem *problem)
+                      const struct parameter_defaults *defaults, struct parameters *out,
+                      struct problem *problem)
 {
-    *out = (struct parameters) {
+    *out = (struct parameters){
         .timeout_ms = defaults->timeout_ms,
         .redirect = defaults->redirect && (accepted & PARAM_REDIRECT) != 0,
         .max_stale_ms = UINT64_MAX,
@@ -308,8 +308,9 @@ bool parameters_parse(const struct http_request *request, uint32_t accepted,
     if (!refuse_unknown(request, accepted, problem))
         return false;
     for (size_t i = 0; i < PARAMETERS; i++) {
-        struct reading reading = { table[i].name, { NULL, 0 }, defaults, out,
-                                   (char *)out + table[i].to, problem };
+        struct reading reading = {
+            table[i].name, { NULL, 0 }, defaults, out, (char *)out + table[i].to, problem
+        };
         if ((accepted & table[i].bit) == 0 ||
             !http_request_query(request, table[i].name, &reading.value))
             continue;
@@ -360,7 +361,7 @@ static bool same_condition(const struct kv_op *a, const struct kv_op *b)
 }
 
 bool parameters_condition(const struct http_request *request, const struct parameters *parameters,
-                       struct kv_op *op, struct problem *problem)
+                          struct kv_op *op, struct problem *problem)
 {
     const char *if_match = http_request_header(request, "If-Match");
     const char *if_none_match = http_request_header(request, "If-None-Match");

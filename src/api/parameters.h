@@ -68,7 +68,7 @@ struct parameters {
     uint64_t max_stale_ms; /* UINT64_MAX: any age */
     uint64_t min_revision;
     uint64_t if_revision;
-    uint64_t ttl_ms, lease; /* 0: not given */
+    uint64_t ttl_ms, lease;                       /* 0: not given */
     struct slice key, prefix, start, end, cursor; /* borrowed from the request */
     uint32_t limit;
     uint64_t from_revision;
@@ -82,13 +82,13 @@ struct parameters {
 /* Parses the request's query.  False: an unknown parameter, an invalid value, or two that
  * contradict each other. */
 bool parameters_parse(const struct http_request *request, uint32_t accepted,
-                   const struct parameter_defaults *defaults, struct parameters *out,
-                   struct problem *problem);
+                      const struct parameter_defaults *defaults, struct parameters *out,
+                      struct problem *problem);
 
 /* The condition of a write, from If-Match, If-None-Match and ?if_revision; at most one of a kind,
  * and all that are given must agree. */
 bool parameters_condition(const struct http_request *request, const struct parameters *parameters,
-                       struct kv_op *op, struct problem *problem);
+                          struct kv_op *op, struct problem *problem);
 
 /* Of the values of these parameters, in whatever order the request has them. */
 uint64_t parameters_checksum(const struct http_request *request, uint32_t bits);

@@ -16,8 +16,8 @@
 #include <stdio.h>
 
 const int reply_statuses[STATUS_SLOTS] = {
-    200, 201, 204, 304, 307, 400, 401, 403, 404, 405, 409, 410, 411, 412, 413, 414, 415, 422,
-    429, 500, 503, 504,
+    200, 201, 204, 304, 307, 400, 401, 403, 404, 405, 409,
+    410, 411, 412, 413, 414, 415, 422, 429, 500, 503, 504,
 };
 
 /* At most one line per second, with the number of slow requests that it covers. */
@@ -29,7 +29,7 @@ static void log_slow(struct call *call, int status, uint64_t took_us)
     if (now_ms - worker->slow_logged_ms < 1000)
         return;
     const struct write_timing timing =
-        op_is_write(&call->op) ? call->op.write.timing : (struct write_timing) { 0 };
+        op_is_write(&call->op) ? call->op.write.timing : (struct write_timing){ 0 };
     log_warn("slow request",
              "route=\"%s\" status=%d took_ms=%" PRIu64 " queue_ms=%" PRIu64 " replicate_ms=%" PRIu64
              " log_ms=%" PRIu64 " requests=%u",
@@ -84,7 +84,7 @@ static const char *digits_of(uint64_t number, char out[TEXT_NUMBER_MAX])
 static void add(struct reply_headers *h, const char *name, const char *value)
 {
     ASSERT(h->n < sizeof h->at / sizeof h->at[0]);
-    h->at[h->n++] = (struct http_header) { name, value };
+    h->at[h->n++] = (struct http_header){ name, value };
 }
 
 void reply_common_headers(const struct worker *worker, const struct node_status *status,
@@ -372,16 +372,16 @@ void call_fail_with(struct call *call, const struct failure *failure)
 
 void call_fail(struct call *call, const struct problem *problem)
 {
-    call_fail_with(call, &(struct failure) { .problem = problem, .outcome = OUTCOME_NOT_APPLIED });
+    call_fail_with(call, &(struct failure){ .problem = problem, .outcome = OUTCOME_NOT_APPLIED });
 }
 
 void call_fail_compacted(struct call *call, const struct problem *problem, uint64_t oldest_revision)
 {
     call_fail_with(call,
-                   &(struct failure) { .problem = problem,
-                                       .outcome = OUTCOME_NOT_APPLIED,
-                                       .oldest_revision =
-                                           problem->err == ERR_COMPACTED ? oldest_revision : 0 });
+                   &(struct failure){ .problem = problem,
+                                      .outcome = OUTCOME_NOT_APPLIED,
+                                      .oldest_revision =
+                                          problem->err == ERR_COMPACTED ? oldest_revision : 0 });
 }
 
 void call_write_problem(struct json *out, const struct problem *problem, uint64_t oldest_revision)
@@ -479,7 +479,8 @@ void call_explain_no_space(const struct call *call, struct problem *problem)
     else if (status->role == RAFT_LEADER && status->pinned_by != 0)
         problem_set(problem, ERR_NO_SPACE, "terminate or resume that process; reads still work",
                     "process %ld on this node's machine is reading the data directory and "
-                    "pinning its free pages: the storage is full", status->pinned_by);
+                    "pinning its free pages: the storage is full",
+                    status->pinned_by);
     else
         problem_set(problem, ERR_NO_SPACE, "",
                     "the storage is full: too few members have disk space for this write");

@@ -327,8 +327,9 @@ void route_request(struct call *call, bool from_node)
     else if (call->route == NULL && from_node)
         refuse_raft_port(call);
     else if (call->route == NULL && is_etcd && asks_for_websocket(request))
-        call_fail_err(call, ERR_NO_ROUTE, "WebSocket is not supported; use gRPC, or send a POST "
-                                          "and read its response line by line");
+        call_fail_err(call, ERR_NO_ROUTE,
+                      "WebSocket is not supported; use gRPC, or send a POST "
+                      "and read its response line by line");
     else if (call->route == NULL && is_etcd)
         call_fail_err(call, ERR_NO_ROUTE, "etcd's API has no such method; all methods use POST");
     else if (call->route == NULL)

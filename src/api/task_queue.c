@@ -40,7 +40,7 @@ static void on_inbox(int fd, short what, void *inbox)
 
 /* An event that runs after the socket events of the same poll. */
 static struct event *low_priority_event(struct event_base *base, int fd, short what,
-                                event_callback_fn callback, void *arg)
+                                        event_callback_fn callback, void *arg)
 {
     struct event *event = event_new(base, fd, what, callback, arg);
     require_memory(event != NULL &&

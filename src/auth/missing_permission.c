@@ -45,7 +45,7 @@ void auth_describe_prefix(enum auth_access access, struct slice prefix, char out
 }
 
 void auth_describe_range(enum auth_access access, struct slice lower, struct slice upper,
-                     char out[AUTH_WHY_MAX + 1])
+                         char out[AUTH_WHY_MAX + 1])
 {
     char from[KEY_TEXT_MAX], to[KEY_TEXT_MAX];
     unsigned char end[KEY_SIZE_MAX];

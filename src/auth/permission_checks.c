@@ -78,8 +78,8 @@ static bool advance(const struct auth_rights *rights, enum auth_access access, s
                 continue;
             end_of(&rights->roles[i]->permissions[j], &end);
             if (!any || end.size == 0 ||
-                (out->size > 0 && slice_compare(slice_of(end.key, end.size),
-                                                slice_of(out->key, out->size)) > 0))
+                (out->size > 0 &&
+                 slice_compare(slice_of(end.key, end.size), slice_of(out->key, out->size)) > 0))
                 *out = end;
             any = true;
             if (end.size == 0)

@@ -1,9 +1,9 @@
 /* backup_checksums.c - computes XXH3 and SHA-256 of a backup in one pass, and writes and verifies
  * the .sha256 file and the SHA-256 trailer of etcd's snapshots. */
+#include <holdfast/backup_checksums.h>
 #include <holdfast/blob.h>
 #include <holdfast/hex.h>
 #include <holdfast/panic.h>
-#include <holdfast/backup_checksums.h>
 
 #include <errno.h>
 #include <fcntl.h>

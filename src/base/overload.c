@@ -49,7 +49,7 @@ void overload_record(enum overload limit)
 
 struct overload_report overload_report(enum overload limit)
 {
-    return (struct overload_report) {
+    return (struct overload_report){
         .name = texts[limit].name,
         .what = texts[limit].what,
         .advice = texts[limit].advice,

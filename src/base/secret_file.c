@@ -99,8 +99,7 @@ static bool read_open(int fd, const char *path, size_t max, char *out, size_t *s
     if (got < 0)
         return reject(why, "cannot read %s: %s", path, strerror(errno));
     if ((size_t)got > max)
-        return reject(why, "%s has more than %zu bytes: this is the wrong file",
-                      path, max);
+        return reject(why, "%s has more than %zu bytes: this is the wrong file", path, max);
     out[got] = '\0';
     *size = (size_t)got;
     return true;
@@ -114,8 +113,10 @@ static bool read_secret(const char *path, bool may_protect, size_t max, char *ou
         return reject(why, "expected a file name, but got a secret; a token can also be set in "
                            "HOLDFAST_TOKEN");
     if (fd < 0 && errno == EACCES)
-        return reject(why, "cannot read %s: %s; let the group of this program's user read it: "
-                           "chgrp GROUP %s && chmod 640 %s", path, strerror(errno), path, path);
+        return reject(why,
+                      "cannot read %s: %s; let the group of this program's user read it: "
+                      "chgrp GROUP %s && chmod 640 %s",
+                      path, strerror(errno), path, path);
     if (fd < 0)
         return reject(why, "cannot read %s: %s", path, strerror(errno));
     bool ok = check_file(fd, path, may_protect, why) && read_open(fd, path, max, out, size, why);

@@ -53,8 +53,9 @@ static cJSON *read_permission(const char *word)
     cJSON_AddStringToObject(permission, word[size] == ':' ? "prefix" : "key", rest);
     cJSON_AddStringToObject(permission, "access", read ? "read" : only ? "write-only" : "write");
     if (word[strlen(word) - 1] == '*')
-        fprintf(stderr, "holdfast: the * in \"%s\" is not a wildcard and matches only a literal "
-                        "*; for all keys with the prefix write %.*s:%.*s\n",
+        fprintf(stderr,
+                "holdfast: the * in \"%s\" is not a wildcard and matches only a literal "
+                "*; for all keys with the prefix write %.*s:%.*s\n",
                 word, (int)size, word, (int)strlen(rest) - 1, rest);
     return permission;
 }
@@ -152,8 +153,7 @@ int client_role(struct session *session, const struct client_flags *flags, int a
         int status =
             client_show(session, flags, client_request(session, "DELETE", path, NULL), NULL);
         if (status == COMMAND_OK && !flags->json)
-            printf("%s is deleted; identities that had it lose its permissions\n",
-                   argv[1]);
+            printf("%s is deleted; identities that had it lose its permissions\n", argv[1]);
         return status;
     }
     return usage_error(

@@ -113,8 +113,7 @@ static int open_target(struct target *target, const char *file, bool force)
                          "cannot write a backup to a terminal: name a file, or redirect the output")
                    : COMMAND_OK;
     if (strpbrk(file, "\n\\") != NULL || strlen(file) > SUMS_PATH_MAX - 32)
-        return usage_error(
-            "the file name is too long, or contains a backslash or a line break");
+        return usage_error("the file name is too long, or contains a backslash or a line break");
     if (!force && lstat(file, &found) == 0)
         return usage_error("%s already exists; name another file, or use --force to replace it",
                            file);

@@ -84,7 +84,7 @@ static int choose_name(struct backup_folder *folder)
 int backup_folder_open(struct backup_folder *folder, const char *path)
 {
     unsigned removed = 0;
-    *folder = (struct backup_folder) { .fd = -1, .path = path };
+    *folder = (struct backup_folder){ .fd = -1, .path = path };
     int code = mkdir(path, 0700) == 0 ? 0 : errno;
     if (code != 0 && access(path, F_OK) != 0)
         return code;

@@ -72,7 +72,8 @@ static void write_start(struct session *session, const char *raft_addr, char *ou
              "  holdfast server --id=NAME --raft-addr=%.270s --http-addr=HOST:PORT --join=%.270s%s",
              raft_addr, join,
              guarded ? " --config=FILE\nwhere FILE has the other members' keys, "
-                       "certificates and auth" : "");
+                       "certificates and auth"
+                     : "");
     holdfast_result_free(info);
 }
 

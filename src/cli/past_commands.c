@@ -163,8 +163,10 @@ static void print_word(const char *before, struct holdfast_bytes bytes, bool per
 static void print_connection(const struct connect *connect)
 {
     const char *const texts[][2] = {
-        { "--endpoints=", connect->endpoints }, { "--token-file=", connect->token_file },
-        { "--cacert=", connect->cacert },       { "--cert=", connect->cert },
+        { "--endpoints=", connect->endpoints },
+        { "--token-file=", connect->token_file },
+        { "--cacert=", connect->cacert },
+        { "--cert=", connect->cert },
         { "--key=", connect->key },
     };
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
@@ -186,7 +188,9 @@ void client_print_undo(const struct session *session, const struct client_flags 
     if (!session->in_shell)
         print_connection(&flags->connect);
     fprintf(stderr, " --to=%" PRIu64 "%s", revision - 1, percent ? " --percent" : "");
-    print_word(flags->prefix != NULL ? "--prefix=" : looks_like_flag ? "-- " : "", key_or_prefix,
-               percent);
+    print_word(flags->prefix != NULL ? "--prefix="
+               : looks_like_flag     ? "-- "
+                                     : "",
+               key_or_prefix, percent);
     fputc('\n', stderr);
 }

@@ -15,8 +15,9 @@ static void print_response(const char *address, const cJSON *response)
 {
     const struct {
         const char *member, *what;
-    } lists[] = { { "changed", " changed " }, { "files", " read " }, { "needs_restart",
-        " needs a restart: " } };
+    } lists[] = { { "changed", " changed " },
+                  { "files", " read " },
+                  { "needs_restart", " needs a restart: " } };
     const char *refused =
         cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(response, "refused"));
     const char *separator = "";

@@ -5,8 +5,8 @@
 #include <inttypes.h>
 
 enum {
-    CHANGED_SHOWN_MAX = 10,           /* keys that are put, and that are deleted */
-    APPLY_TIMEOUT_MS = 60 * 1000,     /* without --timeout: it may write gigabytes */
+    CHANGED_SHOWN_MAX = 10,       /* keys that are put, and that are deleted */
+    APPLY_TIMEOUT_MS = 60 * 1000, /* without --timeout: it may write gigabytes */
 };
 
 static void print_action(const struct client_flags *flags, const struct holdfast_reverted *reverted,
@@ -36,8 +36,9 @@ static void describe_preview(const struct holdfast_reverted *reverted, char *out
     if (reverted->skipped > 0)
         snprintf(skipped, sizeof skipped, ", skip %" PRIu64 " leased key%s", reverted->skipped,
                  reverted->skipped == 1 ? "" : "s");
-    snprintf(out, size, "would revert to revision %" PRIu64 "%s: put %" PRIu64 ", delete %" PRIu64
-             "%s", reverted->to, time, reverted->put, reverted->deleted, skipped);
+    snprintf(out, size,
+             "would revert to revision %" PRIu64 "%s: put %" PRIu64 ", delete %" PRIu64 "%s",
+             reverted->to, time, reverted->put, reverted->deleted, skipped);
 }
 
 static void print_reverted(const struct client_flags *flags, const struct holdfast_result *result)
@@ -55,8 +56,10 @@ static void print_reverted(const struct client_flags *flags, const struct holdfa
     if (reverted->skipped == 0)
         return;
     fflush(stdout);
-    fprintf(stderr, "holdfast: keys with a lease or a time to live are not reverted; to see what "
-                    "one held: holdfast get KEY --at=%" PRIu64 "\n", reverted->to);
+    fprintf(stderr,
+            "holdfast: keys with a lease or a time to live are not reverted; to see what "
+            "one held: holdfast get KEY --at=%" PRIu64 "\n",
+            reverted->to);
 }
 
 /* A preview without changes is a success, unless the one key that was named is skipped or unknown:

@@ -44,19 +44,19 @@ struct client_flags {
     bool exact, initial, previous;
     uint64_t from_revision; /* 0: from now on */
     char *prefix, *start, *end;
-    uint64_t limit; /* 0: all */
+    uint64_t limit;      /* 0: all */
     const char *at, *to; /* a WHEN; or NULL */
     bool dry_run, yes;
     const char *file;
     const char *backup; /* of an export */
     bool partial;       /* of an import */
-    const char *role; /* of a token; comma-separated */
+    const char *role;   /* of a token; comma-separated */
     uint64_t ttl_ms;
     uint64_t key_ttl_ms; /* of a put, as is the next */
     const char *lease;
     uint64_t lock_ttl_ms;
     struct lock_wait wait;
-    const char *value; /* of a lock */
+    const char *value;     /* of a lock */
     uint64_t backups_kept; /* 0: the backup goes to a file, not to a directory */
     struct bench_plan bench;
 };

@@ -162,7 +162,7 @@ static void print_help(struct session *session, char *name)
     static char flag[] = "--help";
     const struct client_command *command = name == NULL ? NULL : find(session, name);
     if (command != NULL) {
-        client_command_run(session, command, 2, (char *[]) { name, flag, NULL });
+        client_command_run(session, command, 2, (char *[]){ name, flag, NULL });
         return;
     }
     for (command = session->commands; command->name != NULL; command++) {

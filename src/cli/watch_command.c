@@ -68,7 +68,8 @@ static struct holdfast_result *watch_on(struct session *session, struct holdfast
 int client_watch(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
     bool json = flags->output_given ? flags->json : !isatty(STDOUT_FILENO);
-    struct printing printing = { .json = json, .percent = flags->percent,
+    struct printing printing = { .json = json,
+                                 .percent = flags->percent,
                                  .previous = flags->previous };
     struct holdfast_watch watch = HOLDFAST_WATCH_INIT;
     watch.initial = flags->initial;

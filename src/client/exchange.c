@@ -282,7 +282,9 @@ static CURLcode perform(const char *node, struct sending *sending)
 void exchange_run(struct holdfast *db, struct connection *connection, const struct request *request,
                   const char *node, uint32_t timeout_ms, uint32_t connect_ms, struct exchange *out)
 {
-    struct sending sending = { .exchange = out, .curl = connection->curl, .sink = request->sink,
+    struct sending sending = { .exchange = out,
+                               .curl = connection->curl,
+                               .sink = request->sink,
                                .answer_max = db->answer_max };
     struct curl_slist *headers = make_headers(db, request);
     struct buffer url = { 0 };

@@ -40,7 +40,7 @@ static void generate_key(char key[OWN_KEY_SIZE + 1])
 }
 
 const char *idempotency_begin(struct holdfast *db, const struct request *request, const char *given,
-                            uint32_t timeout_ms, struct write_key *out)
+                              uint32_t timeout_ms, struct write_key *out)
 {
     if (!takes_key(request))
         return given != NULL && request->is_write ? "this request takes no idempotency key" : NULL;

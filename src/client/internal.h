@@ -27,10 +27,10 @@ enum {
     LEARN_EVERY_MS = 30 * 1000,
     SILENCE_MAX_S = 60, /* of a slow response */
     TOKEN_MAX = 1024,
-    OWN_KEY_SIZE = 32,   /* of the idempotency keys that the library makes */
-    DONE_MAX = 256,      /* keys that wait to be acknowledged; further ones expire */
+    OWN_KEY_SIZE = 32, /* of the idempotency keys that the library makes */
+    DONE_MAX = 256,    /* keys that wait to be acknowledged; further ones expire */
     DONE_PER_WRITE = 16,
-    PROBE_MS = 500,  /* to find out whether a port speaks TLS */
+    PROBE_MS = 500, /* to find out whether a port speaks TLS */
 };
 
 /* ---- buffer.c: a growable buffer.  Errors are sticky: after a failed allocation every append does
@@ -156,8 +156,8 @@ struct request {
     bool takes_timeout; /* the node understands ?timeout= here */
     bool is_document;   /* any response will do, JSON or not, and ends the call */
     bool wants_leader;
-    bool any_node; /* a node without a leader serves it as well */
-    bool is_stream; /* no retry once the response has started */
+    bool any_node;                    /* a node without a leader serves it as well */
+    bool is_stream;                   /* no retry once the response has started */
     const struct holdfast_sink *sink; /* takes the body of a 200; NULL: it is kept in memory */
     const struct write_key *key;      /* set by retry.c; or NULL */
     const struct cancel *cancel;      /* or NULL */
@@ -253,13 +253,13 @@ struct write_key {
     char done[DONE_PER_WRITE * (OWN_KEY_SIZE + 1)]; /* Idempotency-Done */
     char token[TOKEN_MAX + 1]; /* keys belong to an identity, so all attempts use the same one */
     uint32_t window_s;
-    bool own;      /* made by the library */
+    bool own;             /* made by the library */
     bool outcome_unknown; /* a copy may have been applied, or may still be */
 };
 
 /* *out must be zeroed.  Returns NULL, or why `given`, the caller's key or NULL, is refused. */
 const char *idempotency_begin(struct holdfast *db, const struct request *request, const char *given,
-                            uint32_t timeout_ms, struct write_key *out);
+                              uint32_t timeout_ms, struct write_key *out);
 /* After each attempt. */
 enum write_key_next { KEY_UNDECIDED, KEY_SEND_AGAIN, KEY_SEND_WITHOUT };
 enum write_key_next idempotency_next_step(struct write_key *key, const struct holdfast_result *r);

@@ -65,8 +65,11 @@ static struct holdfast_result *renew(struct holdfast_lease *lease, uint64_t time
 {
     char path[ID_SIZE + 32];
     snprintf(path, sizeof(path), "/leases/%s/keepalive", lease->id);
-    const struct request request = { .method = "POST", .target = path, .has_body = true,
-                                     .takes_timeout = true, .wants_leader = true };
+    const struct request request = { .method = "POST",
+                                     .target = path,
+                                     .has_body = true,
+                                     .takes_timeout = true,
+                                     .wants_leader = true };
     struct holdfast_call call = HOLDFAST_CALL_INIT;
     struct result *result = result_new();
     if (result == NULL)

@@ -486,8 +486,10 @@ static bool add_comparisons(struct buffer *body, const struct holdfast_txn *txn,
     for (size_t i = 0; i < txn->n_comparisons; i++) {
         if (add_comparison(body, &txn->comparisons[i], i == 0))
             continue;
-        snprintf(why, HOLDFAST_MESSAGE_MAX, "comparison %zu has no key of 1 to 8192 bytes, or what "
-                                            "it compares is wrong", i);
+        snprintf(why, HOLDFAST_MESSAGE_MAX,
+                 "comparison %zu has no key of 1 to 8192 bytes, or what "
+                 "it compares is wrong",
+                 i);
         return false;
     }
     return true;

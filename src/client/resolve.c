@@ -52,7 +52,8 @@ CURLcode resolve_node(const char *node, struct curl_slist **out, char *error, si
     buffer_text(&entry, authority_of(node));
     for (const struct addrinfo *i = found; i != NULL; i = i->ai_next) {
         if (getnameinfo(i->ai_addr, i->ai_addrlen, number, sizeof(number), NULL, 0,
-                        NI_NUMERICHOST) != 0 || strchr(number, '%') != NULL)
+                        NI_NUMERICHOST) != 0 ||
+            strchr(number, '%') != NULL)
             continue; /* libcurl's entries cannot hold a zone */
         buffer_format(&entry, i->ai_family == AF_INET6 ? "%s[%s]" : "%s%s", separator, number);
         separator = ",";

@@ -173,12 +173,9 @@ bool response_read_error(struct result *result, const struct cJSON *json, bool *
 /* ---- keys and values */
 
 const char *const op_type_names[] = {
-    [HOLDFAST_OP_SET] = "set",
-    [HOLDFAST_OP_GET] = "get",
-    [HOLDFAST_OP_DELETE] = "delete",
-    [HOLDFAST_OP_DELETE_PREFIX] = "delete_prefix",
-    [HOLDFAST_OP_ADD] = "add",
-    [HOLDFAST_OP_LIST] = "list",
+    [HOLDFAST_OP_SET] = "set",       [HOLDFAST_OP_GET] = "get",
+    [HOLDFAST_OP_DELETE] = "delete", [HOLDFAST_OP_DELETE_PREFIX] = "delete_prefix",
+    [HOLDFAST_OP_ADD] = "add",       [HOLDFAST_OP_LIST] = "list",
 };
 
 static bool read_kv(struct result *result, const cJSON *json, struct holdfast_kv *kv)

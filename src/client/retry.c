@@ -98,8 +98,7 @@ static enum verdict handle_failure(struct call *call, const char *node,
         return CALL_TRY_NEXT;
     case EXCHANGE_TOO_BIG:
         result_error(result, HOLDFAST_TOO_LARGE, "the response from %s is larger than %zu bytes",
-                                                 node,
-                     call->db->answer_max);
+                     node, call->db->answer_max);
         return CALL_DONE;
     case EXCHANGE_NO_MEMORY:
         result->failed = true;

@@ -11,16 +11,16 @@ enum { PAUSE_MS = 20, HEARTBEAT_MS = 15 * 1000, HEARTBEAT_MAX_MS = SILENCE_MAX_S
 
 struct watching {
     const struct holdfast_watch *watch;
-    uint64_t next;        /* the first revision that was not fully received; 0: any */
-    bool synced;          /* the initial listing is complete, or was not requested */
-    bool received;        /* a line of this response */
-    bool stopped;         /* at the caller's request */
-    bool malformed;       /* a line was malformed */
-    bool failed;          /* no memory */
+    uint64_t next;  /* the first revision that was not fully received; 0: any */
+    bool synced;    /* the initial listing is complete, or was not requested */
+    bool received;  /* a line of this response */
+    bool stopped;   /* at the caller's request */
+    bool malformed; /* a line was malformed */
+    bool failed;    /* no memory */
     struct buffer line;
-    cJSON *events;        /* of a revision that comes in several lines, or NULL */
-    struct result *end;   /* why the node ended the response, or NULL */
-    bool is_transient;    /* that error is transient */
+    cJSON *events;      /* of a revision that comes in several lines, or NULL */
+    struct result *end; /* why the node ended the response, or NULL */
+    bool is_transient;  /* that error is transient */
 };
 
 /* ---- lines */
@@ -45,7 +45,8 @@ static void merge_events(struct watching *w, cJSON *json)
 static void deliver(struct watching *w, cJSON *json, uint64_t revision)
 {
     struct result *memory = result_new();
-    struct holdfast_change change = { .revision = revision, .initial = is_true(json, "initial"),
+    struct holdfast_change change = { .revision = revision,
+                                      .initial = is_true(json, "initial"),
                                       .synced = is_true(json, "synced") };
     char *text = NULL;
     if (w->events != NULL) { /* the line as it would be in one piece */

@@ -24,7 +24,7 @@ struct endpoint {
     char raft_addr[ADDRESS_MAX + 1]; /* where peers reach this node */
     struct event_base *base;
     struct network_events events;
-    bool started;           /* events is valid; frames may leave */
+    bool started;                /* events is valid; frames may leave */
     struct event *iteration_end; /* activated manually */
     uint64_t refusal_logged_ms;
     struct streams streams; /* from other nodes (inbound.c) */
@@ -38,7 +38,7 @@ bool log_due(uint64_t *last_ms);
 
 /* The sender of a body, as far as its envelope does not say it. */
 struct sender {
-    raft_id expected; /* 0: any node */
+    raft_id expected;                /* 0: any node */
     char raft_addr[ADDRESS_MAX + 1]; /* "": unknown */
 };
 

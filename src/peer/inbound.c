@@ -161,8 +161,7 @@ static void limit_streams(struct endpoint *endpoint, raft_id from)
 {
     struct stream *stream, *largest = NULL;
     uint32_t n = 0;
-    TAILQ_FOREACH(stream, &endpoint->streams, link)
-    {
+    TAILQ_FOREACH (stream, &endpoint->streams, link) {
         if (stream->sender.expected != from)
             continue;
         n++;

@@ -25,7 +25,7 @@
 enum {
     CONTROL_FRAMES_MAX = 256,
     CONTROL_BYTES_MAX = 1024 * 1024,
-    BULK_FRAMES_MAX = 16 * 1024, /* as many as a node has writes waiting */
+    BULK_FRAMES_MAX = 16 * 1024,        /* as many as a node has writes waiting */
     BULK_BYTES_MAX = 3 * PEER_BODY_MAX, /* the largest entry, result and forwarded write */
     UNWRITTEN_MAX = 1024 * 1024, /* above this in the connection's buffer, frames stay queued */
     LINGER_BYTES = 64 * 1024,    /* a queue above this does not linger */
@@ -271,7 +271,7 @@ static bool upgrade(struct link *link, const struct http_client_response *respon
 static void update_hint(struct link *link, const struct http_client_response *response, bool worked)
 {
     if (response->remote.size > 0)
-        link->to->hint = (struct http_client_hint) { response->remote, worked };
+        link->to->hint = (struct http_client_hint){ response->remote, worked };
 }
 
 static void on_no_response(struct link *link, const struct http_client_response *response)
@@ -311,7 +311,8 @@ static void on_rejected(struct link *link, const struct http_client_response *re
         if (log_due(&peer->refused_logged_ms))
             log_warn("a peer refused this node's certificate",
                      "peer=%016" PRIx64 " address=%s check=\"does it name the host of --raft-addr, "
-                     "and after a move also the previous host\"", peer->id, peer->text);
+                     "and after a move also the previous host\"",
+                     peer->id, peer->text);
     } else if (response->status == 400 && link->endpoint->config.tls == NULL) {
         note_failure(peer, "tls", "the peer accepts only TLS");
         if (log_due(&peer->refused_logged_ms))

@@ -30,9 +30,9 @@ struct link {
     enum link_state state;
     struct http_client *greeting; /* CONNECTING */
     struct bufferevent *bev;      /* OPEN and RENEWING */
-    struct event *timer; /* the state's deadline; OPEN: the next ping */
-    uint32_t pings;      /* sent since the peer last answered */
-    uint32_t backoff_ms; /* of the next failure */
+    struct event *timer;          /* the state's deadline; OPEN: the next ping */
+    uint32_t pings;               /* sent since the peer last answered */
+    uint32_t backoff_ms;          /* of the next failure */
     unsigned tls_version; /* of the certificates or keys that the connection was made with */
     unsigned key;         /* the index of the cluster key */
     uint32_t ticks;       /* of the timer since it was opened */

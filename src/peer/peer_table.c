@@ -47,8 +47,8 @@ void peer_table_set(struct peer_table *peers, struct endpoint *endpoint, raft_id
         return;
     snprintf(peer->address.text, sizeof peer->address.text, "%s", text);
     memcpy(peer->address.host, host, sizeof host);
-    peer->address.hint = (struct http_client_hint) { 0 };
-    peer->address.failure = (struct link_failure) { 0 };
+    peer->address.hint = (struct http_client_hint){ 0 };
+    peer->address.failure = (struct link_failure){ 0 };
     for (int i = 0; i < LANES; i++)
         link_reset(&peer->links[i]);
 }

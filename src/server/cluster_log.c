@@ -90,11 +90,11 @@ static void on_refused(void *arg, raft_id peer, const char *why)
 struct network_events cluster_log_events(struct process *process)
 {
     process->events = node_network_events(process->node);
-    return (struct network_events) { .on_body = on_body,
-                                     .on_unreachable = on_unreachable,
-                                     .on_unsent = on_unsent,
-                                     .on_refused = on_refused,
-                                     .arg = process };
+    return (struct network_events){ .on_body = on_body,
+                                    .on_unreachable = on_unreachable,
+                                    .on_unsent = on_unsent,
+                                    .on_refused = on_refused,
+                                    .arg = process };
 }
 
 /* False if the leader has not announced its name yet. */
@@ -125,8 +125,8 @@ struct voter_count {
     bool bootstrapping;
     bool has_data;
     char first[ADDRESS_MAX + 1]; /* the lowest address of those seen: the same on each of them */
-    bool stateless;   /* under repair: it needs one other member, not a majority */
-    char silent[600]; /* addresses of the others */
+    bool stateless;              /* under repair: it needs one other member, not a majority */
+    char silent[600];            /* addresses of the others */
 };
 
 static void count_voters(const struct process *process, struct voter_count *out)
@@ -134,7 +134,7 @@ static void count_voters(const struct process *process, struct voter_count *out)
     struct node_member members[MEMBERS_MAX];
     struct node_status status;
     uint32_t n = node_members(process->node, members);
-    *out = (struct voter_count) { 0 };
+    *out = (struct voter_count){ 0 };
     for (uint32_t i = 0; i < n; i++) {
         if (!members[i].voter)
             continue;

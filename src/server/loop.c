@@ -31,8 +31,7 @@
 
 enum {
     ITERATION_END_WITHIN_MS = 1,
-    CLIENTS_WITHIN_MS =
-        10, /* time spent on clients before timers and peers are polled again */
+    CLIENTS_WITHIN_MS = 10, /* time spent on clients before timers and peers are polled again */
 };
 
 void loop_event_add_ms(struct event *event, uint64_t after_ms)
@@ -147,7 +146,7 @@ static void wake(void *arg)
         return;
     loop->woken = true;
     if (loop->node == NULL)
-        return; /* loop_start will run it */
+        return;        /* loop_start will run it */
     if (loop->running) /* the next slice of long work: poll the sockets before it */
         loop_event_add_ms(loop->iteration_end, 0);
     else
@@ -224,7 +223,7 @@ void loop_fini(struct loop *loop)
 
 struct node_host loop_host(struct loop *loop)
 {
-    return (struct node_host) {
+    return (struct node_host){
         .now_ms = now_ms,
         .now_us = now_us,
         .wall_ms = wall_ms,

@@ -21,7 +21,7 @@ struct loop {
     bool running;          /* within node_run */
     bool woken;            /* the node asked for a run at the end of this loop iteration */
     uint64_t
-        armed_ms;     /* when the timer fires, by clock_monotonic_ms; UINT64_MAX: it is not armed */
+        armed_ms; /* when the timer fires, by clock_monotonic_ms; UINT64_MAX: it is not armed */
     bool bounds_iteration; /* it is armed for the end of this loop iteration */
 };
 

@@ -22,8 +22,8 @@
 #include <unistd.h>
 
 enum {
-    PEER_CONNECT_TIMEOUT_MS = 2000, /* the kernel repeats a lost SYN after one second */
-    PEER_ANSWER_TIMEOUT_MS = 5000,  /* without any progress */
+    PEER_CONNECT_TIMEOUT_MS = 2000,  /* the kernel repeats a lost SYN after one second */
+    PEER_ANSWER_TIMEOUT_MS = 5000,   /* without any progress */
     CONNECTIONS_DEFAULT = 64 * 1024, /* with enough memory and descriptors */
     STOP_POLL_MS = 10,
     IDLE_CHECKS = 3, /* the last responses may still be on their way at the first */
@@ -513,8 +513,7 @@ static void warn_of_insecure_settings(const struct process *process)
         log_warn("anyone who can reach the client port can read and change all data",
                  "listen=%s advice=\"see docs/SECURITY.md: --tls-cert, --tls-key, --auth\"",
                  options->http_listen);
-    if (process->client_tls != NULL &&
-        address_parse(options->http_addr, true, host, &port, why) &&
+    if (process->client_tls != NULL && address_parse(options->http_addr, true, host, &port, why) &&
         !tls_own_matches_host(process->client_tls, host))
         log_warn("clients will refuse this node: its certificate does not name its --http-addr",
                  "host=%s certificate=%s", host, options->tls_cert);

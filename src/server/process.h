@@ -50,8 +50,8 @@ struct process {
     bool stopped_early;                     /* by a signal, before there was a cluster */
     bool must_join;                         /* no directory yet: a member is to be asked */
     char stored_raft_addr[ADDRESS_MAX + 1]; /* as stored in the directory */
-    bool may_move;                /* from there: with join or discover, not by a mistyped address */
-    unsigned idle_checks;                   /* how often in a row there was nothing left to do */
+    bool may_move;        /* from there: with join or discover, not by a mistyped address */
+    unsigned idle_checks; /* how often in a row there was nothing left to do */
     enum { REMOVAL_EXIT, REMOVAL_WAIT, REMOVAL_REJOIN } after_removal; /* see rejoin.c */
 
     /* cluster_log.c */

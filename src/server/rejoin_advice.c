@@ -137,8 +137,7 @@ void server_refused(const struct process *process, const char *why)
                   "&& kubectl delete pvc/data-%s pod/%s\"",
                   process->options.id, process->options.id, process->options.id);
     char *command = server_rejoin_command(process, by, process->options.id);
-    log_error(
-        "to rejoin the cluster and fetch all data from the other members, run this",
-        "command=\"%s\"", command);
+    log_error("to rejoin the cluster and fetch all data from the other members, run this",
+              "command=\"%s\"", command);
     panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", why);
 }

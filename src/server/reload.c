@@ -26,9 +26,9 @@ static void apply(struct process *process)
                                     .slow_ms = (uint32_t)options->slow_ms };
     api_reconfigure(process->api, &api);
     const struct admission_config admission = { .request_rate = options->request_rate,
-                                      .request_bytes = options->request_bytes,
-                                      .identity_rate = options->identity_rate,
-                                      .identity_bytes = options->identity_bytes };
+                                                .request_bytes = options->request_bytes,
+                                                .identity_rate = options->identity_rate,
+                                                .identity_bytes = options->identity_bytes };
     admission_set_limits(process->admission, &admission);
 }
 
@@ -54,7 +54,7 @@ bool server_reload(void *arg, struct reloaded *out, char *why)
     int argc = process->argc;
     char **argv = memory_new_array((size_t)argc + 1, sizeof *argv);
     memcpy(argv, process->argv, (size_t)argc * sizeof *argv);
-    *out = (struct reloaded) { 0 };
+    *out = (struct reloaded){ 0 };
     bool good = options_load(&argc, argv, fresh, why) == FLAGS_READ;
     if (good) {
         copy_live_options(process, fresh, out);

@@ -112,9 +112,9 @@ void charges_end(struct statemachine *sm, const struct command *command, bool ch
 
 struct state_account statemachine_account(const struct statemachine *sm)
 {
-    return (struct state_account) { .charged = sm->mvcc.charged,
-                                    .window = sm->window,
-                                    .data_bytes = sm->mvcc.data_bytes,
-                                    .quota = sm->quota,
-                                    .durable = sm->durable_charges };
+    return (struct state_account){ .charged = sm->mvcc.charged,
+                                   .window = sm->window,
+                                   .data_bytes = sm->mvcc.data_bytes,
+                                   .quota = sm->quota,
+                                   .durable = sm->durable_charges };
 }

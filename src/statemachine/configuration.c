@@ -71,8 +71,8 @@ static void put_removed(struct statemachine *sm)
     char text[REMOVED_TEXT_MAX];
     int size = 0;
     for (uint32_t i = 0; i < sm->n_removed; i++)
-        size += snprintf(text + size, sizeof text - (size_t)size, "%s%016" PRIx64,
-                         i > 0 ? " " : "", sm->removed[i]);
+        size += snprintf(text + size, sizeof text - (size_t)size, "%s%016" PRIx64, i > 0 ? " " : "",
+                         sm->removed[i]);
     tables_put_text(&sm->mvcc.tables, ROW_REMOVED, slice_of(text, (size_t)size));
 }
 

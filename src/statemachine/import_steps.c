@@ -17,8 +17,9 @@ static void save(struct statemachine *sm)
 {
     const struct import_state *import = &sm->import;
     char text[ROW_MAX];
-    snprintf(text, sizeof text, "%016" PRIx64 " %016" PRIx64 " %016" PRIx64 " %" PRIu64 " %" PRIu64
-             " %d", import->session, import->source, import->digest, import->loaded_revision,
+    snprintf(text, sizeof text,
+             "%016" PRIx64 " %016" PRIx64 " %016" PRIx64 " %" PRIu64 " %" PRIu64 " %d",
+             import->session, import->source, import->digest, import->loaded_revision,
              import->subs_used, import->is_exact);
     tables_put_text(&sm->mvcc.tables, IMPORT_ROW, slice_text(text));
 }
@@ -48,8 +49,8 @@ bool statemachine_is_importing(const struct statemachine *sm)
 
 uint64_t statemachine_oldest_changes(const struct statemachine *sm)
 {
-    return sm->mvcc.compacted + (sm->mvcc.compacted > 0 &&
-                                 sm->mvcc.compacted == sm->import.loaded_revision);
+    return sm->mvcc.compacted +
+           (sm->mvcc.compacted > 0 && sm->mvcc.compacted == sm->import.loaded_revision);
 }
 
 /* ---- one key */
@@ -239,7 +240,8 @@ enum err import_apply(struct statemachine *sm, const struct import_step *step, u
         return OK;
     enum err err = run(sm, step, time_ms, work);
     save(sm);
-    result->results[0] = (struct kv_result){ .type = KV_SET, .created = sm->import.is_exact,
+    result->results[0] = (struct kv_result){ .type = KV_SET,
+                                             .created = sm->import.is_exact,
                                              .revision = sm->import.digest,
                                              .version = count_contents(sm) };
     result->n = 1;

@@ -27,8 +27,7 @@ static bool remember(struct statemachine *sm, raft_id id, struct slice command)
     if (i == sm->n_members || sm->members[i].id != id) {
         if (sm->n_members == MEMBERS_MAX)
             return false;
-        memmove(&sm->members[i + 1], &sm->members[i],
-                (sm->n_members - i) * sizeof sm->members[0]);
+        memmove(&sm->members[i + 1], &sm->members[i], (sm->n_members - i) * sizeof sm->members[0]);
         sm->members[i] = (struct member){ .id = id };
         sm->n_members++;
     }

@@ -2,9 +2,9 @@
  * such change is followed by a crash point, where the crash tests kill the process. */
 #include "files.h"
 #include "cancel.h"
+#include "crash_point.h"
 #include "lmdb/lmdb_env.h"
 #include "lmdb/paced_flush.h"
-#include "crash_point.h"
 
 #include <holdfast/thread.h>
 
@@ -121,9 +121,9 @@ void files_remove_environment(int *code, const char *path, const char *name)
 static struct disk_size size_of_disk(int result, const struct statvfs *disk)
 {
     if (result != 0 || disk->f_blocks == 0)
-        return (struct disk_size) { 0, UINT64_MAX };
-    return (struct disk_size) { (uint64_t)disk->f_blocks * disk->f_frsize,
-                                (uint64_t)disk->f_bavail * disk->f_frsize };
+        return (struct disk_size){ 0, UINT64_MAX };
+    return (struct disk_size){ (uint64_t)disk->f_blocks * disk->f_frsize,
+                               (uint64_t)disk->f_bavail * disk->f_frsize };
 }
 
 struct disk_size files_disk(int fd)
@@ -214,8 +214,7 @@ int files_read(int fd, void *out, size_t size, uint64_t offset, size_t *got)
 {
     *got = 0;
     while (*got < size) {
-        ssize_t part = pread(fd, (unsigned char *)out + *got, size - *got,
-                             (off_t)(offset + *got));
+        ssize_t part = pread(fd, (unsigned char *)out + *got, size - *got, (off_t)(offset + *got));
         if (part < 0 && errno == EINTR)
             continue;
         if (part < 0)

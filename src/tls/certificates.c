@@ -73,8 +73,7 @@ static bool load_identity(SSL_CTX *context, const struct tls_files *files, char 
 static int on_verified(int good, X509_STORE_CTX *verification)
 {
     int error = X509_STORE_CTX_get_error(verification);
-    if (!good &&
-        (error == X509_V_ERR_CRL_HAS_EXPIRED || error == X509_V_ERR_UNABLE_TO_GET_CRL)) {
+    if (!good && (error == X509_V_ERR_CRL_HAS_EXPIRED || error == X509_V_ERR_UNABLE_TO_GET_CRL)) {
         X509_STORE_CTX_set_error(verification, X509_V_OK);
         return 1;
     }
@@ -118,7 +117,8 @@ static bool check_server_purpose(SSL_CTX *context, const struct tls_files *files
         return true;
     return reject(why,
                   "the certificate %.300s is for a client; issue a node certificate with its "
-                  "host names: holdfast cert issue NAME HOST...", files->certificate);
+                  "host names: holdfast cert issue NAME HOST...",
+                  files->certificate);
 }
 
 SSL_CTX *certificates_context(const struct tls_files *files, bool server, char *why)
@@ -171,9 +171,8 @@ bool certificates_accept(SSL_CTX *context, SSL *connection)
     bool good = verification != NULL &&
                 X509_STORE_CTX_init(verification, SSL_CTX_get_cert_store(context), certificate,
                                     SSL_get_peer_cert_chain(connection)) == 1 &&
-                X509_STORE_CTX_set_default(verification, SSL_is_server(connection)
-                                                             ? "ssl_client"
-                                                             : "ssl_server") == 1 &&
+                X509_STORE_CTX_set_default(
+                    verification, SSL_is_server(connection) ? "ssl_client" : "ssl_server") == 1 &&
                 X509_VERIFY_PARAM_set1(X509_STORE_CTX_get0_param(verification),
                                        SSL_CTX_get0_param(context)) == 1;
     if (good) {

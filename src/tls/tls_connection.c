@@ -63,7 +63,7 @@ struct bufferevent *tls_connect(struct tls *tls, struct event_base *base, const 
     cluster_key_choose(ssl, key);
     int set = host == NULL  ? 1
               : is_ip(host) ? X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host)
-                          : SSL_set1_host(ssl, host) && SSL_set_tlsext_host_name(ssl, host);
+                            : SSL_set1_host(ssl, host) && SSL_set_tlsext_host_name(ssl, host);
     require_memory(set == 1);
     return new_bufferevent(base, ssl, options, BUFFEREVENT_SSL_CONNECTING);
 }

@@ -45,8 +45,8 @@ static enum err check_kind(struct backup_file *backup)
     if (fd < 0)
         return fail(backup, ERR_IO, "cannot read %s: %s; give the path of a backup", backup->path,
                     strerror(errno));
-    bool is_file = fstat(fd, &status) == 0 && S_ISREG(status.st_mode) &&
-                   pread(fd, head, sizeof head, 0) >= 0;
+    bool is_file =
+        fstat(fd, &status) == 0 && S_ISREG(status.st_mode) && pread(fd, head, sizeof head, 0) >= 0;
     close(fd);
     if (!is_file)
         return fail(backup, ERR_IO, "%s is not a regular file; give the path of a backup",
@@ -54,7 +54,8 @@ static enum err check_kind(struct backup_file *backup)
     if (little_endian_get(head + MAGIC_AT, MAGIC_SIZE) == 0xED0CDAED)
         return fail(backup, ERR_FOREIGN,
                     "%s is a snapshot of etcd; restore it with etcdctl, start etcd, and copy its "
-                    "data: holdfast etcd-import http://localhost:2379", backup->path);
+                    "data: holdfast etcd-import http://localhost:2379",
+                    backup->path);
     if (is_compressed(head))
         return fail(backup, ERR_FOREIGN, "%s is compressed; decompress it first", backup->path);
     if (memcmp(head, export_start, strlen(export_start)) == 0)
@@ -71,7 +72,8 @@ static enum err check_sha256(struct backup_file *backup)
     int code = checksums_read(path, wanted);
     if (code == EINVAL)
         damage = "has a .sha256 file that does not begin with a checksum";
-    else if (code == 0 && (code = checksums_of_file(path, found)) == 0 && strcmp(wanted, found) != 0)
+    else if (code == 0 && (code = checksums_of_file(path, found)) == 0 &&
+             strcmp(wanted, found) != 0)
         damage = "is damaged: it does not match its .sha256 file";
     else if (code == ENOENT && (code = checksums_check_trailer(path)) == EINVAL)
         damage = "is damaged: it does not match the SHA-256 at its end";
@@ -154,8 +156,10 @@ enum err backup_file_revision(struct backup_file *backup, const char *at, uint64
     /* The file does not say how long its last revision stayed current, so this is no error. */
     if (err == OK && (when.kind == WHEN_TIME || when.kind == WHEN_AGE) &&
         found.revision == backup->latest.revision)
-        fprintf(stderr, "holdfast: %s ends at revision %s; it lacks any changes between that and "
-                        "--at=%s\n", backup->path, latest, at);
+        fprintf(stderr,
+                "holdfast: %s ends at revision %s; it lacks any changes between that and "
+                "--at=%s\n",
+                backup->path, latest, at);
     if (err == OK)
         return OK;
     if (err != ERR_COMPACTED && err != ERR_OUT_OF_RANGE)

@@ -72,10 +72,9 @@ static bool find_only(const char *data_dir, char out[OPTION_PATH_MAX])
     else if (n == 0 && denied[0] != '\0')
         report_denied(denied);
     else if (n == 0)
-        usage_error(
-            "%s contains no node data: no node has ever started there; name the directory "
-            "with --data-dir, and the node with --id",
-            data_dir);
+        usage_error("%s contains no node data: no node has ever started there; name the directory "
+                    "with --data-dir, and the node with --id",
+                    data_dir);
     return n == 1;
 }
 

@@ -19,7 +19,7 @@ enum { FLUSH_BYTES = 8 * 1024 * 1024, FLUSH_POLL_US = 1000 };
 
 struct restore {
     struct restore_point point;
-    uint64_t keys; /* at that point */
+    uint64_t keys;           /* at that point */
     struct statemachine *sm; /* outlives the store, which may still have its batch */
 };
 
@@ -181,7 +181,8 @@ static int run(struct options *options, struct node_config *config,
                 file);
     if (config->n_members > 1 && is_age(flags->at))
         return usage_error("--at=%s would mean another revision on each node; give all of them "
-                           "--at=%" PRIu64, flags->at, point->revision);
+                           "--at=%" PRIu64,
+                           flags->at, point->revision);
     point->latest = backup.latest;
     if (!new_cluster_check_jump(point->latest, point->min_revision))
         return EXIT_STATUS_USAGE;

@@ -13,13 +13,11 @@ static const struct {
     const char *path, *type;
     const unsigned char *data;
     const size_t *size;
-} files[] = {
-    { "/ui", "text/html; charset=utf-8", console_index_html, &console_index_html_size },
-    { "/ui/console.css", "text/css; charset=utf-8", console_console_css,
-      &console_console_css_size },
-    { "/ui/icon.svg", "image/svg+xml", console_icon_svg, &console_icon_svg_size },
-    CONSOLE_MODULES(MODULE)
-};
+} files[] = { { "/ui", "text/html; charset=utf-8", console_index_html, &console_index_html_size },
+              { "/ui/console.css", "text/css; charset=utf-8", console_console_css,
+                &console_console_css_size },
+              { "/ui/icon.svg", "image/svg+xml", console_icon_svg, &console_icon_svg_size },
+              CONSOLE_MODULES(MODULE) };
 
 void console_get(struct call *call)
 {

@@ -69,8 +69,8 @@ static bool is_valid(const ProtobufCMessageDescriptor *type, struct slice rest, 
     while (rest.size > 0) {
         struct slice content;
         uint64_t tag;
-        if (depth_left == 0 || --*fields_left < 0 || !take_varint(&rest, &tag) ||
-            tag >> 3 == 0 || tag > UINT32_MAX || !take_content(&rest, tag & 7, &content))
+        if (depth_left == 0 || --*fields_left < 0 || !take_varint(&rest, &tag) || tag >> 3 == 0 ||
+            tag > UINT32_MAX || !take_content(&rest, tag & 7, &content))
             return false;
         const ProtobufCFieldDescriptor *field =
             protobuf_c_message_descriptor_get_field(type, (unsigned)(tag >> 3));

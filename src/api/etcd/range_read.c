@@ -196,8 +196,8 @@ static bool take_page(struct call *call, struct list_result *out)
         return false;
     if (range->view.revision == 0) {
         range->view = kv_view_at(op->read.seen_revision);
-        range->revision = range->request->revision > 0 ? call->node.revision
-                                                       : op->read.seen_revision;
+        range->revision =
+            range->request->revision > 0 ? call->node.revision : op->read.seen_revision;
     }
     if (op->type == OP_LIST) {
         *out = op->list.page;

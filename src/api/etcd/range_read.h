@@ -35,11 +35,11 @@ struct range_read {
 
     /* private */
     void (*done)(struct call *call);
-    struct kv_page page;  /* holds `items`, unless they are borrowed */
-    struct kv_page last;  /* the item that was sent last */
-    struct blob *after;   /* a scan of the range has come this far; NULL: it has not begun */
+    struct kv_page page; /* holds `items`, unless they are borrowed */
+    struct kv_page last; /* the item that was sent last */
+    struct blob *after;  /* a scan of the range has come this far; NULL: it has not begun */
     struct sorter sorter;
-    size_t batch_at;      /* the next item of the sorter's batch */
+    size_t batch_at; /* the next item of the sorter's batch */
 };
 
 /* For a client that accepts serializable reads. */

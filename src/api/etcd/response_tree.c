@@ -9,7 +9,7 @@ struct response_part {
     struct response_part *parent, *next;   /* `next`: in the order of sending */
     const ProtobufCFieldDescriptor *field; /* in the parent */
     ProtobufCMessage *message;
-    uint64_t size; /* in protobuf, with its items and children */
+    uint64_t size;            /* in protobuf, with its items and children */
     struct range_read *range; /* or NULL */
     const ProtobufCFieldDescriptor *items_field;
 };

@@ -22,20 +22,20 @@ struct method {
 struct rpc {
     const struct method *method;
     struct method_counts *counts; /* its worker's; NULL: no such method */
-    struct h2_stream *grpc; /* NULL: the gateway */
-    struct slice json;        /* the gateway: messages that are not read yet */
-    bool needs_leader;        /* the client would rather try another node than wait for one */
-    void *request;            /* NULL: a stream has started before its first message */
-    void *state;              /* the handler's */
+    struct h2_stream *grpc;       /* NULL: the gateway */
+    struct slice json;            /* the gateway: messages that are not read yet */
+    bool needs_leader;            /* the client would rather try another node than wait for one */
+    void *request;                /* NULL: a stream has started before its first message */
+    void *state;                  /* the handler's */
     void (*clear_state)(void *state); /* frees what it owns, on any thread; or NULL */
-    bool applied;             /* the call has changed keys: no error may say otherwise */
-    struct event *timer;      /* while rpc_defer is pending */
+    bool applied;                     /* the call has changed keys: no error may say otherwise */
+    struct event *timer;              /* while rpc_defer is pending */
     void (*deferred)(struct call *call);
-    struct arena arena;       /* lives as long as the call */
-    size_t reserved;          /* by rpc_reserve */
+    struct arena arena;                                            /* lives as long as the call */
+    size_t reserved;                                               /* by rpc_reserve */
     void (*on_failure)(struct call *call, struct rpc_error error); /* replaces rpc_fail; or NULL */
-    struct range_read *read;  /* range_read.c's */
-    uint64_t measured_by_ms;  /* deadline for measuring all sorted ranges; 0: not begun */
+    struct range_read *read;                                       /* range_read.c's */
+    uint64_t measured_by_ms;   /* deadline for measuring all sorted ranges; 0: not begun */
     struct rpc_stream *stream; /* rpc_stream.c's */
 };
 

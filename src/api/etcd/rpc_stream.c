@@ -17,16 +17,16 @@ enum {
 struct rpc_stream {
     const struct stream_events *events;
     struct event *run_event;
-    bool woken; /* the timer is set to zero */
+    bool woken;               /* the timer is set to zero */
     struct http_stream *http; /* the gateway's; NULL once it is closed */
     bool http_is_behind;
     bool in_line, comma; /* the gateway: the state of the JSON that was sent */
     size_t wanted;       /* it waits for this much memory; 0: for none */
     uint64_t wanted_ms;  /* since then; 0: something was sent after the last wait */
     struct call_list children;
-    struct arena input;  /* the latest message */
+    struct arena input; /* the latest message */
     bool first_taken, input_ended;
-    unsigned received;   /* in this iteration */
+    unsigned received; /* in this iteration */
     bool closing;
     struct rpc_error error;
 };
@@ -353,9 +353,9 @@ void stream_open(struct call *call, const struct stream_events *events)
     struct worker *worker = call->worker;
     struct rpc *rpc = call->rpc;
     struct rpc_stream *stream = rpc->stream = arena_take(&rpc->arena, sizeof *stream);
-    *stream = (struct rpc_stream) { .events = events,
-                                    .first_taken = rpc->request == NULL,
-                                    .run_event = evtimer_new(worker->base, run_pending, call) };
+    *stream = (struct rpc_stream){ .events = events,
+                                   .first_taken = rpc->request == NULL,
+                                   .run_event = evtimer_new(worker->base, run_pending, call) };
     require_memory(stream->run_event != NULL);
     event_priority_set(stream->run_event, event_base_get_npriorities(worker->base) - 1);
     TAILQ_INIT(&stream->children);

@@ -60,8 +60,11 @@ static struct rpc_error compile_put(struct program *program, const Etcd__PutRequ
     bool keeps = put->ignore_value || put->ignore_lease;
     if (put->prev_kv)
         emit(program, op_on(KV_GET, (struct key_range){ .lower = key }));
-    emit(program, (struct kv_op){ .type = KV_SET, .key = key, .value = slice_of_field(put->value),
-                                  .lease = (uint64_t)put->lease, .keep_value = put->ignore_value,
+    emit(program, (struct kv_op){ .type = KV_SET,
+                                  .key = key,
+                                  .value = slice_of_field(put->value),
+                                  .lease = (uint64_t)put->lease,
+                                  .keep_value = put->ignore_value,
                                   .keep_lease = put->ignore_lease,
                                   .condition = keeps ? CONDITION_EXISTS : CONDITION_NONE });
     return check_put(put);
@@ -295,8 +298,7 @@ static void respond(struct cursor *at, struct response_part *parent, const Etcd_
         respond_txn(at, parent, request->request_txn);
 }
 
-void txn_respond(struct call *call, const struct program *program,
-                     const Etcd__RequestOp *request)
+void txn_respond(struct call *call, const struct program *program, const Etcd__RequestOp *request)
 {
     const struct command_result *result = call->op.write.result;
     struct cursor at = { .call = call,

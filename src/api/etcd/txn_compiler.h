@@ -17,7 +17,6 @@ struct program {
 struct rpc_error txn_compile(struct program *program, const Etcd__RequestOp *request);
 /* Responds from the result in call->op, which has one item for each operation.  The program and the
  * request live as long as the call. */
-void txn_respond(struct call *call, const struct program *program,
-                     const Etcd__RequestOp *request);
+void txn_respond(struct call *call, const struct program *program, const Etcd__RequestOp *request);
 
 #endif

@@ -85,7 +85,7 @@ void batch_reply(struct call *call)
     if (err != OK || command.n != result->n) {
         problem_set(&problem, ERR_INTERNAL, "",
                     "the operations were applied, but their results are damaged");
-        call_fail_with(call, &(struct failure) { .problem = &problem, .outcome = OUTCOME_APPLIED });
+        call_fail_with(call, &(struct failure){ .problem = &problem, .outcome = OUTCOME_APPLIED });
         return;
     }
     json_init_object(&out);

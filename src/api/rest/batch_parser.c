@@ -155,9 +155,9 @@ static bool check_sizes(struct reading *r, const struct kv_op *op)
                            "%sthe key is empty; a key must have 1 to %d bytes", r->where,
                            KEY_SIZE_MAX);
     if (op->key.size > KEY_SIZE_MAX)
-        return problem_set(
-            r->problem, ERR_TOO_LARGE, "", "%sthe %s has %zu bytes; at most %d are allowed",
-            r->where, batch_key_member(op), op->key.size, KEY_SIZE_MAX);
+        return problem_set(r->problem, ERR_TOO_LARGE, "",
+                           "%sthe %s has %zu bytes; at most %d are allowed", r->where,
+                           batch_key_member(op), op->key.size, KEY_SIZE_MAX);
     if (op->value.size > VALUE_SIZE_MAX)
         return problem_set(r->problem, ERR_TOO_LARGE, "",
                            "%sthe value has %zu bytes; at most %d are allowed", r->where,
@@ -191,8 +191,8 @@ static unsigned read_type(struct reading *r)
         i++;
     if (i == TYPES)
         problem_set(r->problem, ERR_BAD_REQUEST,
-                    "known types: set, get, delete, delete_prefix, add, list",
-                    "%sunknown type %s", r->where, problem_quote(r->values[MEMBER_TYPE].text).text);
+                    "known types: set, get, delete, delete_prefix, add, list", "%sunknown type %s",
+                    r->where, problem_quote(r->values[MEMBER_TYPE].text).text);
     return i;
 }
 

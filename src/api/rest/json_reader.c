@@ -150,8 +150,8 @@ bool json_read_object(const struct cJSON *object, const struct json_member_spec 
         if (i == n) {
             char known[PROBLEM_TEXT_MAX];
             name_all(specs, n, known, sizeof known);
-            return problem_set(problem, ERR_BAD_REQUEST, known, "%sunknown member %s",
-                               where, problem_quote(slice_text(node->string)).text);
+            return problem_set(problem, ERR_BAD_REQUEST, known, "%sunknown member %s", where,
+                               problem_quote(slice_text(node->string)).text);
         }
         if (values[i].present)
             return problem_set(problem, ERR_BAD_REQUEST, "", "%smember \"%s\" is given twice",

@@ -88,13 +88,13 @@ static void query_ttl(struct call *call)
     struct op *op = &call->op;
     struct saved *saved;
     call->ctx = saved = memory_new(sizeof *saved + op->get.item.value.size);
-    *saved = (struct saved) { op->get.item, op->credential, op->identity };
+    *saved = (struct saved){ op->get.item, op->credential, op->identity };
     saved->item.value = slice_of(saved->value, op->get.item.value.size);
     slice_copy(saved->value, op->get.item.value);
     op->credential =
-        (struct credential) { .kind = CREDENTIAL_NODE }; /* read access to the key covers its TTL */
+        (struct credential){ .kind = CREDENTIAL_NODE }; /* read access to the key covers its TTL */
     call_prepare(call, OP_KEEPALIVE)->keepalive =
-        (struct keepalive_op) { .lease = saved->item.lease, .query_only = true };
+        (struct keepalive_op){ .lease = saved->item.lease, .query_only = true };
     call_limit_timeout(call);
     call_submit_linearizable(call, on_ttl_read);
 }

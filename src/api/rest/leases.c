@@ -97,7 +97,7 @@ static void read_keys(struct call *call)
         return;
     query->left_ms = call->op.keepalive.remaining_ms;
     call_prepare(call, OP_LEASE_GET)->lease =
-        (struct lease_get_op) { .id = id, .after = query->after };
+        (struct lease_get_op){ .id = id, .after = query->after };
     query->after = NULL;
     call_submit_op(call, reply_lease);
 }

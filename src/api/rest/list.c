@@ -4,7 +4,7 @@
 #include "cursor.h"
 
 struct list {
-    uint64_t digest; /* of the query, for cursors */
+    uint64_t digest;       /* of the query, for cursors */
     unsigned char after[]; /* a key is shorter than its cursor */
 };
 

@@ -52,7 +52,7 @@ static void keep_oldest(struct lock_waiter *waiter, const struct kv_item *item)
     size_t i = lock->n_oldest - 1;
     for (; i > 0 && lock->oldest[i - 1].position > item->create_revision; i--)
         lock->oldest[i] = lock->oldest[i - 1];
-    lock->oldest[i] = (struct candidate) { item->create_revision, item->lease };
+    lock->oldest[i] = (struct candidate){ item->create_revision, item->lease };
 }
 
 /* At `revision`; 0: the latest. */
@@ -135,7 +135,7 @@ static void dequeue_unless_retried(struct call *call)
 static void await_retry(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
-    waiter->watch = (struct watch_cursor) { .lower = waiter->key, .keys_only = true };
+    waiter->watch = (struct watch_cursor){ .lower = waiter->key, .keys_only = true };
     waiter->watch.next = kv_view_at(call_node(call)->revision);
     waiter->watch.upper = slice_of(waiter->key.data, waiter->key.size + 1);
     call->op.cancelled = false;

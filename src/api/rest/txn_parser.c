@@ -116,7 +116,8 @@ static bool read_aspect(struct reading *r, unsigned member, const struct cJSON *
     }
     return some || problem_set(r->problem, ERR_BAD_REQUEST, "as in {\"gte\":5}",
                                "%sthe object is empty; it needs one of eq, ne, lt, lte, gt and "
-                               "gte", where);
+                               "gte",
+                               where);
 }
 
 /* The key or the prefix, in one of four members. */
@@ -132,10 +133,10 @@ static bool read_key(struct reading *r, const struct json_value values[MEMBERS])
                            n == 0 ? "member \"key\" or \"prefix\" is missing"
                                   : "use only one of key, key_b64, prefix and prefix_b64");
     bool prefix = given >= MEMBER_PREFIX;
-    r->op = (struct kv_op) { .type = KV_GUARD,
-                             .scope = prefix ? SCOPE_PREFIX : SCOPE_KEY,
-                             .holds_if_empty = prefix,
-                             .key = values[given].text };
+    r->op = (struct kv_op){ .type = KV_GUARD,
+                            .scope = prefix ? SCOPE_PREFIX : SCOPE_KEY,
+                            .holds_if_empty = prefix,
+                            .key = values[given].text };
     if (r->op.key.size == 0 && !prefix)
         return problem_set(r->problem, ERR_BAD_REQUEST, "",
                            "%sthe key is empty; a key must have 1 to %d bytes", r->where,
@@ -159,7 +160,7 @@ static bool read_comparison(struct reading *r, const struct cJSON *element)
         return false;
     if (values[MEMBER_LEASED].present &&
         !add_comparison(r, ASPECT_LEASE, values[MEMBER_LEASED].count ? RELATION_NE : RELATION_EQ,
-                        &(struct json_value) { 0 }))
+                        &(struct json_value){ 0 }))
         return false;
     for (unsigned i = MEMBER_VALUE; i < MEMBERS; i++)
         if (values[i].present && !read_aspect(r, i, values[i].any))

@@ -93,7 +93,8 @@ static void send_text(struct call *call, struct blob *text)
         problem_set(&problem, ERR_OVERLOADED,
                     "use from_revision to resume after the last revision received",
                     "large requests and responses in flight have reached the memory limit of %d "
-                    "bytes", (int)memory_budget(HTTP_BUFFERED_MAX));
+                    "bytes",
+                    (int)memory_budget(HTTP_BUFFERED_MAX));
         end_with(call, &problem);
         return;
     }

@@ -69,7 +69,7 @@ static bool is_navigation(const struct browser_headers *headers)
 }
 
 bool cross_origin_allows_request(const struct browser_rules *rules,
-                             const struct browser_headers *headers, struct problem *problem)
+                                 const struct browser_headers *headers, struct problem *problem)
 {
     const char *site = headers->fetch_site;
     if (headers->host != NULL && may_be_rebound(headers) && !host_is_known(rules, headers->host))

@@ -16,8 +16,8 @@ struct browser_headers {
     const char *host, *origin;
     const char *fetch_site, *fetch_mode; /* Sec-Fetch-Site, Sec-Fetch-Mode */
     const char *forwarded_proto;         /* X-Forwarded-Proto */
-    bool reads; /* the method is GET or HEAD */
-    bool tls;   /* it arrived through TLS */
+    bool reads;                          /* the method is GET or HEAD */
+    bool tls;                            /* it arrived through TLS */
     /* Without Origin, it is of no use to a page: browsers never send it that way, or its response
      * is public, or it needs a token. */
     bool needs_origin;
@@ -27,7 +27,7 @@ struct browser_headers {
  * may come from one through a name that this node does not know.  Programs such as curl send
  * neither Origin nor Sec-Fetch-Site.  The message names the flag that would allow it. */
 bool cross_origin_allows_request(const struct browser_rules *rules,
-                             const struct browser_headers *headers, struct problem *problem);
+                                 const struct browser_headers *headers, struct problem *problem);
 /* This origin is in the list, so its pages may read the responses (CORS). */
 bool cross_origin_is_allowed(const struct browser_rules *rules, const char *origin);
 

@@ -17,7 +17,7 @@ struct job {
 struct hasher {
     pthread_t thread;
     struct task_inbox done;
-    unsigned n_jobs; /* the loop's */
+    unsigned n_jobs;       /* the loop's */
     pthread_mutex_t mutex; /* for the rest */
     pthread_cond_t wake;
     struct task_queue waiting;

@@ -18,8 +18,10 @@
 
 static uint32_t areas_of(enum route_needs needs)
 {
-    static const uint32_t areas[] = { [NEEDS_MEMBERS] = AREA_MEMBERS, [NEEDS_BACKUP] = AREA_BACKUP,
-                                      [NEEDS_AUTH] = AREA_AUTH, [NEEDS_OPERATE] = AREA_OPERATE };
+    static const uint32_t areas[] = { [NEEDS_MEMBERS] = AREA_MEMBERS,
+                                      [NEEDS_BACKUP] = AREA_BACKUP,
+                                      [NEEDS_AUTH] = AREA_AUTH,
+                                      [NEEDS_OPERATE] = AREA_OPERATE };
     return needs < sizeof areas / sizeof areas[0] ? areas[needs] : 0;
 }
 
@@ -31,8 +33,7 @@ static bool fail_with_retry_after(struct call *call, uint64_t wait_ms, const cha
     call->is_over_limit = true;
     call->retry_after_s = (wait_ms + 999) / 1000;
     return problem_set(problem, ERR_OVERLOADED, "wait for the time given in Retry-After",
-                       "%s; try again in %" PRIu64 " s", what,
-                       call->retry_after_s);
+                       "%s; try again in %" PRIu64 " s", what, call->retry_after_s);
 }
 
 /* Refuses an invalid credential.  An address with many failures gets a 429 instead, except in
@@ -51,7 +52,8 @@ static bool refuse_credential(struct call *call, const char *why, struct problem
         admission_count_failure(admission, address, now_ms);
     return problem_set(problem, ERR_UNAUTHENTICATED,
                        "the token may have expired or been deleted; ask an administrator for a "
-                       "new one", "%s", why);
+                       "new one",
+                       "%s", why);
 }
 
 static bool lacks_credential(const struct call *call)

@@ -92,8 +92,7 @@ static int change_keys(struct bench *bench, struct session *session, struct prog
             if (creates || atomic_load(&bench->written[next]))
                 numbers[n++] = next;
         struct holdfast_result *result = NULL;
-        for (int tries = 0; n > 0 && tries < KEYS_TRIES;
-             tries++) { /* idempotent */
+        for (int tries = 0; n > 0 && tries < KEYS_TRIES; tries++) { /* idempotent */
             holdfast_result_free(result);
             result = bench_send_batch(session->db, bench, numbers, n, type);
             if (result->outcome != HOLDFAST_UNKNOWN)

@@ -82,7 +82,7 @@ struct holdfast_result *bench_send_batch(struct holdfast *db, struct bench *benc
     size_t key_size = bench->prefix.size + BENCH_KEY_DIGITS + 1;
     char *keys = memory_new_array(n + 1, key_size);
     for (size_t i = 0; i < n; i++) {
-        ops[i] = (struct holdfast_op) { .type = type };
+        ops[i] = (struct holdfast_op){ .type = type };
         ops[i].key = make_key(bench, numbers[i], type == HOLDFAST_OP_SET, keys + i * key_size);
         if (type == HOLDFAST_OP_SET)
             ops[i].value = bench->value;

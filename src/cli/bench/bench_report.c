@@ -43,7 +43,7 @@ size_t bench_buckets(const struct histogram *histogram, struct bench_bucket out[
             out[1].requests += out[0].requests;
             memmove(out, out + 1, --n * sizeof *out);
         }
-        out[n++] = (struct bench_bucket) { bound, up_to - below };
+        out[n++] = (struct bench_bucket){ bound, up_to - below };
         below = up_to;
     }
     return n;
@@ -69,7 +69,7 @@ void bench_print_leftover_keys(FILE *out, const struct bench *bench)
 /* ---- text output */
 
 static void print_summary(const struct bench *bench, const struct bench_result *result,
-                       uint64_t succeeded)
+                          uint64_t succeeded)
 {
     const struct bench_plan *plan = &bench->plan;
     double seconds = (double)result->elapsed_us / 1e6;
@@ -119,7 +119,7 @@ static void print_buckets(const struct histogram *all)
     struct bench_bucket buckets[BENCH_BUCKETS_MAX];
     size_t n = bench_buckets(all, buckets);
     int longest = 64 - __builtin_clzll(all->count), full = sizeof bars - 1;
-    table_add(&table, (const char *[]) { "UP TO", "REQUESTS", "%", "HISTOGRAM (LOGARITHMIC)" });
+    table_add(&table, (const char *[]){ "UP TO", "REQUESTS", "%", "HISTOGRAM (LOGARITHMIC)" });
     for (size_t i = 0; i < n; i++) {
         char up_to[TEXT_DURATION_MAX], count[24], percent[24];
         uint64_t requests = buckets[i].requests;
@@ -127,8 +127,8 @@ static void print_buckets(const struct histogram *all)
         text_duration(buckets[i].up_to_us, up_to);
         snprintf(count, sizeof count, "%" PRIu64, requests);
         snprintf(percent, sizeof percent, "%.2f", (double)requests * 100 / (double)all->count);
-        table_add(&table, (const char *[]) { up_to, count, percent,
-                                             bars + full - length * full / longest });
+        table_add(&table,
+                  (const char *[]){ up_to, count, percent, bars + full - length * full / longest });
     }
     putchar('\n');
     table_print(&table);

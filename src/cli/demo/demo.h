@@ -32,7 +32,7 @@ struct demo {
     unsigned n_held;
     struct holdfast *db;
     struct demo_network *network; /* or NULL */
-    const char *page; /* its origin may use the nodes; NULL: there is none */
+    const char *page;             /* its origin may use the nodes; NULL: there is none */
 };
 
 /* Each prints to standard error what went wrong before it returns false. */

@@ -160,8 +160,8 @@ static bool make_directory(struct demo *demo, const char *dir)
 {
     if (dir != NULL) {
         snprintf(demo->dir, sizeof demo->dir, "%s", dir);
-        return mkdir(demo->dir, 0777) == 0 || errno == EEXIST || print_error(
-            "cannot create", demo->dir);
+        return mkdir(demo->dir, 0777) == 0 || errno == EEXIST ||
+               print_error("cannot create", demo->dir);
     }
     const char *temporary = getenv("TMPDIR");
     if (temporary == NULL || temporary[0] == '\0' || strlen(temporary) > DEMO_PATH_MAX - 64)

@@ -127,7 +127,8 @@ static struct bufferevent *open_end(struct relay *relay, int fd)
 
 static struct sockaddr_in loopback(uint16_t port)
 {
-    return (struct sockaddr_in){ .sin_family = AF_INET, .sin_port = htons(port),
+    return (struct sockaddr_in){ .sin_family = AF_INET,
+                                 .sin_port = htons(port),
                                  .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
 }
 
@@ -154,9 +155,10 @@ static bool open_port(struct demo_network *network, unsigned i)
 {
     struct port *port = &network->ports[i];
     unsigned options = LEV_OPT_CLOSE_ON_FREE | LEV_OPT_CLOSE_ON_EXEC | LEV_OPT_REUSEABLE;
-    *port = (struct port) { .network = network, .node = &network->demo->nodes[i] };
+    *port = (struct port){ .network = network, .node = &network->demo->nodes[i] };
     struct sockaddr_in v4 = loopback(port->node->raft_port);
-    struct sockaddr_in6 v6 = { .sin6_family = AF_INET6, .sin6_port = v4.sin_port,
+    struct sockaddr_in6 v6 = { .sin6_family = AF_INET6,
+                               .sin6_port = v4.sin_port,
                                .sin6_addr = in6addr_loopback };
     port->listeners[1] = evconnlistener_new_bind(network->base, on_accept, port, options, -1,
                                                  (void *)&v6, sizeof v6);
@@ -169,7 +171,7 @@ static void *run(void *arg)
 {
     struct demo_network *network = arg;
     while (network->running) {
-        event_base_loopexit(network->base, &(struct timeval) { .tv_usec = STOP_POLL_US });
+        event_base_loopexit(network->base, &(struct timeval){ .tv_usec = STOP_POLL_US });
         event_base_dispatch(network->base);
     }
     return NULL;

@@ -118,8 +118,9 @@ static void on_request(void *arg, struct http_request *request)
     struct playground *playground = arg;
     struct slice path = http_request_path(request);
     if (!is_own_page(playground, request)) {
-        reply_text(request, playground, 403, "this page is only available to a browser on this "
-                                             "machine\n");
+        reply_text(request, playground, 403,
+                   "this page is only available to a browser on this "
+                   "machine\n");
         return;
     }
     if (http_request_method(request) == HTTP_POST) {
@@ -152,9 +153,15 @@ struct playground *playground_new(struct event_base *base, struct demo *demo)
 {
     struct playground *playground = memory_new(sizeof *playground);
     struct http_config config = {
-        .headers_max = 8192,       .body_max = 1024,         .connections_max = 64,
-        .evict_after_ms = 1000,          .buffered_max = 1024 * 1024,  .headers_timeout_ms = 5000,
-        .body_timeout_ms = 5000,   .idle_timeout_ms = 60000, .write_timeout_ms = 10000,
+        .headers_max = 8192,
+        .body_max = 1024,
+        .connections_max = 64,
+        .evict_after_ms = 1000,
+        .buffered_max = 1024 * 1024,
+        .headers_timeout_ms = 5000,
+        .body_timeout_ms = 5000,
+        .idle_timeout_ms = 60000,
+        .write_timeout_ms = 10000,
     };
     char address[32], message[HTTP_MESSAGE_MAX];
     enum err err = ERR_IO;

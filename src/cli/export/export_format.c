@@ -79,8 +79,10 @@ static bool spool(struct export_reader *reader, const char *bytes, size_t size)
 {
     for (ssize_t n; size > 0; bytes += n, size -= (size_t)n)
         if ((n = write(reader->spool, bytes, size)) < 0)
-            return reject(reader->why, "cannot be copied to a temporary file: %s; set TMPDIR to a "
-                                       "directory with more space", strerror(errno));
+            return reject(reader->why,
+                          "cannot be copied to a temporary file: %s; set TMPDIR to a "
+                          "directory with more space",
+                          strerror(errno));
     return true;
 }
 
@@ -165,7 +167,8 @@ static bool parse(struct export_reader *reader, struct slice line, cJSON *member
                           : "is not a JSON object such as {\"key\":\"a\",\"value\":\"1\"}");
     if (has_escaped_nul(text, end))
         return reject(reader->why, "has \\u0000 in a string; use \"key_b64\" or \"value_b64\"");
-    cJSON_ArrayForEach(member, reader->tree) {
+    cJSON_ArrayForEach(member, reader->tree)
+    {
         size_t i = 0;
         while (i < MEMBERS && strcmp(names[i], member->string) != 0)
             i++;

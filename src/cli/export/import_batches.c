@@ -157,7 +157,7 @@ static bool add_item(struct importer *importer, struct batch *batch, const struc
 {
     size_t size = item->key.size + item->value.size;
     struct holdfast_op op = { .type = HOLDFAST_OP_SET };
-    if (lock_key_parse(item->key, item->lease, &(struct slice) { 0 })) {
+    if (lock_key_parse(item->key, item->lease, &(struct slice){ 0 })) {
         importer->outcome.skipped++;
         return true;
     }
@@ -173,7 +173,7 @@ static bool add_item(struct importer *importer, struct batch *batch, const struc
     }
     op.key = add_bytes(batch, item->key);
     op.value = add_bytes(batch, item->value);
-    batch->comparisons[batch->n] = (struct holdfast_comparison) {
+    batch->comparisons[batch->n] = (struct holdfast_comparison){
         .key = op.key, .aspect = item->lease != 0 ? HOLDFAST_IS_ABSENT : HOLDFAST_IS_UNLEASED
     };
     batch->ops[batch->n++] = op;
@@ -289,8 +289,11 @@ struct import_outcome import_write_batches(struct holdfast *db, const struct hol
                                            struct export_reader *reader,
                                            const struct import_plan *plan)
 {
-    struct importer importer = { .db = db, .call = call, .count = plan->count,
-                                 .mutex = PTHREAD_MUTEX_INITIALIZER, .reader = reader };
+    struct importer importer = { .db = db,
+                                 .call = call,
+                                 .count = plan->count,
+                                 .mutex = PTHREAD_MUTEX_INITIALIZER,
+                                 .reader = reader };
     pthread_t threads[THREADS - 1];
     size_t n = 0;
     importer.next = export_read(reader, &importer.item);

@@ -15,8 +15,8 @@ struct import_plan {
 
 struct import_outcome {
     uint64_t keys, skipped, leases, revision; /* so far */
-    struct holdfast_result *failure; /* the caller's; or NULL */
-    bool is_invalid;                 /* the reader has failed */
+    struct holdfast_result *failure;          /* the caller's; or NULL */
+    bool is_invalid;                          /* the reader has failed */
 };
 
 /* Changes nothing.  NULL, or the error: the cluster would refuse a value of this size. */

@@ -103,7 +103,8 @@ static int verify(const struct input *input, bool partial, struct verified *out)
     else if (!reader.has_end && !partial)
         usage_error("%s ends after line %" PRIu64 " without the count and the checksum: it is "
                     "truncated, or written by hand; nothing was changed; to import it as it is, "
-                    "add --partial", input->name, reader.line - 1);
+                    "add --partial",
+                    input->name, reader.line - 1);
     else
         status = COMMAND_OK;
     export_reader_fini(&reader);

@@ -4,9 +4,9 @@
  * libholdfast renews the lock.  If that fails, the command is asked to exit when a quarter of the
  * time to live is left, and killed before another client can acquire the lock.  Nothing that can
  * block comes before that: no message, no request, and no wait for a process. */
-#include "descendants.h"
 #include "../interrupt.h"
 #include "../session.h"
+#include "descendants.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/descriptors.h>
@@ -200,7 +200,7 @@ static void end_descendants(struct lock *lock)
         if (descendants_signal(late ? SIGKILL : 0, 0) == 0)
             return;
         kills += late;
-        nanosleep(&(struct timespec) { 0, POLL_MS * 1000000L }, NULL);
+        nanosleep(&(struct timespec){ 0, POLL_MS * 1000000L }, NULL);
     }
 }
 
@@ -287,8 +287,8 @@ static _Noreturn void exit_lost(const struct lock *lock)
     const struct timeval tick = { .tv_usec = POLL_MS * 1000 };
     if (lock->child > 0 && !lock->ended)
         waitpid(lock->child, NULL, 0);
-    sigaction(SIGALRM, &(struct sigaction) { .sa_handler = on_alarm }, NULL);
-    setitimer(ITIMER_REAL, &(struct itimerval) { tick, tick }, NULL);
+    sigaction(SIGALRM, &(struct sigaction){ .sa_handler = on_alarm }, NULL);
+    setitimer(ITIMER_REAL, &(struct itimerval){ tick, tick }, NULL);
     fprintf(stderr, "holdfast: the lock is lost: %s\n",
             lock->revoked ? "its lease has ended, or its key was deleted or replaced"
                           : "it could not be renewed in time");

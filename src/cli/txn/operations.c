@@ -53,7 +53,8 @@ int operation_read(int n, char **words, const char *where, bool percent, struct 
         return kinds[i].words;
     }
     usage_error("there is no operation \"%.100s\" %s: use set, get, delete, delete-prefix, add or "
-                "list", words[0], where);
+                "list",
+                words[0], where);
     return 0;
 }
 

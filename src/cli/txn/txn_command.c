@@ -27,7 +27,7 @@ static const char *const sections[SECTIONS] = { "", "if", "then", "else" };
 
 static bool read_relation(const char *word, enum holdfast_relation *out)
 {
-    static const char *const names[][2] = { { "=", "eq" },  { "!=", "ne" }, { "<", "lt" },
+    static const char *const names[][2] = { { "=", "eq" },   { "!=", "ne" }, { "<", "lt" },
                                             { "<=", "lte" }, { ">", "gt" },  { ">=", "gte" } };
     for (unsigned i = 0; i < sizeof names / sizeof names[0]; i++) {
         if (strcmp(word, names[i][0]) == 0 || strcmp(word, names[i][1]) == 0) {
@@ -55,7 +55,8 @@ static int refuse_comparison(const char *key)
 {
     usage_error("invalid comparison for the key \"%.100s\"; write \"KEY exists\", \"KEY absent\", "
                 "or \"KEY revision = 58\" with value, revision, create_revision or version, and "
-                "one of = != lt lte gt gte", key);
+                "one of = != lt lte gt gte",
+                key);
     return 0;
 }
 

@@ -199,7 +199,7 @@ static void send_whois(struct discoverer *discoverer, const char *contact)
         return;
     struct whois_request *whois_request = &discoverer->requests[round->n];
     *whois_request =
-        (struct whois_request) { .discoverer = discoverer, .reply = &round->replies[round->n++] };
+        (struct whois_request){ .discoverer = discoverer, .reply = &round->replies[round->n++] };
     snprintf(whois_request->reply->contact, sizeof whois_request->reply->contact, "%s", contact);
     discoverer->n_pending++;
     http_client_start(discoverer->base, &request, on_reply, whois_request);
@@ -342,7 +342,7 @@ bool server_discover(struct process *process, bool *stopped, char *why)
             /* A certificate may not name the address that DNS has given. */
             memcpy(options->join.at[options->join.n++],
                    discoverer->tls != NULL ? discoverer->round.replies[i].raft_addr
-                                       : discoverer->round.replies[i].contact,
+                                           : discoverer->round.replies[i].contact,
                    sizeof options->join.at[0]);
     close_discoverer(discoverer);
     if (verdict == DISCOVERY_BOOTSTRAP)

@@ -88,6 +88,6 @@ enum discovery_verdict {
 
 /* `why` has WHY_MAX bytes, and is always set. */
 enum discovery_verdict discovery_decide(struct discovery *discovery, const struct round *round,
-                                       char *why);
+                                        char *why);
 
 #endif

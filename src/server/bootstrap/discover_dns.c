@@ -34,8 +34,7 @@ static int query(struct dns_client *client, const char *name, ns_type type)
     if (size < 0 && (problem == HOST_NOT_FOUND || problem == NO_DATA))
         return 0;
     if (size < 0) {
-        snprintf(client->why, WHY_MAX, "no DNS response for %.250s: %s", name,
-                 hstrerror(problem));
+        snprintf(client->why, WHY_MAX, "no DNS response for %.250s: %s", name, hstrerror(problem));
         return -1;
     }
     if (size > DNS_ANSWER_MAX || ns_initparse(client->reply, size, &client->message) != 0) {
@@ -117,7 +116,7 @@ static void use_server(struct dns_client *client, const char *server)
     struct sockaddr_in *address = &client->resolver.nsaddr_list[0];
     uint16_t port = 0;
     ASSERT(address_parse(server, false, host, &port, why)); /* read_dns_server */
-    *address = (struct sockaddr_in) { .sin_family = AF_INET, .sin_port = htons(port) };
+    *address = (struct sockaddr_in){ .sin_family = AF_INET, .sin_port = htons(port) };
     ASSERT(inet_pton(AF_INET, host, &address->sin_addr) == 1);
     client->resolver.nscount = 1;
     /* Without this flag the resolver reads resolv.conf again when the file changes. */

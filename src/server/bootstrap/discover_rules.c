@@ -110,7 +110,7 @@ static bool all_committed(const struct discovery *discovery, const struct round 
             continue;
         return reject(why, "ready to form a cluster of %u; %s %s", set->n, set->at[i],
                       reply == NULL ? "does not answer"
-                                     : "is not ready for the same set of nodes yet");
+                                    : "is not ready for the same set of nodes yet");
     }
     return true;
 }
@@ -187,8 +187,7 @@ static bool all_wait(const struct discovery *discovery, const struct round *roun
         memcpy(out->at[out->n++], reply->raft_addr, sizeof out->at[0]);
     }
     if (!self)
-        snprintf(why, WHY_MAX,
-                 "found %u addresses, but none belongs to this node (raft-addr %s)",
+        snprintf(why, WHY_MAX, "found %u addresses, but none belongs to this node (raft-addr %s)",
                  round->seen.n, discovery->raft_addr);
     qsort(out->at, out->n, sizeof out->at[0], text_compare);
     return self;
@@ -276,7 +275,7 @@ static enum discovery_verdict decide(struct discovery *discovery, const struct r
 }
 
 enum discovery_verdict discovery_decide(struct discovery *discovery, const struct round *round,
-                                       char *why)
+                                        char *why)
 {
     why[0] = '\0';
     bool twice = discovery->has_previous && same_contacts(&discovery->before, &round->seen);

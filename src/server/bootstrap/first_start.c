@@ -141,9 +141,8 @@ static bool clear_if_unused(struct process *process, const char *path, bool *cle
         return reject(why, "%s", message);
     *cleared = err == OK;
     if (*cleared)
-        log_info(
-            "recreating an unused data directory that was created for other members",
-            "members_then=%s", stored->members);
+        log_info("recreating an unused data directory that was created for other members",
+                 "members_then=%s", stored->members);
     return true;
 }
 

@@ -224,7 +224,8 @@ static enum joining ask_member(struct process *process, unsigned key, const char
             if (process->must_discover && !process->options.rejoin &&
                 strstr(refusal->message, "--replace") != NULL)
                 log_info("with --rejoin, a node that has lost its data replaces the member of its "
-                         "own name and address by itself", "");
+                         "own name and address by itself",
+                         "");
             snprintf(why, WHY_MAX, "the cluster refuses this node: %s%s%s", refusal->message,
                      refusal->hint[0] != '\0' ? "; " : "", refusal->hint);
             result = JOINING_REFUSED;
@@ -264,8 +265,7 @@ static bool names_others(const struct options *options)
 bool server_join(struct process *process, char *why)
 {
     if (!names_others(&process->options))
-        return reject(why,
-                      "--join lists only this node: give another member's raft address");
+        return reject(why, "--join lists only this node: give another member's raft address");
     struct identity *identity = &process->config.identity;
     if (identity->id == 0) {
         random_bytes(&identity->id, sizeof identity->id);

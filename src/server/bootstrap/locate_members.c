@@ -87,7 +87,8 @@ static void note_address(struct locator *locator, struct bufferevent *connection
         locator->log_from_round = locator->round + LOG_AGAIN_ROUNDS;
         log_warn("a member has moved, but its certificate does not name both hosts",
                  "peer=%016" PRIx64 " from=%s to=%s advice=\"give it one that does: holdfast cert "
-                 "issue NAME OLD_HOST NEW_HOST\"", id, known, raft_addr);
+                 "issue NAME OLD_HOST NEW_HOST\"",
+                 id, known, raft_addr);
     }
 }
 

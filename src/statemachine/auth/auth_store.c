@@ -28,12 +28,12 @@ struct token {
 
 struct identities {
     uint32_t n_roles, n_tokens;
-    struct role *roles[ROLES_MAX];       /* by name */
-    struct token *tokens[TOKENS_MAX];    /* by id */
+    struct role *roles[ROLES_MAX];    /* by name */
+    struct token *tokens[TOKENS_MAX]; /* by id */
     struct token *by_name[TOKENS_MAX];
-    struct blob *enabled;                /* its row, or NULL */
-    uint64_t clock_ms, next_expiry_ms;   /* 0: none */
-    uint64_t changes;                    /* permission changes since startup */
+    struct blob *enabled;              /* its row, or NULL */
+    uint64_t clock_ms, next_expiry_ms; /* 0: none */
+    uint64_t changes;                  /* permission changes since startup */
 };
 
 enum { KEY_ROLE = 'r', KEY_TOKEN = 't', KEY_CLOCK = 'c', KEY_ENABLED = 'e' };

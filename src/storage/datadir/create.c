@@ -111,8 +111,7 @@ static enum err copy_snapshot(const char *state, const char *snapshot, char *mes
     if (code != 0)
         return storage_fail_code(message, code, "read", snapshot);
     code = files_join(file, state, "data.mdb");
-    int fd =
-        code == 0 ? open(file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, files_mode(0600)) : -1;
+    int fd = code == 0 ? open(file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, files_mode(0600)) : -1;
     if (fd < 0 && code == 0)
         code = errno;
     if (code == 0)

@@ -186,7 +186,7 @@ static enum err recover_or_create(struct data_directory *dir, struct identity *i
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     identity->incarnation_chosen = false; /* it is for one directory only */
     dir->created = true;
-    return create_environments(path, &(struct creation) { .identity = identity }, message);
+    return create_environments(path, &(struct creation){ .identity = identity }, message);
 }
 
 /* Creates `path` and its parents if necessary, and lists and checks its contents. */

@@ -17,7 +17,7 @@ enum { BYTE_EXCLUSIVE, BYTE_HOLDER };
 
 static struct flock lock_on(off_t byte)
 {
-    return (struct flock) { .l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = byte, .l_len = 1 };
+    return (struct flock){ .l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = byte, .l_len = 1 };
 }
 
 static long find_holder(int fd)

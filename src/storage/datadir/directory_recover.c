@@ -83,7 +83,7 @@ static enum err check_log(struct plan *plan, char *message)
     enum err err = open_part(file, &fd, found->log_fault, message);
     if (fd < 0)
         return err;
-    err = pages_check(fd, &(struct page_visitor) { 0 });
+    err = pages_check(fd, &(struct page_visitor){ 0 });
     close(fd);
     if (err != OK && err != ERR_CORRUPT)
         return fail_to_read(plan, "log", message);
@@ -268,7 +268,7 @@ static void choose_identity(struct plan *plan)
 static struct blob *encode_configuration(const struct identity *identity)
 {
     struct configuration alone = { .members = { .n = 1, .version = cluster_version_supported() } };
-    alone.members.at[0] = (struct raft_member) {
+    alone.members.at[0] = (struct raft_member){
         .id = identity->id, .incarnation = raft_incarnation_of(identity->incarnation), .voter = true
     };
     snprintf(alone.raft_addr[0], sizeof alone.raft_addr[0], "%.*s", ADDRESS_MAX, identity->members);

@@ -28,8 +28,8 @@ static enum err fail_mismatch(const char *path, const char *found, const char *o
 
 enum { FORMAT, CLUSTER, ID, NAME, RAFT_ADDR, MEMBERS, INCARNATION }; /* as meta_of_identity */
 
-static enum err compare(const char *path, const struct meta_put *found,
-                        const struct meta_put *ours, char *message)
+static enum err compare(const char *path, const struct meta_put *found, const struct meta_put *ours,
+                        char *message)
 {
     static const struct {
         unsigned row;
@@ -56,7 +56,7 @@ static enum err compare(const char *path, const struct meta_put *found,
 static enum err read_identity(const char *path, struct meta_put rows[IDENTITY_ROWS + 1],
                               char *message)
 {
-    meta_of_identity(&(struct identity) { 0 }, rows);
+    meta_of_identity(&(struct identity){ 0 }, rows);
     for (unsigned i = 0; i < IDENTITY_ROWS; i++)
         rows[i].text[0] = '\0';
     meta_put_text(&rows[IDENTITY_ROWS], META_ORIGIN, "");
@@ -139,8 +139,8 @@ enum err identity_check_state(const char *path, const struct identity *identity,
         err = meta_fail_foreign(path, message);
     if (err == OK)
         err = format_check(path, STATE_FORMAT, state[0].text, state[3].text, message);
-    if (err == OK && (strcmp(state[1].text, incarnation) != 0 ||
-                      strcmp(state[2].text, cluster.text) != 0))
+    if (err == OK &&
+        (strcmp(state[1].text, incarnation) != 0 || strcmp(state[2].text, cluster.text) != 0))
         err = storage_fail(
             message, ERR_CORRUPT,
             "%.200s/state belongs to a different log than %.200s/log; " DAMAGE_ADVICE, path, path);

@@ -30,7 +30,7 @@ static struct data_file file_of(MDB_env *env)
     int fd = -1;
     if (mdb_env_get_fd(env, &fd) != 0 || fstat(fd, &file) != 0)
         panic(EXIT_STATUS_IO, "cannot measure a data file: %s", mdb_strerror(errno));
-    return (struct data_file) { fd, (uint64_t)file.st_size, (uint64_t)file.st_blocks * S_BLKSIZE };
+    return (struct data_file){ fd, (uint64_t)file.st_size, (uint64_t)file.st_blocks * S_BLKSIZE };
 }
 
 /* False: the file system refuses. */
@@ -87,7 +87,7 @@ uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t b
 bool allocation_prepare(int fd, uint64_t bytes)
 {
     bytes = howmany(bytes + ALLOCATION_TAIL_BYTES, STEP_BYTES) * STEP_BYTES;
-    return bytes <= files_disk(fd).free_bytes && allocate(&(struct allocation) { 0 }, fd, 0, bytes);
+    return bytes <= files_disk(fd).free_bytes && allocate(&(struct allocation){ 0 }, fd, 0, bytes);
 }
 
 void allocation_request(struct allocation *allocation, uint64_t bytes)
@@ -132,7 +132,7 @@ void allocation_measure(const struct allocation *allocation, MDB_env *env, struc
     uint64_t owned = owned_bytes(allocation, env), map = lmdb_map_bytes(env);
     struct data_file file = file_of(env);
     uint64_t disk = files_disk(file.fd).free_bytes;
-    *out = (struct store_space) {
+    *out = (struct store_space){
         .allocated_bytes = remaining(owned, ALLOCATION_TAIL_BYTES),
         .limit_bytes = remaining(map, ALLOCATION_TAIL_BYTES),
         .disk_bytes = disk,

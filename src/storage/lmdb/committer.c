@@ -34,7 +34,7 @@ static void find_unlisted(struct committer *committer, uint64_t used_bytes)
     MDB_env *env = committer->env;
     MDB_envinfo info;
     int fd;
-    uint64_t listed = lmdb_count_freed(loop_reader_begin(env), &(size_t) { 0 });
+    uint64_t listed = lmdb_count_freed(loop_reader_begin(env), &(size_t){ 0 });
     loop_reader_end(env);
     mdb_env_info(env, &info);
     if (2 + used_bytes / lmdb_page_bytes(env) + listed <= info.me_last_pgno &&

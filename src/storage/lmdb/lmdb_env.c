@@ -142,8 +142,8 @@ static enum err must_exist(const char *path, char *message)
     if (stat(file, &found) != 0 && errno != ENOENT)
         return storage_fail_code(message, errno, "open", file);
     if (stat(file, &found) != 0 || found.st_size == 0)
-        return storage_fail(message, ERR_CORRUPT,
-                            "%.300s is missing or empty%s", file, advice(MDB_CORRUPTED));
+        return storage_fail(message, ERR_CORRUPT, "%.300s is missing or empty%s", file,
+                            advice(MDB_CORRUPTED));
     return OK;
 }
 
@@ -286,8 +286,8 @@ enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool create, MDB_en
     if (code != 0)
         return storage_fail_code(message, code, "open", path);
     if (map_bytes == 0 && want < lmdb_map_default())
-        log_warn("address space is limited; using a smaller map", "path=%s map_bytes=%llu",
-                 path, (unsigned long long)want);
+        log_warn("address space is limited; using a smaller map", "path=%s map_bytes=%llu", path,
+                 (unsigned long long)want);
     return OK;
 }
 

@@ -12,8 +12,8 @@
 #include "lmdb_env.h"
 
 struct lmdb_txn {
-    MDB_txn *txn; /* NULL once it has failed or ended */
-    int code;     /* of the first failure; 0: none */
+    MDB_txn *txn;    /* NULL once it has failed or ended */
+    int code;        /* of the first failure; 0: none */
     bool committing; /* all changes were made, and the commit has begun */
     /* By handle, of which LMDB has two itself: at the current row, or NULL.  They end with `txn`.
      */
@@ -47,7 +47,7 @@ unsigned char *lmdb_txn_insert(struct lmdb_txn *txn, MDB_dbi dbi, struct slice k
 void lmdb_txn_replace_current(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key,
                               struct slice value);
 void lmdb_txn_delete_current(struct lmdb_txn *txn, MDB_dbi dbi);
-void lmdb_txn_fail(struct lmdb_txn *txn, int code); /* unless it has failed before */
+void lmdb_txn_fail(struct lmdb_txn *txn, int code);     /* unless it has failed before */
 void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi); /* deletes all its keys */
 void lmdb_txn_put_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row);
 /* The same for the state, whose rows have a checksum. */

@@ -52,8 +52,8 @@ struct log_lmdb {
     struct commit_stats stats;
     struct committer committer;
 
-    struct bounds bounds;   /* the writer's, like the next */
-    bool single_pages;      /* for the rows of this transaction */
+    struct bounds bounds; /* the writer's, like the next */
+    bool single_pages;    /* for the rows of this transaction */
 
     struct pinned_pages pinned;
     MDB_env *reading;   /* the loop's, like all below */
@@ -167,7 +167,7 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
         group->end = STAILQ_NEXT(group->end, next);
     } while (is_log_job(log, group->end) && !alone &&
              group->bytes < memory_budget(TRANSACTION_BYTES_MAX));
-    group->used = lmdb_txn_used_bytes(txn, (MDB_dbi[]) { log->log, log->meta }, 2);
+    group->used = lmdb_txn_used_bytes(txn, (MDB_dbi[]){ log->log, log->meta }, 2);
     crash_point("log: before commit");
     return group->entries > 0 ? group->used : 0; /* a full log can still vote, and be compacted */
 }
@@ -261,7 +261,7 @@ static void log_submit_rewrite(struct log_store *store, log_rewritten_fn *done, 
 {
     struct log_lmdb *log = self(store);
     ASSERT(!log->rewrite.pending);
-    log->rewrite = (struct rewrite) { .pending = true, .done = done, .arg = arg };
+    log->rewrite = (struct rewrite){ .pending = true, .done = done, .arg = arg };
     writer_submit(log->writer, &log->rewrite.link);
 }
 
@@ -289,7 +289,7 @@ static void deliver(void *arg, struct storage_link *link)
         close_cursor(log);
         log->retired = log->reading;
         log->reading = log->env;
-        log->pinned = (struct pinned_pages) { 0 };
+        log->pinned = (struct pinned_pages){ 0 };
         writer_submit(log->writer, &log->retire);
     } else {
         log->rewrite.pending = false;

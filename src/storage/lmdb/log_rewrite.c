@@ -43,7 +43,7 @@ static enum err write_copy(const struct image *image, const char *path)
     crash_point("log: copied");
     if (err == OK && fsync(fd) != 0)
         err = lmdb_err(errno);
-    if (err == OK && pages_check(fd, &(struct page_visitor) { 0 }) != OK)
+    if (err == OK && pages_check(fd, &(struct page_visitor){ 0 }) != OK)
         err = ERR_IO;
     close(fd);
     return err;
@@ -55,7 +55,7 @@ static enum err copy_log(MDB_env *env, const char *path)
     struct image *image = image_new();
     enum err err = lmdb_err(mdb_env_get_fd(env, &fd));
     if (err == OK)
-        err = pages_check(fd, &(struct page_visitor) { .image = image });
+        err = pages_check(fd, &(struct page_visitor){ .image = image });
     if (err == OK)
         err = write_copy(image, path);
     image_free(image);

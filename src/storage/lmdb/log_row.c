@@ -54,8 +54,8 @@ static bool decode(raft_index last, uint32_t parts, struct slice value, struct l
     if (count == 0 || count > last || last == UINT64_MAX)
         return false;
     *out =
-        (struct log_row) { (uint32_t)little_endian_get(bytes, FIELD_SIZE), parts, last - count + 1,
-                           last, slice_of(bytes + HEADER_SIZE, value.size - HEADER_SIZE) };
+        (struct log_row){ (uint32_t)little_endian_get(bytes, FIELD_SIZE), parts, last - count + 1,
+                          last, slice_of(bytes + HEADER_SIZE, value.size - HEADER_SIZE) };
     struct log_row rest = *out;
     while (rest.first <= last && holds_a_record(rest.records))
         log_row_take(&rest);
@@ -80,7 +80,7 @@ enum err log_joiner_add(struct log_joiner *joiner, struct slice key, struct slic
         if ((parts - 1) * value.size > HEADER_SIZE + FIELD_SIZE + RECORD_SIZE_MAX)
             return ERR_CORRUPT;
         row = memory_new(sizeof *row + parts * value.size);
-        *row = (struct joined_row) { joiner->rows, last, parts, 0, parts * value.size };
+        *row = (struct joined_row){ joiner->rows, last, parts, 0, parts * value.size };
         joiner->rows = row;
     } else if (parts != expected || last != row->last || value.size > row->capacity - row->size) {
         return ERR_CORRUPT;

@@ -239,7 +239,7 @@ static void close_gap(struct lmdb_txn *txn, const MDB_dbi *dbis, const unsigned 
         if (read_parts(txn->txn, dbis, slice_of(ids[i], PARTS_ID_SIZE), &row, &copy, NULL) &&
             row.table == TABLE_REVISIONS &&
             value_load(row.table, row.key, row.stored, &value) == OK)
-            table_put(txn, dbis, &(struct state_change) { row.table, row.key, value });
+            table_put(txn, dbis, &(struct state_change){ row.table, row.key, value });
         blob_unref(copy);
     }
 }

@@ -37,8 +37,8 @@ void table_delete(struct lmdb_txn *txn, const MDB_dbi *dbis, enum state_table ta
 /* ---- cursors, in read transactions */
 
 struct table_cursor {
-    struct slice key, stored; /* the position, after a seek or step has returned 0 */
-    struct blob *copies[2];   /* the latest row in parts, and the one before; or NULL */
+    struct slice key, stored;   /* the position, after a seek or step has returned 0 */
+    struct blob *copies[2];     /* the latest row in parts, and the one before; or NULL */
     struct parts_reader *parts; /* NULL unless the caller sets it */
 
     /* Private. */

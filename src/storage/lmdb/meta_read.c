@@ -1,8 +1,8 @@
 /* meta_read.c - opens an environment briefly to read rows of its `meta`.  The checks at startup use
  * this before the stores are open. */
 #include "meta_read.h"
-#include "lmdb_env.h"
 #include "../value_checksum.h"
+#include "lmdb_env.h"
 
 #include <stdio.h>
 

@@ -28,7 +28,7 @@ struct page {
     union {
         struct {
             uint16_t lower, upper;
-        };          /* bounds of the page's free space */
+        }; /* bounds of the page's free space */
         uint32_t n; /* of an overflow: the number of pages */
     };
     unsigned char rest[PAGE_SIZE_MAX - PAGE_HEADER_SIZE]; /* starts with uint16_t node offsets */
@@ -52,8 +52,8 @@ struct node {
 };
 
 /* False: node `i`, or its key, is not inside the page.  `left`: the bytes from `content` on. */
-static inline bool node_at(size_t page_size, const struct page *page, uint32_t i,
-                           struct node *out, const unsigned char **content, size_t *left)
+static inline bool node_at(size_t page_size, const struct page *page, uint32_t i, struct node *out,
+                           const unsigned char **content, size_t *left)
 {
     uint16_t at;
     memcpy(&at, page->rest + i * sizeof at, sizeof at);

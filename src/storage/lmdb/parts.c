@@ -227,5 +227,5 @@ void parts_reader_reset(struct parts_reader *reader)
 {
     if (reader->cursor != NULL)
         mdb_cursor_close(reader->cursor);
-    *reader = (struct parts_reader) { 0 };
+    *reader = (struct parts_reader){ 0 };
 }

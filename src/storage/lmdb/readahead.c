@@ -60,7 +60,7 @@ void readahead_row(struct readahead *scan, struct slice row)
     uintptr_t from = (uintptr_t)row.data, to = from + row.size;
     bool is_near = from + PAGE_BYTES >= scan->at && from <= scan->at + REQUEST_BYTES;
     if (!is_near)
-        *scan = (struct readahead) { 0 };
+        *scan = (struct readahead){ 0 };
     else if (to / PAGE_BYTES > scan->at / PAGE_BYTES && scan->pages < SCAN_PAGES_MIN)
         scan->pages++;
     scan->at = to;

@@ -3,13 +3,13 @@
  * the scan. */
 #include "../files.h"
 #include "../format_version.h"
-#include "log_row.h"
-#include "long_keys.h"
 #include "../meta_rows.h"
-#include "state_env.h"
-#include "../value_checksum.h"
 #include "../snapshot/page_check.h"
 #include "../snapshot/verify_lmdb.h"
+#include "../value_checksum.h"
+#include "log_row.h"
+#include "long_keys.h"
+#include "state_env.h"
 
 #include <holdfast/readonly.h>
 #include <holdfast/text.h>
@@ -330,7 +330,7 @@ enum err readonly_check_pages(struct readonly *readonly)
     if (err == OK)
         err = readonly_begin(readonly);
     if (err == OK)
-        err = pages_check(fd, &(struct page_visitor) { 0 });
+        err = pages_check(fd, &(struct page_visitor){ 0 });
     readonly_end(readonly);
     return err;
 }

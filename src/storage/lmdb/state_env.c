@@ -1,8 +1,8 @@
 /* state_env.c - opens the state's environment with its databases, and counts references to it.  An
  * environment that a snapshot has replaced stays open for as long as a thread still reads it. */
 #include "state_env.h"
-#include "lmdb_txn.h"
 #include "../meta_rows.h"
+#include "lmdb_txn.h"
 
 #include <stdlib.h>
 

@@ -11,7 +11,7 @@ struct state_env {
     atomic_uint references;
     MDB_env *env;
     MDB_dbi dbis[STATE_DATABASES];
-    uint64_t used_bytes; /* when it was opened */
+    uint64_t used_bytes;        /* when it was opened */
     atomic_bool exceeds_memory; /* see readahead.h */
 };
 

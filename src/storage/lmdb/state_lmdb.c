@@ -45,7 +45,7 @@ struct state_lmdb {
     struct committer committer;
 
     struct pinned_pages pinned; /* of `env` */
-    struct state_env *env;     /* the loop's, like all below */
+    struct state_env *env;      /* the loop's, like all below */
     struct install install;
     bool installing;
     struct storage_link retire; /* the job that closes the replaced environment */
@@ -138,8 +138,8 @@ static void swap_state(struct state_lmdb *state)
     if (code != 0)
         panic(EXIT_STATUS_IO, "cannot install a snapshot in %s: %s", state->directory,
               mdb_strerror(code));
-    enum err err = state_env_open(state->path, state->map_bytes, state->cluster, &state->writing,
-                                  message);
+    enum err err =
+        state_env_open(state->path, state->map_bytes, state->cluster, &state->writing, message);
     if (err != OK)
         panic(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_IO, "%s", message);
     committer_attach(&state->committer, "state", state->writing->env, state->writing->used_bytes);
@@ -214,7 +214,7 @@ static void finish_install(struct state_lmdb *state)
     ASSERT(!state->reading);
     state->retired = state->env;
     state->env = state->writing;
-    state->pinned = (struct pinned_pages) { 0 };
+    state->pinned = (struct pinned_pages){ 0 };
     state->installing = false;
     writer_submit(state->writer, &state->retire);
     state->install.done(state->install.arg);
@@ -564,8 +564,7 @@ enum err state_lmdb_open(struct data_directory *dir, const struct storage_option
         atomic_store(&state->stats.used_bytes, state->env->used_bytes);
         state->writer = writer_new("state-writer", write_jobs, on_idle, state, options);
         if (state->writer == NULL)
-            err = storage_fail(message, ERR_IO,
-                               "cannot create the state writer thread");
+            err = storage_fail(message, ERR_IO, "cannot create the state writer thread");
     }
     if (err != OK) {
         state_close(&state->base);

@@ -1,8 +1,8 @@
 /* log_memory.c - the log store on a simulated disk.  It has the contract of log_lmdb.c but no
  * thread: a job is written at submit or, while the disk is held, when the test says so. */
-#include "memory_disk.h"
 #include "../meta_rows.h"
 #include "../term_runs.h"
+#include "memory_disk.h"
 
 #include <holdfast/panic.h>
 
@@ -142,9 +142,12 @@ static enum err log_boot(struct log_store *store, struct log_boot *out)
 {
     struct memory_disk *disk = self(store)->disk;
     *out = (struct log_boot){
-        .term = disk->term, .vote = disk->vote,
-        .base = disk->log.base, .base_term = disk->log.base_term,
-        .first = disk->log.first, .last = disk->log.last,
+        .term = disk->term,
+        .vote = disk->vote,
+        .base = disk->log.base,
+        .base_term = disk->log.base_term,
+        .first = disk->log.first,
+        .last = disk->log.last,
     };
     return term_runs_find(out, term_at, &disk->log);
 }

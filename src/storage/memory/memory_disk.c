@@ -16,11 +16,11 @@
 struct store_space memory_space(const struct memory_disk *disk, const struct memory_file *file,
                                 uint64_t map_bytes)
 {
-    return (struct store_space) { .allocated_bytes = MIN(file->allocated_bytes, map_bytes),
-                                  .limit_bytes = map_bytes,
-                                  .disk_bytes = disk->free_bytes,
-                                  .snapshot_bytes = map_bytes,
-                                  .page_bytes = file->page_bytes };
+    return (struct store_space){ .allocated_bytes = MIN(file->allocated_bytes, map_bytes),
+                                 .limit_bytes = map_bytes,
+                                 .disk_bytes = disk->free_bytes,
+                                 .snapshot_bytes = map_bytes,
+                                 .page_bytes = file->page_bytes };
 }
 
 void memory_allocate(struct memory_disk *disk, struct memory_file *file, uint64_t bytes,

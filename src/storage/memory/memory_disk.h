@@ -12,7 +12,7 @@
 struct memory_log {
     struct blob **slots;
     size_t capacity; /* 0 or a power of two */
-    raft_index base;        /* the log begins after it */
+    raft_index base; /* the log begins after it */
     raft_term base_term;
     raft_index first, last; /* empty: first > last, last == base */
     size_t bytes;
@@ -20,8 +20,8 @@ struct memory_log {
 
 struct memory_row {
     RB_ENTRY(memory_row) node;
-    struct slice key;    /* inside the row's allocation */
-    size_t stored_size;  /* content and checksum, as in LMDB */
+    struct slice key;   /* inside the row's allocation */
+    size_t stored_size; /* content and checksum, as in LMDB */
     unsigned char *stored;
 };
 
@@ -61,7 +61,7 @@ struct memory_disk {
     size_t state_bytes;
     struct memory_incoming incoming;
 
-    struct log_memory *log_store;     /* open on this disk, or NULL */
+    struct log_memory *log_store; /* open on this disk, or NULL */
     struct state_memory *state_store;
     struct snapshot_memory *snapshot_store;
 };

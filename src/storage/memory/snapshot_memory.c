@@ -163,7 +163,7 @@ static enum err drop_outgoing(struct snapshot_memory *store, uint64_t number)
     if (file == NULL)
         return ERR_NOT_FOUND;
     blob_unref(file->bytes);
-    *file = (struct memory_outgoing) { 0 };
+    *file = (struct memory_outgoing){ 0 };
     return OK;
 }
 

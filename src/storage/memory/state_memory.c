@@ -1,7 +1,7 @@
 /* state_memory.c - the state store on a simulated disk.  It has the contract of state_lmdb.c but no
  * thread.  Writes are deferred while a read is open, so that the read sees one version. */
-#include "memory_disk.h"
 #include "../value_checksum.h"
+#include "memory_disk.h"
 
 #include <holdfast/panic.h>
 
@@ -18,8 +18,8 @@ struct state_memory {
     unsigned cursors; /* open; none outlives its read */
     bool reading;
 
-    bool installing;            /* submitted; completion not yet delivered */
-    bool installed;             /* on the disk; the loop still sees `old` */
+    bool installing; /* submitted; completion not yet delivered */
+    bool installed;  /* on the disk; the loop still sees `old` */
     state_installed_fn *install_done;
     void *install_arg;
     struct memory_table old[STATE_TABLES];
@@ -234,8 +234,7 @@ static enum err state_step(struct state_cursor *cursor, bool backward, struct sl
 {
     if (cursor->at == NULL)
         return ERR_NOT_FOUND;
-    return deliver(cursor,
-                   backward ? memory_table_prev(cursor->at) : memory_table_next(cursor->at),
+    return deliver(cursor, backward ? memory_table_prev(cursor->at) : memory_table_next(cursor->at),
                    found_key, value);
 }
 

@@ -266,7 +266,7 @@ static bool check_tree(struct check *check, const struct tree *tree, bool is_fre
         return tree->depth == 0 && tree->entries == 0 && tree->branches == 0 && tree->leaves == 0 &&
                tree->overflows == 0;
     struct walk *walk = memory_new(sizeof *walk);
-    *walk = (struct walk) {
+    *walk = (struct walk){
         .check = check, .recorded = *tree, .is_free = is_free, .is_names = is_names
     };
     bool good = tree->depth > 0 && tree->depth <= DEPTH_MAX && check_page(walk, tree->root, 1) &&

@@ -14,7 +14,7 @@ struct image;
 struct page_visitor {
     void (*database)(void *arg, struct slice name); /* its rows follow */
     void (*row)(void *arg, struct slice key, struct slice value);
-    bool (*proceed)(void *arg); /* before each page; false: ERR_SHUTTING_DOWN */
+    bool (*proceed)(void *arg);                 /* before each page; false: ERR_SHUTTING_DOWN */
     void (*unlisted)(void *arg, uint64_t page); /* in a sound file: neither in use nor free */
     void *arg;
     struct image *image; /* a new one, which then shows the pages that were checked; or NULL */

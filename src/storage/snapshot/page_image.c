@@ -101,7 +101,7 @@ static void note_residue(struct image *image, uint64_t page, size_t from)
         return;
     if ((n & (n - 1)) == 0)
         image->residues = memory_grow(image->residues, MAX(2 * n, 1), sizeof *image->residues);
-    image->residues[image->n_residues++] = (struct residue) { page, from };
+    image->residues[image->n_residues++] = (struct residue){ page, from };
 }
 
 void image_add_value(struct image *image, uint64_t first, uint64_t n, size_t size)
@@ -175,8 +175,7 @@ static bool make_meta(const struct image *image, uint64_t number, struct page *p
 {
     struct meta meta = image->meta;
     meta.address = 0;
-    meta.free =
-        (struct tree) { .pad = meta.free.pad, .flags = meta.free.flags, .root = UINT64_MAX };
+    meta.free = (struct tree){ .pad = meta.free.pad, .flags = meta.free.flags, .root = UINT64_MAX };
     meta.last_page = image->n_pages - 1;
     meta.transaction = number;
     bool good = meta.names.root == UINT64_MAX || renumber(image, &meta.names.root);
@@ -231,7 +230,7 @@ static void clear_residue(const struct image *image, uint64_t source, struct pag
 {
     if (image->n_residues == 0)
         return;
-    const struct residue *found = bsearch(&(struct residue) { .page = source }, image->residues,
+    const struct residue *found = bsearch(&(struct residue){ .page = source }, image->residues,
                                           image->n_residues, sizeof *found, compare_residues);
     if (found != NULL)
         memset((unsigned char *)page + found->from, 0, image->page_size - found->from);

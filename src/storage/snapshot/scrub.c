@@ -29,8 +29,8 @@ static bool proceed(void *arg)
     struct pace *pace = arg;
     uint64_t worked_us = clock_monotonic_us() - pace->slice_began_us;
     if (worked_us >= SLICE_US && pace->paused_us < PAUSES_MAX_US) {
-        uint64_t us = worked_us < PAUSE_MAX_US / PAUSE_TIMES ? PAUSE_TIMES * worked_us
-                                                             : PAUSE_MAX_US;
+        uint64_t us =
+            worked_us < PAUSE_MAX_US / PAUSE_TIMES ? PAUSE_TIMES * worked_us : PAUSE_MAX_US;
         usleep((useconds_t)us);
         pace->paused_us += us;
         pace->slice_began_us = clock_monotonic_us();

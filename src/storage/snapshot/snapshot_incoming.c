@@ -122,7 +122,8 @@ static enum err check_space(const struct incoming *in, const struct snapshot_inf
         mknod(file, S_IFREG | files_mode(0600), 0);
     panic(EXIT_STATUS_CORRUPT,
           "removed the outdated state in %s, because the disk has no space for both it and a "
-          "snapshot of %" PRIu64 " bytes; the next start fetches the snapshot", path, info->size);
+          "snapshot of %" PRIu64 " bytes; the next start fetches the snapshot",
+          path, info->size);
 }
 
 static enum err start(struct incoming *in, const struct snapshot_info *info)

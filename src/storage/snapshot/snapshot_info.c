@@ -1,9 +1,9 @@
 /* snapshot_info.c - writes and parses `info`, the text file with an incoming snapshot's description
  * and progress.  The file is replaced atomically, by a rename. */
 #include "snapshot_info.h"
+#include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
-#include "../crash_point.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -21,9 +21,9 @@ enum { INFO_TEXT_MAX = 1024 };
 static size_t print(const struct snapshot_progress *progress, char out[INFO_TEXT_MAX])
 {
     const struct snapshot_info *info = &progress->info;
-    return (size_t)snprintf(out, INFO_TEXT_MAX, INFO_LINES, info->index, info->term,
-                            info->revision, info->keys, info->digest, info->size, info->checksum,
-                            progress->synced, progress->verified);
+    return (size_t)snprintf(out, INFO_TEXT_MAX, INFO_LINES, info->index, info->term, info->revision,
+                            info->keys, info->digest, info->size, info->checksum, progress->synced,
+                            progress->verified);
 }
 
 /* Accepts only the exact output of `print`. */

@@ -8,8 +8,8 @@
 
 struct snapshot_progress {
     struct snapshot_info info;
-    uint64_t synced;   /* bytes that were flushed */
-    bool verified;     /* it has passed the verifier */
+    uint64_t synced; /* bytes that were flushed */
+    bool verified;   /* it has passed the verifier */
 };
 
 /* Replaces `<path>/info`, durably. 0 or errno. */

@@ -5,12 +5,12 @@
  * the state's applied index is below that index, the swap must be completed: the same transaction
  * removed entries that the old state would need. */
 #include "snapshot_swap.h"
+#include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
-#include "../meta_rows.h"
 #include "../lmdb/meta_read.h"
+#include "../meta_rows.h"
 #include "snapshot_info.h"
-#include "../crash_point.h"
 
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
@@ -103,8 +103,7 @@ static enum err check_incoming(const char *path, raft_index install, const char 
                         path, install, INCOMING_DIRECTORY, err_text(err));
 }
 
-static enum err finish(const char *path, raft_index install, const char *incarnation,
-                       char *message)
+static enum err finish(const char *path, raft_index install, const char *incarnation, char *message)
 {
     enum err err = check_incoming(path, install, incarnation, message);
     if (err != OK)

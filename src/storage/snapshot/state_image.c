@@ -5,7 +5,7 @@
 enum err state_image_open(struct state_image *image, struct state_env *state)
 {
     struct verifier verifier;
-    *image = (struct state_image) { .state = state_env_ref(state), .pages = image_new() };
+    *image = (struct state_image){ .state = state_env_ref(state), .pages = image_new() };
     if (mdb_txn_begin(state->env, NULL, MDB_RDONLY, &image->txn) != 0)
         return ERR_OVERLOADED; /* no free reader slot */
     verifier_init(&verifier, NULL);
@@ -48,5 +48,5 @@ void state_image_close(struct state_image *image)
         mdb_txn_abort(image->txn);
     image_free(image->pages);
     state_env_unref(image->state);
-    *image = (struct state_image) { 0 };
+    *image = (struct state_image){ 0 };
 }

@@ -7,11 +7,11 @@
  */
 #include "../files.h"
 #include "../format_version.h"
-#include "page_check.h"
-#include "snapshot_info.h"
 #include "../lmdb/long_keys.h"
 #include "../lmdb/state_env.h"
 #include "../value_checksum.h"
+#include "page_check.h"
+#include "snapshot_info.h"
 #include "verify_lmdb.h"
 
 #include <holdfast/text.h>
@@ -25,7 +25,7 @@
 
 void verifier_init(struct verifier *verifier, const struct state_checks *checks)
 {
-    *verifier = (struct verifier) { .checks = checks, .info = { .revision = 1 } };
+    *verifier = (struct verifier){ .checks = checks, .info = { .revision = 1 } };
 }
 
 /* ---- rows */
@@ -154,10 +154,11 @@ enum err verify_pages(struct verifier *verifier, int fd)
 {
     char refusal[STORAGE_MESSAGE_MAX];
     struct scan scan = { .verifier = verifier };
-    const struct page_visitor visitor = {
-        .database = on_database, .row = on_row, .proceed = proceed, .arg = &scan,
-        .image = verifier->image
-    };
+    const struct page_visitor visitor = { .database = on_database,
+                                          .row = on_row,
+                                          .proceed = proceed,
+                                          .arg = &scan,
+                                          .image = verifier->image };
     enum err err = pages_check(fd, &visitor);
     bool is_linked = long_keys_check_finish(&scan.long_keys);
     if (err != OK)

@@ -260,7 +260,7 @@ bool cert_open_authority(const char *dir, struct cert_authority *out, char *why)
     char crt[CERT_PATH_MAX], key[CERT_PATH_MAX];
     cert_path(crt, dir, "ca", "crt");
     cert_path(key, dir, "ca", "key");
-    *out = (struct cert_authority) { .certificate = cert_read(crt) };
+    *out = (struct cert_authority){ .certificate = cert_read(crt) };
     if (out->certificate == NULL)
         return reject(why,
                       "there is no authority in %s: create one with holdfast cert init, or name "

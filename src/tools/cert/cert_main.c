@@ -10,8 +10,8 @@
 #define YEAR_MS (365ULL * 24 * 60 * 60 * 1000)
 
 static const struct flag flags[] = {
-    { "dir", "DIR", "issue: the directory of the certificate authority",
-                    flag_text, AT(dir), .fallback = "." },
+    { "dir", "DIR", "issue: the directory of the certificate authority", flag_text, AT(dir),
+      .fallback = "." },
     { "ttl", "TIME",
       "init, issue: how long the certificate is valid, such as 90d (3650d for the "
       "authority, else 825d)",

@@ -57,8 +57,8 @@ struct directory_check {
     char path[OPTION_PATH_MAX];
     struct directory_scan directory;
     struct readonly *log, *state; /* NULL: cannot be read */
-    uint64_t base, base_term; /* before the state was read */
-    uint64_t applied;         /* of the state */
+    uint64_t base, base_term;     /* before the state was read */
+    uint64_t applied;             /* of the state */
     bool applied_known;
     uint64_t install; /* 0: no snapshot was ever to be installed */
     bool has_peers;
@@ -99,21 +99,21 @@ struct observed_node {
         digest[20], version[32], alarms[128];
     uint64_t term, commit, applied, keys;
     uint64_t heartbeat_ms;
-    uint64_t log_write_us; /* 0, UINT64_MAX: not known */
+    uint64_t log_write_us;                /* 0, UINT64_MAX: not known */
     double round_trip_us, clock_ahead_ms; /* compared with a majority, as it has measured */
     uint32_t n_unreachable;
     struct observed_link unreachable[MEMBERS_MAX];
-    uint64_t turned_away[OVERLOADS]; /* in total, by each limit that was reached recently */
+    uint64_t turned_away[OVERLOADS];   /* in total, by each limit that was reached recently */
     uint64_t file_bytes, unused_bytes; /* 0, UINT64_MAX: not known */
     uint64_t time_ms, last_backup_ms;  /* the same */
     struct observed_space space;
     bool stopping, fetching, receiving;
     bool repaired, compacted_early; /* as in struct node_status */
-    bool bootstrapping; /* waits for the other initial members */
+    bool bootstrapping;             /* waits for the other initial members */
     uint32_t n_waiting_for;
     char waiting_for[VOTERS_MAX][ADDRESS_MAX + 1]; /* those that it does not hear from */
     bool clock_known;
-    int64_t clock_ms;     /* ahead of ours, */
+    int64_t clock_ms;       /* ahead of ours, */
     int64_t clock_error_ms; /* possible error */
 };
 
@@ -134,8 +134,8 @@ struct observed_cluster {
     uint32_t n_nodes, n_members;
     struct observed_node nodes[HOLDFAST_NODES_MAX];
     struct observed_member members[MEMBERS_MAX];
-    bool from_leader; /* the leader's view is available */
-    char id[20];      /* of the members' cluster; "": unknown */
+    bool from_leader;             /* the leader's view is available */
+    char id[20];                  /* of the members' cluster; "": unknown */
     char refused[512], hint[512]; /* why access was denied; "": it was not */
 };
 

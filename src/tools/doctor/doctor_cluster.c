@@ -147,7 +147,7 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
         if (out->n_members == MEMBERS_MAX)
             break;
         struct observed_member *member = &out->members[out->n_members++];
-        *member = (struct observed_member) { 0 };
+        *member = (struct observed_member){ 0 };
         copy_text(item, "id", member->id, sizeof member->id);
         copy_text(item, "name", member->name, sizeof member->name);
         copy_text(item, "role", member->role, sizeof member->role);

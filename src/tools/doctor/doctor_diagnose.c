@@ -218,7 +218,7 @@ static const char *join_address(const struct observed_cluster *cluster,
 
 /* Advice on restarting or replacing a member that is down. */
 static void advise_recovery(const struct observed_cluster *cluster,
-                          const struct observed_member *gone, char *out, size_t size)
+                            const struct observed_member *gone, char *out, size_t size)
 {
     const struct observed_node *replacement = find_replacement(cluster, gone);
     if (is_bootstrapping(cluster) && replacement != NULL &&
@@ -294,8 +294,7 @@ static void check_member(struct report *report, const struct observed_cluster *c
     if (check_links(report, cluster, member, node != NULL) && node != NULL)
         return;
     if (!reachable && !is_voter(member)) {
-        snprintf(todo, sizeof todo, "start it, or remove it: holdfast member remove %s",
-                 name);
+        snprintf(todo, sizeof todo, "start it, or remove it: holdfast member remove %s", name);
         warning(report, name, todo, "is a learner that %s",
                 cluster->from_leader ? "the leader cannot reach" : "does not answer");
     } else if (node == NULL && find_replacement(cluster, member) != NULL)
@@ -524,8 +523,8 @@ static void check_quorum(struct report *report, const struct observed_cluster *c
                reachable - count.behind - majority);
     if (voters > 1 && voters % 2 == 0)
         warning(report, "quorum", "add or remove one",
-                "the number of voters, %u, is even: it tolerates no more failures than %u",
-                voters, voters - 1);
+                "the number of voters, %u, is even: it tolerates no more failures than %u", voters,
+                voters - 1);
 }
 
 /* ---- node health */

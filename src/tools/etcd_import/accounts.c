@@ -59,7 +59,7 @@ static void normalize(struct account_role *role)
     for (size_t i = 0; i < n; i++) {
         Etcd__Permission *permission = granted->perm[i];
         if (permission->key.len == 0 && permission->range_end.len > 0)
-            permission->key = (ProtobufCBinaryData) { 1, memory_new(1) }; /* the first key */
+            permission->key = (ProtobufCBinaryData){ 1, memory_new(1) }; /* the first key */
         bool counts = has_effect(permission) && !auth_name_is_root(slice_text(role->name));
         Etcd__Permission *same = counts ? find_range(granted, permission) : NULL;
         if (same != NULL && same->permtype != permission->permtype)
@@ -131,7 +131,7 @@ void accounts_clear(struct accounts *accounts)
     }
     free(accounts->users);
     free(accounts->roles);
-    *accounts = (struct accounts) { 0 };
+    *accounts = (struct accounts){ 0 };
 }
 
 const struct account_user *accounts_find_user(const struct accounts *accounts, const char *name)

@@ -47,7 +47,7 @@ static void disconnect(struct channel *channel)
 
 static bool fail(struct channel *channel, struct channel_error *error, const char *text)
 {
-    *error = (struct channel_error) { .code = GRPC_UNAVAILABLE, .is_local = true };
+    *error = (struct channel_error){ .code = GRPC_UNAVAILABLE, .is_local = true };
     reject(error->text, "%s", text);
     disconnect(channel);
     return false;
@@ -63,9 +63,10 @@ static bool fail_io(struct channel *channel, struct channel_error *error)
     else if (reason != NULL)
         reject(text, "TLS: %s", reason);
     else
-        reject(text, "%s", errno == 0 ? "the connection was closed"
-                           : errno == EAGAIN || errno == EINPROGRESS ? "it does not respond"
-                                                                     : strerror(errno));
+        reject(text, "%s",
+               errno == 0                                ? "the connection was closed"
+               : errno == EAGAIN || errno == EINPROGRESS ? "it does not respond"
+                                                         : strerror(errno));
     ERR_clear_error();
     return fail(channel, error, text);
 }

@@ -21,7 +21,7 @@ struct channel_config {
 struct channel_error {
     int code; /* gRPC's.  GRPC_UNAVAILABLE also if the connection has failed */
     char text[WHY_MAX];
-    size_t size; /* of a message that is larger than the caller allows; else 0 */
+    size_t size;   /* of a message that is larger than the caller allows; else 0 */
     bool is_local; /* not a status that the server has sent */
 };
 

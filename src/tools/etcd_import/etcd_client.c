@@ -94,7 +94,7 @@ void etcd_free(void *response)
 
 static bool fail_invalid(struct etcd *etcd)
 {
-    etcd->error = (struct channel_error) { GRPC_INTERNAL, .text = "it sent an invalid response" };
+    etcd->error = (struct channel_error){ GRPC_INTERNAL, .text = "it sent an invalid response" };
     return false;
 }
 
@@ -211,7 +211,7 @@ static void try_login(struct etcd *etcd, char *name)
 {
     Etcd__NameRequest request = ETCD__NAME_REQUEST__INIT;
     request.name = name;
-    etcd->error = (struct channel_error) { .code = GRPC_OK };
+    etcd->error = (struct channel_error){ .code = GRPC_OK };
     etcd_free(call_once(etcd, "Auth/Authenticate", &request, &etcd__login_response__descriptor,
                         MESSAGE_MAX));
 }
@@ -306,15 +306,15 @@ struct kv_item etcd_item(const Etcd__KeyValue *kv)
 static Etcd__RangeResponse *read_page(struct etcd *etcd, struct etcd_scan *scan)
 {
     Etcd__RangeRequest request = ETCD__RANGE_REQUEST__INIT;
-    request.key = scan->from != NULL ? (ProtobufCBinaryData){ scan->from->size, scan->from->data }
-                                     : ALL_KEYS;
+    request.key =
+        scan->from != NULL ? (ProtobufCBinaryData){ scan->from->size, scan->from->data } : ALL_KEYS;
     request.range_end = ALL_KEYS;
     request.revision = (int64_t)scan->revision;
     for (;;) {
         request.limit = (int64_t)scan->limit;
-        Etcd__RangeResponse *page = call(etcd, "KV/Range", &request,
-                                         &etcd__range_response__descriptor,
-                                         scan->limit > 1 ? 2 * SCAN_BYTES : MESSAGE_MAX);
+        Etcd__RangeResponse *page =
+            call(etcd, "KV/Range", &request, &etcd__range_response__descriptor,
+                 scan->limit > 1 ? 2 * SCAN_BYTES : MESSAGE_MAX);
         if (page != NULL || etcd->error.code != GRPC_RESOURCE_EXHAUSTED || scan->limit == 1)
             return page;
         size_t size = etcd->error.size > 0 ? etcd->error.size : INT32_MAX; /* gRPC's own limit */
@@ -437,7 +437,7 @@ Etcd__WatchResponse *etcd_next_changes(struct etcd *etcd)
         return response;
     if (valid && response->compact_revision != 0) {
         etcd->error =
-            (struct channel_error) { GRPC_OUT_OF_RANGE, .text = "the changes are compacted" };
+            (struct channel_error){ GRPC_OUT_OF_RANGE, .text = "the changes are compacted" };
     } else if (valid) { /* etcd says "permission denied" also for a token that has expired */
         etcd->error = (struct channel_error){ .code = GRPC_UNAUTHENTICATED };
         reject(etcd->error.text, "it refuses to watch all keys: %.300s", response->cancel_reason);

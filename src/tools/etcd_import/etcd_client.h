@@ -27,7 +27,7 @@ bool etcd_open(struct etcd *etcd, const char *endpoint);
 bool etcd_open_node(struct etcd *cluster);
 void etcd_close(struct etcd *etcd);
 const char *etcd_label(const struct etcd *etcd); /* for messages */
-void etcd_free(void *response); /* NULL is fine */
+void etcd_free(void *response);                  /* NULL is fine */
 
 /* Any unary call that may be repeated. */
 void *etcd_call(struct etcd *etcd, const char *method, const void *request,
@@ -68,7 +68,7 @@ struct lease_ids {
     uint64_t *at;
     size_t n, capacity;
 };
-void lease_ids_add(struct lease_ids *ids, uint64_t id); /* ignores 0; the order is lost, */
+void lease_ids_add(struct lease_ids *ids, uint64_t id);         /* ignores 0; the order is lost, */
 bool etcd_add_leases(struct etcd *etcd, struct lease_ids *ids); /* until this adds etcd's list */
 bool etcd_granted_ttl(struct etcd *etcd, uint64_t id, uint64_t *ttl_ms); /* as granted; 0: gone */
 

@@ -77,11 +77,11 @@ struct accounts { /* zeros: none */
     struct account_user {
         char *name;
         Etcd__RolesResponse *granted;
-    } * users;
+    } *users;
     struct account_role {
         char *name;
         Etcd__RoleResponse *granted; /* each range once, and none that is empty */
-    } * roles;
+    } *roles;
 };
 
 int accounts_read(struct etcd *etcd, struct accounts *out); /* replaces *out */

@@ -21,7 +21,7 @@ static void print_word(FILE *out, const char *before, const char *word)
     const char *quote = word[strspn(word, plain)] != '\0' ? "'" : "";
     fprintf(out, "%s%s", before, quote);
     for (; *word != '\0'; word++)
-        fputs(*word == '\'' ? "'\\''" : (char[]) { *word, '\0' }, out);
+        fputs(*word == '\'' ? "'\\''" : (char[]){ *word, '\0' }, out);
     fputs(quote, out);
 }
 

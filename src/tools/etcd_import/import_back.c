@@ -107,12 +107,16 @@ static int check_etcd(struct etcd *etcd, uint64_t revision)
     if (scan.keys == 0 && theirs >= revision)
         return COMMAND_OK;
     if (theirs >= revision)
-        fprintf(stderr, "holdfast: etcd must have no keys; if they are from an earlier --back, "
-                "delete them with: etcdctl --endpoints=%s del \"\" --from-key\n", etcd->url);
+        fprintf(stderr,
+                "holdfast: etcd must have no keys; if they are from an earlier --back, "
+                "delete them with: etcdctl --endpoints=%s del \"\" --from-key\n",
+                etcd->url);
     else
-        fprintf(stderr, "holdfast: etcd must have no keys, and a revision of at least %" PRIu64
+        fprintf(stderr,
+                "holdfast: etcd must have no keys, and a revision of at least %" PRIu64
                 "; restore the snapshot of an empty etcd with: etcdutl snapshot restore FILE "
-                "--bump-revision=%" PRIu64 " --mark-compacted\n", revision, revision + 1000000);
+                "--bump-revision=%" PRIu64 " --mark-compacted\n",
+                revision, revision + 1000000);
     return IMPORT_REFUSED;
 }
 
@@ -138,7 +142,9 @@ int import_back(struct move *move)
     puts("not copied: the history, the revisions and versions of the keys, passwords, the secrets "
          "and expiry of tokens, and the admin areas of roles");
     if (etcd_revision(cluster, &after) && after > revision)
-        fprintf(stderr, "holdfast: the cluster is now at revision %" PRIu64 "; unless only leases "
-                "have expired, stop its clients and repeat the copy\n", after);
+        fprintf(stderr,
+                "holdfast: the cluster is now at revision %" PRIu64 "; unless only leases "
+                "have expired, stop its clients and repeat the copy\n",
+                after);
     return COMMAND_OK;
 }

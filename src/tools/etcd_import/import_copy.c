@@ -230,7 +230,8 @@ static int follow(struct copy *copy)
     uint64_t shown = copy->position;
     if (status == COMMAND_OK)
         printf("following etcd at revision %" PRIu64 "; to cut over, stop its clients and run this "
-               "command without --follow\n", shown);
+               "command without --follow\n",
+               shown);
     while (status == COMMAND_OK) {
         usleep(POLL_US);
         status = catch_up(copy);
@@ -264,13 +265,16 @@ static int compare(struct copy *copy, struct survey *survey)
         if (!etcd_is_compacted(copy->etcd))
             return import_fail_etcd(copy->etcd);
         fputs("holdfast: etcd has changed and was compacted during the comparison; stop its "
-              "clients\n", stderr);
+              "clients\n",
+              stderr);
         return IMPORT_INCOMPLETE;
     }
     if (survey->digest == copy->target->digest)
         return COMMAND_OK;
-    fprintf(stderr, "holdfast: the copy differs from etcd at revision %" PRIu64 "; was etcd "
-            "restored? Start over with --abort\n", copy->position);
+    fprintf(stderr,
+            "holdfast: the copy differs from etcd at revision %" PRIu64 "; was etcd "
+            "restored? Start over with --abort\n",
+            copy->position);
     return IMPORT_INCOMPLETE;
 }
 

@@ -81,7 +81,7 @@ static int copy(struct import *import)
     const struct connect *connect = &import->connect;
     struct etcd *cluster = &import->cluster;
     struct move *move = &import->move;
-    *cluster = (struct etcd) {
+    *cluster = (struct etcd){
         .config = { .cacert = connect->cacert, .cert = connect->cert, .key = connect->key },
         .retry_ms = import->back ? 0 : IMPORT_RETRY_MS,
         .db = import->target.db
@@ -118,10 +118,12 @@ static int use_cluster(struct import *import)
         return status;
     if (target->revision == 0) /* no step was answered */
         fputs("holdfast: it is unknown whether the import has begun; check --endpoints, and run "
-              "the command again\n", stderr);
+              "the command again\n",
+              stderr);
     else
         fputs("holdfast: the import is incomplete, and the cluster refuses clients; run the "
-              "command again to continue, or with --abort\n", stderr);
+              "command again to continue, or with --abort\n",
+              stderr);
     return IMPORT_INCOMPLETE;
 }
 

@@ -85,8 +85,9 @@ int target_step(struct target *target, enum import_action action, uint64_t revis
                 struct slice items)
 {
     const struct import_step step = { action, target->session, 0, revision, items };
-    return submit(target, &step, target->timeout_ms > STEP_TIMEOUT_MIN_MS ? target->timeout_ms
-                                                                          : STEP_TIMEOUT_MIN_MS);
+    return submit(target, &step,
+                  target->timeout_ms > STEP_TIMEOUT_MIN_MS ? target->timeout_ms
+                                                           : STEP_TIMEOUT_MIN_MS);
 }
 
 int target_clear(struct target *target)

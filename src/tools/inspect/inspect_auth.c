@@ -107,10 +107,14 @@ static void write_token_json(struct json *json, const struct auth_token *token)
 /* ---- edits */
 
 static const char *const edit_names[] = {
-    [EDIT_ENABLE] = "enable auth",                [EDIT_DISABLE] = "disable auth",
-    [EDIT_SET_PASSWORD] = "set password",         [EDIT_ADD_ROLE] = "add",
-    [EDIT_GRANT_ROLE] = "grant role",             [EDIT_REVOKE_ROLE] = "revoke role",
-    [EDIT_GRANT_PERMISSION] = "grant permission", [EDIT_REVOKE_PERMISSION] = "revoke permission",
+    [EDIT_ENABLE] = "enable auth",
+    [EDIT_DISABLE] = "disable auth",
+    [EDIT_SET_PASSWORD] = "set password",
+    [EDIT_ADD_ROLE] = "add",
+    [EDIT_GRANT_ROLE] = "grant role",
+    [EDIT_REVOKE_ROLE] = "revoke role",
+    [EDIT_GRANT_PERMISSION] = "grant permission",
+    [EDIT_REVOKE_PERMISSION] = "revoke permission",
 };
 
 static void write_edit(FILE *out, const struct auth_edit *edit)

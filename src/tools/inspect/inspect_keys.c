@@ -156,7 +156,7 @@ static enum err show_changes(void *arg, struct statemachine *sm, bool *done)
     if (walk->end.revision == 0)
         walk->end = kv_view_at(statemachine_applied_revision(sm));
     if (walk->at.revision < statemachine_oldest_changes(sm))
-        walk->at = (struct kv_position) { statemachine_oldest_changes(sm), 0 };
+        walk->at = (struct kv_position){ statemachine_oldest_changes(sm), 0 };
     enum err err = statemachine_changes(sm, &query, &walk->at, &page, &work);
     for (size_t at = 0; wants_more(walk) && kv_page_next_change(&page, &at, &change);)
         show_change(walk, &change);

@@ -81,7 +81,9 @@ static void write_op(FILE *out, const struct kv_op *op)
         fprintf(out, " if unchanged since revision %" PRIu64, op->revision);
     if (op->keep_value || op->keep_lease)
         fprintf(out, " keeping its %s",
-                !op->keep_lease ? "value" : op->keep_value ? "value and lease" : "lease");
+                !op->keep_lease  ? "value"
+                : op->keep_value ? "value and lease"
+                                 : "lease");
     if (op->lease != 0)
         fprintf(out, " with lease %016" PRIx64, op->lease);
     if (op->ttl_ms != 0)

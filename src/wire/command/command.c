@@ -2,12 +2,12 @@
  *
  * Every node decodes the same bytes to the same command or refuses them alike, so the rules here
  * are part of the replicated behaviour: changing one needs a new command type. */
+#include "../cursor.h"
 #include "command_auth.h"
 #include "command_header.h"
 #include "command_import.h"
 #include "command_lease.h"
 #include "command_program.h"
-#include "../cursor.h"
 
 #include <holdfast/wire.h>
 
@@ -65,7 +65,7 @@ struct blob *command_encode_window(uint64_t window, uint64_t quota)
 static enum err decode_window(struct reader *reader, struct command *out)
 {
     read_zeros(reader, 7);
-    *out = (struct command) { .type = COMMAND_WINDOW, .window = read_u64(reader) };
+    *out = (struct command){ .type = COMMAND_WINDOW, .window = read_u64(reader) };
     out->quota = read_u64(reader);
     return reader_ended(reader) ? OK : ERR_CORRUPT;
 }
@@ -99,8 +99,8 @@ static bool member_valid(const struct member_info *member)
 struct blob *command_encode_announce(const struct member_info *member)
 {
     ASSERT(member_valid(member));
-    struct blob *blob = blob_new(ANNOUNCE_HEADER_SIZE + member->name.size +
-                                 member->raft_addr.size + member->http_addr.size);
+    struct blob *blob = blob_new(ANNOUNCE_HEADER_SIZE + member->name.size + member->raft_addr.size +
+                                 member->http_addr.size);
     struct writer writer = writer_of(blob->data, blob->size);
     write_u8(&writer, COMMAND_ANNOUNCE);
     write_u8(&writer, (uint8_t)member->name.size);

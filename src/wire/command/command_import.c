@@ -1,7 +1,7 @@
 /* command_import.c - the steps of an import, and the digest by which both sides are compared. */
 #include "command_import.h"
-#include "command_lease.h"
 #include "../cursor.h"
+#include "command_lease.h"
 
 enum { HEADER_SIZE = 32, LEASE_SIZE = 16 };
 

@@ -107,9 +107,9 @@ enum err command_decode_lease(struct slice bytes, struct command *out)
         lease.granted = read_u64(&reader);
     if (type == COMMAND_END_LEASE && flag != 0 && lease.granted != 0)
         return ERR_CORRUPT;
-    *out = (struct command) { .type = type,
-                              .lease = lease,
-                              .readonly = type == COMMAND_KEEP_LEASE && flag == FLAG_READONLY };
+    *out = (struct command){ .type = type,
+                             .lease = lease,
+                             .readonly = type == COMMAND_KEEP_LEASE && flag == FLAG_READONLY };
     out->if_unused = type == COMMAND_END_LEASE && flag != 0;
     bool valid = reader_ended(&reader) && lease.id != 0 && flag <= (type != COMMAND_RENEW_LEASE) &&
                  (type != COMMAND_SET_LEASE || lease_ttl_valid(lease.ttl_ms));

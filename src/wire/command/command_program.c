@@ -6,8 +6,8 @@
  * An operation has a mask of the fields that are not zero, and only those are written.  So a
  * program has exactly one encoding, and one comparison of masks rejects all unused fields. */
 #include "command_program.h"
-#include "command_lease.h"
 #include "../cursor.h"
+#include "command_lease.h"
 
 #include <stdlib.h>
 
@@ -70,9 +70,8 @@ static unsigned fields_allowed(const struct kv_op *op)
 {
     bool single = op->scope == SCOPE_KEY;
     unsigned keys = FIELD_KEY | FIELD_SCOPE | field_if(op->scope == SCOPE_RANGE, FIELD_END);
-    unsigned condition =
-        field_if(single, FIELD_CONDITION) |
-        field_if(op->condition == CONDITION_REVISION, FIELD_REVISION);
+    unsigned condition = field_if(single, FIELD_CONDITION) |
+                         field_if(op->condition == CONDITION_REVISION, FIELD_REVISION);
 
     switch (op->type) {
     case KV_SET:

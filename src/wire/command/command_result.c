@@ -2,8 +2,8 @@
  * retries with an idempotency key.
  *
  * Only what a result's type has is written; the rest decodes to zero. */
-#include "../error_codes.h"
 #include "../cursor.h"
+#include "../error_codes.h"
 
 #include <holdfast/wire.h>
 

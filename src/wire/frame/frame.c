@@ -2,8 +2,8 @@
  *
  * The body of a Raft message is in frame_raft.c, those of snapshots are in frame_snapshot.c; here
  * are the header and the small bodies with which nodes forward their clients' requests. */
-#include "../error_codes.h"
 #include "frame.h"
+#include "../error_codes.h"
 
 enum { INFO_HEADER_SIZE = 32, INFO_MEMBER_SIZE = 32 };
 

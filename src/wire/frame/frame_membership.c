@@ -16,8 +16,8 @@ void frame_change_write(struct writer *writer, const struct frame *frame)
     ASSERT(change->type >= MEMBER_ADD && change->type <= MEMBER_LEAD);
     write_u32(writer, frame->change.timeout_ms);
     write_u8(writer, (uint8_t)change->type);
-    write_u8(writer, (uint8_t)((change->stay_learner ? FLAG_STAY : 0) |
-                               (change->force ? FLAG_FORCE : 0)));
+    write_u8(writer,
+             (uint8_t)((change->stay_learner ? FLAG_STAY : 0) | (change->force ? FLAG_FORCE : 0)));
     write_u16(writer, (uint16_t)address.size);
     write_u64(writer, frame->change.term);
     write_u64(writer, change->id);

@@ -5,16 +5,16 @@
 #include "frame.h"
 
 enum {
-    MSG_HEADER_SIZE = 32, /* type, flags, from, to, term; the same in all messages */
-    FLAG_PRE = 1 << 0,    /* vote, vote reply */
+    MSG_HEADER_SIZE = 32,   /* type, flags, from, to, term; the same in all messages */
+    FLAG_PRE = 1 << 0,      /* vote, vote reply */
     FLAG_TRANSFER = 1 << 1, /* vote */
     FLAG_GRANTED = 1 << 1,  /* vote reply */
     FLAG_OK = 1 << 0,       /* append reply */
 };
 
 static const struct {
-    uint8_t code;        /* on the wire; stays when enum raft_msg_type grows */
-    uint8_t tail;        /* bytes after the message header, records not counted */
+    uint8_t code; /* on the wire; stays when enum raft_msg_type grows */
+    uint8_t tail; /* bytes after the message header, records not counted */
     uint8_t known_flags;
 } kinds[RAFT_MSG_TYPES] = {
     [RAFT_VOTE] = { 1, 16, FLAG_PRE | FLAG_TRANSFER },
@@ -64,8 +64,7 @@ static uint8_t flags_of(const struct raft_msg *msg)
     if (msg->type == RAFT_VOTE)
         flags = (msg->vote.pre ? FLAG_PRE : 0) | (msg->vote.transfer ? FLAG_TRANSFER : 0);
     else if (msg->type == RAFT_VOTE_REPLY)
-        flags = (msg->vote_reply.pre ? FLAG_PRE : 0) |
-                (msg->vote_reply.granted ? FLAG_GRANTED : 0);
+        flags = (msg->vote_reply.pre ? FLAG_PRE : 0) | (msg->vote_reply.granted ? FLAG_GRANTED : 0);
     else if (msg->type == RAFT_APPEND_REPLY)
         flags = msg->append_reply.ok ? FLAG_OK : 0;
     return (uint8_t)flags;

@@ -10,7 +10,8 @@ size_t frame_snapshot_size(const struct frame *frame)
         return OPEN_SIZE;
     case FRAME_SNAPSHOT_OPEN_REPLY:
         return OPEN_REPLY_SIZE + (frame->snapshot_open_reply.file != 0
-                                      ? frame->snapshot_open_reply.configuration.size : 0);
+                                      ? frame->snapshot_open_reply.configuration.size
+                                      : 0);
     case FRAME_SNAPSHOT_READ:
         return READ_SIZE;
     default:
@@ -72,14 +73,14 @@ static bool decode_open_reply(struct reader *reader, struct frame *out)
     for (size_t i = 0; i < 7; i++)
         any |= n[i] = read_u64(reader);
     out->snapshot_open_reply.info =
-        (struct snapshot_info) { n[0], n[1], n[2], n[3], n[4], n[5], n[6] };
+        (struct snapshot_info){ n[0], n[1], n[2], n[3], n[4], n[5], n[6] };
     out->snapshot_open_reply.configuration = read_slice(reader, reader->left);
     size_t size = out->snapshot_open_reply.configuration.size;
     if (out->snapshot_open_reply.file == 0)
         return any == 0 && size == 0;
     /* Reject an index of 0 or the maximum, term 0, revision 0 and an empty file. */
-    return out->snapshot_open_reply.wait_ms == 0 && n[0] > 0 && n[0] < UINT64_MAX &&
-           n[1] > 0 && n[2] > 0 && n[5] > 0 && size <= CONFIGURATION_SIZE_MAX;
+    return out->snapshot_open_reply.wait_ms == 0 && n[0] > 0 && n[0] < UINT64_MAX && n[1] > 0 &&
+           n[2] > 0 && n[5] > 0 && size <= CONFIGURATION_SIZE_MAX;
 }
 
 static bool decode_read_request(struct reader *reader, struct frame *out)

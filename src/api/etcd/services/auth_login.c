@@ -13,8 +13,8 @@
 #define FAILED ETCD_ERROR(INVALID_ARGUMENT, "authentication failed, invalid user ID or password")
 
 struct login {
-    struct credential claimed;     /* by the password, if it has the form of a token */
-    struct auth_token user; /* zeros: there is none */
+    struct credential claimed;        /* by the password, if it has the form of a token */
+    struct auth_token user;           /* zeros: there is none */
     char name[IDENTITY_NAME_MAX + 1]; /* "" if it is invalid */
     uint64_t login_key, guess_key;
     char derived[LOGIN_TOKEN_SIZE + 1];
@@ -128,7 +128,7 @@ static void find_user(struct call *call)
     }
     call->op.credential.kind = CREDENTIAL_NODE;
     call_prepare(call, OP_AUTH_LIST)->auth =
-        (struct auth_list_op) { .own = true, .user = slice_text(login->name) };
+        (struct auth_list_op){ .own = true, .user = slice_text(login->name) };
     call_submit_linearizable(call, on_user_found);
 }
 

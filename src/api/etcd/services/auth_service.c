@@ -178,7 +178,8 @@ void etcd_user_delete(struct call *call)
 static void edit_roles(struct call *call, enum auth_edit_kind kind, const char *user,
                        const char *role)
 {
-    const struct auth_edit edit = { .kind = kind, .user = slice_text(user),
+    const struct auth_edit edit = { .kind = kind,
+                                    .user = slice_text(user),
                                     .role = slice_text(role) };
     if (check_name(call, role, error_of(ERR_NO_ROLE, NULL)) &&
         check_name(call, user, error_of(ERR_NO_TOKEN, NULL)))

@@ -106,7 +106,7 @@ static void receive_keepalives(struct call *call)
             continue;
         }
         struct call *child = stream_child(call, sizeof(struct renewal));
-        *(struct renewal *)child->ctx = (struct renewal) { call, lease->id };
+        *(struct renewal *)child->ctx = (struct renewal){ call, lease->id };
         ++*in_flight;
         call_keepalive(child, (uint64_t)lease->id, on_renewed);
     }

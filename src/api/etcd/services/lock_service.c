@@ -19,7 +19,7 @@ struct observer {
     void (*done)(struct call *call, Etcd__LeaderResponse *leader /* NULL: there is none */);
     struct watch_cursor watch;
     int64_t sent_revision; /* the mod_revision that was sent last */
-    bool busy;         /* an operation is in flight */
+    bool busy;             /* an operation is in flight */
 };
 
 static ProtobufCBinaryData name_with(struct call *call, ProtobufCBinaryData name, char last)
@@ -69,7 +69,7 @@ static void on_waited(struct call *call, enum lock_wait_result result)
     if (result == LOCK_ACQUIRED)
         reply_won(call);
     else if (result == LOCK_REMOVED)
-        rpc_fail(call, (struct rpc_error) { GRPC_UNKNOWN, "mutex: session is expired" });
+        rpc_fail(call, (struct rpc_error){ GRPC_UNKNOWN, "mutex: session is expired" });
     else if (result == LOCK_CANCELLED)
         rpc_fail(call, call->hung_up ? ETCD_CANCELLED : error_of(ERR_OVERLOADED, NULL));
     else
@@ -131,11 +131,14 @@ static void write_as_leader(struct call *call, enum kv_op_type type, void (*fini
 {
     const Etcd__ProclaimRequest *request = call->rpc->request;
     if (request->leader == NULL) {
-        rpc_fail(call, (struct rpc_error) { GRPC_UNKNOWN, "\"leader\" field must be provided" });
+        rpc_fail(call, (struct rpc_error){ GRPC_UNKNOWN, "\"leader\" field must be provided" });
         return;
     }
     struct slice key = slice_of_field(request->leader->key), value = slice_of_field(request->value);
-    const struct kv_op set = { .type = KV_SET, .key = key, .value = value, .keep_lease = true,
+    const struct kv_op set = { .type = KV_SET,
+                               .key = key,
+                               .value = value,
+                               .keep_lease = true,
                                .condition = CONDITION_EXISTS };
     const struct kv_op ops[] = {
         { .type = KV_GUARD,
@@ -157,7 +160,7 @@ static void on_proclaimed(struct call *call)
     if (call->op.write.result->results[0].holds)
         rpc_reply_done(call);
     else
-        rpc_fail(call, (struct rpc_error) { GRPC_UNKNOWN, "election: not leader" });
+        rpc_fail(call, (struct rpc_error){ GRPC_UNKNOWN, "election: not leader" });
 }
 
 void etcd_proclaim(struct call *call)
@@ -229,7 +232,7 @@ static void read_leader(struct call *call, void (*done)(struct call *, Etcd__Lea
 static void reply_leader(struct call *call, Etcd__LeaderResponse *leader)
 {
     if (leader == NULL)
-        rpc_fail(call, (struct rpc_error) { GRPC_UNKNOWN, "election: no leader" });
+        rpc_fail(call, (struct rpc_error){ GRPC_UNKNOWN, "election: no leader" });
     else
         rpc_reply(call, leader);
 }

@@ -27,17 +27,17 @@ enum {
 struct watcher {
     RB_ENTRY(watcher) by_id;
     TAILQ_ENTRY(watcher) link;
-    struct watchers *list;  /* in which it waits without an operation; or NULL */
+    struct watchers *list; /* in which it waits without an operation; or NULL */
     struct call *stream, *call;
     struct event_format format;
-    uint64_t next;          /* all events before this revision were sent */
-    uint64_t future;        /* the revision that it starts at, if the store was not there yet */
-    uint64_t notify_ms;     /* when its next progress notification is due, if it `notifies` */
+    uint64_t next;      /* all events before this revision were sent */
+    uint64_t future;    /* the revision that it starts at, if the store was not there yet */
+    uint64_t notify_ms; /* when its next progress notification is due, if it `notifies` */
     bool notifies, resumed;
     bool has_own_id; /* the client has chosen it */
     struct watch_cursor watch;
     struct kv_position read_from; /* of its latest operation */
-    size_t cost;              /* reserved for the watcher itself */
+    size_t cost;                  /* reserved for the watcher itself */
     unsigned char bounds[];
 };
 TAILQ_HEAD(watchers, watcher);
@@ -47,12 +47,12 @@ struct watching {
     struct watcher_tree all;
     int64_t next_id;
     struct rpc_error no_identity; /* for a new watcher, if the stream's credential is not valid */
-    bool busy;               /* a request is being served; the next one waits */
-    uint64_t sent;           /* the highest revision that a response had */
-    uint64_t progress;       /* R; 0: no progress response is due */
-    size_t n_lagging;        /* watchers that have not passed R */
-    struct watchers stalled; /* until the client catches up */
-    struct watchers held;    /* until the progress response is sent */
+    bool busy;                    /* a request is being served; the next one waits */
+    uint64_t sent;                /* the highest revision that a response had */
+    uint64_t progress;            /* R; 0: no progress response is due */
+    size_t n_lagging;             /* watchers that have not passed R */
+    struct watchers stalled;      /* until the client catches up */
+    struct watchers held;         /* until the progress response is sent */
     unsigned n_resumed;
     struct watcher *sender;   /* or NULL */
     struct event_batch batch; /* the sender's revision */
@@ -102,10 +102,10 @@ static char *denial_text(struct rpc_error error, char out[DENIAL_TEXT_MAX])
 static void refuse(struct call *call, const char *why)
 {
     respond(call, rpc_revision(worker_node_status(call->worker)),
-            (Etcd__WatchResponse) { .watch_id = NO_WATCHER,
-                                    .created = true,
-                                    .canceled = true,
-                                    .cancel_reason = field_of_text(why) });
+            (Etcd__WatchResponse){ .watch_id = NO_WATCHER,
+                                   .created = true,
+                                   .canceled = true,
+                                   .cancel_reason = field_of_text(why) });
 }
 
 /* ---- a watcher's state */
@@ -573,7 +573,7 @@ static void refuse_all(struct call *call)
     const Etcd__WatchRequest *request;
     char text[DENIAL_TEXT_MAX];
     if (!call_needs_identity(call))
-        rpc_fail(call, (struct rpc_error) { GRPC_UNAVAILABLE, "auth was disabled: watch again" });
+        rpc_fail(call, (struct rpc_error){ GRPC_UNAVAILABLE, "auth was disabled: watch again" });
     while ((request = stream_receive(call)) != NULL)
         if (request->create_request != NULL)
             refuse(call, denial_text(watching->no_identity, text));
@@ -585,7 +585,8 @@ static void refuse_all(struct call *call)
 
 void etcd_watch(struct call *call)
 {
-    static const struct stream_events events = { .ready = on_ready, .closed = on_closed,
+    static const struct stream_events events = { .ready = on_ready,
+                                                 .closed = on_closed,
                                                  .may_pause = true };
     static const struct stream_events anonymous_events = { .ready = refuse_all };
     struct watching *watching = rpc_state(call, sizeof *watching);

@@ -30,9 +30,8 @@ static bool read_areas(const struct cJSON *first, const char *where, struct auth
                                "%sunknown area %s", where, problem_quote(name).text);
         out->areas |= area;
     }
-    return out->areas != 0 ||
-           problem_set(problem, ERR_BAD_REQUEST, permission_example,
-                       "%s\"admin\" must list at least one area", where);
+    return out->areas != 0 || problem_set(problem, ERR_BAD_REQUEST, permission_example,
+                                          "%s\"admin\" must list at least one area", where);
 }
 
 static bool read_access(const struct json_value *value, const char *where,
@@ -54,8 +53,19 @@ static bool read_access(const struct json_value *value, const char *where,
 static bool read_permission(const struct cJSON *object, const char *where,
                             struct auth_permission *out, struct problem *problem)
 {
-    enum { PREFIX, PREFIX_B64, KEY, KEY_B64, START, START_B64, ADMIN, ACCESS,
-           END, END_B64, MEMBERS };
+    enum {
+        PREFIX,
+        PREFIX_B64,
+        KEY,
+        KEY_B64,
+        START,
+        START_B64,
+        ADMIN,
+        ACCESS,
+        END,
+        END_B64,
+        MEMBERS
+    };
     static const struct json_member_spec specs[MEMBERS] = {
         [PREFIX] = { "prefix", JSON_STRING }, [PREFIX_B64] = { "prefix_b64", JSON_BASE64 },
         [KEY] = { "key", JSON_STRING },       [KEY_B64] = { "key_b64", JSON_BASE64 },
@@ -78,8 +88,7 @@ static bool read_permission(const struct cJSON *object, const char *where,
     if (subjects != 1 || values[END].present + values[END_B64].present > (ranged ? 1 : 0) ||
         (subject == &values[ADMIN] && values[ACCESS].present))
         return problem_set(problem, ERR_BAD_REQUEST, permission_example,
-                           "%sa permission is for a prefix, a key, a range, or admin areas",
-                           where);
+                           "%sa permission is for a prefix, a key, a range, or admin areas", where);
     *out = (struct auth_permission){ .key = subject->text };
     if (subject == &values[ADMIN])
         return read_areas(subject->first, where, out, problem);

@@ -47,7 +47,8 @@ static void add_reference(cJSON *object, const char *kind, const char *name)
 static void add_content(cJSON *to, const cJSON *bodies)
 {
     const cJSON *body;
-    cJSON_ArrayForEach (body, bodies) {
+    cJSON_ArrayForEach(body, bodies)
+    {
         const char *name = body->valuestring;
         cJSON *content = object_in(to, "content");
         if (strchr(name, '/') != NULL)
@@ -83,7 +84,8 @@ static void add_parameters(cJSON *list, const struct route *route, const cJSON *
 static void add_responses(cJSON *responses, const struct route *route, const cJSON *returns)
 {
     const cJSON *status;
-    cJSON_ArrayForEach (status, returns) {
+    cJSON_ArrayForEach(status, returns)
+    {
         cJSON *response = object_in(responses, status->string);
         const char *meaning = status->string[0] == '2'   ? "Success."
                               : status->string[0] == '3' ? "Not modified."

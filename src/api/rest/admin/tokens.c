@@ -44,7 +44,7 @@ static void fail_creation(struct call *call)
         problem_set(&problem, ERR_TOKEN_EXISTS,
                     "if its secret is lost, delete it and create a new token",
                     "an earlier attempt of this request created the token; secrets are not stored");
-        call_fail_with(call, &(struct failure) { .problem = &problem, .outcome = OUTCOME_APPLIED });
+        call_fail_with(call, &(struct failure){ .problem = &problem, .outcome = OUTCOME_APPLIED });
         return;
     }
     if (call->op.outcome != OUTCOME_UNKNOWN || call->op.write.result != NULL) {
@@ -55,7 +55,7 @@ static void fail_creation(struct call *call)
                 "GET /auth/tokens shows whether it was created; if so, delete it and create a "
                 "new token",
                 "the token was not confirmed in time, and its secret is lost");
-    call_fail_with(call, &(struct failure) { .problem = &problem, .outcome = OUTCOME_UNKNOWN });
+    call_fail_with(call, &(struct failure){ .problem = &problem, .outcome = OUTCOME_UNKNOWN });
 }
 
 static void on_created(struct call *call)
