@@ -62,8 +62,6 @@ struct node_host {
     uint64_t (*now_us)(void *arg);      /* the same clock */
     uint64_t (*wall_ms)(void *arg);     /* for time stamps only: of entries, of the status */
     void (*wake)(void *arg);            /* call node_run at the end of this loop iteration */
-    void (*read_later)(void *arg);      /* call node_read_large once, after the next poll's socket
-                                         * events; NULL: node_run does that work */
     /* The cluster refuses this node permanently (wrong cluster, replaced data directory). */
     void (*refused)(void *arg, const char *why);
     /* This node was removed from the cluster and has recorded that (log meta row `removed`): shut
@@ -104,7 +102,6 @@ void node_damaged(struct node *node, enum err err);
 void node_reconfigure(struct node *node, const struct node_config *config);
 
 void node_run(struct node *node);
-void node_read_large(struct node *node);
 uint64_t node_deadline(const struct node *node); /* on the host's monotonic clock, ms */
 void node_on_storage(struct node *node);         /* a store has completions */
 

@@ -191,158 +191,6 @@ static void on_admission(struct node *node, struct op *op)
         status_complete(node, op);
 }
 
-/* ---- startup */
-
-static void trace(void *arg, uint32_t what, const uint64_t v[4])
-{
-    (void)arg;
-    log_debug("raft", "event=%s a=%" PRIu64 " b=%" PRIu64 " c=%" PRIu64 " d=%" PRIu64,
-              raft_trace_name(what), v[0], v[1], v[2], v[3]);
-}
-
-static void start_raft(struct node *node, const struct log_boot *log)
-{
-    const struct node_config *config = &node->config;
-    struct raft_config raft_config = {
-        .self = config->identity.id,
-        .incarnation = raft_incarnation_of(config->identity.incarnation),
-        .election_min_ms = config->election_min_ms,
-        .election_max_ms = config->election_max_ms,
-        .heartbeat_ms = config->heartbeat_ms,
-        .batch_entries = RAFT_BATCH_MAX,
-        .window = APPEND_WINDOW,
-        .pre_vote = config->pre_vote,
-        .check_quorum = config->check_quorum,
-        .seed = config->seed,
-        .trace = log_get_level() >= LOG_LEVEL_DEBUG ? trace : NULL,
-    };
-    struct raft_boot boot = {
-        .term = log->term,
-        .vote = log->vote,
-        .base_index = log->base,
-        .base_term = log->base_term,
-        .last_index = log->last,
-        .commit = node->stateless ? log->base : statemachine_applied(node->sm),
-        .stateless = node->stateless,
-        .promised_ms = promise_longest_ms(node),
-        .runs = log->runs,
-        .n_runs = log->n_runs,
-    };
-    struct raft_config_at *configs = configs_for_boot(node, &boot.n_configs);
-    boot.members = node->configs->at[0].configuration.members;
-    boot.configs = configs;
-    core_start(node, &raft_config, &boot);
-    free(configs);
-}
-
-static void start_modules(struct node *node, const struct log_boot *log)
-{
-    node->timers = memory_new(sizeof *node->timers);
-    log_writer_start(node, log);
-    outbox_start(node);
-    timestamp_start(node);
-    promise_start(node);
-    receipt_start(node);
-    promotion_start(node);
-    start_raft(node, log);
-    space_start(node);
-    window_start(node);
-    probes_start(node);
-    latency_start(node);
-    sender_start(node);
-    fetch_start(node);
-    defrag_start(node);
-    compact_start(node, log->base);
-    apply_start(node);
-    digest_start(node);
-    writes_start(node);
-    reads_start(node);
-    leases_start(node);
-    lease_expiry_start(node);
-    retention_start(node);
-    watches_start(node);
-    scrub_start(node);
-    repair_start(node);
-    TAILQ_INIT(&node->infos);
-    TAILQ_INIT(&node->changes);
-}
-
-static enum err boot_stores(struct node *node, char *message)
-{
-    struct log_boot log = { 0 };
-    enum err err = node->log->ops->boot(node->log, &log);
-    if (err != OK) {
-        snprintf(message, STORAGE_MESSAGE_MAX, "the log cannot be read: %s", err_text(err));
-        return err;
-    }
-    err = statemachine_new(node->state, &node->sm);
-    if (err != OK) {
-        snprintf(message, STORAGE_MESSAGE_MAX, "the state cannot be read: %s", err_text(err));
-    } else if (statemachine_applied(node->sm) > log.last) {
-        err = ERR_CORRUPT;
-        snprintf(message, STORAGE_MESSAGE_MAX,
-                 "the state is newer (entry %" PRIu64 ") than the log (entry %" PRIu64
-                 "): the log directory was lost or replaced",
-                 statemachine_applied(node->sm), log.last);
-    } else if (statemachine_applied(node->sm) < log.base && !node->stateless) { /* B53 */
-        err = ERR_CORRUPT;
-        snprintf(message, STORAGE_MESSAGE_MAX,
-                 "the log begins after entry %" PRIu64 ", the state ends at entry %" PRIu64 ": "
-                 "the state directory was lost or replaced",
-                 log.base, statemachine_applied(node->sm));
-    } else {
-        err = configs_boot(node, log.first, log.last, message);
-        if (err == OK)
-            err = repair_boot(node, message);
-        if (err == OK)
-            start_modules(node, &log);
-    }
-    free(log.runs);
-    return err;
-}
-
-enum err node_new(const struct node_config *config, const struct node_host *host,
-                  struct log_store *log, struct state_store *state,
-                  struct snapshot_store *snapshots, struct network *network, struct node **out,
-                  char *message)
-{
-    ASSERT(config->n_members <= MEMBERS_MAX);
-    struct node *node = memory_new(sizeof *node);
-    node->config = *config;
-    node->host = *host;
-    node->log = log;
-    node->state = state;
-    node->stateless = state->damaged;
-    node->snapshots = snapshots;
-    node->network = network;
-    node->on_step = on_step;
-    node->complete = status_complete;
-    node->on_admission = on_admission;
-    /* Replies meant for an earlier run must not match this run's requests (B40), so the high 32
-     * bits are random and nonzero. */
-    node->next_request = (node->config.seed | 1) << 32;
-
-    enum err err = boot_stores(node, message);
-    if (err != OK) {
-        statemachine_free(node->sm);
-        configs_fini(node);
-        free(node->repair);
-        free(node->peers);
-        free(node);
-        return err;
-    }
-    lost_load(node);
-    receipt_load(node);
-    peers_greet_all(node);
-    check_removed(node);
-    log_info("started", "id=%016" PRIx64 " cluster=%016" PRIx64 " term=%" PRIu64
-             " last_index=%" PRIu64 " applied=%" PRIu64 " members=%u",
-             config->identity.id, config->identity.cluster, node->term, raft_last_index(node->raft),
-             statemachine_applied(node->sm), configs_current(node)->members.n);
-    *out = node;
-    return OK;
-}
-
 /* ---- submitting */
 
 void node_submit(struct node *node, struct op *op)
@@ -420,11 +268,26 @@ static bool announced(struct node *node)
     return false;
 }
 
-static void announce(struct node *node, uint64_t now_ms)
+static uint64_t announce_deadline(const struct node *node)
 {
-    if (now_ms < node->timers->announce_ms || node->leader == 0 || node->stopping)
+    return node->leader == 0 || node->stopping ? UINT64_MAX : node->timers->announce_ms;
+}
+
+static void submit_internal(struct node *node, struct write_op write)
+{
+    struct op *op = memory_new(sizeof *op);
+    *op = (struct op){ .type = OP_WRITE,
+                       .deadline_ms = node->now_ms + node_retry_ms(node),
+                       .write = write,
+                       .done = internal_write_done };
+    writes_submit(node, op);
+}
+
+static void announce(struct node *node)
+{
+    if (node->now_ms < announce_deadline(node))
         return;
-    node->timers->announce_ms = now_ms + node_retry_ms(node);
+    node->timers->announce_ms = node->now_ms + node_retry_ms(node);
     if (announced(node)) {
         node->timers->announce_ms = UINT64_MAX;
         return;
@@ -432,12 +295,7 @@ static void announce(struct node *node, uint64_t now_ms)
     const struct identity *own = &node->config.identity;
     struct member_info member = { own->id, slice_text(own->name), slice_text(own->raft_addr),
                                   slice_text(node->config.http_addr) };
-    struct op *op = memory_new(sizeof *op);
-    *op = (struct op) { .type = OP_WRITE,
-                        .deadline_ms = now_ms + node_retry_ms(node),
-                        .write.command = command_encode_announce(&member),
-                        .done = internal_write_done };
-    writes_submit(node, op);
+    submit_internal(node, (struct write_op){ .command = command_encode_announce(&member) });
 }
 
 /* ---- the state's clock advances only with entries.  In an idle cluster the leader writes one when
@@ -456,18 +314,13 @@ static uint64_t clock_deadline(const struct node *node)
     return node->timers->clock_ms;
 }
 
-static void advance_state_clock(struct node *node, uint64_t now_ms)
+static void advance_state_clock(struct node *node)
 {
-    if (now_ms < clock_deadline(node))
+    if (node->now_ms < clock_deadline(node))
         return;
-    node->timers->clock_ms = now_ms + node_retry_ms(node);
-    struct op *op = memory_new(sizeof *op);
-    *op = (struct op) { .type = OP_WRITE,
-                        .deadline_ms = now_ms + node_retry_ms(node),
-                        .write.local_only = true,
-                        .write.command = command_encode_time(),
-                        .done = internal_write_done };
-    writes_submit(node, op);
+    node->timers->clock_ms = node->now_ms + node_retry_ms(node);
+    submit_internal(node,
+                    (struct write_op){ .command = command_encode_time(), .local_only = true });
 }
 
 void node_member_moved(struct node *node, raft_id id, const char *raft_addr)
@@ -481,12 +334,18 @@ void node_member_moved(struct node *node, raft_id id, const char *raft_addr)
 
 /* A non-voter does not campaign.  It greets the others to find the leader, or to learn that it was
  * removed. */
-static void find_leader(struct node *node, uint64_t now_ms)
+static uint64_t find_leader_deadline(const struct node *node)
 {
-    if (node->leader != 0 || now_ms < node->timers->greet_ms || node->stopping ||
-        configs_is_voter(node, node->config.identity.id))
+    if (node->leader != 0 || node->stopping || configs_is_voter(node, node->config.identity.id))
+        return UINT64_MAX;
+    return node->timers->greet_ms;
+}
+
+static void find_leader(struct node *node)
+{
+    if (node->now_ms < find_leader_deadline(node))
         return;
-    node->timers->greet_ms = now_ms + GREET_MS;
+    node->timers->greet_ms = node->now_ms + GREET_MS;
     peers_greet_all(node);
 }
 
@@ -501,30 +360,33 @@ static void end_requests(struct node *node, uint64_t now_ms)
     change_sweep(node, now_ms);
 }
 
-static void sweep(struct node *node, uint64_t now_ms)
+static void sweep(struct node *node)
 {
-    node->timers->sweep_ms = now_ms + SWEEP_MS;
-    end_requests(node, now_ms);
-    peers_sweep(node, now_ms);
-    promise_sweep(node, now_ms);
+    watches_sweep(node, node->now_ms);
+    if (node->now_ms < node->timers->sweep_ms)
+        return;
+    node->timers->sweep_ms = node->now_ms + SWEEP_MS;
+    end_requests(node, node->now_ms);
+    peers_sweep(node, node->now_ms);
+    promise_sweep(node, node->now_ms);
     repair_sweep(node);
     /* An earlier run's announcement may have been applied since this run checked its own. */
     if (node->timers->announce_ms == UINT64_MAX && !announced(node))
-        node->timers->announce_ms = now_ms;
+        node->timers->announce_ms = node->now_ms;
 }
 
-static void stop(struct node *node, uint64_t now_ms)
+static void stop(struct node *node)
 {
     if (!node->stopping || node->timers->out_of_time)
         return;
-    if (now_ms >= node->timers->stop_ms) {
+    if (node->now_ms >= node->timers->stop_ms) {
         node->timers->out_of_time = true;
         end_requests(node, UINT64_MAX);
         sender_refuse_waiting(node);
-    } else if (now_ms >= node->timers->transfer_ms && node->role == RAFT_LEADER &&
+    } else if (node->now_ms >= node->timers->transfer_ms && node->role == RAFT_LEADER &&
                !configs_single(node) && writes_are_proposed(node)) {
         /* An attempt fails if its target has just stopped too. */
-        node->timers->transfer_ms = now_ms + raft_commit_timeout(node->raft);
+        node->timers->transfer_ms = node->now_ms + raft_commit_timeout(node->raft);
         core_transfer_leadership(node, 0);
     }
 }
@@ -544,55 +406,30 @@ void node_reconfigure(struct node *node, const struct node_config *config)
     node_wake(node);
 }
 
-void node_run(struct node *node)
+static void apply(struct node *node)
 {
-    uint64_t now_ms = node_now(node);
-    node->state_waited_us = node->state->waited_us;
-    node->log_waited_us = node->log->waited_us;
-    latency_run(node, now_ms);
-    core_run(node);
     statemachine_begin_batch(node->sm);
     if (apply_run(node, on_applied)) {
         reads_applied(node);
         info_applied(node);
     }
-    watches_run(node);
     statemachine_end_batch(node->sm);
-    if (node->host.read_later == NULL)
-        node_read_large(node);
-    if (now_ms >= node->timers->sweep_ms)
-        sweep(node, now_ms);
-    watches_sweep(node, now_ms);
-    space_run(node);
-    if (digest_run(node, now_ms)) {
-        reads_refuse_all(node, ERR_STATE_DIFFERS);
-        writes_refuse_all(node, ERR_STATE_DIFFERS);
-        watches_refuse_all(node, ERR_STATE_DIFFERS);
-    }
-    announce(node, now_ms);
-    advance_state_clock(node, now_ms);
-    leases_run(node, now_ms);
-    retention_run(node, now_ms);
-    compact_run(node);
+}
+
+static void compare_digests(struct node *node)
+{
+    if (!digest_run(node, node->now_ms))
+        return;
+    reads_refuse_all(node, ERR_STATE_DIFFERS);
+    writes_refuse_all(node, ERR_STATE_DIFFERS);
+    watches_refuse_all(node, ERR_STATE_DIFFERS);
+}
+
+static void fetch(struct node *node)
+{
     if (fetch_begins_install(node))
         node->state->ops->install(node->state, on_installed, node);
     fetch_run(node);
-    sender_run(node);
-    defrag_run(node, now_ms);
-    scrub_run(node, now_ms);
-    repair_run(node);
-    find_leader(node, now_ms);
-    change_run(node, now_ms);
-    promotion_run(node, now_ms);
-    probes_run(node, now_ms);
-    leases_take_keepalives(node);
-    window_run(node);
-    writes_run(node);
-    reads_run(node);
-    probes_report_pause(node);
-    stop(node, now_ms);
-    apply_flush(node);
-    log_writer_flush(node);
 }
 
 static bool has_requests(const struct node *node)
@@ -601,23 +438,92 @@ static bool has_requests(const struct node *node)
            node->n_changes > 0;
 }
 
+static uint64_t sweep_deadline(const struct node *node)
+{
+    return has_requests(node) ? node->timers->sweep_ms : UINT64_MAX;
+}
+
+static uint64_t stop_deadline(const struct node *node)
+{
+    return node->stopping && !node->timers->out_of_time ? node->timers->stop_ms : UINT64_MAX;
+}
+
+static uint64_t every_second(const struct node *node)
+{
+    return node->now_ms + 1000;
+}
+
+#define STATE(member) .state = offsetof(struct node, member)
+
+/* In the order in which they start and run (docs/internals/WORK.md).  All fields are optional. */
+static const struct node_task {
+    void (*run)(struct node *node);                /* in every iteration */
+    uint64_t (*deadline)(const struct node *node); /* when it needs one without any event */
+    void (*start)(struct node *node), (*fini)(struct node *node);
+    size_t state;   /* freed after the last `fini` */
+    unsigned share; /* its node->work is 1/share of what is left of the iteration's budget */
+} TASKS[] = {
+    { .start = outbox_start, STATE(outbox) },
+    { .start = timestamp_start, STATE(stamp) },
+    { .start = receipt_start, STATE(receipts) },
+    { latency_run, NULL, latency_start, STATE(latency) },
+    { core_run, core_deadline, STATE(core) },
+    { apply, NULL, apply_start, STATE(applying), .share = 2 },
+    { watches_run, watches_deadline, watches_start, watches_fini, STATE(watches), .share = 2 },
+    { sweep, sweep_deadline, STATE(timers) },
+    { space_run, space_deadline, space_start, STATE(space) },
+    { compare_digests, digest_deadline, digest_start, STATE(digests) },
+    { announce, .deadline = announce_deadline },
+    { advance_state_clock, .deadline = clock_deadline },
+    { .start = lease_clock_start, STATE(lease_clock) },
+    { leases_run, leases_deadline, lease_expiry_start, STATE(expiry), .share = 8 },
+    { retention_run, every_second, retention_start, STATE(retention), .share = 8 },
+    { compact_run, STATE(compaction) },
+    { fetch, fetch_deadline, fetch_start, fetch_fini, STATE(fetch) },
+    { sender_run, sender_deadline, sender_start, sender_fini, STATE(sender) },
+    { defrag_run, every_second, defrag_start, defrag_fini, STATE(defrag) },
+    { scrub_run, scrub_deadline, scrub_start, STATE(scrub) },
+    { repair_run, repair_deadline, repair_start, STATE(repair) },
+    { find_leader, .deadline = find_leader_deadline },
+    { .run = change_run },
+    { promotion_run, promotion_deadline, promotion_start, STATE(promotion) },
+    { probes_run, probes_deadline, probes_start, STATE(probes) },
+    { leases_take_keepalives, NULL, leases_start, STATE(leases) },
+    { window_run, NULL, window_start, STATE(window) },
+    { writes_run, writes_deadline, writes_start, STATE(writes), .share = 4 },
+    { reads_run, NULL, reads_start, STATE(reads) },
+    { stop, .deadline = stop_deadline },
+    { apply_flush, .deadline = apply_deadline },
+    { log_writer_flush, .fini = log_writer_stop, STATE(log_writer) },
+    { reads_run_large, .share = 8 },
+    { .run = probes_report_pause },
+};
+enum { N_TASKS = sizeof TASKS / sizeof TASKS[0] };
+
+void node_run(struct node *node)
+{
+    uint64_t left = WORK_PER_ITERATION;
+    node->now_ms = node_now(node);
+    node->state_waited_us = node->state->waited_us;
+    node->log_waited_us = node->log->waited_us;
+#pragma GCC unroll 64 /* into direct calls */
+    for (const struct node_task *task = TASKS; task != TASKS + N_TASKS; task++) {
+        if (task->share > 0)
+            left -= node->work = left / task->share;
+        if (task->run != NULL)
+            task->run(node);
+        left += task->share > 0 ? node->work : 0;
+    }
+}
+
 uint64_t node_deadline(const struct node *node)
 {
-    uint64_t due = min_u64(core_deadline(node), apply_deadline(node));
-    due = min_u64(due, min_u64(sender_deadline(node), fetch_deadline(node)));
-    due = min_u64(due, min_u64(digest_deadline(node), promotion_deadline(node)));
-    due = min_u64(due, min_u64(space_deadline(node), clock_deadline(node)));
-    due = min_u64(due, min_u64(watches_deadline(node), leases_deadline(node)));
-    due = min_u64(due, min_u64(probes_deadline(node), writes_deadline(node)));
-    due = min_u64(due, min_u64(scrub_deadline(node), repair_deadline(node)));
-    if (has_requests(node))
-        due = min_u64(due, node->timers->sweep_ms);
-    if (node->stopping) /* it does not announce itself any more */
-        return node->timers->out_of_time ? due : min_u64(due, node->timers->stop_ms);
-    if (node->leader != 0)
-        return min_u64(due, node->timers->announce_ms);
-    return configs_is_voter(node, node->config.identity.id) ? due
-                                                            : min_u64(due, node->timers->greet_ms);
+    uint64_t due = UINT64_MAX;
+#pragma GCC unroll 64
+    for (const struct node_task *task = TASKS; task != TASKS + N_TASKS; task++)
+        if (task->deadline != NULL)
+            due = min_u64(due, task->deadline(node));
+    return due;
 }
 
 /* ---- completions */
@@ -668,6 +574,141 @@ void node_on_storage(struct node *node)
     node_wake(node);
 }
 
+/* ---- startup */
+
+static void trace(void *arg, uint32_t what, const uint64_t v[4])
+{
+    (void)arg;
+    log_debug("raft", "event=%s a=%" PRIu64 " b=%" PRIu64 " c=%" PRIu64 " d=%" PRIu64,
+              raft_trace_name(what), v[0], v[1], v[2], v[3]);
+}
+
+static void start_raft(struct node *node, const struct log_boot *log)
+{
+    const struct node_config *config = &node->config;
+    struct raft_config raft_config = {
+        .self = config->identity.id,
+        .incarnation = raft_incarnation_of(config->identity.incarnation),
+        .election_min_ms = config->election_min_ms,
+        .election_max_ms = config->election_max_ms,
+        .heartbeat_ms = config->heartbeat_ms,
+        .batch_entries = RAFT_BATCH_MAX,
+        .window = APPEND_WINDOW,
+        .pre_vote = config->pre_vote,
+        .check_quorum = config->check_quorum,
+        .seed = config->seed,
+        .trace = log_get_level() >= LOG_LEVEL_DEBUG ? trace : NULL,
+    };
+    struct raft_boot boot = {
+        .term = log->term,
+        .vote = log->vote,
+        .base_index = log->base,
+        .base_term = log->base_term,
+        .last_index = log->last,
+        .commit = node->stateless ? log->base : statemachine_applied(node->sm),
+        .stateless = node->stateless,
+        .promised_ms = promise_longest_ms(node),
+        .runs = log->runs,
+        .n_runs = log->n_runs,
+    };
+    struct raft_config_at *configs = configs_for_boot(node, &boot.n_configs);
+    boot.members = node->configs->at[0].configuration.members;
+    boot.configs = configs;
+    core_start(node, &raft_config, &boot);
+    free(configs);
+}
+
+static void start_modules(struct node *node, const struct log_boot *log)
+{
+    node->timers = memory_new(sizeof *node->timers);
+    log_writer_start(node, log);
+    promise_start(node);
+    start_raft(node, log);
+    compact_start(node, log->base);
+    for (const struct node_task *task = TASKS; task != TASKS + N_TASKS; task++)
+        if (task->start != NULL)
+            task->start(node);
+    TAILQ_INIT(&node->infos);
+    TAILQ_INIT(&node->changes);
+}
+
+static enum err boot_stores(struct node *node, char *message)
+{
+    struct log_boot log = { 0 };
+    enum err err = node->log->ops->boot(node->log, &log);
+    if (err != OK) {
+        snprintf(message, STORAGE_MESSAGE_MAX, "the log cannot be read: %s", err_text(err));
+        return err;
+    }
+    err = statemachine_new(node->state, &node->sm);
+    if (err != OK) {
+        snprintf(message, STORAGE_MESSAGE_MAX, "the state cannot be read: %s", err_text(err));
+    } else if (statemachine_applied(node->sm) > log.last) {
+        err = ERR_CORRUPT;
+        snprintf(message, STORAGE_MESSAGE_MAX,
+                 "the state is newer (entry %" PRIu64 ") than the log (entry %" PRIu64
+                 "): the log directory was lost or replaced",
+                 statemachine_applied(node->sm), log.last);
+    } else if (statemachine_applied(node->sm) < log.base && !node->stateless) { /* B53 */
+        err = ERR_CORRUPT;
+        snprintf(message, STORAGE_MESSAGE_MAX,
+                 "the log begins after entry %" PRIu64 ", the state ends at entry %" PRIu64 ": "
+                 "the state directory was lost or replaced",
+                 log.base, statemachine_applied(node->sm));
+    } else {
+        err = configs_boot(node, log.first, log.last, message);
+        if (err == OK)
+            err = repair_boot(node, message);
+        if (err == OK)
+            start_modules(node, &log);
+    }
+    free(log.runs);
+    return err;
+}
+
+enum err node_new(const struct node_config *config, const struct node_host *host,
+                  struct log_store *log, struct state_store *state,
+                  struct snapshot_store *snapshots, struct network *network, struct node **out,
+                  char *message)
+{
+    ASSERT(config->n_members <= MEMBERS_MAX);
+    struct node *node = memory_new(sizeof *node);
+    node->config = *config;
+    node->host = *host;
+    node->log = log;
+    node->state = state;
+    node->stateless = state->damaged;
+    node->snapshots = snapshots;
+    node->network = network;
+    node->on_step = on_step;
+    node->complete = status_complete;
+    node->on_admission = on_admission;
+    /* Replies meant for an earlier run must not match this run's requests (B40), so the high 32
+     * bits are random and nonzero. */
+    node->next_request = (node->config.seed | 1) << 32;
+
+    enum err err = boot_stores(node, message);
+    if (err != OK) {
+        statemachine_free(node->sm);
+        configs_fini(node);
+        free(node->repair);
+        free(node->peers);
+        free(node);
+        return err;
+    }
+    lost_load(node);
+    receipt_load(node);
+    peers_greet_all(node);
+    check_removed(node);
+    log_info("started",
+             "id=%016" PRIx64 " cluster=%016" PRIx64 " term=%" PRIu64 " last_index=%" PRIu64
+             " applied=%" PRIu64 " members=%u",
+             config->identity.id, config->identity.cluster, node->term, raft_last_index(node->raft),
+             statemachine_applied(node->sm), configs_current(node)->members.n);
+    *out = node;
+    return OK;
+}
+
 /* ---- shutdown */
 
 void node_stop(struct node *node, uint32_t timeout_ms)
@@ -695,23 +736,16 @@ void node_free(struct node *node)
         return;
     node->stopping = true;
     end_requests(node, UINT64_MAX);
-    watches_fini(node);
-    defrag_fini(node);
-    sender_fini(node);
-    fetch_fini(node);
-    log_writer_stop(node);
+    for (const struct node_task *task = TASKS; task != TASKS + N_TASKS; task++)
+        if (task->fini != NULL)
+            task->fini(node);
+    for (const struct node_task *task = TASKS; task != TASKS + N_TASKS; task++)
+        if (task->state != 0)
+            free(*(void **)(void *)((char *)node + task->state));
     configs_fini(node);
     statemachine_free(node->sm);
-    free(node->repair);
-    free(node->scrub);
-    free(node->defrag);
-    void *rest[] = { node->peers,     node->raft,        node->core,       node->outbox,
-                     node->space,     node->probes,      node->compaction, node->applying,
-                     node->digests,   node->writes,      node->reads,      node->leases,
-                     node->stamp,     node->promise,     node->receipts,   node->promotion,
-                     node->retention, node->lease_clock, node->timers,     node->latency,
-                     node->expiry,    node->window };
-    for (size_t i = 0; i < sizeof rest / sizeof rest[0]; i++)
-        free(rest[i]);
+    free(node->promise);
+    free(node->raft);
+    free(node->peers);
     free(node);
 }

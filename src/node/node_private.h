@@ -26,6 +26,7 @@
 
 #include <bsd/sys/queue.h> /* TAILQ_FOREACH_SAFE */
 
+enum { WORK_PER_ITERATION = 8 * WORK_SLICE };
 enum { ITERATION_WAIT_US_MAX = 10 * 1000 }; /* for the pages of one store; then its reads yield */
 
 struct node {
@@ -38,6 +39,8 @@ struct node {
     atomic_bool auth_enabled; /* the state's, for other threads */
     struct statemachine *sm;
     struct raft *raft;
+    uint64_t now_ms; /* when the latest iteration began */
+    uint64_t work;   /* what the running task has left of its share */
 
     /* the Raft core's state after the last step */
     raft_term term;
@@ -169,6 +172,15 @@ static inline uint64_t node_retry_ms(const struct node *node)
 static inline void node_wake(const struct node *node)
 {
     node->host.wake(node->host.arg);
+}
+
+/* Pays for the running task's next step.  False: the step must wait for the next iteration. */
+static inline bool node_spend(struct node *node, uint64_t work)
+{
+    node->work = excess(node->work, work);
+    if (node->work == 0)
+        node_wake(node);
+    return node->work > 0;
 }
 
 /* The state store has the entries up to `index`, and no version that a compaction at `revision` has

@@ -111,21 +111,6 @@ static void on_timer(int fd, short what, void *arg)
         arm(loop);
 }
 
-/* A timer, not an event that is activated manually: sockets are polled in between. */
-static void read_later(void *arg)
-{
-    struct loop *loop = arg;
-    loop_event_add_ms(loop->large_read, 0);
-}
-
-static void on_large_read(int fd, short what, void *arg)
-{
-    (void)fd, (void)what;
-    struct loop *loop = arg;
-    if (loop->node != NULL)
-        node_read_large(loop->node);
-}
-
 static void on_storage(int fd, short what, void *arg)
 {
     (void)what;
@@ -200,7 +185,6 @@ bool loop_init(struct loop *loop)
     loop->timer = loop_event_new(loop, -1, 0, LOOP_PRIORITY_PEERS, on_timer, loop);
     loop->iteration_end =
         loop_event_new(loop, -1, 0, LOOP_PRIORITY_CLIENTS, on_iteration_end, loop);
-    loop->large_read = loop_event_new(loop, -1, 0, LOOP_PRIORITY_CLIENTS, on_large_read, loop);
     loop->storage = loop_event_new(loop, loop->storage_fd, EV_READ | EV_PERSIST,
                                    LOOP_PRIORITY_PEERS, on_storage, loop);
     return event_add(loop->storage, NULL) == 0;
@@ -208,7 +192,7 @@ bool loop_init(struct loop *loop)
 
 void loop_fini(struct loop *loop)
 {
-    struct event *events[] = { loop->storage, loop->large_read, loop->iteration_end, loop->timer };
+    struct event *events[] = { loop->storage, loop->iteration_end, loop->timer };
     for (size_t i = 0; i < sizeof events / sizeof events[0]; i++)
         if (events[i] != NULL) /* loop_init may have stopped half-way */
             event_free(events[i]);
@@ -228,7 +212,6 @@ struct node_host loop_host(struct loop *loop)
         .now_us = now_us,
         .wall_ms = wall_ms,
         .wake = wake,
-        .read_later = read_later,
         .arg = loop,
     };
 }

@@ -15,7 +15,7 @@ struct loop {
     struct event_base *base;
     struct node *node;   /* NULL before loop_start and after loop_stop */
     struct event *timer; /* the node's deadline; also bounds the wait for `iteration_end` */
-    struct event *iteration_end, *large_read;
+    struct event *iteration_end;
     struct event *storage; /* readable: a store has completions */
     int storage_fd;        /* an eventfd, written by the writer threads */
     bool running;          /* within node_run */

@@ -27,11 +27,6 @@ uint64_t node_deadline(const struct node *node)
     return node->slices < SLICES ? 0 : UINT64_MAX;
 }
 
-void node_read_large(struct node *node)
-{
-    (void)node;
-}
-
 void node_on_storage(struct node *node)
 {
     (void)node;

@@ -243,8 +243,9 @@ static void report_space(struct node *node)
         send_report(node, node->leader, false);
 }
 
-void probes_run(struct node *node, uint64_t now_ms)
+void probes_run(struct node *node)
 {
+    uint64_t now_ms = node->now_ms;
     struct probes *probes = node->probes;
     uint32_t degraded_after_ms = node->config.degraded_after_ms;
     bool diagnoses = degraded_after_ms > 0;

@@ -10,7 +10,7 @@
 #include "../node_private.h"
 
 void probes_start(struct node *node);
-void probes_run(struct node *node, uint64_t now_ms);
+void probes_run(struct node *node);
 void probes_report_pause(struct node *node); /* if it has changed; after all reads */
 uint64_t probes_deadline(const struct node *node);
 void probes_on_report(struct node *node, raft_id from, const struct frame *frame);

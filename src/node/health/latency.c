@@ -151,8 +151,9 @@ static void check_disk(struct node *node, uint64_t now_ms)
     node->disk_stalled = stalled;
 }
 
-void latency_run(struct node *node, uint64_t now_ms)
+void latency_run(struct node *node)
 {
+    uint64_t now_ms = node->now_ms;
     struct latency *latency = node->latency;
     struct raft_latency majority = measure(node, now_ms);
     if (memcmp(&majority, &latency->majority, sizeof majority) != 0) {

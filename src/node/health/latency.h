@@ -9,7 +9,7 @@ void latency_start(struct node *node);
 
 /* Once per loop iteration, before the Raft core's timers are checked.  Sets node->disk_stalled,
  * node->disk_outpaced and node->request_timeout_ms. */
-void latency_run(struct node *node, uint64_t now_ms);
+void latency_run(struct node *node);
 
 /* For how long this node may fall silent, because its files are not in memory; usually 0. */
 uint32_t latency_pause_ms(const struct node *node);

@@ -36,7 +36,7 @@ uint64_t scrub_deadline(const struct node *node)
     return scrub->since_ms + min_u64(node->config.scrub_ms, scrub->wait_max_ms);
 }
 
-void scrub_run(struct node *node, uint64_t now_ms)
+void scrub_run(struct node *node)
 {
     struct scrub *scrub = node->scrub;
     const struct space_sample *space = space_last_sample(node);
@@ -46,10 +46,10 @@ void scrub_run(struct node *node, uint64_t now_ms)
         scrub->end_job = (struct snapshot_job) { .type = SNAPSHOT_END_SCRUB };
         node->snapshots->ops->submit(node->snapshots, &scrub->end_job);
     }
-    if (now_ms < scrub_deadline(node))
+    if (node->now_ms < scrub_deadline(node))
         return;
     scrub->running = true;
-    scrub->since_ms = now_ms;
+    scrub->since_ms = node->now_ms;
     scrub->job = (struct snapshot_job){ .type = SNAPSHOT_SCRUB };
     node->snapshots->ops->submit(node->snapshots, &scrub->job);
 }

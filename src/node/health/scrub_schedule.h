@@ -6,7 +6,7 @@
 #include "../node_private.h"
 
 void scrub_start(struct node *node);
-void scrub_run(struct node *node, uint64_t now_ms);
+void scrub_run(struct node *node);
 uint64_t scrub_deadline(const struct node *node);
 void scrub_done(struct node *node, const struct snapshot_job *job); /* may call node_damaged */
 void scrub_status(const struct node *node, struct node_status *out);

@@ -118,8 +118,9 @@ static bool transfers_first(struct node *node, const struct plan *plan, uint64_t
     return core_transfer_leadership(node, to);
 }
 
-void promotion_run(struct node *node, uint64_t now_ms)
+void promotion_run(struct node *node)
 {
+    uint64_t now_ms = node->now_ms;
     static struct plan plan;
     if (node->role != RAFT_LEADER || now_ms < node->promotion->next_ms || node->stopping)
         return;

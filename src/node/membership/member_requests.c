@@ -232,8 +232,9 @@ void change_new_leader(struct node *node)
     }
 }
 
-void change_run(struct node *node, uint64_t now_ms)
+void change_run(struct node *node)
 {
+    uint64_t now_ms = node->now_ms;
     struct op *op, *next;
     TAILQ_FOREACH_SAFE (op, &node->changes, link, next) {
         if (op->change.stage == CHANGE_TRANSFERRING)

@@ -7,7 +7,7 @@
 /* ---- member_requests.c: requests to change the members or the leader (OP_CHANGE) */
 
 void change_submit(struct node *node, struct op *op);
-void change_run(struct node *node, uint64_t now_ms);
+void change_run(struct node *node);
 void change_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
 void change_new_leader(struct node *node);
 void change_on_unsent(struct node *node, raft_id to, uint64_t request);
@@ -40,7 +40,7 @@ enum raft_status plan_propose(struct node *node, const struct plan *plan);
 /* ---- learner_promotion.c: the leader's automatic changes */
 
 void promotion_start(struct node *node);
-void promotion_run(struct node *node, uint64_t now_ms);
+void promotion_run(struct node *node);
 uint64_t promotion_deadline(const struct node *node);
 void promotion_new_leader(struct node *node); /* resets the learners' progress checks */
 

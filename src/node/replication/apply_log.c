@@ -7,7 +7,6 @@
 #include "log_writer.h"
 
 enum {
-    WORK_PER_ITERATION = 8 * WORK_SLICE,
     IDLE_FLUSH_PART = 10, /* nothing applied for a tenth of the flush interval, */
     IDLE_FLUSH_MS = 500,  /* or for this long: flush what there is */
     /* A flush rewrites some ten pages, however little has changed.  To spare the disk, small
@@ -21,7 +20,7 @@ enum {
 
 struct applying {
     apply_fn *fn;
-    uint64_t work;          /* left for this iteration */
+    bool is_behind;         /* the last iteration ran out of work */
     uint64_t applied_ms;    /* when something was last applied */
     uint64_t unsaved_ms;    /* since when applied state waits for the state store */
     uint64_t refilled_ms;   /* when a full burst of small flushes is allowed again */
@@ -47,18 +46,17 @@ void apply_start(struct node *node)
     node->apply_waits = false;
     if (node->applying == NULL)
         node->applying = memory_new(sizeof *node->applying);
-    *node->applying = (struct applying){ .work = WORK_PER_ITERATION,
-                                          .unsaved_ms = node_now(node),
-                                          .applied_ms = node_now(node) };
+    *node->applying =
+        (struct applying){ .unsaved_ms = node_now(node), .applied_ms = node_now(node) };
 }
 
 static bool apply_one(void *arg, raft_index index, struct slice bytes)
 {
     struct node *node = arg;
     struct applying *applying = node->applying;
-    if (index > node->commit || applying->work == 0)
+    if (index > node->commit || node->work == 0)
         return false;
-    uint64_t storable = space_limit_work(node, applying->work, bytes.size);
+    uint64_t storable = space_limit_work(node, node->work, bytes.size);
     uint64_t granted = flush_limit_work(node, storable), work = granted;
     node->apply_waits = storable == 0;
     if (granted == 0)
@@ -67,7 +65,7 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
     struct record record = record_parse(index, bytes);
     struct command_result result = { 0 };
     enum err err = statemachine_apply_part(node->sm, &record, &work, &result, &done);
-    applying->work = log_writer_should_yield(node, index) ? 0 : applying->work - (granted - work);
+    node->work = log_writer_should_yield(node, index) ? 0 : node->work - (granted - work);
     if (err != OK)
         panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
               "the state cannot be read: %s; stopping and leaving the data untouched",
@@ -89,16 +87,17 @@ bool apply_run(struct node *node, apply_fn *fn)
     raft_index applied = statemachine_applied(node->sm), readable = statemachine_readable(node->sm);
     if (applied >= node->commit || node->installing)
         return false;
-    bool continues = applying->work == 0 || statemachine_is_applying(node->sm);
+    bool continues = applying->is_behind || statemachine_is_applying(node->sm);
     if (!continues)
         node->committed_us = node_now_us(node);
     bool saved = !statemachine_unsaved(node->sm);
-    applying->work = WORK_PER_ITERATION;
+    uint64_t share = node->work;
     applying->fn = fn;
     log_writer_read(node, applied + 1, apply_one, node);
-    if (applying->work == 0)
+    applying->is_behind = node->work == 0;
+    if (applying->is_behind)
         node_wake(node);
-    if (applying->work == WORK_PER_ITERATION)
+    if (node->work == share)
         return false;
     applying->applied_ms = node_now(node);
     if (saved)

@@ -121,9 +121,7 @@ void log_writer_start(struct node *node, const struct log_boot *log)
 
 void log_writer_stop(struct node *node)
 {
-    if (node->log_writer != NULL)
-        tail_fini(&node->log_writer->tail);
-    free(node->log_writer);
+    tail_fini(&node->log_writer->tail);
 }
 
 /* ---- writing */

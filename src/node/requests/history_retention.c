@@ -2,10 +2,7 @@
  *
  * The history is as long as configured, but never larger than the space that is left on the member
  * that has least.  So it shrinks gradually as a disk fills, and is gone when a write needs its
- * space.
- *
- * Nothing here is urgent to the second, so it has no timer: the check of the free space wakes the
- * node often enough. */
+ * space. */
 #include "history_retention.h"
 
 #include "../health/space.h"
@@ -181,18 +178,20 @@ static bool is_sweep_urgent(const struct node *node)
 static void sweep(struct node *node)
 {
     bool is_urgent = is_sweep_urgent(node);
-    uint64_t work =
-        flush_limit_work(node, space_limit_work(node, is_urgent ? WORK_SLICE : WORK_SLICE / 8, 0));
+    uint64_t wanted = is_urgent ? node->work : node->work / 8;
+    uint64_t work = flush_limit_work(node, space_limit_work(node, wanted, 0));
     if (work == 0 || (!is_urgent && statemachine_sealed(node->sm)))
         return;
+    node->work -= work;
     enum err err = statemachine_sweep(node->sm, &work);
     node_damaged(node, err);
     if (err == OK)
         node_wake(node);
 }
 
-void retention_run(struct node *node, uint64_t now_ms)
+void retention_run(struct node *node)
 {
+    uint64_t now_ms = node->now_ms;
     if (node->installing || node->stopping)
         return;
     expire_holds(node->retention, now_ms);

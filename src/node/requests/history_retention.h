@@ -8,7 +8,7 @@
 #include "../node_private.h"
 
 void retention_start(struct node *node);
-void retention_run(struct node *node, uint64_t now_ms);
+void retention_run(struct node *node);
 bool retention_compacted_early(const struct node *node); /* within the last ten minutes */
 /* A read of this revision will continue soon.  The sweep waits for it for a while, unless the
  * storage is full. */

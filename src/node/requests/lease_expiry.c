@@ -2,8 +2,8 @@
 #include "requests.h"
 
 enum {
-    EXPIRED_PER_ITERATION = 256,
-    CHECKED_PER_ITERATION = 4096,
+    WORK_CHECK = 8,
+    WORK_EXPIRY = 128,
     LONG_ENTRY_MS = 100,
     GRACE_MAX_MS = 1000,
 };
@@ -42,27 +42,23 @@ static void propose_expiry(struct node *node, struct lease *lease, uint64_t now_
                       NULL);
 }
 
-void leases_run(struct node *node, uint64_t now_ms)
+void leases_run(struct node *node)
 {
+    uint64_t now_ms = node->now_ms;
     struct lease *lease = statemachine_first_due(node->sm);
     bool suspended = is_suspended(node, now_ms);
     if (node->role != RAFT_LEADER || node->stopping || statemachine_is_importing(node->sm) ||
         !lease_clock_run(node, leases_on_leadership(node, now_ms), now_ms) || suspended)
         return;
-    for (int checked = 0, expired = 0; lease != NULL && lease->due_ms <= now_ms;
-         lease = statemachine_first_due(node->sm)) {
+    for (; lease != NULL && lease->due_ms <= now_ms; lease = statemachine_first_due(node->sm)) {
         uint64_t due = leases_due_ms(node, lease, now_ms);
-        if (checked++ == CHECKED_PER_ITERATION || expired == EXPIRED_PER_ITERATION) {
-            node_wake(node);
+        if (!node_spend(node, due > now_ms ? WORK_CHECK : WORK_EXPIRY))
             return;
-        }
         lease->term = node->term;
-        if (due > now_ms) {
+        if (due > now_ms)
             statemachine_lease_due(node->sm, lease, due);
-        } else {
+        else
             propose_expiry(node, lease, now_ms);
-            expired++;
-        }
     }
 }
 

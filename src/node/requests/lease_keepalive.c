@@ -26,7 +26,6 @@ struct lease_times {
 void leases_start(struct node *node)
 {
     node->leases = memory_new(sizeof *node->leases);
-    lease_clock_start(node);
 }
 
 static uint64_t full_ms(const struct lease *lease)

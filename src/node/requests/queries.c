@@ -223,6 +223,9 @@ bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err
     case OP_LEASE_GET:
         return get_lease(node, op, work, err);
     case OP_LEASE_LIST:
+        if (work == NULL)
+            return false;
+        *work = 0; /* a page is one step */
         *err = list_leases(node, op);
         return true;
     case OP_AUTH_LIST:

@@ -10,13 +10,13 @@
 #include "fair_queue.h"
 
 enum {
-    ROUNDS_MAX = 2,           /* in flight; reads that come meanwhile share the next */
-    RECHECK_ELECTIONS = 2,    /* election timeouts that a locally denied op may wait */
-    RETRY_MS = 20,            /* after a leader that cannot be reached, or does not lead */
+    ROUNDS_MAX = 2,               /* in flight; reads that come meanwhile share the next */
+    RECHECK_ELECTIONS = 2,        /* election timeouts that a locally denied op may wait */
+    RETRY_MS = 20,                /* after a leader that cannot be reached, or does not lead */
     RESULT_BYTES_MAX = 64 * 1024, /* of an unfinished read that goes to the back of the queue */
-    LARGE_RESULTS_MAX = 4,    /* unfinished reads with more than that, which take turns */
-    WORK_PER_READ = 1024,     /* to complete a large read, besides reading the state */
-    EVICTIONS_PER_SWEEP = 16, /* in each sweep, while more than WAITS_MAX wait */
+    LARGE_RESULTS_MAX = 4,        /* unfinished reads with more than that, which take turns */
+    WORK_PER_READ = 2048,         /* to complete a large read, besides reading the state */
+    EVICTIONS_PER_SWEEP = 16,     /* in each sweep, while more than WAITS_MAX wait */
 };
 
 /* One read index request to the core (or to the leader) that many reads share. */
@@ -37,7 +37,6 @@ struct reads {
     uint32_t n_rechecks;      /* ops in READ_AUTH_RECHECK, in any list */
     struct fair_queue large;  /* large reads waiting for their turn */
     uint32_t n_large_results; /* those of them above RESULT_BYTES_MAX */
-    uint64_t work;            /* left for the one whose turn it is */
     uint64_t ask_ms;          /* the leader is not asked before this */
 
     /* how fresh the applied state is */
@@ -109,14 +108,6 @@ static void stop_revision_wait(struct node *node, struct op *op)
     node->reads->n_behind--;
 }
 
-static void read_later(struct node *node)
-{
-    if (node->host.read_later != NULL)
-        node->host.read_later(node->host.arg);
-    else
-        node_wake(node);
-}
-
 /* Of the entries that a read has to see, the last may still be deleting many keys.  Only reads of
  * leases, the history, the digest and backups have to wait for that. */
 static raft_index visible_index(const struct node *node, const struct op *op)
@@ -146,7 +137,7 @@ static void queue_large(struct node *node, struct op *op)
     struct reads *r = node->reads;
     enum fair_place place = FAIR_LAST;
     if (fair_queue_is_empty(&r->large) && op->read.stage != READ_LARGE)
-        read_later(node);
+        node_wake(node);
     if (has_large_result(op))
         place = ++r->n_large_results > LARGE_RESULTS_MAX ? FAIR_NEXT : FAIR_SECOND;
     fair_queue_add(&r->large, op, place);
@@ -187,21 +178,18 @@ static void serve(struct node *node, struct op *op)
             return;
         }
     }
-    if (query_state(node, op, op->read.stage == READ_LARGE ? &node->reads->work : NULL, &err))
+    if (query_state(node, op, op->read.stage == READ_LARGE ? &node->work : NULL, &err))
         done(node, op, err, staleness);
     else
         queue_large(node, op);
 }
 
-/* About one slice of work in all, however many reads wait. */
-void node_read_large(struct node *node)
+void reads_run_large(struct node *node)
 {
     struct reads *r = node->reads;
-    struct op *op;
-    for (uint64_t spent = 0; spent < WORK_SLICE / 4 && (op = fair_queue_pop(&r->large)) != NULL;
-         spent += WORK_SLICE - r->work + WORK_PER_READ) {
+    while (!fair_queue_is_empty(&r->large) && node_spend(node, WORK_PER_READ)) {
+        struct op *op = fair_queue_pop(&r->large);
         r->n_large_results -= has_large_result(op);
-        r->work = WORK_SLICE;
         op->read.stage = READ_LARGE;
         if (node_now(node) >= op->deadline_ms)
             done(node, op, ERR_TIMEOUT, 0);
@@ -210,8 +198,6 @@ void node_read_large(struct node *node)
         else
             serve(node, op);
     }
-    if (!fair_queue_is_empty(&r->large))
-        read_later(node);
 }
 
 static void gather(struct node *node, struct op *op)

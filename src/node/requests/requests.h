@@ -65,7 +65,7 @@ uint64_t lease_clock_silence_ms(const struct node *node, const struct lease *lea
 /* ---- lease_expiry.c */
 
 void lease_expiry_start(struct node *node);
-void leases_run(struct node *node, uint64_t now_ms); /* proposes the end of expired leases */
+void leases_run(struct node *node); /* proposes the end of expired leases */
 uint64_t leases_deadline(const struct node *node);
 
 /* ---- reads.c */
@@ -79,6 +79,7 @@ void reads_submit_admission(struct node *node, struct op *op);
 /* The same for a locally denied op, with a short deadline and at most AUTH_RECHECKS_MAX. */
 void reads_submit_auth_recheck(struct node *node, struct op *op);
 void reads_run(struct node *node);
+void reads_run_large(struct node *node);
 void reads_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
 void reads_refuse_all(struct node *node, enum err err);
 

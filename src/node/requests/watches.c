@@ -13,14 +13,13 @@
 #include <stdlib.h>
 
 enum {
-    SWEEP_MS = 200,            /* deadline resolution; a sweep scans all watches */
-    SWEPT_PER_MS = 1000,       /* a sweep that is asked for waits 1 ms for this many watches */
-    CUT_OFF_RETRIES = 3,       /* without a leader: longer than an election takes */
-    WORK_PER_ITERATION = 4 * WORK_SLICE,
+    SWEEP_MS = 200,      /* deadline resolution; a sweep scans all watches */
+    SWEPT_PER_MS = 1000, /* a sweep that is asked for waits 1 ms for this many watches */
+    CUT_OFF_RETRIES = 3, /* without a leader: longer than an election takes */
     WORK_FIRST_TURN = WORK_SLICE / 8,
-    WORK_COMPLETE = 256,       /* to complete a watch, */
-    SENT_PER_WORK = 8,         /* and bytes that it takes one unit to format and send */
-    FIRST_CHANGE = 2,          /* revision 1 is the empty store */
+    WORK_COMPLETE = 256, /* to complete a watch, */
+    SENT_PER_WORK = 8,   /* and bytes that it takes one unit to format and send */
+    FIRST_CHANGE = 2,    /* revision 1 is the empty store */
 };
 
 struct topic {
@@ -166,8 +165,7 @@ static bool is_at_end(const struct node *node, const struct watch_cursor *cursor
     return cursor->no_wait && cursor->next.revision > statemachine_revision(node->sm);
 }
 
-/* Returns the work that it has taken. */
-static uint64_t take_turn(struct node *node, struct op *op, uint64_t budget)
+static void take_turn(struct node *node, struct op *op, uint64_t budget)
 {
     struct watch_cursor *cursor = op->watch.cursor;
     const struct changes_query query = {
@@ -180,6 +178,7 @@ static uint64_t take_turn(struct node *node, struct op *op, uint64_t budget)
     enum err err = statemachine_changes(node->sm, &query, &cursor->next, &op->watch.changes, &work);
     bool is_behind = cursor->next.revision <= statemachine_applied_revision(node->sm);
     uint64_t spent = budget - work + WORK_COMPLETE + op->watch.changes.size / SENT_PER_WORK;
+    node->work = excess(node->work, spent);
     if (err == OK && is_behind)
         retention_hold(node, cursor->next.revision - 1);
     if (err != OK || op->watch.changes.size > 0 || is_at_end(node, cursor))
@@ -188,7 +187,6 @@ static uint64_t take_turn(struct node *node, struct op *op, uint64_t budget)
         TAILQ_INSERT_TAIL(&node->watches->behind, op, watch.link);
     else
         park(node, op);
-    return spent;
 }
 
 static void skip_to(struct watch_cursor *cursor, uint64_t revision)
@@ -210,19 +208,22 @@ static struct op *next_ready(struct watches *all)
 void watches_run(struct node *node)
 {
     struct watches *all = node->watches;
-    uint64_t work = WORK_PER_ITERATION;
     struct op *op;
     if (statemachine_readable(node->sm) > statemachine_applied(node->sm))
         return; /* reads show a revision whose changes are not all there yet */
+    uint64_t quarter = node->work / 4, work = quarter;
+    statemachine_begin_batch(node->sm);
     while (work > 0 && has_undispatched(node))
         dispatch(node, &work);
+    node->work -= quarter - work;
     /* Most watches need little.  They must not wait for those that search a long history. */
-    work = WORK_PER_ITERATION;
-    while (work > 0 && (op = next_ready(all)) != NULL)
-        work -= min_u64(work, take_turn(node, op, WORK_FIRST_TURN));
-    work = WORK_SLICE;
-    while (work > 0 && (op = TAILQ_FIRST(&all->behind)) != NULL)
-        work -= min_u64(work, take_turn(node, op, work));
+    while (node->work > quarter && (op = next_ready(all)) != NULL)
+        take_turn(node, op, WORK_FIRST_TURN);
+    node->work = max_u64(node->work, quarter); /* nor does a large event starve those */
+    uint64_t unused = node->work - quarter;
+    while (node->work > unused && (op = TAILQ_FIRST(&all->behind)) != NULL)
+        take_turn(node, op, node->work - unused);
+    statemachine_end_batch(node->sm);
     if (has_undispatched(node) || !TAILQ_EMPTY(&all->topics) || !TAILQ_EMPTY(&all->submitted) ||
         !TAILQ_EMPTY(&all->behind))
         node_wake(node);
@@ -337,5 +338,4 @@ uint64_t watches_deadline(const struct node *node)
 void watches_fini(struct node *node)
 {
     watches_sweep(node, UINT64_MAX);
-    free(node->watches);
 }

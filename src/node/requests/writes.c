@@ -23,7 +23,7 @@
 
 enum {
     SMALL_BATCH_BYTES = 128 * 1024, /* up to here, a commit's time hardly grows with its size */
-    ADMISSIONS_PER_ITERATION = 64,       /* each may read from the state */
+    WORK_ADMISSION = 1024,          /* it may read from the state */
 };
 
 /* The queues of writes that are neither proposed nor forwarded.  The leader admits each write to
@@ -405,7 +405,7 @@ static void propose_window(struct node *node)
 static void admit_as_space_allows(struct node *node)
 {
     struct op_list *waiting = &node->writes->queues[NO_SPACE];
-    for (int i = 0; i < ADMISSIONS_PER_ITERATION && !TAILQ_EMPTY(waiting); i++) {
+    while (!TAILQ_EMPTY(waiting) && node_spend(node, WORK_ADMISSION)) {
         if (window_admits(node, TAILQ_FIRST(waiting), node->writes->pending_charge))
             admit(node, op_list_pop(waiting), true);
         else if (window_request_space(node, TAILQ_FIRST(waiting)))
@@ -413,17 +413,13 @@ static void admit_as_space_allows(struct node *node)
         else
             done(node, op_list_pop(waiting), ERR_NO_SPACE, OUTCOME_NOT_APPLIED);
     }
-    if (!TAILQ_EMPTY(waiting))
-        node_wake(node);
 }
 
 static void run_as_leader(struct node *node)
 {
     struct op_list *waiting = &node->writes->queues[NOT_ADMITTED];
-    for (int i = 0; i < ADMISSIONS_PER_ITERATION && !TAILQ_EMPTY(waiting); i++)
+    while (!TAILQ_EMPTY(waiting) && node_spend(node, WORK_ADMISSION))
         admit(node, op_list_pop(waiting), false);
-    if (!TAILQ_EMPTY(waiting))
-        node_wake(node);
     admit_as_space_allows(node);
     if (node->stopping) /* it logs no more windows */
         refuse_queue(node, NO_SPACE, ERR_SHUTTING_DOWN);

@@ -205,7 +205,7 @@ static void hand_over_if_stalled(struct node *node)
     core_transfer_leadership(node, 0);
 }
 
-/* ---- work per loop iteration; the check of the free space wakes the node often enough */
+/* ---- work per loop iteration */
 
 /* In the phases that wait for other modules.  True: it has ended. */
 static bool gives_up(struct node *node, uint64_t now_ms)
@@ -224,8 +224,9 @@ static bool gives_up(struct node *node, uint64_t now_ms)
     return defrag->phase == IDLE;
 }
 
-void defrag_run(struct node *node, uint64_t now_ms)
+void defrag_run(struct node *node)
 {
+    uint64_t now_ms = node->now_ms;
     struct defrag *defrag = node->defrag;
     if (defrag->phase == REWRITING_STATE)
         hand_over_if_stalled(node);

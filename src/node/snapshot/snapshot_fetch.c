@@ -538,5 +538,4 @@ raft_id fetch_sender(const struct node *node)
 void fetch_fini(struct node *node)
 {
     clear_window(node->fetch); /* what a job holds was the store's to drop */
-    free(node->fetch);
 }

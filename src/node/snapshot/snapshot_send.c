@@ -707,5 +707,4 @@ void sender_fini(struct node *node)
             (struct snapshot){ 0 }; /* the store is already closed */
     }
     sender_refuse_waiting(node);
-    free(node->sender);
 }

@@ -46,7 +46,7 @@ bool fetch_is_idle(const struct node *node);
 void defrag_start(struct node *node);
 void defrag_fini(struct node *node); /* its op ends with ERR_SHUTTING_DOWN */
 void defrag_submit(struct node *node, struct op *op);
-void defrag_run(struct node *node, uint64_t now_ms);
+void defrag_run(struct node *node);
 void defrag_job_done(struct node *node, const struct snapshot_job *job); /* REWRITE */
 void defrag_saved(struct node *node, const struct log_job *job); /* any finished write of the log */
 bool defrag_is_running(const struct node *node);

@@ -328,7 +328,7 @@ static void create_node(struct real_world *w, struct real_node *m, void *arg)
 {
     struct startup *startup = arg;
     (void)w;
-    struct node_host host = { now_ms, now_us, wall_ms, wake, NULL, on_refused, on_removed, on_damaged, NULL,
+    struct node_host host = { now_ms, now_us, wall_ms, wake, on_refused, on_removed, on_damaged, NULL,
                               NULL, m };
     startup->err = node_new(&startup->config, &host, m->log, m->state, m->snapshots, &m->network, &m->node,
                           startup->message);
