@@ -56,7 +56,7 @@ enum {
     SNAPSHOT_CHUNK_MAX = 1024 * 1024,       /* of a snapshot, in one frame */
     SNAPSHOT_RETRY_MS = 500,                /* a follower's retry delay */
     SNAPSHOT_CREATING_MS = 400,             /* the same while its snapshot is being created */
-    BACKUPS_MAX = 2,                        /* concurrent snapshots for clients */
+    BACKUPS_MAX = 64,                       /* being sent, or waiting for their turn */
     READS_MAX = 64 * 1024,                  /* reads waiting for their index */
     AUTH_RECHECKS_MAX = 1024,               /* of those, rechecks of a local access denial */
     PROBES_MAX = 256,                       /* connections to the plain port for probes */

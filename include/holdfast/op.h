@@ -269,9 +269,9 @@ struct change_op {
     struct forwarded forwarded;
 };
 
-/* ---- backups.  Beyond BACKUPS_MAX: ERR_OVERLOADED, and one that is read slowly may be closed,
+/* ---- backups.  Beyond BACKUPS_MAX: ERR_OVERLOADED.  One that is no longer read may be closed,
  * which fails its reads; so is one that holds space which writes need.  A backup has nothing that
- * was compacted when it was opened.  These ops have no deadline. */
+ * was compacted when it was opened.  These ops have no deadline, but a wait can be cancelled. */
 
 struct backup_open_op { /* result */
     uint64_t id;
@@ -291,7 +291,7 @@ struct backup_close_op { /* request */
     uint64_t id;
 };
 
-/* ---- defragmentation.  One at a time, else ERR_OVERLOADED; no deadline.  Afterwards the files
+/* ---- defragmentation.  Ops that wait share the next run; no deadline.  Afterwards the files
  * have nothing that was compacted when it was submitted.  A refusal may have a `why`. */
 
 struct defrag_op { /* result: the sizes of log and state together */

@@ -48,8 +48,10 @@ static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_
     struct call *call = http_request_user(request);
     (void)arg;
     call->hung_up = call->hung_up || why == HTTP_HUNG_UP;
-    bool may_end = op_is_read(&call->op) || call->op.type == OP_WATCH ||
-                   (op_is_write(&call->op) && why == HTTP_CONNECTION_NEEDED);
+    bool may_end =
+        op_is_read(&call->op) || call->op.type == OP_WATCH ||
+        (call->hung_up && (call->op.type == OP_BACKUP_OPEN || call->op.type == OP_DEFRAG)) ||
+        (op_is_write(&call->op) && why == HTTP_CONNECTION_NEEDED);
     if (may_end)
         atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
     return may_end;

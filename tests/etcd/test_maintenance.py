@@ -2,6 +2,7 @@
 """Operating a cluster with etcd's tools: members, snapshots, hashes, alarms and health."""
 import concurrent.futures
 import contextlib
+import hashlib
 import json
 import os
 import pathlib
@@ -15,9 +16,11 @@ from support.auth import ROOT, root_file
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, Node, main, wait_for
 from support.commands import Program, restore
 from support.etcd_auth import DENIED, OK, add_user, by_grpc, login
-from support.grpc_client import Channel, Method, Status
+from support.grpc_client import COMPACT, PUT, Channel, Method, Status
 
 SNAPSHOT = Method("/etcdserverpb.Maintenance/Snapshot", "Empty", "SnapshotResponse")
+DEFRAGMENT = Method("/etcdserverpb.Maintenance/Defragment", "Empty", "Done")
+HASH_KV = Method("/etcdserverpb.Maintenance/HashKV", "HashRequest", "HashResponse")
 HEALTH = Method("/grpc.health.v1.Health/Check", "HealthRequest", "HealthResponse")
 STALE = {"key": b"ready", "serializable": 1}
 # What a member answers from its own state.
@@ -157,6 +160,29 @@ class Maintenance(unittest.TestCase):
             cluster.start()
             self.assertNotEqual(watch.wait_end(), 0)
             self.assertIn("required revision has been compacted", "".join(watch.lines))
+
+    def test_jobs_that_collide_all_complete(self):
+        with single_node("--timeout=60s") as node, channel_to(node, window=1000) as channel:
+            backups, others = [], []
+            for i in range(5):
+                revision = channel.call(PUT, key=b"%d" % i, value=bytes(500_000))["header"]["revision"]
+                channel.call(COMPACT, revision=revision)
+                backups.append(channel.start(SNAPSHOT))
+                others += [channel.start(DEFRAGMENT), channel.start(DEFRAGMENT)]
+                self.assertIn("hash", channel.call(HASH_KV))
+                while i < 2 and not backups[i].input: # the later ones must wait for these
+                    channel.read_frame()
+            for stream in others:
+                self.assertIn("header", stream.receive())
+            for i, stream in enumerate(backups):
+                stream.widen()
+                data = b""
+                with self.assertRaises(Status) as ended:
+                    while True:
+                        data += stream.receive()["blob"]
+                self.assertEqual(ended.exception.args, (0, ""))
+                self.assertEqual(hashlib.sha256(data[:-32]).digest(), data[-32:])
+                self.assertGreater(len(data), (i + 1) * 500_000)
 
     def test_abandoned_snapshots_are_released_and_do_not_delay_a_stop(self):
         def begin(channel):

@@ -1,4 +1,4 @@
-/* test_node_backup.c - backups: what they contain, the limit of two at a time, and what aborts
+/* test_node_backup.c - backups: what they contain, how they take turns, and what aborts
  * them. */
 #include "tests/support/cluster.h"
 
@@ -116,41 +116,55 @@ START_TEST(a_backup_contains_every_applied_write)
 }
 END_TEST
 
-START_TEST(any_node_serves_two_backups_at_a_time)
+static uint64_t copies_made(uint32_t i)
 {
-    static struct backup_client third;
+    struct node_stats stats;
+    node_stats(cluster_node(cluster, i), &stats);
+    return stats.snapshot_copies;
+}
+
+static void take_two_outdated_copies(uint32_t i)
+{
+    must_take(&one, i);
+    must_write("a");
+    cluster_run(cluster, 500);
+    must_take(&other_one, i);
+    must_write("b");
+    cluster_run(cluster, 500);
+}
+
+START_TEST(backups_wait_for_slow_ones_and_share_the_next_copy)
+{
+    static struct backup_client later[BACKUPS_MAX];
+    uint32_t node = (uint32_t)_i;
     must_write("k");
-    for (uint32_t i = 0; i < 3; i++) {
-        ask(&one, i);
-        ask(&other_one, i);
-        ask(&third, i);
-        ck_assert(third.done);
-        ck_assert_int_eq(third.op.err, ERR_OVERLOADED);
-        ck_assert(cluster_run_until(cluster, is_done, &one, 10000));
-        ck_assert(cluster_run_until(cluster, is_done, &other_one, 10000));
-        ck_assert_int_eq(one.op.err, OK);
-        ck_assert_int_eq(other_one.op.err, OK);
-        ask(&third, i);
-        ck_assert_int_eq(third.op.err, ERR_OVERLOADED);
-        drop(&one, i);
-        must_take(&third, i);
-        drop(&third, i);
-        drop(&other_one, i);
+    take_two_outdated_copies(node);
+    for (int i = 0; i < BACKUPS_MAX - 1; i++)
+        ask(&later[i], node);
+    ck_assert_int_eq(later[BACKUPS_MAX - 2].op.err, ERR_OVERLOADED);
+    later[0].op.cancelled = true;
+    for (int i = 0; i < 3; i++) {
+        cluster_run(cluster, 20000);
+        ck_assert_int_eq(read_all(&one, node), OK);
+        ck_assert_int_eq(read_all(&other_one, node), OK);
     }
+    ck_assert(later[0].done && !later[1].done);
+    drop(&one, node);
+    for (int i = 1; i < BACKUPS_MAX - 2; i++) {
+        ck_assert(cluster_run_until(cluster, is_done, &later[i], 10000));
+        ck_assert_uint_eq(later[i].file.info.keys, 3);
+    }
+    ck_assert_uint_eq(copies_made(node), 3);
 }
 END_TEST
 
-START_TEST(a_slow_backup_is_evicted_for_a_new_one)
+START_TEST(a_stalled_backup_ends_only_when_another_waits)
 {
     static struct backup_client third;
     must_write("k");
-    must_take(&one, leader);
-    cluster_run(cluster, 20000);
-    must_take(&other_one, leader);
-    ck_assert_int_eq(read_all(&one, leader), OK); /* it does not go by itself */
-    ask(&third, leader);
-    ck_assert_int_eq(third.op.err, ERR_OVERLOADED);
-    cluster_run(cluster, 50);
+    take_two_outdated_copies(leader);
+    cluster_run(cluster, 60000);
+    ck_assert_int_eq(read_all(&other_one, leader), OK);
     must_take(&third, leader);
     ck_assert_int_eq(read_all(&one, leader), ERR_OVERLOADED);
     ck_assert_int_eq(read_all(&other_one, leader), OK);
@@ -200,8 +214,8 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, a_backup_contains_every_applied_write);
-    tcase_add_test(tcase, any_node_serves_two_backups_at_a_time);
-    tcase_add_test(tcase, a_slow_backup_is_evicted_for_a_new_one);
+    tcase_add_loop_test(tcase, backups_wait_for_slow_ones_and_share_the_next_copy, 0, 3);
+    tcase_add_test(tcase, a_stalled_backup_ends_only_when_another_waits);
     tcase_add_test(tcase, shutdown_fails_a_backup_that_waits_for_a_flush);
     tcase_add_test(tcase, freeing_a_node_completes_its_pending_backups);
     suite_add_tcase(suite, tcase);

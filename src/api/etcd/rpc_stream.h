@@ -12,7 +12,7 @@ struct stream_events {
      * stream_wake, and perhaps at other times.  Not while the client is behind. */
     void (*ready)(struct call *call);
     void (*closed)(struct call *call); /* or NULL.  Then the call and its children end */
-    bool may_pause; /* it holds nothing while the client does not read, so that has no timeout */
+    bool may_pause;                    /* a client that does not read has no timeout */
     bool is_unary;  /* to the client it is an ordinary call, with one large response */
 };
 

@@ -44,7 +44,8 @@ enum phase {
 
 struct defrag {
     enum phase phase;
-    struct op *op;
+    struct op_list running, waiting; /* the ops of this run, and of the next */
+    struct defrag_op sizes;
     raft_index index;   /* to be flushed, and dropped from the log */
     uint64_t compacted; /* to be swept */
     unsigned round;
@@ -57,6 +58,8 @@ struct defrag {
 void defrag_start(struct node *node)
 {
     node->defrag = memory_new(sizeof *node->defrag);
+    TAILQ_INIT(&node->defrag->running);
+    TAILQ_INIT(&node->defrag->waiting);
 }
 
 bool defrag_is_running(const struct node *node)
@@ -64,11 +67,14 @@ bool defrag_is_running(const struct node *node)
     return node->defrag->phase != IDLE;
 }
 
-static void complete(struct node *node, struct op *op, enum err err, const char *why)
+static void complete(struct node *node, struct op_list *ops, enum err err, const char *why)
 {
-    op->err = err;
-    op_set_why(op, why);
-    node->complete(node, op);
+    for (struct op *op; (op = op_list_pop(ops)) != NULL;) {
+        op->err = err;
+        op->defrag = node->defrag->sizes;
+        op_set_why(op, why);
+        node->complete(node, op);
+    }
 }
 
 static uint64_t file_bytes(struct node *node)
@@ -80,17 +86,16 @@ static uint64_t file_bytes(struct node *node)
 static void finish(struct node *node, enum err err, const char *why)
 {
     struct defrag *defrag = node->defrag;
-    struct op *op = defrag->op;
     if (err == OK)
         log_info("defragmented", "bytes_before=%" PRIu64 " bytes_after=%" PRIu64 " ms=%" PRIu64,
-                 op->defrag.bytes_before, op->defrag.bytes_after,
+                 defrag->sizes.bytes_before, defrag->sizes.bytes_after,
                  node_now(node) - defrag->begun_ms);
     else if (err != ERR_SHUTTING_DOWN)
         log_warn("the defragmentation failed", "why=\"%s\"", why != NULL ? why : err_text(err));
-    *defrag = (struct defrag) { .phase = IDLE };
+    defrag->phase = IDLE;
     node->rewriting = false;
     node_wake(node);
-    complete(node, op, err, why);
+    complete(node, &defrag->running, err, why);
 }
 
 static void fail_to_copy(struct node *node, enum err err, const char *what, uint64_t bytes)
@@ -114,24 +119,30 @@ static void begin_round(struct node *node)
     node_demand_flush(node, defrag->index, defrag->compacted);
 }
 
-void defrag_submit(struct node *node, struct op *op)
+static void serve_waiting(struct node *node)
 {
     struct defrag *defrag = node->defrag;
-    uint64_t now_ms = node_now(node);
-    if (node->stopping) {
-        complete(node, op, ERR_SHUTTING_DOWN, NULL);
-    } else if (defrag->phase != IDLE) {
-        complete(node, op, ERR_OVERLOADED, "this node is being defragmented already");
-    } else if (node->log->ops->rewrite == NULL || node->snapshots == NULL) {
-        complete(node, op, OK, NULL);
-    } else {
-        *defrag = (struct defrag) { .op = op,
-                                    .compacted = statemachine_compacted(node->sm),
-                                    .begun_ms = now_ms,
-                                    .progress_ms = now_ms };
-        op->defrag.bytes_before = file_bytes(node);
-        begin_round(node);
-    }
+    struct op_list cancelled;
+    op_list_expire(&defrag->waiting, 0, true, &cancelled);
+    complete(node, &cancelled, ERR_OVERLOADED, NULL);
+    if (node->stopping || node->log->ops->rewrite == NULL || node->snapshots == NULL)
+        complete(node, &defrag->waiting, node->stopping ? ERR_SHUTTING_DOWN : OK, NULL);
+    if (TAILQ_EMPTY(&defrag->waiting) || defrag->phase != IDLE || !fetch_is_idle(node))
+        return;
+    TAILQ_CONCAT(&defrag->running, &defrag->waiting, link);
+    defrag->compacted = statemachine_compacted(node->sm);
+    defrag->begun_ms = defrag->progress_ms = node_now(node);
+    defrag->sizes.bytes_before = file_bytes(node);
+    defrag->round = 0;
+    defrag->handed_over = false;
+    begin_round(node);
+}
+
+void defrag_submit(struct node *node, struct op *op)
+{
+    op->deadline_ms = UINT64_MAX;
+    TAILQ_INSERT_TAIL(&node->defrag->waiting, op, link);
+    serve_waiting(node);
 }
 
 static void on_log_rewritten(void *arg, enum err err)
@@ -181,7 +192,7 @@ static void on_installed(void *arg)
 {
     struct node *node = arg;
     node->stats.defrags++;
-    node->defrag->op->defrag.bytes_after = file_bytes(node);
+    node->defrag->sizes.bytes_after = file_bytes(node);
     finish(node, OK, NULL);
 }
 
@@ -215,10 +226,10 @@ static bool gives_up(struct node *node, uint64_t now_ms)
     if (writes != defrag->writes)
         defrag->progress_ms = now_ms;
     defrag->writes = writes;
-    if (node->stopping)
+    if (!fetch_is_idle(node)) /* the fetch replaces the state; start again after it */
+        TAILQ_CONCAT(&defrag->waiting, &defrag->running, link);
+    if (node->stopping || TAILQ_EMPTY(&defrag->running))
         finish(node, ERR_SHUTTING_DOWN, NULL);
-    else if (!fetch_is_idle(node))
-        finish(node, ERR_OVERLOADED, "this node is fetching a snapshot");
     else if (now_ms >= defrag->progress_ms + STALL_MS && space_is_stalled(node))
         finish(node, ERR_NO_SPACE, "this node's disk is too full to flush its state");
     return defrag->phase == IDLE;
@@ -228,6 +239,8 @@ void defrag_run(struct node *node)
 {
     uint64_t now_ms = node->now_ms;
     struct defrag *defrag = node->defrag;
+    if (!TAILQ_EMPTY(&defrag->waiting))
+        serve_waiting(node);
     if (defrag->phase == REWRITING_STATE)
         hand_over_if_stalled(node);
     if ((defrag->phase != FLUSHING && defrag->phase != DROPPING && defrag->phase != PAUSING) ||
@@ -251,7 +264,6 @@ void defrag_run(struct node *node)
 
 void defrag_fini(struct node *node)
 {
-    if (node->defrag->op != NULL)
-        complete(node, node->defrag->op, ERR_SHUTTING_DOWN, NULL);
-    node->defrag->op = NULL;
+    complete(node, &node->defrag->running, ERR_SHUTTING_DOWN, NULL);
+    complete(node, &node->defrag->waiting, ERR_SHUTTING_DOWN, NULL);
 }

@@ -16,14 +16,14 @@
 #include <stdlib.h>
 
 enum {
-    FOLLOWERS_MAX = SNAPSHOT_FILES_MAX - BACKUPS_MAX, /* at a time; others must retry later */
-    RECEIVERS_MAX = FOLLOWERS_MAX + BACKUPS_MAX,      /* followers' slots come first */
+    BACKUP_FILES_MAX = 2, /* further backups share one of these, or wait and share the next */
+    FOLLOWERS_MAX = SNAPSHOT_FILES_MAX - BACKUP_FILES_MAX, /* at a time; others retry later */
+    RECEIVERS_MAX = FOLLOWERS_MAX + BACKUPS_MAX,           /* followers' slots come first */
     FOLLOWER_CHUNKS_MAX = 16, /* outstanding per follower; more are ignored and must be retried */
     CHUNKS_MAX = FOLLOWERS_MAX * FOLLOWER_CHUNKS_MAX + 2 * BACKUPS_MAX,
     BURST_US = 125 * 1000, /* burst window of the rate limit */
     IDLE_TIMEOUTS = 20,    /* election timeouts without a request: the follower is gone */
-    SLOW_BYTES_PER_MS = 1024 * 1024 / 1000, /* a backup that is read at a lower rate, on average, */
-    SLOW_AFTER_MS = 10 * 1000,              /* for this long is evicted for another */
+    STALL_MS = 30 * 1000,  /* without a read: a backup gives way to others, and to writes */
     PINNED_BYTES_MIN = 1024 * 1024, /* a streamed snapshot may pin this much even on a full disk */
     /* pause between snapshots for followers, as a multiple of the last one's time */
     CREATE_PAUSE = 3,
@@ -69,6 +69,7 @@ struct snapshot_sender {
     struct snapshot files[SNAPSHOT_FILES_MAX];
     struct receiver receivers[RECEIVERS_MAX];
     struct chunk chunks[CHUNKS_MAX];
+    uint32_t n_backups;
     uint32_t first_chunk;            /* the chunk that is looked at first */
     uint64_t next_us; /* when a follower's next chunk may be read; up to BURST_US in the past */
     uint64_t sweep_ms;
@@ -168,6 +169,7 @@ static void drop_backup(struct node *node, struct receiver *receiver)
 {
     struct snapshot *snapshot = receiver->snapshot;
     *receiver = (struct receiver){ 0 };
+    node->sender->n_backups--;
     if (snapshot == NULL)
         return;
     snapshot->used_ms = 0; /* if a chunk is still being read, the next sweep drops the snapshot */
@@ -269,16 +271,50 @@ static bool is_flushed_for(const struct node *node, const struct receiver *recei
            (durable > 0 || !statemachine_unsaved(node->sm));
 }
 
+static bool is_stalled(const struct node *node, const struct receiver *receiver)
+{
+    return receiver->number != 0 && receiver->follower == 0 && receiver->op == NULL &&
+           node_now(node) >= receiver->last_contact_ms + STALL_MS;
+}
+
+static void end_stalled_backups(struct node *node)
+{
+    for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX; i++) {
+        struct receiver *backup = &node->sender->receivers[i];
+        if (!is_stalled(node, backup))
+            continue;
+        log_warn("ended a backup whose client has stopped reading, because another is waiting",
+                 "bytes=%" PRIu64 " of=%" PRIu64, backup->read, backup->snapshot->info.size);
+        end_backup(node, backup, ERR_OVERLOADED);
+    }
+}
+
+/* One bit for each of s->files. */
+static unsigned files_of_backups(const struct snapshot_sender *s)
+{
+    unsigned files = 0;
+    for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX; i++)
+        if (s->receivers[i].snapshot != NULL)
+            files |= 1u << (s->receivers[i].snapshot - s->files);
+    return files;
+}
+
 /* Picks a ready snapshot or one in progress, or starts a new one.  False: not possible now. */
 static bool choose_snapshot(struct node *node, struct receiver *receiver)
 {
     struct snapshot *files = node->sender->files, *chosen = NULL, *slot = NULL;
+    unsigned taken = receiver->follower == 0 ? files_of_backups(node->sender) : 0;
+    bool must_share = __builtin_popcount(taken) == BACKUP_FILES_MAX;
     for (int i = 0; i < SNAPSHOT_FILES_MAX; i++) {
-        if (is_usable_by(node, &files[i], receiver) &&
+        if (is_usable_by(node, &files[i], receiver) && (!must_share || (taken & 1u << i)) &&
             (chosen == NULL || files[i].state == FILE_READY))
             chosen = &files[i];
         if (files[i].state == FILE_NONE)
             slot = &files[i];
+    }
+    if (chosen == NULL && must_share) {
+        end_stalled_backups(node);
+        return false;
     }
     if (chosen == NULL) {
         sender_drop_unused(node); /* frees a slot for the next request */
@@ -385,28 +421,6 @@ void sender_on_read(struct node *node, raft_id from, const struct frame *frame)
     node_wake(node);
 }
 
-static bool is_slow(const struct node *node, const struct receiver *backup)
-{
-    uint64_t ms = node_now(node) - backup->begun_ms;
-    return ms >= SLOW_AFTER_MS && backup->read / ms < SLOW_BYTES_PER_MS;
-}
-
-/* Evicts a slow backup, because another client needs its slot. */
-static void end_slow_backup(struct node *node)
-{
-    for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX; i++) {
-        struct receiver *receiver = &node->sender->receivers[i];
-        uint64_t ms = node_now(node) - receiver->begun_ms;
-        if (receiver->number == 0 || receiver->opening || !is_slow(node, receiver))
-            continue;
-        log_warn("dropped a slow backup client to make room for another",
-                 "bytes=%" PRIu64 " of=%" PRIu64 " ms=%" PRIu64, receiver->read,
-                 receiver->snapshot->info.size, ms);
-        end_backup(node, receiver, ERR_OVERLOADED);
-        return;
-    }
-}
-
 static void begin_backup(struct node *node, struct op *op)
 {
     struct receiver *slot = find_backup(node->sender, 0);
@@ -415,7 +429,7 @@ static void begin_backup(struct node *node, struct op *op)
     } else if (node_is_diverged(node)) {
         complete(node, op, ERR_STATE_DIFFERS);
     } else if (slot == NULL || node->snapshots == NULL) {
-        end_slow_backup(node);
+        end_stalled_backups(node);
         complete(node, op, ERR_OVERLOADED);
     } else {
         *slot = (struct receiver){ .number = ++node->next_request,
@@ -423,6 +437,7 @@ static void begin_backup(struct node *node, struct op *op)
                                     .opening = true,
                                     .applied = statemachine_readable(node->sm),
                                     .compacted = statemachine_compacted(node->sm) };
+        node->sender->n_backups++;
         node_demand_flush(node, slot->applied, slot->compacted);
     }
 }
@@ -514,6 +529,7 @@ static void on_read(struct node *node, struct chunk *chunk)
     } else if (receiver->follower == 0) {
         node->stats.backup_bytes += bytes != NULL ? bytes->size : 0;
         receiver->read += bytes != NULL ? bytes->size : 0;
+        receiver->last_contact_ms = node_now(node);
         receiver->op->backup_read.bytes = bytes;
         end_backup(node, receiver, chunk->job.err);
     } else {
@@ -613,13 +629,16 @@ static bool endangers_writes(const struct node *node, const struct receiver *rec
     if (pins && space_is_stalled(node))
         return true;
     return held > space->report.free_bytes &&
-           ((receiver->follower == 0 && is_slow(node, receiver)) ||
+           (is_stalled(node, receiver) ||
             (pins && held > snapshot->pinned_bytes + PINNED_BYTES_MIN));
 }
 
 static void run_backup(struct node *node, struct receiver *backup)
 {
-    if (backup->opening && backup->snapshot == NULL)
+    bool waits = backup->opening && backup->snapshot == NULL;
+    if (waits && backup->op->cancelled)
+        end_backup(node, backup, ERR_OVERLOADED);
+    else if (waits)
         choose_snapshot(node, backup);
     if (backup->number == 0 || backup->opening || !endangers_writes(node, backup))
         return;
@@ -654,7 +673,7 @@ void sender_run(struct node *node)
 {
     struct snapshot_sender *s = node->sender;
     uint64_t now = node_now(node);
-    for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX; i++)
+    for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX && s->n_backups > 0; i++)
         run_backup(node, &s->receivers[i]);
     if (!has_snapshots(s))
         return;

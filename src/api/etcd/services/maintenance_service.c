@@ -111,7 +111,7 @@ void etcd_downgrade(struct call *call)
 static void reply_defragmented(struct call *call)
 {
     const struct op *op = &call->op;
-    if ((op->err == ERR_NO_SPACE || op->err == ERR_OVERLOADED) && op->why != NULL)
+    if (op->err == ERR_NO_SPACE && op->why != NULL)
         rpc_fail(call, (struct rpc_error){ GRPC_RESOURCE_EXHAUSTED, op->why });
     else
         rpc_reply_done(call);

@@ -81,7 +81,9 @@ static void on_closed(struct call *call)
 
 static void on_snapshot_created(struct call *call)
 {
-    static const struct stream_events events = { .ready = on_ready, .closed = on_closed };
+    static const struct stream_events events = { .ready = on_ready,
+                                                 .closed = on_closed,
+                                                 .may_pause = true };
     if (rpc_failed(call, 0))
         return;
     struct transfer *transfer = rpc_state(call, sizeof *transfer);

@@ -118,10 +118,12 @@ static void begin_stream(struct call *call)
     backup->stream = call_reply_stream(call, "application/octet-stream", headers, SNAPSHOT_HEADERS,
                                        info->size, &events);
     call_on_stop(call, end_stream);
-    if (backup->stream != NULL)
-        read_chunk(call);
-    else
+    if (backup->stream == NULL) {
         end_stream(call);
+        return;
+    }
+    http_stream_allow_pause(backup->stream);
+    read_chunk(call);
 }
 
 static void on_snapshot_created(struct call *call)

@@ -13,8 +13,6 @@ static void reply(struct call *call)
                     "free space on that disk, or delete keys and compact; or replace this member "
                     "with a new one",
                     "%s", op->why);
-    } else if (op->err == ERR_OVERLOADED && op->why != NULL) {
-        call_reject(call, op->err, "try again when that has finished", "%s", op->why);
     } else if (!call_op_failed(call)) {
         json_init_object(&out);
         json_text(&out, "name", call->worker->api->identity.name);
