@@ -72,7 +72,7 @@ void api_reconfigure(struct api *api, const struct api_config *config);
 uint16_t api_port(const struct api *api); /* the one listened on */
 /* New requests are answered 503 shutting_down and their connections closed. */
 void api_stop(struct api *api);
-bool api_idle(const struct api *api); /* all requests are answered, and the answers sent */
+bool api_idle(struct api *api); /* all requests are answered, and the answers sent */
 /* Stops the HTTP threads and ends the streams.  Call it after the loop has stopped, before freeing
  * the node and its stores.  Delivers the tasks that the threads had queued for the node. */
 void api_detach(struct api *api);

@@ -1,43 +1,46 @@
 /* budget.h - an amount of something that clients share, and that none can use up for the others.
  *
- * Up to the limit, any client gets what it asks for, so a single one can use everything.  Above
- * the limit, a client gets more only while it holds at most half as much as the largest holder.
- * The budget is then overdrawn, and its user makes the largest holder give way.  For example, with
- * a limit of 100 and a ceiling of 150:
+ * Up to the limit, any client gets what it asks for.  Beyond it, small holders get an overdraft of
+ * a third, and the largest holders give way.  Anonymous clients share, by the same rule, what the
+ * identities leave, but at least an eighth.  docs/internals/FAIRNESS.md has an example.
  *
- *     A takes 100   granted
- *     A takes 1     refused
- *     B takes 30    granted; A must give up 30
- *     B takes 30    refused: 60 is more than half of A's 70
- *
- * A client is any number, such as admission_client_key.  Thread-safe. */
+ * Thread-safe and deterministic.  An empty budget owns no memory. */
 #ifndef HOLDFAST_BUDGET_H
 #define HOLDFAST_BUDGET_H
 
+#include <bsd/sys/tree.h>
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
 
-struct budget;
+/* A client is any number.  Without this bit it is anonymous. */
+#define CLIENT_IDENTITY (UINT64_C(1) << 63)
+/* The limit whose overdraft ends at `ceiling`. */
+#define BUDGET_BELOW(ceiling) ((ceiling) / 4 * 3)
 
-/* An overdraft goes up to `ceiling`. */
-struct budget *budget_new(uint64_t limit, uint64_t ceiling);
-void budget_free(struct budget *budget); /* NULL is fine */
-uint64_t budget_limit(const struct budget *budget);
-
-/* Whether the client may take this much more. */
-bool budget_allows(struct budget *budget, uint64_t client, uint64_t amount);
-/* Always counts it, whether it was allowed or not. */
-void budget_add(struct budget *budget, uint64_t client, uint64_t amount);
-void budget_remove(struct budget *budget, uint64_t client, uint64_t amount);
-
-uint64_t budget_held(struct budget *budget, uint64_t client);
-uint64_t budget_most_held(struct budget *budget); /* by one client */
-
-struct budget_excess {
-    uint64_t client, held; /* the largest holder */
-    uint64_t amount;       /* above the limit */
+struct budget {
+    uint64_t limit;
+    pthread_mutex_t mutex; /* for the rest, which is private */
+    RB_HEAD(budget_clients, budget_holder) clients;
+    struct budget_pool {
+        uint64_t used;
+        bool contested; /* a small holder has needed the overdraft */
+        RB_HEAD(budget_amounts, budget_holder) amounts;
+    } identities, anonymous;
 };
-/* True: a smaller holder has needed more than the limit, and the total is still above it. */
-bool budget_is_overdrawn(struct budget *budget, struct budget_excess *out);
+
+void budget_init(struct budget *budget, uint64_t limit);
+bool budget_allows(struct budget *budget, uint64_t client, uint64_t amount);
+/* Counts the amount, whether it was allowed or not; a negative one is given back. */
+void budget_add(struct budget *budget, uint64_t client, int64_t amount);
+void budget_move(struct budget *budget, uint64_t from, uint64_t to, uint64_t amount);
+uint64_t budget_held(struct budget *budget, uint64_t client);
+
+struct budget_victim {
+    uint64_t client, held;
+    uint64_t excess; /* to be freed now; 0: the budget is not overdrawn */
+};
+/* The client that is next to give way. */
+struct budget_victim budget_victim(struct budget *budget);
 
 #endif

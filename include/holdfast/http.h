@@ -41,7 +41,7 @@ struct http_config {
     uint32_t connections_max; /* at this limit idle connections are closed, or accepting pauses */
     uint32_t evict_after_ms;  /* a connection idle for this long may be closed at a limit */
     size_t buffered_max;          /* total bytes of large bodies and unsent large responses */
-    size_t buffered_max_all;      /* of all threads; a huge response needs only to fit into this */
+    struct budget *byte_budget;   /* of that size, if servers share it; or NULL */
     uint32_t headers_timeout_ms; /* from the first byte of a request to the end of its headers */
     uint32_t body_timeout_ms;    /* from there to the end of its body */
     uint32_t idle_timeout_ms;    /* between the requests of a connection */
@@ -92,8 +92,6 @@ void http_server_resume(struct http_server *server);
 void http_server_stop(struct http_server *server);
 uint32_t http_server_pending(const struct http_server *server); /* unanswered requests */
 void http_server_free(struct http_server *server);              /* closes all connections */
-/* Bytes of large bodies and unsent responses, in all servers of the process.  For any thread. */
-size_t http_buffered_by_all(void);
 
 struct http_stats {
     uint64_t connections_open, connections_total;
@@ -196,7 +194,7 @@ void http_tunnel_close(struct http_tunnel *tunnel);
 bool http_reply_fits(struct http_request *request, size_t size);
 /* What config.client_of returned for the request's address. */
 uint64_t http_request_address_client(const struct http_request *request);
-/* From now on the request's connection counts against this client. */
+/* From now on the request's connection counts against this identity (budget.h), if it is one. */
 void http_request_set_client(struct http_request *request, uint64_t client);
 /* Marks the connection as a cluster member's: limits of memory do not apply, and it is the last to
  * be closed for others. */

@@ -36,7 +36,6 @@ enum {
     TOKENS_MAX = 4096,         /* new ones replace expired ones */
     PASSWORD_SIZE_MAX = 1024,
     LOGINS_MAX = 256,                  /* waiting for the cluster or for hashing */
-    ANONYMOUS_STREAMS_MAX = 256,       /* etcd's watch streams that stay open without an identity */
     TOKEN_ROLES_MAX = 16,              /* of one token */
     LEASES_MAX = 256 * 1024,           /* keys with a time to live count, too */
     LOCK_NAME_MAX = KEY_SIZE_MAX - 32, /* its keys add a lease */

@@ -10,6 +10,7 @@
 #include "root_tokens.h"
 #include "token_cache.h"
 
+#include <holdfast/budget.h>
 #include <holdfast/clock.h>
 #include <holdfast/limits.h>
 #include <holdfast/values.h>
@@ -216,7 +217,8 @@ bool admission_identify(struct admission *admission, const char *authorization,
 static uint64_t hash_of(const struct admission *admission, enum credential_kind kind,
                         const void *bytes, size_t size)
 {
-    return XXH3_64bits_withSeed(bytes, size, admission->seed + (uint64_t)kind);
+    uint64_t hash = XXH3_64bits_withSeed(bytes, size, admission->seed + (uint64_t)kind);
+    return kind == CREDENTIAL_NONE ? hash & ~CLIENT_IDENTITY : hash | CLIENT_IDENTITY;
 }
 
 /* The IPv4 address, or the IPv6 network, since one customer usually gets a whole network. */

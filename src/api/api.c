@@ -90,12 +90,12 @@ void api_stop(struct api *api)
         worker_stop(&api->workers[i]);
 }
 
-bool api_idle(const struct api *api)
+bool api_idle(struct api *api)
 {
     uint64_t calls = 0;
     for (unsigned i = 0; i < api->n_workers; i++)
         calls += atomic_load_explicit(&api->workers[i].n_calls, memory_order_relaxed);
-    return calls == 0 && http_buffered_by_all() == 0;
+    return calls == 0 && budget_victim(&api->buffers).held == 0;
 }
 
 void api_detach(struct api *api)
@@ -117,7 +117,6 @@ void api_free(struct api *api)
     for (unsigned i = 0; i < api->n_workers; i++)
         worker_fini(&api->workers[i]);
     task_inbox_fini(&api->inbox);
-    budgets_fini(api);
     free(api->workers);
     free(api);
 }

@@ -118,12 +118,14 @@ void call_from_main(struct call *call, struct worker *worker, void (*next)(struc
 /* ---- one operation */
 
 /* Reports to admission control whether the node recognised the token. */
-static void record_token_validity(const struct call *call)
+static void record_token_validity(struct call *call)
 {
     struct admission *admission = call->worker->api->config.admission;
     bool is_known = call->op.identity != NULL && call->op.identity[0] != '\0';
     if (admission != NULL && (is_known || call->op.err == ERR_UNAUTHENTICATED))
         admission_set_verified(admission, &call->op.credential, is_known);
+    if (is_known && call->has_client && !(call->client_key & CLIENT_IDENTITY) && call->http != NULL)
+        call_set_client(call);
     if (admission != NULL && is_known && call->op.credential.login.key != 0)
         admission_renew_login(admission, &call->op.credential, call_wall_ms(call));
 }

@@ -10,26 +10,16 @@
 #include <event2/event.h>
 #include <sys/param.h>
 
-static struct budget *budget_below(uint64_t node_limit)
-{
-    return budget_new(node_limit / 4 * 3, node_limit);
-}
-
 void budgets_init(struct api *api)
 {
     uint64_t bytes = memory_budget(HTTP_BUFFERED_MAX);
-    api->budgets[BUDGET_MEMORY] = budget_new(bytes, bytes / 2 * 3);
-    api->budgets[BUDGET_READS] = budget_below(READS_MAX);
-    api->budgets[BUDGET_WATCHES] = budget_below(WATCHES_MAX);
-    api->budgets[BUDGET_WRITES] = budget_below(memory_budget(PROPOSALS_BYTES_MAX));
-    api->budgets[BUDGET_LOGINS] = budget_below(LOGINS_MAX);
-    api->budgets[BUDGET_ANONYMOUS] = budget_below(ANONYMOUS_STREAMS_MAX);
-}
-
-void budgets_fini(struct api *api)
-{
-    for (int i = 0; i < API_BUDGETS; i++)
-        budget_free(api->budgets[i]);
+    uint64_t largest_request = REQUEST_BODY_MAX(api->config.request_size_max) + REQUEST_HEADERS_MAX;
+    budget_init(&api->buffers, MAX(bytes, largest_request));
+    budget_init(&api->budgets[BUDGET_MEMORY], bytes);
+    budget_init(&api->budgets[BUDGET_READS], BUDGET_BELOW(READS_MAX));
+    budget_init(&api->budgets[BUDGET_WATCHES], BUDGET_BELOW(WATCHES_MAX));
+    budget_init(&api->budgets[BUDGET_WRITES], BUDGET_BELOW(memory_budget(PROPOSALS_BYTES_MAX)));
+    budget_init(&api->budgets[BUDGET_LOGINS], BUDGET_BELOW(LOGINS_MAX));
 }
 
 void budgets_record(enum api_budget which)
@@ -42,31 +32,36 @@ void budgets_record(enum api_budget which)
     overload_record(limits[which]);
 }
 
-static void check(struct worker *worker, enum api_budget which)
-{
-    struct budget_excess excess;
-    if (budget_is_overdrawn(worker->api->budgets[which], &excess) &&
-        !evtimer_pending(worker->give_way, NULL))
-        evtimer_add(worker->give_way, &(struct timeval){ .tv_usec = GIVE_WAY_MS * 1000 });
-}
-
-/* The other budgets are held only until a deadline. */
 void budgets_check(struct worker *worker)
 {
-    check(worker, BUDGET_MEMORY);
-    check(worker, BUDGET_WATCHES);
+    for (enum api_budget which = BUDGET_MEMORY; which <= BUDGET_WATCHES; which++)
+        if (budget_victim(&worker->api->budgets[which]).excess > 0 &&
+            !evtimer_pending(worker->give_way, NULL))
+            evtimer_add(worker->give_way, &(struct timeval){ .tv_usec = GIVE_WAY_MS * 1000 });
 }
 
 /* ---- calls */
 
+void call_set_client(struct call *call)
+{
+    struct api *api = call->worker->api;
+    uint64_t client = admission_client_key(api->config.admission, &call->op.credential,
+                                           http_request_address_client(call->http));
+    for (int i = 0; i < API_BUDGETS && call->has_client; i++)
+        budget_move(&api->budgets[i], call->client_key, client, call->held[i]);
+    call->client_key = client;
+    call->has_client = true;
+    http_request_set_client(call->http, client);
+}
+
 bool call_hold(struct call *call, enum api_budget which, uint64_t amount)
 {
-    struct budget *budget = call->worker->api->budgets[which];
+    struct budget *budget = &call->worker->api->budgets[which];
     bool allowed = budget_allows(budget, call->client_key, amount);
-    budget_add(budget, call->client_key, amount);
+    budget_add(budget, call->client_key, (int64_t)amount);
     call->held[which] += amount;
-    if (which == BUDGET_MEMORY || which == BUDGET_WATCHES)
-        check(call->worker, which);
+    if (which <= BUDGET_WATCHES)
+        budgets_check(call->worker);
     return allowed;
 }
 
@@ -75,7 +70,7 @@ void call_release(struct call *call, enum api_budget which, uint64_t amount)
     if (amount == 0) /* the server may be gone */
         return;
     call->held[which] -= amount;
-    budget_remove(call->worker->api->budgets[which], call->client_key, amount);
+    budget_add(&call->worker->api->budgets[which], call->client_key, -(int64_t)amount);
 }
 
 /* One amount for both of the node's limits, on the number of writes and on their bytes. */
@@ -83,7 +78,7 @@ static uint64_t cost_of_write(const struct call *call)
 {
     const struct blob *command = call->op.write.command;
     uint64_t least = memory_budget(PROPOSALS_BYTES_MAX) / PROPOSALS_MAX;
-    uint64_t most = budget_limit(call->worker->api->budgets[BUDGET_WRITES]);
+    uint64_t most = call->worker->api->budgets[BUDGET_WRITES].limit;
     return MIN(MAX(command != NULL ? command->size : 0, least), most);
 }
 
@@ -93,7 +88,7 @@ bool call_hold_op(struct call *call)
     enum api_budget which = op->type == OP_WATCH ? BUDGET_WATCHES
                             : op_is_write(op)    ? BUDGET_WRITES
                                                  : BUDGET_READS;
-    if (!call->has_client || (which == BUDGET_READS && !op_is_read(op)))
+    if (!call->has_client || (which == BUDGET_READS && !op_is_read(op) && op->type != OP_DEFRAG))
         return true;
     if (which == BUDGET_WATCHES && call->gives_way)
         return false;

@@ -7,8 +7,9 @@
 enum { GIVE_WAY_MS = 250 }; /* a shorter overdraft ends no call; and the node has ended watches */
 
 void budgets_init(struct api *api);
-void budgets_fini(struct api *api);
 
+/* Budgets and rate limits count for the verified identity, or until then for the address. */
+void call_set_client(struct call *call);
 /* Counts the amount for the call's client.  False: it is over its share and must be refused; the
  * amount is still counted, until it is released or the call ends. */
 bool call_hold(struct call *call, enum api_budget which, uint64_t amount);

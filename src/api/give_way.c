@@ -31,18 +31,20 @@ static void end_soon(struct call *call)
         atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
 }
 
-static void thin_out(struct call_list *calls, enum api_budget which,
-                     const struct budget_excess *excess)
+static void thin_out(struct worker *worker, struct call_list *calls, enum api_budget which)
 {
+    struct budget_victim victim = budget_victim(&worker->api->budgets[which]);
     struct call *call;
     uint64_t n = 0;
+    if (victim.excess == 0)
+        return;
     TAILQ_FOREACH (call, calls, link)
-        n += can_free(call, which, excess->client);
-    n = (n * excess->amount + excess->held - 1) / excess->held;
+        n += can_free(call, which, victim.client);
+    n = (n * victim.excess + victim.held - 1) / victim.held;
     TAILQ_FOREACH_REVERSE (call, calls, call_list, link) {
         if (n == 0)
             return;
-        if (!can_free(call, which, excess->client))
+        if (!can_free(call, which, victim.client))
             continue;
         budgets_record(which);
         end_soon(call);
@@ -50,19 +52,13 @@ static void thin_out(struct call_list *calls, enum api_budget which,
     }
 }
 
-static void free_overdraft(struct worker *worker, enum api_budget which)
+void give_way(int fd, short what, void *arg)
 {
-    struct budget_excess excess;
-    if (!budget_is_overdrawn(worker->api->budgets[which], &excess))
-        return;
-    thin_out(&worker->streams, which, &excess);
-    thin_out(&worker->calls, which, &excess);
-}
-
-void give_way(int fd, short what, void *worker)
-{
+    struct worker *worker = arg;
     (void)fd, (void)what;
-    free_overdraft(worker, BUDGET_MEMORY);
-    free_overdraft(worker, BUDGET_WATCHES);
+    for (enum api_budget which = BUDGET_MEMORY; which <= BUDGET_WATCHES; which++) {
+        thin_out(worker, &worker->streams, which);
+        thin_out(worker, &worker->calls, which);
+    }
     budgets_check(worker);
 }

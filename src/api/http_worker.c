@@ -5,14 +5,12 @@
 #include "handlers.h"
 
 #include <holdfast/admission.h>
-#include <holdfast/memory_limit.h>
 #include <holdfast/panic.h>
 #include <holdfast/thread.h>
 
 #include <event2/event.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/param.h>
 
 enum {
     HEADERS_TIMEOUT_MS = 10 * 1000,
@@ -22,7 +20,6 @@ enum {
     PROBE_EVICT_AFTER_MS = 50,
     PROBE_TIMEOUT_MS = 400,
     EVICT_AFTER_MS = 1000,
-    THREAD_BUFFERED_MIN = HTTP_BUFFERED_MAX / HTTP_THREADS_MAX / 2, /* larger ones borrow */
     REFRESH_MS = 50,
     PRIORITIES = 2, /* tasks run after the socket events of a poll */
 };
@@ -76,20 +73,18 @@ static size_t on_error_headers(void *arg, struct http_header *out, size_t max)
     return n;
 }
 
-/* The server's limits are divided among its threads. */
+/* The server's connections are divided among its threads. */
 static struct http_config listen_config(const struct worker *worker)
 {
     const struct api_config *config = &worker->api->config;
     unsigned parts = config->http_threads > 0 ? config->http_threads : 1;
-    size_t body_max = REQUEST_BODY_MAX(config->request_size_max);
-    size_t buffered_max = memory_budget(HTTP_BUFFERED_MAX);
-    return (struct http_config) {
+    return (struct http_config){
         .headers_max = REQUEST_HEADERS_MAX,
-        .body_max = body_max,
+        .body_max = REQUEST_BODY_MAX(config->request_size_max),
         .connections_max = (config->connections_max + parts - 1) / parts,
         .evict_after_ms = EVICT_AFTER_MS,
-        .buffered_max = MAX(buffered_max / parts, (size_t)THREAD_BUFFERED_MIN),
-        .buffered_max_all = MAX(buffered_max, body_max + REQUEST_HEADERS_MAX),
+        .buffered_max = worker->api->buffers.limit,
+        .byte_budget = &worker->api->buffers,
         .headers_timeout_ms = HEADERS_TIMEOUT_MS,
         .body_timeout_ms = BODY_TIMEOUT_MS,
         .idle_timeout_ms = IDLE_TIMEOUT_MS,

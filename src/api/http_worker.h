@@ -53,11 +53,10 @@ struct reply_headers {
 /* What clients share (client_budgets.h).  Connections and their buffers belong to src/http. */
 enum api_budget {
     BUDGET_MEMORY, /* bytes that handlers hold: watchers, decoded requests, gathered results */
-    BUDGET_READS,
     BUDGET_WATCHES,
+    BUDGET_READS, /* from here on held only until a deadline, so no call has to give way */
     BUDGET_WRITES,
     BUDGET_LOGINS,
-    BUDGET_ANONYMOUS, /* open streams without an identity */
     API_BUDGETS
 };
 
@@ -109,7 +108,8 @@ struct api {
     atomic_uint watch_progress_ms;
     struct hasher *hasher;  /* NULL until a password is hashed */
     bool hasher_stopped;
-    struct budget *budgets[API_BUDGETS];
+    struct budget budgets[API_BUDGETS];
+    struct budget buffers;      /* of the connections of all workers */
     struct {                    /* see copying_writes.h */
         struct call_list calls; /* each client's first one is due, or with the node */
         struct call *due;

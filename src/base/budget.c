@@ -1,126 +1,111 @@
-/* budget.c - counts what each client holds, in two red-black trees: by client and by amount. */
+/* budget.c - counts what each client holds, in red-black trees: by client and by amount. */
 #include <holdfast/blob.h>
 #include <holdfast/budget.h>
 #include <holdfast/panic.h>
 
-#include <bsd/sys/tree.h>
-#include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
-struct holder {
-    RB_ENTRY(holder) by_client, by_amount;
+enum { ANONYMOUS_PART = 8, OVERDRAFT_PART = 3 }; /* divisors of the limit */
+
+struct budget_holder {
+    RB_ENTRY(budget_holder) by_client, by_amount;
     uint64_t client, held;
 };
 
-struct budget {
-    uint64_t limit, ceiling;
-    pthread_mutex_t mutex; /* for the rest */
-    uint64_t used;
-    bool overdrawn;
-    RB_HEAD(clients, holder) clients;
-    RB_HEAD(amounts, holder) amounts;
-};
-
-static int compare_clients(const struct holder *a, const struct holder *b)
+static int compare_clients(const struct budget_holder *a, const struct budget_holder *b)
 {
     return (a->client > b->client) - (a->client < b->client);
 }
 
-static int compare_amounts(const struct holder *a, const struct holder *b)
+static int compare_amounts(const struct budget_holder *a, const struct budget_holder *b)
 {
     return a->held == b->held ? compare_clients(a, b) : a->held > b->held ? 1 : -1;
 }
 
-RB_GENERATE_INTERNAL(clients, holder, by_client, compare_clients, static __attribute__((unused)))
-RB_GENERATE_INTERNAL(amounts, holder, by_amount, compare_amounts, static __attribute__((unused)))
+RB_GENERATE_INTERNAL(budget_clients, budget_holder, by_client, compare_clients,
+                     static __attribute__((unused)))
+RB_GENERATE_INTERNAL(budget_amounts, budget_holder, by_amount, compare_amounts,
+                     static __attribute__((unused)))
 
-static struct holder *find(struct budget *budget, uint64_t client)
+static struct budget_holder *find(struct budget *budget, uint64_t client)
 {
-    return RB_FIND(clients, &budget->clients, &(struct holder){ .client = client });
+    return RB_FIND(budget_clients, &budget->clients, &(struct budget_holder){ .client = client });
 }
 
-static uint64_t held_by(const struct holder *holder)
+static uint64_t held_by(const struct budget_holder *holder)
 {
     return holder != NULL ? holder->held : 0;
 }
 
-struct budget *budget_new(uint64_t limit, uint64_t ceiling)
+static struct budget_pool *pool_of(struct budget *budget, uint64_t client)
 {
-    struct budget *budget = memory_new(sizeof *budget);
-    budget->limit = limit;
-    budget->ceiling = ceiling;
-    pthread_mutex_init(&budget->mutex, NULL);
-    return budget;
+    return client & CLIENT_IDENTITY ? &budget->identities : &budget->anonymous;
 }
 
-void budget_free(struct budget *budget)
+static uint64_t limit_of(const struct budget *budget, const struct budget_pool *pool)
 {
-    if (budget == NULL)
-        return;
-    while (!RB_EMPTY(&budget->clients))
-        free(RB_REMOVE(clients, &budget->clients, RB_ROOT(&budget->clients)));
-    pthread_mutex_destroy(&budget->mutex);
-    free(budget);
+    uint64_t taken = pool == &budget->anonymous ? MIN(budget->identities.used, budget->limit) : 0;
+    return MAX(budget->limit - taken, budget->limit / ANONYMOUS_PART);
 }
 
-uint64_t budget_limit(const struct budget *budget)
+void budget_init(struct budget *budget, uint64_t limit)
 {
-    return budget->limit;
+    *budget = (struct budget){ .limit = limit, .mutex = PTHREAD_MUTEX_INITIALIZER };
 }
 
-static bool may_overdraw(struct budget *budget, uint64_t client, uint64_t amount)
+static bool may_overdraw(struct budget_pool *pool, uint64_t limit, uint64_t held, uint64_t amount)
 {
-    uint64_t held = held_by(find(budget, client));
-    uint64_t most = held_by(RB_MAX(amounts, &budget->amounts));
+    uint64_t most = held_by(RB_MAX(budget_amounts, &pool->amounts));
     if (held + amount > most / 2)
         return false;
-    budget->overdrawn = true;
+    pool->contested = true;
     /* What the largest holder has above the limit does not count against the others.  And each
      * leaves a part of the overdraft to those that hold less. */
-    uint64_t used = budget->used - (most > budget->limit ? most - budget->limit : 0);
-    return used + amount + held / 4 <= budget->ceiling;
+    uint64_t used = pool->used - (most > limit ? most - limit : 0);
+    return used + amount + held / 4 <= limit + limit / OVERDRAFT_PART;
 }
 
 bool budget_allows(struct budget *budget, uint64_t client, uint64_t amount)
 {
+    struct budget_pool *pool = pool_of(budget, client);
     pthread_mutex_lock(&budget->mutex);
-    bool allowed = budget->used + amount <= budget->limit || may_overdraw(budget, client, amount);
+    uint64_t limit = limit_of(budget, pool);
+    bool allowed = pool->used + amount <= limit ||
+                   may_overdraw(pool, limit, held_by(find(budget, client)), amount);
     pthread_mutex_unlock(&budget->mutex);
     return allowed;
 }
 
-static void change(struct budget *budget, uint64_t client, uint64_t more, uint64_t less)
+void budget_add(struct budget *budget, uint64_t client, int64_t amount)
 {
-    if (more == less)
+    struct budget_pool *pool = pool_of(budget, client);
+    if (amount == 0)
         return;
     pthread_mutex_lock(&budget->mutex);
-    struct holder *holder = find(budget, client);
-    ASSERT(held_by(holder) >= less);
+    struct budget_holder *holder = find(budget, client);
+    ASSERT((int64_t)held_by(holder) + amount >= 0);
     if (holder == NULL) {
         holder = memory_new(sizeof *holder);
         holder->client = client;
-        RB_INSERT(clients, &budget->clients, holder);
+        RB_INSERT(budget_clients, &budget->clients, holder);
     } else {
-        RB_REMOVE(amounts, &budget->amounts, holder);
+        RB_REMOVE(budget_amounts, &pool->amounts, holder);
     }
-    holder->held += more - less;
-    budget->used += more - less;
-    budget->overdrawn = budget->overdrawn && budget->used > budget->limit;
+    holder->held += (uint64_t)amount;
+    pool->used += (uint64_t)amount;
+    pool->contested = pool->contested && pool->used > limit_of(budget, pool);
     if (holder->held > 0)
-        RB_INSERT(amounts, &budget->amounts, holder);
+        RB_INSERT(budget_amounts, &pool->amounts, holder);
     else
-        free(RB_REMOVE(clients, &budget->clients, holder));
+        free(RB_REMOVE(budget_clients, &budget->clients, holder));
     pthread_mutex_unlock(&budget->mutex);
 }
 
-void budget_add(struct budget *budget, uint64_t client, uint64_t amount)
+void budget_move(struct budget *budget, uint64_t from, uint64_t to, uint64_t amount)
 {
-    change(budget, client, amount, 0);
-}
-
-void budget_remove(struct budget *budget, uint64_t client, uint64_t amount)
-{
-    change(budget, client, 0, amount);
+    budget_add(budget, from, -(int64_t)amount);
+    budget_add(budget, to, (int64_t)amount);
 }
 
 uint64_t budget_held(struct budget *budget, uint64_t client)
@@ -131,23 +116,19 @@ uint64_t budget_held(struct budget *budget, uint64_t client)
     return held;
 }
 
-uint64_t budget_most_held(struct budget *budget)
+struct budget_victim budget_victim(struct budget *budget)
 {
+    struct budget_pool *pool = &budget->identities;
     pthread_mutex_lock(&budget->mutex);
-    uint64_t most = held_by(RB_MAX(amounts, &budget->amounts));
+    bool is_overdrawn = pool->contested && pool->used > budget->limit;
+    if (pool->used == 0 ||
+        (!is_overdrawn && budget->anonymous.used > budget->limit / ANONYMOUS_PART))
+        pool = &budget->anonymous;
+    const struct budget_holder *largest = RB_MAX(budget_amounts, &pool->amounts);
+    struct budget_victim victim = { largest != NULL ? largest->client : 0, held_by(largest), 0 };
+    uint64_t limit = limit_of(budget, pool);
+    if (pool->used > limit && (pool->contested || limit < budget->limit))
+        victim.excess = pool->used - limit;
     pthread_mutex_unlock(&budget->mutex);
-    return most;
-}
-
-bool budget_is_overdrawn(struct budget *budget, struct budget_excess *out)
-{
-    pthread_mutex_lock(&budget->mutex);
-    bool overdrawn = budget->overdrawn && budget->used > budget->limit;
-    if (overdrawn) {
-        const struct holder *largest = RB_MAX(amounts, &budget->amounts);
-        *out = (struct budget_excess) { largest->client, largest->held,
-                                        budget->used - budget->limit };
-    }
-    pthread_mutex_unlock(&budget->mutex);
-    return overdrawn;
+    return victim;
 }

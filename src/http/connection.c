@@ -81,25 +81,14 @@ void connection_drain(struct connection *connection)
     connection->editing = false;
 }
 
-static atomic_size_t buffered_by_all; /* servers of this process */
-
-size_t http_buffered_by_all(void)
-{
-    return buffered_by_all;
-}
-
 void connection_set_buffered(struct connection *connection, size_t bytes)
 {
     struct http_server *server = connection->server;
     size_t before = connection->buffered;
     if (bytes == before)
         return;
-    if (bytes > before)
-        budget_add(server->byte_budget, connection->client, bytes - before);
-    else
-        budget_remove(server->byte_budget, connection->client, before - bytes);
+    budget_add(server->byte_budget, connection->client, (int64_t)(bytes - before));
     connection->buffered = bytes;
-    buffered_by_all += bytes - before;
     server->buffered += bytes - before;
     if (server->buffered > server->buffered_peak)
         server->buffered_peak = server->buffered;
@@ -121,10 +110,8 @@ void connection_set_client(struct connection *connection, uint64_t client)
     struct http_server *server = connection->server;
     if (client == connection->client)
         return;
-    budget_add(server->connection_budget, client, 1);
-    budget_remove(server->connection_budget, connection->client, 1);
-    budget_add(server->byte_budget, client, connection->buffered);
-    budget_remove(server->byte_budget, connection->client, connection->buffered);
+    budget_move(&server->connection_budget, connection->client, client, 1);
+    budget_move(server->byte_budget, connection->client, client, connection->buffered);
     connection->client = client;
 }
 
@@ -159,7 +146,7 @@ struct connection *connection_new(struct http_server *server)
     connection_limit_input(connection, 0);
     TAILQ_INSERT_TAIL(&server->connections, connection, entry);
     defer(connection);
-    budget_add(server->connection_budget, connection->client, 1);
+    budget_add(&server->connection_budget, connection->client, 1);
     server->stats.connections_open++;
     server->stats.connections_total++;
     if (server->stats.connections_open >= server->config.connections_max)
@@ -186,7 +173,7 @@ static void on_gone(struct evhttp_connection *evcon, void *arg)
     if (connection->is_deferred)
         TAILQ_REMOVE(&server->deferred, connection, deferred);
     TAILQ_REMOVE(&server->connections, connection, entry);
-    budget_remove(server->connection_budget, connection->client, 1);
+    budget_add(&server->connection_budget, connection->client, -1);
     server->stats.connections_open--;
     accept_resume(server);
     header_list_clear(&connection->headers);

@@ -1,12 +1,8 @@
 /* evict.c - enforces the limits on connections and buffered bytes by closing connections.
  *
  * The memory for small bodies and responses is limited by the number of connections.  Larger ones
- * are counted in a budget for all connections.  If it refuses, idle connections of the same client
- * or of larger holders are closed; if none is idle, the new body or response is refused.
- *
- * At the limit on connections, only the clients with the most give way: first their idle
- * connections, then their streams, their waiting requests, and finally their busy connections.
- * Trusted connections are closed last and never refused. */
+ * are counted in a budget.  The budgets decide which clients give way; `enum step` is the order of
+ * their connections. */
 #include "evict.h"
 
 #include "connection.h"
@@ -14,11 +10,12 @@
 #include <holdfast/memory_limit.h>
 #include <holdfast/overload.h>
 
+#include <sys/param.h>
+
 enum {
     EVICT_FRACTION = 16, /* at most 1 in this many connections is closed at a time */
     QUIET_MS = 10 * 1000,
     QUIET_REQUESTS = 10 * 1000,
-    BORROW_BYTES = HTTP_BUFFERED_MAX / HTTP_THREADS_MAX / 2,
     TRIM_BYTES = 8 * 1024 * 1024, /* give memory back only after a burst above this */
 };
 
@@ -35,145 +32,98 @@ static void record(struct http_server *server, enum overload limit)
         overload_record(limit);
 }
 
-static void count_eviction(struct http_server *server, enum overload limit)
-{
-    server->stats.connections_evicted++;
-    record(server, limit);
-}
+enum step {
+    IDLE,
+    STREAMING, /* clients resume a stream, on this node or another */
+    TRUSTED,   /* and idle */
+    WAITING,   /* the request is cancelled */
+    BUSY,      /* closed after the next response, or others would stay in the listen backlog */
+};
 
-/* The kind of connection that would help if closed. */
-struct wanted {
-    bool bytes; /* one that holds large bodies or responses */
-    bool trusted;
-    uint64_t held_min; /* its client has at least this many connections, or bytes */
+struct need {
+    enum overload limit;         /* OVERLOAD_CONNECTIONS or OVERLOAD_BUFFERS */
+    struct budget_victim victim; /* gives way, as do the clients that hold nearly as much */
+    uint32_t n;                  /* connections to close; 0: until the overdraft is repaid */
     const struct connection *except;
 };
 
-static bool holds_enough(const struct connection *c, const struct wanted *wanted)
+static bool would_help(const struct connection *c, const struct need *need)
 {
-    struct budget *budget = wanted->bytes ? c->server->byte_budget : c->server->connection_budget;
-    return budget_held(budget, c->client) >= wanted->held_min;
+    const struct budget_victim *victim = &need->victim;
+    bool bytes = need->limit == OVERLOAD_BUFFERS;
+    struct budget *budget = bytes ? c->server->byte_budget : &c->server->connection_budget;
+    return c != need->except && !c->is_deferred && !c->in_use && (!bytes || c->buffered > 0) &&
+           (c->client & CLIENT_IDENTITY) == (victim->client & CLIENT_IDENTITY) &&
+           budget_held(budget, c->client) >= victim->held - MIN(victim->excess, victim->held / 2);
 }
 
-/* How long it has been idle; 0: it must not be closed. */
-static uint64_t evictable_idle_ms(const struct connection *c, const struct wanted *wanted)
+/* Within a step, the highest scores go first, and of those the oldest connections.  0: it stays. */
+static uint64_t score_of(const struct connection *c, const struct need *need, enum step step)
 {
-    if (c == wanted->except || c->is_deferred || c->in_use || c->phase == PHASE_HANDLING ||
-        c->trusted != wanted->trusted || (wanted->bytes && c->buffered == 0) ||
-        idle_ms(c) < c->server->config.evict_after_ms || !holds_enough(c, wanted))
-        return 0;
-    return idle_ms(c);
+    uint64_t idle = idle_ms(c) >= c->server->config.evict_after_ms ? idle_ms(c) : 0;
+    bool handling = c->phase == PHASE_HANDLING;
+    const uint64_t scores[] = {
+        [IDLE] = handling || c->trusted ? 0 : idle,
+        [STREAMING] = need->limit == OVERLOAD_BUFFERS ? !handling && !c->trusted : c->streaming,
+        [TRUSTED] = handling ? 0 : idle,
+        [WAITING] = handling && c->request != NULL && !c->cancelled ? idle : 0,
+        [BUSY] = !c->gives_way,
+    };
+    return scores[step] > 0 && would_help(c, need) ? scores[step] : 0;
 }
 
-/* Closes up to n connections that were idle for more than half of the longest time. */
-static bool evict_idle(struct http_server *server, const struct wanted *wanted, uint32_t n)
+/* False: this step has no candidate. */
+static bool evict(struct http_server *server, struct need need, enum step step)
 {
-    uint64_t longest = 0;
+    uint64_t highest = 0;
     struct connection *c, *next;
-    TAILQ_FOREACH (c, &server->connections, entry) {
-        uint64_t ms = evictable_idle_ms(c, wanted);
-        longest = ms > longest ? ms : longest;
-    }
-    if (longest == 0)
-        return false;
-    for (c = TAILQ_FIRST(&server->connections); c != NULL && n > 0; c = next) {
+    TAILQ_FOREACH (c, &server->connections, entry)
+        highest = MAX(score_of(c, &need, step), highest);
+    for (c = TAILQ_FIRST(&server->connections); c != NULL && highest > 0; c = next) {
         next = TAILQ_NEXT(c, entry);
-        if (evictable_idle_ms(c, wanted) <= longest / 2)
+        if (score_of(c, &need, step) <= highest / 2 ||
+            (step == WAITING && !server->cancel(server->arg, c->request, HTTP_CONNECTION_NEEDED)))
             continue;
-        count_eviction(server, wanted->bytes ? OVERLOAD_BUFFERS : OVERLOAD_CONNECTIONS);
-        n--;
-        connection_abort(c);
+        server->stats.connections_evicted++;
+        record(server, need.limit);
+        if (step == WAITING)
+            c->cancelled = c->head.close = true;
+        else if (step == BUSY)
+            c->gives_way = true;
+        else
+            connection_abort(c);
+        if (need.n == 0)
+            need.victim = budget_victim(server->byte_budget);
+        if (need.n == 0 ? need.victim.excess == 0 : --need.n == 0)
+            break;
     }
-    return true;
-}
-
-static uint64_t waiting_ms(const struct connection *c, const struct wanted *wanted)
-{
-    bool waits = c->phase == PHASE_HANDLING && c->request != NULL && !c->cancelled &&
-                 idle_ms(c) >= c->server->config.evict_after_ms && holds_enough(c, wanted);
-    return waits ? idle_ms(c) : 0;
-}
-
-static void cancel_oldest_requests(struct http_server *server, const struct wanted *wanted,
-                                   uint32_t n)
-{
-    uint64_t longest = 0;
-    struct connection *c;
-    TAILQ_FOREACH (c, &server->connections, entry) {
-        uint64_t ms = waiting_ms(c, wanted);
-        longest = ms > longest ? ms : longest;
-    }
-    TAILQ_FOREACH (c, &server->connections, entry) {
-        if (n == 0)
-            return;
-        if (waiting_ms(c, wanted) <= longest / 2 ||
-            !server->cancel(server->arg, c->request, HTTP_CONNECTION_NEEDED))
-            continue;
-        c->cancelled = c->head.close = true;
-        count_eviction(server, OVERLOAD_CONNECTIONS);
-        n--;
-    }
-}
-
-/* Live streams would lock out other clients, so close them, oldest first.  Their clients can
- * resume on this node or another. */
-static bool close_streaming(struct http_server *server, const struct wanted *wanted, uint32_t n)
-{
-    struct connection *c, *next;
-    uint32_t ended = 0;
-    for (c = TAILQ_FIRST(&server->connections); c != NULL && ended < n; c = next) {
-        next = TAILQ_NEXT(c, entry);
-        if (!c->streaming || c->is_deferred || !holds_enough(c, wanted))
-            continue;
-        count_eviction(server, OVERLOAD_CONNECTIONS);
-        ended++;
-        connection_abort(c);
-    }
-    return ended > 0;
-}
-
-/* Connections that are never idle would keep the others in the listen backlog for ever. */
-static void rotate_busy(struct http_server *server, const struct wanted *wanted, uint32_t n)
-{
-    struct connection *c;
-    if (server->config.client_of == NULL ||
-        server->now_ms - server->paused_ms < 2 * (uint64_t)server->config.evict_after_ms)
-        return;
-    server->paused_ms = server->now_ms;
-    TAILQ_FOREACH (c, &server->connections, entry) {
-        if (n == 0)
-            return;
-        if (c->gives_way || !holds_enough(c, wanted))
-            continue;
-        c->gives_way = true;
-        count_eviction(server, OVERLOAD_CONNECTIONS);
-        n--;
-    }
+    return highest > 0;
 }
 
 void evict_for_connections(struct http_server *server)
 {
-    uint32_t n = server->config.connections_max / EVICT_FRACTION + 1;
-    const struct wanted large = { .held_min = budget_most_held(server->connection_budget) / 2 };
-    if (evict_idle(server, &large, n) || close_streaming(server, &large, n) ||
-        evict_idle(server, &(struct wanted) { .trusted = true }, n))
-        return;
+    struct need need = { OVERLOAD_CONNECTIONS, budget_victim(&server->connection_budget),
+                         server->config.connections_max / EVICT_FRACTION + 1, NULL };
+    need.victim.excess = UINT64_MAX; /* the length of the listen backlog is unknown */
+    for (enum step step = IDLE; step <= TRUSTED; step++)
+        if (evict(server, need, step))
+            return;
     if (server->cancel != NULL)
-        cancel_oldest_requests(server, &large, n);
-    rotate_busy(server, &large, n);
+        evict(server, need, WAITING);
+    if (server->config.client_of != NULL &&
+        server->now_ms - server->paused_ms >= 2 * (uint64_t)server->config.evict_after_ms) {
+        server->paused_ms = server->now_ms;
+        evict(server, need, BUSY);
+    }
 }
 
 bool evict_for_bytes(struct connection *connection, size_t bytes)
 {
     struct http_server *server = connection->server;
-    struct wanted wanted = { .bytes = true, .except = connection };
-    /* A thread's share may be too small for the largest messages: they borrow from the others. */
-    if (connection->buffered + bytes > BORROW_BYTES &&
-        http_buffered_by_all() + bytes <= server->config.buffered_max_all)
-        return true;
+    struct need need = { OVERLOAD_BUFFERS, { .client = connection->client }, 1, connection };
     while (!connection->trusted && !budget_allows(server->byte_budget, connection->client, bytes)) {
-        wanted.held_min = budget_held(server->byte_budget, connection->client);
-        if (!evict_idle(server, &wanted, 1)) {
+        need.victim.held = budget_held(server->byte_budget, connection->client);
+        if (!evict(server, need, IDLE)) {
             record(server, OVERLOAD_BUFFERS);
             return false;
         }
@@ -183,16 +133,10 @@ bool evict_for_bytes(struct connection *connection, size_t bytes)
 
 void evict_overdraft(struct http_server *server)
 {
-    struct budget_excess excess;
-    struct connection *c, *next;
-    for (c = TAILQ_FIRST(&server->connections);
-         c != NULL && budget_is_overdrawn(server->byte_budget, &excess); c = next) {
-        next = TAILQ_NEXT(c, entry);
-        if (c->client != excess.client || c->buffered == 0 || c->trusted || c->is_deferred ||
-            c->phase == PHASE_HANDLING)
-            continue;
-        count_eviction(server, OVERLOAD_BUFFERS);
-        connection_abort(c);
+    for (enum step step = IDLE; step <= STREAMING; step++) {
+        struct need need = { OVERLOAD_BUFFERS, budget_victim(server->byte_budget), 0, NULL };
+        if (need.victim.excess > 0)
+            evict(server, need, step);
     }
 }
 

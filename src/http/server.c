@@ -163,8 +163,10 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
     server->config.address = NULL;
     server->config.port_owner = NULL;
     server->priority = config->priority < priorities ? config->priority : priorities - 1;
-    server->connection_budget = budget_new(config->connections_max, config->connections_max);
-    server->byte_budget = budget_new(config->buffered_max, config->buffered_max / 2 * 3);
+    budget_init(&server->connection_budget, config->connections_max);
+    budget_init(&server->own_byte_budget, config->buffered_max);
+    server->byte_budget =
+        config->byte_budget != NULL ? config->byte_budget : &server->own_byte_budget;
     server->handler = handler;
     server->error_body = error_body;
     server->arg = arg;
@@ -252,8 +254,6 @@ void http_server_free(struct http_server *server)
     while (*link != server)
         link = &(*link)->next;
     *link = server->next;
-    budget_free(server->connection_budget);
-    budget_free(server->byte_budget);
     free(server->writer.head);
     free(server->by_fd);
     free(server);

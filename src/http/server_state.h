@@ -120,7 +120,7 @@ struct http_server {
     uint32_t handshakes_failed;
     uint32_t pending;
     size_t buffered;      /* by connections: large bodies and unsent responses */
-    struct budget *connection_budget, *byte_budget;
+    struct budget connection_budget, own_byte_budget, *byte_budget;
     uint64_t paused_ms;   /* when accepting paused, or connections were last asked to give way */
     size_t buffered_peak; /* since memory was last given back */
     uint64_t period_ms, period_requests; /* when the current period of evict.c began */

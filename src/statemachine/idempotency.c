@@ -9,8 +9,9 @@
  *
  * The state may be flushed while an entry is half applied.  So idempotency_find changes nothing;
  * idempotency_applied makes all changes, once the entry is complete. */
-#include "fair_share.h"
 #include "statemachine_private.h"
+
+#include <holdfast/budget.h>
 
 #include <stdlib.h>
 
@@ -29,8 +30,8 @@ RB_HEAD(answer_ends, saved_result);
 struct saved_results {
     struct answer_keys by_key;
     struct answer_ends by_end;
-    uint64_t n, bytes;
-    struct shares own_n, own_bytes;
+    uint64_t n;
+    struct budget keys, bytes;
     bool has_clock;
     struct idempotency_clock clock;
 };
@@ -118,20 +119,20 @@ static void keep(struct saved_results *all, struct saved_result *saved_result)
 {
     RB_INSERT(answer_keys, &all->by_key, saved_result);
     RB_INSERT(answer_ends, &all->by_end, saved_result);
-    shares_add(&all->own_n, saved_result->owner, 1);
-    shares_add(&all->own_bytes, saved_result->owner, (int64_t)saved_result->row->size);
+    budget_add(&all->keys, CLIENT_IDENTITY | saved_result->owner, 1);
+    budget_add(&all->bytes, CLIENT_IDENTITY | saved_result->owner,
+               (int64_t)saved_result->row->size);
     all->n++;
-    all->bytes += saved_result->row->size;
 }
 
 static void forget(struct saved_results *all, struct saved_result *saved_result)
 {
     RB_REMOVE(answer_keys, &all->by_key, saved_result);
     RB_REMOVE(answer_ends, &all->by_end, saved_result);
-    shares_add(&all->own_n, saved_result->owner, -1);
-    shares_add(&all->own_bytes, saved_result->owner, -(int64_t)saved_result->row->size);
+    budget_add(&all->keys, CLIENT_IDENTITY | saved_result->owner, -1);
+    budget_add(&all->bytes, CLIENT_IDENTITY | saved_result->owner,
+               -(int64_t)saved_result->row->size);
     all->n--;
-    all->bytes -= saved_result->row->size;
     blob_unref(saved_result->row);
     free(saved_result);
 }
@@ -189,8 +190,8 @@ bool idempotency_find(struct statemachine *sm, const struct record *entry,
         replay(sm, saved_result, command, result);
         return true;
     }
-    if (all->n + shares_get(&all->own_n, command->as) >= IDEMPOTENCY_KEYS_MAX ||
-        all->bytes + shares_get(&all->own_bytes, command->as) >= IDEMPOTENCY_BYTES_MAX)
+    if (!budget_allows(&all->keys, CLIENT_IDENTITY | command->as, 1) ||
+        !budget_allows(&all->bytes, CLIENT_IDENTITY | command->as, 1))
         result->err = ERR_KEYS_FULL;
     return result->err != OK;
 }
@@ -292,6 +293,8 @@ static enum err load_one(void *arg, struct slice key, struct slice value)
 enum err idempotency_load(struct statemachine *sm)
 {
     sm->saved_results = memory_new(sizeof *sm->saved_results);
+    budget_init(&sm->saved_results->keys, IDEMPOTENCY_KEYS_MAX);
+    budget_init(&sm->saved_results->bytes, IDEMPOTENCY_BYTES_MAX);
     return tables_for_each(&sm->mvcc.tables, TABLE_IDEMPOTENCY, load_one, sm->saved_results);
 }
 

@@ -4,25 +4,27 @@
 #include <check.h>
 #include <stdlib.h>
 
-enum { A = 1, B, C };
+#define A (CLIENT_IDENTITY | 1)
+#define B (CLIENT_IDENTITY | 2)
+#define C (CLIENT_IDENTITY | 3)
 
-static struct budget *budget;
-static struct budget_excess excess;
+static struct budget shared, *const budget = &shared;
 
 static void set_up(void)
 {
-    budget = budget_new(100, 150);
+    budget_init(budget, 100);
 }
 
 static void tear_down(void)
 {
-    budget_free(budget);
+    for (struct budget_victim next; (next = budget_victim(budget)).held > 0;)
+        budget_add(budget, next.client, -(int64_t)next.held);
 }
 
 static bool take(uint64_t client, uint64_t amount)
 {
     bool allowed = budget_allows(budget, client, amount);
-    budget_add(budget, client, allowed ? amount : 0);
+    budget_add(budget, client, allowed ? (int64_t)amount : 0);
     return allowed;
 }
 
@@ -32,7 +34,7 @@ START_TEST(a_single_client_gets_the_limit_and_no_more)
     ck_assert(take(A, 100));
     ck_assert(!take(A, 1));
     budget_add(budget, A, 20);
-    ck_assert(!budget_is_overdrawn(budget, &excess)); /* no other client needs it */
+    ck_assert(budget_victim(budget).excess == 0); /* no other client needs it */
 }
 END_TEST
 
@@ -40,12 +42,12 @@ START_TEST(the_largest_holder_gives_way_to_one_with_at_most_half_as_much)
 {
     ck_assert(take(A, 100));
     ck_assert(!take(B, 51));
-    ck_assert(!budget_is_overdrawn(budget, &excess));
+    ck_assert(budget_victim(budget).excess == 0);
     ck_assert(take(B, 30));
-    ck_assert(budget_is_overdrawn(budget, &excess));
-    ck_assert(excess.client == A && excess.held == 100 && excess.amount == 30);
-    budget_remove(budget, A, 30);
-    ck_assert(!budget_is_overdrawn(budget, &excess));
+    struct budget_victim victim = budget_victim(budget);
+    ck_assert(victim.client == A && victim.held == 100 && victim.excess == 30);
+    budget_add(budget, A, -30);
+    ck_assert(budget_victim(budget).excess == 0);
     ck_assert(!take(A, 1));
     ck_assert(!take(B, 6));
     ck_assert(take(B, 5));
@@ -66,7 +68,7 @@ START_TEST(many_clients_stay_below_the_ceiling)
     for (uint64_t client = 0; client < 1000; client++)
         while (take(client, 1))
             total++;
-    ck_assert_uint_eq(total, 150);
+    ck_assert_uint_eq(total, 133);
 }
 END_TEST
 
@@ -74,6 +76,28 @@ START_TEST(what_the_largest_holder_forces_in_does_not_shut_out_others)
 {
     budget_add(budget, A, 500);
     ck_assert(take(B, 10));
+}
+END_TEST
+
+START_TEST(anonymous_clients_give_way_to_an_identity_down_to_an_eighth)
+{
+    for (uint64_t address = 0; address < 100; address++)
+        ck_assert(take(address, 1));
+    ck_assert(take(A, 100));
+    for (int i = 0; i < 100 - 100 / 8; i++) {
+        struct budget_victim victim = budget_victim(budget);
+        ck_assert(victim.excess > 0 && victim.client != A);
+        budget_add(budget, victim.client, -1);
+    }
+    ck_assert(!take(1000, 1));
+    ck_assert_uint_eq(budget_victim(budget).excess, 0);
+}
+END_TEST
+
+START_TEST(anonymous_clients_share_their_part_by_the_same_rule)
+{
+    ck_assert(take(A, 100) && take(1, 12) && !take(1, 1) && take(2, 3));
+    ck_assert(budget_victim(budget).client == 1 && budget_victim(budget).excess == 3);
 }
 END_TEST
 
@@ -88,6 +112,8 @@ int main(void)
     tcase_add_test(tcase, two_greedy_clients_leave_something_for_a_third);
     tcase_add_test(tcase, many_clients_stay_below_the_ceiling);
     tcase_add_test(tcase, what_the_largest_holder_forces_in_does_not_shut_out_others);
+    tcase_add_test(tcase, anonymous_clients_give_way_to_an_identity_down_to_an_eighth);
+    tcase_add_test(tcase, anonymous_clients_share_their_part_by_the_same_rule);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);

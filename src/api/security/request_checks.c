@@ -6,7 +6,7 @@
  * routes, otherwise in a preceding operation.  On the raft port the transport has authenticated the
  * sender as a member of the cluster, or as a node that holds its key and may join; nothing in a
  * client's request can claim that. */
-#include "../call.h"
+#include "../client_budgets.h"
 #include "audit_line.h"
 
 #include <holdfast/admission.h>
@@ -256,16 +256,6 @@ static bool identify(struct call *call, struct problem *problem)
     return call->op.credential.kind != CREDENTIAL_NONE || refuse_anonymous(call, problem);
 }
 
-/* Budgets and rate limits count for the identity, or without one for the address. */
-static void set_client(struct call *call)
-{
-    call->client_key =
-        admission_client_key(call->worker->api->config.admission, &call->op.credential,
-                             http_request_address_client(call->http));
-    call->has_client = true;
-    http_request_set_client(call->http, call->client_key);
-}
-
 static bool is_within_limits(struct call *call, struct problem *problem)
 {
     struct admission *admission = call->worker->api->config.admission;
@@ -292,7 +282,7 @@ bool call_admit(struct call *call, bool origin_ok, struct problem *problem)
      * address. */
     struct problem limit, other;
     bool identified = identify(call, origin_ok ? problem : &other) || admit_anonymous(call);
-    set_client(call);
+    call_set_client(call);
     if (is_within_limits(call, &limit))
         return origin_ok && identified;
     overload_record(OVERLOAD_RATE);

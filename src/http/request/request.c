@@ -201,7 +201,7 @@ uint64_t http_request_address_client(const struct http_request *request)
 
 void http_request_set_client(struct http_request *request, uint64_t client)
 {
-    if (request->connection != NULL)
+    if (request->connection != NULL && (client & CLIENT_IDENTITY))
         connection_set_client(request->connection, client);
 }
 

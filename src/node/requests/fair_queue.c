@@ -29,6 +29,11 @@ bool fair_queue_is_empty(const struct fair_queue *queue)
     return TAILQ_EMPTY(&queue->turns);
 }
 
+const struct op *fair_queue_peek(const struct fair_queue *queue)
+{
+    return fair_queue_is_empty(queue) ? NULL : TAILQ_FIRST(&TAILQ_FIRST(&queue->turns)->ops);
+}
+
 static struct client_queue *find_or_add(struct fair_queue *queue, uint64_t client)
 {
     struct client_queue *own =

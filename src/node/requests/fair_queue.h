@@ -19,6 +19,7 @@ enum fair_place {
 
 void fair_queue_init(struct fair_queue *queue);
 bool fair_queue_is_empty(const struct fair_queue *queue);
+const struct op *fair_queue_peek(const struct fair_queue *queue); /* NULL: it is empty */
 void fair_queue_add(struct fair_queue *queue, struct op *op, enum fair_place place);
 struct op *fair_queue_pop(struct fair_queue *queue); /* NULL: it is empty */
 /* Initialises `over` and moves the expired and the cancelled ops to it. */

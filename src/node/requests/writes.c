@@ -18,7 +18,9 @@
 #include "access.h"
 #include "batching.h"
 #include "expensive_writes.h"
+#include "fair_queue.h"
 
+#include <holdfast/budget.h>
 #include <holdfast/memory_limit.h>
 
 enum {
@@ -26,9 +28,8 @@ enum {
     WORK_ADMISSION = 1024,          /* it may read from the state */
 };
 
-/* The queues of writes that are neither proposed nor forwarded.  The leader admits each write to
- * the queue of its `enum write_cost`; the last three hold the rest. */
-enum { GATHERING = NOT_EXPENSIVE, NO_SPACE, NOT_ADMITTED, KEEPALIVES, QUEUES };
+/* The queues of writes that are neither proposed nor forwarded.  Expensive ones have their own. */
+enum { GATHERING, NO_SPACE, NOT_ADMITTED, KEEPALIVES, QUEUES };
 
 struct writes {
     struct op_list queues[QUEUES];
@@ -36,8 +37,10 @@ struct writes {
     bool waits_for_more;
     uint64_t pending_charge; /* of the admitted writes */
     uint64_t window_ms;      /* no window is proposed before this */
-    struct { /* the last write of each kind */
-        raft_index index;
+    struct {
+        struct fair_queue queue;
+        struct budget budget; /* they leave slowly, and must not fill the limit for all writes */
+        raft_index index;     /* of the last one that was proposed */
         uint64_t proposed_us;
         struct cost_pause pause;
     } expensive[NOT_EXPENSIVE];
@@ -52,12 +55,25 @@ void writes_start(struct node *node)
     struct writes *w = node->writes = memory_new(sizeof *w);
     for (int i = 0; i < QUEUES; i++)
         TAILQ_INIT(&w->queues[i]);
+    for (int i = 0; i < NOT_EXPENSIVE; i++) {
+        fair_queue_init(&w->expensive[i].queue);
+        budget_init(&w->expensive[i].budget, BUDGET_BELOW(EXPENSIVE_WRITES_BYTES_MAX));
+    }
     TAILQ_INIT(&w->proposed);
     TAILQ_INIT(&w->forwarded);
 }
 
+static uint32_t budgeted_bytes(const struct op *op)
+{
+    return (uint32_t)max_u64(op->write.command->size,
+                             EXPENSIVE_WRITES_BYTES_MAX / EXPENSIVE_WRITES_MAX);
+}
+
 static void release_charge(struct node *node, struct op *op)
 {
+    if (op->write.budget != NULL)
+        budget_add(op->write.budget, CLIENT_IDENTITY | op->client, -(int64_t)budgeted_bytes(op));
+    op->write.budget = NULL;
     if (op->write.is_admitted)
         node->writes->pending_charge -= op->write.charge;
     op->write.is_admitted = false;
@@ -112,49 +128,22 @@ static enum err check(const struct node *node, const struct op *op)
     return op->write.local_only && node->role != RAFT_LEADER ? ERR_NO_LEADER : OK;
 }
 
-/* Expensive writes leave their queue slowly, and must not fill the limit that all writes share.
- * A client may take only as much as it leaves free, and can always queue one. */
-static bool is_full(const struct op_list *expensive, uint64_t client)
-{
-    const struct op *op;
-    size_t n = 0, bytes = 0;
-    bool has_any = false;
-    TAILQ_FOREACH (op, expensive, link) {
-        size_t weight = op->client == client ? 2 : 1;
-        has_any |= op->client == client;
-        n += weight;
-        bytes += weight * op->write.command->size;
-    }
-    return has_any && (n >= EXPENSIVE_WRITES_MAX || bytes >= EXPENSIVE_WRITES_BYTES_MAX);
-}
-
-/* Moves the client's writes behind all others, so that clients take turns. */
-static void end_turn(struct op_list *expensive, uint64_t client)
-{
-    struct op_list own;
-    struct op *op, *next;
-    TAILQ_INIT(&own);
-    TAILQ_FOREACH_SAFE (op, expensive, link, next) {
-        if (op->client != client)
-            continue;
-        TAILQ_REMOVE(expensive, op, link);
-        TAILQ_INSERT_TAIL(&own, op, link);
-    }
-    TAILQ_CONCAT(expensive, &own, link);
-}
-
 static void enqueue(struct node *node, struct op *op, enum write_cost cost)
 {
     struct writes *w = node->writes;
-    if (cost != NOT_EXPENSIVE && is_full(&w->queues[cost], op->client)) {
-        done(node, op, ERR_OVERLOADED, OUTCOME_NOT_APPLIED);
-        return;
-    }
+    uint64_t client = CLIENT_IDENTITY | op->client;
     op->write.is_admitted = true;
     w->pending_charge += op->write.charge;
-    TAILQ_INSERT_TAIL(&w->queues[cost], op, link);
-    if (cost == NOT_EXPENSIVE)
+    if (cost == NOT_EXPENSIVE) {
+        TAILQ_INSERT_TAIL(&w->queues[GATHERING], op, link);
         batching_arrived(&w->batching, in_flight(node));
+    } else if (budget_allows(&w->expensive[cost].budget, client, budgeted_bytes(op))) {
+        op->write.budget = &w->expensive[cost].budget;
+        budget_add(op->write.budget, client, budgeted_bytes(op));
+        fair_queue_add(&w->expensive[cost].queue, op, FAIR_LAST);
+    } else {
+        done(node, op, ERR_OVERLOADED, OUTCOME_NOT_APPLIED);
+    }
 }
 
 /* Every write passes here before it is proposed, also one that arrived under another leader.
@@ -271,14 +260,13 @@ static void insert_proposed(struct op_list *list, struct op *op)
         TAILQ_INSERT_HEAD(list, op, link);
 }
 
-static void propose(struct node *node, enum write_cost cost)
+static void propose(struct node *node, struct op_list *from, enum write_cost cost)
 {
     static enum raft_kind kinds[RAFT_BATCH_MAX];
     struct writes *w = node->writes;
     struct op_list batch;
-    struct op_list *from = &w->queues[cost];
     size_t size;
-    uint32_t n = take_batch(from, cost == NOT_EXPENSIVE ? RAFT_BATCH_MAX : 1, &batch, &size);
+    uint32_t n = take_batch(from, RAFT_BATCH_MAX, &batch, &size);
     for (uint32_t i = 0; i < n; i++)
         kinds[i] = RAFT_DATA;
     raft_index index = raft_last_index(node->raft) + 1;
@@ -299,7 +287,6 @@ static void propose(struct node *node, enum write_cost cost)
     } else {
         w->expensive[cost].index = index;
         w->expensive[cost].proposed_us = now_us;
-        end_turn(from, TAILQ_FIRST(&batch)->client);
     }
     node->stats.proposals += n;
     node->stats.proposal_batches++;
@@ -312,6 +299,16 @@ static void propose(struct node *node, enum write_cost cost)
         op->write.proposed.term = node->term;
         insert_proposed(&w->proposed, op);
     }
+}
+
+static void propose_expensive(struct node *node, enum write_cost cost)
+{
+    struct op_list one = TAILQ_HEAD_INITIALIZER(one);
+    struct op *op = fair_queue_pop(&node->writes->expensive[cost].queue);
+    TAILQ_INSERT_TAIL(&one, op, link);
+    propose(node, &one, cost);
+    if (op_list_pop(&one) != NULL)
+        fair_queue_add(&node->writes->expensive[cost].queue, op, FAIR_NEXT);
 }
 
 /* A forwarded command is never sent again, unless it has an idempotency key: if
@@ -351,7 +348,7 @@ struct op *writes_take_keepalive(struct node *node)
 static bool expensive_is_due(const struct node *node, enum write_cost cost)
 {
     const struct writes *w = node->writes;
-    const struct op *next = TAILQ_FIRST(&w->queues[cost]);
+    const struct op *next = fair_queue_peek(&w->expensive[cost].queue);
     if (next == NULL)
         return false;
     for (int i = 0; i < NOT_EXPENSIVE;
@@ -382,6 +379,13 @@ static void refuse_queue(struct node *node, int queue, enum err err)
 {
     for (struct op *op; (op = op_list_pop(&node->writes->queues[queue])) != NULL;)
         done(node, op, err, OUTCOME_NOT_APPLIED);
+}
+
+static void refuse_expensive(struct node *node, enum err err)
+{
+    for (int i = 0; i < NOT_EXPENSIVE; i++)
+        for (struct op *op; (op = fair_queue_pop(&node->writes->expensive[i].queue)) != NULL;)
+            done(node, op, err, OUTCOME_NOT_APPLIED);
 }
 
 static void on_window_logged(struct op *op)
@@ -425,8 +429,8 @@ static void run_as_leader(struct node *node)
         refuse_queue(node, NO_SPACE, ERR_SHUTTING_DOWN);
     else
         propose_window(node);
-    for (int i = 0; i < NOT_EXPENSIVE && node->stopping; i++) /* they would delay the transfer */
-        refuse_queue(node, i, ERR_SHUTTING_DOWN);
+    if (node->stopping) /* they would delay the transfer */
+        refuse_expensive(node, ERR_SHUTTING_DOWN);
     /* Group commit: while the log writes, proposals gather, and the next batch takes them all. */
     if (node->n_log_writes > 0 || flush_limit_work(node, 1) == 0)
         return;
@@ -434,11 +438,11 @@ static void run_as_leader(struct node *node)
     if (statemachine_applied(node->sm) < node->writes->expensive[EXPENSIVE_READS].index)
         return;
     if (expensive_is_due(node, EXPENSIVE_READS))
-        propose(node, EXPENSIVE_READS);
+        propose_expensive(node, EXPENSIVE_READS);
     else if (expensive_is_due(node, EXPENSIVE_RESULTS))
-        propose(node, EXPENSIVE_RESULTS);
+        propose_expensive(node, EXPENSIVE_RESULTS);
     else if (batch_is_due(node))
-        propose(node, NOT_EXPENSIVE);
+        propose(node, &node->writes->queues[GATHERING], NOT_EXPENSIVE);
 }
 
 void writes_run(struct node *node)
@@ -629,8 +633,11 @@ static void drop_outdated(struct node *node, struct op_list *queue)
 /* The old leader may still answer for a moment, but not later. */
 void writes_new_leader(struct node *node)
 {
-    for (int i = 0; i < NOT_EXPENSIVE; i++)
+    for (int i = 0; i < NOT_EXPENSIVE; i++) {
         node->writes->expensive[i].index = 0;
+        for (struct op *op; (op = fair_queue_pop(&node->writes->expensive[i].queue)) != NULL;)
+            defer(node, op);
+    }
     for (int i = 0; i < KEEPALIVES; i++)
         drop_outdated(node, &node->writes->queues[i]);
     resend_repeatable(node);
@@ -667,6 +674,11 @@ void writes_sweep(struct node *node, uint64_t now_ms)
             op->deadline_ms = 0;
     for (int i = 0; i < QUEUES; i++)
         expire(node, &w->queues[i], now_ms, OUTCOME_NOT_APPLIED);
+    for (int i = 0; i < NOT_EXPENSIVE; i++) {
+        struct op_list over;
+        fair_queue_expire(&w->expensive[i].queue, now_ms, &over);
+        expire(node, &over, UINT64_MAX, OUTCOME_NOT_APPLIED);
+    }
     expire(node, &w->proposed, now_ms, OUTCOME_UNKNOWN);
     expire(node, &w->forwarded, now_ms, OUTCOME_UNKNOWN);
 }
@@ -675,4 +687,5 @@ void writes_refuse_all(struct node *node, enum err err)
 {
     for (int i = 0; i < QUEUES; i++)
         refuse_queue(node, i, err);
+    refuse_expensive(node, err);
 }

@@ -9,8 +9,9 @@
  *
  * A *single* lease is made for one key with a time to live.  When the key leaves it, it is unused.
  * It is dropped only after the entry, because a rollback would need it again. */
-#include "../fair_share.h"
 #include "../statemachine_private.h"
+
+#include <holdfast/budget.h>
 
 #include <stdlib.h>
 
@@ -30,7 +31,7 @@ struct leases {
     struct unused_entries unused;
     uint64_t clock_ms;
     uint32_t n;
-    struct shares own_n;
+    struct budget budget;
     uint64_t n_keys;
 };
 
@@ -134,14 +135,14 @@ static void keep(struct leases *leases, const struct lease *lease)
         RB_INSERT(unused_entries, &leases->unused, entry);
     leases->n++;
     leases->n_keys += lease->n_keys;
-    shares_add(&leases->own_n, lease->info.owner, 1);
+    budget_add(&leases->budget, CLIENT_IDENTITY | lease->info.owner, 1);
 }
 
 static void forget(struct leases *leases, struct entry *entry)
 {
     leases->n--;
     leases->n_keys -= entry->lease.n_keys;
-    shares_add(&leases->own_n, entry->lease.info.owner, -1);
+    budget_add(&leases->budget, CLIENT_IDENTITY | entry->lease.info.owner, -1);
     RB_REMOVE(entries, &leases->all, entry);
     RB_REMOVE(due_entries, &leases->due, entry);
     RB_REMOVE(term_entries, &leases->by_term, entry);
@@ -156,7 +157,7 @@ static void forget(struct leases *leases, struct entry *entry)
 static enum err create(struct statemachine *sm, const struct lease_info *info)
 {
     const struct lease lease = { .info = *info, .renewed_term = sm->term };
-    if (sm->leases->n + shares_get(&sm->leases->own_n, info->owner) >= LEASES_MAX)
+    if (!budget_allows(&sm->leases->budget, CLIENT_IDENTITY | info->owner, 1))
         return ERR_TOO_LARGE;
     save(sm, NULL, &lease);
     keep(sm->leases, &lease);
@@ -542,6 +543,7 @@ static enum err load_one(void *arg, struct slice key, struct slice row)
 enum err leases_load(struct statemachine *sm)
 {
     sm->leases = memory_new(sizeof *sm->leases);
+    budget_init(&sm->leases->budget, LEASES_MAX);
     return tables_for_each(&sm->mvcc.tables, TABLE_LEASES, load_one, sm->leases);
 }
 

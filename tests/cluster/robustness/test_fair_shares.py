@@ -42,13 +42,13 @@ class Shares(unittest.TestCase):
         self.addCleanup(channel.close)
         return channel
 
-    def send_as_other(self, request):
+    def send_as_other(self, request, address=OTHER):
         """Sends a request from the other address, and reads nothing."""
         client = socket.socket()
         self.addCleanup(client.close)
         client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         client.settimeout(20 * PATIENCE)
-        client.bind((OTHER, 0))
+        client.bind((address, 0))
         client.connect((self.node.host, self.node.http_port))
         with contextlib.suppress(ConnectionError): # refused halfway
             client.sendall(request)
@@ -104,6 +104,41 @@ class Watchers(Shares):
 
     def test_they_also_give_way_on_other_threads(self):
         self.check_guest_gives_way("--http-threads=2")
+
+
+class Strangers(Shares):
+    """Clients without an identity, each of which holds less than the user."""
+
+    def check_watches_survive(self, limit, connections, watches, strangers_streams, *flags):
+        def watch():
+            channel = self.channel()
+            streams = [channel.open(g.WATCH, token=token).send(create_request={"key": b"w"}) for _ in range(watches)]
+            for stream in streams:
+                self.assertTrue(stream.receive()["created"])
+            self.assertRaises(g.Status, channel.call, g.RANGE, key=b"w") # the connection remains the user's
+            return streams
+
+        self.start(*flags, secured=True)
+        auth.set_role(self.node, "user", {"prefix": "", "access": "read"})
+        token = auth.make_token(self.node, "user", "user")["token"] # its first use is a watch
+        streams = [stream for _ in range(connections) for stream in watch()]
+        for i in range(60):
+            head = g.head(g.WATCH.path if i % 2 else "/grpc.health.v1.Health/Watch")
+            calls = (g.frame(g.HEADERS, g.END_HEADERS, n, head) + g.frame(g.DATA, 0, n, g.prefixed(b""))
+                     for n in range(1, 2 * strangers_streams, 2))
+            self.send_as_other(g.PREFACE + g.frame(g.SETTINGS, 0, 0) + b"".join(calls), f"127.0.1.{i + 1}")
+        wait_for("the budget is used up", lambda: self.turned_away(limit))
+        streams += watch()
+        wait_for("strangers give way", lambda: self.node.request("GET", "/stats").json()["connections"]["evicted"])
+        self.node.put("w", b"changed")
+        for stream in streams:
+            self.assertEqual(stream.receive()["events"][0]["kv"]["value"], b"changed")
+
+    def test_their_streams_take_no_memory_from_an_identity(self):
+        self.check_watches_survive("buffers", 1, 400, 50, "--http-threads=2")
+
+    def test_they_take_no_connections_from_an_identity(self):
+        self.check_watches_survive("connections", 8, 1, 1, "--max-connections=64", "--http-threads=0")
 
 
 class Connections(Shares):

@@ -8,7 +8,7 @@ import unittest
 
 from support import ram_disk
 from support.auth import ROOT, expect_status, root_file
-from support.cluster import PATIENT, Cluster, main, wait_for
+from support.cluster import PATIENT, Cluster, main
 from support.disk_faults import SUSPENDED_MS, WALL_MS, Faults
 from support.etcd_auth import BAD_TOKEN, DENIED, FAILED, NO_USER, OK, add_user, by_grpc, call, login
 from support.grpc_client import KEEP, RANGE, WATCH, Channel, Status
@@ -106,7 +106,7 @@ class Sessions(unittest.TestCase):
         self.assertEqual(self.status("Authenticate", None, name=b"a", password=idle.encode()), FAILED)
         self.assertEqual(self.status("Range", login(self.node, b"a", b"pw"), key=b"a/1"), OK)
 
-    def test_strangers_get_the_refusal_of_a_watcher_but_keep_few_streams(self):
+    def test_strangers_get_the_refusal_of_a_watcher_but_keep_no_large_request(self):
         def refused_stream(key=b"k"):
             stream = channel.open(WATCH).send(create_request={"key": key})
             self.assertIn(NO_USER[1].encode(), stream.receive()["cancel_reason"])
@@ -119,13 +119,7 @@ class Sessions(unittest.TestCase):
 
         channel = self.channel()
         self.check_ended(refused_stream(bytes(20_000)), NO_USER)
-        streams = [refused_stream() for _ in range(257)]
-        self.check_ended(streams.pop(), NO_USER)
-        self.assertTrue(stays_open(streams[0]))
-        self.open_streams(self.user(b"a", prefix(b"a")))
-        channel.close()
-        channel = self.channel()
-        wait_for("closed streams count no more", lambda: stays_open(refused_stream()))
+        self.assertTrue(stays_open(refused_stream()))
 
     def test_a_repeated_wrong_password_is_one_guess(self):
         add_user(self.node, b"a")

@@ -9,7 +9,6 @@
  *
  * A progress response at revision R promises that every watcher has all events up to R, and none
  * beyond.  So later events are held back until all watchers have passed R. */
-#include "../../client_budgets.h"
 #include "../key_range.h"
 #include "services.h"
 #include "watch_events.h"
@@ -577,9 +576,7 @@ static void refuse_all(struct call *call)
     while ((request = stream_receive(call)) != NULL)
         if (request->create_request != NULL)
             refuse(call, denial_text(watching->no_identity, text));
-    /* Anonymous clients keep only a few streams, and none of the memory that watchers need. */
-    if (call->rpc->reserved > 0 ||
-        (call->held[BUDGET_ANONYMOUS] == 0 && !call_hold(call, BUDGET_ANONYMOUS, 1)))
+    if (call->rpc->reserved > 0) /* a large request would stay in memory */
         rpc_fail(call, watching->no_identity);
 }
 
