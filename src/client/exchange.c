@@ -309,7 +309,9 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
             curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)timeout_ms);
         } else {
             curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
-            curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, (long)SILENCE_MAX_S);
+            long wait_s = timeout_ms / 1000; /* a backup may have to wait for its turn */
+            curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME,
+                             wait_s > SILENCE_MAX_S ? wait_s : SILENCE_MAX_S);
         }
         curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)connect_ms);
         record_outcome(db, node, perform(node, &sending), &sending, out);
