@@ -224,10 +224,10 @@ struct node_member {
     uint64_t silence_ms; /* since its last message; UINT64_MAX: never; 0: this node */
     uint64_t acknowledge_us; /* on the leader: how long it takes to acknowledge entries, smoothed;
                                 0: not known */
-    bool has_health;         /* it answers probes, or is this node; else these are 0: */
+    bool is_measured;        /* it answers probes, or is this node; else these are 0: */
     uint32_t round_trip_us;  /* from this node */
     int64_t clock_ahead_ms;  /* relative to this node's clock */
-    struct member_health health;
+    struct measurements measured;
     uint64_t probes_unanswered; /* while it was silent */
     bool receiving;           /* a large message from it is arriving */
     struct link_failure link; /* why this node cannot connect to it */

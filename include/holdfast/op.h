@@ -251,7 +251,7 @@ struct info_op {
 
 enum change_stage {
     CHANGE_WAITING,      /* for a leader, or for earlier changes */
-    CHANGE_ASKING,       /* for members to respond, since `asked_ms` */
+    CHANGE_ASKING,       /* for members to store entry `index`, since `asked_ms` */
     CHANGE_PROPOSED,     /* as entry `index` */
     CHANGE_FORWARDED,    /* see `forwarded` */
     CHANGE_TRANSFERRING, /* leadership, from `old_leader`, until `transfer_until_ms` */

@@ -197,7 +197,7 @@ struct raft_event {
             const struct raft_entry *entries; /* append: msg->append.n of them */
         } recv;
         struct {
-            const enum raft_kind *kinds; /* n of them, 1 <= n <= RAFT_BATCH_MAX */
+            const enum raft_kind *kinds; /* 1 to RAFT_BATCH_MAX RAFT_DATA, or one RAFT_NOOP */
             uint32_t n;
         } propose;
         struct {
@@ -412,6 +412,8 @@ raft_msec raft_commit_timeout(const struct raft *r);
 /* The smallest bound on the values of enough voters for a decision.  `values` has one element for
  * each of raft_members(). */
 uint64_t raft_majority_bound(const struct raft *r, const uint64_t *values);
+
+raft_id raft_transfer_target(const struct raft *r); /* 0: no transfer is under way */
 
 raft_index raft_last_index(const struct raft *r);
 raft_index raft_first_index(const struct raft *r);

@@ -488,7 +488,7 @@ enum member_change_type {
     MEMBER_REPLACE, /* `id` is removed in the same step that promotes the new member */
     MEMBER_PROMOTE, /* a learner becomes a voter now */
     MEMBER_MOVE,    /* its raft address has changed */
-    MEMBER_LEAD,    /* leadership is handed to it; id 0: to the most advanced voter */
+    MEMBER_LEAD,    /* leadership is handed to it; id 0: to the best successor */
 };
 
 struct member_change {
@@ -513,11 +513,31 @@ struct space_report {
     uint64_t wanted_bytes; /* from a leader: the charge of a write that waits */
 };
 
+/* From best to worst; a member has the worst that applies (docs/internals/HEALTH.md). */
+enum health {
+    HEALTH_OK,
+    HEALTH_SLOW, /* its disk, network or clock is much worse than a majority's */
+    HEALTH_DEFRAGMENTING,
+    HEALTH_FULL,   /* no space for new data; deletes work */
+    HEALTH_BEHIND, /* it is catching up, or does not keep up */
+    /* These cannot lead: */
+    HEALTH_STOPPING,
+    HEALTH_DIVERGED,
+    HEALTH_NO_SPACE, /* not even for committed entries */
+    /* These cannot vote either: */
+    HEALTH_HUNG,    /* its disk */
+    HEALTH_DAMAGED, /* it is fetching a new state */
+    HEALTH_DOWN,
+    HEALTHS
+};
+const char *health_name(enum health health);
+
 struct info_member { /* the leader's view of one member */
     raft_id id;
     raft_index match;
     uint64_t silence_ms; /* since its last message; UINT64_MAX: none in this term */
     bool voter;
+    enum health health;
 };
 
 struct leader_view {
@@ -548,14 +568,24 @@ const char *degradation_name(enum degradation degradation);
 enum { PAUSE_STEP_MS = 100 }; /* the unit of a report's pause */
 
 /* A member's recent measurements. */
-struct member_health {
+struct measurements {
     uint32_t log_write_us; /* 0: not known */
-    uint8_t symptoms, degraded; /* bits by enum degradation: now; persistent */
+    uint8_t degraded;      /* bits by enum degradation */
     uint8_t n;             /* peers that answer it */
     raft_id peer[MEMBERS_MAX];
     uint32_t round_trip_us[MEMBERS_MAX];
 };
-uint32_t health_round_trip_us(const struct member_health *health, raft_id peer); /* 0: no answer */
+uint32_t measured_round_trip_us(const struct measurements *measured,
+                                raft_id peer); /* 0: no answer */
+
+/* What a member says about itself. */
+struct member_report {
+    enum health health;
+    struct space_report space;
+    uint32_t write_ms; /* what its latest log write took, or has taken so far */
+    uint32_t pause_ms; /* for which it may fall silent; up to 255 steps */
+    struct measurements measured;
+};
 
 enum { FORWARD_TRACE_SIZE = 24 }; /* a trace id and a span id */
 
@@ -634,12 +664,7 @@ struct frame {
             raft_term term;
             raft_index index;
         } acknowledged;
-        struct {
-            struct space_report space;
-            uint32_t write_ms;   /* what its latest log write took, or has taken so far */
-            uint32_t pause_ms;   /* for which it may fall silent; up to 255 steps */
-            struct member_health health;
-        } report;
+        struct member_report report;
         struct {
             uint64_t wall_ms;
         } report_reply;

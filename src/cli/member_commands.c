@@ -18,10 +18,10 @@ static void explain_role(cJSON *member)
 
 static void print_members(cJSON *json)
 {
-    static const char *const headings[] = { "NAME", "ID",  "ROLE",        "RAFT",
-                                            "HTTP", "LAG", "LAST CONTACT" };
-    static const char *const names[] = { "name",      "id",  "role",           "raft_addr",
-                                         "http_addr", "lag", "last_contact_ms" };
+    static const char *const headings[] = { "NAME", "ID",  "ROLE",   "RAFT",
+                                            "HTTP", "LAG", "HEALTH", "LAST CONTACT" };
+    static const char *const names[] = { "name",      "id",  "role",   "raft_addr",
+                                         "http_addr", "lag", "health", "last_contact_ms" };
     cJSON *member;
     cJSON *members = cJSON_GetObjectItemCaseSensitive(json, "members");
     cJSON_ArrayForEach(member, members) explain_role(member);

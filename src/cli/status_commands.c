@@ -182,10 +182,11 @@ int client_status(struct session *session, const struct client_flags *flags, int
 
 static void print_info(cJSON *json)
 {
-    static const char *const headings[] = { "NAME", "ID",    "ROLE", "HTTP",
-                                            "RAFT", "MATCH", "LAG",  "LAST CONTACT" };
-    static const char *const names[] = { "name",      "id",          "role", "http_addr",
-                                         "raft_addr", "match_index", "lag",  "last_contact_ms" };
+    static const char *const headings[] = { "NAME",  "ID",  "ROLE",   "HTTP",        "RAFT",
+                                            "MATCH", "LAG", "HEALTH", "LAST CONTACT" };
+    static const char *const names[] = { "name",      "id",        "role",
+                                         "http_addr", "raft_addr", "match_index",
+                                         "lag",       "health",    "last_contact_ms" };
     static const char *const shown[][2] = {
         { "cluster", "cluster_id" }, { "leader", "leader_name" },  { "leader at", "leader_url" },
         { "term", "term" },          { "commit", "commit_index" }, { "revision", "revision" }

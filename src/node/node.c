@@ -3,6 +3,7 @@
 #include "health/digest_check.h"
 #include "health/health_probes.h"
 #include "health/latency.h"
+#include "health/leadership.h"
 #include "health/repair.h"
 #include "health/scrub_schedule.h"
 #include "health/space.h"
@@ -42,7 +43,6 @@ struct timers {
     uint64_t clock_ms; /* no attempt to move the state's clock before this */
     uint64_t stop_ms;  /* the shutdown deadline */
     bool out_of_time;  /* it has passed, and all pending ops were completed */
-    uint64_t transfer_ms; /* while it stops: the next attempt to hand over leadership */
 };
 
 /* ---- events */
@@ -81,7 +81,6 @@ static void on_step(struct node *node, const struct raft_update *update, bool ne
         pacing_reset(node, &node->peers[i]);
     writes_new_leader(node);
     change_new_leader(node);
-    promotion_new_leader(node);
     reads_new_leader(node);
 }
 
@@ -383,11 +382,8 @@ static void stop(struct node *node)
         node->timers->out_of_time = true;
         end_requests(node, UINT64_MAX);
         sender_refuse_waiting(node);
-    } else if (node->now_ms >= node->timers->transfer_ms && node->role == RAFT_LEADER &&
-               !configs_single(node) && writes_are_proposed(node)) {
-        /* An attempt fails if its target has just stopped too. */
-        node->timers->transfer_ms = node->now_ms + raft_commit_timeout(node->raft);
-        core_transfer_leadership(node, 0);
+    } else if (writes_are_proposed(node)) {
+        leadership_yield(node, (struct yield){ .reason = YIELD_STOPPING });
     }
 }
 
@@ -468,6 +464,7 @@ static const struct node_task {
     { .start = receipt_start, STATE(receipts) },
     { latency_run, NULL, latency_start, STATE(latency) },
     { core_run, core_deadline, STATE(core) },
+    { leadership_run, NULL, leadership_start, STATE(leadership) },
     { apply, NULL, apply_start, STATE(applying), .share = 2 },
     { watches_run, watches_deadline, watches_start, watches_fini, STATE(watches), .share = 2 },
     { sweep, sweep_deadline, STATE(timers) },
@@ -496,7 +493,7 @@ static const struct node_task {
     { apply_flush, .deadline = apply_deadline },
     { log_writer_flush, .fini = log_writer_stop, STATE(log_writer) },
     { reads_run_large, .share = 8 },
-    { .run = probes_report_pause },
+    { .run = probes_report_changes },
 };
 enum { N_TASKS = sizeof TASKS / sizeof TASKS[0] };
 

@@ -57,9 +57,11 @@ struct node {
     uint32_t n_log_writes;     /* unfinished, <= LOG_WRITES_MAX */
 
     /* latency.c */
-    bool disk_stalled;  /* it hangs or is outpaced */
-    bool disk_outpaced; /* a majority does far better: this node must not lead */
+    bool disk_stalled; /* it hangs, or a majority does far better */
+    bool disk_hangs;   /* the same, but earlier: the others must know before they give way */
     atomic_uint request_timeout_ms; /* node_request_timeout_ms */
+
+    uint8_t symptoms, degraded; /* health_probes.c; bits by enum degradation: now; lasting */
 
     /* Called during a step, so it must not start another.  `new_leader`: the leader or the term
      * changed, or the leader was lost. */
@@ -109,6 +111,7 @@ struct node {
     struct digests *digests;
     struct probes *probes;
     struct latency *latency;
+    struct leadership *leadership;
     struct repair *repair;
     struct scrub *scrub;
     struct snapshot_sender *sender;

@@ -61,26 +61,24 @@ struct peer {
         raft_index index;
         uint64_t proof;
     } receipt;
-    struct { /* window.c */
-        struct space_report report;
-        uint64_t valid_until_ms;
-    } space;
-    struct {                    /* health_probes.c */
+    struct member_report report; /* its last one; pause_ms is 0 once its connection has been lost */
+    uint64_t report_valid_until_ms;
+    struct {                           /* health_probes.c */
         uint64_t sent_us, answered_us; /* when the last report left, and the last answered one */
         uint64_t unanswered;
-        uint64_t valid_until_ms;       /* of the following */
+        uint64_t valid_until_ms; /* of the following */
         struct timings trips;
         uint32_t round_trip_us; /* the best of them */
-        uint32_t write_ms;      /* as in its last report */
-        uint32_t pause_ms;      /* likewise, but 0 once its connection has been lost */
-        struct member_health health;
         int64_t clock_ahead_ms;
     } probe;
-    struct {                    /* member_plan.c, on the leader */
-        uint64_t since_ms;      /* 0: not seen as a learner yet */
-        raft_index catch_up_to; /* the commit index at the last check */
-        uint32_t caught_up;     /* consecutive successful checks */
-    } learner;
+    struct health_record { /* member_health.c, on the leader of `term` */
+        raft_term term;
+        raft_index round_index; /* the round ends when it has stored this entry */
+        uint64_t round_ms, check_ms;
+        bool is_late, keeps_up; /* in this round; in this one and the last */
+        enum health verdict;    /* at the last check, */
+        uint64_t verdict_ms;    /* and since when */
+    } health;
 };
 
 /* Members, recent former members and unknown nodes. */

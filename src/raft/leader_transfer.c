@@ -56,6 +56,11 @@ void transfer_abort(struct raft *r)
     transfer_end(r);
 }
 
+raft_id raft_transfer_target(const struct raft *r)
+{
+    return r->transfer_to;
+}
+
 void transfer_end(struct raft *r)
 {
     r->transfer_to = 0;

@@ -95,12 +95,14 @@ enum raft_status on_propose(struct raft *r, const enum raft_kind *kinds, uint32_
 {
     ASSERT(n >= 1 && n <= RAFT_BATCH_MAX && kinds != NULL);
     for (uint32_t i = 0; i < n; i++)
-        ASSERT(kinds[i] == RAFT_DATA);
+        ASSERT(kinds[i] == RAFT_DATA || (kinds[i] == RAFT_NOOP && n == 1));
     if (r->role != RAFT_LEADER || r->transfer_to != 0)
         return RAFT_NOT_LEADER;
     if (r->log.last + n > RAFT_NUMBER_MAX)
         return RAFT_BUSY;
     raft_save_entries(r, r->log.last + 1, 0, n);
+    if (kinds[0] == RAFT_NOOP)
+        r->update->what |= RAFT_SAVE_NOOP;
     raft_log_append(r, r->term, n);
     replicate_to_self(r);
     replicate_to_all(r);

@@ -435,7 +435,8 @@ static void fill_small(struct hostile *h, struct frame *frame)
         frame->info_reply.n = (uint32_t)hostile_random(h, MEMBERS_MAX + 1);
         for (uint32_t i = 0; i < frame->info_reply.n; i++)
             frame->info_reply.members[i] =
-                (struct info_member){ an_id(h), about(h, h->last), about(h, 100), one_in(h, 2) };
+                (struct info_member){ an_id(h), about(h, h->last), about(h, 100), one_in(h, 2),
+                                      HEALTH_OK };
     } else if (frame->type == FRAME_DIGEST) {
         frame->digest.term = h->lies ? a_term(h) : 1;
         frame->digest.index = 1 + (about(h, h->last) >> 1);
@@ -467,8 +468,9 @@ static void fill_other_small(struct hostile *h, struct frame *frame)
         frame->report.space.wanted_bytes = about(h, 1000);
         frame->report.write_ms = (uint32_t)about(h, 2);
         frame->report.pause_ms = frame->report.write_ms % 256 * PAUSE_STEP_MS;
-        frame->report.health.log_write_us = (uint32_t)about(h, 1000);
-        frame->report.health.n = (uint8_t)hostile_random(h, MEMBERS_MAX + 1);
+        frame->report.measured.log_write_us = (uint32_t)about(h, 1000);
+        frame->report.health = (enum health)hostile_random(h, HEALTHS);
+        frame->report.measured.n = (uint8_t)hostile_random(h, MEMBERS_MAX + 1);
     } else if (frame->type == FRAME_REPORT_REPLY) {
         frame->report_reply.wall_ms = about(h, 0);
     }

@@ -6,7 +6,7 @@
 
 static void set_link(struct cluster_sample *all, uint32_t a, uint32_t b, uint32_t us)
 {
-    all->at[a].health.round_trip_us[b] = all->at[b].health.round_trip_us[a] = us;
+    all->at[a].measured.round_trip_us[b] = all->at[b].measured.round_trip_us[a] = us;
 }
 
 /* Voters whose disks and links all take this long; the first one is diagnosed. */
@@ -16,8 +16,8 @@ static struct cluster_sample alike(uint8_t n, uint32_t us)
     for (uint32_t i = 0; i < n; i++) {
         all.at[i] = (struct member_sample){ i + 1, true, { .log_write_us = us, .n = n }, 0 };
         for (uint32_t j = 0; j < n; j++) {
-            all.at[i].health.peer[j] = j + 1;
-            all.at[i].health.round_trip_us[j] = us;
+            all.at[i].measured.peer[j] = j + 1;
+            all.at[i].measured.round_trip_us[j] = us;
         }
     }
     return all;
@@ -27,7 +27,7 @@ START_TEST(no_node_is_marked_degraded_if_all_are_slow)
 {
     for (uint8_t n = 1; n <= 7; n++) {
         struct cluster_sample all = alike(n, 900000);
-        all.at[0].health.log_write_us *= 4;
+        all.at[0].measured.log_write_us *= 4;
         ck_assert_uint_eq(diagnosis_symptoms(&all), 0);
     }
 }
@@ -36,9 +36,9 @@ END_TEST
 START_TEST(disk_latency_is_compared_with_a_majority_of_voters)
 {
     struct cluster_sample all = alike(3, 200);
-    all.at[0].health.log_write_us = 40000;
+    all.at[0].measured.log_write_us = 40000;
     ck_assert_uint_eq(diagnosis_symptoms(&all), 0);
-    all.at[0].health.log_write_us = 60000;
+    all.at[0].measured.log_write_us = 60000;
     ck_assert_uint_eq(diagnosis_symptoms(&all), 1 << DEGRADED_DISK);
     all.at[1].voter = false;
     ck_assert_uint_eq(diagnosis_symptoms(&all), 0);

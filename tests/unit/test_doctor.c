@@ -30,7 +30,7 @@ static void setup(void)
         strcpy(node->leader, "1");
         strcpy(node->digest, "d");
         strcpy(node->version, "0.1.0");
-        *member = (struct observed_member){ .match = 90, .silence_ms = 20 };
+        *member = (struct observed_member){ .match = 90 };
         snprintf(member->id, sizeof member->id, "%u", i + 1);
         snprintf(member->name, sizeof member->name, "n%u", i + 1);
         snprintf(member->http_addr, sizeof member->http_addr, "h:800%u", i + 1);
@@ -57,7 +57,7 @@ static void expect(unsigned problems, unsigned warnings, const char *line)
 static void take_down(unsigned i)
 {
     cluster.nodes[i].responds = false;
-    cluster.members[i].silence_ms = 60000;
+    cluster.members[i].health = HEALTH_DOWN;
 }
 
 START_TEST(a_healthy_cluster_has_no_findings)
@@ -81,6 +81,7 @@ END_TEST
 START_TEST(a_voter_that_cannot_catch_up_adds_no_fault_tolerance)
 {
     cluster.nodes[1].fetching = true;
+    cluster.members[1].health = HEALTH_BEHIND;
     expect(0, 2,
            "warning  quorum: 3 of 3 voters are up, but only 2 have caught up: one more failure may "
            "stop");
@@ -122,6 +123,7 @@ END_TEST
 START_TEST(a_follower_behind_a_thin_link_is_not_stuck)
 {
     cluster.members[1].lag = 40;
+    cluster.members[1].health = HEALTH_BEHIND;
     cluster.members[1].stuck = cluster.nodes[1].receiving = true;
     expect(0, 2, "warning  n2: is 40 entries behind, and is receiving them slowly");
 }
@@ -138,7 +140,7 @@ END_TEST
 
 START_TEST(a_node_that_the_leader_cannot_reach_is_a_problem)
 {
-    cluster.members[2].silence_ms = UINT64_MAX;
+    cluster.members[2].health = HEALTH_DOWN;
     expect(1, 1, "problem  n3: answers here, but the leader cannot reach it at h:9003");
 }
 END_TEST
@@ -179,17 +181,12 @@ START_TEST(a_member_that_never_started_is_named_by_its_raft_address)
 }
 END_TEST
 
-START_TEST(the_unresponsive_member_threshold_scales_with_the_heartbeat)
+START_TEST(views_disagree_until_the_leader_notices_a_dead_member)
 {
     ck_assert(doctor_views_agree(&cluster));
     cluster.nodes[1].responds = false; /* killed a moment ago */
     ck_assert(!doctor_views_agree(&cluster));
-    cluster.members[1].silence_ms = 720;
-    ck_assert(doctor_views_agree(&cluster));
-    for (int i = 0; i < 3; i++)
-        cluster.nodes[i].heartbeat_ms = 1000;
-    ck_assert(!doctor_views_agree(&cluster));
-    cluster.members[1].silence_ms = 10001;
+    cluster.members[1].health = HEALTH_DOWN;
     ck_assert(doctor_views_agree(&cluster));
 }
 END_TEST
@@ -198,7 +195,7 @@ START_TEST(a_member_restarted_with_an_empty_directory_is_reported)
 {
     strcpy(cluster.id, "c");
     strcpy(cluster.nodes[2].cluster, "fresh");
-    cluster.members[2].silence_ms = 60000;
+    cluster.members[2].health = HEALTH_DOWN;
     expect(1, 1, "problem  n3: the node at h:8003 belongs to another cluster: its --data-dir was empty, or is an old one; "
                  "start it again with its own --data-dir; if its data is lost for good, start it with an empty "
                  "--data-dir and --join=h:9002 --replace=n3 instead of --peers");
@@ -248,7 +245,7 @@ static void set_bootstrapping(void)
         strcpy(cluster.nodes[i].state, "follower");
         cluster.nodes[i].leader[0] = '\0';
         cluster.nodes[i].bootstrapping = true;
-        cluster.members[i].silence_ms = UINT64_MAX;
+        cluster.members[i].health = HEALTH_DOWN;
         for (int j = 0; j < 3; j++)
             strcpy(cluster.nodes[i].waiting_for[cluster.nodes[i].n_waiting_for++],
                    cluster.members[j].raft_addr);
@@ -337,6 +334,7 @@ END_TEST
 START_TEST(lagging_and_stuck_members_are_reported)
 {
     cluster.members[1].lag = 20000;
+    cluster.members[1].health = HEALTH_BEHIND;
     strcpy(cluster.members[2].role, "learner");
     cluster.members[2].lag = 7;
     cluster.members[2].stuck = true;
@@ -367,8 +365,9 @@ START_TEST(status_and_info_responses_are_parsed)
 {
     const char status[] = "{\"id\":\"9\",\"name\":\"n9\",\"state\":\"leader\",\"term\":7,\"commit_index\":5,"
                           "\"time_ms\":10500,\"snapshot_fetch\":null,\"alarms\":[\"a\",\"b\"]}";
-    const char info[] = "{\"from_leader\":true,\"members\":[{\"id\":\"9\",\"role\":\"voter\",\"lag\":3,"
-                        "\"last_contact_ms\":null}]}";
+    const char info[] =
+        "{\"from_leader\":true,\"members\":[{\"id\":\"9\",\"role\":\"voter\",\"lag\":3,"
+        "\"health\":\"hung\"}]}";
     struct observed_node node = { 0 };
     ck_assert(doctor_read_status(holdfast_text(status), 10000, 10100, &node));
     ck_assert_str_eq(node.alarms, "a,b");
@@ -376,7 +375,7 @@ START_TEST(status_and_info_responses_are_parsed)
     ck_assert(!node.fetching && node.term == 7 && node.applied == UINT64_MAX);
     doctor_read_info(holdfast_text(info), &cluster);
     ck_assert_uint_eq(cluster.n_members, 1);
-    ck_assert_uint_eq(cluster.members[0].silence_ms, UINT64_MAX);
+    ck_assert_uint_eq(cluster.members[0].health, HEALTH_HUNG);
     ck_assert_uint_eq(cluster.members[0].lag, 3);
     ck_assert(!doctor_read_status(holdfast_text("[1"), 0, 0, &node));
     doctor_read_info(holdfast_text("no json"), &cluster);
@@ -440,7 +439,7 @@ int main(void)
     tcase_add_test(tcase, nodes_of_other_clusters_and_non_members_are_reported);
     tcase_add_test(tcase, an_unused_endpoint_is_not_a_problem);
     tcase_add_test(tcase, a_member_that_never_started_is_named_by_its_raft_address);
-    tcase_add_test(tcase, the_unresponsive_member_threshold_scales_with_the_heartbeat);
+    tcase_add_test(tcase, views_disagree_until_the_leader_notices_a_dead_member);
     tcase_add_test(tcase, a_member_restarted_with_an_empty_directory_is_reported);
     tcase_add_test(tcase, a_node_left_in_the_old_cluster_after_recovery_is_reported);
     tcase_add_test(tcase, of_two_clusters_the_established_or_recovered_one_is_diagnosed);

@@ -103,7 +103,7 @@ START_TEST(a_hung_disk_is_compared_with_the_slow_ones)
     cluster_run(cluster, 10000);
     hang(cluster, leader, &op, 3800);
     ck_assert_int_eq(status_of(cluster, leader).role, RAFT_LEADER);
-    cluster_run(cluster, 1000);
+    cluster_run(cluster, 2000); /* it leads until its successor has stored the next term */
     ck_assert_int_ne(status_of(cluster, leader).role, RAFT_LEADER);
     must_put(cluster, (leader + 1) % 3, LONG_MS);
     release_and_free(cluster, 3, &op);
@@ -111,7 +111,7 @@ START_TEST(a_hung_disk_is_compared_with_the_slow_ones)
 END_TEST
 
 /* Its write cannot commit: it is the only voter, or it has only one sound follower. */
-START_TEST(a_hung_leader_raises_the_alarm_and_stays_only_if_it_is_alone)
+START_TEST(a_hung_leader_raises_the_alarm_and_stays_if_no_other_can_be_elected)
 {
     uint32_t n = _i == 0 ? 1 : 3;
     struct cluster *cluster = start(n, 1, 1);
@@ -123,7 +123,12 @@ START_TEST(a_hung_leader_raises_the_alarm_and_stays_only_if_it_is_alone)
     ck_assert_int_eq(status_of(cluster, leader).role, RAFT_LEADER);
     cluster_run(cluster, 200);
     ck_assert(status_of(cluster, leader).disk_stalled);
-    ck_assert_int_eq(status_of(cluster, leader).role, n == 1 ? RAFT_LEADER : RAFT_FOLLOWER);
+    ck_assert_int_eq(status_of(cluster, leader).role, RAFT_LEADER);
+    cluster_run(cluster, 3 * HUNG_MS);
+    struct client_op read;
+    client_get(cluster, leader, &read, "k", CONSISTENCY_LINEARIZABLE, 1000);
+    client_wait(&read);
+    ck_assert_int_eq(read.err, OK);
     release_and_free(cluster, n, &op);
 }
 END_TEST
@@ -287,7 +292,8 @@ int main(void)
                         sizeof machines / sizeof machines[0]);
     tcase_add_test(one, a_hiccup_is_tolerated_and_a_hung_disk_is_not);
     tcase_add_test(one, a_hung_disk_is_compared_with_the_slow_ones);
-    tcase_add_loop_test(one, a_hung_leader_raises_the_alarm_and_stays_only_if_it_is_alone, 0, 2);
+    tcase_add_loop_test(one, a_hung_leader_raises_the_alarm_and_stays_if_no_other_can_be_elected, 0,
+                        2);
     tcase_add_test(one, one_hung_follower_stretches_no_deadline);
     tcase_add_loop_test(one, a_node_that_has_waited_for_pages_may_fall_silent_for_longer, 0,
                         sizeof pauses / sizeof pauses[0]);

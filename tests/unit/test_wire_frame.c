@@ -185,7 +185,8 @@ START_TEST(extreme_values_round_trip)
     frame = (struct frame){ .type = FRAME_INFO_REPLY };
     frame.info_reply.n = MEMBERS_MAX;
     for (uint64_t i = 0; i < MEMBERS_MAX; i++)
-        frame.info_reply.members[i] = (struct info_member){ i + 1, UINT64_MAX, i, i % 2 == 0 };
+        frame.info_reply.members[i] =
+            (struct info_member){ i + 1, UINT64_MAX, i, i % 2 == 0, i % HEALTHS };
     expect_same_again(&frame);
 }
 END_TEST

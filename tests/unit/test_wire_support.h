@@ -246,8 +246,8 @@ static inline void samples_init(struct samples *samples)
     frames[14].info_reply.commit = 99;
     frames[14].info_reply.last = 103;
     frames[14].info_reply.n = 2;
-    frames[14].info_reply.members[0] = (struct info_member){ 1, 103, 0, true };
-    frames[14].info_reply.members[1] = (struct info_member){ 2, 0, UINT64_MAX, false };
+    frames[14].info_reply.members[0] = (struct info_member){ 1, 103, 0, true, HEALTH_OK };
+    frames[14].info_reply.members[1] = (struct info_member){ 2, 0, UINT64_MAX, false, HEALTH_OK };
     frames[15] = (struct frame){ .type = FRAME_DIGEST, .request = 4 };
     frames[15].digest.term = 9;
     frames[15].digest.index = 103;
@@ -265,7 +265,8 @@ static inline void samples_init(struct samples *samples)
     frames[19] = (struct frame){ .type = FRAME_REPORT, .request = 5 };
     frames[19].report.write_ms = 2000;
     frames[19].report.pause_ms = 1500;
-    frames[19].report.health = (struct member_health){ 640, 3, 1, 2, { 7, 8 }, { 150, 90000 } };
+    frames[19].report.health = HEALTH_FULL;
+    frames[19].report.measured = (struct measurements){ 640, 1, 2, { 7, 8 }, { 150, 90000 } };
     frames[20] = (struct frame){ .type = FRAME_REPORT_REPLY, .request = 5 };
     frames[20].report_reply.wall_ms = 1795488714009;
     frames[21] = (struct frame){ .type = FRAME_FORWARD, .request = 6 };

@@ -4,11 +4,8 @@ import { post, request, send } from "./api.js";
 import { addSample, showCharts } from "./charts.js";
 import { $, ask, badge, button, download, duration, facts, h, number, render, size, table, toast } from "./dom.js";
 
-const SILENT_MS = 3000;
-
 const nameOf = member => member.name || member.raft_addr;
-const isSilent = (member, info) => info.from_leader && member.role !== "leader" && !member.self &&
-  (member.last_contact_ms == null || member.last_contact_ms > SILENT_MS);
+const isSilent = member => member.health === "down";
 
 // ---- members
 
@@ -30,11 +27,12 @@ function actions(member) {
 }
 
 function memberRow(member, info) {
-  const silent = isSilent(member, info), contact = member.last_contact_ms;
+  const silent = isSilent(member), contact = member.last_contact_ms;
   return h("tr", { "data-id": member.id },
-    h("th", { scope: "row" }, h(`span.dot.${silent ? "bad" : info.from_leader ? "good" : "unknown"}`), nameOf(member),
+    h("th", { scope: "row" }, h(`span.dot.${!member.health ? "unknown" : member.health === "ok" ? "good" : "bad"}`), nameOf(member),
       member.self && h("span.faint", {}, " this node")),
-    h("td", { "data-label": "Role" }, badge(member.role === "leader" ? "accent" : "plain", member.role)),
+    h("td", { "data-label": "Role" }, badge(member.role === "leader" ? "accent" : "plain", member.role),
+      member.health && member.health !== "ok" && h("span.bad", {}, ` ${member.health}`)),
     h("td", { "data-label": "Address" }, h("span.mono", {}, member.http_addr ?? "–")),
     h("td", { "data-label": "Lag" }, member.lag == null ? "unknown" : number(member.lag)),
     h(silent ? "td.bad" : "td", { "data-label": "Last heard" },
@@ -110,7 +108,7 @@ export const troubles = (info, status) => [
   ...info.members.filter(member => !member.self).flatMap(member =>
     (member.degraded ?? []).map(cause => alarmLine(nameOf(member), DEGRADED_ALARMS[cause]))),
   ...info.leader ? [] : ["The cluster has no leader: writes fail until more than half of the voters reach each other."],
-  ...info.members.filter(member => isSilent(member, info)).map(member => `${nameOf(member)} does not answer the leader.`),
+  ...info.members.filter(member => isSilent(member)).map(member => `${nameOf(member)} does not answer the leader.`),
 ];
 
 // Also called while another view is shown, so that the charts have a past.

@@ -255,7 +255,7 @@ static void put_member_health(FILE *out, const struct node_cluster *cluster)
             fputs("holdfast_member_degraded{member=\"", out);
             put_label(out, member->name[0] != '\0' ? member->name : member->raft_addr);
             fprintf(out, "\",cause=\"%s\"} %d\n", degradation_name((enum degradation)i),
-                    member->health.degraded >> i & 1);
+                    member->measured.degraded >> i & 1);
         }
 }
 

@@ -34,11 +34,11 @@ static int64_t known(uint32_t us)
 
 uint32_t diagnosis_majority_us(const struct cluster_sample *all, uint32_t member)
 {
-    const struct member_health *health = &all->at[member].health;
+    const struct measurements *measured = &all->at[member].measured;
     int64_t trips[MEMBERS_MAX] = { 0 };
     for (uint32_t i = 0; i < all->n; i++)
         if (i != member)
-            trips[i] = known(health_round_trip_us(health, all->at[i].id));
+            trips[i] = known(measured_round_trip_us(measured, all->at[i].id));
     int64_t bound = majority_bound(all, trips);
     return bound != UNKNOWN ? (uint32_t)bound : 0;
 }
@@ -66,7 +66,7 @@ uint8_t diagnosis_symptoms(const struct cluster_sample *all)
 {
     int64_t disks[MEMBERS_MAX] = { 0 }, trips[MEMBERS_MAX] = { 0 };
     for (uint32_t i = 0; i < all->n; i++) {
-        disks[i] = known(all->at[i].health.log_write_us);
+        disks[i] = known(all->at[i].measured.log_write_us);
         trips[i] = known(diagnosis_majority_us(all, i));
     }
     bool far = trips[all->self] / 1000 > all->election_min_ms / ELECTION_PART;

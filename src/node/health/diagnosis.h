@@ -13,7 +13,7 @@
 struct member_sample {
     raft_id id;
     bool voter;
-    struct member_health health;   /* zeros: it does not answer */
+    struct measurements measured; /* zeros: it does not answer */
     int64_t clock_ahead_ms; /* of this node's clock */
 };
 

@@ -1,14 +1,14 @@
-/* health_probes.c - exchanges status reports between members, measures disk, links and clocks, and
- * transfers leadership away from a degraded leader.  A measurement is the best of its last samples:
+/* health_probes.c - exchanges status reports between members, and measures disk, links and
+ * clocks.  A measurement is the best of its last samples:
  * load delays some of them, a bad disk or link delays all. */
 #include "health_probes.h"
 
 #include "../membership/configs.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
-#include "../replication/raft_core.h"
 #include "diagnosis.h"
 #include "latency.h"
+#include "member_health.h"
 #include "space.h"
 
 #include <inttypes.h>
@@ -17,22 +17,22 @@ enum {
     CHECK_MS = 1000,
     CHECK_MIN_MS = 50,
     ONSET_CHECKS = 20,     /* minimum checks per config.degraded_after_ms; shortens the interval */
-    SILENT_MS = 3000,      /* an older reply is ignored */
+    SILENT_MS = 3000,      /* an older report or reply is ignored */
     DISK_IDLE_CHECKS = 10, /* checks without a write before disk samples are discarded */
-    SUCCESSOR_LAG = 1024,  /* entries; writes wait while the successor catches up */
 };
 #define CLOCK_APART_MAX_MS (1ULL << 50) /* whatever a peer claims, sums do not overflow */
 
 struct probes {
-    uint64_t check_ms, transfer_ms; /* not before these */
+    uint64_t check_ms;
     uint64_t started_us;
     uint32_t space_changes; /* as last reported, */
     raft_id space_leader;   /* under this leader */
     uint32_t pause_ms;      /* as last reported to all */
+    enum health health;     /* likewise */
     struct timings disk;
     uint64_t log_writes, log_total_us; /* the statistics at the last check */
     uint32_t disk_idle_checks;
-    struct member_health own;
+    struct measurements own;
     struct cluster_sample all;
     struct degradation_tracker tracker;
     uint32_t majority_us;
@@ -65,9 +65,9 @@ void probes_start(struct node *node)
 void probes_on_report(struct node *node, raft_id from, const struct frame *frame)
 {
     struct peer *peer = peers_find(node, from);
-    peer->probe.health = frame->report.health;
-    peer->probe.write_ms = frame->report.write_ms;
-    peer->probe.pause_ms = frame->report.pause_ms;
+    peer->report = frame->report;
+    peer->report_valid_until_ms =
+        node_now(node) + max_u64(SILENT_MS, raft_commit_timeout(node->raft));
     if (frame->request == 0)
         return;
     struct frame reply = { .type = FRAME_REPORT_REPLY, .request = frame->request };
@@ -79,9 +79,9 @@ void probes_on_report(struct node *node, raft_id from, const struct frame *frame
 void probes_peer_lost(struct node *node, raft_id id)
 {
     struct peer *peer = peers_find(node, id);
-    if (peer == NULL || peer->probe.pause_ms == 0)
+    if (peer == NULL || peer->report.pause_ms == 0)
         return;
-    peer->probe.pause_ms = 0;
+    peer->report.pause_ms = 0;
     node_wake(node);
 }
 
@@ -122,20 +122,22 @@ static void send_report(struct node *node, raft_id to, bool measure)
         peer->probe.unanswered++;
     if (measure)
         frame.request = peer->probe.sent_us = node_now_us(node);
+    frame.report.health = health_own(node);
     frame.report.space = space_last_sample(node)->report;
     frame.report.write_ms =
         (uint32_t)min_u64(log_writer_latest_ms(node, node_now(node)), UINT32_MAX);
     frame.report.pause_ms = latency_pause_ms(node);
-    frame.report.health = node->probes->own;
+    frame.report.measured = node->probes->own;
     peers_send(node, to, LANE_CONTROL, false, &frame);
 }
 
 static void report_to_all(struct node *node, bool measure)
 {
-    const struct raft_members *members = &configs_current(node)->members;
-    for (uint32_t i = 0; i < members->n; i++)
-        send_report(node, members->at[i].id, measure);
+    for (uint32_t i = 0; i < node->n_peers; i++)
+        if (node->peers[i].member)
+            send_report(node, node->peers[i].id, measure);
     node->probes->pause_ms = latency_pause_ms(node);
+    node->probes->health = health_own(node);
 }
 
 /* ---- the periodic check */
@@ -158,8 +160,8 @@ static void collect_samples(struct node *node, uint32_t self, uint64_t now_ms)
     const struct raft_members *members = &configs_current(node)->members;
     struct probes *probes = node->probes;
     struct cluster_sample *all = &probes->all;
-    struct member_health *own = &probes->own;
-    *own = (struct member_health){ .log_write_us = measure_disk(probes, &node->stats.log_us) };
+    struct measurements *own = &probes->own;
+    *own = (struct measurements){ .log_write_us = measure_disk(probes, &node->stats.log_us) };
     *all = (struct cluster_sample){ .n = members->n, .self = self,
                                  .election_min_ms = node->config.election_min_ms };
     for (uint32_t i = 0; i < members->n; i++) {
@@ -168,24 +170,25 @@ static void collect_samples(struct node *node, uint32_t self, uint64_t now_ms)
         all->at[i].voter = members->at[i].voter;
         if (peer == NULL || now_ms >= peer->probe.valid_until_ms)
             continue;
-        all->at[i].health = peer->probe.health;
+        all->at[i].measured = peer->report.measured;
         all->at[i].clock_ahead_ms = peer->probe.clock_ahead_ms;
         own->peer[own->n] = peer->id;
         own->round_trip_us[own->n++] = peer->probe.round_trip_us;
     }
-    all->at[self].health = *own;
+    all->at[self].measured = *own;
 }
 
-static void diagnose(struct probes *probes, uint32_t onset_checks)
+static void diagnose(struct node *node, uint32_t onset_checks)
 {
-    struct member_health *own = &probes->own;
+    struct probes *probes = node->probes;
+    struct measurements *own = &probes->own;
     uint8_t before = probes->tracker.degraded;
     probes->majority_us = diagnosis_majority_us(&probes->all, probes->all.self);
     probes->clock_ms = diagnosis_clock_ms(&probes->all);
-    own->symptoms = diagnosis_symptoms(&probes->all);
-    diagnosis_advance(&probes->tracker, own->symptoms, onset_checks);
-    own->degraded = probes->tracker.degraded;
-    probes->all.at[probes->all.self].health = *own;
+    node->symptoms = diagnosis_symptoms(&probes->all);
+    diagnosis_advance(&probes->tracker, node->symptoms, onset_checks);
+    node->degraded = own->degraded = probes->tracker.degraded;
+    probes->all.at[probes->all.self].measured = *own;
     for (int i = 0; i < DEGRADATIONS; i++) {
         bool degraded = own->degraded >> i & 1;
         if ((own->degraded ^ before) >> i & 1)
@@ -197,35 +200,14 @@ static void diagnose(struct probes *probes, uint32_t onset_checks)
     }
 }
 
-static bool can_take_over(const struct node *node, const struct member_sample *member)
-{
-    const struct peer *peer = peers_find(node, member->id);
-    struct raft_progress progress;
-    return peer != NULL && member->voter &&
-           (member->health.symptoms | member->health.degraded) == 0 &&
-           peer->space.report.free_bytes >= space_last_sample(node)->step_bytes &&
-           core_progress(node, member->id, &progress) && !progress.snapshot &&
-           progress.match + SUCCESSOR_LAG >= node->commit;
-}
-
-/* To the healthy voter that is nearest to a majority. */
-static void transfer_leadership(struct node *node, uint64_t now_ms)
+uint32_t probes_majority_us(const struct node *node, raft_id id)
 {
     const struct cluster_sample *all = &node->probes->all;
-    uint32_t best_us = UINT32_MAX;
-    raft_id to = 0;
-    for (uint32_t i = 0; i < all->n; i++) {
-        uint32_t us = diagnosis_majority_us(all, i);
-        if (us > 0 && us < best_us && can_take_over(node, &all->at[i])) {
-            best_us = us;
-            to = all->at[i].id;
-        }
-    }
-    if (to == 0 || !core_transfer_leadership(node, to))
-        return;
-    log_warn("handing leadership to a healthy member", "peer=%016" PRIx64, to);
-    node->probes->transfer_ms = now_ms + node->config.degraded_after_ms;
-    node->stats.degraded_handovers++;
+    uint32_t us = 0;
+    for (uint32_t i = 0; i < all->n; i++)
+        if (all->at[i].id == id)
+            us = diagnosis_majority_us(all, i);
+    return us > 0 ? us : UINT32_MAX;
 }
 
 /* The leader needs each follower's window, and the followers need to know what it waits for. */
@@ -249,8 +231,10 @@ void probes_run(struct node *node)
     struct probes *probes = node->probes;
     uint32_t degraded_after_ms = node->config.degraded_after_ms;
     bool diagnoses = degraded_after_ms > 0;
-    if (!diagnoses && probes->all.n > 0) /* switched off by a reload */
+    if (!diagnoses && probes->all.n > 0) { /* switched off by a reload */
         *probes = (struct probes){ .started_us = node_now_us(node) };
+        node->symptoms = node->degraded = 0;
+    }
     report_space(node);
     if (now_ms < probes_deadline(node))
         return;
@@ -262,23 +246,19 @@ void probes_run(struct node *node)
     probes->check_ms = now_ms + every_ms;
     /* A node that is being removed may have to be elected, and its timeouts need measurements. */
     bool campaigns = node->role == RAFT_PRECANDIDATE || node->role == RAFT_CANDIDATE;
-    if (self < 0 && !campaigns)
+    if (self < 0 && !campaigns && !node->stateless)
         return;
-    bool may_transfer = node->role == RAFT_LEADER && !current->members.joint;
     if (diagnoses && self >= 0 && !configs_bootstrapping(node)) {
         collect_samples(node, (uint32_t)self, now_ms);
-        diagnose(probes, degraded_after_ms / every_ms > ONSET_CHECKS ? degraded_after_ms / every_ms
-                                                                     : ONSET_CHECKS);
+        diagnose(node, (uint32_t)max_u64(degraded_after_ms / every_ms, ONSET_CHECKS));
     }
     report_to_all(node, true);
-    if (may_transfer && (probes->own.degraded & probes->own.symptoms) &&
-        now_ms >= probes->transfer_ms)
-        transfer_leadership(node, now_ms);
 }
 
-void probes_report_pause(struct node *node)
+void probes_report_changes(struct node *node)
 {
-    if (latency_pause_ms(node) != node->probes->pause_ms)
+    if (latency_pause_ms(node) != node->probes->pause_ms ||
+        health_own(node) != node->probes->health)
         report_to_all(node, false);
 }
 
@@ -299,12 +279,12 @@ void probes_member(const struct node *node, struct node_member *member)
     const struct cluster_sample *all = &node->probes->all;
     const struct peer *peer = peers_find(node, member->id);
     member->probes_unanswered = peer != NULL ? peer->probe.unanswered : 0;
-    member->round_trip_us = health_round_trip_us(&node->probes->own, member->id);
+    member->round_trip_us = measured_round_trip_us(&node->probes->own, member->id);
     for (uint32_t i = 0; i < all->n; i++) {
         if (all->at[i].id != member->id)
             continue;
-        member->has_health = i == all->self || member->round_trip_us > 0;
-        member->health = all->at[i].health;
+        member->is_measured = i == all->self || member->round_trip_us > 0;
+        member->measured = all->at[i].measured;
         member->clock_ahead_ms = all->at[i].clock_ahead_ms;
     }
 }

@@ -1,10 +1,9 @@
 /* latency.c - combines the members' measurements into those of a majority, and compares this node's
  * disk with them.
  *
- * A slow disk is not a fault by itself: all disks may be like it, or all may be saturated.  A node
- * gives up leadership for a write that a majority has finished without it, and that has taken over
- * four times the majority's write time.  Or for one that hangs: the others may form a majority that
- * this leader cannot, for example because one of them waits for its snapshot.
+ * A slow disk is not a fault by itself: all disks may be like it, or all may be saturated.  A disk
+ * has stalled if a write hangs, or if a majority has finished that write without it and it has
+ * taken over four times the majority's write time.
  *
  * Heartbeats need no disk as long as the files are in memory.  Otherwise any read can hold up the
  * event loop for as long as the disk hiccups, and then it is too late to say so.  So a node that
@@ -12,7 +11,6 @@
  * others add to their timeouts. */
 #include "latency.h"
 
-#include "../membership/configs.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
 #include "../replication/raft_core.h"
@@ -66,18 +64,12 @@ static uint64_t recent_waits_us(const struct node *node)
     return latency_page_wait_us(node) - node->latency->forgotten_us;
 }
 
-static uint32_t page_pause_ms(const struct node *node)
+uint32_t latency_pause_ms(const struct node *node)
 {
     if (node->state->exceeds_memory) /* the next read may wait, whatever the last ones did */
         return PAUSE_MAX_MS;
     uint64_t ms = recent_waits_us(node) * PAUSE_TIMES / 1000;
     return (uint32_t)min_u64(ms - ms % PAUSE_STEP_MS, PAUSE_MAX_MS);
-}
-
-/* 0 while the disk is stalled: a leader steps down then, and must be replaced quickly. */
-uint32_t latency_pause_ms(const struct node *node)
-{
-    return node->disk_stalled ? 0 : page_pause_ms(node);
 }
 
 /* A follower waits for the leader.  The leader waits for the followers, and gets no replies during
@@ -88,7 +80,7 @@ static uint32_t awaited_pause_ms(const struct node *node)
     uint64_t ms = leads ? latency_pause_ms(node) : 0;
     for (uint32_t i = 0; i < node->n_peers; i++)
         if (leads ? node->peers[i].member : node->peers[i].id == node->leader)
-            ms = max_u64(ms, node->peers[i].probe.pause_ms);
+            ms = max_u64(ms, node->peers[i].report.pause_ms);
     return (uint32_t)min_u64(ms, PAUSE_MAX_MS);
 }
 
@@ -102,7 +94,7 @@ static struct raft_latency measure(const struct node *node, uint64_t now_ms)
             writes[i] = log_writer_latest_ms(node, now_ms);
             trips[i] = 0;
         } else if (peer != NULL && now_ms < peer->probe.valid_until_ms) {
-            writes[i] = peer->probe.write_ms;
+            writes[i] = peer->report.write_ms;
             trips[i] = peer->probe.round_trip_us / 1000;
         } else {
             writes[i] = trips[i] = UNKNOWN;
@@ -140,15 +132,13 @@ static void check_disk(struct node *node, uint64_t now_ms)
                                     STALL_TIMES * node->latency->peak_write_ms);
     if (node->state->exceeds_memory) /* the log's writer waits for pages, too */
         tolerated_ms += PAUSE_MAX_MS;
-    bool hung = oldest.age_ms >= HUNG_MS;
-    node->disk_outpaced =
-        (hung && !configs_single(node)) || (committed && oldest.age_ms >= tolerated_ms);
-    bool stalled = hung || node->disk_outpaced;
+    bool stalled = oldest.age_ms >= HUNG_MS || (committed && oldest.age_ms >= tolerated_ms);
     if (stalled && !node->disk_stalled)
         log_warn("the disk is not responding", "oldest_write_ms=%" PRIu64, oldest.age_ms);
     else if (!stalled && node->disk_stalled)
         log_info("the disk is responding again", "");
     node->disk_stalled = stalled;
+    node->disk_hangs = stalled || oldest.age_ms >= WRITE_MAX_MS;
 }
 
 void latency_run(struct node *node)

@@ -8,7 +8,7 @@
 void latency_start(struct node *node);
 
 /* Once per loop iteration, before the Raft core's timers are checked.  Sets node->disk_stalled,
- * node->disk_outpaced and node->request_timeout_ms. */
+ * node->disk_hangs and node->request_timeout_ms. */
 void latency_run(struct node *node);
 
 /* For how long this node may fall silent, because its files are not in memory; usually 0. */

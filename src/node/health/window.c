@@ -6,13 +6,10 @@
 
 #include "../membership/configs.h"
 #include "../peers.h"
-#include "../replication/raft_core.h"
+#include "leadership.h"
 #include "space.h"
 
-#include <inttypes.h>
-
 enum {
-    REPORT_VALID_MS = 3000,
     COMPACTION_WAIT_US = 1000 * 1000, /* a write waits this long for the history's space */
 };
 
@@ -20,14 +17,11 @@ struct window {
     bool is_known;              /* a majority has reported */
     struct space_report quorum; /* what this node and a majority have */
     struct space_report others; /* what a majority without this node has */
-    raft_id successor;          /* the other voter with the most space; 0: all are stalled */
     uint64_t least_free_bytes;
     uint32_t changes;        /* of this node's own report, when these were computed; */
     uint64_t valid_until_ms; /* 0: a report has arrived since */
 
     bool has_waiter, needs_compaction; /* in this iteration */
-    bool must_transfer;
-    uint64_t transfer_ms; /* when leadership was last handed over; 0: never */
 };
 
 void window_start(struct node *node)
@@ -45,10 +39,6 @@ static uint64_t largest_charge(const struct node *node)
 
 void window_on_report(struct node *node, raft_id from, const struct frame *frame)
 {
-    struct peer *peer = peers_find(node, from);
-    peer->space.report = frame->report.space;
-    peer->space.valid_until_ms =
-        node_now(node) + max_u64(REPORT_VALID_MS, raft_commit_timeout(node->raft));
     node->window->valid_until_ms = 0;
     if (from == node->leader)
         space_want(node, min_u64(frame->report.space.wanted_bytes, largest_charge(node)));
@@ -76,17 +66,14 @@ static void combine_reports(struct node *node)
                                   entry_bytes[MEMBERS_MAX + 1] = { UINT64_MAX };
     uint32_t n = 1, half = configs_voters(configs_current(node)) / 2;
     w->least_free_bytes = own->free_bytes;
-    w->successor = 0;
     for (uint32_t i = 0; i < members->n; i++) {
         const struct peer *peer = peers_find(node, members->at[i].id);
-        if (peer == NULL || node_now(node) >= peer->space.valid_until_ms)
+        if (peer == NULL || node_now(node) >= peer->report_valid_until_ms)
             continue;
-        const struct space_report *report = &peer->space.report;
+        const struct space_report *report = &peer->report.space;
         w->least_free_bytes = min_u64(w->least_free_bytes, report->free_bytes);
         if (!members->at[i].voter)
             continue;
-        if (report->free_bytes >= free_bytes[1] && report->entry_bytes > 0)
-            w->successor = peer->id;
         insert_sorted(window, n, report->window);
         insert_sorted(free_bytes, n, report->free_bytes);
         insert_sorted(entry_bytes, n++, report->entry_bytes);
@@ -148,18 +135,16 @@ static bool may_fit_after_compaction(const struct node *node, const struct op *o
 
 /* True while a transfer is in progress.  Members with equal disks differ a little at any moment,
  * so the others must have clearly more. */
-static bool try_transfer(struct node *node, uint64_t charge)
+static bool yields_for(struct node *node, const struct op *op)
 {
-    struct window *w = node->window;
-    uint64_t since_ms = node_now(node) - w->transfer_ms,
-             timeout_ms = raft_commit_timeout(node->raft);
-    uint64_t margin = 8 * space_last_sample(node)->step_bytes;
-    if (w->transfer_ms != 0 && since_ms < 10 * timeout_ms)
-        return since_ms < timeout_ms;
-    w->must_transfer |= w->others.free_bytes > charge + margin && !node->stopping;
-    if (w->must_transfer)
-        node_wake(node);
-    return w->must_transfer;
+    const struct space_report *others = &node->window->others;
+    struct yield yield = { .reason = YIELD_SPACE };
+    if (!space_is_stalled(node)) {
+        yield.free_bytes = op->write.charge + 8 * space_last_sample(node)->step_bytes;
+        if (others->free_bytes < yield.free_bytes || !fits_log(node, others, op))
+            return false;
+    }
+    return leadership_yield(node, yield) != 0;
 }
 
 bool window_request_space(struct node *node, const struct op *op)
@@ -173,9 +158,7 @@ bool window_request_space(struct node *node, const struct op *op)
         space_want(node, op->write.charge);
         return true;
     }
-    if (space_is_stalled(node)
-            ? w->successor != 0
-            : fits_log(node, &w->others, op) && try_transfer(node, op->write.charge))
+    if (yields_for(node, op))
         return true;
     if (!is_loggable || w->quorum.free_bytes < COMMAND_SIZE_MAX) /* else the write is just huge */
         space_note_refusal(node);
@@ -196,7 +179,7 @@ void window_run(struct node *node)
     struct window *w = node->window;
     const struct space_sample *own = space_last_sample(node);
     if (node->role != RAFT_LEADER) {
-        *w = (struct window) { .transfer_ms = w->transfer_ms };
+        *w = (struct window){ 0 };
         return;
     }
     if (node_now(node) >= w->valid_until_ms || w->changes != own->changes) {
@@ -204,13 +187,5 @@ void window_run(struct node *node)
         w->changes = own->changes;
         combine_reports(node);
     }
-    /* A stalled leader cannot even delete, so a full member does better. */
-    w->must_transfer |=
-        space_is_stalled(node) && node_now(node) > w->transfer_ms + raft_commit_timeout(node->raft);
-    if (w->must_transfer && w->successor != 0) {
-        log_warn("out of disk space, handing over leadership", "to=%016" PRIx64, w->successor);
-        w->transfer_ms = node_now(node);
-        core_transfer_leadership(node, w->successor);
-    }
-    w->must_transfer = w->has_waiter = w->needs_compaction = false;
+    w->has_waiter = w->needs_compaction = false;
 }

@@ -4,6 +4,8 @@
  * learner_promotion.c makes the automatic changes. */
 #include "membership.h"
 
+#include "../health/leadership.h"
+#include "../health/member_health.h"
 #include "../peers.h"
 #include "../replication/raft_core.h"
 #include "configs.h"
@@ -24,55 +26,78 @@ static enum err refuse(struct plan *plan, enum err err, const char *format, ...)
     return err;
 }
 
-/* ---- which members can be reached */
+/* ---- would the cluster still work? */
 
-static bool heard_since(const struct node *node, raft_id id, uint64_t since_ms)
+static struct raft_progress progress_of(const struct node *node, raft_id id)
 {
-    struct raft_progress progress;
-    if (id == node->config.identity.id)
-        return true;
-    return core_progress(node, id, &progress) && progress.last_contact != 0 &&
-           progress.last_contact > since_ms;
+    struct raft_progress progress = { 0 };
+    core_progress(node, id, &progress);
+    return progress;
 }
 
-bool plan_is_reachable(const struct node *node, raft_id id)
+static bool counts(const struct node *node, raft_id id, enum health worst, raft_index proof)
 {
-    return heard_since(node, id, node_ms_ago(node, 2 * raft_network_timeout(node->raft)));
+    return health_of(node, id) <= worst && progress_of(node, id).match >= proof;
 }
 
 static enum err check_majority(const struct node *node, struct plan *plan,
-                               const struct configuration *configuration, const char *which,
-                               uint64_t since_ms)
+                               const struct configuration *c, enum health worst, raft_index proof)
 {
-    const struct raft_members *members = &configuration->members;
-    uint32_t voters = 0, reached = 0;
-    char missing[ADDRESS_MAX + 20] = ""; /* whole addresses: the first is named in a command */
-    for (uint32_t i = 0; i < members->n; i++) {
-        if (!members->at[i].voter)
+    uint32_t voters = configs_voters(c), counted = 0, named = 0;
+    enum health named_health = HEALTH_OK;
+    for (uint32_t i = 0; i < c->members.n; i++) {
+        enum health health = health_of(node, c->members.at[i].id);
+        if (!c->members.at[i].voter)
             continue;
-        voters++;
-        if (heard_since(node, members->at[i].id, since_ms)) {
-            reached++;
-            continue;
+        if (counts(node, c->members.at[i].id, worst, proof)) {
+            counted++;
+        } else if (health >= named_health) {
+            named = i;
+            named_health = health;
         }
-        size_t used = strlen(missing);
-        if (used + 2 + strlen(configuration->raft_addr[i]) < sizeof missing)
-            snprintf(missing + used, sizeof missing - used, "%s%s", used > 0 ? ", " : "",
-                     configuration->raft_addr[i]);
     }
-    if (reached > voters / 2)
+    if (counted > voters / 2)
         return OK;
     return refuse(plan, ERR_QUORUM_AT_RISK,
-                  "of the %u voters %s only %u can be reached and %u are needed; not reached: %s",
-                  voters, which, reached, voters / 2 + 1, missing);
+                  "of the %u voters %s only %u can store writes and %u are needed; the health of "
+                  "this one is %s: %s",
+                  voters, c == &plan->to ? "after the change" : "at present", counted,
+                  voters / 2 + 1,
+                  health_name(named_health > HEALTH_DEFRAGMENTING ? named_health : HEALTH_BEHIND),
+                  c->raft_addr[named]);
 }
 
-enum err plan_check_quorum(const struct node *node, struct plan *plan, uint64_t since_ms)
+/* An answer to a heartbeat proves nothing about a disk, so an idle leader appends an entry. */
+void plan_request_proof(struct node *node, raft_index proof)
 {
-    enum err err = check_majority(node, plan, &plan->to, "after the change", since_ms);
-    if (err == OK)
-        err = check_majority(node, plan, configs_current(node), "at present", since_ms);
-    return err;
+    static const enum raft_kind noop = RAFT_NOOP;
+    raft_index last = raft_last_index(node->raft);
+    if (last < proof && node->commit == last && node->n_log_writes == 0)
+        core_step(node, &(struct raft_event){ .type = RAFT_PROPOSE, .propose = { &noop, 1 } },
+                  NULL);
+}
+
+/* The standard is the present majority's health: if all disks are full, the members can still be
+ * replaced one by one. */
+enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proof)
+{
+    const struct configuration *current = configs_current(node);
+    enum health worst = health_of_majority(node, &current->members);
+    if (worst < HEALTH_DEFRAGMENTING)
+        worst = HEALTH_DEFRAGMENTING;
+    enum err err = check_majority(node, plan, &plan->to, worst, 0);
+    if (err != OK)
+        return err;
+    plan_request_proof(node, proof);
+    err = check_majority(node, plan, current, worst, proof);
+    return err == OK ? check_majority(node, plan, &plan->to, worst, proof) : err;
+}
+
+/* A voter without space for the data and its deletes could stop the cluster. */
+bool plan_is_promotable(const struct node *node, raft_id id)
+{
+    return health_of(node, id) <= HEALTH_FULL && peers_find(node, id)->report.space.window >=
+                                                     statemachine_account(node->sm).durable.charged;
 }
 
 /* ---- editing a configuration */
@@ -178,7 +203,7 @@ static enum err resolve_address_conflict(struct node *node, struct plan *plan,
                           "another, or, if it has lost its data, take its place with "
                           "--replace=%016" PRIx64,
                           change->raft_addr, id, id);
-        if (plan_is_reachable(node, id))
+        if (health_of(node, id) != HEALTH_DOWN)
             return refuse(plan, ERR_MEMBER_EXISTS,
                           "the raft address %.120s belongs to the learner %016" PRIx64 ", which "
                           "is alive",
@@ -203,7 +228,7 @@ static int find_own_learner(const struct node *node, const struct configuration 
         if (at->voter || at->id == replaces || strcmp(c->raft_addr[i], change->raft_addr) != 0)
             continue;
         if (at->incarnation == change->incarnation ||
-            (at->incarnation == 0 && !heard_since(node, at->id, 0)))
+            (at->incarnation == 0 && progress_of(node, at->id).last_contact == 0))
             return (int)i;
     }
     return -1;
@@ -272,23 +297,19 @@ static enum err remove_member(struct node *node, struct plan *plan, raft_id id)
     return OK;
 }
 
-static bool caught_up(struct node *node, raft_id id)
+static enum err promote_on_request(struct node *node, struct plan *plan, int i, bool force)
 {
-    struct raft_progress progress;
-    struct peer *peer = peers_find(node, id);
-    return peer != NULL && peer->learner.caught_up > 0 && core_progress(node, id, &progress);
-}
-
-/* Not overridden by force: a voter that never votes could stall the cluster permanently. */
-static enum err check_answered(struct node *node, struct plan *plan, int i)
-{
-    struct raft_progress progress;
     raft_id id = plan->to.members.at[i].id;
-    if (core_progress(node, id, &progress) && progress.last_contact != 0)
-        return OK;
-    return refuse(plan, ERR_QUORUM_AT_RISK,
-                  "the learner at %.200s has not answered this leader: start it, then promote it",
-                  plan->to.raft_addr[i]);
+    /* Not overridden by force: a voter that never votes could stall the cluster permanently. */
+    if (progress_of(node, id).last_contact == 0)
+        return refuse(
+            plan, ERR_QUORUM_AT_RISK,
+            "the learner at %.200s has not answered this leader: start it, then promote it",
+            plan->to.raft_addr[i]);
+    if (!force && !plan_is_promotable(node, id))
+        return refuse(plan, ERR_QUORUM_AT_RISK, "the learner at %.200s is not ready to vote (%s)",
+                      plan->to.raft_addr[i], health_name(health_of(node, id)));
+    return plan_promote(plan, id);
 }
 
 static enum err replace(struct node *node, struct plan *plan, const struct member_change *change)
@@ -308,14 +329,8 @@ static enum err replace(struct node *node, struct plan *plan, const struct membe
     }
     if (c->members.at[new].voter)
         return remove_member(node, plan, change->id);
-    if (!caught_up(node, change->new_id) && !change->force)
-        return refuse(plan, ERR_CHANGE_UNDER_WAY,
-                      "the new member is a learner and has not caught up yet");
-    enum err err = check_answered(node, plan, new);
-    if (err != OK)
-        return err;
     c->replaces[new] = change->id;
-    return plan_promote(plan, change->new_id);
+    return promote_on_request(node, plan, new, change->force);
 }
 
 static enum err promote_member(struct node *node, struct plan *plan,
@@ -325,19 +340,7 @@ static enum err promote_member(struct node *node, struct plan *plan,
     int i = configuration_slot(c, change->id);
     if (i < 0 || c->members.at[i].voter)
         return satisfied_if(plan, i >= 0, change->id);
-    if (!plan_is_reachable(node, change->id) && !change->force)
-        return refuse(plan, ERR_QUORUM_AT_RISK, "the learner at %.200s cannot be reached",
-                      c->raft_addr[i]);
-    enum err err = check_answered(node, plan, i);
-    if (err != OK)
-        return err;
-    /* A voter that is so far behind could hold up every write. */
-    struct raft_progress progress;
-    if (core_progress(node, change->id, &progress) && progress.snapshot && !change->force)
-        return refuse(plan, ERR_QUORUM_AT_RISK,
-                      "the learner at %.200s has no state yet and is waiting for a snapshot",
-                      c->raft_addr[i]);
-    return plan_promote(plan, change->id);
+    return promote_on_request(node, plan, i, change->force);
 }
 
 enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change)
@@ -379,8 +382,8 @@ enum raft_status plan_propose(struct node *node, const struct plan *plan)
     return core_step(node, &event, &(struct source){ .configuration = &plan->to });
 }
 
-bool plan_removes_self(const struct node *node, const struct plan *plan)
+bool plan_yields_first(struct node *node, const struct plan *plan)
 {
-    int i = configuration_slot(&plan->to, node->config.identity.id);
-    return i < 0 || !plan->to.members.at[i].voter;
+    return configuration_slot(&plan->to, node->config.identity.id) < 0 &&
+           leadership_yield(node, (struct yield){ YIELD_REMOVED, .voter_in = &plan->to }) != 0;
 }

@@ -5,9 +5,12 @@
  * next one. */
 #include "membership.h"
 
+#include "../health/leadership.h"
+#include "../health/member_health.h"
 #include "../peers.h"
-#include "../replication/raft_core.h"
 #include "configs.h"
+
+#include <stdio.h>
 
 enum { CHANGES_MAX = 64 }; /* pending requests; more are refused */
 
@@ -55,15 +58,32 @@ void change_submit(struct node *node, struct op *op)
 
 /* ---- on the leader */
 
-/* True: a transfer to `to` (0: any voter) has started; the request continues after it. */
-static bool start_transfer(struct node *node, struct op *op, raft_id to, uint64_t now_ms)
+/* A request waits a little for members that have just started, or have just been asked. */
+static bool has_waited(struct node *node, struct op *op, uint64_t now_ms)
 {
-    if (!core_transfer_leadership(node, to))
-        return false;
+    if (op->change.stage != CHANGE_ASKING) {
+        op->change.stage = CHANGE_ASKING;
+        op->change.asked_ms = now_ms;
+        op->change.index = raft_last_index(node->raft) + 1;
+    }
+    uint64_t until_ms = op->change.asked_ms + 2 * raft_commit_timeout(node->raft);
+    return now_ms >= min_u64(until_ms, op->change.asked_ms / 2 + op->deadline_ms / 2);
+}
+
+static void await_transfer(struct node *node, struct op *op, uint64_t now_ms)
+{
     op->change.stage = CHANGE_TRANSFERRING;
     op->change.old_leader = node->config.identity.id;
     op->change.transfer_until_ms = now_ms + 2 * raft_commit_timeout(node->raft);
-    return true;
+}
+
+static void refuse_transfer(struct node *node, struct op *op, raft_id to)
+{
+    char why[CHANGE_WHY_MAX] = "no other voter can lead now (see holdfast member list)";
+    if (to != 0)
+        snprintf(why, sizeof why, "that member cannot lead now (%s)",
+                 health_name(health_of(node, to)));
+    refuse(node, op, ERR_QUORUM_AT_RISK, why);
 }
 
 static void begin_transfer(struct node *node, struct op *op, uint64_t now_ms)
@@ -75,12 +95,14 @@ static void begin_transfer(struct node *node, struct op *op, uint64_t now_ms)
         refuse(node, op, ERR_NO_MEMBER, "");
     else if (to != 0 && !configs_is_voter(node, to))
         refuse(node, op, ERR_BAD_REQUEST, "a learner cannot lead: promote it first");
-    else if (start_transfer(node, op, to, now_ms) || node->role != RAFT_LEADER)
-        return;
     else if (configs_single(node))
         refuse(node, op, ERR_BAD_REQUEST, "there is no other voter");
-    else
+    else if (raft_transfer_target(node->raft) != 0)
         refuse(node, op, ERR_CHANGE_UNDER_WAY, "a leadership transfer is in progress");
+    else if (leadership_yield(node, (struct yield){ YIELD_REQUESTED, .id = to }) != 0)
+        await_transfer(node, op, now_ms);
+    else if (has_waited(node, op, now_ms))
+        refuse_transfer(node, op, to);
 }
 
 static void await_applied(struct node *node, struct op *op)
@@ -93,37 +115,33 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
 {
     static struct plan plan;
     const struct member_change *change = op->change.request;
-    if (op->change.stage != CHANGE_ASKING) {
-        op->change.stage = CHANGE_ASKING;
-        op->change.asked_ms = now_ms;
-    }
-    bool over = now_ms >= op->change.asked_ms + 2 * raft_commit_timeout(node->raft);
+    bool over = has_waited(node, op, now_ms);
     enum err err = plan_change(node, &plan, change);
-    /* A node that lost its disk a moment ago still counts as alive at its own address. */
-    if (err == ERR_MEMBER_EXISTS && !over && plan_has_learner_at(node, change->raft_addr))
-        return;
     if (err == OK && plan.satisfied) { /* done, or about to be */
         await_applied(node, op);
         return;
     }
     if (err == OK && !plan_can_propose(node))
         err = ERR_CHANGE_UNDER_WAY;
+    /* Force does not override this: without a majority of the new voters nothing could commit, not
+     * even a rollback. */
+    if (err == OK)
+        err = plan_check_quorum(node, &plan, op->change.index);
+    /* A node that lost its disk a moment ago still counts as alive at its own address. */
+    bool may_pass = err == ERR_QUORUM_AT_RISK ||
+                    (err == ERR_MEMBER_EXISTS && plan_has_learner_at(node, change->raft_addr));
+    if (may_pass && !over) {
+        plan_request_proof(node, op->change.index);
+        return;
+    }
     if (err != OK) {
         refuse(node, op, err, plan.why);
         return;
     }
-    /* Each member must answer a new heartbeat, so that one that just died is not counted.  Force
-     * does not override this: without a majority of the new voters nothing could commit, not even a
-     * rollback. */
-    err = plan_check_quorum(node, &plan, op->change.asked_ms);
-    if (err != OK) {
-        if (over)
-            refuse(node, op, err, plan.why);
+    if (plan_yields_first(node, &plan)) {
+        await_transfer(node, op, now_ms);
         return;
     }
-    /* A leader that is being removed transfers leadership first, to avoid an election timeout. */
-    if (plan_removes_self(node, &plan) && start_transfer(node, op, 0, now_ms))
-        return;
     enum raft_status status = plan_propose(node, &plan);
     if (status == RAFT_OK)
         await_applied(node, op);
@@ -243,9 +261,11 @@ void change_run(struct node *node)
             check_proposed(node, op);
         else if (op->change.stage == CHANGE_WAITING && node->role != RAFT_LEADER)
             forward(node, op, now_ms);
-        else if (op->change.stage == CHANGE_WAITING && op->change.request->type == MEMBER_LEAD)
+        else if (node->role != RAFT_LEADER || op->change.stage == CHANGE_FORWARDED)
+            continue;
+        else if (op->change.request->type == MEMBER_LEAD)
             begin_transfer(node, op, now_ms);
-        else if (node->role == RAFT_LEADER && op->change.stage != CHANGE_FORWARDED)
+        else
             begin_change(node, op, now_ms);
     }
 }

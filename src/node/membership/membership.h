@@ -27,13 +27,15 @@ void plan_remove(struct configuration *c, raft_id id);
 /* Makes the learner a voter, and removes the member that it replaces.  Changes nothing if the plan
  * no longer has that learner, or there would be too many voters. */
 MUST_CHECK enum err plan_promote(struct plan *plan, raft_id id);
-bool plan_is_reachable(const struct node *node, raft_id id);
+bool plan_is_promotable(const struct node *node, raft_id id);
 enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change);
-/* ERR_QUORUM_AT_RISK unless majorities of the new and the current voters responded since then. */
-enum err plan_check_quorum(const struct node *node, struct plan *plan, uint64_t since_ms);
+/* ERR_QUORUM_AT_RISK until healthy majorities of the new and the current voters have stored the
+ * entry `proof`: the first one after the request. */
+enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proof);
+void plan_request_proof(struct node *node, raft_index proof); /* for a later check */
 bool plan_has_learner_at(const struct node *node, const char *raft_addr);
-/* This node would have no vote any more: another one has to lead. */
-bool plan_removes_self(const struct node *node, const struct plan *plan);
+/* True: the plan removes this node, and a transfer is in progress to avoid an election timeout. */
+bool plan_yields_first(struct node *node, const struct plan *plan);
 bool plan_can_propose(const struct node *node); /* no change is under way */
 enum raft_status plan_propose(struct node *node, const struct plan *plan);
 
@@ -42,7 +44,6 @@ enum raft_status plan_propose(struct node *node, const struct plan *plan);
 void promotion_start(struct node *node);
 void promotion_run(struct node *node);
 uint64_t promotion_deadline(const struct node *node);
-void promotion_new_leader(struct node *node); /* resets the learners' progress checks */
 
 /* ---- peer_identity.c: verifies a sender's id and data directory */
 

@@ -15,7 +15,6 @@
 struct core {
     struct raft_update update; /* of the last step */
     bool stepping;
-    bool unfit;                /* the Raft core knows that this node should not lead */
 };
 
 void core_start(struct node *node, const struct raft_config *config, const struct raft_boot *boot)
@@ -229,12 +228,6 @@ raft_ticket core_last_ticket(const struct node *node)
     return node->core->update.ticket;
 }
 
-bool core_transfer_leadership(struct node *node, raft_id to)
-{
-    struct raft_event event = { .type = RAFT_TRANSFER, .transfer.to = to };
-    return core_step(node, &event, NULL) == RAFT_OK;
-}
-
 bool core_progress(const struct node *node, raft_id id, struct raft_progress *out)
 {
     struct raft_progress all[RAFT_MEMBERS_MAX];
@@ -261,22 +254,11 @@ static void step(struct node *node, struct raft_event event)
     ASSERT(status != RAFT_INVALID || event.type == RAFT_RECV);
 }
 
-/* A leader must step down if its disk hangs (etcd #13527) or its data is wrong. */
-static void check_can_lead(struct node *node)
-{
-    bool unfit = node->disk_outpaced || statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED;
-    if (unfit == node->core->unfit)
-        return;
-    node->core->unfit = unfit;
-    step(node, (struct raft_event){ .type = RAFT_DISK, .disk.stalled = unfit });
-}
-
 void core_run(struct node *node)
 {
     struct raft_msg own;
     if (node_now(node) >= node->core->update.deadline)
         step(node, (struct raft_event){ .type = RAFT_TICK });
-    check_can_lead(node);
     while (outbox_take_loopback(node, &own))
         step(node, (struct raft_event){ .type = RAFT_RECV, .recv.msg = &own });
     for (uint32_t i = 0; i < node->n_peers; i++) {

@@ -24,8 +24,6 @@ void core_run(struct node *node);
 uint64_t core_deadline(const struct node *node);
 /* Of the write that the last step asked for; 0: none. */
 raft_ticket core_last_ticket(const struct node *node);
-/* True: a leadership transfer to `to` (0: the most advanced voter) has started. */
-bool core_transfer_leadership(struct node *node, raft_id to);
 /* What the core knows of a member; false: there is no such member. */
 bool core_progress(const struct node *node, raft_id id, struct raft_progress *out);
 

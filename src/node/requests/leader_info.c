@@ -2,6 +2,7 @@
  * by id, so a follower returns it once it has applied up to the leader's commit index. */
 #include "requests.h"
 
+#include "../health/member_health.h"
 #include "../peers.h"
 
 enum { TIMEOUT_MS = 500 }; /* after this the client gets this node's own view */
@@ -20,6 +21,7 @@ static void fill_view(struct node *node, struct leader_view *view)
         bool self = members[i].id == node->config.identity.id;
         member->id = members[i].id;
         member->voter = members[i].voter;
+        member->health = health_of(node, member->id);
         member->match = members[i].match;
         if (self)
             member->silence_ms = 0;

@@ -8,12 +8,9 @@
 #include "snapshots.h"
 
 #include "../health/space.h"
-#include "../membership/configs.h"
 #include "../replication/apply_log.h"
-#include "../replication/flush_policy.h"
 #include "../replication/log_compaction.h"
 #include "../replication/log_writer.h"
-#include "../replication/raft_core.h"
 
 #include <holdfast/text.h>
 
@@ -51,7 +48,6 @@ struct defrag {
     unsigned round;
     uint64_t begun_ms, dropping_ms;
     uint64_t writes, progress_ms; /* flushes and drops so far, and when that last changed */
-    bool handed_over;
     struct snapshot_job job;
 };
 
@@ -134,7 +130,6 @@ static void serve_waiting(struct node *node)
     defrag->begun_ms = defrag->progress_ms = node_now(node);
     defrag->sizes.bytes_before = file_bytes(node);
     defrag->round = 0;
-    defrag->handed_over = false;
     begin_round(node);
 }
 
@@ -204,18 +199,6 @@ void defrag_saved(struct node *node, const struct log_job *job)
     node->state->ops->install(node->state, on_installed, node);
 }
 
-/* Without flushes a node stops applying when its write buffer is full.  The others can continue. */
-static void hand_over_if_stalled(struct node *node)
-{
-    if (node->role != RAFT_LEADER || configs_single(node) || node->defrag->handed_over ||
-        flush_limit_work(node, 1) > 0)
-        return;
-    node->defrag->handed_over = true;
-    log_info("the write buffer is full during a defragmentation, handing over leadership",
-             "term=%" PRIu64, node->term);
-    core_transfer_leadership(node, 0);
-}
-
 /* ---- work per loop iteration */
 
 /* In the phases that wait for other modules.  True: it has ended. */
@@ -241,8 +224,6 @@ void defrag_run(struct node *node)
     struct defrag *defrag = node->defrag;
     if (!TAILQ_EMPTY(&defrag->waiting))
         serve_waiting(node);
-    if (defrag->phase == REWRITING_STATE)
-        hand_over_if_stalled(node);
     if ((defrag->phase != FLUSHING && defrag->phase != DROPPING && defrag->phase != PAUSING) ||
         gives_up(node, now_ms))
         return;

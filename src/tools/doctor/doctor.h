@@ -98,7 +98,6 @@ struct observed_node {
     char id[20], name[NODE_NAME_MAX + 1], cluster[20], recovered_from[20], state[16], leader[20],
         digest[20], version[32], alarms[128];
     uint64_t term, commit, applied, keys;
-    uint64_t heartbeat_ms;
     uint64_t log_write_us;                /* 0, UINT64_MAX: not known */
     double round_trip_us, clock_ahead_ms; /* compared with a majority, as it has measured */
     uint32_t n_unreachable;
@@ -126,7 +125,8 @@ void doctor_check_space(struct report *report, const struct observed_node *node,
 struct observed_member { /* as the leader sees it */
     char id[20], name[NODE_NAME_MAX + 1], role[16], http_addr[ADDRESS_MAX + 1],
         raft_addr[ADDRESS_MAX + 1];
-    uint64_t match, lag, silence_ms; /* UINT64_MAX: not known */
+    enum health health;              /* HEALTH_OK without the view of the leader */
+    uint64_t match, lag;             /* UINT64_MAX: not known */
     bool stuck;                      /* lag did not shrink between two samples */
 };
 
@@ -154,8 +154,6 @@ void doctor_read_info(struct holdfast_bytes json, struct observed_cluster *out);
 bool doctor_prefers(const struct observed_cluster *one, const struct observed_cluster *other);
 /* The node responds and belongs to the cluster being diagnosed. */
 bool doctor_in_cluster(const struct observed_cluster *cluster, const struct observed_node *node);
-/* A member silent for longer counts as unreachable. */
-uint64_t doctor_silence_limit_ms(const struct observed_cluster *cluster);
 /* The leader reaches exactly the members that we reach, and so do the other nodes.  If not, a
  * member may just have started or stopped. */
 bool doctor_views_agree(const struct observed_cluster *cluster);

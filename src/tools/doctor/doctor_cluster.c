@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { SAMPLES_MAX = 3, RESAMPLE_MS = 700, RESAMPLE_MAX_MS = 5000 };
+enum { SAMPLES_MAX = 3, RESAMPLE_MS = 700 };
 
 /* ---- parsing responses */
 
@@ -107,7 +107,6 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     read_limits(cJSON_GetObjectItemCaseSensitive(json, "limits_reached"), out->turned_away);
     read_space(cJSON_GetObjectItemCaseSensitive(json, "space"), &out->space);
     out->term = number(json, "term");
-    out->heartbeat_ms = number(json, "heartbeat_ms");
     out->log_write_us = number(json, "log_write_us");
     out->round_trip_us = cJSON_GetNumberValue(cJSON_GetObjectItem(json, "majority_round_trip_us"));
     out->clock_ahead_ms = cJSON_GetNumberValue(cJSON_GetObjectItem(json, "clock_ahead_ms"));
@@ -155,7 +154,11 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
         copy_text(item, "raft_addr", member->raft_addr, sizeof member->raft_addr);
         member->match = number(item, "match_index");
         member->lag = number(item, "lag");
-        member->silence_ms = number(item, "last_contact_ms");
+        char health[16];
+        copy_text(item, "health", health, sizeof health);
+        for (enum health i = 0; i < HEALTHS; i++)
+            if (strcmp(health, health_name(i)) == 0)
+                member->health = i;
     }
     cJSON_Delete(json);
 }
@@ -268,13 +271,6 @@ static bool is_stable(const struct observed_cluster *cluster)
     return leaders == 1 && cluster->from_leader && doctor_views_agree(cluster);
 }
 
-/* Long enough for the leader to notice a member that was killed just now. */
-static int resample_ms(const struct observed_cluster *cluster)
-{
-    uint64_t limit_ms = doctor_silence_limit_ms(cluster);
-    return (limit_ms < RESAMPLE_MAX_MS ? (int)limit_ms : RESAMPLE_MAX_MS) + 200;
-}
-
 static bool any_behind(const struct observed_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->n_members; i++)
@@ -318,7 +314,7 @@ int doctor_online(struct report *report, struct connect *connect, uint32_t timeo
     sample(&client, cluster);
     bool any = any_responds(cluster);
     for (int samples = 1; any && !is_stable(cluster) && samples < SAMPLES_MAX; samples++) {
-        poll(NULL, 0, resample_ms(cluster));
+        poll(NULL, 0, RESAMPLE_MS);
         sample(&client, cluster);
     }
     if (any && any_behind(cluster))

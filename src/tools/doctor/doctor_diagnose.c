@@ -11,10 +11,7 @@
 #include <string.h>
 
 enum {
-    HEARTBEATS_MISSED = 10, /* a member silent for longer is unreachable, */
-    SILENCE_MIN_MS = 500,   /* but a busy machine may be this late */
     CLOCKS_APART_MS = 1000,
-    LAG_MAX = 10 * 1000,      /* entries */
     SLOW_DISK_US = 20 * 1000, /* a log write that takes longer, */
     SLOWER_TIMES = 5,         /* and this many times as long as on any other node */
     BACKUP_AGE_MAX_HOURS = 48,
@@ -48,17 +45,6 @@ static bool is_voter(const struct observed_member *member)
     return strcmp(member->role, "learner") != 0;
 }
 
-uint64_t doctor_silence_limit_ms(const struct observed_cluster *cluster)
-{
-    uint64_t within_ms = SILENCE_MIN_MS;
-    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
-        const struct observed_node *node = &cluster->nodes[i];
-        if (node->responds && HEARTBEATS_MISSED * node->heartbeat_ms > within_ms)
-            within_ms = HEARTBEATS_MISSED * node->heartbeat_ms;
-    }
-    return within_ms;
-}
-
 /* Members announce their HTTP addresses through the log, so in a new cluster we can ask only the
  * nodes in --endpoints. */
 static bool is_heard_at_bootstrap(const struct observed_cluster *cluster,
@@ -81,9 +67,7 @@ static bool is_reachable(const struct observed_cluster *cluster,
 {
     if (!cluster->from_leader)
         return node_of(cluster, member->id) != NULL || is_heard_at_bootstrap(cluster, member);
-    return strcmp(member->role, "leader") == 0 ||
-           (member->silence_ms != UINT64_MAX &&
-            member->silence_ms <= doctor_silence_limit_ms(cluster));
+    return member->health != HEALTH_DOWN;
 }
 
 /* Why a node cannot connect to this member, and that node in *from: the leader, if it is one of
@@ -121,7 +105,7 @@ bool doctor_views_agree(const struct observed_cluster *cluster)
         const struct observed_member *member = &cluster->members[i];
         const struct observed_node *from;
         bool responds = node_of(cluster, member->id) != NULL;
-        if (is_reachable(cluster, member) != responds ||
+        if (is_reachable(cluster, member) != responds || member->health == HEALTH_BEHIND ||
             (responds && failed_link(cluster, member, &from) != NULL))
             return false;
     }
@@ -470,12 +454,6 @@ struct votes {
     unsigned all, reachable, behind; /* behind: reachable, but not caught up */
 };
 
-static bool is_behind(const struct observed_cluster *cluster, const struct observed_member *member)
-{
-    const struct observed_node *node = node_of(cluster, member->id);
-    return member->stuck || (node != NULL && node->fetching);
-}
-
 static struct votes count_votes(const struct observed_cluster *cluster, bool with_leaving)
 {
     struct votes count = { 0 };
@@ -485,7 +463,8 @@ static struct votes count_votes(const struct observed_cluster *cluster, bool wit
             continue;
         count.all++;
         count.reachable += is_reachable(cluster, member);
-        count.behind += is_reachable(cluster, member) && is_behind(cluster, member);
+        count.behind +=
+            is_reachable(cluster, member) && (member->stuck || member->health >= HEALTH_BEHIND);
     }
     return count;
 }
@@ -618,7 +597,7 @@ static void check_lag(struct report *report, const struct observed_cluster *clus
         problem(report, name, "check its log and its disk",
                 "%s %" PRIu64 " entries behind, and is not catching up",
                 is_voter(member) ? "is" : "is a learner", member->lag);
-    else if (member->lag > LAG_MAX)
+    else if (member->health == HEALTH_BEHIND)
         warning(report, name, "if this persists, check its disk and the network",
                 "is %" PRIu64 " entries behind the leader", member->lag);
 }

@@ -74,7 +74,8 @@ static void write_info_reply(struct writer *writer, const struct frame *frame)
         write_u64(writer, member->match);
         write_u64(writer, member->silence_ms);
         write_u8(writer, member->voter);
-        write_zeros(writer, 7);
+        write_u8(writer, (uint8_t)member->health);
+        write_zeros(writer, 6);
     }
 }
 
@@ -238,8 +239,9 @@ static bool read_info_reply(struct reader *reader, struct frame *out)
         member->match = read_u64(reader);
         member->silence_ms = read_u64(reader);
         member->voter = read_bool(reader);
-        read_zeros(reader, 7);
-        if (member->id == 0)
+        member->health = read_u8(reader);
+        read_zeros(reader, 6);
+        if (member->id == 0 || member->health >= HEALTHS)
             return false;
     }
     return true;

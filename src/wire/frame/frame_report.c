@@ -5,57 +5,66 @@ enum { HEADER_SIZE = 44, LINK_SIZE = 12 };
 
 size_t frame_report_size(const struct frame *frame)
 {
-    return HEADER_SIZE + (size_t)frame->report.health.n * LINK_SIZE;
+    return HEADER_SIZE + (size_t)frame->report.measured.n * LINK_SIZE;
 }
 
 void frame_report_write(struct writer *writer, const struct frame *frame)
 {
-    const struct member_health *health = &frame->report.health;
-    ASSERT(health->n <= MEMBERS_MAX && frame->report.pause_ms / PAUSE_STEP_MS <= UINT8_MAX);
+    const struct measurements *measured = &frame->report.measured;
+    ASSERT(measured->n <= MEMBERS_MAX && frame->report.pause_ms / PAUSE_STEP_MS <= UINT8_MAX);
     write_u64(writer, frame->report.space.window);
     write_u64(writer, frame->report.space.free_bytes);
     write_u64(writer, frame->report.space.entry_bytes);
     write_u64(writer, frame->report.space.wanted_bytes);
-    write_u32(writer, health->log_write_us);
-    write_u8(writer, health->symptoms);
-    write_u8(writer, health->degraded);
-    write_u8(writer, health->n);
+    write_u32(writer, measured->log_write_us);
+    write_u8(writer, (uint8_t)frame->report.health);
+    write_u8(writer, measured->degraded);
+    write_u8(writer, measured->n);
     write_u8(writer, (uint8_t)(frame->report.pause_ms / PAUSE_STEP_MS));
     write_u32(writer, frame->report.write_ms);
-    for (uint32_t i = 0; i < health->n; i++) {
-        write_u64(writer, health->peer[i]);
-        write_u32(writer, health->round_trip_us[i]);
+    for (uint32_t i = 0; i < measured->n; i++) {
+        write_u64(writer, measured->peer[i]);
+        write_u32(writer, measured->round_trip_us[i]);
     }
 }
 
 bool frame_report_read(struct reader *reader, struct frame *out)
 {
-    struct member_health *health = &out->report.health;
+    struct measurements *measured = &out->report.measured;
     out->report.space.window = read_u64(reader);
     out->report.space.free_bytes = read_u64(reader);
     out->report.space.entry_bytes = read_u64(reader);
     out->report.space.wanted_bytes = read_u64(reader);
-    health->log_write_us = read_u32(reader);
-    health->symptoms = read_u8(reader);
-    health->degraded = read_u8(reader);
-    health->n = read_u8(reader);
+    measured->log_write_us = read_u32(reader);
+    out->report.health = read_u8(reader);
+    measured->degraded = read_u8(reader);
+    measured->n = read_u8(reader);
     out->report.pause_ms = (uint32_t)read_u8(reader) * PAUSE_STEP_MS;
     out->report.write_ms = read_u32(reader);
-    if (health->n > MEMBERS_MAX || (health->symptoms | health->degraded) >> DEGRADATIONS != 0)
+    if (measured->n > MEMBERS_MAX || measured->degraded >> DEGRADATIONS != 0 ||
+        out->report.health >= HEALTHS)
         return false;
-    for (uint32_t i = 0; i < health->n; i++) {
-        health->peer[i] = read_u64(reader);
-        health->round_trip_us[i] = read_u32(reader);
+    for (uint32_t i = 0; i < measured->n; i++) {
+        measured->peer[i] = read_u64(reader);
+        measured->round_trip_us[i] = read_u32(reader);
     }
     return true;
 }
 
-uint32_t health_round_trip_us(const struct member_health *health, raft_id peer)
+uint32_t measured_round_trip_us(const struct measurements *measured, raft_id peer)
 {
-    for (uint32_t i = 0; i < health->n; i++)
-        if (health->peer[i] == peer)
-            return health->round_trip_us[i];
+    for (uint32_t i = 0; i < measured->n; i++)
+        if (measured->peer[i] == peer)
+            return measured->round_trip_us[i];
     return 0;
+}
+
+const char *health_name(enum health health)
+{
+    static const char *const names[HEALTHS] = { "ok",     "slow",     "defragmenting", "full",
+                                                "behind", "stopping", "diverged",      "no_space",
+                                                "hung",   "damaged",  "down" };
+    return names[health];
 }
 
 const char *degradation_name(enum degradation degradation)

@@ -1,7 +1,8 @@
 /* cluster_service.c - members and leadership.  A member's peer URL is its raft address.
  *
- * To etcd's clients, a learner is a member that waits to be promoted.  So one that gets its vote
- * automatically is not shown as a learner. */
+ * To etcd's clients, a learner is a member that waits to be promoted.  One that gets its vote
+ * automatically is shown as an unstarted voter until it has the vote: without a name or client URL.
+ */
 #include "../../monitoring/tls_status.h"
 #include "services.h"
 
@@ -54,7 +55,7 @@ static Etcd__Member *describe(struct call *call, raft_id id, const char *raft_ad
     member->islearner = learner;
     MESSAGE_ADD(arena, member, peerurls,
                 url_of(arena, api->config.peer_tls != NULL ? "https://" : "http://", raft_addr));
-    if (known != NULL && known->http_addr[0] != '\0') {
+    if (known != NULL && known->http_addr[0] != '\0' && (known->voter || known->stays)) {
         member->name = field_of_text(known->name);
         MESSAGE_ADD(arena, member, clienturls,
                     url_of(arena, api_url_scheme(api), known->http_addr));

@@ -28,6 +28,7 @@ static void write_progress(struct json *out, const struct leader_view *info,
                            const struct info_member *progress)
 {
     bool lags = progress != NULL && info->last > progress->match;
+    info_member_text(out, "health", progress != NULL ? health_name(progress->health) : "");
     json_u64_or_null(out, "lag", progress != NULL, lags ? info->last - progress->match : 0);
     json_u64_or_null(out, "last_contact_ms", progress != NULL && progress->silence_ms != UINT64_MAX,
                      progress != NULL ? progress->silence_ms : 0);
@@ -35,21 +36,21 @@ static void write_progress(struct json *out, const struct leader_view *info,
 
 /* ---- /cluster/info */
 
-static void write_health(struct json *out, const struct node_member *member)
+static void write_measurements(struct json *out, const struct node_member *member)
 {
-    const struct member_health *health = &member->health;
-    if (!member->has_health)
+    const struct measurements *measured = &member->measured;
+    if (!member->is_measured)
         return;
     json_open(out, "degraded", '[');
     for (int i = 0; i < DEGRADATIONS; i++)
-        if (health->degraded >> i & 1)
+        if (measured->degraded >> i & 1)
             json_text(out, NULL, degradation_name((enum degradation)i));
     json_close(out, ']');
     json_open(out, "reaches", '[');
-    for (uint32_t i = 0; i < health->n; i++) {
+    for (uint32_t i = 0; i < measured->n; i++) {
         json_open(out, NULL, '{');
-        json_id(out, "id", health->peer[i]);
-        json_u64(out, "round_trip_us", health->round_trip_us[i]);
+        json_id(out, "id", measured->peer[i]);
+        json_u64(out, "round_trip_us", measured->round_trip_us[i]);
         json_close(out, '}');
     }
     json_close(out, ']');
@@ -73,7 +74,7 @@ static void write_info_member(struct json *out, const struct node_member *member
     json_u64_or_null(out, "match_index", progress != NULL, progress != NULL ? progress->match : 0);
     write_progress(out, info, progress);
     json_bool(out, "self", member->id == status->id);
-    write_health(out, member);
+    write_measurements(out, member);
     json_close(out, '}');
 }
 

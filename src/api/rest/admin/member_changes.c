@@ -74,19 +74,18 @@ static bool path_member(struct call *call, const char *action, struct problem *p
 /* A lost member may always be removed, and then the others are a majority again. */
 static void advise_change(const struct op *op, char *out, size_t size)
 {
-    static const char before[] = "not reached: ";
-    const char *missing = op->why != NULL ? strstr(op->why, before) : NULL;
+    const char *unhealthy = op->why != NULL ? strstr(op->why, "this one is ") : NULL;
+    const char *address = unhealthy != NULL ? strrchr(unhealthy, ' ') + 1 : NULL;
     out[0] = '\0';
     if (op->err == ERR_CHANGE_UNDER_WAY)
         snprintf(out, size, "try again when it is done");
     if (op->outcome == OUTCOME_UNKNOWN)
         snprintf(out, size, "GET /cluster/members shows whether the change was made");
-    if (op->err != ERR_QUORUM_AT_RISK || missing == NULL)
-        return;
-    missing += strlen(before);
-    snprintf(out, size,
-             "start the unreachable member; if it is lost for good, remove it first: holdfast "
-             "member remove %.*s", (int)strcspn(missing, ","), missing);
+    if (op->err == ERR_QUORUM_AT_RISK && address != NULL)
+        snprintf(out, size,
+                 "start or repair that member; if it is lost for good, remove it first: holdfast "
+                 "member remove %s",
+                 address);
 }
 
 static void fail_change(struct call *call)

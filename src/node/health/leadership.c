@@ -1,0 +1,157 @@
+/* leadership.c - ranks the successors, and starts leadership transfers.
+ *
+ * A leader that stays can still answer reads and keepalives, even if every disk hangs.  So it never
+ * steps down in the hope that another member is elected: it names one that can be. */
+#include "leadership.h"
+
+#include "../membership/configs.h"
+#include "../peers.h"
+#include "../replication/flush_policy.h"
+#include "../replication/raft_core.h"
+#include "health_probes.h"
+#include "member_health.h"
+#include "space.h"
+
+#include <inttypes.h>
+
+enum {
+    BACKOFF_MAX_TIMEOUTS = 32,
+    DISTANCE_STEP_US = 10 * 1000, /* smaller differences between round trips are noise */
+};
+
+static const struct {
+    const char *name;
+    enum health worst; /* of the successor */
+    bool is_fault;     /* the successor may share it, so its health must have lasted */
+} REASONS[] = {
+    [YIELD_REQUESTED] = { "requested", HEALTH_FULL, false },
+    [YIELD_REMOVED] = { "removed", HEALTH_FULL, false },
+    [YIELD_STOPPING] = { "stopping", HEALTH_BEHIND, false },
+    [YIELD_DISK] = { "disk", HEALTH_BEHIND, true },
+    [YIELD_SPACE] = { "space", HEALTH_FULL, false },
+    [YIELD_DEFRAGMENTING] = { "defragmenting", HEALTH_SLOW, false },
+    [YIELD_DEGRADED] = { "degraded", HEALTH_OK, true },
+};
+
+struct leadership {
+    struct { /* the last attempt */
+        enum yield_reason reason;
+        raft_id to;
+        raft_term term;
+        uint64_t at_ms;
+        uint64_t backoff_timeouts;
+    } last;
+    bool is_unfit; /* as the Raft core knows */
+};
+
+void leadership_start(struct node *node)
+{
+    node->leadership = memory_new(sizeof *node->leadership);
+}
+
+/* ---- the ranking */
+
+static bool is_eligible(const struct node *node, const struct yield *yield, raft_id id)
+{
+    const struct configuration *among = yield->voter_in;
+    const struct peer *peer = peers_find(node, id);
+    int slot = among != NULL ? configuration_slot(among, id) : 0;
+    if (peer == NULL || (yield->id != 0 && yield->id != id) ||
+        (among != NULL && (slot < 0 || !among->members.at[slot].voter)))
+        return false;
+    if (REASONS[yield->reason].is_fault && health_age_ms(node, id) < node->config.election_max_ms)
+        return false;
+    return health_of(node, id) <= REASONS[yield->reason].worst &&
+           peer->report.space.free_bytes >= yield->free_bytes;
+}
+
+/* Compared from the first element on; lower is better. */
+struct rank {
+    uint64_t by[5];
+};
+
+static struct rank rank_of(const struct node *node, const struct raft_progress *member)
+{
+    const struct leadership *l = node->leadership;
+    bool has_failed = l->last.term == node->term && l->last.to == member->id;
+    return (struct rank){ { has_failed, health_of(node, member->id),
+                            probes_majority_us(node, member->id) / DISTANCE_STEP_US, ~member->match,
+                            ~member->last_contact } };
+}
+
+static bool is_better(struct rank a, struct rank b)
+{
+    for (size_t i = 0; i < sizeof a.by / sizeof a.by[0]; i++)
+        if (a.by[i] != b.by[i])
+            return a.by[i] < b.by[i];
+    return false;
+}
+
+static raft_id choose_successor(const struct node *node, const struct yield *yield)
+{
+    struct raft_progress members[RAFT_MEMBERS_MAX], *best = NULL;
+    uint64_t health[RAFT_MEMBERS_MAX];
+    uint32_t n = raft_progress(node->raft, members);
+    for (uint32_t i = 0; i < n; i++) {
+        health[i] = health_of(node, members[i].id);
+        if (members[i].voter && is_eligible(node, yield, members[i].id) &&
+            (best == NULL || is_better(rank_of(node, &members[i]), rank_of(node, best))))
+            best = &members[i];
+    }
+    bool can_vote = raft_majority_bound(node->raft, health) < HEALTH_HUNG;
+    return best != NULL && can_vote ? best->id : 0;
+}
+
+/* ---- yielding */
+
+/* Writes wait during each attempt, so attempts that follow each other become rarer. */
+raft_id leadership_yield(struct node *node, struct yield yield)
+{
+    struct leadership *l = node->leadership;
+    uint64_t timeouts = (node_now(node) - l->last.at_ms) / raft_commit_timeout(node->raft);
+    bool repeats = yield.reason == l->last.reason && yield.reason != YIELD_REQUESTED &&
+                   timeouts < 2 * BACKOFF_MAX_TIMEOUTS;
+    if (node->role != RAFT_LEADER || raft_transfer_target(node->raft) != 0 ||
+        (repeats && timeouts < l->last.backoff_timeouts))
+        return raft_transfer_target(node->raft);
+    raft_id to = choose_successor(node, &yield);
+    struct raft_event event = { .type = RAFT_TRANSFER, .transfer.to = to };
+    if (to == 0 || core_step(node, &event, NULL) != RAFT_OK)
+        return 0;
+    log_write(yield.reason <= YIELD_STOPPING ? LOG_LEVEL_INFO : LOG_LEVEL_WARN,
+              "handing over leadership", "reason=%s to=%016" PRIx64, REASONS[yield.reason].name,
+              to);
+    node->stats.degraded_handovers += yield.reason == YIELD_DEGRADED;
+    l->last.backoff_timeouts =
+        repeats ? min_u64(2 * l->last.backoff_timeouts, BACKOFF_MAX_TIMEOUTS) : 1;
+    l->last.reason = yield.reason;
+    l->last.to = to;
+    l->last.term = node->term;
+    l->last.at_ms = node_now(node);
+    return to;
+}
+
+/* A leader with wrong data is the one that steps down without a successor: it would expire the
+ * wrong leases. */
+static void check_fitness(struct node *node)
+{
+    bool is_unfit = statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED ||
+                    (node->disk_stalled && node->role != RAFT_LEADER && !configs_single(node));
+    if (is_unfit != node->leadership->is_unfit)
+        core_step(node, &(struct raft_event){ .type = RAFT_DISK, .disk.stalled = is_unfit }, NULL);
+    node->leadership->is_unfit = is_unfit;
+}
+
+void leadership_run(struct node *node)
+{
+    health_run(node);
+    check_fitness(node);
+    if (node->disk_stalled) /* etcd #13527 */
+        leadership_yield(node, (struct yield){ .reason = YIELD_DISK });
+    else if (space_is_stalled(node)) /* it cannot even delete, so a full member does better */
+        leadership_yield(node, (struct yield){ .reason = YIELD_SPACE });
+    else if (node->rewriting && flush_limit_work(node, 1) == 0) /* its write buffer is full */
+        leadership_yield(node, (struct yield){ .reason = YIELD_DEFRAGMENTING });
+    else if (node->degraded & node->symptoms)
+        leadership_yield(node, (struct yield){ .reason = YIELD_DEGRADED });
+}

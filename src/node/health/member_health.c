@@ -1,0 +1,107 @@
+/* member_health.c - combines a member's report with its progress in the Raft core.
+ *
+ * Lag is measured in rounds, as in thesis 4.2.1.  A round ends when the member has stored all that
+ * the leader's log held at its start.  A member keeps up if a round takes less than a timeout. */
+#include "member_health.h"
+
+#include "../peers.h"
+#include "../replication/raft_core.h"
+#include "space.h"
+
+enum health health_own(const struct node *node)
+{
+    const struct space_sample *space = space_last_sample(node);
+    if (node->stateless)
+        return HEALTH_DAMAGED;
+    if (node->disk_hangs)
+        return HEALTH_HUNG;
+    if (space_is_stalled(node) || node->snapshot_too_large)
+        return HEALTH_NO_SPACE;
+    if (node_is_diverged(node))
+        return HEALTH_DIVERGED;
+    if (node->stopping || node->removed)
+        return HEALTH_STOPPING;
+    if (node->installing || node_is_catching_up(node))
+        return HEALTH_BEHIND;
+    if (space->report.free_bytes < space->step_bytes)
+        return HEALTH_FULL;
+    if (node->rewriting)
+        return HEALTH_DEFRAGMENTING;
+    return node->symptoms != 0 || node->degraded != 0 ? HEALTH_SLOW : HEALTH_OK;
+}
+
+static bool is_recent(const struct node *node, const struct peer *peer, uint64_t contact_ms)
+{
+    uint64_t timeout_ms = 2 * raft_network_timeout(node->raft) + peer->report.pause_ms;
+    return contact_ms > node_ms_ago(node, timeout_ms);
+}
+
+enum health health_of(const struct node *node, raft_id id)
+{
+    const struct peer *peer = peers_find(node, id);
+    struct raft_progress progress;
+    if (id == node->config.identity.id)
+        return health_own(node);
+    if (peer == NULL || peer->silent || !core_progress(node, id, &progress))
+        return HEALTH_DOWN;
+    enum health reported = peer->report.health;
+    /* Such a member may be unable to answer heartbeats. */
+    if (reported >= HEALTH_HUNG && node_now(node) < peer->report_valid_until_ms)
+        return reported;
+    if (!is_recent(node, peer, progress.last_contact))
+        return HEALTH_DOWN;
+    bool keeps_up =
+        (peer->health.term == node->term && peer->health.keeps_up && !progress.snapshot) ||
+        progress.match == raft_last_index(node->raft);
+    return keeps_up || reported > HEALTH_BEHIND ? reported : HEALTH_BEHIND;
+}
+
+uint64_t health_age_ms(const struct node *node, raft_id id)
+{
+    const struct health_record *record = &peers_find(node, id)->health;
+    bool is_same = record->term == node->term && record->verdict == health_of(node, id);
+    return is_same ? node_now(node) - record->verdict_ms : 0;
+}
+
+enum health health_of_majority(const struct node *node, const struct raft_members *members)
+{
+    uint32_t count[HEALTHS] = { 0 }, voters = 0, within = 0;
+    for (uint32_t i = 0; i < members->n; i++) {
+        voters += members->at[i].voter;
+        count[health_of(node, members->at[i].id)] += members->at[i].voter;
+    }
+    enum health worst = HEALTH_OK;
+    while (worst < HEALTH_DOWN && (within += count[worst]) <= voters / 2)
+        worst++;
+    return worst;
+}
+
+static void update_record(struct node *node, struct peer *peer, uint64_t now_ms)
+{
+    struct health_record *record = &peer->health;
+    struct raft_progress progress = { 0 };
+    core_progress(node, peer->id, &progress);
+    if (record->term != node->term)
+        *record = (struct health_record){ .term = node->term, .is_late = true, .verdict = HEALTHS };
+    if (progress.match >= record->round_index) {
+        record->keeps_up = !record->is_late;
+        record->is_late = false;
+        record->round_index = raft_last_index(node->raft);
+        record->round_ms = now_ms;
+    } else if (now_ms > record->round_ms + raft_commit_timeout(node->raft)) {
+        record->keeps_up = false;
+        record->is_late = true;
+    }
+    enum health verdict = health_of(node, peer->id);
+    if (verdict != record->verdict)
+        record->verdict_ms = now_ms;
+    record->verdict = verdict;
+    record->check_ms = now_ms + node->config.heartbeat_ms / 2; /* each heartbeat wakes the node */
+}
+
+void health_run(struct node *node)
+{
+    for (uint32_t i = 0; i < node->n_peers && node->role == RAFT_LEADER; i++)
+        if (node->now_ms >= node->peers[i].health.check_ms)
+            update_record(node, &node->peers[i], node->now_ms);
+}
