@@ -165,7 +165,7 @@ bool auth_allows_prefix(const struct auth_rights *rights, enum auth_access acces
 bool auth_allows_range(const struct auth_rights *rights, enum auth_access access,
                        struct slice lower, struct slice upper);
 /* The access extends from `key` up to *end, excluded (size 0: no bound), and perhaps further.  *end
- * is written to `buf`, which `key` may point into.  False: `key` itself is not allowed. */
+ * borrows `rights` or `buf`; `key` may be in `buf`.  False: `key` itself is not allowed. */
 bool auth_allows_from(const struct auth_rights *rights, enum auth_access access, struct slice key,
                       unsigned char buf[KEY_SIZE_MAX + 1], struct slice *end);
 /* All of these areas. */

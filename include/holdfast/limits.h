@@ -16,7 +16,7 @@ enum {
     BATCH_RESULT_MAX = VALUE_SIZE_MAX + 1024 * 1024, /* total returned by its gets and lists */
     PROGRAM_OPS_MAX = BATCH_OPS_MAX + 1, /* a transaction also has a skip between its branches */
     PROGRAM_RANGES_MAX = 256,            /* ranges that one program compares, lists or deletes */
-    PROGRAM_COMPARED_MAX = 10 * 1000 * 1000, /* keys in these comparisons, weighted by size */
+    PROGRAM_READ_MAX = 10 * 1000 * 1000, /* units of work (docs/internals/WORK.md) */
     KEY_SEGMENT_SIZE = 448,       /* a longer key is stored in segments, and costs more to reach */
     PAGE_KEYS_MAX = 1000,         /* keys in one page of a list */
     PAGE_BYTES_MAX = 1024 * 1024, /* per page, which has at least one key */

@@ -4,6 +4,8 @@
  * the order of roles and permissions does not matter. */
 #include <holdfast/auth.h>
 
+#include <stdlib.h>
+
 bool auth_same_digest(const unsigned char a[AUTH_DIGEST_SIZE],
                       const unsigned char b[AUTH_DIGEST_SIZE])
 {
@@ -14,6 +16,11 @@ bool auth_same_digest(const unsigned char a[AUTH_DIGEST_SIZE],
     return difference == 0;
 }
 
+static bool is_within(struct slice lower, struct slice upper, struct slice key)
+{
+    return slice_compare(key, lower) >= 0 && (upper.size == 0 || slice_compare(key, upper) < 0);
+}
+
 static bool covers_key(const struct auth_permission *permission, enum auth_access access,
                        struct slice key)
 {
@@ -21,19 +28,24 @@ static bool covers_key(const struct auth_permission *permission, enum auth_acces
     if (permission->scope == GRANT_ADMIN || permission->access == too_little)
         return false;
     if (permission->scope == GRANT_RANGE)
-        return slice_compare(key, permission->key) >= 0 &&
-               (permission->end.size == 0 || slice_compare(key, permission->end) < 0);
+        return is_within(permission->key, permission->end, key);
     return permission->scope == GRANT_PREFIX ? slice_has_prefix(key, permission->key)
                                              : slice_equal(key, permission->key);
 }
 
-bool auth_allows_key(const struct auth_rights *rights, enum auth_access access, struct slice key)
+static const struct auth_permission *find_covering(const struct auth_rights *rights,
+                                                   enum auth_access access, struct slice key)
 {
     for (uint32_t i = 0; i < rights->n; i++)
         for (uint32_t j = 0; j < rights->roles[i]->n; j++)
             if (covers_key(&rights->roles[i]->permissions[j], access, key))
-                return true;
-    return false;
+                return &rights->roles[i]->permissions[j];
+    return NULL;
+}
+
+bool auth_allows_key(const struct auth_rights *rights, enum auth_access access, struct slice key)
+{
+    return find_covering(rights, access, key) != NULL;
 }
 
 bool auth_allows_prefix(const struct auth_rights *rights, enum auth_access access,
@@ -43,72 +55,52 @@ bool auth_allows_prefix(const struct auth_rights *rights, enum auth_access acces
     return auth_allows_range(rights, access, prefix, slice_prefix_end(prefix, end));
 }
 
-/* A key as the end of what is covered so far. */
-struct reach {
-    size_t size; /* 0: all keys */
-    unsigned char key[KEY_SIZE_MAX + 1];
-};
-
-/* The first key after those that the permission covers. */
-static void end_of(const struct auth_permission *permission, struct reach *out)
+/* The first key after those that the permission covers; size 0: there is none. */
+static struct slice end_of(const struct auth_permission *permission, unsigned char *buf)
 {
-    if (permission->scope == GRANT_PREFIX) {
-        out->size = slice_prefix_end(permission->key, out->key).size;
-        return;
-    }
-    if (permission->scope == GRANT_RANGE) {
-        out->size = permission->end.size;
-        slice_copy(out->key, permission->end);
-        return;
-    }
-    memcpy(out->key, permission->key.data, permission->key.size);
-    out->key[permission->key.size] = 0;
-    out->size = permission->key.size + 1;
-}
-
-/* The furthest end of all permissions that cover the key `from`; false: none does. */
-static bool advance(const struct auth_rights *rights, enum auth_access access, struct slice from,
-                    struct reach *out)
-{
-    bool any = false;
-    for (uint32_t i = 0; i < rights->n; i++)
-        for (uint32_t j = 0; j < rights->roles[i]->n; j++) {
-            struct reach end;
-            if (!covers_key(&rights->roles[i]->permissions[j], access, from))
-                continue;
-            end_of(&rights->roles[i]->permissions[j], &end);
-            if (!any || end.size == 0 ||
-                (out->size > 0 &&
-                 slice_compare(slice_of(end.key, end.size), slice_of(out->key, out->size)) > 0))
-                *out = end;
-            any = true;
-            if (end.size == 0)
-                return true;
-        }
-    return any;
+    if (permission->scope == GRANT_PREFIX)
+        return slice_prefix_end(permission->key, buf);
+    if (permission->scope == GRANT_RANGE)
+        return permission->end;
+    *(char *)slice_copy(buf, permission->key) = '\0';
+    return slice_of(buf, permission->key.size + 1);
 }
 
 bool auth_allows_from(const struct auth_rights *rights, enum auth_access access, struct slice key,
                       unsigned char buf[KEY_SIZE_MAX + 1], struct slice *end)
 {
-    struct reach reach;
-    if (!advance(rights, access, key, &reach))
-        return false;
-    *end = slice_of(memcpy(buf, reach.key, reach.size), reach.size);
-    return true;
+    const struct auth_permission *permission = find_covering(rights, access, key);
+    if (permission != NULL)
+        *end = end_of(permission, buf);
+    return permission != NULL;
 }
 
+static int by_first_key(const void *a, const void *b)
+{
+    const struct auth_permission *const *x = a, *const *y = b;
+    return slice_compare((*x)->key, (*y)->key);
+}
+
+/* Adjacent permissions add up.  Once they are sorted, one pass follows a chain of any length. */
 bool auth_allows_range(const struct auth_rights *rights, enum auth_access access,
                        struct slice lower, struct slice upper)
 {
+    const struct auth_permission *chain[TOKEN_ROLES_MAX * ROLE_PERMISSIONS_MAX];
     unsigned char buf[KEY_SIZE_MAX + 1];
-    struct slice from = lower;
-    if (upper.size > 0 && slice_compare(lower, upper) >= 0)
-        return auth_allows_key(rights, access,
-                               lower); /* an empty range needs access to its start */
-    while (auth_allows_from(rights, access, from, buf, &from))
-        if (from.size == 0 || (upper.size > 0 && slice_compare(from, upper) >= 0))
+    size_t n = 0;
+    for (uint32_t i = 0; i < rights->n; i++)
+        for (uint32_t j = 0; j < rights->roles[i]->n; j++) {
+            const struct auth_permission *p = chain[n] = &rights->roles[i]->permissions[j];
+            n += covers_key(p, access, lower) || is_within(lower, upper, p->key);
+        }
+    qsort(chain, n, sizeof chain[0], by_first_key);
+    for (size_t i = 0; i < n; i++) {
+        if (!covers_key(chain[i], access, lower))
+            continue;
+        lower = end_of(chain[i], buf);
+        if (lower.size == 0 || (upper.size > 0 && slice_compare(lower, upper) >= 0))
             return true;
+    }
     return false;
 }
 

@@ -272,16 +272,6 @@ static uint64_t announce_deadline(const struct node *node)
     return node->leader == 0 || node->stopping ? UINT64_MAX : node->timers->announce_ms;
 }
 
-static void submit_internal(struct node *node, struct write_op write)
-{
-    struct op *op = memory_new(sizeof *op);
-    *op = (struct op){ .type = OP_WRITE,
-                       .deadline_ms = node->now_ms + node_retry_ms(node),
-                       .write = write,
-                       .done = internal_write_done };
-    writes_submit(node, op);
-}
-
 static void announce(struct node *node)
 {
     if (node->now_ms < announce_deadline(node))
@@ -294,7 +284,12 @@ static void announce(struct node *node)
     const struct identity *own = &node->config.identity;
     struct member_info member = { own->id, slice_text(own->name), slice_text(own->raft_addr),
                                   slice_text(node->config.http_addr) };
-    submit_internal(node, (struct write_op){ .command = command_encode_announce(&member) });
+    struct op *op = memory_new(sizeof *op);
+    *op = (struct op){ .type = OP_WRITE,
+                       .deadline_ms = node->timers->announce_ms,
+                       .write.command = command_encode_announce(&member),
+                       .done = internal_write_done };
+    writes_submit(node, op);
 }
 
 /* ---- the state's clock advances only with entries.  In an idle cluster the leader writes one when
@@ -318,8 +313,7 @@ static void advance_state_clock(struct node *node)
     if (node->now_ms < clock_deadline(node))
         return;
     node->timers->clock_ms = node->now_ms + node_retry_ms(node);
-    submit_internal(node,
-                    (struct write_op){ .command = command_encode_time(), .local_only = true });
+    writes_submit_own(node, command_encode_time(), node->timers->clock_ms, NULL, NULL);
 }
 
 void node_member_moved(struct node *node, raft_id id, const char *raft_addr)
@@ -492,7 +486,7 @@ static const struct node_task {
     { stop, .deadline = stop_deadline },
     { apply_flush, .deadline = apply_deadline },
     { log_writer_flush, .fini = log_writer_stop, STATE(log_writer) },
-    { reads_run_large, .share = 8 },
+    { reads_run_large, .share = 16 }, /* a write waits for several of these slices */
     { .run = probes_report_changes },
 };
 enum { N_TASKS = sizeof TASKS / sizeof TASKS[0] };

@@ -309,7 +309,7 @@ bool statemachine_unsaved(const struct statemachine *sm)
 
 bool statemachine_urgent(const struct statemachine *sm)
 {
-    return sm->divergence_unsaved || sm->urgent;
+    return sm->divergence_unsaved || sm->urgent || sm->mvcc.wasted_work > PROGRAM_READ_MAX / 10;
 }
 
 enum state_divergence statemachine_divergence(const struct statemachine *sm)
@@ -366,6 +366,7 @@ void statemachine_flushed(struct statemachine *sm, struct state_job *job)
     free(sm->job.changes);
     sm->job.changes = NULL;
     sm->job.n = 0;
+    sm->mvcc.wasted_work = 0;
     sm->durable = sm->sealed_applied;
     sm->durable_swept = sm->sealed_swept;
     sm->durable_charges = sm->sealed_charges;

@@ -336,7 +336,7 @@ END_TEST
 
 START_TEST(compared_keys_are_limited)
 {
-    enum { GUARDS = 250, KEYS = PROGRAM_COMPARED_MAX / GUARDS };
+    enum { GUARDS = 250, KEYS = PROGRAM_READ_MAX / GUARDS / 4 };
     struct machine m;
     struct kv_op ops[GUARDS];
     machine_init(&m);
@@ -353,7 +353,7 @@ END_TEST
 
 START_TEST(a_long_key_counts_as_many_compared_keys)
 {
-    enum { GUARDS = 250, WEIGHT = 1 + 32 * 18, KEYS = PROGRAM_COMPARED_MAX / GUARDS / WEIGHT };
+    enum { GUARDS = 250, WEIGHT = 4 + 64 * 18, KEYS = PROGRAM_READ_MAX / GUARDS / WEIGHT };
     static char key[KEY_SIZE_MAX + 1];
     struct machine m;
     struct kv_op ops[GUARDS];

@@ -87,8 +87,7 @@ bool apply_run(struct node *node, apply_fn *fn)
     raft_index applied = statemachine_applied(node->sm), readable = statemachine_readable(node->sm);
     if (applied >= node->commit || node->installing)
         return false;
-    bool continues = applying->is_behind || statemachine_is_applying(node->sm);
-    if (!continues)
+    if (!applying->is_behind && !statemachine_is_applying(node->sm))
         node->committed_us = node_now_us(node);
     bool saved = !statemachine_unsaved(node->sm);
     uint64_t share = node->work;

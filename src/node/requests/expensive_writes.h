@@ -9,23 +9,15 @@
 
 #include <holdfast/statemachine.h>
 
-enum {
-    EXPENSIVE_KEYS = 1000,
-    EXPENSIVE_READ_BYTES = 1024 * 1024,
-    EXPENSIVE_RESULT_BYTES = 64 * 1024
-};
-
 /* Each kind has its own queue, because the first can take a thousand times as long. */
 enum write_cost {
-    /* it reads more than EXPENSIVE_KEYS in ranges, or EXPENSIVE_READ_BYTES of values, or
-     * it is a revert */
-    EXPENSIVE_READS,
-    EXPENSIVE_RESULTS, /* its gets and lists return more than EXPENSIVE_RESULT_BYTES */
+    EXPENSIVE_READS,   /* it reads many keys or large values, or it is a revert */
+    EXPENSIVE_RESULTS, /* its gets and lists return many bytes */
     NOT_EXPENSIVE,
 };
 
 bool write_is_revert(const struct command *command);
-/* From the index of the current state; reads no values, and at most EXPENSIVE_KEYS keys. */
+/* From the index of the current state; reads no values, and a bounded number of keys. */
 enum write_cost write_cost_of(struct statemachine *sm, const struct command *command);
 
 /* The pause after an expensive write.  Ordinary writes extend it, but the extension holds no

@@ -8,10 +8,7 @@
 #include "access.h"
 #include "history_retention.h"
 
-enum {
-    LARGE_VALUE = 64 * 1024,
-    LEASES_SCANNED_MAX = 16 * 1024, /* leases, for one page of a list */
-};
+enum { LARGE_VALUE = 64 * 1024, WORK_NEXT_LEASE = 2 };
 
 /* ---- keys */
 
@@ -70,8 +67,6 @@ static void add_leases(struct node *node, struct list_op *list)
 
 static bool list(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
-    if (work == NULL)
-        return false;
     *err = statemachine_list(node->sm, op->read.view, &op->list.query, &op->list.page, work);
     if (*err == OK && op->list.page.complete)
         add_leases(node, &op->list);
@@ -81,7 +76,8 @@ static bool list(struct node *node, struct op *op, uint64_t *work, enum err *err
 static bool read_keys(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
     *err = choose_view(node, &op->read);
-    bool done = *err != OK || (op->type == OP_GET ? get : list)(node, op, work, err);
+    bool done = *err != OK || (op->type == OP_GET ? get(node, op, work, err)
+                                                  : work != NULL && list(node, op, work, err));
     if (*err == ERR_COMPACTED)
         set_seen(&op->read, statemachine_oldest(node->sm));
     else if (op->read.resumed || (!done && work != NULL))
@@ -93,8 +89,6 @@ static bool read_keys(struct node *node, struct op *op, uint64_t *work, enum err
 static bool read_history(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
     struct history_op *history = &op->history;
-    if (work == NULL)
-        return false;
     if (history->page.before.revision == 0)
         op->read.seen_revision =
             op->read.revision != 0 ? op->read.revision : statemachine_revision(node->sm);
@@ -106,8 +100,6 @@ static bool run_program(struct node *node, struct op *op, uint64_t *work, enum e
 {
     struct command_result result;
     bool done;
-    if (work == NULL)
-        return false;
     if (op->write.run == NULL)
         op->write.run = program_run_new();
     *err = statemachine_query(node->sm, op->write.run, blob_slice(op->write.command), work, &result,
@@ -180,27 +172,28 @@ static enum err authorize_listing(struct node *node, const struct lease *lease, 
     return statemachine_authorize_lease(node->sm, lease->info.id, token, ACCESS_READ, work);
 }
 
-static enum err list_leases(struct node *node, struct op *op)
+/* A page is one step, so that its length does not depend on the load. */
+static bool list_leases(struct node *node, struct op *op, uint64_t *share, enum err *err)
 {
     struct lease_list_op *page = &op->leases;
     uint64_t token = reads_all_keys(node, op) ? 0 : token_of(op), work = WORK_SLICE;
     const struct lease *lease;
     page->at = memory_new_array(page->limit, sizeof *page->at);
-    for (int scanned = 0; (lease = statemachine_next_lease(node->sm, page->after)) != NULL;
-         scanned++) {
-        page->more = page->n == page->limit || scanned == LEASES_SCANNED_MAX || work == 0;
+    while (*err == OK && (lease = statemachine_next_lease(node->sm, page->after)) != NULL) {
+        work = excess(work, WORK_NEXT_LEASE);
+        page->more = page->n == page->limit || work == 0;
         if (page->more)
             break;
         page->after = lease->info.id;
         if (lease->info.single)
             continue;
-        enum err err = authorize_listing(node, lease, token, &work);
-        if (err == OK)
+        enum err access = authorize_listing(node, lease, token, &work);
+        if (access == OK)
             page->at[page->n++] = (struct lease_entry) { lease->info, lease->n_keys };
-        else if (err != ERR_FORBIDDEN)
-            return err;
+        *err = access == ERR_FORBIDDEN ? OK : access;
     }
-    return OK;
+    *share = excess(*share, WORK_SLICE - work);
+    return true;
 }
 
 /* ---- any read */
@@ -213,21 +206,17 @@ bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err
     case OP_LIST:
         return read_keys(node, op, work, err);
     case OP_HISTORY:
-        return read_history(node, op, work, err);
+        return work != NULL && read_history(node, op, work, err);
     case OP_RESOLVE:
         op->resolve.oldest = statemachine_oldest(node->sm);
         *err = resolve(node, &op->read);
         return true;
     case OP_WRITE:
-        return run_program(node, op, work, err);
+        return work != NULL && run_program(node, op, work, err);
     case OP_LEASE_GET:
         return get_lease(node, op, work, err);
     case OP_LEASE_LIST:
-        if (work == NULL)
-            return false;
-        *work = 0; /* a page is one step */
-        *err = list_leases(node, op);
-        return true;
+        return work != NULL && list_leases(node, op, work, err);
     case OP_AUTH_LIST:
         list_auth(node, &op->auth, token_of(op));
         return true;

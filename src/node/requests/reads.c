@@ -187,8 +187,8 @@ static void serve(struct node *node, struct op *op)
 void reads_run_large(struct node *node)
 {
     struct reads *r = node->reads;
-    while (!fair_queue_is_empty(&r->large) && node_spend(node, WORK_PER_READ)) {
-        struct op *op = fair_queue_pop(&r->large);
+    for (struct op *op; node->work > 0 && (op = fair_queue_pop(&r->large)) != NULL;
+         node_spend(node, WORK_PER_READ)) {
         r->n_large_results -= has_large_result(op);
         op->read.stage = READ_LARGE;
         if (node_now(node) >= op->deadline_ms)

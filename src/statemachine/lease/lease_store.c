@@ -207,10 +207,9 @@ static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key
         range.lower = slice_of(lower, LEASE_ID_SIZE);
     }
     range.upper = slice_prefix_end(slice_of(lower, LEASE_ID_SIZE), upper);
-    work_spend(work, WORK_LOOKUP + key_extra_work(*key));
     enum err err = walk_open(&walk, &sm->mvcc.tables, TABLE_LEASE_KEYS, &range);
-    for (; err == OK && !walk.ended && walk.is_tombstone; work_spend(work, 1))
-        err = walk_next(&walk);
+    for (; err == OK && !walk.ended && walk.is_tombstone; err = walk_next(&walk))
+        mvcc_spend_step(&sm->mvcc, &walk, work);
     *key = slice_of(buf, 0);
     if (err == OK && !walk.ended) {
         key->size = walk.key.size - LEASE_ID_SIZE;
@@ -225,7 +224,7 @@ static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key
 
 /* Skips all keys that one permission covers, so the cost does not grow with their number. */
 enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
-                          enum auth_access access, uint64_t *work)
+                          enum auth_access access, uint64_t *work, uint64_t *read)
 {
     unsigned char buf[KEY_SIZE_MAX + 1];
     struct slice key = slice_of(buf, 0);
@@ -234,6 +233,11 @@ enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
         return OK;
     auth_store_rights(sm, token, &rights);
     do {
+        uint64_t amount = WORK_LOOKUP + key_extra_work(key);
+        for (uint32_t i = 0; i < rights.n; i++)
+            amount += rights.roles[i]->n;
+        work_spend(work, amount);
+        *read += amount;
         enum err err = seek_key(sm, id, &key, buf, work);
         if (err != OK || key.size == 0)
             return err;
@@ -246,12 +250,13 @@ enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
 /* ---- for programs */
 
 enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t as,
-                        uint64_t *work)
+                        uint64_t *work, uint64_t *read)
 {
     const struct entry *entry = find(sm, op->lease);
     if (op->ttl_ms == 0) {
         bool usable = entry != NULL && !entry->lease.info.single;
-        return usable ? leases_authorize(sm, op->lease, as, ACCESS_WRITE, work) : ERR_NO_LEASE;
+        return usable ? leases_authorize(sm, op->lease, as, ACCESS_WRITE, work, read)
+                      : ERR_NO_LEASE;
     }
     if (entry != NULL) /* only a repeated entry can have this id */
         return ERR_BAD_REQUEST;

@@ -43,12 +43,14 @@ struct mvcc {
     struct kv_position sweep_at; /* the next change that it looks at */
     struct sweep_queue obsolete; /* what it has found and not deleted yet */
     uint64_t unswept_bytes;
+    uint64_t wasted_work; /* on tombstones of the write buffer, since the last flush */
     uint64_t spent_us; /* of the store's waited_us */
 };
 
 enum {
-    WORK_LOOKUP = 16,      /* one search in a table */
-    WORK_READ_BYTES = 256, /* verified and copied in one unit */
+    WORK_ITEM = 3,                  /* to verify, decode and copy an index row */
+    WORK_LOOKUP = 16,               /* one search in a table */
+    WORK_READ_BYTES = 256,          /* verified and copied in one unit */
     WORK_SEGMENT = 4 * WORK_LOOKUP, /* to enter one segment of a long key, and to leave it */
 };
 
@@ -74,6 +76,13 @@ static inline void mvcc_spend(struct mvcc *mvcc, uint64_t *work, uint64_t amount
     uint64_t waited_us = mvcc->tables.store->waited_us;
     work_spend(work, amount + WORK_PER_US * (waited_us - mvcc->spent_us));
     mvcc->spent_us = waited_us;
+}
+
+static inline void mvcc_spend_step(struct mvcc *mvcc, const struct walk *walk, uint64_t *work)
+{
+    uint64_t amount = 1 + key_extra_work(walk->key);
+    mvcc->wasted_work += walk->is_tombstone ? amount : 0;
+    mvcc_spend(mvcc, work, amount);
 }
 
 /* The view with all changes so far, and the position of the next one. */

@@ -7,8 +7,6 @@
 
 #include <holdfast/panic.h>
 
-enum { WORK_ITEM = 3 }; /* to verify, decode and copy an index row */
-
 struct listing {
     struct mvcc *mvcc;
     struct kv_position view;
@@ -178,7 +176,7 @@ static enum err merge(struct listing *listing)
         struct walk *walk = order < 0 || (order == 0 && !live->is_tombstone) ? live : deleted;
         struct slice key = walk->key;
         err = visit(listing, walk);
-        mvcc_spend(listing->mvcc, listing->work, 1 + key_extra_work(key));
+        mvcc_spend_step(listing->mvcc, walk, listing->work);
         if (err != OK || result->complete)
             return err;
         if (order <= 0)

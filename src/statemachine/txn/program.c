@@ -1,5 +1,8 @@
 /* program.c - the control flow of a program: from one operation to the next, pausing when the work
- * is used up, and rolling back after a failure. */
+ * is used up, and rolling back after a failure.
+ *
+ * Guards see the state before the program, so they all run first.  After a change that state would
+ * be the past, and reading the past visits deleted keys, whose number depends on the sweep. */
 #include "program.h"
 
 #include "revert.h"
@@ -48,18 +51,22 @@ static void begin(struct program_run *run, uint64_t revision, uint32_t n)
     }
     if (run->values.capacity > VALUES_KEPT_MAX)
         kv_page_clear(&run->values);
-    run->values.size = 0;
     run->revision = run->oldest = revision;
-    run->changes = run->next = 0;
-    run->growth = (struct growth) { 0 };
-    run->ranges = run->compared = 0;
+    run->has_path = false;
+    run->ranges = run->read = run->values.size = run->changes = run->next = 0;
+    run->growth = (struct growth){ 0 };
     run->outcome = (struct command_result){ .n = n, .results = results };
+}
+
+static bool is_branch(enum kv_op_type type)
+{
+    return type == KV_GUARD || type == KV_SKIP;
 }
 
 static bool can_fail(const struct kv_op *op)
 {
-    return op->type != KV_SKIP && (op->scope != SCOPE_KEY || op->condition != CONDITION_NONE ||
-                                   op->type == KV_SET || op->type == KV_ADD || op->type == KV_GET);
+    return !is_branch(op->type) &&
+           (op->type != KV_DELETE || op->scope != SCOPE_KEY || op->condition != CONDITION_NONE);
 }
 
 /* To delete a million keys and take that back holds up all other writes for seconds, and a client
@@ -107,8 +114,12 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     const struct step step = { .sm = sm, .run = run, .as = command->as, .op = op,
                                .n_later = run->outcome.n - run->next - 1,
                                .result = &run->outcome.results[run->next], .work = work };
-    if (!run->in_range)
+    if (!run->in_range && !(run->has_path && is_branch(step.result->type)))
         *step.result = (struct kv_result){ .type = op->type };
+    if (is_branch(step.result->type) == run->has_path) { /* it is for the other pass */
+        run->next++;
+        return OK;
+    }
     enum err err = !is_program             ? operation_end_lease(&step, command->lease.id)
                    : op->type == KV_REVERT ? operation_revert(&step)
                                            : operation_run(&step);
@@ -184,6 +195,10 @@ enum err program_continue(struct statemachine *sm, struct program_run *run,
             return OK;
         }
         outcome->err = run_next(sm, run, command, work);
+        if (!run->has_path && run->next == outcome->n) {
+            run->has_path = true;
+            run->next = 0;
+        }
     }
     if (is_store_error(outcome->err))
         return outcome->err;
@@ -196,7 +211,7 @@ enum err program_continue(struct statemachine *sm, struct program_run *run,
     }
     if (run->is_trial && outcome->err == OK) {
         run->is_trial = false;
-        begin(run, run->revision, outcome->n);
+        run->ranges = run->read = run->values.size = run->next = 0;
         return program_continue(sm, run, command, work, result);
     }
     finish(run, result);

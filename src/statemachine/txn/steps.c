@@ -9,8 +9,6 @@
 enum {
     PAGE_BYTES = 16 * 1024,       /* of the keys that are compared or deleted in one go */
     INLINE_BYTES_MAX = 64 * 1024, /* of results; further gets are deferred if they may be */
-    COMPARED_BYTES = 4096,        /* of a value count as one more key */
-    COMPARED_PER_SEGMENT = 32,    /* keys that each further segment of a long key counts as */
 };
 
 static struct kv_position current_view(const struct program_run *run)
@@ -18,14 +16,35 @@ static struct kv_position current_view(const struct program_run *run)
     return (struct kv_position){ run->revision + 1, run->changes };
 }
 
+static enum err count_read(const struct step *step, uint64_t work)
+{
+    return (step->run->read += work) > PROGRAM_READ_MAX ? ERR_TOO_LARGE : OK;
+}
+
+static enum err count_item(const struct step *step, struct slice key, size_t size, bool with_value)
+{
+    uint64_t value_work = with_value ? WORK_LOOKUP + size / WORK_READ_BYTES : 0;
+    return count_read(step, 1 + WORK_ITEM + key_extra_work(key) + value_work);
+}
+
+/* `version` NULL: the key is absent. */
+static enum err read_value(const struct step *step, struct version *version)
+{
+    if (version == NULL)
+        return OK;
+    enum err err = count_item(step, step->op->key, version->row.value_size, true);
+    return err == OK ? mvcc_read_value(&step->sm->mvcc, step->op->key, version, step->work) : err;
+}
+
 /* The next items of the operation's range, into run->page. */
-static enum err read_page(const struct step *step, struct kv_position view, bool keys_only)
+static enum err read_page(const struct step *step, bool keys_only)
 {
     struct list_query query = list_query_of(step->op);
     query.keys_only = keys_only;
     query.bytes_max = PAGE_BYTES;
     list_result_continue(&step->run->page);
-    enum err err = mvcc_list(&step->sm->mvcc, view, &query, &step->run->page, step->work);
+    enum err err =
+        mvcc_list(&step->sm->mvcc, current_view(step->run), &query, &step->run->page, step->work);
     step->run->in_range = !step->run->page.complete || step->run->page.more;
     return err;
 }
@@ -69,14 +88,17 @@ static enum err put(const struct step *step, const struct version *before, struc
 static enum err set(const struct step *step, struct version *before)
 {
     const struct kv_op *op = step->op;
-    enum err err = op->lease != 0 ? leases_prepare(step->sm, op, step->as, step->work) : OK;
-    if (err == OK && op->keep_value)
-        err = mvcc_read_value(&step->sm->mvcc, op->key, before, step->work);
+    uint64_t read = 0;
+    enum err err = op->lease != 0 ? leases_prepare(step->sm, op, step->as, step->work, &read) : OK;
     if (err != OK)
         return err;
+    err = count_read(step, read);
+    if (err == OK && op->keep_value)
+        err = read_value(step, before);
     step->result->put_bytes = op->keep_value ? before->value.size : 0;
-    err = put(step, before, op->keep_value ? before->value : op->value,
-              op->keep_lease ? before->row.lease : op->lease);
+    if (err == OK)
+        err = put(step, before, op->keep_value ? before->value : op->value,
+                  op->keep_lease ? before->row.lease : op->lease);
     if (err != OK && op->ttl_ms > 0) /* no change names the new lease, so a rollback misses it */
         leases_drop(step->sm, op->lease);
     return err;
@@ -87,8 +109,7 @@ static enum err add(const struct step *step, struct version *before)
 {
     char text[INTEGER_TEXT_MAX + 1];
     size_t size = step->run->values.size;
-    enum err err =
-        before != NULL ? mvcc_read_value(&step->sm->mvcc, step->op->key, before, step->work) : OK;
+    enum err err = read_value(step, before);
     if (err == OK)
         err = integer_add(before != NULL ? &before->value : NULL, (int64_t)step->op->number, text);
     if (err != OK)
@@ -126,7 +147,7 @@ static enum err delete_page(const struct step *step, bool of_lease)
 
 static enum err delete_range(const struct step *step)
 {
-    enum err err = read_page(step, current_view(step->run), true);
+    enum err err = read_page(step, true);
     return err == OK ? delete_page(step, false) : err;
 }
 
@@ -156,9 +177,9 @@ static enum err delete_named_keys(const struct step *step)
 enum err operation_end_lease(const struct step *step, uint64_t lease)
 {
     struct list_result *page = &step->run->page;
-    enum err err = step->run->in_range
-                       ? OK
-                       : leases_authorize(step->sm, lease, step->as, ACCESS_WRITE, step->work);
+    enum err err = step->run->in_range ? OK
+                                       : leases_authorize(step->sm, lease, step->as, ACCESS_WRITE,
+                                                          step->work, &step->run->read);
     if (err != OK)
         return err;
     list_result_continue(page);
@@ -187,7 +208,7 @@ static enum err get(const struct step *step, struct version *version)
     size_t size = step->run->values.size;
     if (step->op->deferrable && size + key.size + version->row.value_size > INLINE_BYTES_MAX)
         return defer(step);
-    enum err err = mvcc_read_value(&step->sm->mvcc, key, version, step->work);
+    enum err err = read_value(step, version);
     if (err != OK)
         return err;
     const struct kv_item item = version_item(key, version, true);
@@ -215,9 +236,7 @@ static enum err get_range(const struct step *step)
 static enum err guard(const struct step *step, struct version *version)
 {
     bool with_value = step->op->aspect == ASPECT_VALUE;
-    enum err err = version != NULL && with_value
-                       ? mvcc_read_value(&step->sm->mvcc, step->op->key, version, step->work)
-                       : OK;
+    enum err err = with_value ? read_value(step, version) : OK;
     struct kv_item item;
     if (err == OK && version != NULL)
         item = version_item(step->op->key, version, with_value);
@@ -229,17 +248,14 @@ static enum err guard_range(const struct step *step)
 {
     struct program_run *run = step->run;
     struct kv_item item;
-    enum err err = read_page(step, kv_view_at(run->revision), step->op->aspect != ASPECT_VALUE);
+    enum err err = read_page(step, step->op->aspect != ASPECT_VALUE);
     if (err != OK)
         return err;
     for (size_t at = 0; kv_page_next(&run->page.items, &at, &item); run->range_keys++) {
-        run->compared += 1 + COMPARED_PER_SEGMENT * key_extra_segments(item.key) +
-                         item.value.size / COMPARED_BYTES;
-        if (run->compared > PROGRAM_COMPARED_MAX)
-            return ERR_TOO_LARGE;
-        if (!guard_holds(step->op, &item)) {
+        err = count_item(step, item.key, item.value.size, step->op->aspect == ASPECT_VALUE);
+        if (err != OK || !guard_holds(step->op, &item)) {
             run->in_range = false;
-            return OK;
+            return err;
         }
     }
     step->result->holds = !run->in_range && (run->range_keys > 0 || step->op->holds_if_empty ||
@@ -263,8 +279,7 @@ static enum err check_condition(const struct step *step, const struct version *v
 static enum err run_on_key(const struct step *step)
 {
     const struct kv_op *op = step->op;
-    struct kv_position view =
-        op->type == KV_GUARD ? kv_view_at(step->run->revision) : current_view(step->run);
+    struct kv_position view = current_view(step->run);
     struct version found;
     enum err err = mvcc_find(&step->sm->mvcc, view, op->key, &found, step->work);
     struct version *version = err == OK ? &found : NULL;

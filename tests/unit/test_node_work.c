@@ -1,0 +1,265 @@
+/* test_node_work.c - the most expensive requests of each kind (docs/internals/WORK.md).  Their work
+ * is counted in the store, so that a read which the node forgets to charge still shows. */
+#include "src/node/node_private.h"
+#include "test_statemachine_support.h"
+#include "tests/support/one_node.h"
+
+enum {
+    KEYS = 50 * BATCH_OPS_MAX,
+    RANGES = PROGRAM_RANGES_MAX - 1,
+    LEASE = 7,
+    TOKEN = 9,
+    SEARCH = 16,           /* units of work */
+    PER_KEY = 16 * SEARCH, /* for a request that may take time in proportion to its range */
+};
+
+static struct one_node *one;
+static struct node *node;
+static const struct state_store_ops *store;
+static uint64_t work, pending;
+static struct kv_op ops[BATCH_OPS_MAX];
+
+static enum err count(enum err err, uint64_t units, const struct slice *row)
+{
+    work += units + (err == OK && row != NULL ? row->size / 256 : 0);
+    return err;
+}
+
+static enum err get(struct state_store *s, enum state_table t, struct slice key, struct slice *row)
+{
+    return count(store->get(s, t, key, row), SEARCH, row);
+}
+
+static enum err seek(struct state_cursor *c, struct slice from, bool backward, struct slice *key,
+                     struct slice *row)
+{
+    return count(store->seek(c, from, backward, key, row), SEARCH, row);
+}
+
+static enum err step(struct state_cursor *c, bool backward, struct slice *key, struct slice *row)
+{
+    return count(store->step(c, backward, key, row), 1, row);
+}
+
+static void iterate(void)
+{
+    uint64_t before = work;
+    node_on_storage(node);
+    node_run(node);
+    if (work - before > WORK_PER_ITERATION)
+        ck_abort_msg("one iteration has read %llu units", (unsigned long long)(work - before));
+}
+
+static void flush(void)
+{
+    node_demand_flush(node, statemachine_applied(node->sm), 0);
+    while (statemachine_unsaved(node->sm))
+        iterate();
+}
+
+static void start(void)
+{
+    static struct state_store_ops counting;
+    node = one_node_node(one = one_node_new());
+    node->config.history_bytes = node->config.flush_ms = INT32_MAX;
+    counting = *(store = node->state->ops);
+    counting.get = get;
+    counting.seek = seek;
+    counting.step = step;
+    node->state->ops = &counting;
+}
+
+static void on_done(struct op *op)
+{
+    (void)op;
+    pending--;
+}
+
+static void submit(struct op *op)
+{
+    op->deadline_ms = node_now(node) + INT32_MAX;
+    op->done = on_done;
+    pending++;
+    node_submit(node, op);
+}
+
+#define EXPECT_WRITE(command, err, work_max)                                                       \
+    do {                                                                                           \
+        ck_assert_int_eq(run(command), err);                                                       \
+        ck_assert_uint_le(work, work_max);                                                         \
+    } while (0)
+
+static enum err run(struct blob *command)
+{
+    struct op op = { .type = OP_WRITE, .write.command = command };
+    work = 0;
+    for (submit(&op); pending > 0;)
+        iterate();
+    op_clear(&op);
+    return op.err;
+}
+
+static struct slice key_of(uint32_t i)
+{
+    static char keys[BATCH_OPS_MAX][16];
+    sprintf(keys[i % BATCH_OPS_MAX], "k%07u", i);
+    return slice_text(keys[i % BATCH_OPS_MAX]);
+}
+
+static void fill(uint32_t n, uint64_t lease)
+{
+    if (lease != 0)
+        run(command_encode_lease(&(struct lease_info){ .id = lease, .ttl_ms = INT32_MAX }));
+    for (uint32_t i = 0; i < n; i++) {
+        ops[i % BATCH_OPS_MAX] = (struct kv_op){ KV_SET, .key = key_of(i), .lease = lease };
+        if ((i + 1) % BATCH_OPS_MAX == 0)
+            ck_assert_int_eq(run(batch_of(ops, BATCH_OPS_MAX)), OK);
+    }
+    flush();
+}
+
+static struct blob *repeat(struct kv_op first, struct kv_op op, uint32_t n)
+{
+    for (uint32_t i = 0; i <= n; i++)
+        ops[i] = i == 0 ? first : op;
+    return batch_of(ops, n + 1);
+}
+
+/* Holds for every key. */
+static struct kv_op guard(enum kv_scope scope, enum kv_aspect aspect)
+{
+    return (struct kv_op){ KV_GUARD, scope, slice_text("k"), .aspect = aspect,
+                           .relation = RELATION_GTE };
+}
+
+static struct kv_op list(uint32_t limit)
+{
+    return (struct kv_op){ KV_GET, SCOPE_PREFIX, slice_text("k"), .number = limit };
+}
+
+START_TEST(comparisons_and_lists_of_many_keys_end_at_a_limit)
+{
+    const struct kv_op reads[] = { guard(SCOPE_PREFIX, ASPECT_VERSION),
+                                   guard(SCOPE_PREFIX, ASPECT_VALUE), list(PAGE_KEYS_MAX) };
+    start();
+    fill(KEYS, 0);
+    for (int i = 0; i < 3; i++)
+        EXPECT_WRITE(repeat(op_set("x", ""), reads[i], RANGES), ERR_TOO_LARGE, PROGRAM_READ_MAX);
+    EXPECT_WRITE(repeat(op_get("x"), reads[0], RANGES), ERR_TOO_LARGE, PROGRAM_READ_MAX);
+    one_node_free(one);
+}
+END_TEST
+
+START_TEST(comparisons_of_the_largest_value_end_at_the_limit)
+{
+    static char value[VALUE_SIZE_MAX + 1];
+    start();
+    ck_assert_int_eq(run(program_of(op_set("k", memset(value, 'v', VALUE_SIZE_MAX)))), OK);
+    flush();
+    EXPECT_WRITE(repeat(op_set("x", ""), guard(SCOPE_KEY, ASPECT_VALUE), BATCH_OPS_MAX - 1),
+                 ERR_TOO_LARGE, PROGRAM_READ_MAX + WORK_SLICE);
+    one_node_free(one);
+}
+END_TEST
+
+START_TEST(deleted_keys_are_not_visited_for_each_range)
+{
+    start();
+    fill(KEYS, 0);
+    run(program_of(op_set("x", "")));
+    EXPECT_WRITE(program_of(op_delete_prefix("k")), OK, KEYS * PER_KEY);
+    EXPECT_WRITE(repeat(op_set("x", ""), list(1), RANGES), OK, PROGRAM_READ_MAX / 4);
+    flush();
+    EXPECT_WRITE(repeat(op_delete("x"), guard(SCOPE_PREFIX, ASPECT_VERSION), RANGES), OK, KEYS);
+    one_node_free(one);
+}
+END_TEST
+
+START_TEST(reverts_and_revocations_cost_in_proportion_to_their_keys)
+{
+    struct kv_op revert = { KV_REVERT, .scope = SCOPE_PREFIX };
+    start();
+    fill(KEYS, 0);
+    revert.as_of = statemachine_revision(node->sm);
+    EXPECT_WRITE(program_of(revert), OK, 3 * KEYS);
+    fill(KEYS, LEASE);
+    EXPECT_WRITE(command_encode_end_lease(LEASE), OK, KEYS * PER_KEY);
+    flush();
+    EXPECT_WRITE(program_of(revert), OK, KEYS * PER_KEY);
+    ck_assert_uint_eq(statemachine_keys(node->sm), KEYS);
+    one_node_free(one);
+}
+END_TEST
+
+/* Each key of the lease has a permission of its own, and each put checks them all. */
+START_TEST(permission_checks_end_at_the_limit)
+{
+    static struct auth_role role = { .n = ROLE_PERMISSIONS_MAX };
+    struct auth_token token = { TOKEN, slice_text("user"), .certificate = true,
+                                .n_roles = TOKEN_ROLES_MAX };
+    start();
+    fill(BATCH_OPS_MAX, LEASE);
+    for (uint32_t i = 0; i < TOKEN_ROLES_MAX; i++) {
+        role.name = token.roles[i] = key_of(i);
+        for (uint32_t j = 0; j < role.n; j++)
+            role.permissions[j] =
+                (struct auth_permission){ GRANT_KEY, ACCESS_WRITE, .key = key_of(i * role.n + j) };
+        ck_assert_int_eq(run(command_encode_role(&role)), OK);
+    }
+    ck_assert_int_eq(run(command_encode_token(&token)), OK);
+    struct blob *puts = batch_of(ops, BATCH_OPS_MAX);
+    EXPECT_WRITE(command_encode_as_user(TOKEN, 0, blob_slice(puts)), ERR_TOO_LARGE,
+                 PROGRAM_READ_MAX);
+    blob_unref(puts);
+    one_node_free(one);
+}
+END_TEST
+
+START_TEST(all_kinds_of_work_together_share_one_budget)
+{
+    enum { EACH = 16 };
+    static struct op reads[EACH][5];
+    static struct watch_cursor cursors[EACH];
+    start();
+    fill(KEYS, 0);
+    fill(KEYS, LEASE);
+    uint64_t revision = statemachine_revision(node->sm) - KEYS / BATCH_OPS_MAX / 2;
+    ck_assert_int_eq(run(command_encode_compact(revision)), OK);
+    node_demand_flush(node, 0, revision);
+    for (int i = 0; i < EACH; i++) {
+        struct op *op = reads[i];
+        cursors[i] =
+            (struct watch_cursor){ slice_text("z"), .next = kv_view_at(revision), .no_wait = true };
+        op[0] = (struct op){ .type = OP_WATCH, .watch.cursor = &cursors[i] };
+        op[1] = (struct op){ .type = OP_LIST, .list.query.count_only = true };
+        op[2] = (struct op){ .type = OP_LIST, .read.revision = revision };
+        op[3] = (struct op){ .type = OP_LEASE_GET, .lease.id = LEASE };
+        op[4] = (struct op){
+            .type = OP_HISTORY,
+            .history.query = { .prefix = slice_text("z"), .limit = 1, .examined_max = UINT64_MAX }
+        };
+        for (int j = 0; j < 5; j++)
+            submit(&op[j]);
+    }
+    ck_assert_int_eq(run(repeat(op_set("x", ""), guard(SCOPE_PREFIX, ASPECT_VALUE), 4)), OK);
+    ck_assert_uint_eq(statemachine_swept(node->sm), revision);
+    for (int i = 0; i < 5 * EACH; i++) {
+        ck_assert_int_eq(reads[i / 5][i % 5].err, OK);
+        op_clear(&reads[i / 5][i % 5]);
+    }
+    one_node_free(one);
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *const tests[] = {
+        comparisons_and_lists_of_many_keys_end_at_a_limit,
+        comparisons_of_the_largest_value_end_at_the_limit,
+        deleted_keys_are_not_visited_for_each_range,
+        reverts_and_revocations_cost_in_proportion_to_their_keys,
+        permission_checks_end_at_the_limit,
+        all_kinds_of_work_together_share_one_budget,
+    };
+    return run_tests("work", tests, sizeof tests / sizeof tests[0], 300);
+}
