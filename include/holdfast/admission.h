@@ -86,7 +86,7 @@ uint64_t admission_admit(struct admission *admission, uint64_t client_key, size_
 /* Counts bytes of a response or of copied values, which may delay later requests. */
 void admission_charge(struct admission *admission, uint64_t client_key, uint64_t bytes,
                       uint64_t now_ms);
-/* For a request that was admitted with `own` bytes; 0: it would still be. */
+/* Rechecks a request that was admitted with `own` bytes; 0: it is still admitted. */
 uint64_t admission_bytes_wait_ms(struct admission *admission, uint64_t client_key, size_t own,
                                  uint64_t now_ms);
 bool admission_limits_bytes(const struct admission *admission);

@@ -17,7 +17,7 @@ struct tls;
 struct reloaded {
     char changed[1024], needs_restart[1024];
     char files[256];    /* options whose certificates or keys were read again */
-    char refused[1600]; /* a message: what stays as it was, and why; or "" */
+    char refused[1600]; /* a message that names the unchanged options and the reason; or "" */
 };
 /* On the node's loop.  False with a message in `why` (API_WHY_MAX bytes): nothing has changed. */
 enum { API_WHY_MAX = 768 };
@@ -57,8 +57,8 @@ struct api_config {
 
 struct api;
 
-/* Listens immediately; requests go to the node once `base` is run.  What `config` points at and the
- * node are borrowed.  ERR_IO with details in `message` (HTTP_MESSAGE_MAX). */
+/* Listens immediately; requests go to the node once `base` is run.  Borrows the node and the
+ * pointers in `config`.  ERR_IO with details in `message` (HTTP_MESSAGE_MAX). */
 MUST_CHECK enum err api_new(struct event_base *base, const struct api_config *config,
                                struct node *node, struct api **out, char *message);
 /* Handles a request from the raft port, the only port that a joining node knows.  An

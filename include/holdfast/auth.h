@@ -75,7 +75,7 @@ struct auth_permission {
 
 /* Converts a range to the equivalent prefix, if any, so that edits recognise it. */
 void auth_simplify(struct auth_permission *permission);
-/* Its range ends where it begins, or earlier: granting it would have no effect. */
+/* Whether the range is empty, so that granting it would have no effect. */
 bool auth_covers_no_key(const struct auth_permission *permission);
 
 struct auth_role {

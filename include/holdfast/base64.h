@@ -1,5 +1,5 @@
-/* base64.h - RFC 4648: the standard alphabet with padding for values, the URL-safe one without
- * for cursors.  Decoding is strict: one text for one value. */
+/* base64.h - RFC 4648: the standard alphabet with padding for values, the URL-safe alphabet without
+ * padding for cursors.  Decoding is strict: each value has one encoding. */
 #ifndef HOLDFAST_BASE64_H
 #define HOLDFAST_BASE64_H
 

@@ -184,7 +184,7 @@ struct holdfast_call {
     uint32_t timeout_ms; /* 0: the handle's */
     /* reads */
     enum holdfast_consistency consistency;
-    uint32_t max_stale_ms; /* with HOLDFAST_STALE: refuse what is older; 0: any age */
+    uint32_t max_stale_ms; /* with HOLDFAST_STALE: the maximum age; 0: any age */
     uint64_t min_revision; /* wait until the node has this revision; 0: do not */
     /* put and delete of one key */
     bool conditional;
@@ -371,7 +371,7 @@ struct holdfast_range {
             false, false                                                                           \
     }
 
-/* One page; a page may hold fewer keys than `limit` though there are more: look at `more`. */
+/* Returns one page.  A short page need not be the last: check `more`. */
 struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast_range *range,
                                       const struct holdfast_call *call);
 
@@ -397,7 +397,7 @@ struct holdfast_result *holdfast_batch_json(struct holdfast *db, struct holdfast
 
 /* ---- the past */
 
-/* Whose changes to read: all zero but `size` reads those of all keys, in pages. */
+/* Selects the changes to read.  With only `size` set, reads all keys' changes, in pages. */
 struct holdfast_history {
     size_t size;
     struct holdfast_bytes key; /* one key; or */
@@ -411,7 +411,7 @@ struct holdfast_history {
         sizeof(struct holdfast_history), { NULL, 0 }, { NULL, 0 }, NULL, 0, false                  \
     }
 
-/* One page; it may even be empty though there are more: look at `more`. */
+/* Returns one page.  Even an empty page need not be the last: check `more`. */
 struct holdfast_result *holdfast_history(struct holdfast *db,
                                          const struct holdfast_history *history,
                                          const struct holdfast_call *call);
@@ -430,7 +430,7 @@ struct holdfast_revert {
         sizeof(struct holdfast_revert), { NULL, 0 }, { NULL, 0 }, NULL, false, 0                   \
     }
 
-/* Makes the keys what they were, atomically, as one new revision. */
+/* Restores the keys' earlier values atomically, as one new revision. */
 struct holdfast_result *holdfast_revert(struct holdfast *db, const struct holdfast_revert *revert,
                                         const struct holdfast_call *call);
 
@@ -516,7 +516,7 @@ struct holdfast_lease_options {
     size_t size;
     uint64_t ttl_ms;             /* 1 s to 9,000,000,000 s; 0: 15,000 */
     uint64_t wait_ms;            /* lock: how long to wait in the queue; below 100: not at all */
-    struct holdfast_bytes value; /* lock: what others see as its holder */
+    struct holdfast_bytes value; /* lock: the holder's name, shown to other clients */
     /* Called at most once, on a thread of the lease; renewals end with it.  `revoked`: the lease is
      * gone, or the lock's key.  Otherwise renewals have failed, and at most a quarter of `ttl_ms`
      * is left.  It must not close the lease.  May be NULL. */
@@ -547,7 +547,7 @@ struct holdfast_result *holdfast_lease_close(struct holdfast_lease *lease);
 const char *holdfast_lease_id(const struct holdfast_lease *lease);  /* for `holdfast_call.lease` */
 const char *holdfast_lease_key(const struct holdfast_lease *lease); /* a lock's; else NULL */
 uint64_t holdfast_lease_token(const struct holdfast_lease *lease);  /* a lock's fencing token */
-/* It does not expire before this time has passed; 0: it may be gone. */
+/* The lease lasts at least this much longer; 0: it may have expired. */
 uint64_t holdfast_lease_left_ms(struct holdfast_lease *lease);
 
 /* ---- watching */

@@ -32,7 +32,7 @@ struct flag {
     const char *help;
     flag_read_fn *read;
     size_t at;                /* offset of the value in the struct that is filled */
-    const char *fallback;     /* the default, as one would write it; NULL: none */
+    const char *fallback;     /* the default, as on the command line; NULL: none */
     uint64_t min, max;        /* of counts, durations (ms) and sizes (bytes) */
     const char *const *words; /* of choices; ends with NULL */
     unsigned groups;          /* a bit for each command, or kind of command, that takes it */

@@ -24,7 +24,7 @@ struct descriptors {
 bool descriptors_share(uint64_t limit, uint32_t n_peers, uint32_t http_threads,
                        uint32_t clients_wanted, struct descriptors *out);
 
-/* Raises the limit as far as it goes, and returns it. */
+/* Raises the limit to its maximum, and returns the new limit. */
 uint64_t descriptors_limit(void);
 
 /* Grows the kernel's descriptor table to n entries now.  Once there are threads, each growth stalls

@@ -30,7 +30,7 @@ void histogram_merge(struct histogram *histogram, const struct histogram *from);
  * there are none. */
 uint64_t histogram_quantile(const struct histogram *histogram, unsigned per_mille);
 
-/* How many values do not exceed `value`; those less than a sixteenth below it may be missing. */
+/* The number of values up to `value`.  May miss values within a sixteenth of `value`. */
 uint64_t histogram_count_up_to(const struct histogram *histogram, uint64_t value);
 
 #endif

@@ -12,7 +12,7 @@
 struct json {
     char *data;
     size_t size, capacity;
-    bool comma;       /* the next value needs one before it */
+    bool comma;       /* write a comma before the next value */
     char small[1024]; /* most documents fit here */
 };
 

@@ -39,7 +39,7 @@ struct kv_item {
 struct kv_change {
     struct kv_item item; /* of a delete: only key and revision */
     bool deleted;
-    bool has_previous;       /* it was asked for, the key existed, and it is not compacted */
+    bool has_previous;       /* requested, and the previous version exists and is not compacted */
     struct kv_item previous; /* the version that this change replaced */
 };
 
@@ -72,7 +72,7 @@ static inline struct slice kv_page_slice(const struct kv_page *page)
 /* Takes the first item off *items and borrows from it.  False at the end, or if *items is corrupt;
  * in that case it is left non-empty. */
 bool kv_items_next(struct slice *items, struct kv_item *out);
-/* These return what is at *at (initially 0), borrowed, and advance *at.  False at the end. */
+/* These return the borrowed element at *at (initially 0), and advance *at.  False at the end. */
 bool kv_page_next(const struct kv_page *page, size_t *at, struct kv_item *out);
 bool kv_page_next_change(const struct kv_page *page, size_t *at, struct kv_change *out);
 

@@ -33,7 +33,7 @@ enum {
     IDENTITY_NAME_MAX = 128, /* of a token, a role, or a client certificate */
     ROLES_MAX = 4096,
     ROLE_PERMISSIONS_MAX = 64, /* in one role */
-    TOKENS_MAX = 4096,         /* new ones replace expired ones */
+    TOKENS_MAX = 4096,         /* expired tokens do not count */
     PASSWORD_SIZE_MAX = 1024,
     LOGINS_MAX = 256,                  /* waiting for the cluster or for hashing */
     TOKEN_ROLES_MAX = 16,              /* of one token */

@@ -71,7 +71,7 @@ struct options {
     uint64_t trace_per_million;      /* requests that begin a trace */
     uint64_t degraded_after_ms;
     uint64_t slow_ms; /* requests that take this long are logged */
-    uint64_t memory_bytes;    /* that the node may use; 0: what it detects */
+    uint64_t memory_bytes;    /* the node's memory limit; 0: detect it */
     uint64_t connections_max; /* 0: as many as memory and descriptors allow */
     uint64_t request_size_max;
     uint64_t http_threads;

@@ -42,7 +42,7 @@ void readonly_close(struct readonly *readonly); /* NULL is fine */
 MUST_CHECK enum err readonly_begin(struct readonly *readonly);
 void readonly_end(struct readonly *readonly);
 
-/* Each callback returns false to stop; what it is given lives until readonly_end. */
+/* Each callback returns false to stop.  Its arguments are valid until readonly_end. */
 typedef bool readonly_row_fn(void *arg, struct slice key, struct slice text);
 /* The rows of `meta`, in the order of their keys. */
 MUST_CHECK enum err readonly_rows(struct readonly *readonly, readonly_row_fn *fn, void *arg);
@@ -70,7 +70,7 @@ MUST_CHECK enum err readonly_bounds(struct readonly *readonly, raft_index *first
 struct readonly_item {
     enum state_table table;
     struct slice key;
-    struct slice content; /* what was stored, without its checksum if it matches */
+    struct slice content; /* the stored bytes; a matching checksum is removed */
     enum err err;         /* OK, ERR_CORRUPT */
 };
 typedef bool readonly_item_fn(void *arg, const struct readonly_item *item);
@@ -81,8 +81,7 @@ MUST_CHECK enum err readonly_items(struct readonly *readonly, enum state_table t
 /* The state as a store for a state machine that only reads.  Call it after each readonly_begin; it
  * is the same store every time, and has the same contents if *transaction is the same. */
 struct state_store *readonly_store(struct readonly *readonly, uint64_t *transaction);
-/* Checks the structure of the log's pages, also those that no read touches, in one read of its
- * own. */
+/* Checks the structure of all pages of the log, in a separate read transaction. */
 MUST_CHECK enum err readonly_check_pages(struct readonly *readonly);
 /* Runs the verifier on the state, in one read of its own. */
 MUST_CHECK enum err readonly_verify(struct readonly *readonly, struct verifier *verifier);

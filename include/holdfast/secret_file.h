@@ -10,8 +10,8 @@
 /* Reads a whole file of at most `max` bytes and appends a NUL; `out` holds max + 1 bytes.  False
  * with a message in `why` (WHY_MAX bytes), also for a file that others may read. */
 bool secret_file_read(const char *path, size_t max, char *out, size_t *size, char *why);
-/* The same for a node, which should start if it can: it closes the file to other users, and only
- * warns of a group that may read it.  It still refuses a file that others may write. */
+/* A lenient version for nodes: removes other users' access to the file, and only warns if the group
+ * may read it.  Still refuses a file that others may write. */
 bool secret_file_protect_and_read(const char *path, size_t max, char *out, size_t *size, char *why);
 
 /* Writes a file atomically: it is synced before it gets its name.  `mode` ignores the umask.  An

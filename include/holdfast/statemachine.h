@@ -60,9 +60,8 @@ MUST_CHECK enum err statemachine_apply_part(struct statemachine *sm, const struc
 raft_index statemachine_applied(const struct statemachine *sm);
 raft_term statemachine_applied_term(const struct statemachine *sm);
 bool statemachine_is_applying(const struct statemachine *sm); /* an entry is unfinished */
-/* Reads of keys show all entries up to this one.  That is the applied index, or the next one if all
- * that is left of it is to delete a range or a lease's keys: then reads leave those out, and need
- * not wait. */
+/* The last entry that reads of keys show: normally the applied index.  If the next entry only has a
+ * range or a lease's keys left to delete, reads skip those keys, and so show that entry too. */
 raft_index statemachine_readable(const struct statemachine *sm);
 uint64_t statemachine_revision(const struct statemachine *sm); /* at that index; 1 when empty */
 /* The revision at the applied index: statemachine_changes reaches up to here. */
@@ -107,8 +106,8 @@ struct state_account {
     struct charges durable;     /* as of the last flush */
 };
 struct state_account statemachine_account(const struct statemachine *sm);
-/* The charge for what the command itself carries; 0 for deletes, and for a retry whose result is
- * stored.  Applying may need more, such as for a revert, or less. */
+/* The charge for the data in the command; 0 for deletes, and for a retry whose result is stored.
+ * The actual charge may be lower, or higher, as for a revert. */
 uint64_t statemachine_expected_charge(const struct statemachine *sm, const struct command *command);
 
 /* ---- the write buffer: an open part, and a sealed one while a batch is in flight */
@@ -268,14 +267,14 @@ MUST_CHECK enum err statemachine_resolve(struct statemachine *sm, struct when wh
 
 /* New reads and watches may begin at this revision or later; 0: nothing is compacted. */
 uint64_t statemachine_compacted(const struct statemachine *sm);
-/* The same for those that are under way: the revision of this node's latest sweep. */
+/* The same for reads in progress: the revision of this node's latest sweep. */
 uint64_t statemachine_horizon(const struct statemachine *sm);
 /* Bytes of the changes after the compaction revision, and of those compacted since the latest sweep
  * began. */
 uint64_t statemachine_history_bytes(const struct statemachine *sm);
 uint64_t statemachine_unswept_bytes(const struct statemachine *sm);
-/* The latest revision to compact at that keeps `bytes` of changes; or, if that is later, the last
- * one made before `time_ms`.  statemachine_compacted if there is none after that. */
+/* The later of two revisions to compact at: the latest that keeps `bytes` of changes, and the last
+ * before `time_ms`.  At least statemachine_compacted. */
 MUST_CHECK enum err statemachine_find_compaction(struct statemachine *sm, uint64_t bytes,
                                                  uint64_t time_ms, uint64_t *revision);
 /* Moves the horizon, at most to the compaction revision.  No sweep may be under way (ASSERT). */
@@ -299,7 +298,7 @@ struct jump {
     uint64_t min_revision; /* from the operator; 0: none */
 };
 enum jump_fault { JUMP_SAFE, JUMP_CLOCK_BEHIND, JUMP_TOO_HIGH };
-/* The revision to jump to.  After a fault it is one that does not depend on the clock. */
+/* The revision to jump to.  After a fault, the result does not depend on the clock. */
 uint64_t jump_target(const struct jump *jump, enum jump_fault *fault);
 
 /* Offline, for a restore: takes back all revisions after `revision`, and makes the next entry
@@ -311,7 +310,7 @@ struct restore_point {
 };
 MUST_CHECK enum err statemachine_restore(struct statemachine *sm, const struct restore_point *point,
                                          uint64_t *work, bool *done);
-/* It was restored, and has applied no entry since.  No client may see it. */
+/* The state was restored and has applied no entry since, so clients must not see it. */
 bool statemachine_awaits_jump(const struct statemachine *sm);
 
 /* ---- imports (src/statemachine/import_steps.c) */
@@ -418,7 +417,7 @@ MUST_CHECK enum err statemachine_authorize_lease(struct statemachine *sm, uint64
  * RAFT_MEMBERS entries replace it.  When one that is not joint is applied, the announcements of
  * former members are deleted, and their ids are remembered (row `removed`). */
 
-/* False: none is known yet.  `index`: the entry that it came from; 0: it was there at the start. */
+/* False: no configuration is known yet.  `index` is that of its entry; 0: loaded at startup. */
 bool statemachine_configuration(const struct statemachine *sm, struct configuration *out,
                                 raft_index *index);
 /* Sets the initial configuration, which is the same on every node, including one that joins later

@@ -13,17 +13,11 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
+#include <holdfast/job_queue.h>
 #include <holdfast/wire.h>
 
-#include <sys/queue.h>
-
-/* Chains jobs while a store owns them; first in every job. */
-struct storage_link {
-    STAILQ_ENTRY(storage_link) next;
-};
-
-/* What a store has, and what it could get.  Rows of any size can use what is allocated and neither
- * in use nor pinned. */
+/* A store's allocated and available space.  Allocated pages that are neither in use nor pinned can
+ * hold rows of any size. */
 struct store_space {
     uint64_t allocated_bytes; /* blocks that its file owns, less a tail for LMDB's own records */
     uint64_t limit_bytes;     /* the most that the map allows `allocated_bytes` to become */
@@ -59,8 +53,8 @@ struct meta_put {
  *     first = 6, n = 1    erases 6 and 7, then stores a new 6 (a conflict with the leader)
  *     base = 4            compacts the log to 5..7 */
 struct log_job {
-    struct storage_link link; /* private to the store while it owns the job */
-    raft_ticket ticket;       /* 0: a meta-only job */
+    struct job_link link; /* private to the store while it owns the job */
+    raft_ticket ticket;   /* 0: a meta-only job */
     bool save_vote;
     raft_term term;
     raft_id vote;
@@ -177,7 +171,7 @@ uint64_t state_row_charge(enum state_table table, size_t key_size, size_t value_
  * append: the leaf, its neighbour or other half, and the branches above them; and the same for the
  * parts of its old value.  The top and the end of each tree are rewritten once for all rows. */
 enum { STATE_ROW_REWRITE_PAGES = 8 };
-/* A state owns this many pages beyond those in use, for what a flush rewrites. */
+/* Spare pages that a state keeps allocated, because a flush copies the pages that it changes. */
 enum { STATE_RESERVE_PAGES = 1024 };
 
 struct state_change {
@@ -188,7 +182,7 @@ struct state_change {
 
 /* One batch: one transaction.  The bytes are borrowed from the submitter until done. */
 struct state_job {
-    struct storage_link link;
+    struct job_link link;
     struct state_change *changes; /* sorted by table, then key; no key twice */
     size_t n;
     void *owner; /* the submitter's */
@@ -217,9 +211,8 @@ struct state_store_ops {
      * Only the slices of a cursor's last two rows stay valid. */
     enum err (*read_begin)(struct state_store *);
     void (*read_end)(struct state_store *);
-    /* Rows in parts are returned as copies.  A long read notes the store's `copies`, and passes
-     * that number here to end the life of all slices returned since, except those of open cursors.
-     * NULL in a store that makes no copies. */
+    /* Frees the copies made of rows in parts since the store's counter was at `copies`, except
+     * those of open cursors.  Their slices become invalid.  NULL if the store makes no copies. */
     void (*release)(struct state_store *, size_t copies);
     enum err (*get)(struct state_store *, enum state_table, struct slice key, struct slice *value);
     struct state_cursor *(*cursor_open)(struct state_store *, enum state_table);
@@ -252,7 +245,8 @@ struct state_store_ops {
 
 struct state_store {
     const struct state_store_ops *ops;
-    bool damaged;        /* when it was opened.  It reads as empty until a snapshot is installed */
+    bool damaged;        /* found at opening; the store reads as empty until a snapshot is
+                          * installed */
     bool discarded;      /* `damaged` only because it made way for a snapshot */
     size_t copies;       /* that the current read holds; see `release` */
     bool exceeds_memory; /* as of the last read: it is too large to stay in the page cache */
@@ -276,7 +270,7 @@ enum {
 /* Rows of a state's `meta`.  In `format` the word identifies our files, the number the layout. */
 #define STATE_FORMAT "holdfast-state " FORMAT_VERSION_TEXT
 #define META_CLUSTER_VERSION "cluster_version"
-/* What the tables hold, if that includes part of the entry after the applied one. */
+/* The tables' key count and digest, if they include a partly applied entry. */
 #define META_UNFINISHED_KEYS "unfinished_keys"
 #define META_UNFINISHED_DIGEST "unfinished_digest"
 
@@ -290,7 +284,7 @@ enum snapshot_job_type {
     SNAPSHOT_WRITE,     /* offset (the end of the last write), bytes.  ERR_CORRUPT: wrong offset, or
                          * beyond info.size; nothing is written, and BEGIN returns where to resume.
                          * ERR_NO_SPACE, ERR_IO: dropped */
-    SNAPSHOT_VERIFY,    /* verifies it against info and adopts it.  ERR_CORRUPT: dropped */
+    SNAPSHOT_VERIFY,    /* checks the file against `info` and adopts it.  ERR_CORRUPT: dropped */
     SNAPSHOT_ABORT,     /* drops the incoming one */
     SNAPSHOT_SCRUB,     /* verifies the state, slowly.  ERR_CORRUPT: it is damaged; ERR_OVERLOADED:
                          * gave way to another job */
@@ -301,7 +295,7 @@ enum snapshot_job_type {
 };
 
 struct snapshot_job {
-    struct storage_link link;
+    struct job_link link;
     enum snapshot_job_type type;
     uint64_t file, offset;
     size_t size;
@@ -314,8 +308,8 @@ struct snapshot_job {
     /* BEGIN: if it fits only in place of the state, removes that and ends the process as if the
      * state were damaged, so that the next start repairs it. */
     bool may_discard_state;
-    /* COPY: if space is short, it is `streamed`: read from the state itself, without a file.
-     * Until it is dropped, that pins all pages that the state frees. */
+    /* COPY: if space is short, the snapshot is `streamed` from the state, without a file.  A
+     * streamed snapshot pins all pages that the state frees until it is dropped. */
     bool streamed;
     const struct state_checks *checks; /* COPY, VERIFY, REWRITE: see verifier_init */
     void *user;                        /* the submitter's */
@@ -387,8 +381,8 @@ MUST_CHECK enum err data_directory_open_checked(const char *path, struct identit
                                                 enum startup_check check,
                                                 struct data_directory **out, char *message);
 void data_directory_close(struct data_directory *dir);
-/* For root, before it uses another user's directory or starts a thread: from now on the process
- * accesses files as that user (file_user.h).  A new directory counts as its parent's owner's. */
+/* Makes root access files as the directory's owner (file_user.h), or as the parent's owner for a
+ * new directory.  Call it before using the directory or starting a thread. */
 MUST_CHECK enum err data_directory_act_as_owner(const char *path, char *message);
 /* Reads a directory's identity without opening it for use.  ERR_NOT_FOUND: not initialised yet;
  * ERR_IO, ERR_CORRUPT or ERR_FOREIGN with a message. */
@@ -458,7 +452,7 @@ struct recovery {
     raft_term last_term;
     uint64_t lost;    /* entries after `last`, with a `log_fault`; 0: unknown */
     uint64_t last_ms; /* the time of the newest data; 0: unknown */
-    /* Why a part cannot be used in full: "is missing"; "": it can.  Such a part is set aside. */
+    /* Why a part is incomplete and will be set aside, such as "is missing"; "" if it is intact. */
     char log_fault[STORAGE_MESSAGE_MAX], state_fault[STORAGE_MESSAGE_MAX];
     bool diverged; /* the state is marked as different from other members' */
     bool done;     /* already recovered, and unchanged since */

@@ -22,8 +22,8 @@ struct tls_files {
     const char *key;
     const char *ca;          /* certificates of the other side must be issued by one of these */
     const char *crl;         /* revoked ones */
-    const char *cluster_key; /* instead of all of them: both sides know a key.  One or two lines,
-                              * whose keys are both accepted */
+    const char *cluster_key; /* replaces certificates: a file with one or two shared keys, both
+                              * accepted */
     bool required;           /* require a client certificate; otherwise it is optional */
     bool both;               /* also makes connections, and presents its own certificate there */
 };
@@ -79,10 +79,10 @@ bool tls_matches_host(struct bufferevent *bev, const char *host);
  * speaks plain HTTP.  Call it only once. */
 bool tls_why_failed(struct bufferevent *bev, char *out, size_t size);
 
-/* Writes the output of a TLS connection, in one piece; what does not fit stays there. */
+/* Writes a TLS connection's output in one piece.  Unwritten bytes stay in the buffer. */
 void tls_write_now(struct bufferevent *bev);
-/* The same for bytes that are not in its output yet; what does not fit moves there.  Cheaper: with
- * bytes in the output libevent begins to wait for the socket. */
+/* The same for bytes outside the output buffer; only the unwritten rest is buffered.  This is
+ * cheaper, because buffered bytes make libevent poll the socket. */
 void tls_write(struct bufferevent *bev, struct evbuffer *bytes);
 /* Input that OpenSSL holds back is read in the next loop iteration.  To be called when input was
  * removed or reading enabled: libevent alone would wait for the socket. */

@@ -33,7 +33,7 @@ struct trace_span {
     struct trace_context context;
     unsigned char parent[8];     /* zeros: it begins the trace */
     const char *name;            /* static */
-    bool server;                 /* it answers a request; else it is a part of that */
+    bool server;                 /* the span covers a whole request, not a stage */
     int status;                  /* HTTP's; 0: none */
     uint64_t began_us, ended_us; /* how long ago, when it is added; exported as wall-clock times */
 };

@@ -65,7 +65,7 @@ struct record record_parse(raft_index index, struct slice bytes);
 struct configuration {
     struct raft_members members;
     char raft_addr[MEMBERS_MAX][ADDRESS_MAX + 1]; /* in the order of members, as are the next two */
-    /* The plan for each learner; it is in the log so that any leader can finish it. */
+    /* The plan for each learner, logged so that any leader can complete the change. */
     bool stays[MEMBERS_MAX];       /* never promoted automatically */
     raft_id replaces[MEMBERS_MAX]; /* the member removed in the step that promotes it; 0: none */
 };
@@ -125,9 +125,10 @@ enum kv_op_type {
     KV_GUARD = 5,  /* a comparison; skips unless it holds for every key in its scope */
     KV_SKIP = 6,   /* always skips.  Also the result of an operation that was skipped */
     KV_REVERT = 7, /* makes the keys what they were at `as_of`; the only operation of its program */
+    KV_IMPORT = 8, /* not an operation: the type of an import step's result */
 };
 
-/* What a revert does with a key that differs.  It skips one that has a lease, then or now. */
+/* A revert's action for a key that differs.  Keys with a lease, then or now, are skipped. */
 enum revert_action { REVERT_PUT = 1, REVERT_DELETE, REVERT_SKIP };
 
 enum kv_scope {
@@ -177,7 +178,7 @@ struct kv_op {
 
     /* KV_SET */
     uint64_t lease;              /* 0: none */
-    uint64_t ttl_ms;             /* the lease is a new one, for this key alone; 0: it exists */
+    uint64_t ttl_ms;             /* grants a new lease for this key alone; 0: the lease exists */
     bool keep_value, keep_lease; /* these stay as they are; need CONDITION_EXISTS */
 
     /* KV_GET */
@@ -385,6 +386,8 @@ struct kv_result {
     bool created;             /* set, add: the key was not there before */
     bool more;                /* get: the range has keys beyond these items */
     bool deferred;            /* get: there are no items; the requester reads them at `view` */
+    bool exact;               /* import: the copy equals the source at this revision */
+    uint64_t digest, contents; /* import: see import_digest; the number of keys and leases */
     uint64_t revision, create_revision, version; /* set, add: the key's, afterwards.  Revert:
                                                   * `revision` is its `as_of` */
     uint64_t deleted;         /* delete, revert: how many keys */
@@ -464,7 +467,7 @@ enum frame_type {
                               * digest that a majority agreed on */
     FRAME_SNAPSHOT_OPEN = 9,        /* a follower asks the leader for a snapshot to fetch */
     FRAME_SNAPSHOT_OPEN_REPLY = 10,
-    FRAME_SNAPSHOT_READ = 11,       /* one chunk of it */
+    FRAME_SNAPSHOT_READ = 11,       /* requests one chunk */
     FRAME_SNAPSHOT_CHUNK = 12,
     FRAME_CHANGE = 13,              /* a change of the members, handed to the leader */
     FRAME_CHANGE_REPLY = 14,
@@ -496,8 +499,8 @@ struct member_change {
     raft_id id;                       /* ADD: the new member; else the affected member */
     raft_id new_id;                 /* REPLACE */
     char raft_addr[ADDRESS_MAX + 1];  /* ADD, REPLACE: the new member's; MOVE: the new one */
-    /* ADD, REPLACE: of the new member, if it asks itself; else 0.  It then takes over a learner
-     * that was added for its address and has never started, with that learner's id. */
+    /* ADD, REPLACE: set if the new member itself sends the request; else 0.  That member takes over
+     * the id of a learner that was added for its address and has never started. */
     raft_incarnation incarnation;
     bool stay_learner;
     bool force;                       /* even if a learner is unresponsive or lagging */

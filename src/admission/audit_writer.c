@@ -8,6 +8,7 @@
 #include <holdfast/clock.h>
 #include <holdfast/descriptors.h>
 #include <holdfast/file_user.h>
+#include <holdfast/job_queue.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 #include <holdfast/thread.h>
@@ -20,21 +21,12 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { QUEUE_MAX = 8 * 1024 * 1024, QUEUE_KEPT = 64 * 1024, LOG_LOST_MS = 10 * 1000, CLOSE_S = 2 };
-
-struct queue {
-    unsigned char *bytes;
-    size_t size, capacity;
-    uint64_t lines;
-};
+enum { QUEUE_MAX = 8 * 1024 * 1024, LOG_LOST_MS = 10 * 1000, CLOSE_S = 2 };
 
 struct audit {
     pthread_t thread;
-    pthread_mutex_t mutex; /* for the next five */
-    pthread_cond_t work;
-    struct queue queue;
-    bool reopens, ends;
-    uint64_t lost;
+    struct job_queue lines; /* QUEUE_WOKEN: reopen the file */
+    _Atomic uint64_t lost;  /* lines, since the last report */
 
     /* the thread's own */
     char *path;
@@ -66,67 +58,50 @@ static void reopen(struct audit *audit)
     audit->torn = false;
 }
 
-/* Returns the number of lines not written completely. */
-static uint64_t write_queue(struct audit *audit, const struct queue *queue)
+static void write_lines(struct audit *audit, const struct blob *lines)
 {
-    uint64_t lost = 0;
-    if (audit->torn && descriptors_write_all(audit->fd, "\n", 1) != 1)
-        return queue->lines;
-    audit->torn = false;
-    size_t written = descriptors_write_all(audit->fd, queue->bytes, queue->size);
-    if (written == queue->size)
-        return 0;
-    audit->torn = written > 0 && queue->bytes[written - 1] != '\n';
-    for (size_t i = written; i < queue->size; i++)
-        lost += queue->bytes[i] == '\n';
-    return lost;
+    size_t written = 0;
+    if (!audit->torn || descriptors_write_all(audit->fd, "\n", 1) == 1) {
+        written = descriptors_write_all(audit->fd, lines->data, lines->size);
+        audit->torn = written > 0 && lines->data[written - 1] != '\n';
+    }
+    for (size_t i = written; i < lines->size; i++)
+        if (lines->data[i] == '\n')
+            audit->lost++;
 }
 
-static void log_lost(struct audit *audit, uint64_t *lost)
+static void log_lost(struct audit *audit, int error)
 {
     uint64_t now_ms = clock_monotonic_ms();
-    if (*lost == 0 || (audit->logged_ms != 0 && now_ms - audit->logged_ms < LOG_LOST_MS))
+    if (audit->lost == 0 || (audit->logged_ms != 0 && now_ms - audit->logged_ms < LOG_LOST_MS))
         return;
     audit->logged_ms = now_ms;
     log_error("lines of the audit log were lost; requests are still served",
-              "file=%s lines=%" PRIu64 " why=\"%s\"", audit->path, *lost,
-              errno != 0 ? strerror(errno) : "the disk is too slow");
-    *lost = 0;
+              "file=%s lines=%" PRIu64 " why=\"%s\"", audit->path, atomic_exchange(&audit->lost, 0),
+              error != 0 ? strerror(error) : "the disk is too slow");
 }
 
 static void *run(void *arg)
 {
     struct audit *audit = arg;
-    struct queue taken = { 0 };
-    pthread_mutex_lock(&audit->mutex);
-    while (!audit->ends || audit->queue.size > 0) {
-        if (audit->queue.size == 0 && !audit->reopens) {
-            pthread_cond_wait(&audit->work, &audit->mutex);
-            continue;
-        }
-        struct queue empty = taken;
-        bool reopens = audit->reopens;
-        taken = audit->queue;
-        audit->queue = empty;
-        audit->reopens = false;
-        pthread_mutex_unlock(&audit->mutex);
-        if (reopens)
+    struct job_list taken = STAILQ_HEAD_INITIALIZER(taken);
+    int error = 0; /* of the latest write */
+    for (unsigned events = 0; (events & QUEUE_CLOSED) == 0;) {
+        events = job_queue_wait(&audit->lines, QUEUE_JOBS | QUEUE_WOKEN | QUEUE_CLOSED,
+                                QUEUE_FOREVER, &taken);
+        if (events & QUEUE_WOKEN)
             reopen(audit);
-        errno = 0;
-        uint64_t lost = taken.size > 0 ? write_queue(audit, &taken) : 0;
-        if (taken.capacity > QUEUE_KEPT) {
-            free(taken.bytes);
-            taken = (struct queue){ 0 };
+        if (events & QUEUE_JOBS) {
+            struct blob *lines = job_queue_join(&audit->lines, &taken);
+            errno = 0;
+            write_lines(audit, lines);
+            error = errno;
+            blob_unref(lines);
         }
-        taken.size = taken.lines = 0;
-        pthread_mutex_lock(&audit->mutex);
-        audit->lost += lost;
-        log_lost(audit, &audit->lost);
+        if (events & QUEUE_CLOSED)
+            audit->logged_ms = 0;
+        log_lost(audit, error);
     }
-    audit->logged_ms = 0;
-    log_lost(audit, &audit->lost);
-    pthread_mutex_unlock(&audit->mutex);
-    free(taken.bytes);
     return NULL;
 }
 
@@ -140,8 +115,7 @@ bool audit_open(const char *path, struct audit **out, char *why)
     struct audit *audit = memory_new(sizeof *audit);
     audit->fd = fd;
     audit->path = memory_strdup(path);
-    pthread_mutex_init(&audit->mutex, NULL);
-    pthread_cond_init(&audit->work, NULL);
+    job_queue_init(&audit->lines);
     if (!thread_start(&audit->thread, "audit", run, audit))
         panic(EXIT_STATUS_IO, "cannot start the audit log thread");
     *out = audit;
@@ -153,10 +127,7 @@ void audit_close(struct audit *audit)
     struct timespec until;
     if (audit == NULL)
         return;
-    pthread_mutex_lock(&audit->mutex);
-    audit->ends = true;
-    pthread_cond_signal(&audit->work);
-    pthread_mutex_unlock(&audit->mutex);
+    job_queue_raise(&audit->lines, QUEUE_CLOSED);
     clock_gettime(CLOCK_REALTIME, &until);
     until.tv_sec += CLOSE_S;
     if (pthread_timedjoin_np(audit->thread, NULL, &until) != 0) {
@@ -164,36 +135,18 @@ void audit_close(struct audit *audit)
         return; /* the thread still uses it, and ends with the process */
     }
     close(audit->fd);
-    pthread_mutex_destroy(&audit->mutex);
-    pthread_cond_destroy(&audit->work);
-    free(audit->queue.bytes);
+    job_queue_fini(&audit->lines);
     free(audit->path);
     free(audit);
 }
 
 void audit_reopen(struct audit *audit)
 {
-    pthread_mutex_lock(&audit->mutex);
-    audit->reopens = true;
-    pthread_cond_signal(&audit->work);
-    pthread_mutex_unlock(&audit->mutex);
+    job_queue_raise(&audit->lines, QUEUE_WOKEN);
 }
 
 void audit_add(struct audit *audit, struct slice line)
 {
-    struct queue *queue = &audit->queue;
-    pthread_mutex_lock(&audit->mutex);
-    if (queue->size + line.size > QUEUE_MAX) {
+    if (job_queue_add_record(&audit->lines, line, QUEUE_MAX) == 0)
         audit->lost++;
-    } else {
-        if (queue->size + line.size > queue->capacity) {
-            queue->capacity = 2 * queue->capacity + line.size;
-            queue->bytes = memory_grow(queue->bytes, queue->capacity, 1);
-        }
-        memcpy(queue->bytes + queue->size, line.data, line.size);
-        queue->size += line.size;
-        queue->lines++;
-    }
-    pthread_cond_signal(&audit->work);
-    pthread_mutex_unlock(&audit->mutex);
 }

@@ -10,8 +10,8 @@ enum { LOGIN_KEY_SIZE = 32 };
  * False: there is no memory. */
 bool login_token_make(uint64_t user, const unsigned char key[LOGIN_KEY_SIZE], uint64_t wall_ms,
                       char text[LOGIN_TOKEN_SIZE + 1], unsigned char digest[AUTH_DIGEST_SIZE]);
-/* The text has the form of a login token: fills in `id`, `digest` and `login.issued_ms`.  They are
- * mere claims unless the token is signed. */
+/* If the text looks like a login token, fills in `id`, `digest` and `login.issued_ms`.  Do not
+ * trust them before the signature is verified. */
 bool login_token_read(struct slice text, struct credential *out);
 bool login_token_is_signed(struct slice text); /* takes about 0.1 ms */
 

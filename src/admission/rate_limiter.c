@@ -5,6 +5,7 @@
  * eight-way set-associative, indexed by a hash that clients cannot choose (admission.c). */
 #include "rate_limiter.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
 
 #include <pthread.h>
@@ -66,13 +67,13 @@ bool rate_limiter_is_enabled(const struct rate_limiter *limiter)
 
 static void leak(const struct rate_limiter *limiter, struct bucket *bucket, uint64_t now_ms)
 {
-    uint64_t ms = now_ms > bucket->at_ms ? now_ms - bucket->at_ms : 0;
+    uint64_t ms = excess(now_ms, bucket->at_ms);
     bool dry = ms >= bucket->fill / limiter->limit + 1;
     bucket->fill = dry ? 0 : bucket->fill - ms * limiter->limit;
     bucket->at_ms = now_ms;
 }
 
-/* The client's bucket.  If it has none: with `make`, reuses the emptiest one; otherwise NULL. */
+/* Finds the client's bucket.  If it is missing, `make` reuses the emptiest bucket; else NULL. */
 static struct bucket *find(struct rate_limiter *limiter, uint64_t client_key, uint64_t now_ms,
                            bool make)
 {

@@ -61,7 +61,7 @@ struct dialect {
 struct call {
     TAILQ_ENTRY(call) link;
     struct worker *worker;
-    struct http_request *http; /* NULL: answered, or there never was one */
+    struct http_request *http; /* NULL: already answered, or a background call */
     const struct route *route; /* NULL: none matches */
     const struct dialect *dialect; /* NULL: REST */
     struct rpc *rpc;           /* etcd's API: see etcd/rpc.h */
@@ -254,7 +254,7 @@ bool call_admit(struct call *call, bool origin_ok, struct problem *problem);
 /* admission_identify for a token without "Bearer". */
 bool call_parse_token(const struct call *call, const char *token, struct credential *credential,
                       char *why);
-/* The node has refused the call's operation: what the identity lacks. */
+/* Describes the missing permission, after the node has refused the call's operation. */
 void call_explain_denial(const struct call *call, struct problem *problem);
 /* Calls the handler of the call's route, if the client may use it. */
 void call_dispatch(struct call *call);

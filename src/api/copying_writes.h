@@ -7,12 +7,12 @@
 
 #include "call.h"
 
-/* On the call's worker: whether call->op is such a write, under such a limit. */
+/* Whether call->op copies values under a limit on bytes.  Runs on the call's worker. */
 bool copying_is_metered(const struct call *call);
 
 /* The rest is for the node's thread.  A call waits until copying_next returns it. */
 void copying_begin(struct call *call);
-/* Counts what the call has copied, and makes its client's next one due. */
+/* Charges the bytes that the call has copied, and schedules its client's next call. */
 void copying_end(struct call *call, uint64_t now_ms);
 struct call *copying_next(struct api *api); /* NULL: none is due */
 

@@ -56,7 +56,7 @@ void tokens_post(struct call *call);
 void tokens_delete(struct call *call);
 void tokens_whoami(struct call *call);
 
-/* ---- what they share */
+/* ---- shared helpers */
 
 const char *info_state_name(enum raft_role role); /* leader, follower or candidate */
 /* null if it is 0, or NULL or empty */

@@ -111,7 +111,7 @@ struct api {
     struct budget budgets[API_BUDGETS];
     struct budget buffers;      /* of the connections of all workers */
     struct {                    /* see copying_writes.h */
-        struct call_list calls; /* each client's first one is due, or with the node */
+        struct call_list calls; /* only the first call of each client is ready or submitted */
         struct call *due;
         bool is_submitting;
     } copying;

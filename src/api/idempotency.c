@@ -33,10 +33,11 @@ bool idempotency_read(struct call *call, struct problem *problem)
                            "header Idempotency-Key must have 1 to %d visible ASCII characters",
                            IDEMPOTENCY_KEY_MAX);
     if (!idempotency_done_valid(done))
-        return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "header Idempotency-Done takes at most %d keys, with one space between "
-                           "them",
-                           IDEMPOTENCY_DONE_MAX);
+        return problem_invalid(
+            problem,
+            "header Idempotency-Done takes at most %d keys, with one space between "
+            "them",
+            IDEMPOTENCY_DONE_MAX);
     call->idempotency.done = done;
     if (key.size == 0)
         return true;

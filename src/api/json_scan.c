@@ -51,8 +51,8 @@ struct validator {
 
 static bool not_json(struct validator *v, const char *what)
 {
-    return problem_set(v->problem, ERR_BAD_REQUEST, "", "the body is not JSON: %s at byte %zu",
-                       what, (size_t)(v->in.at - v->begin));
+    return problem_invalid(v->problem, "the body is not JSON: %s at byte %zu", what,
+                           (size_t)(v->in.at - v->begin));
 }
 
 /* Consumes `c` if it is the very next byte. */
@@ -184,8 +184,8 @@ static bool scan_items(struct validator *v, bool object)
     char close = object ? '}' : ']';
 
     if (++v->depth > JSON_DEPTH_MAX)
-        return problem_set(v->problem, ERR_BAD_REQUEST, "",
-                           "the body is nested deeper than %d levels", JSON_DEPTH_MAX);
+        return problem_invalid(v->problem, "the body is nested deeper than %d levels",
+                               JSON_DEPTH_MAX);
     v->in.at++; /* the bracket */
     for (bool first = true; !json_scan_char(&v->in, close); first = false) {
         if (!first && !json_scan_char(&v->in, ','))
@@ -244,7 +244,7 @@ bool json_scan_body(struct slice body, struct problem *problem)
 {
     struct validator v = validator_of(body, problem);
     if (body.size == 0)
-        return problem_set(problem, ERR_BAD_REQUEST, "", "the body is empty; it must be JSON");
+        return problem_invalid(problem, "the body is empty; it must be JSON");
     return check_utf8(body, problem) && scan_value(&v) &&
            (json_scan_at_end(&v.in) || not_json(&v, "trailing data after the value"));
 }
@@ -269,6 +269,6 @@ struct cJSON *json_scan_next(struct slice *text, struct problem *problem)
     cJSON *tree = cJSON_ParseWithLength(copy, (size_t)(end - copy));
     free(copy);
     if (tree == NULL)
-        problem_set(problem, ERR_BAD_REQUEST, "", "the body is not JSON");
+        problem_invalid(problem, "the body is not JSON");
     return tree;
 }

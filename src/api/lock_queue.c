@@ -4,11 +4,13 @@
  * out regularly, to renew the lease and to check the deadline. */
 #include "lock_queue.h"
 
+#include <holdfast/arithmetic.h>
+
 #include <sys/param.h>
 
 enum {
     RENEWALS_PER_TTL = 3,
-    CLEANUP_MS = 60 * 1000,     /* no client waits for it, so it may wait for a new leader */
+    CLEANUP_MS = 60 * 1000,     /* cleanup runs in the background, and may outlast an election */
     STOPPING_CLEANUP_MS = 1000, /* it delays the shutdown */
 };
 
@@ -167,7 +169,7 @@ static void on_watched(struct call *call)
     } else if (!is_interrupted(call)) {
         /* The renewal may outlast an election, but not the lease or the request. */
         uint64_t now_ms = call_now_ms(call);
-        uint64_t left_ms = waiter->deadline_ms > now_ms ? waiter->deadline_ms - now_ms : 0;
+        uint64_t left_ms = excess(waiter->deadline_ms, now_ms);
         call->parameters.timeout_ms = (uint32_t)MIN(waiter->ttl_ms, left_ms + waiter->timeout_ms);
         call_keepalive(call, waiter->lease, continue_waiting);
     }

@@ -59,7 +59,7 @@ struct lock_waiter {
 
 /* Sets call->ctx to a zeroed struct of `size` bytes that begins with the waiter.  Copies `name`. */
 void *lock_queue_new_waiter(struct call *call, size_t size, struct slice name);
-/* The key of any candidate.  It overwrites the waiter's own. */
+/* Builds the key of the candidate with `lease`, overwriting the waiter's key buffer. */
 struct slice lock_queue_key(struct lock_waiter *waiter, uint64_t lease);
 /* Visits the keys that count, without values, at one revision.  `finish` checks call->op.err. */
 void lock_queue_scan(struct call *call, void (*visit)(struct lock_waiter *, const struct kv_item *),
@@ -69,7 +69,7 @@ void lock_queue_enter(struct call *call, struct slice value);
 /* Deletes a candidate's key.  The result has `otherwise` if the key is not bound to `lease`. */
 void lock_queue_remove(struct call *call, uint64_t lease, void (*finish)(struct call *));
 
-/* These are for a call that is about to end.  They run in the background, even while stopping. */
+/* Cleanup for a call that is ending.  Runs in the background, even while the node stops. */
 /* Deletes the waiter's key, unless another copy may need it. */
 void lock_queue_abandon(struct call *call);
 /* Takes the reference. */

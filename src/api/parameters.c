@@ -49,8 +49,8 @@ struct reading {
 
 static bool fail_invalid(const struct reading *r, const char *expected)
 {
-    return problem_set(r->problem, ERR_BAD_REQUEST, "", "parameter \"%s\" is %s; it must be %s",
-                       r->name, problem_quote(r->value).text, expected);
+    return problem_invalid(r->problem, "parameter \"%s\" is %s; it must be %s", r->name,
+                           problem_quote(r->value).text, expected);
 }
 
 static bool read_flag(const struct reading *r)
@@ -77,8 +77,8 @@ static bool read_bytes(const struct reading *r)
 static bool read_key(const struct reading *r)
 {
     if (r->value.size == 0)
-        return problem_set(r->problem, ERR_BAD_REQUEST, "",
-                           "the key is empty; a key must have 1 to %d bytes", KEY_SIZE_MAX);
+        return problem_invalid(r->problem, "the key is empty; a key must have 1 to %d bytes",
+                               KEY_SIZE_MAX);
     return read_bytes(r);
 }
 
@@ -100,9 +100,8 @@ static bool read_timeout(const struct reading *r)
     if (!parameters_parse_duration(r->value, &ms) || ms == 0)
         return fail_invalid(r, "a duration such as 500ms or 30s");
     if (ms > r->defaults->timeout_max_ms)
-        return problem_set(r->problem, ERR_BAD_REQUEST, "",
-                           "parameter \"timeout\" is %s; at most %ums are allowed",
-                           problem_quote(r->value).text, r->defaults->timeout_max_ms);
+        return problem_invalid(r->problem, "parameter \"timeout\" is %s; at most %ums are allowed",
+                               problem_quote(r->value).text, r->defaults->timeout_max_ms);
     r->out->timeout_ms = (uint32_t)ms;
     return true;
 }
@@ -162,7 +161,7 @@ static bool read_at(const struct reading *r)
 {
     char why[WHY_MAX];
     return when_parse(r->value, r->to, why) ||
-           problem_set(r->problem, ERR_BAD_REQUEST, "", "parameter \"%s\": %s", r->name, why);
+           problem_invalid(r->problem, "parameter \"%s\": %s", r->name, why);
 }
 
 static bool read_min_revision(const struct reading *r)
@@ -274,21 +273,19 @@ static bool check_combination(struct parameters *o, struct problem *problem)
         if ((o->given & PARAM_CONSISTENCY) == 0)
             o->consistency = CONSISTENCY_STALE;
         else if (o->consistency != CONSISTENCY_STALE)
-            return problem_set(problem, ERR_BAD_REQUEST, "",
-                               "parameter \"max_stale\" requires consistency=stale");
+            return problem_invalid(problem, "parameter \"max_stale\" requires consistency=stale");
     }
     if ((o->given & PARAM_TTL) && (o->given & PARAM_LEASE))
         return problem_set(problem, ERR_BAD_REQUEST, "a lease has its own time to live",
                            "parameters \"ttl\" and \"lease\" cannot be combined");
     if ((o->given & PARAMS_PAST) == PARAMS_PAST)
-        return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "parameters \"at\" and \"revision\" cannot be combined");
+        return problem_invalid(problem, "parameters \"at\" and \"revision\" cannot be combined");
     /* This node may lag, so it cannot know that a revision is in the future. */
     if (o->at.kind == WHEN_REVISION && o->consistency == CONSISTENCY_STALE)
         o->revision = o->at.value;
     if (o->count_only && (o->given & PARAM_CURSOR))
-        return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "parameters \"count_only\" and \"cursor\" cannot be combined");
+        return problem_invalid(problem,
+                               "parameters \"count_only\" and \"cursor\" cannot be combined");
     return true;
 }
 

@@ -90,13 +90,13 @@ bool parameters_parse(const struct http_request *request, uint32_t accepted,
 bool parameters_condition(const struct http_request *request, const struct parameters *parameters,
                           struct kv_op *op, struct problem *problem);
 
-/* Of the values of these parameters, in whatever order the request has them. */
+/* A checksum of the values of the parameters in `bits`, independent of their order. */
 uint64_t parameters_checksum(const struct http_request *request, uint32_t bits);
 
 /* "500ms", "30s", "5m", "1h". */
 bool parameters_parse_duration(struct slice text, uint64_t *ms);
 
-/* Of one parameter bit; NULL if there is no such parameter. */
+/* The name of one parameter bit; NULL if unknown. */
 const char *parameters_name(uint32_t bit);
 
 #endif

@@ -17,7 +17,6 @@ bool problem_set(struct problem *problem, enum err err, const char *hint, const 
 
 struct problem_quote problem_quote(struct slice bytes)
 {
-    static const char hex[] = "0123456789abcdef";
     struct problem_quote quote;
     const unsigned char *from = bytes.data;
     size_t used = 0;
@@ -32,10 +31,7 @@ struct problem_quote problem_quote(struct slice bytes)
         if (from[i] >= 0x20 && from[i] < 0x7f) {
             quote.text[used++] = (char)from[i];
         } else {
-            quote.text[used++] = '\\';
-            quote.text[used++] = 'x';
-            quote.text[used++] = hex[from[i] >> 4];
-            quote.text[used++] = hex[from[i] & 15];
+            used += (size_t)snprintf(quote.text + used, sizeof "\\xNN", "\\x%02x", from[i]);
         }
     }
     quote.text[used++] = '"';

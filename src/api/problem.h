@@ -17,6 +17,8 @@ struct problem {
  * is copied as it is. */
 bool problem_set(struct problem *problem, enum err err, const char *hint, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
+/* The usual case: a bad request whose message needs no hint. */
+#define problem_invalid(problem, ...) problem_set(problem, ERR_BAD_REQUEST, "", __VA_ARGS__)
 
 /* A client's bytes sanitised for a message: in double quotes, printable, truncated if long.  Use it
  * in place: problem_quote(bytes).text lives until the end of the full expression. */

@@ -237,7 +237,7 @@ void call_reply_object(struct call *call, int status, struct json *out)
 
 /* ---- errors */
 
-/* What to do about it, where the message does not say so already. */
+/* The hint for an error whose message does not already give advice. */
 static const char *default_hint(enum err err, enum outcome outcome)
 {
     if (outcome == OUTCOME_UNKNOWN)
@@ -430,7 +430,8 @@ static void find_operation(const struct call *call, const struct command *comman
         snprintf(where, 40, "operation %u: ", failure->operation);
 }
 
-/* The state machine refused the command: which operation, and what it found. */
+/* Reports a command that the state machine refused, with the failed operation and the key's
+ * state. */
 static void fail_result(struct call *call)
 {
     const struct command_result *result = call->op.write.result;

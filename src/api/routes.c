@@ -9,8 +9,8 @@
 
 enum { READ_METHODS = HTTP_GET | HTTP_HEAD };
 
-/* The last word is what a client needs; without it, or with a word that call.h does not know, this
- * file does not compile. */
+/* The last word of a row is the required permission (call.h).  The compiler rejects a row without a
+ * valid word. */
 #define ROUTE(methods, path, prefix, label, class, parameters, handle, callers, needs)             \
     {                                                                                              \
         methods, path, prefix, label, class, parameters, handle, callers, NEEDS_##needs            \

@@ -1,4 +1,4 @@
-/* task_queue.c - passes tasks between event loops, in batches: a mutex-protected queue, and an
+/* task_queue.c - passes tasks between event loops, in batches: a job queue, and an
  * eventfd that wakes the receiver only when the queue was empty. */
 #include "task_queue.h"
 
@@ -19,17 +19,12 @@ static void check_eventfd(int result)
 
 void task_inbox_run(struct task_inbox *inbox)
 {
-    struct task_queue tasks = STAILQ_HEAD_INITIALIZER(tasks);
-    struct task *task;
+    struct job_list tasks = STAILQ_HEAD_INITIALIZER(tasks);
     eventfd_t count;
     check_eventfd(eventfd_read(inbox->fd, &count));
-    pthread_mutex_lock(&inbox->mutex);
-    STAILQ_CONCAT(&tasks, &inbox->tasks);
-    pthread_mutex_unlock(&inbox->mutex);
-    while ((task = STAILQ_FIRST(&tasks)) != NULL) {
-        STAILQ_REMOVE_HEAD(&tasks, next);
+    job_queue_take(&inbox->queue, &tasks);
+    for (struct task *task; (task = job_list_pop(&tasks)) != NULL;)
         task->run(task);
-    }
 }
 
 static void on_inbox(int fd, short what, void *inbox)
@@ -50,8 +45,7 @@ static struct event *low_priority_event(struct event_base *base, int fd, short w
 
 bool task_inbox_init(struct task_inbox *inbox, struct event_base *base)
 {
-    pthread_mutex_init(&inbox->mutex, NULL);
-    STAILQ_INIT(&inbox->tasks);
+    job_queue_init(&inbox->queue);
     inbox->fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     if (inbox->fd < 0)
         return false;
@@ -65,7 +59,7 @@ void task_inbox_fini(struct task_inbox *inbox)
         return;
     event_free(inbox->event);
     close(inbox->fd);
-    pthread_mutex_destroy(&inbox->mutex);
+    job_queue_fini(&inbox->queue);
 }
 
 static void on_flush(int fd, short what, void *arg)
@@ -91,25 +85,17 @@ void task_outbox_put(struct task_outbox *outbox, struct task *task)
 {
     if (STAILQ_EMPTY(&outbox->tasks))
         event_active(outbox->flush, EV_TIMEOUT, 0);
-    STAILQ_INSERT_TAIL(&outbox->tasks, task, next);
+    STAILQ_INSERT_TAIL(&outbox->tasks, &task->link, next);
 }
 
 void task_outbox_flush(struct task_outbox *outbox)
 {
-    struct task_inbox *inbox = outbox->to;
-    if (STAILQ_EMPTY(&outbox->tasks))
-        return;
-    pthread_mutex_lock(&inbox->mutex);
-    bool idle = STAILQ_EMPTY(&inbox->tasks);
-    STAILQ_CONCAT(&inbox->tasks, &outbox->tasks);
-    pthread_mutex_unlock(&inbox->mutex);
-    if (idle)
-        check_eventfd(eventfd_write(inbox->fd, 1));
+    if (!STAILQ_EMPTY(&outbox->tasks) && job_queue_add_all(&outbox->to->queue, &outbox->tasks))
+        check_eventfd(eventfd_write(outbox->to->fd, 1));
 }
 
 void task_inbox_put(struct task_inbox *inbox, struct task *task)
 {
-    struct task_outbox one = { .to = inbox, .tasks = STAILQ_HEAD_INITIALIZER(one.tasks) };
-    STAILQ_INSERT_TAIL(&one.tasks, task, next);
-    task_outbox_flush(&one);
+    if (job_queue_add(&inbox->queue, &task->link))
+        check_eventfd(eventfd_write(inbox->fd, 1));
 }

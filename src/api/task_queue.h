@@ -6,29 +6,25 @@
 #ifndef API_TASK_QUEUE_H
 #define API_TASK_QUEUE_H
 
-#include <pthread.h>
-#include <stdbool.h>
-#include <sys/queue.h>
+#include <holdfast/job_queue.h>
 
 struct event;
 struct event_base;
 
 struct task {
-    STAILQ_ENTRY(task) next;
+    struct job_link link;
     void (*run)(struct task *task); /* on the receiver's thread; may free the task */
 };
-STAILQ_HEAD(task_queue, task);
 
 struct task_inbox {
-    pthread_mutex_t mutex;
-    struct task_queue tasks; /* under the mutex */
-    int fd;                  /* an eventfd: tasks are waiting */
-    struct event *event;     /* NULL: never initialised */
+    struct job_queue queue;
+    int fd;              /* an eventfd: tasks are waiting */
+    struct event *event; /* NULL: never initialised */
 };
 
 struct task_outbox {
     struct task_inbox *to;
-    struct task_queue tasks;
+    struct job_list tasks;
     struct event *flush; /* activated manually: the end of the loop iteration */
 };
 

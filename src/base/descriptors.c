@@ -47,7 +47,7 @@ uint64_t descriptors_limit(void)
 void descriptors_reserve(uint64_t n)
 {
     int highest = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, (int)n);
-    if (highest >= 0) /* else it grows when it must */
+    if (highest >= 0) /* after a failure the table grows on demand */
         close(highest);
 }
 

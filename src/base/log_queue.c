@@ -6,42 +6,26 @@
  * second.  Beyond that, lines collect in a queue, and those that do not fit are dropped. */
 #include "log_queue.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/clock.h>
+#include <holdfast/job_queue.h>
 #include <holdfast/log.h>
 #include <holdfast/thread.h>
 
 #include <errno.h>
 #include <poll.h>
-#include <stdatomic.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/queue.h>
-#include <time.h>
 #include <unistd.h>
 
 enum { QUEUE_BYTES_MAX = 256 * 1024, WAIT_US = 20 * 1000, SECOND_US = 1000 * 1000 };
 
-struct line {
-    STAILQ_ENTRY(line) link;
-    size_t size;
-    char text[];
-};
-
 static struct {
-    pthread_mutex_t mutex;
-    pthread_cond_t work, drained;
+    struct job_queue lines; /* never destroyed: detached threads may log at any time */
     pthread_t thread;
     void (*report)(uint64_t n_dropped);
     atomic_bool running;
-    bool stopping;
-    STAILQ_HEAD(, line) lines; /* the first one may be being written */
-    size_t bytes;
-    uint64_t second_us, waited_us; /* when the current second began; the waits in it */
-    atomic_uint_fast64_t dropped;
-} queue = { .mutex = PTHREAD_MUTEX_INITIALIZER,
-            .work = PTHREAD_COND_INITIALIZER,
-            .drained = PTHREAD_COND_INITIALIZER,
-            .lines = STAILQ_HEAD_INITIALIZER(queue.lines) };
+    _Atomic uint64_t second_us, waited_us; /* when the current second began; the waits in it */
+    _Atomic uint64_t dropped;
+} queue;
 
 /* In one write if possible, so that lines of several processes do not mix. */
 static bool write_line(const char *line, size_t size)
@@ -65,43 +49,23 @@ static bool write_line(const char *line, size_t size)
 static void *run(void *arg)
 {
     uint64_t reported = 0;
-    pthread_mutex_lock(&queue.mutex);
-    while (!queue.stopping || queue.bytes > 0) {
-        struct line *line = STAILQ_FIRST(&queue.lines);
-        if (line == NULL) {
-            pthread_cond_broadcast(&queue.drained);
-            pthread_cond_wait(&queue.work, &queue.mutex);
-            continue;
-        }
-        bool is_last = STAILQ_NEXT(line, link) == NULL;
-        pthread_mutex_unlock(&queue.mutex);
-        bool written = write_line(line->text, line->size);
+    struct job_list taken = STAILQ_HEAD_INITIALIZER(taken);
+    for (struct job_record *line; (line = job_queue_next(&queue.lines, &taken)) != NULL;) {
+        bool written = write_line(line->data, line->size);
+        bool is_last = queue.lines.record_bytes == line->size;
         uint64_t dropped = queue.dropped;
         if (written && is_last && dropped > reported) {
             queue.report(dropped - reported);
             reported = dropped;
         }
-        pthread_mutex_lock(&queue.mutex);
-        STAILQ_REMOVE_HEAD(&queue.lines, link);
-        queue.bytes -= line->size;
-        free(line);
+        job_queue_release(&queue.lines, line);
     }
-    pthread_cond_broadcast(&queue.drained);
-    pthread_mutex_unlock(&queue.mutex);
     return arg;
 }
 
-/* With the mutex held. */
-static void wait_until_drained(uint64_t at_most_us)
+static bool wait_until_drained(uint64_t timeout_us)
 {
-    struct timespec until;
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    uint64_t us = (uint64_t)until.tv_nsec / 1000 + at_most_us;
-    until.tv_sec += (time_t)(us / SECOND_US);
-    until.tv_nsec = (long)(us % SECOND_US * 1000);
-    while (queue.bytes > 0 &&
-           pthread_cond_clockwait(&queue.drained, &queue.mutex, CLOCK_MONOTONIC, &until) == 0)
-        continue;
+    return queue.running && job_queue_wait(&queue.lines, QUEUE_DRAINED, timeout_us, NULL) != 0;
 }
 
 static void wait_briefly(void)
@@ -111,9 +75,7 @@ static void wait_briefly(void)
         queue.second_us = now_us;
         queue.waited_us = 0;
     }
-    if (queue.waited_us >= WAIT_US)
-        return;
-    wait_until_drained(WAIT_US - queue.waited_us);
+    wait_until_drained(excess(WAIT_US, queue.waited_us));
     queue.waited_us += clock_monotonic_us() - now_us;
 }
 
@@ -123,49 +85,32 @@ void log_queue_add(const char *text, size_t size)
         write_line(text, size);
         return;
     }
-    pthread_mutex_lock(&queue.mutex);
-    bool is_behind = queue.bytes > 0;
-    struct line *line = queue.bytes + size <= QUEUE_BYTES_MAX ? malloc(sizeof *line + size) : NULL;
-    if (line == NULL) {
+    size_t queued = job_queue_add_record(&queue.lines, slice_of(text, size), QUEUE_BYTES_MAX);
+    if (queued == 0)
         queue.dropped++;
-    } else {
-        line->size = size;
-        memcpy(line->text, text, size);
-        STAILQ_INSERT_TAIL(&queue.lines, line, link);
-        queue.bytes += size;
-        pthread_cond_signal(&queue.work);
-        if (!is_behind)
-            wait_briefly();
-    }
-    pthread_mutex_unlock(&queue.mutex);
+    else if (queued == size) /* no backlog */
+        wait_briefly();
 }
 
 void log_queue_start(void (*report)(uint64_t n_dropped))
 {
     queue.report = report;
-    queue.stopping = false;
+    job_queue_init(&queue.lines);
     queue.running = thread_start(&queue.thread, "logger", run, NULL);
 }
 
 void log_flush(void)
 {
-    pthread_mutex_lock(&queue.mutex);
     wait_until_drained(SECOND_US);
-    pthread_mutex_unlock(&queue.mutex);
 }
 
 void log_stop_thread(void)
 {
-    pthread_mutex_lock(&queue.mutex);
-    wait_until_drained(SECOND_US);
-    bool joins = queue.running && queue.bytes == 0; /* else the thread ends with the process */
-    queue.stopping = joins;
-    pthread_cond_signal(&queue.work);
-    pthread_mutex_unlock(&queue.mutex);
-    if (joins) {
-        queue.running = false;
-        pthread_join(queue.thread, NULL);
-    }
+    if (!wait_until_drained(SECOND_US))
+        return; /* a blocked thread ends with the process */
+    queue.running = false;
+    job_queue_raise(&queue.lines, QUEUE_CLOSED);
+    pthread_join(queue.thread, NULL);
 }
 
 uint64_t log_dropped_lines(void)

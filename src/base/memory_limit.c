@@ -146,8 +146,8 @@ uint64_t memory_limit(void)
     return limit_bytes;
 }
 
-/* One thread at a time: where another allocator has replaced glibc's, as a sanitizer or jemalloc
- * does, this call is what initializes glibc's, and that is not thread-safe. */
+/* Serialized: if a sanitizer or jemalloc has replaced glibc's allocator, this call initializes
+ * glibc's, which is not thread-safe. */
 void memory_trim(void)
 {
 #ifdef __GLIBC__

@@ -35,7 +35,7 @@ static ssize_t read_all(int fd, char *out, size_t max)
     return (ssize_t)size;
 }
 
-/* Kubernetes gives the pod's group access to all files of a volume, whenever it mounts it. */
+/* On each mount, Kubernetes gives the pod's group access to all files of a volume. */
 static bool is_on_group_volume(const char *path, const struct stat *about)
 {
     char copy[PATH_SIZE_MAX];
@@ -45,9 +45,9 @@ static bool is_on_group_volume(const char *path, const struct stat *about)
            (folder.st_mode & (S_ISGID | S_IRWXG)) == (S_ISGID | S_IRWXG);
 }
 
-/* Containers get their secrets on read-only mounts, by default with mode 0644 or 0444.  There the
- * mount decides who sees them.  Elsewhere a root-owned file may be group-readable, so that a
- * non-root server can read its key. */
+/* Containers get their secrets on read-only mounts, by default with mode 0644 or 0444, and the
+ * mount controls access.  Elsewhere a root-owned file may be group-readable, so that a non-root
+ * server can read its key. */
 static bool others_have_access(int fd, const char *path, const struct stat *about)
 {
     struct statvfs mount;

@@ -1,4 +1,4 @@
-/* confirm.c - shows what a command would do, and asks before it does it. */
+/* confirm.c - previews a command and asks for confirmation. */
 #include "session.h"
 
 #include <holdfast/blob.h>

@@ -108,7 +108,7 @@ static void defragment_all(struct run *run)
                 return;
 }
 
-/* Endpoints that are not in use, such as those of the default list, are no members. */
+/* Skips endpoints that are not members, such as unused addresses of the default list. */
 static void find_targets(struct run *run, const struct holdfast_result *info)
 {
     char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];

@@ -140,7 +140,7 @@ static bool is_printable(struct holdfast_bytes bytes)
     return true;
 }
 
-/* As one word for a shell, be it the user's or ours. */
+/* Quotes a word for the user's shell or for `holdfast shell`. */
 static void print_word(const char *before, struct holdfast_bytes bytes, bool percent)
 {
     const unsigned char *p = bytes.data;
@@ -159,7 +159,7 @@ static void print_word(const char *before, struct holdfast_bytes bytes, bool per
     fputs(quoted ? "'" : "", stderr);
 }
 
-/* Those that were given as flags; the pasted command finds the others again. */
+/* Only settings given as flags; the pasted command finds the other settings itself. */
 static void print_connection(const struct connect *connect)
 {
     const char *const texts[][2] = {

@@ -20,8 +20,8 @@ static struct holdfast_result *completion_keys;
 
 /* ---- history */
 
-/* The file's name in `path`; false if there is none to use.  It may hold values, so only the user
- * can read it. */
+/* Writes the file's name to `path`; false if no file can be used.  The file may contain values, so
+ * only its owner can read it. */
 static bool history_path(char *path, size_t size)
 {
     const char *home = getenv("HOME");
@@ -76,7 +76,7 @@ static char *next_command(const char *text, int state)
     }
 }
 
-/* Keys of the cluster, those that need no quotes. */
+/* Completes the cluster's keys, except keys that need quotes. */
 static char *next_key(const char *text, int state)
 {
     static size_t next;

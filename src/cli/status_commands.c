@@ -117,7 +117,7 @@ static void query_node(struct session *session, const char *url, struct status_t
     call.node = url;
     struct holdfast_result *result = holdfast_status(session->db, &call);
     if (result->error != HOLDFAST_OK) {
-        /* With a list of the members, only those are listed as unreachable. */
+        /* If the members are known, other endpoints are not listed as unreachable. */
         if (status_table->info == NULL)
             add_unreachable(status_table, NULL, address);
     } else if (mark_listed(status_table, result->status->id)) {

@@ -56,14 +56,15 @@ void buffer_base64(struct buffer *buffer, struct holdfast_bytes bytes);
 /* ---- result_memory.c: a result and all memory that it points to */
 
 struct result {
-    struct holdfast_result public; /* first: it is what the caller holds */
+    struct holdfast_result public; /* must be first: the caller has a pointer to it */
     struct chunk *chunks;
     struct buffer body; /* the response's, to which `json` points */
     bool failed;        /* memory ran out while filling it */
 };
 
 struct result *result_new(void); /* or NULL */
-/* Zeroed memory that lives as long as the result; NULL (and failed) if there is none. */
+/* Zeroed memory that is freed with the result.  NULL: out of memory; the result is marked
+ * failed. */
 void *result_alloc(struct result *result, size_t n, size_t size);
 /* A copy with a NUL after it; "" if memory ran out. */
 const char *result_copy(struct result *result, const void *data, size_t size);
@@ -74,7 +75,7 @@ void result_error(struct result *result, enum holdfast_error error, const char *
 void result_save(struct result *result, struct result *before);
 /* Afterwards: prefers an earlier node's response to a failure to reach the next node. */
 void result_prefer_response(struct result *result, struct result *before);
-/* What the caller gets: the result, or a constant NO_MEMORY one in place of a failed one. */
+/* Returns the result for the caller, or the constant NO_MEMORY result if an allocation failed. */
 struct holdfast_result *result_finish(struct result *result);
 /* The same, when a write may have been sent. */
 struct holdfast_result *result_no_memory(enum holdfast_outcome outcome);
@@ -123,7 +124,6 @@ struct round {
     char asked[HOLDFAST_NODES_MAX + 1][HOLDFAST_URL_MAX];
     uint32_t n_asked;
 };
-bool round_has(const struct round *round, const char *url);
 void round_add(struct round *round, const char *url);
 /* The best node not asked yet; false when all were. */
 bool nodes_pick(const struct nodes *nodes, const struct round *round, bool leader_first,
@@ -294,8 +294,6 @@ bool response_read_error(struct result *result, const struct cJSON *json, bool *
 /* The events of a line of a watch.  False if they are malformed, or memory ran out. */
 bool response_read_events(struct result *result, const struct cJSON *json,
                           struct holdfast_change *change);
-/* The URL of each member, for learning; the result is unused for that. */
-void response_read_members(struct result *result, const struct cJSON *json);
 /* One for each kind of request; a missing or malformed member is a BROKEN_ANSWER. */
 enum response_kind {
     RESPONSE_DOCUMENT,

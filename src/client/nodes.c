@@ -262,7 +262,7 @@ void nodes_on_failure(struct nodes *nodes, const char *url, uint64_t now_ms)
         nodes_set_leader(nodes, "");
 }
 
-bool round_has(const struct round *round, const char *url)
+static bool round_has(const struct round *round, const char *url)
 {
     for (uint32_t i = 0; i < round->n_asked; i++) {
         if (strcmp(round->asked[i], url) == 0)
@@ -284,7 +284,7 @@ bool nodes_pick(const struct nodes *nodes, const struct round *round, bool leade
         memcpy(out, nodes->leader, HOLDFAST_URL_MAX);
         return true;
     }
-    /* Best first: what answered last, then in order; what failed a moment ago comes last. */
+    /* The node that answered last comes first, recently failed nodes last, the others in order. */
     const struct known_node *best = NULL;
     int best_rank = 0;
     for (uint32_t i = 0; i < HOLDFAST_NODES_MAX; i++) {

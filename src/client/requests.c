@@ -35,8 +35,7 @@ static void add_bytes(struct buffer *target, const char *name, struct holdfast_b
     buffer_percent(target, bytes, true);
 }
 
-/* What a proxy may change in a path: dot segments, doubled and outer
- * slashes; and NUL, which some refuse. */
+/* A proxy may rewrite dot segments and doubled or outer slashes in a path, and may refuse NUL. */
 static bool key_needs_query(struct holdfast_bytes key)
 {
     const char *p = key.data;
@@ -410,7 +409,7 @@ static bool op_is_valid(const struct holdfast_op *op, bool of_txn)
            (op->type != HOLDFAST_OP_LIST || is_count(op->value));
 }
 
-/* As elements of an array.  False: one is invalid, and `why` names it. */
+/* Writes array elements.  False: `why` names an invalid element. */
 static bool add_ops(struct buffer *body, const struct holdfast_op *ops, size_t n_ops,
                     const char *of, bool *is_write, char why[HOLDFAST_MESSAGE_MAX])
 {

@@ -449,7 +449,7 @@ static bool fill_status(struct result *result, const cJSON *json)
     return true;
 }
 
-void response_read_members(struct result *result, const struct cJSON *json)
+static void response_read_members(struct result *result, const struct cJSON *json)
 {
     struct holdfast_result *r = &result->public;
     const cJSON *list = member(json, "members"), *item;

@@ -10,7 +10,7 @@ struct chunk {
     max_align_t bytes[];
 };
 
-/* What a caller gets when there is no memory for a result; never freed, never changed. */
+/* The result for "out of memory"; never freed or changed. */
 #define NO_MEMORY_RESULT(end)                                                                      \
     {                                                                                              \
         .error = HOLDFAST_NO_MEMORY, .outcome = (end), .code = "", .message = "out of memory",     \

@@ -49,7 +49,7 @@ static void deliver(struct watching *w, cJSON *json, uint64_t revision)
                                       .initial = is_true(json, "initial"),
                                       .synced = is_true(json, "synced") };
     char *text = NULL;
-    if (w->events != NULL) { /* the line as it would be in one piece */
+    if (w->events != NULL) { /* the line, reassembled from its pieces */
         merge_events(w, json);
         cJSON_DeleteItemFromObjectCaseSensitive(json, "events");
         cJSON_AddItemToObject(json, "events", w->events);

@@ -45,8 +45,8 @@ static int take_entries(const struct frame *frame, struct raft_entry *entries)
     return (int)i;
 }
 
-/* Shortens an append for which the log has no space, to what must get through: only a new leader
- * can replace or commit the entries that fill it.  False: nothing is left of it. */
+/* If the log has no space, trims an append to its essential entries: only a new leader can replace
+ * or commit the entries that fill the log.  False: drop the whole append. */
 static bool keep_essential(struct node *node, const struct record *records, struct raft_msg *msg)
 {
     uint32_t n = 0;

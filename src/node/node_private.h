@@ -17,6 +17,7 @@
 #ifndef NODE_NODE_PRIVATE_H
 #define NODE_NODE_PRIVATE_H
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/node.h>
@@ -132,22 +133,6 @@ struct node {
 
     struct node_stats stats;
 };
-
-static inline uint64_t min_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static inline uint64_t max_u64(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
-/* a - b, or 0. */
-static inline uint64_t excess(uint64_t a, uint64_t b)
-{
-    return a > b ? a - b : 0;
-}
 
 static inline uint64_t node_now(const struct node *node)
 {

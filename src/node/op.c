@@ -29,7 +29,7 @@ void op_set_why(struct op *op, const char *why)
     op->why = why != NULL ? memory_strdup(why) : NULL;
 }
 
-/* The results and then their values, in one allocation unless they fit into the op. */
+/* Stores the results, followed by their values: in the op if they fit, else in one allocation. */
 void op_set_write_result(struct op *op, const struct command_result *result)
 {
     struct write_op *write = &op->write;

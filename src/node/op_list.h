@@ -15,7 +15,7 @@ static inline struct op *op_list_pop(struct op_list *list)
     return op;
 }
 
-/* Initialises `over` and moves the expired ops to it; with `cancelled`, also those. */
+/* Initialises `over`, and moves expired ops to it; with `cancelled`, cancelled ops too. */
 static inline void op_list_expire(struct op_list *list, uint64_t now_ms, bool cancelled,
                                   struct op_list *over)
 {

@@ -172,8 +172,8 @@ static void limit_streams(struct endpoint *endpoint, raft_id from)
         http_tunnel_close(largest->tunnel);
 }
 
-/* A certificate must name the host of the address that the sender says it has, and also the one
- * that this node knows it by: no member can pass for another one. */
+/* A certificate must name the hosts of both the sender's claimed address and its known address, so
+ * that no member can impersonate another. */
 static bool certificate_matches(const struct peer_table *peers, struct http_request *request,
                                 const struct sender *sender, const struct blob *body)
 {

@@ -41,7 +41,7 @@ struct link {
     uint32_t linger_ms;   /* 0: it never does */
     bool urgent;          /* do not linger this time */
     bool overflowed;      /* frames were dropped since the last body */
-    bool lost;            /* on_unreachable is due; the owner reports and clears it */
+    bool lost;            /* on_unreachable is pending; the owner calls it and clears this */
 };
 
 /* A peer's address, shared by its links. */
@@ -62,7 +62,7 @@ void link_fini(struct link *link);
 void link_push(struct link *link, struct blob *frame, bool urgent);
 /* Sends what is queued, or connects, unless the queue lingers or the link is backing off. */
 void link_flush(struct link *link);
-/* How long small amounts may wait for more; with 0 what waits leaves now. */
+/* Sets how long small amounts of data may be delayed; 0 flushes the queue now. */
 void link_linger(struct link *link, uint32_t ms);
 /* The bytes that are queued, or in the connection's buffer. */
 uint64_t link_backlog(const struct link *link);

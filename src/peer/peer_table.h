@@ -24,7 +24,7 @@ struct peer_links *peer_table_find(const struct peer_table *peers, raft_id id); 
 /* Adds a peer or changes its address (host:port). */
 void peer_table_set(struct peer_table *peers, struct endpoint *endpoint, raft_id id,
                     const char *address);
-/* Its links live until peer_table_free_gone: this may be a callback of one of them. */
+/* The peer's links stay valid until peer_table_free_gone, because a link may be the caller. */
 void peer_table_forget(struct peer_table *peers, raft_id id);
 void peer_table_free_gone(struct peer_table *peers);
 void peer_table_fini(struct peer_table *peers);

@@ -124,7 +124,7 @@ struct voter_count {
     uint32_t voters, seen, needed;
     bool bootstrapping;
     bool has_data;
-    char first[ADDRESS_MAX + 1]; /* the lowest address of those seen: the same on each of them */
+    char first[ADDRESS_MAX + 1]; /* the lowest address seen, so all nodes choose the same */
     bool stateless;              /* under repair: it needs one other member, not a majority */
     char silent[600];            /* addresses of the others */
 };

@@ -39,7 +39,7 @@ static void on_crash(int number, siginfo_t *info, void *context)
     (void)context;
     data_directory_request_check(watch.path);
     sigaction(number, &watch.before[number], NULL);
-    if (info->si_code <= 0) /* it was sent; a fault repeats by itself */
+    if (info->si_code <= 0) /* sent by a process; a real fault recurs on return */
         raise(number);
 }
 

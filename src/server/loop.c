@@ -50,8 +50,8 @@ struct event *loop_event_new(struct loop *loop, int fd, short what, enum loop_pr
     return event;
 }
 
-/* libevent's clock stands still while the machine is suspended.  So what is armed is remembered by
- * that clock, or after a resume a timer that is far away would count as one that is due. */
+/* libevent's clock stops while the machine is suspended.  The armed deadline must use the same
+ * clock; otherwise, after a resume, a distant timer would seem about to fire. */
 static uint64_t to_libevent_clock(uint64_t ms)
 {
     return (clock_monotonic_us() + 1000 * ms - clock_boot_us() + 500) / 1000;

@@ -61,8 +61,8 @@ static void on_handed_over(struct op *op)
         process->handover_deadline_ms = clock_monotonic_ms();
 }
 
-/* A leader serves on until it has a successor, so the clients that it then sends away find one.  If
- * that takes longer than an election, the node keeps trying while it stops. */
+/* A leader keeps serving until it has a successor, so that rejected clients find a new leader.  If
+ * the transfer takes longer than an election, it continues during shutdown. */
 static void hand_over(struct process *process, uint64_t timeout_ms)
 {
     static const struct member_change to_any = { .type = MEMBER_LEAD };
@@ -375,7 +375,7 @@ static int open_node(struct process *process)
         node_new(&process->config, &host, process->log, process->state, process->snapshots,
                  transport_network(process->transport), &process->node, message);
     char why[WHY_MAX];
-    /* It crashed after it had joined and before it had stored the members. */
+    /* The node crashed after joining, but before storing the members. */
     if (err == ERR_NOT_FOUND && process->options.join.n > 0) {
         if (!server_join(process, why))
             return refuse_start(why);
@@ -495,9 +495,9 @@ static int open_all(struct process *process)
     return status == EXIT_STATUS_OK ? open_server(process) : status;
 }
 
-/* ---- running and closing, top down; also what was opened only in part */
+/* ---- running and closing, top down; also after a partial start */
 
-/* What works, but is probably not what was meant. */
+/* Warns about settings that are valid but probably unintended. */
 static void warn_of_insecure_settings(const struct process *process)
 {
     const struct options *options = &process->options;

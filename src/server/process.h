@@ -115,7 +115,7 @@ void server_warn_if_alone(const struct process *process);
 /* From now on damage or a crash makes the next start check the data directory `path`.  Returns the
  * check that is due now. */
 enum startup_check server_watch_damage(const struct process *process, const char *path);
-/* The start has failed with EXIT_STATUS_CORRUPT.  Restarts with a check, unless it had one. */
+/* Called when startup fails with EXIT_STATUS_CORRUPT.  Restarts with a check, at most once. */
 void server_damage_at_start(void);
 /* Executes the program again, with the same arguments.  Returns only if that fails. */
 void server_restart(void);
@@ -127,12 +127,12 @@ void server_forbid_restart(void);
  * unprotected without --insecure. */
 bool server_open_tls(struct process *process, char *why);
 void server_close_tls(struct process *process);
-/* Reads them again: those that have changed, or all of them `now`. */
+/* Reloads the TLS files that have changed, or all of them if `now`. */
 void server_reload_tls(struct process *process, bool now, struct reloaded *out /* or NULL */);
 /* From now on changed files are noticed. */
 void server_watch_tls(struct process *process);
 
-/* Those settings of the node that may change while it runs. */
+/* The settings that may change while the node runs. */
 void server_live_settings(const struct options *options, struct node_config *config);
 /* Reads options, certificates and keys again; an api_reload_fn, `process` is the argument. */
 bool server_reload(void *process, struct reloaded *out, char *why);

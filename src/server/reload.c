@@ -32,7 +32,7 @@ static void apply(struct process *process)
     admission_set_limits(process->admission, &admission);
 }
 
-/* Takes over what may change; lists the names.  Bootstrap options are ignored. */
+/* Applies the reloadable options and lists their names.  Bootstrap options are ignored. */
 static void copy_live_options(struct process *process, const struct options *fresh,
                               struct reloaded *out)
 {

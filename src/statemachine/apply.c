@@ -1,7 +1,7 @@
 /* apply.c - entries to commands, and commands to the modules that carry them out.
  *
- * A program, and the end of a lease, may take several calls; every other command takes one.  Who
- * may do what, and whether a command is a retry, is decided once, before the first part. */
+ * A program, and the end of a lease, may take several calls; every other command takes one.
+ * Permissions and retries are checked once, before the first part. */
 #include "txn/program.h"
 
 static bool is_running(const struct statemachine *sm)

@@ -6,7 +6,7 @@
 
 enum {
     /* Deletes must work in a full store, and their results are stored for retries.  So results may
-     * pass the window by this much, and that of a short program which deletes is never refused. */
+     * exceed the window by this amount, and a short deleting program's result is never refused. */
     OVERDRAFT_BYTES = 512 * 1024,
     SHORT_PROGRAM_OPS = 8,
     RESULT_HEAD_BYTES = 64, /* of a stored result, and of each operation's part in it, at most */

@@ -78,7 +78,7 @@ static void put_removed(struct statemachine *sm)
 
 /* ---- from text */
 
-/* The bytes up to `end`, which is skipped; false if it is not there. */
+/* Takes the bytes before `end`, and skips `end`; false if `end` is missing. */
 static bool take(const char **at, const char *stop, char end, char *out, size_t capacity)
 {
     const char *found = memchr(*at, end, (size_t)(stop - *at));

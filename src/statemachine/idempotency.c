@@ -73,7 +73,7 @@ static struct slice clock_row(const struct saved_results *all,
     return all->has_clock ? slice_of(out, IDEMPOTENCY_CLOCK_SIZE) : NO_ROW;
 }
 
-/* Once a second is enough: what a change of the term loses only makes windows longer. */
+/* Once a second is enough: time lost at a leader change only lengthens the windows. */
 static void tick(struct statemachine *sm, const struct record *entry, uint64_t now_ms)
 {
     struct saved_results *all = sm->saved_results;

@@ -240,10 +240,10 @@ enum err import_apply(struct statemachine *sm, const struct import_step *step, u
         return OK;
     enum err err = run(sm, step, time_ms, work);
     save(sm);
-    result->results[0] = (struct kv_result){ .type = KV_SET,
-                                             .created = sm->import.is_exact,
-                                             .revision = sm->import.digest,
-                                             .version = count_contents(sm) };
+    result->results[0] = (struct kv_result){ .type = KV_IMPORT,
+                                             .exact = sm->import.is_exact,
+                                             .digest = sm->import.digest,
+                                             .contents = count_contents(sm) };
     result->n = 1;
     return err;
 }

@@ -11,6 +11,7 @@
  * first entry, and a row of `meta` asks for the jump.  After `recover` it is a COMMAND_JUMP. */
 #include "statemachine_private.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>
@@ -26,7 +27,7 @@ static const char AWAITED_ROW[] = "awaits_jump";
 /* Saturates above JUMP_REVISION_MAX. */
 static uint64_t revision_clock(uint64_t time_ms)
 {
-    uint64_t elapsed_ms = time_ms > EPOCH_MS ? time_ms - EPOCH_MS : 0;
+    uint64_t elapsed_ms = excess(time_ms, EPOCH_MS);
     return REVISIONS_PER_MS * (elapsed_ms < JUMP_REVISION_MAX ? elapsed_ms : JUMP_REVISION_MAX);
 }
 
@@ -34,7 +35,7 @@ uint64_t jump_target(const struct jump *jump, enum jump_fault *fault)
 {
     /* A state that is ahead of the clock, as after --min-revision, stays as far ahead. */
     uint64_t then = revision_clock(jump->latest.time_ms);
-    uint64_t lead = jump->latest.revision > then ? jump->latest.revision - then : 0;
+    uint64_t lead = excess(jump->latest.revision, then);
     uint64_t target = revision_clock(jump->now_ms) + lead + 1;
     bool is_behind = jump->now_ms < jump->latest.time_ms || jump->now_ms < EPOCH_MS;
     *fault = is_behind ? JUMP_CLOCK_BEHIND : target > JUMP_REVISION_MAX ? JUMP_TOO_HIGH : JUMP_SAFE;

@@ -22,8 +22,8 @@ struct meta_number {
 static const char *const divergence_names[] = { [DIVERGENCE_UNDECIDED] = "undecided ",
                                                 [DIVERGENCE_CONFIRMED] = "differs " };
 
-/* "keys" and "digest" are those at the applied index.  With an unfinished entry the tables hold
- * something else, and three more rows say what. */
+/* "keys" and "digest" describe the applied index.  During an unfinished entry, three more rows
+ * describe the tables' actual contents. */
 static const char KEYS_ROW[] = "keys", DIGEST_ROW[] = "digest";
 static const char CHANGES_ROW[] = "unfinished_changes";
 static const char BACKUP_ROW[] = "last_backup_ms"; /* absent before the first */

@@ -24,7 +24,7 @@ struct import_state {
     uint64_t session; /* 0: no import is under way */
     uint64_t source;
     uint64_t digest;          /* sum of import_digest over the keys */
-    uint64_t loaded_revision; /* the last one whose changes are not all there */
+    uint64_t loaded_revision; /* the last revision with incomplete history */
     uint64_t subs_used;       /* by all imports so far */
     bool is_exact;            /* the keys are those of the source at this revision */
 };
@@ -109,8 +109,8 @@ void auth_store_fini(struct statemachine *sm);
 /* A command about roles or tokens, or COMMAND_TIME. */
 void auth_store_apply(struct statemachine *sm, const struct record *entry,
                       const struct command *command, struct command_result *result);
-/* May the identity do what the command asks for, at this time?  ERR_UNAUTHENTICATED: it is gone.
- * ERR_FORBIDDEN: not this operation.  The keys of a lease that ends are checked one by one. */
+/* Checks the command against the identity's permissions at this time.  ERR_UNAUTHENTICATED: the
+ * identity no longer exists; else ERR_FORBIDDEN.  Ending a lease needs access to its keys. */
 enum err auth_store_authorize(const struct statemachine *sm, uint64_t time_ms,
                               const struct command *command, uint32_t *failed_op);
 /* Moves the clock, once the entry has been applied. */

@@ -31,10 +31,10 @@ void files_remove_environment(int *code, const char *path, const char *name);
 /* Closes a file that may have been removed.  Freeing gigabytes at once holds up all flushes on
  * the file system for seconds, so a thread frees a large file in steps, unless space is short. */
 void files_close_paced(int fd);
-/* Frees the rest of all such files, and waits for that.  Due before giving up for lack of space. */
+/* Waits until all removed files are freed.  Must be called before reporting a lack of space. */
 void files_free_now(void);
 
-/* A file system.  If it has no size (ramfs), or does not say, they are 0 and UINT64_MAX. */
+/* The size and free space of a file system; 0 and UINT64_MAX if unknown or unlimited (ramfs). */
 struct disk_size {
     uint64_t total_bytes, free_bytes;
 };

@@ -1,17 +1,15 @@
 /* writer_thread.c - the thread that waits for the disk, so that the event loop does not.
  *
  * Jobs accumulate during a commit, and the next commit takes them all: this is group commit.  The
- * mutex is held only to move list pointers, never during a write.  The queues need no bound of
- * their own, because proposals and the write buffer, which feed them, are bounded. */
+ * queues need no bound of their own, because proposals and the write buffer are bounded. */
 #include "writer_thread.h"
 
 #include <holdfast/panic.h>
 #include <holdfast/thread.h>
 
 #include <stdlib.h>
-#include <time.h>
 
-enum { PAUSE_MS = 50, IDLE_MS = 200 };
+enum { RETRY_US = 50 * 1000, IDLE_US = 200 * 1000 };
 
 struct writer {
     writer_work_fn *work;
@@ -20,90 +18,52 @@ struct writer {
     storage_wake_fn *wake;
     void *wake_arg;
     pthread_t thread;
-
-    pthread_mutex_t mutex;
-    pthread_cond_t more; /* `submitted` is not empty, or one of the flags is set */
-    struct storage_queue submitted, completed;
-    bool stopping, idle_requested;
+    struct job_queue submitted, completed;
 };
 
-static struct timespec from_now(long ms)
+static void wake_loop(struct writer *writer)
 {
-    struct timespec at;
-    clock_gettime(CLOCK_MONOTONIC, &at);
-    at.tv_nsec += ms * 1000000;
-    at.tv_sec += at.tv_nsec / 1000000000;
-    at.tv_nsec %= 1000000000;
-    return at;
-}
-
-/* False: the time has passed. */
-static bool wait_until(struct writer *writer, const struct timespec *until)
-{
-    return pthread_cond_clockwait(&writer->more, &writer->mutex, CLOCK_MONOTONIC, until) == 0;
-}
-
-/* Appends all queued jobs to those that `work` has left. False: nothing is left and the writer is
- * to stop. */
-static bool take(struct writer *writer, struct storage_queue *jobs)
-{
-    pthread_mutex_lock(&writer->mutex);
-    while (writer->idle_requested ||
-           (STAILQ_EMPTY(jobs) && STAILQ_EMPTY(&writer->submitted) && !writer->stopping)) {
-        struct timespec until = from_now(IDLE_MS);
-        bool requested = writer->idle_requested;
-        writer->idle_requested = false;
-        if (!requested && (wait_until(writer, &until) || writer->idle == NULL))
-            continue;
-        pthread_mutex_unlock(&writer->mutex);
-        writer->idle(writer->arg);
-        if (requested && writer->wake != NULL)
-            writer->wake(writer->wake_arg);
-        pthread_mutex_lock(&writer->mutex);
-        if (!STAILQ_EMPTY(jobs)) /* repeated requests must not starve them */
-            break;
-        STAILQ_CONCAT(jobs, &writer->submitted);
-    }
-    STAILQ_CONCAT(jobs, &writer->submitted);
-    pthread_mutex_unlock(&writer->mutex);
-    return !STAILQ_EMPTY(jobs);
-}
-
-static void deliver(struct writer *writer, struct storage_queue *done)
-{
-    pthread_mutex_lock(&writer->mutex);
-    STAILQ_CONCAT(&writer->completed, done);
-    pthread_mutex_unlock(&writer->mutex);
     if (writer->wake != NULL)
         writer->wake(writer->wake_arg);
 }
 
-/* Waits before a retry for lack of space.  False: the writer is stopping. */
-static bool pause_writing(struct writer *writer)
+static void write_some(struct writer *writer, struct job_list *jobs)
 {
-    struct timespec until = from_now(PAUSE_MS);
-    pthread_mutex_lock(&writer->mutex);
-    while (!writer->stopping && wait_until(writer, &until))
-        continue;
-    bool running = !writer->stopping;
-    pthread_mutex_unlock(&writer->mutex);
-    return running;
+    struct job_list done = STAILQ_HEAD_INITIALIZER(done);
+    writer->work(writer->arg, jobs, &done);
+    bool lacks_space = STAILQ_EMPTY(&done);
+    if (lacks_space && job_queue_wait(&writer->submitted, QUEUE_CLOSED, RETRY_US, jobs) != 0)
+        STAILQ_CONCAT(&done, jobs); /* for writer_close; none is reported as durable */
+    job_queue_add_all(&writer->completed, &done);
+    wake_loop(writer);
 }
 
 static void *run(void *arg)
 {
     struct writer *writer = arg;
-    struct storage_queue jobs = STAILQ_HEAD_INITIALIZER(jobs);
-    while (take(writer, &jobs)) {
-        struct storage_queue done = STAILQ_HEAD_INITIALIZER(done);
-        writer->work(writer->arg, &jobs, &done);
-        if (STAILQ_EMPTY(&done) && !pause_writing(writer)) {
-            take(writer, &jobs);
-            STAILQ_CONCAT(&done, &jobs); /* the remaining jobs; none was reported durable */
+    struct job_list jobs = STAILQ_HEAD_INITIALIZER(jobs);
+    for (;;) {
+        unsigned events =
+            job_queue_wait(&writer->submitted, QUEUE_JOBS | QUEUE_WOKEN | QUEUE_CLOSED,
+                           STAILQ_EMPTY(&jobs) ? IDLE_US : 0, &jobs);
+        if (events & QUEUE_WOKEN) {
+            writer->idle(writer->arg);
+            wake_loop(writer);
         }
-        deliver(writer, &done);
+        if (!STAILQ_EMPTY(&jobs))
+            write_some(writer, &jobs);
+        else if (events & QUEUE_CLOSED)
+            return NULL;
+        else if (events == 0 && writer->idle != NULL)
+            writer->idle(writer->arg);
     }
-    return NULL;
+}
+
+static void writer_free(struct writer *writer)
+{
+    job_queue_fini(&writer->submitted);
+    job_queue_fini(&writer->completed);
+    free(writer);
 }
 
 struct writer *writer_new(const char *name, writer_work_fn *work, writer_idle_fn *idle, void *arg,
@@ -115,60 +75,37 @@ struct writer *writer_new(const char *name, writer_work_fn *work, writer_idle_fn
     writer->arg = arg;
     writer->wake = wake->wake;
     writer->wake_arg = wake->wake_arg;
-    STAILQ_INIT(&writer->submitted);
-    STAILQ_INIT(&writer->completed);
-    pthread_mutex_init(&writer->mutex, NULL);
-    pthread_cond_init(&writer->more, NULL);
-
-    if (!thread_start(&writer->thread, name, run, writer)) {
-        pthread_cond_destroy(&writer->more);
-        pthread_mutex_destroy(&writer->mutex);
-        free(writer);
-        return NULL;
-    }
-    return writer;
+    job_queue_init(&writer->submitted);
+    job_queue_init(&writer->completed);
+    if (thread_start(&writer->thread, name, run, writer))
+        return writer;
+    writer_free(writer);
+    return NULL;
 }
 
-void writer_submit(struct writer *writer, struct storage_link *job)
+void writer_submit(struct writer *writer, struct job_link *job)
 {
-    pthread_mutex_lock(&writer->mutex);
-    ASSERT(!writer->stopping);
-    bool idle = STAILQ_EMPTY(&writer->submitted);
-    STAILQ_INSERT_TAIL(&writer->submitted, job, next);
-    pthread_mutex_unlock(&writer->mutex);
-    if (idle)
-        pthread_cond_signal(&writer->more);
+    ASSERT((writer->submitted.raised & QUEUE_CLOSED) == 0);
+    job_queue_add(&writer->submitted, job);
 }
 
 void writer_request_idle(struct writer *writer)
 {
-    pthread_mutex_lock(&writer->mutex);
-    writer->idle_requested = true;
-    pthread_mutex_unlock(&writer->mutex);
-    pthread_cond_signal(&writer->more);
+    job_queue_raise(&writer->submitted, QUEUE_WOKEN);
 }
 
 void writer_drain(struct writer *writer, writer_done_fn *done, void *arg)
 {
-    /* Take the whole queue first: jobs that `done` submits complete in a later drain. */
-    struct storage_queue ready = STAILQ_HEAD_INITIALIZER(ready);
-    pthread_mutex_lock(&writer->mutex);
-    STAILQ_CONCAT(&ready, &writer->completed);
-    pthread_mutex_unlock(&writer->mutex);
-    struct storage_link *link;
-    while ((link = queue_pop(&ready)) != NULL)
-        done(arg, link);
+    struct job_list ready = STAILQ_HEAD_INITIALIZER(ready);
+    job_queue_take(&writer->completed, &ready);
+    for (struct job_link *job; (job = job_list_pop(&ready)) != NULL;)
+        done(arg, job);
 }
 
 void writer_close(struct writer *writer, writer_done_fn *done, void *arg)
 {
-    pthread_mutex_lock(&writer->mutex);
-    writer->stopping = true;
-    pthread_mutex_unlock(&writer->mutex);
-    pthread_cond_signal(&writer->more);
+    job_queue_raise(&writer->submitted, QUEUE_CLOSED);
     pthread_join(writer->thread, NULL);
     writer_drain(writer, done, arg);
-    pthread_cond_destroy(&writer->more);
-    pthread_mutex_destroy(&writer->mutex);
-    free(writer);
+    writer_free(writer);
 }

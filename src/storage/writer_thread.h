@@ -3,23 +3,23 @@
 #ifndef STORAGE_WRITER_THREAD_H
 #define STORAGE_WRITER_THREAD_H
 
-#include "job_queue.h"
+#include <holdfast/storage.h>
 
 struct writer;
 
 /* Runs on the writer thread: takes one or more jobs off the front of `jobs`, makes them durable (or
  * ends the process), and appends them to `done` in order.  If there is no space, it leaves `jobs`
  * unchanged and `done` empty, and is called again soon. */
-typedef void writer_work_fn(void *arg, struct storage_queue *jobs, struct storage_queue *done);
+typedef void writer_work_fn(void *arg, struct job_list *jobs, struct job_list *done);
 /* Runs on the writer thread, a few times a second while it has no jobs, and on request. */
 typedef void writer_idle_fn(void *arg);
-typedef void writer_done_fn(void *arg, struct storage_link *job);
+typedef void writer_done_fn(void *arg, struct job_link *job);
 
 /* `name` (up to 15 characters) is the thread's; `idle` may be NULL.  Returns NULL if the thread
  * cannot be created. */
 struct writer *writer_new(const char *name, writer_work_fn *work, writer_idle_fn *idle, void *arg,
                           const struct storage_options *wake);
-void writer_submit(struct writer *writer, struct storage_link *job);
+void writer_submit(struct writer *writer, struct job_link *job);
 /* Runs `idle` before the next job or retry, and then wakes the loop. */
 void writer_request_idle(struct writer *writer);
 /* Delivers the finished jobs, oldest first. */

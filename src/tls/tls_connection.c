@@ -22,7 +22,7 @@
 #include <string.h>
 
 enum {
-    WRITE_MAX = 64 * 1024, /* in one piece, which is copied if it is scattered */
+    WRITE_MAX = 64 * 1024, /* bytes per write; scattered buffers are copied together */
 };
 
 static SSL *new_connection(struct tls *tls, bool server)

@@ -6,8 +6,8 @@
 #include <holdfast/command_line.h>
 #include <holdfast/options.h>
 
-/* The directory of one node: that of node `id` in `data_dir`; without an id `data_dir` itself, or
- * the only node's in it.  False after an error message if there is none, or more than one. */
+/* Finds the directory of node `id` in `data_dir`.  Without an id, that is `data_dir` itself or its
+ * only node.  False after an error message, unless exactly one directory matches. */
 bool offline_find_directory(const char *data_dir, const char *id, char out[OPTION_PATH_MAX]);
 
 /* From here on a SIGBUS or SIGSEGV, as LMDB gets from a file that is truncated or whose pages are

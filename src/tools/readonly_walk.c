@@ -161,7 +161,7 @@ struct keys_walk {
     struct blob *after; /* holds query.after */
 };
 
-/* Reads each value by itself, so that a damaged one does not hide the others. */
+/* Reads each value separately, so that a damaged value does not hide the others. */
 static enum err read_keys(void *arg, struct statemachine *sm, bool *done)
 {
     struct keys_walk *keys = arg;

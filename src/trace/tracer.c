@@ -1,21 +1,21 @@
-/* tracer.c - samples requests and exports their spans.  Spans wait in a ring; the tracer's
- * thread takes them once a second, or when the ring is half full. */
+/* tracer.c - samples requests and exports their spans.  Spans wait in a queue; the tracer's
+ * thread takes them once a second, or when the queue is half full. */
 #include "otlp.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/job_queue.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 #include <holdfast/thread.h>
 
 #include <curl/curl.h>
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
 enum {
-    RING = 4096, /* spans */
-    EVERY_S = 1,
+    QUEUE_BYTES_MAX = 4096 * sizeof(struct trace_span),
+    EVERY_US = 1000 * 1000,
     CONNECT_TIMEOUT_MS = 30 * 1000, /* includes the lookup, which may pass dead name servers */
     SILENCE_MAX_S = 5,
     LAST_TIMEOUT_MS = 1000,
@@ -26,17 +26,10 @@ struct tracer {
     char *url, *node;
     uint32_t per_million;
     pthread_t thread;
-    pthread_mutex_t mutex; /* guards what follows */
-    pthread_cond_t wake;
-    struct trace_span ring[RING];
-    size_t first, n;
-    bool stopping;
-    uint64_t stop_ms; /* when an export is cut short, if stopping */
-    struct tracer_stats stats;
-
-    /* the thread's */
-    struct trace_span batch[RING];
-    uint64_t logged_ms;
+    struct job_queue spans;
+    _Atomic uint64_t stop_ms; /* exports are aborted from this time on; 0: not stopping */
+    _Atomic uint64_t exported, dropped, failures;
+    uint64_t logged_ms; /* used only by the thread */
 };
 
 /* ---- the thread */
@@ -51,10 +44,7 @@ static int is_out_of_time(void *arg, curl_off_t a, curl_off_t b, curl_off_t c, c
 {
     struct tracer *tracer = arg;
     (void)a, (void)b, (void)c, (void)d;
-    pthread_mutex_lock(&tracer->mutex);
-    bool over = tracer->stopping && clock_monotonic_ms() >= tracer->stop_ms;
-    pthread_mutex_unlock(&tracer->mutex);
-    return over;
+    return tracer->stop_ms != 0 && clock_monotonic_ms() >= tracer->stop_ms;
 }
 
 /* NULL: the collector has them. */
@@ -87,19 +77,17 @@ static const char *post(struct tracer *tracer, struct slice body, bool last, cha
     return status / 100 == 2 ? NULL : why;
 }
 
-static void export(struct tracer *tracer, size_t n, bool last)
+static void export(struct tracer *tracer, const struct trace_span *spans, size_t n, bool last)
 {
     struct json body;
     char text[64];
     json_init(&body);
-    otlp_write(&body, tracer->node, tracer->batch, n);
+    otlp_write(&body, tracer->node, spans, n);
     const char *why = post(tracer, json_slice(&body), last, text);
     json_fini(&body);
-    pthread_mutex_lock(&tracer->mutex);
-    tracer->stats.spans += why == NULL ? n : 0;
-    tracer->stats.dropped += why != NULL ? n : 0;
-    tracer->stats.failures += why != NULL;
-    pthread_mutex_unlock(&tracer->mutex);
+    tracer->exported += why == NULL ? n : 0;
+    tracer->dropped += why != NULL ? n : 0;
+    tracer->failures += why != NULL;
     uint64_t now_ms = clock_monotonic_ms();
     if (why != NULL && (tracer->logged_ms == 0 || now_ms - tracer->logged_ms > LOG_AGAIN_MS)) {
         tracer->logged_ms = now_ms;
@@ -108,35 +96,19 @@ static void export(struct tracer *tracer, size_t n, bool last)
     }
 }
 
-static void take_batch(struct tracer *tracer, size_t n)
-{
-    for (size_t i = 0; i < n; i++)
-        tracer->batch[i] = tracer->ring[(tracer->first + i) % RING];
-    tracer->first = (tracer->first + n) % RING;
-    tracer->n -= n;
-}
-
 static void *run(void *arg)
 {
     struct tracer *tracer = arg;
-    bool last = false;
-    pthread_mutex_lock(&tracer->mutex);
-    while (!last) {
-        struct timespec until;
-        clock_gettime(CLOCK_REALTIME, &until);
-        until.tv_sec += EVERY_S;
-        while (!tracer->stopping && tracer->n < RING / 2 &&
-               pthread_cond_timedwait(&tracer->wake, &tracer->mutex, &until) != ETIMEDOUT)
-            continue;
-        last = tracer->stopping;
-        size_t n = tracer->n;
-        take_batch(tracer, n);
-        pthread_mutex_unlock(&tracer->mutex);
-        if (n > 0)
-            export(tracer, n, last);
-        pthread_mutex_lock(&tracer->mutex);
+    struct job_list taken = STAILQ_HEAD_INITIALIZER(taken);
+    for (bool last = false; !last;) {
+        unsigned events =
+            job_queue_wait(&tracer->spans, QUEUE_WOKEN | QUEUE_CLOSED, EVERY_US, &taken);
+        last = (events & QUEUE_CLOSED) != 0;
+        struct blob *spans = job_queue_join(&tracer->spans, &taken);
+        if (spans->size > 0)
+            export(tracer, (void *)spans->data, spans->size / sizeof(struct trace_span), last);
+        blob_unref(spans);
     }
-    pthread_mutex_unlock(&tracer->mutex);
     return NULL;
 }
 
@@ -145,13 +117,11 @@ static void *run(void *arg)
 struct tracer *tracer_new(const char *url, const char *node, uint32_t per_million)
 {
     struct tracer *tracer = memory_new(sizeof *tracer);
-    tracer->url = strdup(url);
-    tracer->node = strdup(node);
-    require_memory(tracer->url != NULL && tracer->node != NULL &&
-                   curl_global_init(CURL_GLOBAL_DEFAULT) == 0);
+    tracer->url = memory_strdup(url);
+    tracer->node = memory_strdup(node);
+    require_memory(curl_global_init(CURL_GLOBAL_DEFAULT) == 0);
     tracer->per_million = per_million;
-    pthread_mutex_init(&tracer->mutex, NULL);
-    pthread_cond_init(&tracer->wake, NULL);
+    job_queue_init(&tracer->spans);
     if (thread_start(&tracer->thread, "tracer", run, tracer))
         return tracer;
     free(tracer->url);
@@ -164,14 +134,10 @@ void tracer_free(struct tracer *tracer)
 {
     if (tracer == NULL)
         return;
-    pthread_mutex_lock(&tracer->mutex);
-    tracer->stopping = true;
     tracer->stop_ms = clock_monotonic_ms() + 2 * LAST_TIMEOUT_MS; /* for two exports */
-    pthread_cond_signal(&tracer->wake);
-    pthread_mutex_unlock(&tracer->mutex);
+    job_queue_raise(&tracer->spans, QUEUE_CLOSED);
     pthread_join(tracer->thread, NULL);
-    pthread_cond_destroy(&tracer->wake);
-    pthread_mutex_destroy(&tracer->mutex);
+    job_queue_fini(&tracer->spans);
     free(tracer->url);
     free(tracer->node);
     free(tracer);
@@ -216,14 +182,12 @@ void tracer_add(struct tracer *tracer, struct trace_span span)
     uint64_t now_us = (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
     span.began_us = now_us - span.began_us;
     span.ended_us = now_us - span.ended_us;
-    pthread_mutex_lock(&tracer->mutex);
-    if (tracer->n < RING)
-        tracer->ring[(tracer->first + tracer->n++) % RING] = span;
-    else
-        tracer->stats.dropped++;
-    if (tracer->n == RING / 2)
-        pthread_cond_signal(&tracer->wake);
-    pthread_mutex_unlock(&tracer->mutex);
+    size_t queued =
+        job_queue_add_record(&tracer->spans, slice_of(&span, sizeof span), QUEUE_BYTES_MAX);
+    if (queued == 0)
+        tracer->dropped++;
+    else if (queued == QUEUE_BYTES_MAX / 2)
+        job_queue_raise(&tracer->spans, QUEUE_WOKEN);
 }
 
 void tracer_add_child(struct tracer *tracer, const struct trace_context *of, const char *name,
@@ -238,7 +202,5 @@ void tracer_add_child(struct tracer *tracer, const struct trace_context *of, con
 
 void tracer_stats(struct tracer *tracer, struct tracer_stats *out)
 {
-    pthread_mutex_lock(&tracer->mutex);
-    *out = tracer->stats;
-    pthread_mutex_unlock(&tracer->mutex);
+    *out = (struct tracer_stats){ tracer->exported, tracer->dropped, tracer->failures };
 }

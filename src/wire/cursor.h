@@ -71,7 +71,7 @@ static inline uint64_t read_u64(struct reader *reader)
     return read_number(reader, 8);
 }
 
-/* Reserved bytes, at most 8: what is not zero is a format that we do not know. */
+/* Reserved bytes, at most 8.  A nonzero byte means an unknown format. */
 static inline void read_zeros(struct reader *reader, size_t size)
 {
     if (read_number(reader, size) != 0)

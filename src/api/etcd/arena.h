@@ -13,7 +13,7 @@ struct arena { /* zeros: an empty one */
 void *arena_take(struct arena *arena, size_t size); /* not zeroed; never NULL */
 /* The copy is followed by a NUL. */
 void *arena_copy(struct arena *arena, struct slice bytes);
-/* Grows an array of n elements by one; it has only been grown by this function. */
+/* Adds an element to an array of n.  The array must have been allocated by this function. */
 void *arena_grow(struct arena *arena, void *array, size_t n, size_t element_size);
 void arena_clear(struct arena *arena);
 

@@ -15,7 +15,7 @@ struct encoder {
     size_t size;       /* protobuf: bytes so far */
 };
 
-/* Writes one piece.  It has no other effect: for protobuf it runs twice, first to count. */
+/* Writes one piece.  Must have no side effects: protobuf runs it twice, first to count bytes. */
 typedef void encode_fn(struct encoder *encoder, const void *arg);
 size_t encoded_size(encode_fn *encode, const void *arg);
 

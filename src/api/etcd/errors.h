@@ -21,11 +21,11 @@ struct rpc_error {
     ((struct rpc_error){ GRPC_UNAVAILABLE, "the data became unreadable while it was sent: retry" })
 #define ETCD_TOO_LARGE ((struct rpc_error){ GRPC_INVALID_ARGUMENT, ETCD_TOO_LARGE_TEXT })
 
-/* etcd's error for one of ours.  If it has none, the text is `message`, which may be NULL. */
+/* Translates an error to etcd's.  Without an equivalent, the text is `message` (may be NULL). */
 struct rpc_error error_of(enum err err, const char *message);
 int error_http_status(struct rpc_error error);
-/* As the gateway writes it: as a whole response, or as the last line of a stream.  It has the
- * members of etcd 3.4 as well as those of later releases. */
+/* An error in the gateway's format: a whole response, or the last line of a stream.  Includes the
+ * members of both etcd 3.4 and later releases. */
 void error_write_json(struct json *out, struct rpc_error error, bool in_stream);
 
 #endif

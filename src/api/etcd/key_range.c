@@ -2,7 +2,7 @@
  * any key is shortened to one that selects the same keys. */
 #include "key_range.h"
 
-/* A bound that separates the same keys.  Size 0: it is above all of them. */
+/* An equivalent bound within the key size limit.  Size 0: above all keys. */
 static struct slice shorten(struct arena *arena, struct slice bound)
 {
     if (bound.size <= KEY_SIZE_MAX)

@@ -142,7 +142,7 @@ static bool read_bytes(struct arena *arena, char *text, ProtobufCBinaryData *out
     return base64_decode(BASE64_STANDARD, slice_of(text, size), out->data, &out->len);
 }
 
-/* Returns NULL, or what the value should be. */
+/* Returns NULL, or a description of the expected value. */
 static const char *read_scalar(struct arena *arena, const ProtobufCFieldDescriptor *field,
                                const cJSON *item, void *out)
 {

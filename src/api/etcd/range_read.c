@@ -333,8 +333,8 @@ static bool fill_page(struct range_read *range, struct kv_item *next)
     return false;
 }
 
-/* The first scan has measured all wanted items.  If they exceed the limit, the size is that of the
- * first ones: `n_sent` counts those meanwhile. */
+/* The first scan has measured all matching items.  If there are more than the limit, only the first
+ * items count towards the size; `n_sent` counts them. */
 static void measure_batch(struct call *call)
 {
     struct range_read *range = call->rpc->read;
@@ -371,7 +371,7 @@ static void add_to_batch(struct range_read *range, const struct kv_page *items)
 }
 
 /* A batch stays in memory between operations, and cannot be dropped like a page.  While memory is
- * short, only a response that has begun may go on, and only with a small batch. */
+ * short, only started responses continue, with small batches. */
 static bool may_keep_batch(struct call *call, struct range_read *range)
 {
     if (count_memory(call, range))

@@ -172,7 +172,7 @@ static void on_ready(struct call *call)
 
 /* ---- measuring */
 
-/* Sets the size of a part and of all below it.  Returns the part that follows them. */
+/* Computes the sizes of a part and its descendants.  Returns the next part after them. */
 static struct response_part *add_up(struct response_part *part)
 {
     struct response_part *next = part->next;

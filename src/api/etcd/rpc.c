@@ -294,8 +294,8 @@ void *rpc_decode(struct call *call, struct arena *arena, struct problem *problem
     return message_unpack(arena, rpc->method->request, bytes, problem);
 }
 
-/* ---- calls that require a leader.  Clients take "no leader" for final, and end their watches.  So
- * a call that arrives during a handover or an election waits for its result. */
+/* ---- calls that require a leader.  Clients treat "no leader" as final, and end their watches.  So
+ * a call waits until a running handover or election has finished. */
 
 static bool requires_leader(const char *hasleader)
 {

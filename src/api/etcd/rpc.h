@@ -65,7 +65,7 @@ bool rpc_failed(struct call *call, uint32_t n_results);
 uint64_t rpc_revision(const struct node_status *status);
 Etcd__Header rpc_header(struct call *call, uint64_t revision);
 Etcd__Header **rpc_header_slot(void *response);
-/* If the response has no header, it gets one with the revision that the last operation saw. */
+/* Adds a missing header, with the revision that the last operation saw. */
 void rpc_reply(struct call *call, void *response);
 /* The same for a response of `size` bytes in protobuf.  False: memory is short; nothing is sent. */
 bool rpc_reply_encoded(struct call *call, size_t size, encode_fn *encode, const void *arg);
@@ -76,7 +76,7 @@ void rpc_count_end(struct call *call, enum grpc_code code);
 void rpc_fail(struct call *call, struct rpc_error error);
 /* etcd's error for ERR_UNAUTHENTICATED, which depends on what the request has presented. */
 struct rpc_error rpc_identity_error(const struct call *call);
-/* What the client is sent for this error: after `applied`, a timeout, which means "unknown". */
+/* The error to send to the client.  If the write was `applied`: a timeout, meaning "unknown". */
 struct rpc_error rpc_public_error(const struct call *call, struct rpc_error error);
 
 #endif

@@ -99,7 +99,7 @@ bool stream_fits(struct call *call, size_t size)
     return false;
 }
 
-/* A line that is written at once is one chunk: some clients rely on that. */
+/* Sends a complete line as a single chunk, because some clients rely on that. */
 static void write_json(struct call *call, struct json *out)
 {
     struct rpc_stream *stream = call->rpc->stream;

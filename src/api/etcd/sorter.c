@@ -1,4 +1,5 @@
-/* sorter.c - appends items until it has too many, then sorts them and drops the later ones. */
+/* sorter.c - keeps the first items of an order: appends until the buffer is full, then sorts and
+ * truncates it. */
 #include "sorter.h"
 
 #include <stdlib.h>

@@ -17,7 +17,7 @@ struct sorter {
 
     struct kv_page items; /* after sorter_finish: the batch, in order.  The caller frees it */
     uint64_t n;
-    bool truncated; /* an item was dropped, so those after the one at `last_at` are, too */
+    bool truncated; /* items that sort after `last_at` are dropped */
     size_t last_at;
 };
 

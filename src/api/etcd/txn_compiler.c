@@ -202,7 +202,7 @@ static const struct kv_result *next_result(struct cursor *at)
     return &at->results[at->next++];
 }
 
-/* Adds a message to a ResponseOp, or, without one, makes it the whole response. */
+/* Adds a message to a ResponseOp.  Without a ResponseOp, the message is the whole response. */
 static struct response_part *add_message(struct cursor *at, struct response_part *parent,
                                          const char *field, void *message)
 {

@@ -10,7 +10,7 @@ struct program {
     struct kv_op *ops;
     size_t n_ops;
     bool has_serializable; /* one of its ranges is */
-    bool needs_latest;     /* one is not, or it writes */
+    bool needs_latest;     /* has a linearizable range or a write */
 };
 
 /* Fills a program that has only its arena.  It borrows from the request. */

@@ -114,7 +114,7 @@ void health_livez(struct call *call)
     call_submit(call, OP_STATUS, livez_done); /* which the node's loop completes */
 }
 
-/* `exclude` takes the names of etcd's checks, and leaves out what corresponds to them. */
+/* `exclude` takes the names of etcd's checks, and skips our equivalent checks. */
 static void readyz_done(struct call *call)
 {
     const struct node_status *status = &call->node;

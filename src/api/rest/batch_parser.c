@@ -77,16 +77,16 @@ struct reading {
     struct problem *problem;
 };
 
-/* The member or its _b64 twin; exactly one of them. */
+/* Requires either the member or its _b64 variant, but not both. */
 static bool read_either(struct reading *r, unsigned member, struct slice *bytes)
 {
     const struct json_value *plain = &r->values[member], *coded = &r->values[member + 1];
 
     if (plain->present == coded->present)
-        return problem_set(r->problem, ERR_BAD_REQUEST, "", "%s%s \"%s\" %s \"%s\" %s", r->where,
-                           plain->present ? "both" : "member", members[member].name,
-                           plain->present ? "and" : "or", members[member + 1].name,
-                           plain->present ? "are given; use only one" : "is missing");
+        return problem_invalid(r->problem, "%s%s \"%s\" %s \"%s\" %s", r->where,
+                               plain->present ? "both" : "member", members[member].name,
+                               plain->present ? "and" : "or", members[member + 1].name,
+                               plain->present ? "are given; use only one" : "is missing");
     *bytes = plain->present ? plain->text : coded->text;
     return true;
 }
@@ -103,8 +103,8 @@ static bool read_conditions(struct reading *r, struct kv_op *op)
     if (r->values[MEMBER_IF_NONE_MATCH].present) {
         n++;
         if (!slice_equal(r->values[MEMBER_IF_NONE_MATCH].text, slice_text("*")))
-            return problem_set(r->problem, ERR_BAD_REQUEST, "",
-                               "%smember \"if_none_match\" must be \"*\"", r->where);
+            return problem_invalid(r->problem, "%smember \"if_none_match\" must be \"*\"",
+                                   r->where);
         op->condition = CONDITION_REVISION;
         op->revision = 0;
     }
@@ -118,15 +118,15 @@ static bool read_conditions(struct reading *r, struct kv_op *op)
             op->condition = CONDITION_REVISION;
             op->revision = revision;
         } else {
-            return problem_set(
-                r->problem, ERR_BAD_REQUEST, "",
+            return problem_invalid(
+                r->problem,
                 "%smember \"if_match\" must be a revision above 0 such as \"58\", or \"*\"",
                 r->where);
         }
     }
     return n <= 1 ||
-           problem_set(r->problem, ERR_BAD_REQUEST, "",
-                       "%suse only one of if_revision, if_match and if_none_match", r->where);
+           problem_invalid(r->problem, "%suse only one of if_revision, if_match and if_none_match",
+                           r->where);
 }
 
 static bool read_expiry(struct reading *r, struct kv_op *op)
@@ -136,24 +136,23 @@ static bool read_expiry(struct reading *r, struct kv_op *op)
         return problem_set(r->problem, ERR_BAD_REQUEST, "a lease has its own time to live",
                            "%smembers \"ttl\" and \"lease\" cannot be combined", r->where);
     if (lease->present && (!text_read_id(lease->text, &op->lease) || op->lease == 0))
-        return problem_set(r->problem, ERR_BAD_REQUEST, "",
-                           "%smember \"lease\" must be a lease id, as returned by POST /leases",
-                           r->where);
+        return problem_invalid(r->problem,
+                               "%smember \"lease\" must be a lease id, as returned by POST /leases",
+                               r->where);
     if (!ttl->present)
         return true;
     op->lease = random_id();
     return (parameters_parse_duration(ttl->text, &op->ttl_ms) && op->ttl_ms >= LEASE_TTL_MIN_MS &&
             op->ttl_ms <= LEASE_TTL_MAX_MS) ||
-           problem_set(r->problem, ERR_BAD_REQUEST, "",
-                       "%smember \"ttl\" must be a duration from 1s to 9000000000s", r->where);
+           problem_invalid(r->problem, "%smember \"ttl\" must be a duration from 1s to 9000000000s",
+                           r->where);
 }
 
 static bool check_sizes(struct reading *r, const struct kv_op *op)
 {
     if (op->key.size == 0 && op->scope == SCOPE_KEY)
-        return problem_set(r->problem, ERR_BAD_REQUEST, "",
-                           "%sthe key is empty; a key must have 1 to %d bytes", r->where,
-                           KEY_SIZE_MAX);
+        return problem_invalid(r->problem, "%sthe key is empty; a key must have 1 to %d bytes",
+                               r->where, KEY_SIZE_MAX);
     if (op->key.size > KEY_SIZE_MAX)
         return problem_set(r->problem, ERR_TOO_LARGE, "",
                            "%sthe %s has %zu bytes; at most %d are allowed", r->where,
@@ -165,7 +164,7 @@ static bool check_sizes(struct reading *r, const struct kv_op *op)
     return true;
 }
 
-/* What lists and additions have besides a key. */
+/* The members of lists and additions other than the key. */
 static bool read_number(struct reading *r, struct kv_op *op)
 {
     const struct json_value *by = &r->values[MEMBER_BY], *limit = &r->values[MEMBER_LIMIT];
@@ -175,8 +174,8 @@ static bool read_number(struct reading *r, struct kv_op *op)
         return true;
     op->number = limit->present ? limit->count : PAGE_KEYS_MAX;
     return (op->number >= 1 && op->number <= PAGE_KEYS_MAX) ||
-           problem_set(r->problem, ERR_BAD_REQUEST, "", "%smember \"limit\" must be from 1 to %d",
-                       r->where, PAGE_KEYS_MAX);
+           problem_invalid(r->problem, "%smember \"limit\" must be from 1 to %d", r->where,
+                           PAGE_KEYS_MAX);
 }
 
 /* The index in `types`; TYPES: `problem` says what is wrong. */
@@ -184,7 +183,7 @@ static unsigned read_type(struct reading *r)
 {
     unsigned i = 0;
     if (!r->values[MEMBER_TYPE].present) {
-        problem_set(r->problem, ERR_BAD_REQUEST, "", "%smember \"type\" is missing", r->where);
+        problem_invalid(r->problem, "%smember \"type\" is missing", r->where);
         return TYPES;
     }
     while (i < TYPES && !slice_equal(r->values[MEMBER_TYPE].text, slice_text(types[i].name)))
@@ -216,9 +215,9 @@ bool batch_read_operation(const struct cJSON *element, const char *where, bool o
                                "%smember \"%s\" is not allowed in a transaction", where,
                                members[member].name);
         if ((types[i].allowed & BIT(member)) == 0)
-            return problem_set(
-                problem, ERR_BAD_REQUEST, "", "%sa%s %s does not accept member \"%s\"", where,
-                types[i].type == KV_ADD ? "n" : "", types[i].name, members[member].name);
+            return problem_invalid(problem, "%sa%s %s does not accept member \"%s\"", where,
+                                   types[i].type == KV_ADD ? "n" : "", types[i].name,
+                                   members[member].name);
     }
     memset(op, 0, sizeof *op);
     op->type = types[i].type;
@@ -238,7 +237,7 @@ bool batch_read(const struct cJSON *tree, struct kv_op *ops, uint32_t *n, struct
     if (!json_read_object(tree, specs, 1, "", &operations, problem))
         return false;
     if (!operations.present)
-        return problem_set(problem, ERR_BAD_REQUEST, "", "member \"operations\" is missing");
+        return problem_invalid(problem, "member \"operations\" is missing");
     *n = 0;
     for (const struct cJSON *at = operations.first; at != NULL; at = json_next(at)) {
         if (*n == BATCH_OPS_MAX)
@@ -250,8 +249,8 @@ bool batch_read(const struct cJSON *tree, struct kv_op *ops, uint32_t *n, struct
             return false;
         ++*n;
     }
-    return *n > 0 || problem_set(problem, ERR_BAD_REQUEST, "",
-                                 "the batch is empty; it must have at least one operation");
+    return *n > 0 ||
+           problem_invalid(problem, "the batch is empty; it must have at least one operation");
 }
 
 /* ---- the fast path */

@@ -21,8 +21,8 @@ bool batch_read_fast(struct slice body, struct kv_op *ops, uint32_t *n);
 bool batch_read_body(struct slice body, struct cJSON **tree, struct kv_op *ops, uint32_t *n,
                      struct problem *problem);
 
-/* One operation of a batch or a transaction.  `where` begins the message ("operation 3: ").  Those
- * of a transaction take no conditions. */
+/* Parses one operation of a batch or a transaction.  `where` begins the error message ("operation
+ * 3: ").  Only batches allow conditions. */
 bool batch_read_operation(const struct cJSON *element, const char *where, bool of_txn,
                           struct kv_op *op, struct problem *problem);
 

@@ -14,8 +14,8 @@ enum {
     CURSOR_TEXT_MAX = (CURSOR_BYTES_MAX + 2) / 3 * 4,
 };
 
-/* What ties a cursor to its list: prefix, start, end and order of `query`, and the cluster.
- * How many keys a page has, and whether with values, may change from page to page. */
+/* Binds a cursor to its list: the cluster, and the prefix, start, end and order of `query`.  The
+ * page size and `keys_only` may change between pages. */
 uint64_t cursor_digest(uint64_t cluster, const struct list_query *query);
 
 /* Returns the characters written to `out`; no NUL. */

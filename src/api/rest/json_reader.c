@@ -30,12 +30,12 @@ struct cJSON *json_parse(struct slice body, struct problem *problem)
     const char *end = NULL;
     cJSON *tree = cJSON_ParseWithLengthOpts(body.data, body.size, &end, false);
     if (tree == NULL) {
-        problem_set(problem, ERR_BAD_REQUEST, "", "the body is not JSON");
+        problem_invalid(problem, "the body is not JSON");
         return NULL;
     }
     if (!cJSON_IsObject(tree)) {
-        problem_set(problem, ERR_BAD_REQUEST, "",
-                    "the body is %s; it must be an object, as in {...}", type_of(tree));
+        problem_invalid(problem, "the body is %s; it must be an object, as in {...}",
+                        type_of(tree));
         cJSON_Delete(tree);
         return NULL;
     }
@@ -51,9 +51,8 @@ static bool read_text(const cJSON *node, enum json_type type, const char *where,
                       struct json_value *value, struct problem *problem)
 {
     if (!cJSON_IsString(node))
-        return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "%smember \"%s\" is %s; it must be a string", where, node->string,
-                           type_of(node));
+        return problem_invalid(problem, "%smember \"%s\" is %s; it must be a string", where,
+                               node->string, type_of(node));
     value->text = slice_text(node->valuestring);
     if (type == JSON_BASE64 &&
         !base64_decode(BASE64_STANDARD, value->text, (unsigned char *)node->valuestring,
@@ -97,9 +96,9 @@ static bool read_member(const cJSON *node, enum json_type type, const char *wher
         if (!cJSON_IsNumber(node) || node->valuedouble < 0 ||
             node->valuedouble >= 9007199254740992.0 ||
             node->valuedouble != (double)(uint64_t)node->valuedouble)
-            return problem_set(problem, ERR_BAD_REQUEST, "",
-                               "%smember \"%s\" must be a whole number from 0 to 2^53 - 1", where,
-                               node->string);
+            return problem_invalid(problem,
+                                   "%smember \"%s\" must be a whole number from 0 to 2^53 - 1",
+                                   where, node->string);
         value->count = (uint64_t)node->valuedouble;
         return true;
     case JSON_INTEGER:
@@ -109,8 +108,8 @@ static bool read_member(const cJSON *node, enum json_type type, const char *wher
         return true;
     case JSON_BOOL:
         if (!cJSON_IsBool(node))
-            return problem_set(problem, ERR_BAD_REQUEST, "",
-                               "%smember \"%s\" must be true or false", where, node->string);
+            return problem_invalid(problem, "%smember \"%s\" must be true or false", where,
+                                   node->string);
         value->count = cJSON_IsTrue(node) ? 1 : 0;
         return true;
     case JSON_ARRAY:
@@ -118,9 +117,8 @@ static bool read_member(const cJSON *node, enum json_type type, const char *wher
     }
     ASSERT(type == JSON_ARRAY);
     if (!cJSON_IsArray(node))
-        return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "%smember \"%s\" is %s; it must be an array, as in [...]", where,
-                           node->string, type_of(node));
+        return problem_invalid(problem, "%smember \"%s\" is %s; it must be an array, as in [...]",
+                               where, node->string, type_of(node));
     value->first = node->child;
     return true;
 }
@@ -139,8 +137,8 @@ bool json_read_object(const struct cJSON *object, const struct json_member_spec 
     ASSERT(n <= JSON_MEMBERS_MAX);
     memset(values, 0, n * sizeof *values);
     if (!cJSON_IsObject(object))
-        return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "%sit is %s; it must be an object, as in {...}", where, type_of(object));
+        return problem_invalid(problem, "%sit is %s; it must be an object, as in {...}", where,
+                               type_of(object));
     /* The walk is bounded: one member more than the known ones must be unknown or repeated, which
      * is an error. */
     for (const cJSON *node = object->child; node != NULL; node = node->next) {
@@ -154,8 +152,7 @@ bool json_read_object(const struct cJSON *object, const struct json_member_spec 
                                problem_quote(slice_text(node->string)).text);
         }
         if (values[i].present)
-            return problem_set(problem, ERR_BAD_REQUEST, "", "%smember \"%s\" is given twice",
-                               where, specs[i].name);
+            return problem_invalid(problem, "%smember \"%s\" is given twice", where, specs[i].name);
         values[i].present = true;
         if (!read_member(node, specs[i].type, where, &values[i], problem))
             return false;
@@ -179,8 +176,8 @@ bool json_read_text(const struct cJSON *element, const char *where, struct slice
                     struct problem *problem)
 {
     if (!cJSON_IsString(element))
-        return problem_set(problem, ERR_BAD_REQUEST, "", "%san element is %s; it must be a string",
-                           where, type_of(element));
+        return problem_invalid(problem, "%san element is %s; it must be a string", where,
+                               type_of(element));
     *out = slice_text(element->valuestring);
     return true;
 }
@@ -211,10 +208,9 @@ bool json_read_value_general(struct slice body, struct cJSON **tree, struct slic
     if (!json_read_object(*tree, specs, 2, "", values, problem))
         return false;
     if (values[0].present == values[1].present)
-        return problem_set(problem, ERR_BAD_REQUEST, "",
-                           values[0].present
-                               ? "both \"value\" and \"value_b64\" are given; use only one"
-                               : "member \"value\" (or \"value_b64\") is missing");
+        return problem_invalid(
+            problem, values[0].present ? "both \"value\" and \"value_b64\" are given; use only one"
+                                       : "member \"value\" (or \"value_b64\") is missing");
     *value = values[0].present ? values[0].text : values[1].text;
     return true;
 }

@@ -204,11 +204,11 @@ static bool read_value(struct call *call, struct cJSON **tree, struct slice *val
     if (body_is_raw(call)) {
         *value = body;
     } else if (!json_looks_like_object(body)) {
-        problem_set(problem, ERR_BAD_REQUEST, "",
-                    body.size == 0
-                        ? "the body is empty; it must be a JSON object that holds the value"
-                        : "the body must be a JSON object that holds the value, or raw bytes "
-                          "with Content-Type: application/octet-stream");
+        problem_invalid(problem,
+                        body.size == 0
+                            ? "the body is empty; it must be a JSON object that holds the value"
+                            : "the body must be a JSON object that holds the value, or raw bytes "
+                              "with Content-Type: application/octet-stream");
         hint_put_example(call, problem);
         return false;
     } else if (!json_read_value(body, tree, value, problem)) {

@@ -19,11 +19,11 @@ bool past_read_when(const struct json_value *value, const char *name, struct whe
         snprintf(digits, sizeof digits, "%" PRIu64, read.count);
         read.text = slice_text(digits);
     } else if (!value->present || !json_read_any(value->any, JSON_STRING, "", &read, problem)) {
-        return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "member \"%s\" must be a revision, a time, an age or \"now\"", name);
+        return problem_invalid(problem,
+                               "member \"%s\" must be a revision, a time, an age or \"now\"", name);
     }
     return when_parse(read.text, out, why) ||
-           problem_set(problem, ERR_BAD_REQUEST, "", "member \"%s\": %s", name, why);
+           problem_invalid(problem, "member \"%s\": %s", name, why);
 }
 
 void past_write_time(struct json *out, const char *name, uint64_t time_ms)
@@ -69,8 +69,7 @@ static bool read_cursor(const struct call *call, uint64_t *revision, struct kv_p
                        problem))
         return false;
     if (position.size != POSITION_BYTES)
-        return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "parameter \"cursor\" must come from the previous page");
+        return problem_invalid(problem, "parameter \"cursor\" must come from the previous page");
     *before = (struct kv_position){ little_endian_get(bytes, 8),
                                     (uint32_t)little_endian_get(bytes + 8, 4) };
     return true;

@@ -143,12 +143,11 @@ static bool read_scope(const struct json_value *values, struct kv_op *op, struct
         op->scope = i < PREFIX ? SCOPE_KEY : SCOPE_PREFIX;
     }
     if (given != 1)
-        return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "give exactly one of \"key\", \"key_b64\", \"prefix\" and "
-                           "\"prefix_b64\"");
+        return problem_invalid(problem, "give exactly one of \"key\", \"key_b64\", \"prefix\" and "
+                                        "\"prefix_b64\"");
     if (op->scope == SCOPE_KEY && op->key.size == 0)
-        return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "the key is empty; a key must have 1 to %d bytes", KEY_SIZE_MAX);
+        return problem_invalid(problem, "the key is empty; a key must have 1 to %d bytes",
+                               KEY_SIZE_MAX);
     return op->key.size <= KEY_SIZE_MAX ||
            problem_set(problem, ERR_TOO_LARGE, "", "the %s has %zu bytes; at most %d are allowed",
                        op->scope == SCOPE_KEY ? "key" : "prefix", op->key.size, KEY_SIZE_MAX);
@@ -175,9 +174,9 @@ static bool read_revert(struct reverting *out, struct problem *problem)
     out->op.dry_run = values[DRY_RUN].present && values[DRY_RUN].count != 0;
     out->op.revision = since->present ? since->count : 0;
     return !since->present || since->count > 0 ||
-           problem_set(problem, ERR_BAD_REQUEST, "",
-                       "member \"if_unchanged_since\" must be a revision above 0, such as that of "
-                       "a preview");
+           problem_invalid(
+               problem, "member \"if_unchanged_since\" must be a revision above 0, such as that of "
+                        "a preview");
 }
 
 void revert_post(struct call *call)

@@ -38,7 +38,7 @@ static const struct json_member_spec members[MEMBERS] = {
     [MEMBER_VERSION] = { "version", JSON_ANY },
 };
 
-/* What the members from VALUE on compare, and what they hold. */
+/* The compared aspect and the type of each member, starting at VALUE. */
 static const struct {
     enum kv_aspect aspect;
     enum json_type type;
@@ -57,7 +57,7 @@ enum { RELATIONS = sizeof relations / sizeof relations[0] };
 struct reading {
     char where[32]; /* "comparison 3: " */
     struct txn *txn;
-    struct kv_op op; /* what the next comparison has in common with the one before */
+    struct kv_op op; /* the fields that consecutive comparisons share */
     struct problem *problem;
 };
 
@@ -129,18 +129,17 @@ static bool read_key(struct reading *r, const struct json_value values[MEMBERS])
         given = values[i].present ? i : given;
     }
     if (n != 1)
-        return problem_set(r->problem, ERR_BAD_REQUEST, "", "%s%s", r->where,
-                           n == 0 ? "member \"key\" or \"prefix\" is missing"
-                                  : "use only one of key, key_b64, prefix and prefix_b64");
+        return problem_invalid(r->problem, "%s%s", r->where,
+                               n == 0 ? "member \"key\" or \"prefix\" is missing"
+                                      : "use only one of key, key_b64, prefix and prefix_b64");
     bool prefix = given >= MEMBER_PREFIX;
     r->op = (struct kv_op){ .type = KV_GUARD,
                             .scope = prefix ? SCOPE_PREFIX : SCOPE_KEY,
                             .holds_if_empty = prefix,
                             .key = values[given].text };
     if (r->op.key.size == 0 && !prefix)
-        return problem_set(r->problem, ERR_BAD_REQUEST, "",
-                           "%sthe key is empty; a key must have 1 to %d bytes", r->where,
-                           KEY_SIZE_MAX);
+        return problem_invalid(r->problem, "%sthe key is empty; a key must have 1 to %d bytes",
+                               r->where, KEY_SIZE_MAX);
     return r->op.key.size <= KEY_SIZE_MAX ||
            problem_set(r->problem, ERR_TOO_LARGE, "",
                        "%sthe %s has %zu bytes; at most %d are allowed", r->where,

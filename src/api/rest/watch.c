@@ -204,7 +204,7 @@ static void begin(struct call *call)
         on_changes(call);
 }
 
-/* ---- the long poll: one response, with the first changes there are */
+/* ---- the long poll: one response, with the first available changes */
 
 static void clear_polled(void *watching)
 {
@@ -316,19 +316,19 @@ static bool check(const struct parameters *parameters, struct problem *problem)
 {
     uint32_t given = parameters->given;
     if ((given & PARAM_KEY) != 0 && (given & (PARAM_PREFIX | PARAM_START | PARAM_END)) != 0)
-        return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "parameter \"key\" names one key; prefix, start and end cannot be "
-                           "combined with it");
+        return problem_invalid(problem,
+                               "parameter \"key\" names one key; prefix, start and end cannot be "
+                               "combined with it");
     if ((given & PARAM_WAIT) != 0 && (given & PARAM_HEARTBEAT) != 0)
-        return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "parameter \"wait\" asks for a single response, which has no heartbeat");
+        return problem_invalid(
+            problem, "parameter \"wait\" asks for a single response, which has no heartbeat");
     if ((given & PARAM_INITIAL) != 0 && (given & (PARAM_WAIT | PARAM_FROM_REVISION)) != 0)
-        return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "parameter \"initial\" starts from the current keys; it cannot be "
-                           "combined with wait or from_revision");
+        return problem_invalid(problem,
+                               "parameter \"initial\" starts from the current keys; it cannot be "
+                               "combined with wait or from_revision");
     if (parameters->keys_only && parameters->previous)
-        return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "parameter \"previous\" asks for values, which keys_only omits");
+        return problem_invalid(problem,
+                               "parameter \"previous\" asks for values, which keys_only omits");
     return true;
 }
 

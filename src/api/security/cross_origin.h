@@ -4,7 +4,7 @@
 
 #include "../problem.h"
 
-/* What the operator allows; lists separated by commas, "" for none. */
+/* The operator's allow lists, separated by commas; "" for none. */
 struct browser_rules {
     const char *own_addr; /* host:port of this node, for clients */
     const char *hosts;    /* names in Host; a leading dot matches every name with that suffix */
@@ -18,8 +18,8 @@ struct browser_headers {
     const char *forwarded_proto;         /* X-Forwarded-Proto */
     bool reads;                          /* the method is GET or HEAD */
     bool tls;                            /* it arrived through TLS */
-    /* Without Origin, it is of no use to a page: browsers never send it that way, or its response
-     * is public, or it needs a token. */
+    /* A page cannot abuse this request without an Origin header: browsers always add the header, or
+     * the response is public, or a token is required. */
     bool needs_origin;
 };
 

@@ -17,35 +17,18 @@ struct job {
 struct hasher {
     pthread_t thread;
     struct task_inbox done;
-    unsigned n_jobs;       /* the loop's */
-    pthread_mutex_t mutex; /* for the rest */
-    pthread_cond_t wake;
-    struct task_queue waiting;
-    bool stopping;
+    struct job_queue waiting;
+    unsigned n_jobs; /* used only by the loop */
 };
 
 /* ---- the thread */
 
-/* NULL: the thread must exit. */
-static struct job *take_job(struct hasher *hasher, bool *stopping)
-{
-    pthread_mutex_lock(&hasher->mutex);
-    while (STAILQ_EMPTY(&hasher->waiting) && !hasher->stopping)
-        pthread_cond_wait(&hasher->wake, &hasher->mutex);
-    struct task *task = STAILQ_FIRST(&hasher->waiting);
-    if (task != NULL)
-        STAILQ_REMOVE_HEAD(&hasher->waiting, next);
-    *stopping = hasher->stopping;
-    pthread_mutex_unlock(&hasher->mutex);
-    return (struct job *)task;
-}
-
 static void *run(void *arg)
 {
     struct hasher *hasher = arg;
-    bool stopping;
-    for (struct job *job; (job = take_job(hasher, &stopping)) != NULL;) {
-        if (!stopping && !job->call->op.cancelled)
+    struct job_list taken = STAILQ_HEAD_INITIALIZER(taken);
+    for (struct job *job; (job = job_queue_next(&hasher->waiting, &taken)) != NULL;) {
+        if ((hasher->waiting.raised & QUEUE_CLOSED) == 0 && !job->call->op.cancelled)
             job->err = job->work(job->call);
         task_inbox_put(&hasher->done, &job->task);
     }
@@ -55,17 +38,14 @@ static void *run(void *arg)
 static void hasher_free(struct hasher *hasher)
 {
     task_inbox_fini(&hasher->done);
-    pthread_cond_destroy(&hasher->wake);
-    pthread_mutex_destroy(&hasher->mutex);
+    job_queue_fini(&hasher->waiting);
     free(hasher);
 }
 
 static struct hasher *hasher_new(struct event_base *base)
 {
     struct hasher *hasher = memory_new(sizeof *hasher);
-    pthread_mutex_init(&hasher->mutex, NULL);
-    pthread_cond_init(&hasher->wake, NULL);
-    STAILQ_INIT(&hasher->waiting);
+    job_queue_init(&hasher->waiting);
     if (task_inbox_init(&hasher->done, base) &&
         thread_start(&hasher->thread, "hasher", run, hasher))
         return hasher;
@@ -79,10 +59,7 @@ void hasher_stop(struct api *api)
     api->hasher_stopped = true;
     if (hasher == NULL)
         return;
-    pthread_mutex_lock(&hasher->mutex);
-    hasher->stopping = true;
-    pthread_cond_signal(&hasher->wake);
-    pthread_mutex_unlock(&hasher->mutex);
+    job_queue_raise(&hasher->waiting, QUEUE_CLOSED);
     pthread_join(hasher->thread, NULL);
     task_inbox_run(&hasher->done);
     hasher_free(hasher);
@@ -128,10 +105,7 @@ static void enqueue(struct call *call)
         return;
     }
     hasher->n_jobs++;
-    pthread_mutex_lock(&hasher->mutex);
-    STAILQ_INSERT_TAIL(&hasher->waiting, &job->task, next);
-    pthread_cond_signal(&hasher->wake);
-    pthread_mutex_unlock(&hasher->mutex);
+    job_queue_add(&hasher->waiting, &job->task.link);
 }
 
 void hasher_submit(struct call *call, enum err (*work)(struct call *),

@@ -183,7 +183,7 @@ static bool admit_anonymous(struct call *call)
     if (call->dialect == NULL && http_request_header(call->http, "Authorization") != NULL)
         return false;
     call->is_anonymous = true;
-    call->is_over_limit = false; /* a lockout is no reason to refuse what needs no token */
+    call->is_over_limit = false; /* a lockout does not affect public routes */
     call->retry_after_s = 0;
     return true;
 }

@@ -1,5 +1,4 @@
-/* values.c - reads durations, sizes, names and addresses.  Knows how they are written, not which
- * option they belong to. */
+/* values.c - parses durations, sizes, names and addresses, for any option. */
 #include <holdfast/address.h>
 #include <holdfast/text.h>
 #include <holdfast/values.h>

@@ -67,8 +67,8 @@ static void append_char(struct json *json, char c)
     json->size++;
 }
 
-/* Writes what precedes a value: a comma, and the member's name.  Returns where up to `more` bytes
- * may follow; end_at then takes the end of those. */
+/* Writes the comma and member name before a value.  Returns space for `more` bytes; pass the end of
+ * the written bytes to end_at. */
 static char *begin_value(struct json *json, const char *name, size_t more)
 {
     size_t size = name != NULL ? strlen(name) : 0;

@@ -35,10 +35,10 @@ struct demo {
     const char *page;             /* its origin may use the nodes; NULL: there is none */
 };
 
-/* Each prints to standard error what went wrong before it returns false. */
+/* These functions print an error to standard error before they return false. */
 
-/* Makes the directory and chooses ports: those of an earlier run in it, else 8001.. and 9001.. if
- * they are all free, else free ones. `dir` NULL: a fresh directory. */
+/* Creates the directory (a temporary one if `dir` is NULL) and chooses ports.  Prefers the ports of
+ * an earlier run, then 8001.. and 9001.., then any free ports. */
 bool demo_open(struct demo *demo, const char *dir, unsigned n_nodes);
 /* Lets the nodes reach each other through demo_network.h; before they start. */
 bool demo_add_network(struct demo *demo);

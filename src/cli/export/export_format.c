@@ -106,7 +106,7 @@ static bool read_more(struct export_reader *reader)
     return reader->spool < 0 || spool(reader, reader->buf + reader->size - n, (size_t)n);
 }
 
-/* With its line feed, if it has one; size 0: the file has ended. */
+/* The next line, including any line feed; size 0 at the end of the file. */
 static bool read_line(struct export_reader *reader, struct slice *line)
 {
     reader->line++;

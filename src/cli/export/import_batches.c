@@ -26,7 +26,7 @@ enum {
     BATCH_KEYS = BATCH_OPS_MAX / 2, /* each has a comparison */
     BATCH_BYTES = 512 * 1024,       /* fits every --max-request-size */
     BATCH_LEASES = 32, /* granting them must take less than the shortest time to live */
-    PARALLEL_VALUE_MAX = 2 * 1024 * 1024, /* larger ones are held by one thread at a time */
+    PARALLEL_VALUE_MAX = 2 * 1024 * 1024, /* only one thread at a time holds a larger value */
     ATTEMPTS_MAX = 20,
     LEASE_TEXT = 17,
 };
@@ -152,7 +152,7 @@ static struct holdfast_bytes add_bytes(struct batch *batch, struct slice bytes)
     return holdfast_bytes(at, bytes.size);
 }
 
-/* False: it does not fit.  The first one always does. */
+/* False: the batch is full.  An empty batch accepts any size. */
 static bool add_item(struct importer *importer, struct batch *batch, const struct export_item *item)
 {
     size_t size = item->key.size + item->value.size;

@@ -151,7 +151,7 @@ static bool start(struct lock *lock, char **argv)
     if (lock->child == 0) {
         sigprocmask(SIG_SETMASK, &lock->mask_before, NULL);
         signal(SIGPIPE, SIG_DFL);
-        prctl(PR_SET_PDEATHSIG, SIGKILL); /* without this process nobody renews the lock */
+        prctl(PR_SET_PDEATHSIG, SIGKILL); /* only this process renews the lock */
         if (getppid() != parent)
             _exit(NOT_RUN);
         setenv("HOLDFAST_LOCK_TOKEN", lock->token, 1);
@@ -181,7 +181,7 @@ static bool has_ended(struct lock *lock, int *status)
 
 static void signal_all(const struct lock *lock, int signal)
 {
-    kill(lock->child, signal); /* first, or a shell would go on to its next command */
+    kill(lock->child, signal); /* first, or a shell would run its next command */
     descendants_signal(signal, lock->child);
 }
 

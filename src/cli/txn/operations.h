@@ -5,8 +5,8 @@
 
 #include "../session.h"
 
-/* Reads one operation from the front of `words`; returns how many of them it took, 0 if it is
- * wrong, after an error message.  `where` ends the message: "in a batch". */
+/* Parses one operation from the front of `words`.  Returns the number of words used, or 0 after an
+ * error message.  `where` ends the message: "in a batch". */
 int operation_read(int n, char **words, const char *where, bool percent, struct holdfast_op *op);
 
 /* Prints the results, one operation per line, and the revision. */

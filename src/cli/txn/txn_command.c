@@ -15,7 +15,7 @@ enum section { NONE, IF, THEN, ELSE, SECTIONS };
 
 struct txn {
     struct holdfast_comparison comparisons[BATCH_OPS_MAX];
-    struct holdfast_op ops[BATCH_OPS_MAX]; /* those of THEN, then those of ELSE */
+    struct holdfast_op ops[BATCH_OPS_MAX]; /* the THEN branch, followed by the ELSE branch */
     size_t n[SECTIONS];
     enum section section;
     bool percent;

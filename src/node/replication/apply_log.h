@@ -1,4 +1,4 @@
-/* apply_log.h - applies committed entries and flushes the resulting state (docs/ARCHITECTURE.md,
+/* apply_log.h - applies committed entries and flushes the resulting state (docs/internals/MVCC.md,
  * "The write buffer"). */
 #ifndef NODE_REPLICATION_APPLY_LOG_H
 #define NODE_REPLICATION_APPLY_LOG_H

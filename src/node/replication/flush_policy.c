@@ -37,8 +37,8 @@ uint64_t flush_limit_work(const struct node *node, uint64_t work)
     return left == 0 ? 0 : min_u64(work, 1 + left / WORK_FLUSH_BYTES);
 }
 
-/* Waiting helps with pages that are rewritten, which may change again, but not with appended ones:
- * once those are most of a flush, waiting only makes the flush longer. */
+/* Delaying a flush saves writes only for rewritten pages, which may change again.  Once most pages
+ * are appended, a delay only makes the flush longer. */
 bool flush_is_due(const struct node *node)
 {
     struct buffer_usage open, sealed;

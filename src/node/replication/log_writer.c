@@ -38,7 +38,7 @@ struct log_writer {
     bool dropping;   /* such a write is under way */
     uint64_t write_us, written_ms; /* how long writes of entries take, smoothed; when the last
                                     * ended */
-    uint64_t latest_ms;            /* what the last write of any kind took */
+    uint64_t latest_ms;            /* duration of the last write of any kind */
 };
 
 /* ---- the tail */
@@ -154,7 +154,7 @@ void log_writer_accept(struct node *node, struct log_job *job)
         for (uint32_t i = 0; i < job->n; i++)
             tail_push(&w->tail, job->first + i, job->entries[i].record, job->entries[i].owner);
         if (job->first <= node->durable)
-            node->durable = job->first - 1; /* what was durable there is about to be erased */
+            node->durable = job->first - 1; /* later entries are about to be overwritten */
     }
     attach_drop(w, job);
 }

@@ -32,7 +32,7 @@ struct pending_write {
 };
 /* The oldest write that is not durable yet; zeroes if there is none. */
 struct pending_write log_writer_oldest(const struct node *node, uint64_t now_ms);
-/* What the latest write took, with its wait in the queue; or the age of the oldest, if greater. */
+/* The latest write's duration, including queueing, or the oldest pending write's age if greater. */
 uint64_t log_writer_latest_ms(const struct node *node, uint64_t now_ms);
 
 /* Schedules dropping the entries up to `base` with the next write. */

@@ -178,7 +178,7 @@ static void drop_one_held(struct node *node)
     uint32_t i = 0;
     while (i < box->n_held && box->held[i].to == node->config.identity.id)
         i++;
-    ASSERT(i < box->n_held); /* at most one to itself for each unfinished write */
+    ASSERT(i < box->n_held); /* at most one message to itself per unfinished write */
     box->n_held--;
     memmove(box->held + i, box->held + i + 1, (box->n_held - i) * sizeof *box->held);
 }

@@ -9,7 +9,7 @@ enum { APPEND_BYTES_MAX = 4 * 1024 * 1024 }; /* of one append message, over all 
 
 void outbox_start(struct node *node);
 void outbox_send(struct node *node, const struct raft_msg *msg);
-/* Sends what waited for the writes that are durable by now. */
+/* Sends the messages whose writes have become durable. */
 void outbox_release(struct node *node);
 /* The oldest message of this node to itself. */
 bool outbox_take_loopback(struct node *node, struct raft_msg *msg);

@@ -128,7 +128,7 @@ static enum err check_permissions(struct node *node, struct op *op)
     return err;
 }
 
-/* Of what an import has not finished, clients see nothing. */
+/* Clients must not see an unfinished import. */
 static bool uses_keys(const struct op *op)
 {
     if (op_is_write(op))
@@ -203,7 +203,7 @@ static enum access refuse(struct op *op, enum err err)
     return ACCESS_REFUSED;
 }
 
-/* Whether a denial is final: later entries cannot change it, or the op does not wait for them. */
+/* A denial is final if later entries cannot change it, or if the op does not wait for entries. */
 static bool is_final(struct node *node, const struct op *op)
 {
     bool reads = op_is_read(op);

@@ -154,6 +154,6 @@ void forwarded_on_read_index(struct node *node, raft_id from, const struct frame
         refuse(node, &remote->op);
         return;
     }
-    pacing_flush(node, from); /* it will wait for what is committed */
+    pacing_flush(node, from); /* the follower's read will wait for the committed entries */
     reads_submit_index_only(node, &remote->op);
 }

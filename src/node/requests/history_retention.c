@@ -71,8 +71,8 @@ static uint64_t age_limit(struct node *node, uint64_t now_ms)
     return wall_ms - age_ms;
 }
 
-/* Lists in pages and watchers need the last seconds.  So at the start of a shortage only older
- * revisions go, and their sweep gets a moment to end it. */
+/* Paged lists and watchers need the last seconds of history.  So a shortage of space first compacts
+ * only older revisions, and waits briefly for their sweep. */
 static uint64_t spare_last_seconds(struct node *node, uint64_t revision, uint64_t now_ms)
 {
     struct retention *retention = node->retention;

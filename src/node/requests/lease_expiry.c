@@ -19,8 +19,8 @@ void lease_expiry_start(struct node *node)
     node->expiry = memory_new(sizeof *node->expiry);
 }
 
-/* Keepalives are not answered while a long entry is applied, and a client sends the next only after
- * an answer.  It must not lose its lease for that. */
+/* No keepalives are answered while a long entry is applied, and clients wait for each answer.  That
+ * delay must not expire their leases. */
 static bool is_suspended(struct node *node, uint64_t now_ms)
 {
     struct expiry *expiry = node->expiry;

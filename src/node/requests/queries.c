@@ -85,7 +85,7 @@ static bool read_keys(struct node *node, struct op *op, uint64_t *work, enum err
     return done;
 }
 
-/* It holds no sweep back: what is compacted meanwhile is no longer part of the history. */
+/* Does not delay sweeps: changes that are compacted meanwhile drop out of the history. */
 static bool read_history(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
     struct history_op *history = &op->history;
@@ -161,7 +161,7 @@ static bool reads_all_keys(struct node *node, const struct op *op)
            auth_allows_prefix(&identity.rights, ACCESS_READ, slice_of("", 0));
 }
 
-/* Any identity can use a lease without keys, so the ids of those are not shown to everyone. */
+/* Any identity can use a lease without keys, so such a lease's id is not shown to everyone. */
 static enum err authorize_listing(struct node *node, const struct lease *lease, uint64_t token,
                                   uint64_t *work)
 {

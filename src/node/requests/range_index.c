@@ -36,7 +36,7 @@ struct range_node *ranges_find(const struct ranges *ranges, struct slice lower, 
     return node;
 }
 
-/* ---- changes.  They recurse as deep as the tree is: about twice its logarithm. */
+/* ---- changes.  The recursion depth is the tree's height, about 2 log n. */
 
 /* Splits the tree into the nodes below `at` and those above. */
 static void split(struct range_node *root, const struct range_node *at, struct range_node **below,

@@ -244,7 +244,7 @@ static void run_round(struct discoverer *discoverer, const struct contacts *seen
         run_loop_for(discoverer, POLL_MS);
 }
 
-/* Logs a new reason immediately, an old one every ten seconds.  Returns true if it is new. */
+/* Logs a new reason immediately, and repeats it every ten seconds.  True: the reason is new. */
 static bool log_reason(struct discoverer *discoverer, const char *why)
 {
     uint64_t now_ms = clock_monotonic_ms();

@@ -55,7 +55,8 @@ struct whois_reply {
     uint64_t nonce;                  /* of a waiting node: random, per process */
     uint64_t cluster;                /* a member's */
     uint32_t expect;                 /* of a waiting node: its --expect, or 0 */
-    struct address_list set; /* a waiting node is ready for it; a member's cluster began with it */
+    struct address_list set; /* the first members: proposed by a waiting node, or recorded by a
+                              * member */
     bool vacant; /* of a member: this node is one of the first members and has never started */
 };
 
@@ -68,7 +69,7 @@ struct round {
     struct whois_reply replies[REPLIES_MAX];
 };
 
-/* What a node that waits remembers from round to round. */
+/* The state that a waiting node keeps between rounds. */
 struct discovery {
     const char *raft_addr;
     uint64_t nonce;

@@ -193,7 +193,7 @@ static bool all_wait(const struct discovery *discovery, const struct round *roun
     return self;
 }
 
-/* The set to bootstrap with; n = 0 and a message in `why`: there is none yet. */
+/* The set to bootstrap with.  If none is complete yet, n is 0 and `why` has a message. */
 static void wanted_set(const struct discovery *discovery, const struct round *round, bool twice,
                        struct address_list *out, char *why)
 {
@@ -254,7 +254,7 @@ static enum discovery_verdict decide(struct discovery *discovery, const struct r
         if (want.n == 0 && ready->n == 0)
             snprintf(why, WHY_MAX, "%s", reason);
         if (want.n == 0)
-            return DISCOVERY_WAIT; /* what was promised stays so */
+            return DISCOVERY_WAIT; /* a promise is never withdrawn */
     }
     if (ready->n > 0 && !joins && same(ready, &want))
         return DISCOVERY_WAIT;

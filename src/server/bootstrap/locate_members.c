@@ -73,7 +73,7 @@ static bool certificate_names(struct bufferevent *connection, const char *addres
     return address_parse(address, false, host, &port, why) && tls_matches_host(connection, host);
 }
 
-/* As for a greeting, a certificate must name both hosts: no member can pass for another one. */
+/* As for a greeting, a certificate must name both hosts, to prevent impersonation. */
 static void note_address(struct locator *locator, struct bufferevent *connection, raft_id id,
                          const char *raft_addr)
 {

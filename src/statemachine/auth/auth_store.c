@@ -316,13 +316,13 @@ static enum err edit_token(struct statemachine *sm, struct token *token,
     return OK;
 }
 
-/* While auth is enabled, the user root stays, with the role root: it can disable it again. */
+/* While auth is enabled, the user root must keep the role root, to be able to disable auth. */
 static bool is_protected(const struct identities *all, struct slice name)
 {
     return all->enabled != NULL && auth_name_is_root(name);
 }
 
-/* Also revokes it from all tokens, so that they do not gain a later role of the same name. */
+/* Also revokes the role from all tokens, so that none gains a later role of the same name. */
 static enum err delete_role(struct statemachine *sm, struct slice name, struct kv_result *result)
 {
     struct identities *all = sm->identities;

@@ -123,7 +123,7 @@ static bool is_unused(const struct entry *entry)
     return entry->lease.info.single && entry->lease.n_keys == 0;
 }
 
-/* It must not be there. */
+/* The lease must not exist yet. */
 static void keep(struct leases *leases, const struct lease *lease)
 {
     struct entry *entry = memory_new(sizeof *entry);
@@ -282,7 +282,7 @@ void leases_undo_move(void *arg, struct slice key, uint64_t had, uint64_t has)
         leases_drop(sm, had);
 }
 
-/* It comes back as a single lease, so it goes again with its last key and takes no new ones. */
+/* The lease returns as a single-key lease: it ends with its last key, and accepts no new keys. */
 void leases_undo_past_move(void *arg, struct slice key, uint64_t had, uint64_t has)
 {
     struct statemachine *sm = arg;

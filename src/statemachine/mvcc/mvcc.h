@@ -41,7 +41,7 @@ struct mvcc {
     uint64_t doomed_lease;                    /* see mvcc_doom_lease; or 0 */
     uint64_t horizon, swept;     /* targets of the latest sweep, and of the last one to finish */
     struct kv_position sweep_at; /* the next change that it looks at */
-    struct sweep_queue obsolete; /* what it has found and not deleted yet */
+    struct sweep_queue obsolete; /* changes that the sweep has yet to delete */
     uint64_t unswept_bytes;
     uint64_t wasted_work; /* on tombstones of the write buffer, since the last flush */
     uint64_t spent_us; /* of the store's waited_us */
@@ -59,7 +59,7 @@ static inline uint64_t key_extra_segments(struct slice key)
     return key.size > KEY_SEGMENT_SIZE ? (key.size - 1) / KEY_SEGMENT_SIZE : 0;
 }
 
-/* What a search for this key, or a step over it, costs more than for a short one. */
+/* The extra cost of finding or skipping this key, compared with a short key. */
 static inline uint64_t key_extra_work(struct slice key)
 {
     return WORK_SEGMENT * key_extra_segments(key);
@@ -70,7 +70,7 @@ static inline void work_spend(uint64_t *work, uint64_t amount)
     *work -= amount < *work ? amount : *work;
 }
 
-/* Also charges what the store has waited since the last call.  Due in each loop that reads. */
+/* Must be called in every loop that reads rows.  Also charges the store's waits for the disk. */
 static inline void mvcc_spend(struct mvcc *mvcc, uint64_t *work, uint64_t amount)
 {
     uint64_t waited_us = mvcc->tables.store->waited_us;
@@ -120,7 +120,7 @@ MUST_CHECK enum err mvcc_find_link(struct mvcc *mvcc, struct kv_position view, s
                                    struct change_link *out, uint64_t *work);
 MUST_CHECK enum err mvcc_read_value(struct mvcc *mvcc, struct slice key, struct version *version,
                                     uint64_t *work);
-/* A change that must be there, and must be one of `key` unless that is empty. */
+/* Reads a change that must exist, and must belong to `key` unless `key` is empty. */
 MUST_CHECK enum err mvcc_read_change(struct mvcc *mvcc, struct kv_position at, struct slice key,
                                      struct change_row *out, uint64_t *work);
 struct version version_of(const struct change_row *change);
@@ -154,7 +154,7 @@ struct moment mvcc_oldest(const struct mvcc *mvcc);
 MUST_CHECK enum err mvcc_revision_time(struct mvcc *mvcc, uint64_t revision, uint64_t *time_ms);
 MUST_CHECK enum err mvcc_resolve(struct mvcc *mvcc, struct when when, uint64_t now_ms,
                                  struct moment *out);
-/* Due before an entry changes keys. */
+/* Must be called before an entry changes keys. */
 void mvcc_set_time(struct mvcc *mvcc, uint64_t entry_ms);
 
 /* ---- updates.c: the unfinished revision.  `before` is the key's latest version, or NULL. */
@@ -168,8 +168,8 @@ void mvcc_delete(struct mvcc *mvcc, struct slice key, const struct index_row *be
 /* Takes back its last change.  `fn` learns which lease the key had, and which it has again. */
 typedef void lease_undo_fn(void *arg, struct slice key, uint64_t had, uint64_t has);
 MUST_CHECK enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, uint64_t *work);
-/* Promises that the unfinished revision will only go on to delete this range.  From now on it can
- * be read, by leaving the range out. */
+/* Declares that the rest of the unfinished revision only deletes this range.  Reads can then see
+ * the revision, by skipping the range. */
 void mvcc_doom(struct mvcc *mvcc, struct slice lower, struct slice upper);
 void mvcc_doom_lease(struct mvcc *mvcc, uint64_t lease); /* the same for the keys of a lease */
 void mvcc_commit(struct mvcc *mvcc); /* without a change, there is no new revision */
@@ -184,7 +184,7 @@ void mvcc_fini(struct mvcc *mvcc);
 
 /* ---- compaction.c */
 
-/* ERR_COMPACTED: not above the last one; ERR_OUT_OF_RANGE: a future one; or the store's error. */
+/* ERR_COMPACTED: already compacted; ERR_OUT_OF_RANGE: a future revision; or the store's error. */
 MUST_CHECK enum err mvcc_compact(struct mvcc *mvcc, uint64_t revision);
 MUST_CHECK enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint64_t time_ms,
                                          uint64_t *revision);

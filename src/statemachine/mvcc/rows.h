@@ -64,7 +64,7 @@ uint64_t delete_charge(size_t key_size); /* part of the charge of the put that c
 uint64_t change_row_charge(const struct change_row *change);
 /* For a put of mvcc_load, in addition: its row is inserted, which leaves pages half empty. */
 uint64_t load_surcharge(size_t key_size, size_t value_size);
-/* What a key counts towards the quota.  `row` NULL: it is absent. */
+/* A key's bytes for the quota.  `row` is NULL for an absent key. */
 uint64_t key_data_bytes(size_t key_size, const struct index_row *row);
 
 struct growth { /* of changes that have not been made yet */

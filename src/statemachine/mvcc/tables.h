@@ -22,11 +22,11 @@ struct tables {
 /* OK, ERR_NOT_FOUND, or the store's error. */
 MUST_CHECK enum err tables_get(struct tables *tables, enum state_table table, struct slice key,
                                struct slice *row);
-/* Due before control returns to the node: an open read pins pages. */
+/* Must be called before returning to the node: an open read pins pages. */
 void tables_end_read(struct tables *tables);
 
-/* Large rows take memory while they are valid.  So a loop that no budget of work limits takes a
- * mark, and releases the rows that it has read since; open walks keep theirs. */
+/* Large rows use memory until they are released.  A loop without a work budget must take a mark,
+ * and release the rows read since then.  Open walks keep their rows. */
 static inline size_t tables_mark(const struct tables *tables)
 {
     return tables->store->copies;
@@ -69,8 +69,8 @@ struct walk {
     unsigned sources; /* bits: which of these three are at `key` */
 };
 
-/* The range is borrowed until walk_close, which is due even if this fails.  Meanwhile only keys
- * that the walk has left behind may be written. */
+/* The range is borrowed until walk_close, which must be called even after a failure.  Until then,
+ * only keys that the walk has passed may be written. */
 MUST_CHECK enum err walk_open(struct walk *walk, struct tables *tables, enum state_table table,
                               const struct walk_range *range);
 MUST_CHECK enum err walk_next(struct walk *walk);

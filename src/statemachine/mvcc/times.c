@@ -4,6 +4,8 @@
  * earlier than the revision before it, so a binary search finds a time whatever the clocks did. */
 #include "mvcc.h"
 
+#include <holdfast/arithmetic.h>
+
 /* A revision that is compacted sets no floor.  So compacting everything recovers from a leader
  * whose clock was far ahead. */
 void mvcc_set_time(struct mvcc *mvcc, uint64_t entry_ms)
@@ -58,7 +60,7 @@ enum err mvcc_resolve(struct mvcc *mvcc, struct when when, uint64_t now_ms, stru
     if (when.kind == WHEN_TIME)
         return find_time(mvcc, when.value, out);
     if (when.kind == WHEN_AGE)
-        return find_time(mvcc, now_ms > when.value ? now_ms - when.value : 0, out);
+        return find_time(mvcc, excess(now_ms, when.value), out);
     uint64_t revision = when.kind == WHEN_REVISION ? when.value : latest;
     if (revision < out->revision)
         return ERR_COMPACTED;

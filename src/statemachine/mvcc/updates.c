@@ -104,8 +104,8 @@ void mvcc_delete(struct mvcc *mvcc, struct slice key, const struct index_row *be
     mvcc->last_delete = change.at;
 }
 
-/* ---- changes in the compacted past.  No view is before them, so they need no shortcut, and no row
- * in TABLE_DELETED.  Their time is unknown, and stays 0. */
+/* ---- changes in the compacted past.  No view precedes them, so they need neither a shortcut nor a
+ * row in TABLE_DELETED.  Their time is unknown (0). */
 
 static void insert(struct mvcc *mvcc, struct change_row *change, uint64_t *work)
 {

@@ -56,8 +56,8 @@ unsigned char *buffer_put(struct write_buffer *buffer, enum state_table table, s
                           size_t row_size, bool is_new);
 void buffer_delete(struct write_buffer *buffer, enum state_table table, struct slice key);
 
-/* The first node with a key >= `key`, or backward the last one with a key <= `key`; key of size 0:
- * the first, or the last, of all.  NULL: there is none. */
+/* The first node >= `key`, or backward the last node <= `key`; NULL if none.  An empty key selects
+ * the first or last node of the tree. */
 struct buffer_node *buffer_seek(struct write_buffer *buffer, enum state_table table,
                                 struct slice key, bool backward);
 struct buffer_node *buffer_step(struct buffer_node *node, bool backward); /* or NULL */

@@ -24,7 +24,7 @@ MUST_CHECK enum err create_environments(const char *path, const struct creation 
 MUST_CHECK enum err create_log(const char *path, const char *name, const struct creation *creation,
                                char *message);
 
-/* Creates the empty state that stands in for a damaged one, which stays as it is. */
+/* Creates an empty substitute for a damaged state, without touching the damaged files. */
 MUST_CHECK enum err create_empty_state(const char *path, const struct identity *identity,
                                        char *message);
 

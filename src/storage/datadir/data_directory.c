@@ -29,7 +29,7 @@
 
 /* ---- the path */
 
-/* Makes one directory, durably; one that exists is fine. */
+/* Creates a directory durably, unless it exists. */
 static int make_directory(const char *path)
 {
     char copy[ENV_PATH_MAX];
@@ -78,7 +78,7 @@ static int make_path(const char *path)
 struct contents {
     bool lock, log, state, creating, old_state, incoming;
     char used[NAME_MAX + 1];  /* one name that Holdfast uses; "": none */
-    char other[NAME_MAX + 1]; /* one that it does not use */
+    char other[NAME_MAX + 1]; /* one name that Holdfast does not use */
 };
 
 static int list_contents(const char *path, struct contents *out)
@@ -184,7 +184,7 @@ static enum err recover_or_create(struct data_directory *dir, struct identity *i
     warn_of_other_files(path, &found);
     if (!identity->incarnation_chosen)
         random_bytes(identity->incarnation, INCARNATION_SIZE);
-    identity->incarnation_chosen = false; /* it is for one directory only */
+    identity->incarnation_chosen = false; /* an incarnation is never reused */
     dir->created = true;
     return create_environments(path, &(struct creation){ .identity = identity }, message);
 }

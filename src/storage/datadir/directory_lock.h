@@ -7,7 +7,7 @@
 /* Closing `*fd` unlocks.  ERR_LOCKED names the holder in `message`. */
 MUST_CHECK enum err directory_lock(const char *path, int *fd, char *message);
 
-/* Takes no lock itself.  `pid` is the holder's in our pid namespace; 0 if it has none there. */
+/* Does not take the lock.  `pid` is the holder's, or 0 if it is outside our pid namespace. */
 bool directory_is_locked(const char *path, long *pid);
 
 #endif

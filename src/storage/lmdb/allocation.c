@@ -3,6 +3,7 @@
 #include "allocation.h"
 #include "../files.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/clock.h>
 #include <holdfast/panic.h>
 
@@ -18,11 +19,6 @@ struct data_file {
     int fd;
     uint64_t length, block_bytes;
 };
-
-static uint64_t remaining(uint64_t a, uint64_t b)
-{
-    return a > b ? a - b : 0;
-}
 
 static struct data_file file_of(MDB_env *env)
 {
@@ -48,7 +44,7 @@ static uint64_t owned_bytes(const struct allocation *allocation, MDB_env *env)
     uint64_t owned = allocation->owned_bytes;
     if (allocation->pretends) {
         struct data_file file = file_of(env);
-        owned -= remaining(remaining(owned, file.length), files_disk(file.fd).free_bytes);
+        owned -= excess(excess(owned, file.length), files_disk(file.fd).free_bytes);
     }
     return MIN(owned, lmdb_map_bytes(env));
 }
@@ -75,7 +71,7 @@ uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t b
     if (bytes > allocation->owned_bytes) {
         struct data_file file = file_of(env);
         bytes = howmany(MAX(bytes, file.length), STEP_BYTES) * STEP_BYTES;
-        uint64_t missing = remaining(bytes, allocation->pretends ? file.length : file.block_bytes);
+        uint64_t missing = excess(bytes, allocation->pretends ? file.length : file.block_bytes);
         /* Asks first, because ext4 keeps the blocks of a failed attempt. */
         if (missing + reserve_bytes <= files_disk(file.fd).free_bytes &&
             allocate(allocation, file.fd, allocation->owned_bytes, bytes))
@@ -114,12 +110,13 @@ void allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint
         return; /* the commit lengthens the file itself */
 }
 
-/* Beside the old state it may take most of the reserve, because that state is removed next. */
+/* A snapshot that is fetched while the old state exists may use most of the disk's reserve, because
+ * installing it frees the old state. */
 static uint64_t largest_snapshot(uint64_t free_bytes, uint64_t map_bytes, uint64_t removed_bytes)
 {
-    uint64_t beside = remaining(free_bytes, DISK_RESERVE_BYTES / 8);
-    uint64_t instead = remaining(MIN(free_bytes, INT64_MAX) + removed_bytes, DISK_RESERVE_BYTES);
-    return MIN(remaining(map_bytes, ALLOCATION_TAIL_BYTES), MAX(beside, instead));
+    uint64_t keeping_old = excess(free_bytes, DISK_RESERVE_BYTES / 8);
+    uint64_t replacing_old = excess(MIN(free_bytes, INT64_MAX) + removed_bytes, DISK_RESERVE_BYTES);
+    return MIN(excess(map_bytes, ALLOCATION_TAIL_BYTES), MAX(keeping_old, replacing_old));
 }
 
 uint64_t allocation_for_snapshot(const char *path, uint64_t map_bytes, uint64_t removed_bytes)
@@ -133,8 +130,8 @@ void allocation_measure(const struct allocation *allocation, MDB_env *env, struc
     struct data_file file = file_of(env);
     uint64_t disk = files_disk(file.fd).free_bytes;
     *out = (struct store_space){
-        .allocated_bytes = remaining(owned, ALLOCATION_TAIL_BYTES),
-        .limit_bytes = remaining(map, ALLOCATION_TAIL_BYTES),
+        .allocated_bytes = excess(owned, ALLOCATION_TAIL_BYTES),
+        .limit_bytes = excess(map, ALLOCATION_TAIL_BYTES),
         .disk_bytes = disk,
         .snapshot_bytes = largest_snapshot(disk, map, file.block_bytes),
         .file_bytes = file.length,
@@ -143,5 +140,5 @@ void allocation_measure(const struct allocation *allocation, MDB_env *env, struc
     if (clock_monotonic_ms() < allocation->refused_until_ms)
         out->disk_bytes = 0;
     else if (allocation->pretends && disk != UINT64_MAX)
-        out->disk_bytes = remaining(disk, remaining(owned, file.length));
+        out->disk_bytes = excess(disk, excess(owned, file.length));
 }

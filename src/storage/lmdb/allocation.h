@@ -21,7 +21,7 @@ struct allocation {
     atomic_bool pretends; /* the file system cannot allocate ahead */
 };
 
-/* Writer thread, like the next three: finds what a newly opened file owns. */
+/* Measures a newly opened file's blocks.  This and the next three run on the writer thread. */
 void allocation_find(struct allocation *allocation, MDB_env *env);
 /* Grows to `bytes`, or to the size of the map, if that leaves `reserve_bytes` of the disk free.
  * Returns what the file owns now.  Both include the tail. */
@@ -33,10 +33,10 @@ void allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint
 
 /* Loop thread, like the next. */
 void allocation_request(struct allocation *allocation, uint64_t bytes);
-/* Sets all of *out; what concerns readers and jobs is 0. */
+/* Fills in *out; the fields for readers and jobs are 0. */
 void allocation_measure(const struct allocation *allocation, MDB_env *env, struct store_space *out);
 
-/* Gives a new file that is to replace another `bytes` and the tail.  False: there is no space. */
+/* Allocates `bytes` plus the tail for a replacement file.  False: no space. */
 bool allocation_prepare(int fd, uint64_t bytes);
 
 /* The largest snapshot that can be received on the file system of `path`, if a file with

@@ -110,7 +110,7 @@ static struct lmdb_txn try_commit(struct committer *committer, enum attempt atte
     return txn;
 }
 
-/* Half a page of page numbers: the commit adds those that it frees itself. */
+/* Half a page of page numbers, because the commit itself frees more pages. */
 static size_t pages_to_list(const struct committer *committer)
 {
     return MIN(committer->n_unlisted, lmdb_page_bytes(committer->env) / 2 / sizeof(size_t));

@@ -38,7 +38,7 @@ void committer_fini(struct committer *committer);
  * Any other failure ends the process. */
 MUST_CHECK bool committer_write(struct committer *committer, enum attempt first,
                                 committer_build_fn *build, void *arg);
-/* LMDB reuses the pages that a commit has freed only after another commit.  Makes one if due. */
+/* LMDB reuses freed pages only after a further commit.  Makes that commit if it is needed. */
 void committer_release_pages(struct committer *committer);
 /* For writer_idle_fn: clears dead readers, and allocates what the loop has requested. */
 void committer_maintain(struct committer *committer);

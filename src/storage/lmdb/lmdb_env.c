@@ -254,7 +254,7 @@ int lmdb_open_existing(const char *path, unsigned flags, uint64_t map_bytes, MDB
 
 int lmdb_open_snapshot(const char *file, MDB_env **out)
 {
-    /* LMDB raises a map of one byte to what the pages need. */
+    /* LMDB raises a map size of 1 to the size of the existing pages. */
     return lmdb_open_existing(file, MDB_NOSUBDIR | MDB_RDONLY | MDB_NOLOCK, 1, out);
 }
 
@@ -302,8 +302,7 @@ struct missing {
     int code;
 };
 
-/* LMDB's free list is database 0: a transaction, and the pages that it freed, their number
- * first. */
+/* LMDB's free list is database 0.  It maps a transaction to a count and the freed page numbers. */
 static void count_free(void *arg)
 {
     struct missing *missing = arg;

@@ -157,7 +157,7 @@ int lmdb_txn_commit(struct lmdb_txn *txn)
         return txn->code;
     MDB_txn *ending = txn->txn;
     MDB_env *env = mdb_txn_env(ending);
-    txn->txn = NULL; /* mdb_txn_commit frees it whatever it returns */
+    txn->txn = NULL; /* mdb_txn_commit frees it even on failure */
     int code = mdb_txn_commit(ending);
     txn->committing = true;
     check(txn, code == 0 ? loop_reader_refresh(env) : code);

@@ -15,8 +15,7 @@ struct lmdb_txn {
     MDB_txn *txn;    /* NULL once it has failed or ended */
     int code;        /* of the first failure; 0: none */
     bool committing; /* all changes were made, and the commit has begun */
-    /* By handle, of which LMDB has two itself: at the current row, or NULL.  They end with `txn`.
-     */
+    /* Open cursors, indexed by database handle (LMDB reserves two); or NULL.  Closed with `txn`. */
     MDB_cursor *cursors[ENV_DBS_MAX + 2];
     struct {
         uint64_t swept;   /* the id of the record that was swept last; 0: none */
@@ -34,8 +33,8 @@ void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, struct sl
 unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
                                 bool last);
 void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key); /* need not exist */
-/* Moves *key to the first key that is not below it.  Both results last until the next change.
- * False if no such key exists, or after a failure. */
+/* Moves *key to the first key >= *key.  Both results are valid until the next change.  False if no
+ * such key exists, or after a failure. */
 bool lmdb_txn_seek(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *key, struct slice *value);
 /* The same for any operation of a cursor.  The row becomes the database's current one. */
 bool lmdb_txn_move(struct lmdb_txn *txn, MDB_dbi dbi, MDB_cursor_op op, struct slice *key,

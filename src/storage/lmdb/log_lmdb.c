@@ -33,7 +33,7 @@ struct bounds {
 };
 
 struct rewrite {
-    struct storage_link link; /* in the writer's queue */
+    struct job_link link; /* in the writer's queue */
     bool pending;
     enum err err;
     log_rewritten_fn *done;
@@ -46,7 +46,7 @@ struct log_lmdb {
     MDB_env *env;      /* the writer's; differs from `reading` during a rewrite */
     MDB_dbi log, meta; /* the same in both */
     struct rewrite rewrite;
-    struct storage_link retire; /* the job that closes the replaced environment */
+    struct job_link retire; /* the job that closes the replaced environment */
     MDB_env *retired;
     struct writer *writer;
     struct commit_stats stats;
@@ -108,7 +108,7 @@ static void move_base(struct log_lmdb *log, struct lmdb_txn *txn, const struct l
     crash_point("log: head erased");
 }
 
-/* Adds their size to *bytes, those of the transaction. */
+/* Adds the entries' size to *bytes, the transaction's total. */
 static void write_entries(struct log_lmdb *log, struct lmdb_txn *txn, const struct log_job *job,
                           uint64_t *bytes)
 {
@@ -138,7 +138,7 @@ static void write_job(struct log_lmdb *log, struct lmdb_txn *txn, const struct l
         lmdb_txn_put_meta(txn, log->meta, &job->meta[i]);
 }
 
-static bool is_log_job(const struct log_lmdb *log, const struct storage_link *link)
+static bool is_log_job(const struct log_lmdb *log, const struct job_link *link)
 {
     return link != NULL && link != &log->rewrite.link && link != &log->retire;
 }
@@ -147,7 +147,7 @@ static bool is_log_job(const struct log_lmdb *log, const struct storage_link *li
 struct group {
     struct log_lmdb *log;
     struct bounds before;
-    const struct storage_link *first, *end;
+    const struct job_link *first, *end;
     uint64_t entries, bytes, used;
 };
 
@@ -172,7 +172,7 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
     return group->entries > 0 ? group->used : 0; /* a full log can still vote, and be compacted */
 }
 
-static void write_jobs(struct log_lmdb *log, struct storage_queue *jobs, struct storage_queue *done)
+static void write_jobs(struct log_lmdb *log, struct job_list *jobs, struct job_list *done)
 {
     struct group group = { .log = log, .before = log->bounds, .first = STAILQ_FIRST(jobs) };
     if (!committer_write(&log->committer, ATTEMPT_FIRST, build_group, &group)) {
@@ -181,7 +181,7 @@ static void write_jobs(struct log_lmdb *log, struct storage_queue *jobs, struct 
     }
     crash_point("log: after commit");
     while (STAILQ_FIRST(jobs) != group.end) {
-        struct storage_link *link = queue_pop(jobs);
+        struct job_link *link = job_list_pop(jobs);
         STAILQ_INSERT_TAIL(done, link, next);
     }
     commit_stats_add(&log->stats, group.entries, group.bytes, log->committer.commit_us, group.used);
@@ -220,14 +220,14 @@ static enum err replace_file(struct log_lmdb *log)
     return OK;
 }
 
-static void work(void *arg, struct storage_queue *jobs, struct storage_queue *done)
+static void work(void *arg, struct job_list *jobs, struct job_list *done)
 {
     struct log_lmdb *log = arg;
     if (is_log_job(log, STAILQ_FIRST(jobs))) {
         write_jobs(log, jobs, done);
         return;
     }
-    struct storage_link *link = queue_pop(jobs);
+    struct job_link *link = job_list_pop(jobs);
     if (link == &log->rewrite.link) {
         log->rewrite.err = replace_file(log);
     } else {
@@ -279,7 +279,7 @@ struct done_call {
 };
 
 /* The loop changes to the new file before it learns of any write that only that file has. */
-static void deliver(void *arg, struct storage_link *link)
+static void deliver(void *arg, struct job_link *link)
 {
     struct done_call *call = arg;
     struct log_lmdb *log = call->log;
@@ -477,7 +477,7 @@ static void log_stats_get(struct log_store *store, struct log_stats *out)
 
 /* ---- opening and closing */
 
-static void free_job(void *arg, struct storage_link *link)
+static void free_job(void *arg, struct job_link *link)
 {
     if (is_log_job(arg, link))
         log_job_free((struct log_job *)link);

@@ -209,7 +209,7 @@ void log_rows_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t *number, const 
     }
 }
 
-/* Deletes the rows that end with one of these entries.  Returns the highest such entry, or 0. */
+/* Deletes each row whose last entry is in this range.  Returns the highest such entry, or 0. */
 static raft_index delete_rows(struct lmdb_txn *txn, MDB_dbi dbi, raft_index first, raft_index last)
 {
     unsigned char buf[LOG_KEY_SIZE];

@@ -49,7 +49,7 @@ struct slice log_row_take(struct log_row *row); /* removes the first record, and
 /* Appends the job's entries, and advances *number. */
 void log_rows_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t *number, const struct log_job *job,
                      bool single_pages);
-/* Deletes the entries up to this one.  Only a row that it has to cut is read. */
+/* Deletes the entries up to this index.  Reads a row only if part of it remains. */
 void log_rows_drop(struct lmdb_txn *txn, MDB_dbi dbi, raft_index last);
 /* Deletes the entries from `first` to `last`, which ends the log.  Returns the number of the next
  * row. */

@@ -545,7 +545,7 @@ static bool check_leaf(struct long_keys_check *check, struct slice key, struct s
     return true;
 }
 
-/* Subtracts what the row that should name this record adds to the balance. */
+/* Subtracts this record from the balance; the row that refers to the record adds it. */
 static bool check_record(struct long_keys_check *check, struct table_row *out)
 {
     struct path path;

@@ -25,8 +25,7 @@ static inline size_t key_segments(struct slice key)
 
 /* ---- single keys */
 
-/* Sets *copy only if it makes one, even after a failure; the caller releases it.  `parts` may be
- * NULL. */
+/* The caller must release *copy if it was set, even after a failure.  `parts` may be NULL. */
 int table_get(MDB_txn *txn, const MDB_dbi *dbis, enum state_table table, struct slice key,
               struct slice *stored, struct blob **copy, struct parts_reader *parts);
 /* Adds the checksum. */

@@ -12,7 +12,7 @@ enum { TXNS = 3 };
 
 struct loop_reader {
     MDB_txn *txns[TXNS];
-    pthread_t creator; /* LMDB records it in their slots */
+    pthread_t creator; /* LMDB records this thread in the readers' slots */
     bool active[TXNS]; /* the writer's: not reset */
     unsigned depth;    /* the loop's: nested reads */
 

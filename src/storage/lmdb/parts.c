@@ -1,7 +1,7 @@
 /* parts.c - cuts a record into whole pages, and its remainder into small rows that share pages.
  *
  * The key of a part is the record's id, then the complement of the bytes that remain from this part
- * on.  So the parts are in order, the first tells the size, and a gap is evident.  With pages of
+ * on.  So the parts are in order, the first key gives the size, and gaps show.  With pages of
  * 4 KiB, a record of 8,800 bytes is:
  *
  *     id ~8800 -> 4080 bytes      a page of its own
@@ -20,7 +20,7 @@ enum {
     REMAINING_SIZE = 4,
     PART_KEY_SIZE = PARTS_ID_SIZE + REMAINING_SIZE,
     PART_OVERHEAD = NODE_HEADER_SIZE + PART_KEY_SIZE + 3, /* with its offset and padding */
-    SMALL_PARTS_PER_PAGE = 8, /* at most one such share of a page stays empty */
+    SMALL_PARTS_PER_PAGE = 8, /* at most an eighth of a page stays empty */
 };
 
 static bool belongs_to(struct slice key, const void *id)
@@ -40,8 +40,8 @@ static bool is_in_leaf(struct slice key, struct slice part)
 
 /* ---- writing */
 
-/* Fills the last leaf with as few rows as possible.  LMDB does not tell how full it is, so parts
- * are small until the transaction has begun a new one. */
+/* Fills the last leaf with as few rows as possible.  LMDB does not expose a leaf's free space, so
+ * parts stay small until the transaction has started a new leaf. */
 static size_t part_size(size_t page_size, size_t leaf_used, size_t remaining)
 {
     size_t whole = page_size - PAGE_HEADER_SIZE, share = whole / SMALL_PARTS_PER_PAGE;

@@ -22,8 +22,8 @@ void parts_write(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *pieces, size_t
                  unsigned char id[PARTS_ID_SIZE]);
 void parts_delete(struct lmdb_txn *txn, MDB_dbi dbi, const void *id);
 
-/* Call after deleting record `id` in a sweep.  If only a few records remain between it and the
- * transaction's previous one, none with a page of its own, returns their number and their ids. */
+/* Call after a sweep deletes record `id`.  Returns the count and ids of the records between `id`
+ * and the transaction's previous deletion, if they are few and none has a page of its own. */
 size_t parts_find_stranded(struct lmdb_txn *txn, MDB_dbi dbi, const void *id,
                            unsigned char out[PARTS_STRANDED_MAX][PARTS_ID_SIZE]);
 
@@ -38,7 +38,7 @@ struct parts_reader {
 
 /* A copy of the record; NULL if a part is missing or misplaced.  `reader` may be NULL. */
 struct blob *parts_read(MDB_txn *txn, MDB_dbi dbi, const void *id, struct parts_reader *reader);
-/* Due before the transaction ends.  The reader can then be used for another. */
+/* Must be called before the transaction ends.  The reader can then be reused. */
 void parts_reader_reset(struct parts_reader *reader);
 
 /* Joins the rows of `parts`, which need not be trusted.  Starts zeroed. */

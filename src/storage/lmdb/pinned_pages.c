@@ -35,7 +35,7 @@ static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long
     const char *path = "?";
     uint64_t capacity =
         out->allocated_bytes + MIN(out->disk_bytes, out->limit_bytes - out->allocated_bytes);
-    bool pins_half = used + 2 * out->pinned_bytes >= capacity; /* of what is not in use */
+    bool pins_half = used + 2 * out->pinned_bytes >= capacity; /* of the unused space */
     if (id != pinned->pinning_id && reader_find_process(env, id, &pinned->pinning_pid))
         pinned->pinning_id = id;
     out->pinned_by = pinned->pinning_pid;

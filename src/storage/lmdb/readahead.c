@@ -19,7 +19,7 @@ static uintptr_t page_start(uintptr_t address)
     return address & ~((uintptr_t)getpagesize() - 1);
 }
 
-/* LMDB does not tell where its map is, but each page has its number.  NULL: unknown. */
+/* LMDB does not expose its map's address, so derive it from a page's number.  NULL: unknown. */
 static void *find_map(MDB_txn *txn, MDB_dbi dbi)
 {
     MDB_cursor *cursor;

@@ -8,10 +8,10 @@
 
 #include "state_env.h"
 
-/* Where one reader is in one table.  Starts zeroed. */
+/* A reader's position in a table.  Starts zeroed. */
 struct readahead {
     uintptr_t at, requested; /* the end of the last row, and of the last request */
-    unsigned pages;          /* consecutive ones, each shortly after the one before */
+    unsigned pages;          /* length of the current run of nearby pages */
 };
 
 /* Sets env->exceeds_memory above half of the process's memory, and clears it below 40 %.  `txn` is

@@ -9,7 +9,7 @@
 int lmdb_env_create(MDB_env **out);
 void lmdb_env_close(MDB_env *env);
 
-/* What the table shows as the pid of this process. */
+/* This process's id in the table of readers. */
 long reader_own_id(void);
 
 /* Whether the process with this id in the table is alive.  `pid` is its pid in our namespace; 0 if

@@ -5,6 +5,8 @@
 #include "long_keys.h"
 #include "page_format.h"
 
+#include <holdfast/arithmetic.h>
+
 #include <sys/param.h>
 
 enum {
@@ -26,7 +28,7 @@ static uint64_t with_branches(uint64_t bytes, size_t key_size)
 static uint64_t appended(size_t key_size, size_t value_size)
 {
     uint64_t node = NODE_OVERHEAD + key_size + value_size;
-    uint64_t bytes = node + (node > SHARED_GAP_BYTES ? node - SHARED_GAP_BYTES : 0);
+    uint64_t bytes = node + excess(node, SHARED_GAP_BYTES);
     return with_branches(howmany(bytes * PAGE_BYTES, USABLE_BYTES - SHARED_GAP_BYTES), key_size);
 }
 

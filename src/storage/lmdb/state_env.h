@@ -31,7 +31,7 @@ struct state_env *state_lmdb_env(struct state_store *store);
  * in which env->dbis must be open.  Both are borrowed.  Any thread. */
 struct state_store *state_lmdb_view_new(struct state_env *env);
 void state_lmdb_view_set(struct state_store *view, MDB_txn *txn);
-/* Presents one transaction of `env` to `load` as such a store, and returns its result. */
+/* Calls `load` with a store that reads one transaction of `env`, and returns its result. */
 MUST_CHECK enum err state_lmdb_trial_load(MDB_env *env, enum err (*load)(struct state_store *));
 
 #endif

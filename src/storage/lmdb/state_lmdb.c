@@ -29,7 +29,7 @@
 enum { LARGE_FLUSH_BYTES = 1024 * 1024 };
 
 struct install {
-    struct storage_link link; /* in the writer's queue; at most one at a time */
+    struct job_link link; /* in the writer's queue; at most one at a time */
     state_installed_fn *done;
     void *arg;
 };
@@ -48,7 +48,7 @@ struct state_lmdb {
     struct state_env *env;      /* the loop's, like all below */
     struct install install;
     bool installing;
-    struct storage_link retire; /* the job that closes the replaced environment */
+    struct job_link retire; /* the job that closes the replaced environment */
     struct state_env *retired;
 
     MDB_txn *txn; /* while `reading` */
@@ -109,7 +109,7 @@ static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attemp
     const MDB_dbi appended[] = { env->dbis[TABLE_REVISIONS], env->dbis[DATABASE_PARTS] };
     flush->revisions_bytes =
         lmdb_txn_used_bytes(txn, appended, 2) - lmdb_txn_used_bytes(txn, NULL, 0);
-    /* Each page that it writes either adds to those in use, or replaces a freed one. */
+    /* Each written page either adds to the pages in use, or replaces a freed page. */
     uint64_t freed = lmdb_private_freed_pages(txn->txn)[0] * lmdb_page_bytes(env->env);
     paced_flush_enable(flush->used + freed >= flush->used_before + LARGE_FLUSH_BYTES);
     crash_point("state: before commit");
@@ -152,19 +152,19 @@ static void swap_state(struct state_lmdb *state)
 }
 
 /* An installation makes the jobs before it obsolete. */
-static void skip_to_install(struct state_lmdb *state, struct storage_queue *jobs)
+static void skip_to_install(struct state_lmdb *state, struct job_list *jobs)
 {
-    struct storage_link *link = STAILQ_FIRST(jobs);
+    struct job_link *link = STAILQ_FIRST(jobs);
     while (link != NULL && link != &state->install.link)
         link = STAILQ_NEXT(link, next);
     while (link != NULL && STAILQ_FIRST(jobs) != link)
-        queue_pop(jobs);
+        job_list_pop(jobs);
 }
 
-static void write_jobs(void *arg, struct storage_queue *jobs, struct storage_queue *done)
+static void write_jobs(void *arg, struct job_list *jobs, struct job_list *done)
 {
     struct state_lmdb *state = arg;
-    struct storage_link *link = queue_pop(jobs);
+    struct job_link *link = job_list_pop(jobs);
     if (link == &state->install.link)
         swap_state(state);
     else if (link == &state->retire)
@@ -226,7 +226,7 @@ struct done_call {
     void *arg;
 };
 
-static void deliver(void *arg, struct storage_link *link)
+static void deliver(void *arg, struct job_link *link)
 {
     struct done_call *call = arg;
     if (link == &call->state->install.link)
@@ -352,8 +352,8 @@ static enum err check_neighbour(struct state_lmdb *state, enum state_table table
     return err == OK && side * slice_compare(row->key, key) <= 0 ? ERR_CORRUPT : err;
 }
 
-/* A search that a damaged key has misled ends next to that key, or in the wrong place.  So a key is
- * certainly absent only if the rows before and after it are sound and in order. */
+/* A damaged key misleads a search: the search ends next to that key, or in the wrong place.  So a
+ * key is certainly absent only if its neighbouring rows are intact and in order. */
 static enum err check_absent(struct state_lmdb *state, enum state_table table, struct slice key)
 {
     struct table_cursor cursor;
@@ -505,7 +505,7 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
 
 /* ---- opening and closing */
 
-static void ignore_job(void *arg, struct storage_link *link)
+static void ignore_job(void *arg, struct job_link *link)
 {
     (void)arg; /* the job is the submitter's */
     (void)link;

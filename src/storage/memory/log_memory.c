@@ -14,7 +14,7 @@ struct log_memory {
     struct log_store base;
     struct memory_disk *disk;
     struct storage_options options;
-    struct storage_queue unwritten, done;
+    struct job_list unwritten, done;
     size_t n_unwritten;
     struct log_stats stats;
 };
@@ -58,7 +58,7 @@ static void write_job(struct log_memory *log, const struct log_job *job)
 
 bool log_memory_write_one(struct log_memory *log)
 {
-    struct storage_link *link = queue_pop(&log->unwritten);
+    struct job_link *link = job_list_pop(&log->unwritten);
     if (link == NULL)
         return false;
     log->n_unwritten--;
@@ -76,17 +76,17 @@ size_t log_memory_unwritten(const struct log_memory *log)
 
 static void free_all(struct log_memory *log)
 {
-    struct storage_link *link;
-    while ((link = queue_pop(&log->unwritten)) != NULL)
+    struct job_link *link;
+    while ((link = job_list_pop(&log->unwritten)) != NULL)
         log_job_free((struct log_job *)link);
-    while ((link = queue_pop(&log->done)) != NULL)
+    while ((link = job_list_pop(&log->done)) != NULL)
         log_job_free((struct log_job *)link);
     free(log);
 }
 
 void log_memory_crash(struct log_memory *log, size_t kept)
 {
-    struct storage_link *link = STAILQ_FIRST(&log->unwritten);
+    struct job_link *link = STAILQ_FIRST(&log->unwritten);
     for (; link != NULL && kept > 0; kept--, link = STAILQ_NEXT(link, next))
         write_job(log, (struct log_job *)link);
     free_all(log);
@@ -104,11 +104,11 @@ static void log_submit(struct log_store *store, struct log_job *job)
 
 static void log_drain(struct log_store *store, log_done_fn *done, void *arg)
 {
-    /* Only what is finished now: a submit from within `done` does not keep the loop here. */
-    struct storage_queue ready = STAILQ_HEAD_INITIALIZER(ready);
+    /* Jobs that `done` submits complete in a later drain. */
+    struct job_list ready = STAILQ_HEAD_INITIALIZER(ready);
     STAILQ_CONCAT(&ready, &self(store)->done);
-    struct storage_link *link;
-    while ((link = queue_pop(&ready)) != NULL)
+    struct job_link *link;
+    while ((link = job_list_pop(&ready)) != NULL)
         done(arg, (struct log_job *)link);
 }
 
@@ -180,8 +180,8 @@ static void log_stats_get(struct log_store *store, struct log_stats *out)
 static void log_close(struct log_store *store)
 {
     struct log_memory *log = self(store);
-    struct storage_link *link;
-    while ((link = queue_pop(&log->unwritten)) != NULL) {
+    struct job_link *link;
+    while ((link = job_list_pop(&log->unwritten)) != NULL) {
         write_job(log, (struct log_job *)link);
         log_job_free((struct log_job *)link);
     }

@@ -2,7 +2,7 @@
 #ifndef STORAGE_MEMORY_MEMORY_DISK_H
 #define STORAGE_MEMORY_MEMORY_DISK_H
 
-#include "../job_queue.h"
+#include <holdfast/storage.h>
 
 #include <holdfast/storage.h>
 

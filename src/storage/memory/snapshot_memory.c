@@ -24,7 +24,7 @@ struct snapshot_memory {
     struct snapshot_store base;
     struct memory_disk *disk;
     struct storage_options options;
-    struct storage_queue unwritten, done;
+    struct job_list unwritten, done;
     size_t n_unwritten;
     uint64_t last_number;
     struct memory_outgoing outgoing[SNAPSHOT_FILES_MAX];
@@ -309,7 +309,7 @@ static enum err work(struct snapshot_memory *store, struct snapshot_job *job)
 
 bool snapshot_memory_write_one(struct snapshot_memory *store)
 {
-    struct storage_link *link = queue_pop(&store->unwritten);
+    struct job_link *link = job_list_pop(&store->unwritten);
     if (link == NULL)
         return false;
     struct snapshot_job *job = (struct snapshot_job *)link;
@@ -339,10 +339,10 @@ static void snapshot_submit(struct snapshot_store *base, struct snapshot_job *jo
 
 static void snapshot_drain(struct snapshot_store *base, snapshot_done_fn *done, void *arg)
 {
-    struct storage_queue ready = STAILQ_HEAD_INITIALIZER(ready);
+    struct job_list ready = STAILQ_HEAD_INITIALIZER(ready);
     STAILQ_CONCAT(&ready, &self(base)->done);
-    struct storage_link *link;
-    while ((link = queue_pop(&ready)) != NULL) {
+    struct job_link *link;
+    while ((link = job_list_pop(&ready)) != NULL) {
         struct snapshot_job *job = (struct snapshot_job *)link;
         if (job->type == SNAPSHOT_WRITE) {
             blob_unref(job->bytes);
@@ -353,10 +353,10 @@ static void snapshot_drain(struct snapshot_store *base, snapshot_done_fn *done, 
 }
 
 /* The submitter owns the jobs, except for the bytes of undelivered reads and writes. */
-static void free_bytes(struct storage_queue *jobs)
+static void free_bytes(struct job_list *jobs)
 {
-    struct storage_link *link;
-    while ((link = queue_pop(jobs)) != NULL) {
+    struct job_link *link;
+    while ((link = job_list_pop(jobs)) != NULL) {
         struct snapshot_job *job = (struct snapshot_job *)link;
         if (job->type == SNAPSHOT_WRITE || job->type == SNAPSHOT_READ) {
             blob_unref(job->bytes);

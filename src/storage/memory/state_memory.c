@@ -13,7 +13,7 @@ struct state_memory {
     struct state_store base;
     struct memory_disk *disk;
     struct storage_options options;
-    struct storage_queue unwritten, done;
+    struct job_list unwritten, done;
     size_t n_unwritten;
     unsigned cursors; /* open; none outlives its read */
     bool reading;
@@ -68,8 +68,8 @@ static void install(struct state_memory *state)
 
 bool state_memory_write_one(struct state_memory *state)
 {
-    /* An open read sees one state: what is written meanwhile waits for its end. */
-    struct storage_link *link = state->reading ? NULL : queue_pop(&state->unwritten);
+    /* Writes wait until the open read ends, so that the read sees a single state. */
+    struct job_link *link = state->reading ? NULL : job_list_pop(&state->unwritten);
     if (link != NULL) {
         state->n_unwritten--;
         write_job(state, (struct state_job *)link);
@@ -98,7 +98,7 @@ static void free_store(struct state_memory *state)
 
 void state_memory_crash(struct state_memory *state, size_t kept)
 {
-    struct storage_link *link = STAILQ_FIRST(&state->unwritten);
+    struct job_link *link = STAILQ_FIRST(&state->unwritten);
     for (; link != NULL && kept > 0; kept--, link = STAILQ_NEXT(link, next))
         write_job(state, (struct state_job *)link);
     if (kept > 0 && install_pending(state))
@@ -135,11 +135,11 @@ static void state_install(struct state_store *store, state_installed_fn *done, v
 static void state_drain(struct state_store *store, state_done_fn *done, void *arg)
 {
     struct state_memory *state = self(store);
-    struct storage_queue ready = STAILQ_HEAD_INITIALIZER(ready);
+    struct job_list ready = STAILQ_HEAD_INITIALIZER(ready);
     bool installed = state->installed;
     STAILQ_CONCAT(&ready, &state->done);
-    struct storage_link *link;
-    while ((link = queue_pop(&ready)) != NULL)
+    struct job_link *link;
+    while ((link = job_list_pop(&ready)) != NULL)
         done(arg, (struct state_job *)link);
     if (!installed)
         return;
@@ -259,8 +259,8 @@ static void state_close(struct state_store *store)
 {
     struct state_memory *state = self(store);
     ASSERT(!state->reading);
-    struct storage_link *link;
-    while ((link = queue_pop(&state->unwritten)) != NULL)
+    struct job_link *link;
+    while ((link = job_list_pop(&state->unwritten)) != NULL)
         write_job(state, (struct state_job *)link);
     if (install_pending(state))
         install(state);

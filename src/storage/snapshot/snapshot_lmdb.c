@@ -40,7 +40,7 @@ struct outgoing {
 
 /* A submitted job, with the reference that it needs. */
 struct task {
-    struct storage_link link;
+    struct job_link link;
     struct snapshot_job *job;
     struct state_env *state; /* COPY, SCRUB, REWRITE: a reference */
 };
@@ -279,9 +279,9 @@ static enum err work(struct snapshot_lmdb *store, struct task *task)
     return ERR_INTERNAL;
 }
 
-static void work_jobs(void *arg, struct storage_queue *jobs, struct storage_queue *done)
+static void work_jobs(void *arg, struct job_list *jobs, struct job_list *done)
 {
-    struct storage_link *link = queue_pop(jobs);
+    struct job_link *link = job_list_pop(jobs);
     struct task *task = (struct task *)link;
     struct snapshot_lmdb *store = arg;
     atomic_fetch_sub(&store->waiting, 1);
@@ -310,7 +310,7 @@ struct done_call {
     void *arg;
 };
 
-static void deliver(void *arg, struct storage_link *link)
+static void deliver(void *arg, struct job_link *link)
 {
     struct done_call *call = arg;
     struct snapshot_job *job = ((struct task *)link)->job;
@@ -347,7 +347,7 @@ static int clear_outgoing(const char *path)
     return code;
 }
 
-static void free_task(void *arg, struct storage_link *link)
+static void free_task(void *arg, struct job_link *link)
 {
     struct task *task = (struct task *)link;
     (void)arg; /* the submitter owns the job, except for its bytes */

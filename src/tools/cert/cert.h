@@ -7,7 +7,7 @@
 
 #include <openssl/x509.h>
 
-enum { CERT_PATH_MAX = 4096, CERT_NAMES_MAX = 32, CERT_FILE_MAX = 1024 * 1024 };
+enum { CERT_PATH_MAX = 4096, CERT_NAMES_MAX = 32 };
 
 struct cert_options {
     const char *dir;

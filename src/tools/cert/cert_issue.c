@@ -88,7 +88,7 @@ static bool write_certificate(const char *path, X509 *certificate, bool replace,
     return write_bio(path, bio, 0644, replace, why);
 }
 
-/* The key in the file, or a new one, which is written there. */
+/* Loads the key from the file, or generates and stores a new key. */
 static EVP_PKEY *load_or_create_key(const char *path, bool existing, char *why)
 {
     if (existing && access(path, F_OK) == 0)

@@ -110,7 +110,8 @@ struct observed_node {
     bool repaired, compacted_early; /* as in struct node_status */
     bool bootstrapping;             /* waits for the other initial members */
     uint32_t n_waiting_for;
-    char waiting_for[VOTERS_MAX][ADDRESS_MAX + 1]; /* those that it does not hear from */
+    char waiting_for[VOTERS_MAX][ADDRESS_MAX + 1]; /* the members that have not answered this
+                                                    * node */
     bool clock_known;
     int64_t clock_ms;       /* ahead of ours, */
     int64_t clock_error_ms; /* possible error */

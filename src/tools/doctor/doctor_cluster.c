@@ -197,7 +197,7 @@ static void query_node(struct client *client, const char *url, struct observed_c
         out->nodes[out->n_nodes++] = node;
 }
 
-/* Asks any node if `node` is NULL; the leader's own view comes with it if there is a leader. */
+/* Asks any node if `node` is NULL.  The answer includes the leader's view, if available. */
 static void query_members(struct client *client, const char *node, struct observed_cluster *out)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;

@@ -70,8 +70,8 @@ static bool is_reachable(const struct observed_cluster *cluster,
     return member->health != HEALTH_DOWN;
 }
 
-/* Why a node cannot connect to this member, and that node in *from: the leader, if it is one of
- * them.  NULL: none reports a failure. */
+/* Why a node cannot connect to this member; NULL if no node reports a failure.  *from is the
+ * reporting node, preferably the leader. */
 static const struct observed_link *failed_link(const struct observed_cluster *cluster,
                                                const struct observed_member *member,
                                                const struct observed_node **from)
@@ -247,8 +247,8 @@ static void advise_link(const struct observed_link *link, char *out, size_t size
         snprintf(out, size, "check its log and the network between the nodes");
 }
 
-/* Reports the step at which connections to a member fail.  For a member that is down, that is news
- * only if they fail before or after TCP.  False: there is nothing to report. */
+/* Reports the step at which connections to a member fail.  A TCP failure is expected if the member
+ * is down, and is not reported.  False: nothing was reported. */
 static bool check_links(struct report *report, const struct observed_cluster *cluster,
                         const struct observed_member *member, bool responds)
 {

@@ -141,7 +141,7 @@ static void check_install(struct directory_check *check)
     check->applied = check->install;
 }
 
-/* The base was read first, so on a running node it can only be older than what was applied. */
+/* The base was read first, so even on a running node it cannot exceed the applied index. */
 static void check_no_gap(struct directory_check *check)
 {
     if (check->log != NULL && check->applied_known && check->base > check->applied)

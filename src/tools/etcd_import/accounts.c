@@ -261,7 +261,7 @@ static bool add_role(struct etcd *to, const struct account_role *role)
     return ok;
 }
 
-/* In etcd a user without a password can never get one, so there it gets a random one. */
+/* etcd cannot add a password to a user later, so such a user gets a random password. */
 static bool add_user(struct etcd *to, const struct account_user *user)
 {
     Etcd__NameRequest request = ETCD__NAME_REQUEST__INIT;

@@ -207,7 +207,7 @@ static bool send_frames(struct channel *channel)
     return sent;
 }
 
-/* Sends what is due, and receives once. */
+/* Sends the pending output, and receives once. */
 static bool exchange(struct channel *channel, struct channel_error *error)
 {
     unsigned char buf[64 * 1024];

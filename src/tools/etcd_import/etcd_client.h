@@ -38,12 +38,12 @@ bool etcd_failed_with(const struct etcd *etcd, const char *text);
 bool etcd_oldest_revision(struct etcd *etcd, uint64_t latest, uint64_t *out); /* not compacted */
 Etcd__MembersResponse *etcd_members(struct etcd *etcd);
 
-/* What a server demands of its clients. */
+/* A server's requirements for clients. */
 struct protection {
     bool user;        /* authentication is enabled */
     bool certificate; /* the TLS handshake fails without one */
 };
-/* Tries that out at the URL of any member.  It sends no secret, and does not retry. */
+/* Probes the requirements at any member's URL.  Sends no secret, and does not retry. */
 bool etcd_protection(struct etcd *etcd, const char *url, struct protection *out);
 bool etcd_user_has_password(struct etcd *etcd, char *name); /* true if etcd does not say */
 

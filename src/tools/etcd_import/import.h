@@ -111,7 +111,7 @@ void import_advise_passwords(const struct move *move);
 
 /* ---- import_copy.c, import_back.c, import_dry_run.c */
 
-/* With `follow` it returns only if it fails or is taken over. */
+/* With `follow`, returns only after a failure or when another import takes over. */
 int import_run(struct move *move, struct target *target, bool follow);
 int import_back(struct move *move);
 int import_dry_run(struct etcd *etcd, bool skips_users);

@@ -96,7 +96,7 @@ static int end_revision(struct copy *copy)
     return status;
 }
 
-/* A revision that does not fit into one step is loaded, which ends the history before it. */
+/* A revision too large for one step is loaded, not appended.  That drops the earlier history. */
 static int add_change(struct copy *copy, const struct kv_item *change)
 {
     size_t size = KV_ITEM_OVERHEAD + change->key.size + change->value.size;
@@ -278,7 +278,7 @@ static int compare(struct copy *copy, struct survey *survey)
     return IMPORT_INCOMPLETE;
 }
 
-/* Leases go on expiring in etcd, so only a put shows that it still has clients. */
+/* Expiring leases also delete keys, so only a put proves that etcd still has clients. */
 static int check_quiet(struct copy *copy, uint64_t since_ms)
 {
     while (clock_monotonic_ms() - since_ms < QUIET_MIN_MS)

@@ -132,7 +132,7 @@ static void list_settings(const struct etcd *etcd)
          "holdfast help server");
 }
 
-/* ---- what it shows by gRPC */
+/* ---- information from gRPC */
 
 static void list_access(struct etcd *etcd, const struct accounts *accounts,
                         struct protection protection)

@@ -6,7 +6,7 @@
 
 #include <holdfast/wire.h>
 
-/* Commands about roles and tokens, and COMMAND_TIME.  ERR_CORRUPT: it is none of them. */
+/* Commands about roles and tokens, and COMMAND_TIME.  ERR_CORRUPT for any other command. */
 enum err command_decode_auth(struct slice bytes, struct command *out);
 
 #endif

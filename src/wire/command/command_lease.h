@@ -9,7 +9,7 @@ static inline bool lease_ttl_valid(uint64_t ttl_ms)
     return ttl_ms >= LEASE_TTL_MIN_MS && ttl_ms <= LEASE_TTL_MAX_MS;
 }
 
-/* Commands about leases.  ERR_CORRUPT: it is none of them. */
+/* Commands about leases.  ERR_CORRUPT for any other command. */
 enum err command_decode_lease(struct slice bytes, struct command *out);
 MUST_CHECK enum err command_decode_lease_time(struct slice bytes, struct command *out);
 

@@ -92,6 +92,8 @@ static unsigned fields_allowed(const struct kv_op *op)
         return FIELD_SKIP;
     case KV_REVERT:
         return keys | FIELD_AS_OF | FIELD_REVISION | FIELD_DRY_RUN;
+    case KV_IMPORT:
+        break;
     }
     return 0;
 }

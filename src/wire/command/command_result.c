@@ -14,21 +14,23 @@ enum {
     FLAG_MORE = 1 << 2,
     FLAG_DEFERRED = 1 << 3,
     FLAG_COPIED = 1 << 4,
+    FLAG_EXACT = 1 << 5,
 };
 
 /* ---- the result of one operation */
 
 /* The flags that a type of result may have. */
-static const uint8_t flags_of[KV_REVERT + 1] = {
+static const uint8_t flags_of[KV_IMPORT + 1] = {
     [KV_SET] = FLAG_CREATED | FLAG_COPIED,
     [KV_ADD] = FLAG_CREATED,
     [KV_GET] = FLAG_MORE | FLAG_DEFERRED,
     [KV_GUARD] = FLAG_HOLDS,
+    [KV_IMPORT] = FLAG_EXACT,
 };
 
 static bool type_valid(unsigned type)
 {
-    return type >= KV_SET && type <= KV_REVERT;
+    return type >= KV_SET && type <= KV_IMPORT;
 }
 
 static bool has_revisions(const struct kv_result *result)
@@ -59,14 +61,15 @@ static bool has_value(const struct kv_result *result)
 static size_t op_result_size(const struct kv_result *result)
 {
     return 2u + (has_revisions(result) ? 24u : 0) + (result->type == KV_DELETE ? 8u : 0) +
-           (result->type == KV_REVERT ? 40u : 0) + (has_view(result) ? 12u : 0) +
-           (has_copied(result) ? 4u : 0) + (has_value(result) ? 4 + result->value.size : 0);
+           (result->type == KV_REVERT ? 40u : 0) + (result->type == KV_IMPORT ? 16u : 0) +
+           (has_view(result) ? 12u : 0) + (has_copied(result) ? 4u : 0) +
+           (has_value(result) ? 4 + result->value.size : 0);
 }
 
 static void write_op_result(struct writer *writer, const struct kv_result *result)
 {
     int flags = (result->holds ? FLAG_HOLDS : 0) | (result->created ? FLAG_CREATED : 0) |
-                (has_copied(result) ? FLAG_COPIED : 0) |
+                (has_copied(result) ? FLAG_COPIED : 0) | (result->exact ? FLAG_EXACT : 0) |
                 (result->deferred ? FLAG_DEFERRED
                  : result->more   ? FLAG_MORE
                                   : 0);
@@ -89,6 +92,10 @@ static void write_op_result(struct writer *writer, const struct kv_result *resul
         write_u64(writer, result->deleted);
         write_u64(writer, result->skipped);
         write_u64(writer, result->put_bytes);
+    }
+    if (result->type == KV_IMPORT) {
+        write_u64(writer, result->digest);
+        write_u64(writer, result->contents);
     }
     if (has_view(result)) {
         write_u64(writer, result->view.revision);
@@ -119,6 +126,7 @@ static bool read_op_result(struct reader *reader, struct kv_result *out)
     *out = (struct kv_result){ .type = (enum kv_op_type)type,
                                .holds = flags & FLAG_HOLDS,
                                .created = flags & FLAG_CREATED,
+                               .exact = flags & FLAG_EXACT,
                                .more = flags & FLAG_MORE,
                                .deferred = flags & FLAG_DEFERRED };
     if (has_revisions(out)) {
@@ -136,6 +144,10 @@ static bool read_op_result(struct reader *reader, struct kv_result *out)
         out->deleted = read_u64(reader);
         out->skipped = read_u64(reader);
         out->put_bytes = read_u64(reader);
+    }
+    if (type == KV_IMPORT) {
+        out->digest = read_u64(reader);
+        out->contents = read_u64(reader);
     }
     if (has_view(out)) {
         out->view.revision = read_u64(reader);

@@ -248,7 +248,7 @@ static bool msg_valid(const struct raft_msg *msg)
     return false;
 }
 
-/* The records of an append: in order, none from a term before the one in front of it. */
+/* The records of an append must be in order, and their terms must not decrease. */
 static bool read_records(struct reader *reader, struct frame_scratch *scratch, struct frame *out)
 {
     const struct raft_msg *msg = &out->raft.msg;

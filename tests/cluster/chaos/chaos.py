@@ -214,7 +214,7 @@ class Run:
         self.problems += watchers.problems[:5] + revisions.problems[:5]
         self.count("revisions observed", revisions.observed)
         self.log(f"{len(watchers.truth)} revisions came to {WATCHERS} watchers, which changed nodes "
-                 f"{sum(watcher.hops for watcher in watchers.all)} times")
+                 f"{sum(watcher.hops for watcher in watchers.threads)} times")
         self.converge()
         self.read_all()
         return True

@@ -12,6 +12,7 @@ import math
 import threading
 import time
 
+from chaos_checker import Checker
 from support.chaos_cluster import seeded
 from support.cluster import PATIENCE, wait_for
 
@@ -99,23 +100,14 @@ class Contender(threading.Thread):
                     self.send("DELETE", f"/leases/{self.lease:016x}")
 
 
-class Locks:
+class Locks(Checker):
     """with Locks(cluster, seed) as locks: ...; locks.problems()"""
     APIS = "rest", "rest", "service", "recipe"
 
     def __init__(self, cluster, seed):
-        self.cluster, self.ended, self.holds = cluster, threading.Event(), []
-        self.all = [Contender(self, api, seeded(seed, f"contender {i}")) for i, api in enumerate(self.APIS)]
-
-    def __enter__(self):
-        for contender in self.all:
-            contender.start()
-        return self
-
-    def __exit__(self, *_):
-        self.ended.set()
-        for contender in self.all:
-            contender.join(30 * PATIENCE)
+        super().__init__(cluster)
+        self.holds = []
+        self.threads = [Contender(self, api, seeded(seed, f"contender {i}")) for i, api in enumerate(self.APIS)]
 
     def wait_for_each_api(self, since):
         wait_for("each API gets the lock after healing", lambda: {hold.api for hold in self.holds if hold.begin > since} == set(self.APIS),

@@ -4,7 +4,7 @@ import itertools
 import json
 import threading
 
-from support.cluster import PATIENCE
+from chaos_checker import Checker
 
 REQUESTS = (
     ("/status", "GET", None, lambda response: response.json()["revision"]),
@@ -15,23 +15,13 @@ REQUESTS = (
 )
 
 
-class Revisions:
+class Revisions(Checker):
     """with Revisions(cluster) as revisions: ...; revisions.problems"""
 
     def __init__(self, cluster):
-        self.cluster, self.ended = cluster, threading.Event()
+        super().__init__(cluster)
         self.problems, self.observed = [], 0
         self.threads = [threading.Thread(target=self.observe, args=(node,), daemon=True) for node in cluster.slots]
-
-    def __enter__(self):
-        for thread in self.threads:
-            thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self.ended.set()
-        for thread in self.threads:
-            thread.join(30 * PATIENCE)
 
     def observe(self, node):
         connection, highest = node.connect(timeout=0.3), 0

@@ -5,8 +5,9 @@ import json
 import threading
 import time
 
+from chaos_checker import Checker
 from support.chaos_cluster import seeded
-from support.cluster import PATIENCE, wait_for
+from support.cluster import wait_for
 from support.watcher import Watch
 
 HOP_S = 3.0
@@ -56,23 +57,13 @@ class Watcher(threading.Thread):
                 time.sleep(0.05)
 
 
-class Watchers:
+class Watchers(Checker):
     """with Watchers(cluster, n, seed) as watchers: ...; watchers.catch_up()"""
 
     def __init__(self, cluster, n, seed):
-        self.cluster, self.ended = cluster, threading.Event()
+        super().__init__(cluster)
         self.truth, self.problems, self.compacted = {}, [], 0
-        self.all = [Watcher(self, i, seed) for i in range(n)]
-
-    def __enter__(self):
-        for watcher in self.all:
-            watcher.start()
-        return self
-
-    def __exit__(self, *_):
-        self.ended.set()
-        for watcher in self.all:
-            watcher.join(30 * PATIENCE)
+        self.threads = [Watcher(self, i, seed) for i in range(n)]
 
     def problem(self, what):
         self.problems.append(what)
@@ -83,4 +74,4 @@ class Watchers:
         revision = wait_for("the leader reports its revision",
                             lambda: (self.cluster.wait_leader().status() or {}).get("revision"))
         wait_for("the watchers have seen everything",
-                 lambda: self.problems or all(watcher.next > revision for watcher in self.all), 60)
+                 lambda: self.problems or all(watcher.next > revision for watcher in self.threads), 60)

@@ -33,6 +33,7 @@ class StartupErrors(unittest.TestCase):
     def test_invalid_flags_are_reported(self):
         self.refused("--idd=x", expected_text="did you mean --id?")
         self.refused("-raft-adr=localhost:1", expected_text="did you mean --raft-addr?")
+        self.refused("--log-fromat=json", expected_text="did you mean --log-format?")
         self.refused("--zzz", expected_text="server has no flag --zzz")
         self.refused("--id", expected_text="needs a value")
         self.refused("--id=a b", expected_text="not a valid node name")

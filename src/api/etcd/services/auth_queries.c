@@ -145,7 +145,7 @@ static void reply_role(struct call *call)
     for (uint32_t i = 0; i < list->n_roles; i++) {
         if (!role_decode(blob_slice(list->roles[i]), &role) || !slice_equal(role.name, name))
             continue;
-        if (auth_name_is_root(name)) { /* it allows all, whatever it was granted */
+        if (auth_name_is_root(name)) { /* root has all permissions, regardless of grants */
             role.permissions[0] =
                 (struct auth_permission){ .scope = GRANT_PREFIX, .access = ACCESS_WRITE };
             role.n = 1;

@@ -235,7 +235,7 @@ void etcd_member_promote(struct call *call)
     read_members(call, OP_BARRIER, promote);
 }
 
-/* A member's address is where it runs, and only the member itself announces it. */
+/* Only the member itself can announce a new address. */
 static void update(struct call *call)
 {
     static const struct rpc_error restart_instead = {

@@ -58,7 +58,7 @@ void etcd_lease_revoke(struct call *call)
         call_write(call, command_encode_end_lease((uint64_t)lease->id), rpc_reply_done);
 }
 
-/* ---- keepalives: a client sends those of all its leases on one stream */
+/* ---- keepalives: a client uses one stream for all its leases */
 
 struct renewal {
     struct call *stream;

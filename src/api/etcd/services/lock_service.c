@@ -41,7 +41,7 @@ static bool check_request(struct call *call)
 
 /* ---- Lock and Campaign */
 
-/* A candidate that gives up must not block those behind it for as long as its lease lives. */
+/* A candidate that gives up must not block later candidates until its lease expires. */
 static void give_up(struct call *call, struct rpc_error error)
 {
     lock_queue_abandon(call);

@@ -98,7 +98,7 @@ static void on_read_barrier(struct call *call)
         call_submit(call, OP_BACKUP_OPEN, on_snapshot_created);
 }
 
-/* As in etcd, a node without a leader gives what it has: that is when a backup is needed most. */
+/* As in etcd, a node without a leader sends its local state: backups matter most in an outage. */
 void etcd_snapshot(struct call *call)
 {
     call_read_available(call, on_read_barrier);

@@ -30,7 +30,7 @@ struct watcher {
     struct call *stream, *call;
     struct event_format format;
     uint64_t next;      /* all events before this revision were sent */
-    uint64_t future;    /* the revision that it starts at, if the store was not there yet */
+    uint64_t future;    /* the start revision, if it was in the future at creation */
     uint64_t notify_ms; /* when its next progress notification is due, if it `notifies` */
     bool notifies, resumed;
     bool has_own_id; /* the client has chosen it */
@@ -127,7 +127,7 @@ static void move_to_list(struct watcher *watcher, struct watchers *list)
         TAILQ_INSERT_TAIL(list, watcher, link);
 }
 
-/* It has processed its changes: another stalled watcher may read. */
+/* The watcher has processed its changes, so another stalled watcher may read. */
 static void end_resumption(struct watcher *watcher)
 {
     if (!watcher->resumed)

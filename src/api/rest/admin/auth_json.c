@@ -208,10 +208,10 @@ bool token_read(struct slice body, struct cJSON **tree, struct auth_token *out, 
 bool token_check(const struct auth_token *token, struct problem *problem)
 {
     if (!auth_name_valid(token->name))
-        return problem_set(problem, ERR_BAD_REQUEST, "",
-                           "%s is not a valid token name: use 1 to %d bytes of UTF-8 without "
-                           "control characters, and not \"root\"",
-                           problem_quote(token->name).text, IDENTITY_NAME_MAX);
+        return problem_invalid(problem,
+                               "%s is not a valid token name: use 1 to %d bytes of UTF-8 without "
+                               "control characters, and not \"root\"",
+                               problem_quote(token->name).text, IDENTITY_NAME_MAX);
     for (uint32_t i = 0; i < token->n_roles; i++) {
         struct slice role = token->roles[i];
         if (!auth_name_valid(role) && !slice_equal(role, slice_text(AUTH_ROOT)))
@@ -219,8 +219,8 @@ bool token_check(const struct auth_token *token, struct problem *problem)
                                problem_quote(role).text);
         for (uint32_t j = 0; j < i; j++)
             if (slice_equal(role, token->roles[j]))
-                return problem_set(problem, ERR_BAD_REQUEST, "", "the role %s is given twice",
-                                   problem_quote(role).text);
+                return problem_invalid(problem, "the role %s is given twice",
+                                       problem_quote(role).text);
     }
     return true;
 }

@@ -3,18 +3,15 @@
 #include "../json_reader.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 static void reply(struct call *call, const struct command_result *result)
 {
     struct json out;
-    char digest[17];
-    snprintf(digest, sizeof digest, "%016" PRIx64, result->results[0].revision);
     json_init_object(&out);
     json_u64(&out, "revision", result->revision);
-    json_bool(&out, "exact", result->results[0].created);
-    json_u64(&out, "contents", result->results[0].version);
-    json_text(&out, "digest", digest);
+    json_bool(&out, "exact", result->results[0].exact);
+    json_u64(&out, "contents", result->results[0].contents);
+    json_id(&out, "digest", result->results[0].digest);
     call_reply_object(call, 200, &out);
 }
 

@@ -1,0 +1,21 @@
+"""The base of the checkers that run in the background of a chaos run."""
+import threading
+
+from support.cluster import PATIENCE
+
+
+class Checker:
+    """Runs `threads` during a with block.  Each must return once `ended` is set."""
+
+    def __init__(self, cluster):
+        self.cluster, self.ended, self.threads = cluster, threading.Event(), []
+
+    def __enter__(self):
+        for thread in self.threads:
+            thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self.ended.set()
+        for thread in self.threads:
+            thread.join(30 * PATIENCE)
