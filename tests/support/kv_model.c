@@ -464,14 +464,15 @@ static enum err run_ops(struct run *run, uint64_t quota)
     return OK;
 }
 
-/* If more than deletes and guards of single keys follow the delete of a range, any other failure
+/* If more than guards and deletes of single keys follow the delete of a range, any other failure
  * takes precedence over the quota. */
 static bool checks_quota_last(const struct run *run)
 {
     bool deletes_range = false;
     for (const struct kv_op *op = run->ops; op < run->ops + run->command.n; op++) {
-        bool is_plain = op->scope == SCOPE_KEY && op->condition == CONDITION_NONE &&
-                        (op->type == KV_DELETE || op->type == KV_GUARD || op->type == KV_SKIP);
+        bool is_plain =
+            op->type == KV_GUARD || op->type == KV_SKIP ||
+            (op->type == KV_DELETE && op->scope == SCOPE_KEY && op->condition == CONDITION_NONE);
         if (deletes_range && !is_plain)
             return true;
         deletes_range |= op->type == KV_DELETE && op->scope != SCOPE_KEY;
