@@ -1,24 +1,27 @@
-/* connection.c - a connection's lifecycle: adopts the sockets that evhttp accepts, accounts for
- * their buffered bytes, and closes them, immediately or after the last response has been read. */
+/* connection.c - a connection's lifecycle: adopts the sockets that evhttp accepts, reads them,
+ * counts their buffered bytes, and closes them, immediately or after the last response.
+ *
+ * libevent's reading would cost three more system calls for each request: an ioctl before the
+ * read, and two changes to the epoll set, because evhttp disables reading until the response.  So
+ * the event `readable` reads instead, and is removed only if input arrives too early.  With TLS
+ * libevent must read; the event then only keeps the socket in the epoll set during a request. */
 #include "connection.h"
 
 #include "accept.h"
 #include "connection_tls.h"
+#include "evhttp_internals.h"
 
 #include <holdfast/panic.h>
 
+#include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdlib.h>
-#include <sys/ioctl.h>
 #include <sys/param.h>
 #include <sys/socket.h>
 
 enum {
     INPUT_SLACK = 4 * 1024, /* above headers_max: what a client may send ahead */
-    IO_SIZE = 64 * 1024,    /* one read or write of a client's connection */
-    IO_SIZE_LARGE = 1024 * 1024,
-    LIBEVENT_READ_MAX = 4096,
     UNSENT_MAX = 32 * 1024, /* in the kernel; a client that does not read gets about twice that */
 };
 
@@ -28,49 +31,60 @@ void connection_set_phase(struct connection *connection, enum phase phase)
 {
     connection->phase = phase;
     connection->since_ms = connection->server->now_ms;
+    if (phase == PHASE_HANDLING && connection->secure)
+        event_add(connection->readable, NULL);
 }
 
-/* With a watermark, libevent re-arms the socket's event for each line that evhttp takes.  So it is
- * set only while it is reached.  TLS needs it always, for the size of its reads. */
-void connection_update_watermark(struct connection *connection)
+void connection_limit_input(struct connection *connection, size_t size)
 {
-    size_t length = evbuffer_get_length(bufferevent_get_input(connection->bev));
-    size_t high = connection->secure || length >= connection->input_max ? connection->input_max : 0;
-    if (high == connection->watermark)
-        return;
-    connection->watermark = high;
-    bufferevent_setwatermark(connection->bev, EV_READ, 0, high);
+    if (connection->secure && size != connection->input_max)
+        bufferevent_setwatermark(connection->bev, EV_READ, 0, size);
+    connection->input_max = size;
 }
 
-void connection_limit_input(struct connection *connection, uint64_t body_size)
+void connection_expect_body(struct connection *connection, size_t size)
 {
-    size_t headers_max = connection->server->config.headers_max;
-    connection->input_max = headers_max + INPUT_SLACK + (size_t)body_size;
-    connection_update_watermark(connection);
+    connection_limit_input(connection, connection->server->config.headers_max + INPUT_SLACK + size);
 }
 
-/* libevent 2.1 reads 4 KiB for each poll, whatever bufferevent_set_max_single_read allows.  An
- * error will be seen by its next read. */
-size_t connection_read_more(struct connection *connection, size_t added)
+static void on_readable(evutil_socket_t fd, short what, void *arg)
 {
+    struct connection *connection = arg;
+    struct http_server *server = connection->server;
     struct evbuffer *input = bufferevent_get_input(connection->bev);
-    struct evbuffer_iovec space;
-    size_t high = connection->input_max, held = evbuffer_get_length(input);
-    int waiting;
-    if (added != LIBEVENT_READ_MAX || connection->secure)
-        return 0;
-    if (held >= high || ioctl(connection->fd, FIONREAD, &waiting) != 0 || waiting <= 0)
-        return 0;
-    size_t most = (size_t)bufferevent_get_max_single_read(connection->bev);
-    size_t size = MIN(MIN((size_t)waiting, most), high - held);
-    if (evbuffer_reserve_space(input, (ev_ssize_t)size, &space, 1) != 1)
-        return 0;
-    ssize_t received = recv(connection->fd, space.iov_base, size, MSG_DONTWAIT);
-    space.iov_len = received > 0 ? (size_t)received : 0;
-    connection->editing = true;
-    require_memory(evbuffer_commit_space(input, &space, 1) == 0);
-    connection->editing = false;
-    return space.iov_len;
+    size_t held = evbuffer_get_length(input);
+    (void)what;
+    if (connection->secure || connection->phase == PHASE_HANDLING ||
+        connection->phase == PHASE_WRITING || held >= connection->input_max) {
+        event_del(connection->readable);
+        return;
+    }
+    bool discards = connection->phase == PHASE_CLOSING; /* in the kernel, without a copy */
+    size_t most = discards ? server->io_size : MIN(server->io_size, connection->input_max - held);
+    ssize_t size = recv(fd, server->read_buffer, most, discards ? MSG_TRUNC : 0);
+    if (size > 0 && !discards) {
+        evbuffer_unfreeze(input, 0);
+        require_memory(evbuffer_add(input, server->read_buffer, (size_t)size) == 0);
+        bufferevent_trigger(connection->bev, EV_READ, 0);
+    } else if (size == 0) {
+        event_del(connection->readable);
+        bufferevent_trigger_event(connection->bev, BEV_EVENT_READING | BEV_EVENT_EOF, 0);
+    } else if (size < 0 && errno != EAGAIN && errno != EINTR) {
+        connection_abort(connection);
+    }
+}
+
+/* One event is added before the other is removed, so the epoll set does not change. */
+void connection_resume_reading(struct connection *connection)
+{
+    if (connection->secure) {
+        bufferevent_enable(connection->bev, EV_READ);
+        event_del(connection->readable);
+        tls_resume_reading(connection->bev);
+    } else {
+        event_add(connection->readable, NULL);
+        bufferevent_disable(connection->bev, EV_READ);
+    }
 }
 
 void connection_drain(struct connection *connection)
@@ -137,13 +151,11 @@ struct connection *connection_new(struct http_server *server)
     require_memory(connection->bev != NULL);
     if (connection->secure)
         connection->tls_version = tls_version(server->config.tls);
-    size_t io = server->config.large_io ? IO_SIZE_LARGE : IO_SIZE;
-    bufferevent_set_max_single_read(connection->bev, io);
-    bufferevent_set_max_single_write(connection->bev, io);
+    bufferevent_set_max_single_read(connection->bev, server->io_size);
+    bufferevent_set_max_single_write(connection->bev, server->io_size);
     connection->server = server;
-    connection->fd = -1;
     connection->since_ms = server->now_ms;
-    connection_limit_input(connection, 0);
+    connection_expect_body(connection, 0);
     TAILQ_INSERT_TAIL(&server->connections, connection, entry);
     defer(connection);
     budget_add(&server->connection_budget, connection->client, 1);
@@ -152,6 +164,16 @@ struct connection *connection_new(struct http_server *server)
     if (server->stats.connections_open >= server->config.connections_max)
         accept_pause(server);
     return connection;
+}
+
+/* The handler may read the body until it replies, so evhttp must not free that. */
+static void detach_request(struct http_request *request)
+{
+    request->connection = NULL;
+    if (request->answered)
+        request->ev = NULL;
+    else
+        evhttp_request_own(request->ev);
 }
 
 /* evhttp is about to free the connection. */
@@ -167,9 +189,9 @@ static void on_gone(struct evhttp_connection *evcon, void *arg)
     evbuffer_remove_cb_entry(bufferevent_get_input(connection->bev), connection->input_watch);
     connection_release(connection);
     if (connection->request != NULL)
-        connection->request->connection = NULL;
-    if (connection->fd >= 0)
-        server->by_fd[connection->fd] = NULL;
+        detach_request(connection->request);
+    event_free(connection->readable);
+    server->by_fd[connection->fd] = NULL;
     if (connection->is_deferred)
         TAILQ_REMOVE(&server->deferred, connection, deferred);
     TAILQ_REMOVE(&server->connections, connection, entry);
@@ -216,16 +238,18 @@ static void identify_by_address(struct connection *connection)
 static void adopt(struct connection *connection)
 {
     struct http_server *server = connection->server;
-    void *evcon;
     int on = 1, unsent = UNSENT_MAX;
-    bufferevent_getcb(connection->bev, NULL, NULL, &connection->evhttp_event, &evcon);
-    connection->evcon = evcon;
-    ASSERT(evhttp_connection_get_bufferevent(connection->evcon) == connection->bev);
+    connection->evcon = evhttp_internals_connection(connection->bev);
     evhttp_connection_set_closecb(connection->evcon, on_gone, connection);
     connection->fd = bufferevent_getfd(connection->bev);
     ASSERT(connection->fd >= 0);
     identify_by_address(connection);
     set_priority(connection);
+    connection->readable =
+        event_new(server->base, connection->fd, EV_READ | EV_PERSIST, on_readable, connection);
+    require_memory(connection->readable != NULL);
+    event_priority_set(connection->readable, server->priority);
+    connection_resume_reading(connection);
     (void)setsockopt(connection->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     if (!server->config.large_io)
         (void)setsockopt(connection->fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, sizeof unsent);
@@ -243,7 +267,26 @@ static void adopt(struct connection *connection)
 
 void connection_abort(struct connection *connection)
 {
-    connection->evhttp_event(connection->bev, BEV_EVENT_EOF | BEV_EVENT_READING, connection->evcon);
+    bufferevent_disable(connection->bev, EV_READ | EV_WRITE);
+    evhttp_connection_free(connection->evcon);
+}
+
+static void on_event(struct bufferevent *bev, short what, void *arg)
+{
+    struct connection *connection = arg;
+    if (connection->phase == PHASE_CLOSING && (what & BEV_EVENT_EOF) != 0 &&
+        evbuffer_get_length(bufferevent_get_output(bev)) > 0) {
+        connection->input_closed = true;
+        bufferevent_disable(bev, EV_READ);
+    } else {
+        connection_abort(connection);
+    }
+}
+
+void connection_take_over(struct connection *connection, bufferevent_data_cb on_read,
+                          bufferevent_data_cb on_written)
+{
+    bufferevent_setcb(connection->bev, on_read, on_written, on_event, connection);
 }
 
 void connection_close_gracefully(struct connection *connection)
@@ -254,18 +297,6 @@ void connection_close_gracefully(struct connection *connection)
         connection_release(connection);
     connection_set_phase(connection, PHASE_CLOSING);
     defer(connection);
-}
-
-/* libevent reads 4 KiB at a time, so refused bodies would take as long as accepted ones.  The
- * kernel discards them without a copy. */
-static void on_closing_read(struct bufferevent *bev, void *arg)
-{
-    char untouched[IO_SIZE_LARGE / 4];
-    struct connection *connection = arg;
-    (void)bev;
-    connection_drain(connection);
-    if (!connection->secure)
-        (void)!recv(connection->fd, untouched, sizeof untouched, MSG_TRUNC | MSG_DONTWAIT);
 }
 
 static void on_closing_written(struct bufferevent *bev, void *arg)
@@ -287,25 +318,12 @@ static void on_closing_written(struct bufferevent *bev, void *arg)
     connection->shut = true;
 }
 
-static void on_closing_event(struct bufferevent *bev, short what, void *arg)
-{
-    struct connection *connection = arg;
-    bool unsent = evbuffer_get_length(bufferevent_get_output(bev)) > 0;
-    if ((what & BEV_EVENT_EOF) != 0 && unsent) {
-        connection->input_closed = true;
-        bufferevent_disable(bev, EV_READ);
-        return;
-    }
-    connection_abort(connection);
-}
-
-/* Takes the connection away from evhttp. */
-static void take_over(struct connection *connection)
+static void start_closing(struct connection *connection)
 {
     struct evbuffer *output = bufferevent_get_output(connection->bev);
-    bufferevent_setcb(connection->bev, on_closing_read, on_closing_written, on_closing_event,
-                      connection);
-    bufferevent_enable(connection->bev, EV_READ | EV_WRITE);
+    connection_take_over(connection, NULL, on_closing_written);
+    connection_resume_reading(connection);
+    bufferevent_enable(connection->bev, EV_WRITE);
     if (evbuffer_get_length(output) == 0)
         on_closing_written(connection->bev, connection);
 }
@@ -319,6 +337,6 @@ void connection_handle_deferred(struct http_server *server)
         if (connection->evcon == NULL)
             adopt(connection);
         if (connection->phase == PHASE_CLOSING)
-            take_over(connection);
+            start_closing(connection);
     }
 }

@@ -13,13 +13,15 @@ void connection_handle_deferred(struct http_server *server);
 /* The first input has arrived, through TLS if enabled. */
 void connection_opened(struct connection *connection);
 void connection_set_phase(struct connection *connection, enum phase phase);
+/* Reading stops when the input has this size; its consumer must drain some before that. */
+void connection_limit_input(struct connection *connection, size_t size);
 /* Lets the input grow to a head and a body of this size, and little more. */
-void connection_limit_input(struct connection *connection, uint64_t body_size);
-/* After a change of input_max or of the input's length. */
-void connection_update_watermark(struct connection *connection);
-/* While libevent reports that it has read `added` bytes: reads what else is waiting, and returns
- * the number of those bytes. */
-size_t connection_read_more(struct connection *connection, size_t added);
+void connection_expect_body(struct connection *connection, size_t size);
+/* Must be called after a response, and whenever evhttp has enabled reading. */
+void connection_resume_reading(struct connection *connection);
+/* Replaces evhttp's callbacks; their argument is the connection.  An error or EOF aborts it. */
+void connection_take_over(struct connection *connection, bufferevent_data_cb on_read,
+                          bufferevent_data_cb on_written);
 /* Discards all input. */
 void connection_drain(struct connection *connection);
 /* Counts bytes of a large body or response until connection_release. */

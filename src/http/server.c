@@ -16,6 +16,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+enum { IO_SIZE = 64 * 1024, IO_SIZE_LARGE = 1024 * 1024 };
+
 /* A listener's error callback gets the evhttp pointer; the server is looked up here. */
 static struct http_server *servers;
 
@@ -176,6 +178,8 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
     server->sweep = new_event(server, sweep);
     sweep_tick(server);
     set_up_evhttp(server);
+    server->io_size = config->large_io ? IO_SIZE_LARGE : IO_SIZE;
+    server->read_buffer = memory_grow(NULL, server->io_size, 1);
     server->tls_output = evbuffer_new();
     require_memory(server->tls_output != NULL);
     start_listening(server, &listeners);
@@ -234,16 +238,10 @@ void http_server_free(struct http_server *server)
     http_server_stop(server);
     struct connection *connection;
     TAILQ_FOREACH (connection, &server->connections, entry) {
-        struct http_request *request = connection->request;
         if (connection->phase == PHASE_H2)
             h2_flush(connection);
-        if (request == NULL)
-            continue;
-        /* evhttp frees its request with the connection; ours is freed by http_reply. */
-        request->server = NULL;
-        request->ev = NULL;
-        request->target = slice_of(NULL, 0);
-        header_list_clear(&request->headers);
+        if (connection->request != NULL)
+            connection->request->server = NULL;
     }
     evhttp_free(server->evhttp);
     ASSERT(TAILQ_EMPTY(&server->connections));
@@ -255,6 +253,7 @@ void http_server_free(struct http_server *server)
         link = &(*link)->next;
     *link = server->next;
     free(server->writer.head);
+    free(server->read_buffer);
     free(server->by_fd);
     free(server);
 }

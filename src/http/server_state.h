@@ -44,7 +44,7 @@ struct connection {
     struct http_server *server;
     struct bufferevent *bev;
     struct evhttp_connection *evcon;   /* NULL until adopted */
-    bufferevent_event_cb evhttp_event; /* evhttp's own event callback */
+    struct event *readable;
     struct evbuffer_cb_entry *input_watch;
     int fd;
     bool secure;          /* TLS */
@@ -64,7 +64,6 @@ struct connection {
     bool shut;        /* CLOSING: the last response is sent */
     bool input_closed;     /* CLOSING: the client sends no more, but may still read */
     size_t input_max;      /* reading pauses at this length of the input */
-    size_t watermark;      /* libevent's: input_max, or 0 */
     uint64_t unwritten; /* WRITING: output left at the last sweep; TLS: bytes written until then */
 
     unsigned char *partial; /* an incomplete head, hidden from evhttp */
@@ -110,6 +109,8 @@ struct http_server {
     struct connection_list connections, deferred;
     struct connection **by_fd;
     size_t by_fd_size;
+    size_t io_size; /* of one read or write, and of read_buffer */
+    void *read_buffer;
     struct evbuffer *tls_output; /* empty between calls: a response on its way through TLS */
     struct event *defer; /* activated manually: handles `deferred` */
     struct event *sweep; /* the one timer */
@@ -131,7 +132,7 @@ struct http_request {
     bool answered;
     struct http_server *server;    /* NULL once the server was freed */
     struct connection *connection; /* NULL once it is gone */
-    struct evhttp_request *ev;     /* NULL once the server was freed */
+    struct evhttp_request *ev;     /* owned by this request once the connection is gone */
     struct h2_stream *stream;      /* instead of `ev`, with `body`; or NULL */
     struct slice body;
     struct header_list headers;    /* borrowed from `stream`, if there is one */

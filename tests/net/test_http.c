@@ -438,8 +438,8 @@ START_TEST(a_request_outlives_its_server)
     wait_held(1);
     http_server_free(server);
     server = NULL;
-    ck_assert_uint_eq(http_request_body(held[0]).size, 0);
-    ck_assert_ptr_null(http_request_header(held[0], "Host"));
+    ck_assert_uint_eq(http_request_body(held[0]).size, 5);
+    ck_assert_ptr_nonnull(http_request_header(held[0], "Host"));
     reply(held[0], 200, slice_text("to nobody"));
     close(fd);
 }

@@ -168,7 +168,7 @@ static bool is_flooding(const struct h2 *h2)
  * sent. */
 static void on_read(struct bufferevent *bev, void *arg)
 {
-    struct h2 *h2 = arg;
+    struct h2 *h2 = ((struct connection *)arg)->h2;
     struct evbuffer *input = bufferevent_get_input(bev);
     struct evbuffer_iovec part;
     while (evbuffer_get_length(input) > 0) {
@@ -187,22 +187,15 @@ static void on_read(struct bufferevent *bev, void *arg)
     }
 }
 
-static void on_written(struct bufferevent *bev, void *h2)
+static void on_written(struct bufferevent *bev, void *arg)
 {
     if (evbuffer_get_length(bufferevent_get_output(bev)) > 0)
         return;
     bufferevent_disable(bev, EV_WRITE);
-    run_pending(-1, 0, h2);
+    run_pending(-1, 0, ((struct connection *)arg)->h2);
 }
 
 /* ---- shutdown */
-
-static void on_event(struct bufferevent *bev, short what, void *arg)
-{
-    struct h2 *h2 = arg;
-    (void)bev, (void)what;
-    connection_abort(h2->connection);
-}
 
 static void on_close(void *arg)
 {
@@ -310,8 +303,7 @@ void h2_start(struct connection *connection)
     connection->on_close = on_close;
     connection->on_close_arg = h2;
     connection_set_phase(connection, PHASE_H2);
-    connection_limit_input(connection, WINDOW); /* all input is taken as it arrives */
-    bufferevent_setcb(connection->bev, on_read, on_written, on_event, h2);
-    bufferevent_set_timeouts(connection->bev, NULL, NULL);
+    connection_expect_body(connection, WINDOW); /* all input is taken as it arrives */
+    connection_take_over(connection, on_read, on_written);
     bufferevent_disable(connection->bev, EV_WRITE);
 }

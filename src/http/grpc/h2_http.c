@@ -245,8 +245,8 @@ static void start_request(struct h2_stream *stream)
     stream->taken = evbuffer_get_length(stream->input);
     struct slice body = slice_of(evbuffer_pullup(stream->input, -1), stream->taken);
     require_memory(body.size == 0 || body.data != NULL);
-    stream->request = request_of_http2(stream->h2->connection, stream, stream->method,
-                                       stream->headers, body, &refusal);
+    stream->request = request_of_head(stream->h2->connection, stream, stream->method,
+                                      stream->headers, body, &refusal);
     if (refusal.status != 0) {
         refuse_request(stream, &refusal);
         return;

@@ -5,8 +5,8 @@
  * header.  A valid body stays where it is.  An incomplete head is hidden in `partial`.  Invalid
  * input is removed and the request refused.
  *
- * While a request is handled or answered nothing is read, so pipelined input is limited by the read
- * watermark and the kernel's buffers. */
+ * While a request is handled or answered nothing is read, so pipelined input is limited by
+ * input_max and the kernel's buffers. */
 #include "input_filter.h"
 
 #include "../connection.h"
@@ -154,9 +154,9 @@ static void head_passed(struct connection *connection, size_t size)
     connection->chunks = (struct chunk_scanner){ 0 };
     connection->body_left = head->content_length;
     connection->body_size = connection->buffered; /* a large head */
-    connection_limit_input(connection, head->chunked
+    connection_expect_body(connection, head->chunked
                                            ? connection->server->config.body_max + CHUNK_SLACK
-                                           : head->content_length);
+                                           : (size_t)head->content_length);
     connection_set_phase(connection, PHASE_BODY);
     if (rest > 0)
         filter_body(connection, rest);
@@ -232,7 +232,6 @@ static void on_input(struct evbuffer *input, const struct evbuffer_cb_info *info
 {
     struct connection *connection = arg;
     (void)input;
-    connection_update_watermark(connection);
     /* Reading may have paused in the middle of a record. */
     if (info->n_deleted > 0 && connection->secure &&
         (bufferevent_get_enabled(connection->bev) & EV_READ) != 0)
@@ -241,9 +240,8 @@ static void on_input(struct evbuffer *input, const struct evbuffer_cb_info *info
         return;
     if (connection->opening)
         connection_opened(connection);
-    size_t added = info->n_added + connection_read_more(connection, info->n_added);
-    connection->server->stats.bytes_in += added;
-    filter_input(connection, added);
+    connection->server->stats.bytes_in += info->n_added;
+    filter_input(connection, info->n_added);
 }
 
 void input_filter_attach(struct connection *connection)
@@ -256,7 +254,7 @@ void input_filter_attach(struct connection *connection)
 void input_filter_next(struct connection *connection)
 {
     connection_release(connection);
-    connection_limit_input(connection, 0);
+    connection_expect_body(connection, 0);
     if (connection->head.close || connection->server->stopping) {
         connection_close_gracefully(connection);
         return;
@@ -265,6 +263,4 @@ void input_filter_next(struct connection *connection)
     size_t ahead = evbuffer_get_length(bufferevent_get_input(connection->bev));
     if (ahead > 0)
         filter_input(connection, ahead);
-    else if (connection->secure)
-        tls_resume_reading(connection->bev); /* evhttp is about to enable reading */
 }

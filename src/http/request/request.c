@@ -65,9 +65,9 @@ struct http_request *request_of_stream(struct connection *connection, struct h2_
     return request;
 }
 
-struct http_request *request_of_http2(struct connection *connection, struct h2_stream *stream,
-                                      enum http_method method, struct header_list headers,
-                                      struct slice body, struct refusal *refusal)
+struct http_request *request_of_head(struct connection *connection, struct h2_stream *stream,
+                                     enum http_method method, struct header_list headers,
+                                     struct slice body, struct refusal *refusal)
 {
     const char *uri = header_list_find(&headers, ":path");
     struct http_request *request = allocate(connection, uri, sizeof *request + strlen(uri) + 1);
@@ -83,14 +83,10 @@ struct http_request *request_of_http2(struct connection *connection, struct h2_s
 struct http_request *request_new(struct connection *connection, struct evhttp_request *ev,
                                  struct refusal *refusal)
 {
-    const char *uri = header_list_find(&connection->headers, ":path");
-    struct http_request *request = allocate(connection, uri, sizeof *request + strlen(uri) + 1);
+    struct http_request *request = request_of_head(connection, NULL, connection->head.method,
+                                                   connection->headers, slice_of(NULL, 0), refusal);
     request->ev = ev;
-    request->headers = connection->headers;
-    connection->headers = (struct header_list){ 0 };
-    request->method = connection->head.method;
-    refusal->status = 0;
-    decode_target(request, refusal);
+    connection->headers = (struct header_list) { 0 };
     connection->request = request;
     connection->server->pending++;
     return request;

@@ -12,9 +12,9 @@ struct http_request *request_new(struct connection *connection, struct evhttp_re
 struct http_request *request_of_stream(struct connection *connection, struct h2_stream *stream,
                                        const char *path, struct header_list headers,
                                        struct slice body);
-/* For any other request on an HTTP/2 stream; `refusal` as for request_new. */
-struct http_request *request_of_http2(struct connection *connection, struct h2_stream *stream,
-                                      enum http_method method, struct header_list headers,
-                                      struct slice body, struct refusal *refusal);
+/* For any other request; `stream` is NULL with HTTP/1. `refusal` as for request_new. */
+struct http_request *request_of_head(struct connection *connection, struct h2_stream *stream,
+                                     enum http_method method, struct header_list headers,
+                                     struct slice body, struct refusal *refusal);
 
 #endif

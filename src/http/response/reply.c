@@ -5,27 +5,21 @@
 #include "reply.h"
 
 #include "../connection.h"
+#include "../evhttp_internals.h"
 #include "../evict.h"
 #include "../grpc/h2_http.h"
 #include "../request/input_filter.h"
 
 #include <holdfast/panic.h>
 
-#include <event2/http_struct.h>
 #include <stdlib.h>
-
-static void free_request(struct http_request *request)
-{
-    header_list_clear(&request->headers);
-    free(request);
-}
 
 void reply_drop(struct http_request *request)
 {
-    /* evhttp gave up its request when the connection closed; this only frees it. */
-    if (request->server != NULL)
-        evhttp_send_reply_end(request->ev);
-    free_request(request);
+    if (request->connection == NULL && request->ev != NULL)
+        evhttp_request_free(request->ev);
+    header_list_clear(&request->headers);
+    free(request);
 }
 
 struct connection *reply_claim(struct http_request *request)
@@ -72,43 +66,29 @@ void reply_write(struct connection *connection, struct response *response, struc
     write_response(connection, response, body, bufferevent_get_output(connection->bev));
 }
 
-static void on_sent(struct evhttp_request *ev, void *connection)
-{
-    (void)ev;
-    input_filter_next(connection);
-}
-
-static void on_written(struct bufferevent *bev, void *arg)
+/* With TLS callbacks are deferred, so this one may be for earlier output. */
+static void finish_if_written(struct bufferevent *bev, void *arg)
 {
     struct connection *connection = arg;
-    if (evbuffer_get_length(bufferevent_get_output(bev)) == 0)
-        evhttp_send_reply_end(connection->answered); /* evhttp sets its own callbacks again */
+    struct http_server *server = connection->server;
+    int fd = connection->fd;
+    if (evbuffer_get_length(bufferevent_get_output(bev)) > 0) {
+        connection_take_over(connection, NULL, finish_if_written);
+        return;
+    }
+    input_filter_next(connection);
+    evhttp_internals_finish(connection->answered);
+    if (server->by_fd[fd] != NULL) /* else evhttp has closed it */
+        connection_resume_reading(connection);
 }
 
-static void on_event(struct bufferevent *bev, short what, void *connection)
-{
-    (void)bev, (void)what;
-    connection_abort(connection);
-}
-
-/* evhttp would take the next write callback for the end of the response.  With TLS callbacks are
- * deferred, and one for earlier output may still be pending. */
 void reply_end(struct http_request *request)
 {
     struct connection *connection = request->connection;
-    struct evhttp_request *ev = request->ev;
     connection->request = NULL;
-    ev->chunked = 0; /* if the request was chunked, evhttp would end the response with a chunk */
-    evhttp_request_set_on_complete_cb(ev, on_sent, connection);
-    free_request(request);
-    if (evbuffer_get_length(bufferevent_get_output(connection->bev)) == 0) {
-        evhttp_send_reply_end(ev);
-        return;
-    }
-    ev->userdone = 1; /* if the connection ends now, evhttp frees it */
-    connection->answered = ev;
-    bufferevent_setwatermark(connection->bev, EV_WRITE, 0, 0);
-    bufferevent_setcb(connection->bev, NULL, on_written, on_event, connection);
+    connection->answered = request->ev;
+    reply_drop(request);
+    finish_if_written(connection->bev, connection);
 }
 
 void http_reply(struct http_request *request, int status, const char *content_type,

@@ -10,9 +10,9 @@
 struct connection *reply_claim(struct http_request *request);
 /* Writes the head, followed by `body`. */
 void reply_write(struct connection *connection, struct response *response, struct slice body);
-/* Frees an answered request whose connection has ended. */
+/* Frees an answered request. */
 void reply_drop(struct http_request *request);
-/* Everything is in the connection's output: evhttp sends the rest.  Frees the request. */
+/* Everything is in the connection's output: libevent sends the rest.  Frees the request. */
 void reply_end(struct http_request *request);
 
 #endif

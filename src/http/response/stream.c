@@ -32,22 +32,16 @@ struct http_stream {
 
 static void on_written(struct bufferevent *bev, void *arg)
 {
-    struct http_stream *stream = arg;
+    struct connection *connection = arg;
+    struct http_stream *stream = connection->on_close_arg;
     size_t left = evbuffer_get_length(bufferevent_get_output(bev));
     if (left == 0)
         bufferevent_disable(bev, EV_WRITE);
     if (!stream->lagging || left > stream->window)
         return;
     stream->lagging = false;
-    connection_release(stream->request->connection);
+    connection_release(connection);
     stream->events.ready(stream->events.arg);
-}
-
-static void on_event(struct bufferevent *bev, short what, void *arg)
-{
-    struct http_stream *stream = arg;
-    (void)bev, (void)what;
-    connection_abort(stream->request->connection);
 }
 
 static void on_close(void *arg)
@@ -119,7 +113,7 @@ struct http_stream *http_reply_stream(struct http_request *request, const char *
     }
     reply_write(connection, &response, slice_of(NULL, 0));
     bufferevent_setwatermark(connection->bev, EV_WRITE, stream->window, 0);
-    bufferevent_setcb(connection->bev, NULL, on_written, on_event, stream);
+    connection_take_over(connection, NULL, on_written);
     bufferevent_disable(connection->bev, EV_WRITE);
     http_write_now(connection->bev);
     return stream;

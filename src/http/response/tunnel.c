@@ -16,9 +16,10 @@ struct http_tunnel {
 
 static void on_read(struct bufferevent *bev, void *arg)
 {
-    struct http_tunnel *tunnel = arg;
+    struct connection *connection = arg;
+    struct http_tunnel *tunnel = connection->on_close_arg;
     if (!tunnel->events.input(tunnel->events.arg, bufferevent_get_input(bev)))
-        connection_abort(tunnel->request->connection);
+        connection_abort(connection);
 }
 
 static void on_written(struct bufferevent *bev, void *arg)
@@ -27,13 +28,6 @@ static void on_written(struct bufferevent *bev, void *arg)
     /* TLS callbacks are deferred, so more may have been added. */
     if (evbuffer_get_length(bufferevent_get_output(bev)) == 0)
         bufferevent_disable(bev, EV_WRITE);
-}
-
-static void on_event(struct bufferevent *bev, short what, void *arg)
-{
-    struct http_tunnel *tunnel = arg;
-    (void)bev, (void)what;
-    connection_abort(tunnel->request->connection);
 }
 
 static void on_close(void *arg)
@@ -60,11 +54,9 @@ struct http_tunnel *http_reply_tunnel(struct http_request *request,
     connection->on_close_arg = tunnel;
     reply_write(connection, &response, slice_of(NULL, 0));
     connection_set_phase(connection, PHASE_TUNNEL);
-    bufferevent_setcb(connection->bev, on_read, on_written, on_event, tunnel);
-    bufferevent_set_timeouts(connection->bev, NULL, NULL);
-    connection->input_max = input_max;
-    connection_update_watermark(connection);
-    bufferevent_enable(connection->bev, EV_READ);
+    connection_take_over(connection, on_read, on_written);
+    connection_limit_input(connection, input_max);
+    connection_resume_reading(connection);
     http_tunnel_write(tunnel, first);
     return tunnel;
 }

@@ -254,7 +254,6 @@ static enum err begin_reading(struct state_store *store)
     ASSERT(!state->reading);
     state->reading = true;
     state->parts.readahead = store->exceeds_memory ? &state->readahead[DATABASE_PARTS] : NULL;
-    page_waits_begin();
     return OK;
 }
 
@@ -381,6 +380,7 @@ static enum err state_get(struct state_store *store, enum state_table table, str
         return ERR_NOT_FOUND;
     struct slice stored;
     struct blob *copy = NULL;
+    page_waits_begin();
     int code = table_get(state->txn, state->env->dbis, table, key, &stored, &copy, &state->parts);
     if (copy != NULL)
         keep_copy(state, copy);
@@ -397,6 +397,7 @@ static struct state_cursor *state_cursor_open(struct state_store *store, enum st
     struct state_cursor *cursor = memory_new(sizeof *cursor);
     cursor->store = state;
     cursor->table = table;
+    page_waits_begin();
     /* Fails only if memory runs out. */
     int code = open_cursor(state, table, &cursor->at);
     if (code != 0)

@@ -1,0 +1,29 @@
+/* evhttp_internals.h - the two operations that libevent 2.1 has no public function for.
+ * tests/net/test_evhttp_internals.c fails if libevent changes what they rely on. */
+#ifndef HTTP_EVHTTP_INTERNALS_H
+#define HTTP_EVHTTP_INTERNALS_H
+
+#include <holdfast/panic.h>
+
+#include <event2/bufferevent.h>
+#include <event2/http.h>
+#include <event2/http_struct.h>
+
+/* The connection of an accepted socket, before its first request. */
+static inline struct evhttp_connection *evhttp_internals_connection(struct bufferevent *bev)
+{
+    void *evcon;
+    bufferevent_getcb(bev, NULL, NULL, NULL, &evcon);
+    ASSERT(evhttp_connection_get_bufferevent(evcon) == bev);
+    return evcon;
+}
+
+/* Frees a request whose response the caller has sent.  evhttp writes nothing; it restores its
+ * callbacks and enables reading, or frees the connection if the request asked to close it. */
+static inline void evhttp_internals_finish(struct evhttp_request *request)
+{
+    request->chunked = 0; /* after a chunked request, evhttp would write a last chunk */
+    evhttp_send_reply_end(request);
+}
+
+#endif
