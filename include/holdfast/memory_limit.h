@@ -17,10 +17,6 @@ enum {
 /* `ulimit -v` in bytes; UINT64_MAX: unlimited. */
 uint64_t memory_address_space(void);
 
-/* The smallest limit of this process's cgroup and its ancestors, version 1 or 2; UINT64_MAX: none.
- * `proc` is "/proc/self". */
-uint64_t memory_of_cgroup(const char *proc);
-
 /* The smallest of: the machine's memory, the cgroup's limit, `ulimit -d`, and a quarter of
  * `ulimit -v`, which mapped files need too.  At least MEMORY_MIN. */
 uint64_t memory_detect(void);

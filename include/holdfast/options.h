@@ -105,4 +105,6 @@ int options_read(const struct usage *usage, int *argc, char **argv, struct optio
 /* Reads a configuration file into `out`. */
 bool options_load_file(const char *path, struct options *out, char *why);
 
+uint64_t options_default_http_threads(uint64_t processors);
+
 #endif

@@ -1,12 +1,15 @@
 /* options.c - loads and validates the server's options.  Precedence, highest first: flags,
  * environment, configuration file, defaults. */
 #include <holdfast/blob.h>
+#include <holdfast/cgroup.h>
 #include <holdfast/options.h>
 #include <holdfast/settings.h>
 
 #include <ctype.h>
+#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* `where` begins the message in `why`. */
 static bool set_option(struct options *out, const char *where, const char *name, const char *text,
@@ -188,6 +191,21 @@ static void unset_bootstrap(struct options *out)
     out->dns_server[0] = '\0';
 }
 
+/* Half of the processors stay free for the node's thread and the writers.  HTTP is about four
+ * fifths of a request's cost, so more than four threads would only wait for the node's. */
+uint64_t options_default_http_threads(uint64_t processors)
+{
+    return processors <= 2 ? 0 : MIN(processors / 2, 4);
+}
+
+static uint64_t usable_processors(void)
+{
+    cpu_set_t set;
+    uint64_t quota = cgroup_processors("/proc/self");
+    int allowed = sched_getaffinity(0, sizeof set, &set) == 0 ? CPU_COUNT(&set) : CPU_SETSIZE;
+    return MIN(quota, (uint64_t)allowed);
+}
+
 enum flags_end options_load(int *argc, char **argv, struct options *out, char *why)
 {
     char config[OPTION_PATH_MAX];
@@ -200,6 +218,7 @@ enum flags_end options_load(int *argc, char **argv, struct options *out, char *w
     const char *join_variable = getenv("HOLDFAST_JOIN");
     memset(out, 0, sizeof *out);
     flags_set_defaults(options_table, 0, out);
+    out->http_threads = options_default_http_threads(usable_processors());
     if (config[0] != '\0' && !options_load_file(config, out, why))
         return FLAGS_INVALID;
     if (join_variable != NULL && is_set(join_variable))

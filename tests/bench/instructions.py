@@ -135,7 +135,7 @@ class CountedNode(Holdfast):
     inside, token = [], None
 
     def command(self, i):
-        return [*self.inside, *super().command(i)]
+        return [*self.inside, *super().command(i), "--http-threads=0"]
 
     def request(self, path, token, body=None):
         headers = {"Authorization": f"Bearer {token}"} if token else {}

@@ -76,6 +76,10 @@ class Bench(unittest.TestCase):
                                "--shrink", "100"))
         self.assertRegex(table, r"(?m)^a count of them +holdfast +\d")
 
+    def test_the_ceiling_benchmark_runs(self):
+        table = self.check(run("ceiling.py", *self.flags, "--grpc-load", GRPC_LOAD, "--nodes", "1"))
+        self.assertRegex(table, r"(?m)^gRPC Get +\d")
+
     def test_the_growth_benchmark_runs(self):
         table = self.check(run("growth.py", *self.flags, "--grpc-load", GRPC_LOAD, "--series", "keys", "--keys", "12000",
                                "--caches", "cold", "--holdfast-flags=--log-keep=10 --flush-interval=1s"))

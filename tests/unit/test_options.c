@@ -226,6 +226,14 @@ START_TEST(units_of_sizes_mean_the_same_however_written)
 }
 END_TEST
 
+START_TEST(http_threads_follow_the_processors)
+{
+    static const uint64_t threads[] = { 0, 0, 0, 1, 2, 2, 3, 3, 4, 4, 4 };
+    for (size_t n = 0; n < sizeof threads / sizeof threads[0]; n++)
+        ck_assert_uint_eq(options_default_http_threads(n), threads[n]);
+}
+END_TEST
+
 START_TEST(flags_override_the_environment_which_overrides_the_file)
 {
     with_config("id = filed\nhttp-addr = localhost:7001\nraft-addr = localhost:7002\n");
@@ -344,6 +352,7 @@ int main(void)
     tcase_add_test(tests, more_than_seven_members_are_refused);
     tcase_add_test(tests, durations_and_sizes_are_parsed);
     tcase_add_test(tests, units_of_sizes_mean_the_same_however_written);
+    tcase_add_test(tests, http_threads_follow_the_processors);
     tcase_add_test(tests, flags_override_the_environment_which_overrides_the_file);
     tcase_add_loop_test(tests, the_join_flag_overrides_lower_priority_peers_and_discover_flags, 0,
                         2);

@@ -106,13 +106,13 @@ class Stop(unittest.TestCase):
             self.assertEqual((response.status, response.code()), (400, "bad_request"))
             self.assertIn(":1: log-level:", response.json()["error"]["message"])
             # Flags take precedence over the file; some options need a restart.
-            configure("log-level = info\ntimeout = 4s\nmax-timeout = 6s\nquota = 1GiB\nhttp-threads = 2\nid = other\n")
+            configure("log-level = info\ntimeout = 4s\nmax-timeout = 6s\nquota = 1GiB\nmax-connections = 99\nid = other\n")
             self.assertEqual(node.request("POST", "/admin/reload").json(),
-                             {"changed": ["quota", "timeout", "max-timeout"], "needs_restart": ["http-threads"], "files": [], "refused": None})
+                             {"changed": ["quota", "timeout", "max-timeout"], "needs_restart": ["max-connections"], "files": [], "refused": None})
             wait_for("the quota is logged", lambda: node.request("GET", "/stats").json()["state"]["quota_bytes"] == 1 << 30)
             self.assertEqual(node.request("GET", "/kv/a?timeout=7s").status, 400)
             self.assertEqual(node.request("POST", "/admin/reload").json(),
-                             {"changed": [], "needs_restart": ["http-threads"], "files": [], "refused": None})
+                             {"changed": [], "needs_restart": ["max-connections"], "files": [], "refused": None})
             configure("log-level = info\nquota = 2GiB\n")
             output = subprocess.run([PROGRAM, "reload", f"--endpoints={node.http_addr}"], stdout=subprocess.PIPE,
                                   stderr=subprocess.STDOUT, text=True, check=False).stdout

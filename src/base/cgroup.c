@@ -1,0 +1,116 @@
+/* cgroup.c - finds this process's cgroup in the mounted hierarchies, and reads its limits. */
+#include <holdfast/cgroup.h>
+
+#include <inttypes.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+enum { LINE_SIZE = 4096 };
+
+typedef uint64_t limit_fn(const char *folder);
+
+static FILE *open_in(const char *folder, const char *name)
+{
+    char path[3 * LINE_SIZE];
+    snprintf(path, sizeof path, "%s/%s", folder, name);
+    return fopen(path, "re");
+}
+
+/* The file holds a number or "max"; in cpu.max, a period follows that divides it. */
+static uint64_t read_limit(const char *folder, const char *name)
+{
+    uint64_t limit, period = 1;
+    FILE *file = open_in(folder, name);
+    if (file == NULL)
+        return UINT64_MAX;
+    bool is_number = fscanf(file, "%" SCNu64 " %" SCNu64, &limit, &period) >= 1 && period > 0;
+    fclose(file);
+    return is_number ? limit / period : UINT64_MAX;
+}
+
+/* A line is "0::/path" for version 2, and such as "4:cpu,cpuacct:/path" for version 1.
+ * `label` is one of the words before the path. */
+static bool find_own_group(const char *proc, const char *label, char out[LINE_SIZE])
+{
+    char line[LINE_SIZE];
+    bool found = false;
+    FILE *file = open_in(proc, "cgroup");
+    while (file != NULL && !found && fgets(line, sizeof line, file) != NULL) {
+        char *path = strstr(line, ":/");
+        if (path == NULL)
+            continue;
+        *path++ = '\0';
+        for (char *rest = line; rest != NULL && !found;)
+            found = strcmp(strsep(&rest, ":,"), label) == 0;
+        snprintf(out, LINE_SIZE, "%.*s", (int)strcspn(path, "\n"), path);
+    }
+    if (file != NULL)
+        fclose(file);
+    return found;
+}
+
+/* The mount shows the group `root`, which in a container is usually the container's own. */
+static uint64_t limit_in_mount(const char *mount, const char *root, const char *group,
+                               limit_fn *limit_in)
+{
+    char folder[2 * LINE_SIZE];
+    uint64_t limit = UINT64_MAX;
+    size_t hidden = strcmp(root, "/") == 0 ? 0 : strlen(root);
+    if (strncmp(group, root, hidden) != 0 || (group[hidden] != '/' && group[hidden] != '\0'))
+        return UINT64_MAX;
+    snprintf(folder, sizeof folder, "%s%s", mount, group + hidden);
+    for (;;) {
+        uint64_t here = limit_in(folder);
+        limit = MIN(limit, here);
+        char *last = strrchr(folder + strlen(mount), '/');
+        if (last == NULL)
+            return limit;
+        *last = '\0';
+    }
+}
+
+static uint64_t smallest_limit(const char *proc, const char *controller, limit_fn *limit_in)
+{
+    char line[LINE_SIZE], root[LINE_SIZE], mount[LINE_SIZE], group[LINE_SIZE];
+    uint64_t limit = UINT64_MAX;
+    FILE *mounts = open_in(proc, "mountinfo");
+    while (mounts != NULL && fgets(line, sizeof line, mounts) != NULL) {
+        const char *v1 = strstr(line, " - cgroup ");
+        bool is_v2 = strstr(line, " - cgroup2 ") != NULL;
+        if ((!is_v2 && (v1 == NULL || strstr(v1, controller) == NULL)) ||
+            sscanf(line, "%*s %*s %*s %4095s %4095s", root, mount) != 2 ||
+            !find_own_group(proc, is_v2 ? "0" : controller, group))
+            continue;
+        uint64_t here = limit_in_mount(mount, root, group, limit_in);
+        limit = MIN(limit, here);
+    }
+    if (mounts != NULL)
+        fclose(mounts);
+    return limit;
+}
+
+static uint64_t memory_in(const char *folder)
+{
+    uint64_t max = read_limit(folder, "memory.max"), high = read_limit(folder, "memory.high");
+    uint64_t v1 = read_limit(folder, "memory.limit_in_bytes");
+    return MIN(MIN(max, high), v1);
+}
+
+static uint64_t processors_in(const char *folder)
+{
+    uint64_t quota = read_limit(folder, "cpu.cfs_quota_us"); /* -1 is read as UINT64_MAX */
+    uint64_t period = read_limit(folder, "cpu.cfs_period_us");
+    return quota != UINT64_MAX && period > 0 ? quota / period : read_limit(folder, "cpu.max");
+}
+
+uint64_t cgroup_memory(const char *proc)
+{
+    return smallest_limit(proc, "memory", memory_in);
+}
+
+uint64_t cgroup_processors(const char *proc)
+{
+    return smallest_limit(proc, "cpu", processors_in);
+}
