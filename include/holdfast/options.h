@@ -22,7 +22,7 @@ struct options {
     char id[NODE_NAME_MAX + 1];
     char http_addr[ADDRESS_MAX + 1]; /* what clients and other nodes use */
     char raft_addr[ADDRESS_MAX + 1];
-    char http_listen[ADDRESS_MAX + 1]; /* where this node listens for them */
+    char http_listen[OPTION_LIST_MAX]; /* where this node listens for them; a list with commas */
     char raft_listen[ADDRESS_MAX + 1];
     struct address_list peers;
     struct address_list join;         /* members of an existing cluster */

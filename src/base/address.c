@@ -103,8 +103,22 @@ bool address_is_any(const char *address)
     return all_are(address, AI_NUMERICHOST, is_any);
 }
 
-bool address_is_loopback(const char *address, bool look_up)
+bool address_next(const char **list, char out[ADDRESS_ENTRY_MAX])
 {
-    return strncasecmp(address, "localhost:", 10) == 0 ||
-           all_are(address, look_up ? 0 : AI_NUMERICHOST, is_loopback);
+    if (*list == NULL)
+        return false;
+    size_t size = strcspn(*list, ",");
+    snprintf(out, ADDRESS_ENTRY_MAX, "%.*s", (int)size, *list);
+    *list = (*list)[size] == ',' ? *list + size + 1 : NULL;
+    return true;
+}
+
+bool address_is_loopback(const char *list, bool look_up)
+{
+    char address[ADDRESS_ENTRY_MAX];
+    while (address_next(&list, address))
+        if (strncasecmp(address, "localhost:", 10) != 0 &&
+            !all_are(address, look_up ? 0 : AI_NUMERICHOST, is_loopback))
+            return false;
+    return true;
 }

@@ -110,7 +110,8 @@ static int listen_on_all(const struct addrinfo *infos, uint16_t port, struct lis
     return out->n > 0 ? 0 : error;
 }
 
-enum err address_listen(const char *address, struct listeners *out, char *message)
+static enum err listen_on_host(const char *address, bool is_first, struct listeners *out,
+                               char *message)
 {
     char host[256];
     uint16_t port;
@@ -131,11 +132,36 @@ enum err address_listen(const char *address, struct listeners *out, char *messag
         return OK;
     if (error == EADDRINUSE)
         snprintf(message, HTTP_MESSAGE_MAX,
-                 "the address %s is in use by another process; stop that, or choose another port",
-                 address);
+                 "the address %s is in use by another process; stop that, or choose another port%s",
+                 address, is_first ? "" : "; or it overlaps an earlier address of the list");
     else
         snprintf(message, HTTP_MESSAGE_MAX, "cannot listen on %s: %s", address, strerror(error));
     return error == EADDRNOTAVAIL ? ERR_NOT_FOUND : ERR_IO;
+}
+
+enum err address_listen(const char *list, struct listeners *out, char *message)
+{
+    char address[ADDRESS_ENTRY_MAX];
+    out->n = 0;
+    while (address_next(&list, address)) {
+        struct listeners more;
+        enum err err = listen_on_host(address, out->n == 0, &more, message);
+        if (err == OK && out->n + more.n > ADDRESS_SOCKETS_MAX) {
+            snprintf(message, HTTP_MESSAGE_MAX,
+                     "cannot listen on more than %d IP addresses; [::]:%u stands for all",
+                     ADDRESS_SOCKETS_MAX, more.port);
+            close_all(&more);
+            err = ERR_IO;
+        }
+        if (err != OK) {
+            close_all(out);
+            return err;
+        }
+        memcpy(out->fds + out->n, more.fds, more.n * sizeof more.fds[0]);
+        out->n += more.n;
+        out->port = more.port;
+    }
+    return OK;
 }
 
 /* The first socket was bound exclusively and made shareable only afterwards, so a second process

@@ -1,5 +1,6 @@
 /* options.c - loads and validates the server's options.  Precedence, highest first: flags,
  * environment, configuration file, defaults. */
+#include <holdfast/address.h>
 #include <holdfast/blob.h>
 #include <holdfast/cgroup.h>
 #include <holdfast/options.h>
@@ -138,14 +139,16 @@ static bool check_together(struct options *out, char *why)
         return reject(why, "http-addr and raft-addr are both %s: give each its own port",
                       out->http_addr);
     if (out->http_listen[0] == '\0')
-        memcpy(out->http_listen, out->http_addr, sizeof out->http_listen);
+        memcpy(out->http_listen, out->http_addr, sizeof out->http_addr);
     if (out->raft_listen[0] == '\0')
         memcpy(out->raft_listen, out->raft_addr, sizeof out->raft_listen);
-    if (strcmp(out->http_listen, out->raft_listen) == 0)
-        return reject(why,
-                      "the client and raft listeners both use %s: give http-listen and "
-                      "raft-listen different ports",
-                      out->http_listen);
+    char address[ADDRESS_ENTRY_MAX];
+    for (const char *list = out->http_listen; address_next(&list, address);)
+        if (strcasecmp(address, out->raft_listen) == 0)
+            return reject(why,
+                          "the client and raft listeners both use %s: give http-listen and "
+                          "raft-listen different ports",
+                          address);
     struct address_list *peers = &out->peers;
     if (!check_bootstrap(out, why) || !check_tls(out, why))
         return false;

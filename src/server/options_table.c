@@ -84,6 +84,15 @@ static bool read_list(const struct flag *flag, const char *text, void *at, char 
     return true;
 }
 
+static bool read_listen_list(const struct flag *flag, const char *text, void *at, char *why)
+{
+    char entry[ADDRESS_ENTRY_MAX], unused[ADDRESS_MAX + 1];
+    bool is_valid = read_list(flag, text, at, why);
+    while (is_valid && address_next(&text, entry))
+        is_valid = value_address(entry, unused, why);
+    return is_valid;
+}
+
 static bool read_path(const struct flag *flag, const char *text, void *at, char *why)
 {
     size_t size = strlen(text);
@@ -135,8 +144,8 @@ const struct flag options_table[] = {
       .fallback = "localhost:8001", .groups = OPTION_RESTORE },
     { "raft-addr", "HOST:PORT", "address for other nodes; spelled the same on all nodes",
       read_own_address, AT(raft_addr), .fallback = "localhost:9001", .groups = OPTION_RESTORE },
-    { "http-listen", "HOST:PORT", "where to listen for clients (default: http-addr)", read_address,
-      AT(http_listen) },
+    { "http-listen", "ADDRESS,...", "where to listen for clients (default: http-addr)",
+      read_listen_list, AT(http_listen) },
     { "raft-listen", "HOST:PORT", "where to listen for other nodes (default: raft-addr)",
       read_address, AT(raft_listen) },
     { "peers", "ADDRESS,...", "raft addresses of the other initial members", read_addresses,

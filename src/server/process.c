@@ -271,6 +271,9 @@ static bool budget_descriptors(struct process *process)
     uint32_t known = process->config.n_members > 0 ? process->config.n_members - 1 : 0;
     uint32_t others = VOTERS_MAX - 1 > known ? VOTERS_MAX - 1 : known;
     uint32_t threads = (uint32_t)process->options.http_threads;
+    /* Each further address takes a listener in each thread. */
+    for (const char *at = process->options.http_listen; (at = strchr(at, ',')) != NULL; at++)
+        limit -= MIN(limit, MAX(threads, 1));
     while (others > known && !descriptors_share(limit, others, threads, wanted, share))
         others--;
     if (!descriptors_share(limit, others, threads, wanted, share)) {

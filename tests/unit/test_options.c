@@ -142,6 +142,8 @@ START_TEST(errors_for_invalid_values_name_the_valid_ones)
     ck_refused("--raft-listen=0.0.0.0:9001 --raft-addr=HOST:9001", "--raft-addr=0.0.0.0:9001", NULL);
     ck_refused("--http-listen=[::0]:80 --http-addr=HOST:80", "--http-addr=[::0]:80", NULL);
     ck_refused("0:9002 does not identify a machine", "--peers=0:9002", NULL);
+    ck_refused("different ports", "--http-listen=a:8,a:9", "--raft-listen=a:9", NULL);
+    ck_refused("http-listen", "--http-listen=a:8,", NULL);
     ck_refused("different ports", "--http-listen=0.0.0.0:9", "--raft-listen=0.0.0.0:9", NULL);
     ck_refused("its own port", "--http-addr=localhost:9001", NULL);
     ck_refused("not one of lmdb, memory", "--storage=disk", NULL);

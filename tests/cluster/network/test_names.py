@@ -9,6 +9,7 @@ import unittest
 
 from support import namespaces
 from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, Connection, main, wait_for
+from support.commands import failed_start
 from support.commands import doctor_problems
 from support.dns import Dns
 from support.otlp_collector import Collector
@@ -143,6 +144,22 @@ class Names(unittest.TestCase):
             with cluster:
                 cluster.wait_ready()
                 wait_for("all links are up", lambda: not any(node.status()["unreachable"] for node in cluster.nodes))
+
+    def test_clients_are_served_on_each_listed_address(self):
+        cluster = Cluster(1)
+        node, port = cluster.nodes[0], cluster.ports.take()
+        cluster.extra = (f"--http-listen={node.http_addr},127.0.0.2:{node.http_port},127.0.0.3:{port}", "--http-threads=2")
+        with cluster:
+            cluster.wait_ready()
+            for host, number in ("127.0.0.2", node.http_port), ("127.0.0.3", port):
+                with contextlib.closing(Connection(number, host=host)) as connection:
+                    self.assertEqual(connection.request("GET", "/status").status, 200)
+            self.assertNotIn("anyone who can reach", node.log())
+            node.stop()
+            for addresses, expected in ((f"localhost:{node.http_port},0.0.0.0:{port}", "in plain text"),
+                                        (f"{node.http_addr},localhost:{node.http_port}", "overlaps an earlier address"),
+                                        (",".join(f"127.0.0.{i}:{port}" for i in range(1, 10)), "more than 8")):
+                self.assertIn(expected, failed_start(*node.flags(), "--auth", f"--http-listen={addresses}")[1])
 
     def test_the_ipv6_wildcard_serves_both_families(self):
         for threads in 0, 2:
