@@ -12,7 +12,8 @@
 
 enum { NS_PER_S = 1000 * 1000 * 1000, NS_PER_READ = 100 };
 
-static _Atomic int64_t now_ns = INT64_C(1000) * NS_PER_S;
+/* Ahead of any real uptime, or threads that wait until a deadline would spin. */
+static _Atomic int64_t now_ns = INT64_C(1000000000) * NS_PER_S;
 
 static int64_t real_ns(void)
 {
