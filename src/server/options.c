@@ -194,7 +194,7 @@ static void unset_bootstrap(struct options *out)
     out->dns_server[0] = '\0';
 }
 
-/* Half of the processors stay free for the node's thread and the writers.  HTTP is about four
+/* Half of the processors stay free for the node's thread and the writers.  HTTP is at most four
  * fifths of a request's cost, so more than four threads would only wait for the node's. */
 uint64_t options_default_http_threads(uint64_t processors)
 {
