@@ -110,8 +110,6 @@ struct slice http_request_path(const struct http_request *request);
 /* The path and query as received, for redirects. */
 struct slice http_request_target(const struct http_request *request);
 struct slice http_request_body(struct http_request *request);
-/* A copy of the body. */
-struct blob *http_request_body_blob(const struct http_request *request);
 /* A header's value or NULL.  Names are case-insensitive. */
 const char *http_request_header(const struct http_request *request, const char *name);
 /* The Host header, or else HTTP/2's :authority; or NULL. */

@@ -4,7 +4,6 @@
 
 #include <holdfast/log.h>
 
-#include <netdb.h>
 #include <sys/socket.h>
 
 enum { LOG_AGAIN_MS = 10 * 1000, SWEEPS_PER_CHECK = 4 /* when a certificate expires */ };
@@ -29,16 +28,13 @@ static void reply_to_plain_http(int fd)
 static void log_failure(struct connection *connection, const char *why)
 {
     struct http_server *server = connection->server;
-    struct sockaddr_storage address;
-    socklen_t size = sizeof address;
-    char host[HTTP_PEER_MAX] = "";
+    char *host;
+    ev_uint16_t port;
     server->handshakes_failed++;
     if (server->handshake_logged_ms != 0 &&
         server->now_ms - server->handshake_logged_ms < LOG_AGAIN_MS)
         return;
-    if (getpeername(connection->fd, (struct sockaddr *)&address, &size) == 0)
-        (void)getnameinfo((struct sockaddr *)&address, size, host, sizeof host, NULL, 0,
-                          NI_NUMERICHOST);
+    evhttp_connection_get_peer(connection->evcon, &host, &port);
     log_warn("refused a connection without valid TLS", "from=%s why=\"%s\" since_last=%u", host,
              why, server->handshakes_failed);
     server->handshake_logged_ms = server->now_ms;

@@ -244,7 +244,7 @@ void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
     struct sender sender = { 0 };
     if (raft_addr != NULL && address_valid(slice_text(raft_addr)))
         snprintf(sender.raft_addr, sizeof sender.raft_addr, "%s", raft_addr);
-    struct blob *body = http_request_body_blob(request);
+    struct blob *body = blob_copy(http_request_body(request));
     if (!certificate_matches(peers, request, &sender, body)) {
         blob_unref(body);
         if (log_due(&endpoint->refusal_logged_ms))

@@ -87,33 +87,23 @@ static void filter_body(struct connection *connection, size_t added)
             connection_set_phase(connection, PHASE_HANDLING);
         return;
     }
-    struct evbuffer_ptr at;
-    size_t length = evbuffer_get_length(input);
-    if (evbuffer_ptr_set(input, &at, length - added, EVBUFFER_PTR_SET) != 0)
-        panic(EXIT_STATUS_BUG, "an evbuffer is shorter than its reported length");
-    struct evbuffer_iovec parts[64];
-    while (added > 0) {
-        int n = evbuffer_peek(input, (ev_ssize_t)added, &at, parts, 64);
-        size_t scanned = 0;
-        for (int i = 0; i < n && i < 64; i++) {
-            size_t size = parts[i].iov_len < added - scanned ? parts[i].iov_len : added - scanned;
-            size_t used;
-            enum scan scan = chunk_scan(&connection->chunks, parts[i].iov_base, size,
-                                        connection->server->config.body_max, &used, &refusal);
-            if (scan == SCAN_REFUSED) {
-                refuse(connection, &refusal);
-                return;
-            }
-            if (scan == SCAN_END) {
-                connection_set_phase(connection, PHASE_HANDLING);
-                return;
-            }
-            scanned += size;
-        }
-        added -= scanned;
-        if (added > 0 && evbuffer_ptr_set(input, &at, scanned, EVBUFFER_PTR_ADD) != 0)
+    enum scan scan = SCAN_MORE;
+    while (added > 0 && scan == SCAN_MORE) {
+        struct evbuffer_ptr at;
+        struct evbuffer_iovec part;
+        size_t used;
+        if (evbuffer_ptr_set(input, &at, evbuffer_get_length(input) - added, EVBUFFER_PTR_SET) !=
+                0 ||
+            evbuffer_peek(input, -1, &at, &part, 1) < 1)
             panic(EXIT_STATUS_BUG, "an evbuffer is shorter than its reported length");
+        scan = chunk_scan(&connection->chunks, part.iov_base, part.iov_len,
+                          connection->server->config.body_max, &used, &refusal);
+        added -= part.iov_len;
     }
+    if (scan == SCAN_REFUSED)
+        refuse(connection, &refusal);
+    else if (scan == SCAN_END)
+        connection_set_phase(connection, PHASE_HANDLING);
 }
 
 /* Replaces the first `size` bytes of the input. */
@@ -140,14 +130,10 @@ static void head_passed(struct connection *connection, size_t size)
         restore_input(connection, size);
     }
     reduce_head(connection, size);
-    if (!head->has_body) {
-        connection_set_phase(connection, PHASE_HANDLING);
-        return;
-    }
     /* An unexpected body: the request is answered, but nothing after it is trusted. */
-    if (head->method == HTTP_GET || head->method == HTTP_HEAD || head->method == HTTP_OTHER)
+    if (head->has_body && (head->method & (HTTP_GET | HTTP_HEAD | HTTP_OTHER)) != 0)
         head->close = true;
-    if (head->body_unread) {
+    if (!head->has_body || head->body_unread) {
         connection_set_phase(connection, PHASE_HANDLING);
         return;
     }

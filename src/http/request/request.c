@@ -116,17 +116,6 @@ struct slice http_request_body(struct http_request *request)
     return slice_of(size > 0 ? evbuffer_pullup(body, -1) : NULL, size);
 }
 
-struct blob *http_request_body_blob(const struct http_request *request)
-{
-    if (request->ev == NULL)
-        return blob_copy(request->body);
-    struct evbuffer *body = evhttp_request_get_input_buffer(request->ev);
-    struct blob *blob = blob_new(evbuffer_get_length(body));
-    if (evbuffer_copyout(body, blob->data, blob->size) != (ev_ssize_t)blob->size)
-        panic(EXIT_STATUS_BUG, "an evbuffer is shorter than its reported length");
-    return blob;
-}
-
 const char *http_request_certificate(const struct http_request *request)
 {
     struct connection *connection = request->connection;
