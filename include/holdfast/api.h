@@ -24,33 +24,33 @@ enum { API_WHY_MAX = 768 };
 typedef bool api_reload_fn(void *arg, struct reloaded *out, char *why);
 
 struct api_config {
-    const char *listen;              /* host:port */
-    bool open_discovery;             /* /version and etcd's member list need no identity */
-    bool redirect;                   /* answer 307 instead of forwarding */
+    const char *listen;  /* host:port */
+    bool open_discovery; /* /version and etcd's member list need no identity */
+    bool redirect;       /* answer 307 instead of forwarding */
     uint32_t default_timeout_ms, max_timeout_ms; /* default per request; ?timeout= overrides it */
     uint32_t idempotency_window_ms;
-    uint32_t watch_progress_ms;      /* between etcd's notifications of an idle watcher */
-    uint32_t slow_ms;                /* requests that take this long are logged; 0: none */
+    uint32_t watch_progress_ms; /* between etcd's notifications of an idle watcher */
+    uint32_t slow_ms;           /* requests that take this long are logged; 0: none */
     uint32_t connections_max;
-    uint32_t request_size_max;       /* up to REQUEST_SIZE_MAX; 0: REQUEST_SIZE_DEFAULT */
-    uint32_t http_threads;           /* up to HTTP_THREADS_MAX; 0: the main loop serves HTTP */
+    uint32_t request_size_max; /* up to REQUEST_SIZE_MAX; 0: REQUEST_SIZE_DEFAULT */
+    uint32_t http_threads;     /* up to HTTP_THREADS_MAX; 0: the main loop serves HTTP */
     /* The next four are called on any of the server's threads. */
-    uint64_t (*now_ms)(void *arg);   /* the node's clock */
-    uint64_t (*now_us)(void *arg);   /* monotonic, for latencies only */
-    uint64_t (*wall_ms)(void *arg);  /* only for login tokens */
-    uint64_t (*cpu_us)(void *arg);   /* processor time of the calling thread, for statistics only */
+    uint64_t (*now_ms)(void *arg);  /* the node's clock */
+    uint64_t (*now_us)(void *arg);  /* monotonic, for latencies only */
+    uint64_t (*wall_ms)(void *arg); /* only for login tokens */
+    uint64_t (*cpu_us)(void *arg);  /* processor time of the calling thread, for statistics only */
     /* Statistics of the peer network for /stats; or NULL. */
     void (*network_stats)(void *arg, struct network_stats *out);
     struct tracer *tracer; /* NULL: requests are not traced */
     api_reload_fn *reload; /* NULL: reloading is not supported */
     void *arg;
-    struct admission *admission;     /* borrowed; NULL: no access control */
-    const char *storage;             /* "lmdb" or "memory", as /status shows it */
-    const char *lmdb_version;        /* as /version shows it; NULL: not known */
-    const char *http_addr;           /* host:port of this node, for clients */
-    struct tls *tls;                 /* of the port for clients; NULL: it is plain */
-    const struct tls *peer_tls;      /* of the links to other nodes, for /status only */
-    const char *probes_listen;       /* a second, plain port that answers only probes; or NULL */
+    struct admission *admission; /* borrowed; NULL: no access control */
+    const char *storage;         /* "lmdb" or "memory", as /status shows it */
+    const char *lmdb_version;    /* as /version shows it; NULL: not known */
+    const char *http_addr;       /* host:port of this node, for clients */
+    struct tls *tls;             /* of the port for clients; NULL: it is plain */
+    const struct tls *peer_tls;  /* of the links to other nodes, for /status only */
+    const char *probes_listen;   /* a second, plain port that answers only probes; or NULL */
     const char *allow_hosts, *allow_origins; /* holdfast-server(8), --allow-host and --allow-origin;
                                               * or NULL */
 };
@@ -60,7 +60,7 @@ struct api;
 /* Listens immediately; requests go to the node once `base` is run.  Borrows the node and the
  * pointers in `config`.  ERR_IO with details in `message` (HTTP_MESSAGE_MAX). */
 MUST_CHECK enum err api_new(struct event_base *base, const struct api_config *config,
-                               struct node *node, struct api **out, char *message);
+                            struct node *node, struct api **out, char *message);
 /* Handles a request from the raft port, the only port that a joining node knows.  An
  * http_handler_fn; `api` as from api_new. */
 void api_handle(void *api, struct http_request *request);

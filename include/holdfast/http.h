@@ -33,23 +33,23 @@ enum http_method {
 struct h2_stream;
 
 struct http_config {
-    const char *address;              /* host:port; host may be a name, an IPv4 address or [IPv6] */
+    const char *address; /* host:port; host may be a name, an IPv4 address or [IPv6] */
     /* If not NULL, listens on that server's port instead of `address`; the kernel distributes the
      * connections. */
     const struct http_server *port_owner;
-    size_t headers_max, body_max;     /* bytes; the request line has a limit of its own */
-    uint32_t connections_max; /* at this limit idle connections are closed, or accepting pauses */
-    uint32_t evict_after_ms;  /* a connection idle for this long may be closed at a limit */
-    size_t buffered_max;          /* total bytes of large bodies and unsent large responses */
-    struct budget *byte_budget;   /* of that size, if servers share it; or NULL */
+    size_t headers_max, body_max; /* bytes; the request line has a limit of its own */
+    uint32_t connections_max;   /* at this limit idle connections are closed, or accepting pauses */
+    uint32_t evict_after_ms;    /* a connection idle for this long may be closed at a limit */
+    size_t buffered_max;        /* total bytes of large bodies and unsent large responses */
+    struct budget *byte_budget; /* of that size, if servers share it; or NULL */
     uint32_t headers_timeout_ms; /* from the first byte of a request to the end of its headers */
     uint32_t body_timeout_ms;    /* from there to the end of its body */
     uint32_t idle_timeout_ms;    /* between the requests of a connection */
     uint32_t write_timeout_ms;   /* a client that reads nothing for this long is disconnected */
     int priority;                /* libevent priority of its connections */
     bool large_io;               /* peer connections: 1 MiB reads and writes */
-    const char *grpc_too_large; /* if not NULL, gRPC is served too (grpc.h), and this is the error
-                                   text for a message above grpc_message_max */
+    const char *grpc_too_large;  /* if not NULL, gRPC is served too (grpc.h), and this is the error
+                                    text for a message above grpc_message_max */
     size_t grpc_message_max;
     /* Whether a call with these headers reaches the handler before its first message; or NULL. */
     bool (*grpc_starts_early)(const struct h2_stream *stream);
@@ -97,7 +97,7 @@ struct http_stats {
     uint64_t connections_open, connections_total;
     uint64_t connections_refused; /* how often accepting paused */
     uint64_t connections_evicted; /* closed at a limit, for others */
-    uint64_t bytes_buffered;          /* of buffered_max */
+    uint64_t bytes_buffered;      /* of buffered_max */
     uint64_t requests, rejected_requests, timeouts, bytes_in, bytes_out;
 };
 void http_server_stats(const struct http_server *server, struct http_stats *out);
@@ -143,8 +143,8 @@ void http_reply(struct http_request *request, int status, const char *content_ty
  * The sender calls http_stream_send until that returns false, and continues after `ready`. */
 struct http_stream;
 struct http_stream_events {
-    void (*ready)(void *arg); /* a lagging client has caught up */
-    void (*on_close)(void *arg);  /* the connection has ended, and the stream is invalid */
+    void (*ready)(void *arg);    /* a lagging client has caught up */
+    void (*on_close)(void *arg); /* the connection has ended, and the stream is invalid */
     void *arg;
 };
 enum {

@@ -45,11 +45,11 @@ struct node_config {
     uint64_t log_keep;          /* applied and flushed entries kept for lagging followers */
     uint64_t log_keep_bytes;    /* approximate size limit of those entries */
     uint64_t snapshot_rate;     /* snapshot bytes sent per second; 0: unlimited */
-    uint32_t snapshot_chunk;     /* bytes per request, <= SNAPSHOT_CHUNK_MAX; 0: the default */
-    uint64_t cache_bytes;      /* memory for the write buffer and the pages of its flush */
-    uint64_t history_bytes;    /* as leader, compact so that this many bytes of changes remain */
-    uint64_t history_age_ms;   /* and compact what is older than this; 0: no limit by age */
-    uint64_t quota;            /* bytes of live data, logged while this node leads; 0: none */
+    uint32_t snapshot_chunk;    /* bytes per request, <= SNAPSHOT_CHUNK_MAX; 0: the default */
+    uint64_t cache_bytes;       /* memory for the write buffer and the pages of its flush */
+    uint64_t history_bytes;     /* as leader, compact so that this many bytes of changes remain */
+    uint64_t history_age_ms;    /* and compact what is older than this; 0: no limit by age */
+    uint64_t quota;             /* bytes of live data, logged while this node leads; 0: none */
     uint64_t seed;
     unsigned char
         secret[RECEIPT_KEY_SIZE]; /* random; a new data directory keeps it (ack_receipt.h) */
@@ -58,10 +58,10 @@ struct node_config {
 
 /* Callbacks that the runner provides. */
 struct node_host {
-    uint64_t (*now_ms)(void *arg);      /* monotonic */
-    uint64_t (*now_us)(void *arg);      /* the same clock */
-    uint64_t (*wall_ms)(void *arg);     /* for time stamps only: of entries, of the status */
-    void (*wake)(void *arg);            /* call node_run at the end of this loop iteration */
+    uint64_t (*now_ms)(void *arg);  /* monotonic */
+    uint64_t (*now_us)(void *arg);  /* the same clock */
+    uint64_t (*wall_ms)(void *arg); /* for time stamps only: of entries, of the status */
+    void (*wake)(void *arg);        /* call node_run at the end of this loop iteration */
     /* The cluster refuses this node permanently (wrong cluster, replaced data directory). */
     void (*refused)(void *arg, const char *why);
     /* This node was removed from the cluster and has recorded that (log meta row `removed`): shut
@@ -134,24 +134,24 @@ struct node_status {
     raft_term term;
     raft_index commit, applied, first, last, durable; /* durable: applied and in the state store */
     uint64_t revision, keys;
-    bool catching_up;   /* since its start.  Its state may be older than one that it has shown, so
-                         * clients see it only with CONSISTENCY_STALE */
-    uint64_t compacted; /* statemachine_compacted */
+    bool catching_up;     /* since its start.  Its state may be older than one that it has shown, so
+                           * clients see it only with CONSISTENCY_STALE */
+    uint64_t compacted;   /* statemachine_compacted */
     bool compacted_early; /* recently, as leader, because a member was short of space */
-    uint64_t digest; /* of the state after the applied entry */
+    uint64_t digest;      /* of the state after the applied entry */
     enum state_divergence divergence;
-    bool repairing;             /* its state was damaged; it serves no clients until it has a new
-                                 * one and has caught up */
-    bool stateless;             /* it is repairing, and has no new state yet */
-    uint64_t repairs;           /* completed, since the data directory was made */
-    bool repaired;              /* since this node was started */
+    bool repairing;   /* its state was damaged; it serves no clients until it has a new
+                       * one and has caught up */
+    bool stateless;   /* it is repairing, and has no new state yet */
+    uint64_t repairs; /* completed, since the data directory was made */
+    bool repaired;    /* since this node was started */
     bool scrubbing;
-    uint64_t scrubbed_ms;       /* wall clock at the end of the last scrub; 0: none since startup */
+    uint64_t scrubbed_ms; /* wall clock at the end of the last scrub; 0: none since startup */
     bool defragmenting;
-    uint64_t last_backup_ms;    /* statemachine_last_backup_ms */
+    uint64_t last_backup_ms;           /* statemachine_last_backup_ms */
     uint64_t file_bytes, unused_bytes; /* of log and state: on the disk, and in free pages */
-    bool importing;             /* statemachine_is_importing */
-    bool has_identities;        /* roles or tokens */
+    bool importing;                    /* statemachine_is_importing */
+    bool has_identities;               /* roles or tokens */
     bool auth_enabled;
     uint64_t wall_ms;           /* this node's wall clock */
     uint64_t clock_ms;          /* base for a token's `expires_ms`: the later of wall_ms and the
@@ -159,26 +159,26 @@ struct node_status {
     uint32_t heartbeat_ms;      /* heartbeat interval of an idle leader */
     uint64_t leader_silence_ms; /* since the leader's last message; 0 on the leader */
     uint64_t election_due_ms;   /* without a leader: time left for an ordinary election; or 0 */
-    uint64_t log_write_us; /* smoothed latency of log writes; 0: no recent writes */
-    uint8_t degraded;                /* bits by enum degradation */
+    uint64_t log_write_us;      /* smoothed latency of log writes; 0: no recent writes */
+    uint8_t degraded;           /* bits by enum degradation */
     uint64_t majority_round_trip_us; /* 0: not known */
-    int64_t clock_ahead_ms;     /* relative to the clocks of a majority */
+    int64_t clock_ahead_ms;          /* relative to the clocks of a majority */
     bool disk_stalled, stopping, no_space;
-    long pinned_by;         /* the process whose pinned pages cause no_space; else 0 */
-    bool space_low;         /* the disk or the quota will soon refuse writes */
-    bool near_quota;        /* the quota comes first */
-    uint64_t data_bytes;    /* live keys and values, as the quota counts them */
-    uint64_t history_bytes; /* of the changes after the compaction revision */
+    long pinned_by;          /* the process whose pinned pages cause no_space; else 0 */
+    bool space_low;          /* the disk or the quota will soon refuse writes */
+    bool near_quota;         /* the quota comes first */
+    uint64_t data_bytes;     /* live keys and values, as the quota counts them */
+    uint64_t history_bytes;  /* of the changes after the compaction revision */
     uint64_t reusable_bytes; /* allocated for the state, and not in use */
     uint64_t free_bytes;     /* for new data on this node, in that file and on its disk */
-    bool at_quota;          /* the quota is reached */
-    uint64_t quota;         /* 0: no quota */
-    bool fetching;          /* a snapshot; progress is in the next two */
+    bool at_quota;           /* the quota is reached */
+    uint64_t quota;          /* 0: no quota */
+    bool fetching;           /* a snapshot; progress is in the next two */
     uint64_t fetch_bytes, fetch_size;
-    uint16_t cluster_version;          /* of the current configuration (wire.h) */
-    bool bootstrapping;                /* waits for all initial members to start */
-    bool voter, learner;              /* in the active configuration; neither: not a member (yet) */
-    raft_index leader_commit;          /* as last reported by the leader; 0: never */
+    uint16_t cluster_version; /* of the current configuration (wire.h) */
+    bool bootstrapping;       /* waits for all initial members to start */
+    bool voter, learner;      /* in the active configuration; neither: not a member (yet) */
+    raft_index leader_commit; /* as last reported by the leader; 0: never */
     char leader_http[ADDRESS_MAX + 1]; /* "" if not known */
 };
 void node_status(const struct node *node, struct node_status *out);
@@ -194,7 +194,7 @@ struct node_stats {
     uint64_t snapshot_copies, snapshots_sent, snapshot_chunks_out, snapshot_bytes_out;
     uint64_t snapshots_installed, snapshots_resumed, snapshots_damaged;
     uint64_t snapshot_chunks_in, snapshot_chunks_repeated, snapshot_bytes_in;
-    uint64_t snapshot_ms;        /* total time from requesting snapshots to having installed them */
+    uint64_t snapshot_ms; /* total time from requesting snapshots to having installed them */
     uint64_t scrubs, defrags;
     uint64_t backups, backup_bytes; /* snapshots made for clients, and bytes read */
     /* Write latency on the leader, in microseconds: until proposed, then until committed, then
@@ -218,10 +218,10 @@ void node_stats(struct node *node, struct node_stats *out);
 struct node_member {
     raft_id id;
     bool voter;
-    bool leaving;     /* removed by the change in progress */
-    bool stays;       /* a learner that is not made a voter */
-    raft_id replaces; /* the member removed when this learner is promoted; 0: none */
-    uint64_t silence_ms; /* since its last message; UINT64_MAX: never; 0: this node */
+    bool leaving;            /* removed by the change in progress */
+    bool stays;              /* a learner that is not made a voter */
+    raft_id replaces;        /* the member removed when this learner is promoted; 0: none */
+    uint64_t silence_ms;     /* since its last message; UINT64_MAX: never; 0: this node */
     uint64_t acknowledge_us; /* on the leader: how long it takes to acknowledge entries, smoothed;
                                 0: not known */
     bool is_measured;        /* it answers probes, or is this node; else these are 0: */
@@ -229,8 +229,8 @@ struct node_member {
     int64_t clock_ahead_ms;  /* relative to this node's clock */
     struct measurements measured;
     uint64_t probes_unanswered; /* while it was silent */
-    bool receiving;           /* a large message from it is arriving */
-    struct link_failure link; /* why this node cannot connect to it */
+    bool receiving;             /* a large message from it is arriving */
+    struct link_failure link;   /* why this node cannot connect to it */
     char name[NODE_NAME_MAX + 1];
     char raft_addr[ADDRESS_MAX + 1], http_addr[ADDRESS_MAX + 1];
 };
@@ -240,7 +240,7 @@ uint32_t node_members(const struct node *node, struct node_member *out /* MEMBER
 struct node_cluster {
     uint32_t n;
     struct node_member at[MEMBERS_MAX];
-    bool knows_first;           /* `first` holds the initial configuration */
+    bool knows_first; /* `first` holds the initial configuration */
     struct configuration first;
 };
 /* The cluster's initial configuration, which joining nodes need.  False if unknown. */

@@ -86,9 +86,9 @@ struct write_op {
     uint64_t charge;           /* on the leader: the part of the window that it is known to need */
     bool is_admitted;          /* that part is set aside for it */
     bool is_revert;
-    struct budget *budget;     /* that counts it, if it is admitted and expensive */
-    struct program_run *run;   /* of a read-only program */
-    bool resent;               /* an earlier copy may have been applied */
+    struct budget *budget;   /* that counts it, if it is admitted and expensive */
+    struct program_run *run; /* of a read-only program */
+    bool resent;             /* an earlier copy may have been applied */
     struct command_result stored;
     struct kv_result stored_one; /* a single result without a value needs no allocation */
 };
@@ -128,11 +128,11 @@ struct read_point {
     uint64_t min_revision; /* wait until the store has it; 0: none */
     uint64_t max_stale_ms; /* if stale; UINT64_MAX: any age */
     /* GET, LIST: */
-    uint64_t revision;     /* wait for this revision and read at it; 0: the latest */
-    struct when at;        /* without `revision`; also RESOLVE.  Ages are by this node's clock */
-    uint32_t sub;          /* also see this many changes of the next one (op_read_at) */
-    bool resumed;          /* part of a request that is under way.  It may read a revision that was
-                            * compacted meanwhile, and holds back this node's sweep for a while */
+    uint64_t revision; /* wait for this revision and read at it; 0: the latest */
+    struct when at;    /* without `revision`; also RESOLVE.  Ages are by this node's clock */
+    uint32_t sub;      /* also see this many changes of the next one (op_read_at) */
+    bool resumed;      /* part of a request that is under way.  It may read a revision that was
+                        * compacted meanwhile, and holds back this node's sweep for a while */
 
     /* result; an op of another type leaves it unchanged */
     uint64_t staleness_ms;  /* age bound of what was read; 0 if linearizable */
@@ -155,10 +155,10 @@ struct get_op {
 
 /* The page is full unless the range ends; the node takes as many loop iterations as that needs. */
 struct list_op {
-    struct list_query query; /* request */
-    struct list_result page; /* result; complete.  If it has `more`, see op_next_page */
+    struct list_query query;  /* request */
+    struct list_result page;  /* result; complete.  If it has `more`, see op_next_page */
     struct key_lease *leases; /* result: of each item; NULL if none of them has a lease */
-    struct blob *after;      /* private: holds query.after */
+    struct blob *after;       /* private: holds query.after */
 };
 
 /* `read.revision` is that of the first page, or 0. */
@@ -311,7 +311,7 @@ struct op {
     uint64_t deadline_ms;  /* on the host's monotonic clock */
     uint64_t client;       /* any number.  Clients take turns at large reads and expensive writes */
     struct credential credential; /* see "Authorization" below */
-    struct auth_need need; /* in addition to what the type needs */
+    struct auth_need need;        /* in addition to what the type needs */
     struct read_point read;
     /* Where to store the node's view at completion (node.h); each may be NULL. */
     struct node_status *status;

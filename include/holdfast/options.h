@@ -49,10 +49,10 @@ struct options {
     char peer_ca[OPTION_PATH_MAX], peer_crl[OPTION_PATH_MAX];
     char cluster_key_file[OPTION_PATH_MAX]; /* instead of the four above */
     bool insecure;                          /* allows an unprotected raft port */
-    bool auth;                             /* clients need a token or a certificate */
-    char root_token_file[OPTION_PATH_MAX]; /* "": none */
-    char audit_log[OPTION_PATH_MAX];       /* the same */
-    uint64_t request_rate, request_bytes;  /* per second, for all clients; 0: unlimited */
+    bool auth;                              /* clients need a token or a certificate */
+    char root_token_file[OPTION_PATH_MAX];  /* "": none */
+    char audit_log[OPTION_PATH_MAX];        /* the same */
+    uint64_t request_rate, request_bytes;   /* per second, for all clients; 0: unlimited */
     uint64_t identity_rate, identity_bytes; /* per identity */
     struct duration_range election;
     uint64_t heartbeat_ms;
@@ -70,7 +70,7 @@ struct options {
     char trace_url[OPTION_PATH_MAX]; /* of a collector, or "" */
     uint64_t trace_per_million;      /* requests that begin a trace */
     uint64_t degraded_after_ms;
-    uint64_t slow_ms; /* requests that take this long are logged */
+    uint64_t slow_ms;         /* requests that take this long are logged */
     uint64_t memory_bytes;    /* the node's memory limit; 0: detect it */
     uint64_t connections_max; /* 0: as many as memory and descriptors allow */
     uint64_t request_size_max;

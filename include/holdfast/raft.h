@@ -303,12 +303,12 @@ struct raft_boot {
     const struct raft_config_at { /* the configurations after it in the log, in order */
         raft_index index;
         struct raft_members members;
-    } * configs;
+    } *configs;
     uint32_t n_configs;     /* the newest RAFT_CONFIGS_MAX are enough */
     const struct raft_run { /* entries first .. (next run's first - 1) have this term */
         raft_index first;
         raft_term term;
-    } * runs;
+    } *runs;
     uint32_t n_runs; /* 0 if the log is empty */
 };
 

@@ -13,8 +13,8 @@
 #define HOLDFAST_STATEMACHINE_H
 
 #include <holdfast/blob.h>
-#include <holdfast/kv.h>
 #include <holdfast/err.h>
+#include <holdfast/kv.h>
 #include <holdfast/storage.h>
 #include <holdfast/when.h>
 #include <holdfast/wire.h>
@@ -82,7 +82,7 @@ bool statemachine_row_decodes(enum state_table table, struct slice key, struct s
 enum state_divergence {
     DIVERGENCE_NONE,
     DIVERGENCE_UNDECIDED, /* no digest has a majority */
-    DIVERGENCE_CONFIRMED,   /* a majority agrees on a different digest */
+    DIVERGENCE_CONFIRMED, /* a majority agrees on a different digest */
 };
 enum state_divergence statemachine_divergence(const struct statemachine *sm);
 /* The index at which the mismatch was found. */
@@ -152,18 +152,18 @@ MUST_CHECK enum err statemachine_get(struct statemachine *sm, struct kv_position
                                      struct blob **buffer);
 
 struct list_query {
-    struct slice start;    /* first key, included; size 0: from the beginning */
-    struct slice end;      /* end, excluded; size 0: no bound */
-    struct slice prefix;   /* only keys with this prefix; size 0: all */
-    struct slice after;    /* a cursor: continue after this key (before it, descending) */
+    struct slice start;  /* first key, included; size 0: from the beginning */
+    struct slice end;    /* end, excluded; size 0: no bound */
+    struct slice prefix; /* only keys with this prefix; size 0: all */
+    struct slice after;  /* a cursor: continue after this key (before it, descending) */
     bool descending;
-    bool keys_only;        /* items come without value; reads only the index */
-    bool count_only;       /* no items, just the count of all; the limits below do not apply */
-    bool changed_only;     /* with `keys_only`: instead of the view's keys, those that have been
-                            * put or deleted after it.  Only `key` is set in the items */
-    uint32_t limit;        /* of items; 0: none */
-    uint32_t bytes_max;    /* of the encoded items, but there is at least one; 0: PAGE_BYTES_MAX */
-};                         /* slices have at most KEY_SIZE_MAX bytes, `end` one more (ASSERT) */
+    bool keys_only;     /* items come without value; reads only the index */
+    bool count_only;    /* no items, just the count of all; the limits below do not apply */
+    bool changed_only;  /* with `keys_only`: instead of the view's keys, those that have been
+                         * put or deleted after it.  Only `key` is set in the items */
+    uint32_t limit;     /* of items; 0: none */
+    uint32_t bytes_max; /* of the encoded items, but there is at least one; 0: PAGE_BYTES_MAX */
+}; /* slices have at most KEY_SIZE_MAX bytes, `end` one more (ASSERT) */
 
 /* The query's key range, ignoring its cursor: from `lower` to `upper`, excluded; size 0: no bound.
  * `buf` (KEY_SIZE_MAX bytes) is borrowed like the query. */
@@ -174,11 +174,11 @@ struct list_query list_query_of(const struct kv_op *op);
 
 struct list_result { /* zeros: not begun */
     struct kv_page items;
-    uint64_t n;        /* of items; with count_only the number of keys */
+    uint64_t n;         /* of items; with count_only the number of keys */
     uint64_t unchanged; /* keys that `changed_only` has left out; depends on the sweep */
-    bool complete;     /* else the work ran out: call again with the same view and query */
-    bool more;         /* if complete: the range has another key, */
-    struct blob *last; /* after this one */
+    bool complete;      /* else the work ran out: call again with the same view and query */
+    bool more;          /* if complete: the range has another key, */
+    struct blob *last;  /* after this one */
 };
 void list_result_clear(struct list_result *result); /* frees what it holds, and zeroes it */
 
@@ -213,7 +213,7 @@ struct history_query {
     uint64_t examined_max; /* a prefix: the page ends after this many bytes of any keys' changes */
 };
 
-struct history_result { /* zeros: not begun */
+struct history_result {     /* zeros: not begun */
     struct kv_page changes; /* newest first: kv_page_next_change */
     uint64_t *times_ms;     /* of each; 0: unknown */
     uint32_t n;
@@ -353,7 +353,7 @@ bool statemachine_permits(const struct statemachine *sm, const struct command *c
 
 /* Each role and token as the command that made it: role_decode, token_decode (wire.h). */
 struct auth_list {
-    bool own; /* input: only the caller's own token, if any, and its roles */
+    bool own;          /* input: only the caller's own token, if any, and its roles */
     struct slice user; /* with `own`, only for CREDENTIAL_NODE: the token of this name instead */
     uint32_t n_roles, n_tokens;
     struct blob *roles[ROLES_MAX], *tokens[TOKENS_MAX]; /* by name; by id */
@@ -370,13 +370,13 @@ void auth_list_clear(struct auth_list *list); /* drops its references */
 
 struct lease {
     struct lease_info info;
-    uint64_t n_keys; /* includes the changes of an unfinished entry */
+    uint64_t n_keys;          /* includes the changes of an unfinished entry */
     raft_term renewed_term;   /* no later term has answered a keepalive; 0: see the next */
     uint64_t silent_since_ms; /* it has had none since this time on the lease clock */
     /* the node's: */
-    uint64_t due_ms;    /* 0: not decided yet; see statemachine_lease_due */
-    raft_term term;     /* in which due_ms was set */
-    raft_term ending;   /* its end was proposed in this term */
+    uint64_t due_ms;  /* 0: not decided yet; see statemachine_lease_due */
+    raft_term term;   /* in which due_ms was set */
+    raft_term ending; /* its end was proposed in this term */
 };
 /* Borrowed until the next apply; NULL if not found. */
 struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id);

@@ -41,7 +41,7 @@ enum {
 };
 
 struct record {
-    raft_index index;     /* not encoded, but covered by the checksum */
+    raft_index index; /* not encoded, but covered by the checksum */
     raft_term term;
     enum raft_kind kind;
     uint64_t time_ms;     /* the leader's wall clock when it proposed */
@@ -118,8 +118,8 @@ enum command_type {
  *
  * Guards see the state before the program; other operations see the effects of earlier ones. */
 enum kv_op_type {
-    KV_SET = 1,    /* one key */
-    KV_ADD = 2,    /* to one key's decimal 64-bit integer; an absent key counts as 0 */
+    KV_SET = 1, /* one key */
+    KV_ADD = 2, /* to one key's decimal 64-bit integer; an absent key counts as 0 */
     KV_DELETE = 3,
     KV_GET = 4,
     KV_GUARD = 5,  /* a comparison; skips unless it holds for every key in its scope */
@@ -174,7 +174,7 @@ struct kv_op {
     uint64_t number;    /* KV_ADD: the increment, an int64_t.  Other guards: the operand.  KV_GET of
                          * a prefix or range, unless `deferrable`: the limit, 1..PAGE_KEYS_MAX */
     enum kv_condition condition;
-    uint64_t revision;  /* for CONDITION_REVISION */
+    uint64_t revision; /* for CONDITION_REVISION */
 
     /* KV_SET */
     uint64_t lease;              /* 0: none */
@@ -249,10 +249,10 @@ bool command_uses_keys(struct slice command); /* a program, or a client's comman
 /* ---- leases */
 
 struct lease_info {
-    uint64_t id;     /* random, not 0 */
-    uint64_t ttl_ms; /* LEASE_TTL_MIN_MS..LEASE_TTL_MAX_MS */
-    uint64_t owner;  /* the token whose share it counts for; 0: none.  Set at apply time */
-    bool single;     /* created for one key with a time to live; deleted with that key */
+    uint64_t id;        /* random, not 0 */
+    uint64_t ttl_ms;    /* LEASE_TTL_MIN_MS..LEASE_TTL_MAX_MS */
+    uint64_t owner;     /* the token whose share it counts for; 0: none.  Set at apply time */
+    bool single;        /* created for one key with a time to live; deleted with that key */
     raft_index granted; /* the entry that granted it, since an id may be used again; or 0 */
 };
 struct blob *command_encode_lease(const struct lease_info *lease);
@@ -264,7 +264,7 @@ struct blob *command_encode_end_unused_lease(uint64_t id);
 /* `readonly`: reports the remaining time without renewing. */
 struct blob *command_encode_keep_lease(uint64_t id, bool readonly);
 struct blob *command_encode_renew_lease(uint64_t id);
-struct blob *command_encode_jump(uint64_t min_revision); /* 0..JUMP_REVISION_MAX */
+struct blob *command_encode_jump(uint64_t min_revision);     /* 0..JUMP_REVISION_MAX */
 struct blob *command_encode_lease_time(uint64_t elapsed_ms); /* 1..LEASE_TTL_MAX_MS */
 
 /* Decode a COMMAND_SET_ROLE or COMMAND_SET_TOKEN; slices borrow from `bytes`.  False if invalid. */
@@ -278,14 +278,14 @@ bool edit_decode(struct slice bytes, struct auth_edit *out); /* a COMMAND_EDIT_A
  * IMPORT_ITEMS_MAX changes or leases. */
 
 enum import_action {
-    IMPORT_BEGIN = 1, /* locks out clients, and any earlier session.  `revision` is the source's,
-                       * or 0 to only take over an import that is under way */
-    IMPORT_CLEAR,     /* removes some of the keys */
-    IMPORT_LOAD,      /* changes in any order, up to `revision`; the history ends there */
-    IMPORT_APPEND,    /* the copy is exact at `revision`; the changes are the next revisions */
+    IMPORT_BEGIN = 1,    /* locks out clients, and any earlier session.  `revision` is the source's,
+                          * or 0 to only take over an import that is under way */
+    IMPORT_CLEAR,        /* removes some of the keys */
+    IMPORT_LOAD,         /* changes in any order, up to `revision`; the history ends there */
+    IMPORT_APPEND,       /* the copy is exact at `revision`; the changes are the next revisions */
     IMPORT_RESET_LEASES, /* each lease lasts only as long as it has keys, unless it is set again */
     IMPORT_SET_LEASES,
-    IMPORT_FINISH,    /* admits clients.  The copy must be exact at `revision`, or empty */
+    IMPORT_FINISH, /* admits clients.  The copy must be exact at `revision`, or empty */
 };
 
 struct import_step {
@@ -320,7 +320,7 @@ bool idempotency_next_done(struct slice *done, struct slice *key); /* takes the 
 /* Returns a copy of the command whose header has this key.  The result may be larger than
  * COMMAND_SIZE_MAX. */
 struct blob *command_encode_idempotent(const struct idempotency *idempotency, struct slice command);
-bool command_is_idempotent(struct slice command);  /* it has an idempotency key */
+bool command_is_idempotent(struct slice command); /* it has an idempotency key */
 
 /* Their rows in the state.  The row whose key is IDEMPOTENCY_ROW alone holds the clock. */
 enum {
@@ -362,12 +362,12 @@ struct command {
     uint64_t elapsed_ms;       /* lease time */
     uint64_t window, quota;    /* window */
     struct import_step import;
-    struct lease_info lease;   /* set lease; end, keep, renew: only the id */
-    bool readonly;                 /* keep lease: does not renew it */
-    bool if_unused;            /* end lease: only if no key is bound to it */
-    struct idempotency idempotency;          /* zeros: it has no idempotency key */
-    struct slice subject;      /* set role or token: the command's bytes, for role_decode and
-                                * token_decode, which then succeed; delete: the name or id */
+    struct lease_info lease;        /* set lease; end, keep, renew: only the id */
+    bool readonly;                  /* keep lease: does not renew it */
+    bool if_unused;                 /* end lease: only if no key is bound to it */
+    struct idempotency idempotency; /* zeros: it has no idempotency key */
+    struct slice subject;           /* set role or token: the command's bytes, for role_decode and
+                                     * token_decode, which then succeed; delete: the name or id */
 };
 
 /* Decodes into `ops`, an array of PROGRAM_OPS_MAX elements.  ERR_CORRUPT if invalid; a program is
@@ -382,35 +382,35 @@ bool command_is_readonly(struct slice command);
 /* Fields that its type does not use are zero. */
 struct kv_result {
     enum kv_op_type type;
-    bool holds;               /* guard */
-    bool created;             /* set, add: the key was not there before */
-    bool more;                /* get: the range has keys beyond these items */
-    bool deferred;            /* get: there are no items; the requester reads them at `view` */
-    bool exact;               /* import: the copy equals the source at this revision */
+    bool holds;                /* guard */
+    bool created;              /* set, add: the key was not there before */
+    bool more;                 /* get: the range has keys beyond these items */
+    bool deferred;             /* get: there are no items; the requester reads them at `view` */
+    bool exact;                /* import: the copy equals the source at this revision */
     uint64_t digest, contents; /* import: see import_digest; the number of keys and leases */
     uint64_t revision, create_revision, version; /* set, add: the key's, afterwards.  Revert:
                                                   * `revision` is its `as_of` */
-    uint64_t deleted;         /* delete, revert: how many keys */
-    uint64_t put, skipped;    /* revert: the same */
-    uint64_t put_bytes;       /* revert: of the keys and values put, with KEY_OVERHEAD.
-                               * Set: of the value that it kept */
-    struct kv_position view;  /* get, if deferred */
-    struct slice value;       /* add: the sum.  Get: its items, for kv_items_next; none if the key
-                               * is absent.  Revert: the first keys of each enum revert_action,
-                               * which is their `version`.  At most BATCH_RESULT_MAX bytes in all
-                               * results */
+    uint64_t deleted;                            /* delete, revert: how many keys */
+    uint64_t put, skipped;                       /* revert: the same */
+    uint64_t put_bytes;      /* revert: of the keys and values put, with KEY_OVERHEAD.
+                              * Set: of the value that it kept */
+    struct kv_position view; /* get, if deferred */
+    struct slice value;      /* add: the sum.  Get: its items, for kv_items_next; none if the key
+                              * is absent.  Revert: the first keys of each enum revert_action,
+                              * which is their `version`.  At most BATCH_RESULT_MAX bytes in all
+                              * results */
 };
 
 struct command_result {
-    enum err err;             /* OK, ERR_CONDITION_FAILED, ERR_TOO_LARGE, ERR_BAD_REQUEST,
-                               * ERR_NO_INTEGER, ERR_OUT_OF_RANGE (also a future revision),
-                               * ERR_COMPACTED.  With an identity, or on roles and tokens:
-                               * ERR_UNAUTHENTICATED, ERR_FORBIDDEN, ERR_NO_ROLE, ERR_NO_TOKEN,
-                               * ERR_TOKEN_EXISTS.  With a lease: ERR_NO_LEASE.  Beyond the window
-                               * or the quota: ERR_NO_SPACE */
-    uint64_t needed_bytes;    /* beyond the window: its charge is at least this.  Not encoded */
-    uint64_t revision;        /* the store's, after it */
-    raft_index index;         /* of the entry */
+    enum err err;          /* OK, ERR_CONDITION_FAILED, ERR_TOO_LARGE, ERR_BAD_REQUEST,
+                            * ERR_NO_INTEGER, ERR_OUT_OF_RANGE (also a future revision),
+                            * ERR_COMPACTED.  With an identity, or on roles and tokens:
+                            * ERR_UNAUTHENTICATED, ERR_FORBIDDEN, ERR_NO_ROLE, ERR_NO_TOKEN,
+                            * ERR_TOKEN_EXISTS.  With a lease: ERR_NO_LEASE.  Beyond the window
+                            * or the quota: ERR_NO_SPACE */
+    uint64_t needed_bytes; /* beyond the window: its charge is at least this.  Not encoded */
+    uint64_t revision;     /* the store's, after it */
+    raft_index index;      /* of the entry */
     raft_term term;
     bool otherwise;           /* OK: a guard did not hold, as when `else` was applied */
     bool replayed;            /* all of this is from an earlier entry with the same idempotency
@@ -442,13 +442,13 @@ enum { INCARNATION_SIZE = 16, ENVELOPE_SIZE = 64 };
  *     request   envelope (1 -> 2) | FRAME_RAFT: append, 2 records | FRAME_RAFT: heartbeat
  *     response  envelope (2 -> 1) | any frames that server 2 has ready for server 1 */
 struct envelope {
-    uint64_t cluster;                           /* id of the cluster */
+    uint64_t cluster; /* id of the cluster */
     raft_id from, to;
     unsigned char incarnation[INCARNATION_SIZE]; /* of the sender's data directory */
     uint32_t n_frames;
     uint16_t cluster_version; /* the highest that the sender supports */
-    const char *raft_addr; /* the sender's advertised address, or NULL.  Not encoded here: the
-                            * transport carries it separately */
+    const char *raft_addr;    /* the sender's advertised address, or NULL.  Not encoded here: the
+                               * transport carries it separately */
 };
 
 void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE_SIZE]);
@@ -456,20 +456,20 @@ void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE
 MUST_CHECK enum err envelope_decode(struct slice bytes, struct envelope *out, const char **why);
 
 enum frame_type {
-    FRAME_RAFT = 1,          /* one raft_msg, with its records if it is an append */
-    FRAME_FORWARD = 2,       /* a follower hands a client's command to the leader */
+    FRAME_RAFT = 1,    /* one raft_msg, with its records if it is an append */
+    FRAME_FORWARD = 2, /* a follower hands a client's command to the leader */
     FRAME_FORWARD_REPLY = 3,
-    FRAME_READ_INDEX = 4,    /* a follower asks for an index to read at */
+    FRAME_READ_INDEX = 4, /* a follower asks for an index to read at */
     FRAME_READ_INDEX_REPLY = 5,
-    FRAME_INFO = 6,          /* a follower asks for the leader's view of the cluster */
+    FRAME_INFO = 6, /* a follower asks for the leader's view of the cluster */
     FRAME_INFO_REPLY = 7,
     FRAME_DIGEST = 8,        /* the leader requests the state digest at an index, and sends the last
                               * digest that a majority agreed on */
-    FRAME_SNAPSHOT_OPEN = 9,        /* a follower asks the leader for a snapshot to fetch */
+    FRAME_SNAPSHOT_OPEN = 9, /* a follower asks the leader for a snapshot to fetch */
     FRAME_SNAPSHOT_OPEN_REPLY = 10,
-    FRAME_SNAPSHOT_READ = 11,       /* requests one chunk */
+    FRAME_SNAPSHOT_READ = 11, /* requests one chunk */
     FRAME_SNAPSHOT_CHUNK = 12,
-    FRAME_CHANGE = 13,              /* a change of the members, handed to the leader */
+    FRAME_CHANGE = 13, /* a change of the members, handed to the leader */
     FRAME_CHANGE_REPLY = 14,
     FRAME_DIGEST_REPLY = 15,
     FRAME_ACKNOWLEDGED = 16, /* a member's receipt for what it has acknowledged; a leader returns
@@ -496,14 +496,14 @@ enum member_change_type {
 
 struct member_change {
     enum member_change_type type;
-    raft_id id;                       /* ADD: the new member; else the affected member */
-    raft_id new_id;                 /* REPLACE */
-    char raft_addr[ADDRESS_MAX + 1];  /* ADD, REPLACE: the new member's; MOVE: the new one */
+    raft_id id;                      /* ADD: the new member; else the affected member */
+    raft_id new_id;                  /* REPLACE */
+    char raft_addr[ADDRESS_MAX + 1]; /* ADD, REPLACE: the new member's; MOVE: the new one */
     /* ADD, REPLACE: set if the new member itself sends the request; else 0.  That member takes over
      * the id of a learner that was added for its address and has never started. */
     raft_incarnation incarnation;
     bool stay_learner;
-    bool force;                       /* even if a learner is unresponsive or lagging */
+    bool force; /* even if a learner is unresponsive or lagging */
 };
 
 enum { CHANGE_WHY_MAX = 400 };
@@ -598,8 +598,8 @@ struct frame {
     union {
         struct { /* append: records[i] is for entry prev + 1 + i, already checked */
             struct raft_msg msg;
-            struct record *records;       /* decoded, in the caller's array */
-            struct slice *record_bytes;   /* the same, undecoded, to be stored as they are */
+            struct record *records;     /* decoded, in the caller's array */
+            struct slice *record_bytes; /* the same, undecoded, to be stored as they are */
         } raft;
         struct {
             uint32_t timeout_ms;
@@ -633,13 +633,13 @@ struct frame {
         } read_index_reply;
         struct leader_view info_reply;
         struct {
-            raft_index applied; /* the sender's; it cannot use an older snapshot */
+            raft_index applied;        /* the sender's; it cannot use an older snapshot */
             uint64_t damaged_checksum; /* of a snapshot that arrived damaged; 0: none */
             uint64_t max_size;         /* of a snapshot that the sender can store; 0: any */
         } snapshot_open;
         struct {
-            uint64_t file;     /* the sender's number for it; 0: retry later, see wait_ms */
-            uint32_t wait_ms;  /* file 0: retry after this delay */
+            uint64_t file;    /* the sender's number for it; 0: retry later, see wait_ms */
+            uint32_t wait_ms; /* file 0: retry after this delay */
             struct snapshot_info info;
             struct slice configuration; /* as of info.index, encoded, not decoded yet; may be
                                          * empty */
@@ -657,7 +657,7 @@ struct frame {
             raft_index index;        /* asked for, not 0 */
             raft_index agreed_index; /* 0: nothing yet, and `agreed` is 0 */
             uint64_t agreed;
-            bool undecided;          /* no digest for `index` has a majority */
+            bool undecided; /* no digest for `index` has a majority */
         } digest;
         struct {
             enum digest_status status;

@@ -354,7 +354,7 @@ void call_keepalive(struct call *call, uint64_t lease, void (*finish)(struct cal
 void call_query_ttl(struct call *call, uint64_t lease, void (*finish)(struct call *))
 {
     call_prepare(call, OP_KEEPALIVE)->keepalive =
-        (struct keepalive_op) { .lease = lease, .query_only = true };
+        (struct keepalive_op){ .lease = lease, .query_only = true };
     call_submit_op(call, finish);
 }
 

@@ -36,7 +36,7 @@ enum route_needs {
 };
 
 struct route {
-    uint32_t methods;  /* bits of enum http_method */
+    uint32_t methods; /* bits of enum http_method */
     const char *path;
     bool prefix;       /* `path` is a prefix */
     const char *label; /* for display: "PUT /kv/{key}" */
@@ -61,41 +61,41 @@ struct dialect {
 struct call {
     TAILQ_ENTRY(call) link;
     struct worker *worker;
-    struct http_request *http; /* NULL: already answered, or a background call */
-    const struct route *route; /* NULL: none matches */
+    struct http_request *http;     /* NULL: already answered, or a background call */
+    const struct route *route;     /* NULL: none matches */
     const struct dialect *dialect; /* NULL: REST */
-    struct rpc *rpc;           /* etcd's API: see etcd/rpc.h */
+    struct rpc *rpc;               /* etcd's API: see etcd/rpc.h */
     uint64_t started_us;
     struct parameters parameters;
-    struct slice key; /* borrowed from the request */
+    struct slice key;               /* borrowed from the request */
     struct idempotency idempotency; /* the same; goes with the first write of the call */
     bool idempotency_sent;
-    bool is_write;    /* it has submitted a command that may change something */
-    bool replayed;    /* that write was a retry */
-    bool is_txn;      /* errors name the operation's branch: */
+    bool is_write;         /* it has submitted a command that may change something */
+    bool replayed;         /* that write was a retry */
+    bool is_txn;           /* errors name the operation's branch: */
     uint32_t n_if, n_then; /* as given to command_encode_txn */
 
     struct op op;
-    struct blob *earlier_command;      /* see call_command */
-    bool from_node;                    /* it arrived on the raft port */
-    bool submitted;                    /* the op is not completed yet */
+    struct blob *earlier_command; /* see call_command */
+    bool from_node;               /* it arrived on the raft port */
+    bool submitted;               /* the op is not completed yet */
     void (*finish)(struct call *call);
-    atomic_bool abandoned;             /* the result is not needed any more */
-    bool hung_up;                      /* the client is known to be gone */
-    struct node_status node;           /* when the last op was completed */
-    bool has_node_status;              /* `node` is valid */
-    void *ctx;                         /* the handler's state; freed with the call */
-    void (*clear_ctx)(void *ctx);      /* frees what `ctx` owns, on any thread; or NULL */
-    void *ctx_data;                    /* the same, for data that can be freed earlier */
-    void (*stop)(struct call *);       /* see call_on_stop */
-    void (*refused)(struct call *);    /* replaces `finish` if the node denies access; or NULL */
-    void (*on_denied)(struct call *);  /* the handler's, before that response is sent; or NULL */
-    bool is_probe;                     /* arrived on the probe port, which needs no credential */
-    bool is_anonymous;                 /* the node requires an identity, and the client has none */
-    uint64_t client_key;               /* for rate limits and budgets, if `has_client` */
-    bool has_client;                   /* else it is a peer's, a probe's, or the server's own */
-    uint64_t held[API_BUDGETS];        /* see client_budgets.h */
-    bool gives_way;                    /* it must end, because other clients need what it holds */
+    atomic_bool abandoned;            /* the result is not needed any more */
+    bool hung_up;                     /* the client is known to be gone */
+    struct node_status node;          /* when the last op was completed */
+    bool has_node_status;             /* `node` is valid */
+    void *ctx;                        /* the handler's state; freed with the call */
+    void (*clear_ctx)(void *ctx);     /* frees what `ctx` owns, on any thread; or NULL */
+    void *ctx_data;                   /* the same, for data that can be freed earlier */
+    void (*stop)(struct call *);      /* see call_on_stop */
+    void (*refused)(struct call *);   /* replaces `finish` if the node denies access; or NULL */
+    void (*on_denied)(struct call *); /* the handler's, before that response is sent; or NULL */
+    bool is_probe;                    /* arrived on the probe port, which needs no credential */
+    bool is_anonymous;                /* the node requires an identity, and the client has none */
+    uint64_t client_key;              /* for rate limits and budgets, if `has_client` */
+    bool has_client;                  /* else it is a peer's, a probe's, or the server's own */
+    uint64_t held[API_BUDGETS];       /* see client_budgets.h */
+    bool gives_way;                   /* it must end, because other clients need what it holds */
     bool is_metered;
     size_t metered_bytes; /* of the request */
     struct {              /* see copying_writes.h */
@@ -103,12 +103,12 @@ struct call {
         TAILQ_ENTRY(call) link;
         struct call *next_due;
     } copying;
-    bool is_audited;                   /* its line was written before the response */
-    bool is_over_limit;                /* refused by a rate limit */
-    char address[HTTP_PEER_MAX];       /* the client's, once answered, if there is an audit log */
-    struct trace_context trace;        /* its span here; zeros: it has none */
+    bool is_audited;             /* its line was written before the response */
+    bool is_over_limit;          /* refused by a rate limit */
+    char address[HTTP_PEER_MAX]; /* the client's, once answered, if there is an audit log */
+    struct trace_context trace;  /* its span here; zeros: it has none */
     unsigned char trace_parent[8];
-    struct task task;                  /* to another thread: */
+    struct task task; /* to another thread: */
     void (*next)(struct call *call);
 
     /* headers of this response, in addition to the common ones */
@@ -120,7 +120,7 @@ struct call {
     const char *policy; /* Content-Security-Policy */
     const char *origin; /* of an allowed web page, which may read the response; borrowed from the
                          * request */
-    char *location; /* owned */
+    char *location;     /* owned */
 };
 
 /* ---- call.c: the only way to the node */
@@ -209,10 +209,10 @@ struct failure {
     uint64_t revision;
     bool has_operation; /* of a batch, from 0 */
     uint32_t operation;
-    bool has_holder;    /* of a lock: its value */
+    bool has_holder; /* of a lock: its value */
     struct slice holder;
-    const char *branch; /* of a transaction: "if", "then" or "else"; or NULL */
-    struct slice key; /* of that operation */
+    const char *branch;       /* of a transaction: "if", "then" or "else"; or NULL */
+    struct slice key;         /* of that operation */
     uint64_t oldest_revision; /* the oldest available; 0: omitted */
     uint64_t oldest_time_ms;  /* of that revision; 0: omitted */
 };

@@ -41,7 +41,8 @@ static void thin_out(struct worker *worker, struct call_list *calls, enum api_bu
     TAILQ_FOREACH (call, calls, link)
         n += can_free(call, which, victim.client);
     n = (n * victim.excess + victim.held - 1) / victim.held;
-    TAILQ_FOREACH_REVERSE (call, calls, call_list, link) {
+    TAILQ_FOREACH_REVERSE(call, calls, call_list, link)
+    {
         if (n == 0)
             return;
         if (!can_free(call, which, victim.client))

@@ -67,7 +67,7 @@ struct worker {
     struct api *api;
     bool has_thread; /* it has a thread of its own */
     struct event_base *base;
-    struct http_server *http; /* NULL: no listener, only requests from api_handle */
+    struct http_server *http;   /* NULL: no listener, only requests from api_handle */
     struct http_server *probes; /* the plain port for probes; or NULL */
     bool stopping;
     TAILQ_HEAD(call_list, call) calls; /* not answered yet */
@@ -83,12 +83,12 @@ struct worker {
     struct task_outbox to_main;
     struct task_outbox from_main; /* the loop's end: to `inbox` */
     struct task stop, end;
-    struct event *refresh;   /* a timer, for `node` */
+    struct event *refresh; /* a timer, for `node` */
 
     struct node_status node; /* for responses that no operation precedes */
     bool refreshing;
     struct reply_headers error_headers;
-    struct kv_op *ops;       /* PROGRAM_OPS_MAX elements, scratch within one function */
+    struct kv_op *ops; /* PROGRAM_OPS_MAX elements, scratch within one function */
     struct route_counts counts[ROUTES_MAX + 1];
     struct histogram latency[ROUTE_CLASSES];
     struct method_counts methods[METHODS_MAX];
@@ -106,7 +106,7 @@ struct api {
     struct parameter_defaults defaults;
     atomic_uint slow_ms; /* log requests that take this long; 0: none */
     atomic_uint watch_progress_ms;
-    struct hasher *hasher;  /* NULL until a password is hashed */
+    struct hasher *hasher; /* NULL until a password is hashed */
     bool hasher_stopped;
     struct budget budgets[API_BUDGETS];
     struct budget buffers;      /* of the connections of all workers */
@@ -118,12 +118,12 @@ struct api {
     struct browser_rules browsers;
     uint64_t started_ms;
     bool stopping;
-    bool detached;            /* from the node: no operation may begin any more */
+    bool detached; /* from the node: no operation may begin any more */
     const struct route *routes;
     size_t n_routes;
     struct worker *workers; /* [0] on the node's loop, which also serves the raft port */
     unsigned n_workers;
-    struct task_inbox inbox;  /* what workers send to the node's loop */
+    struct task_inbox inbox; /* what workers send to the node's loop */
 };
 
 /* On `base`, or with a thread of its own if that is NULL; does not listen or run yet.  False: out

@@ -54,7 +54,7 @@ void http_client_cancel(struct http_client *client)
 
 static void set_timer(struct http_client *client, uint32_t ms)
 {
-    event_add(client->timer, &(struct timeval) { ms / 1000, ms % 1000 * 1000 });
+    event_add(client->timer, &(struct timeval){ ms / 1000, ms % 1000 * 1000 });
 }
 
 static void fail_step(struct http_client *client, enum http_client_failure step, const char *reason)
@@ -159,7 +159,7 @@ static void on_dialed(void *arg, const struct dial_result *result)
     }
     client->remote = result->remote;
     /* Without it a second small write waits 40 ms for a delayed acknowledgement. */
-    (void)setsockopt(result->fd, IPPROTO_TCP, TCP_NODELAY, &(int) { 1 }, sizeof(int));
+    (void)setsockopt(result->fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
     require_memory(bufferevent_setfd(client->bev, result->fd) == 0); /* starts the handshake */
     bufferevent_priority_set(client->bev, 0);
     if (tls_is_secure(client->bev))
@@ -186,7 +186,7 @@ struct http_client *http_client_start(struct event_base *base,
     bool valid = address_parse(request->address, false, host, &port, why);
     int options = BEV_OPT_CLOSE_ON_FREE | BEV_OPT_DEFER_CALLBACKS;
     struct http_client *client = memory_new(sizeof *client);
-    *client = (struct http_client) {
+    *client = (struct http_client){
         .bev = request->tls == NULL
                    ? bufferevent_socket_new(base, -1, options)
                    : tls_connect(request->tls, base, request->any_host ? NULL : host, request->key,

@@ -54,7 +54,7 @@ static void advance(struct dial *dial);
 
 static struct timeval timeval_of(uint32_t ms)
 {
-    return (struct timeval) { ms / 1000, ms % 1000 * 1000 };
+    return (struct timeval){ ms / 1000, ms % 1000 * 1000 };
 }
 
 /* Returns the attempt's socket. */
@@ -87,7 +87,7 @@ static void finish(struct dial *dial)
 
 static void note_failure(struct dial *dial, enum http_client_failure step, const char *reason)
 {
-    dial->result = (struct dial_result) { .failure = step, .reason = reason, .fd = -1 };
+    dial->result = (struct dial_result){ .failure = step, .reason = reason, .fd = -1 };
 }
 
 /* ---- resolving */
@@ -121,7 +121,7 @@ static bool is_hinted(const struct dial *dial, const struct socket_address *addr
 
 static void add_attempt(struct dial *dial, const struct socket_address *address)
 {
-    dial->attempts[dial->n_attempts++] = (struct attempt) { .dial = dial, .remote = *address };
+    dial->attempts[dial->n_attempts++] = (struct attempt){ .dial = dial, .remote = *address };
 }
 
 /* Begins after the hint's address: that one was either tried first, or is the least promising. */
@@ -170,11 +170,11 @@ static void on_attempt_ended(evutil_socket_t fd, short what, void *arg)
     struct dial *dial = attempt->dial;
     int error = ETIMEDOUT;
     if ((what & EV_WRITE) &&
-        getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &(socklen_t) { sizeof error }) != 0)
+        getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &(socklen_t){ sizeof error }) != 0)
         error = errno;
     if (error == 0) {
-        dial->result = (struct dial_result) { .fd = end_attempt(attempt),
-                                              .remote = attempt->remote };
+        dial->result =
+            (struct dial_result){ .fd = end_attempt(attempt), .remote = attempt->remote };
         finish(dial);
         return;
     }

@@ -28,9 +28,9 @@ static struct addrinfo *resolve(const char *host, char *message)
     int error = getaddrinfo(host, "0", &hints, &found);
     if (error == 0)
         return found;
-    snprintf(message, HTTP_MESSAGE_MAX, "the host '%s' cannot be resolved: %s",
-             host != NULL ? host : "::",
-             error == EAI_SYSTEM ? strerror(errno) : gai_strerror(error));
+    snprintf(
+        message, HTTP_MESSAGE_MAX, "the host '%s' cannot be resolved: %s",
+        host != NULL ? host : "::", error == EAI_SYSTEM ? strerror(errno) : gai_strerror(error));
     return NULL;
 }
 

@@ -111,7 +111,7 @@ static struct event *new_event(struct http_server *server, event_callback_fn cal
 }
 
 static enum err open_listeners(const struct http_config *config, struct listeners *out,
-                                char *message)
+                               char *message)
 {
     if (config->port_owner == NULL)
         return address_listen(config->address, out, message);

@@ -98,8 +98,8 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
         }
         event.recv.entries = entries;
         source = (struct source){ .records = frame->raft.records,
-                                   .bytes = frame->raft.record_bytes,
-                                   .owner = body };
+                                  .bytes = frame->raft.record_bytes,
+                                  .owner = body };
     } else if (node->n_log_writes >= LOG_WRITES_MAX - RESERVED_FROM_MESSAGES) {
         return;
     }

@@ -33,9 +33,9 @@
 #include <stdlib.h>
 
 enum {
-    APPEND_WINDOW = 64,       /* append messages in flight to one follower */
-    SWEEP_MS = 20,            /* resolution of request deadlines */
-    GREET_MS = 1000, /* how often a non-voter searches for the leader */
+    APPEND_WINDOW = 64, /* append messages in flight to one follower */
+    SWEEP_MS = 20,      /* resolution of request deadlines */
+    GREET_MS = 1000,    /* how often a non-voter searches for the leader */
 };
 
 struct timers {
@@ -125,10 +125,10 @@ static void on_refused(void *arg, raft_id peer, const char *why)
 struct network_events node_network_events(struct node *node)
 {
     return (struct network_events){ .on_body = inbox_body,
-                                     .on_unreachable = inbox_unreachable,
-                                     .on_unsent = inbox_unsent,
-                                     .on_refused = on_refused,
-                                     .arg = node };
+                                    .on_unreachable = inbox_unreachable,
+                                    .on_unsent = inbox_unsent,
+                                    .on_refused = on_refused,
+                                    .arg = node };
 }
 
 /* ---- operations */

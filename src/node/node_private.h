@@ -50,12 +50,12 @@ struct node {
     raft_index commit;
     raft_index catch_up_index; /* first commit index that a quorum confirmed since startup;
                                 * UINT64_MAX: none yet */
-    raft_term boot_term; /* the term at startup */
+    raft_term boot_term;       /* the term at startup */
 
     /* the log's state (log_writer.c) */
-    raft_index durable;        /* entries up to here are durable, with no truncation pending */
+    raft_index durable;         /* entries up to here are durable, with no truncation pending */
     raft_ticket durable_ticket; /* the newest write that is durable */
-    uint32_t n_log_writes;     /* unfinished, <= LOG_WRITES_MAX */
+    uint32_t n_log_writes;      /* unfinished, <= LOG_WRITES_MAX */
 
     /* latency.c */
     bool disk_stalled; /* it hangs, or a majority does far better */
@@ -71,21 +71,21 @@ struct node {
     /* reads_submit_admission: this node has applied all that was committed when the op came. */
     void (*on_admission)(struct node *node, struct op *op);
 
-    bool stopping;         /* no new requests; pending ones may finish */
-    bool removed;          /* from the cluster; also no new requests */
-    bool installing;       /* a snapshot: nothing is applied or flushed meanwhile */
-    bool apply_waits;      /* the next committed entry does not fit into the state's file */
-    bool rewriting;        /* the state, to defragment it: no flush or fetch begins meanwhile */
+    bool stopping;           /* no new requests; pending ones may finish */
+    bool removed;            /* from the cluster; also no new requests */
+    bool installing;         /* a snapshot: nothing is applied or flushed meanwhile */
+    bool apply_waits;        /* the next committed entry does not fit into the state's file */
+    bool rewriting;          /* the state, to defragment it: no flush or fetch begins meanwhile */
     bool snapshot_too_large; /* it needs one, and has no space for it */
-    bool stateless;        /* the state is damaged, and `sm` is empty; implies `installing` */
-    bool lost;             /* it has lost acknowledged writes, and will stop */
-    uint64_t next_request; /* next request id; unique within this process */
+    bool stateless;          /* the state is damaged, and `sm` is empty; implies `installing` */
+    bool lost;               /* it has lost acknowledged writes, and will stop */
+    uint64_t next_request;   /* next request id; unique within this process */
 
     /* A snapshot or a defragmentation waits until the state store has these (node_demand_flush). */
     raft_index demanded_index;
     uint64_t demanded_sweep;
 
-    struct peer *peers;      /* the others */
+    struct peer *peers; /* the others */
     uint32_t n_peers;
     raft_id current_sender; /* sender of the frames being processed; must not be evicted */
     uint64_t non_member_logged_ms;
@@ -96,7 +96,7 @@ struct node {
     /* requests of clients */
     uint64_t n_writes, writes_bytes, n_reads;
     uint64_t state_waited_us, log_waited_us; /* the stores' waited_us when this iteration began */
-    uint64_t committed_us;      /* when this node learned that what it applies now is committed */
+    uint64_t committed_us; /* when this node learned that what it applies now is committed */
     struct op_list infos, changes;
     uint32_t n_changes;
 

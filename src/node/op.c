@@ -57,7 +57,7 @@ static void clear_write_result(struct write_op *write)
     write->result = NULL;
     program_run_free(write->run);
     write->run = NULL;
-    write->timing = (struct write_timing) { 0 };
+    write->timing = (struct write_timing){ 0 };
     write->confirming_term = 0;
 }
 
@@ -72,7 +72,7 @@ void op_clear_result(struct op *op)
         break;
     case OP_GET:
         blob_unref(op->get.buffer);
-        op->get = (struct get_op) { .key = op->get.key };
+        op->get = (struct get_op){ .key = op->get.key };
         break;
     case OP_LIST:
         list_result_clear(&op->list.page);
@@ -90,12 +90,11 @@ void op_clear_result(struct op *op)
         break;
     case OP_LEASE_GET:
         list_result_clear(&op->lease.keys);
-        op->lease = (struct lease_get_op) { .id = op->lease.id, .after = op->lease.after };
+        op->lease = (struct lease_get_op){ .id = op->lease.id, .after = op->lease.after };
         break;
     case OP_LEASE_LIST:
         free(op->leases.at);
-        op->leases =
-            (struct lease_list_op) { .after = op->leases.after, .limit = op->leases.limit };
+        op->leases = (struct lease_list_op){ .after = op->leases.after, .limit = op->leases.limit };
         break;
     case OP_WATCH:
         kv_page_clear(&op->watch.changes);

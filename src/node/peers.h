@@ -26,8 +26,8 @@ struct peer {
     uint64_t last_contact_ms; /* time of its last message; 0: never */
     uint64_t last_ms;         /* non-member: time of its last message, or of its removal */
     uint64_t refusal_logged_ms;
-    uint64_t refused_ms;        /* when it last refused this node as removed or replaced; 0:
-                                 * never */
+    uint64_t refused_ms; /* when it last refused this node as removed or replaced; 0:
+                          * never */
 
     /* peers.c: detects address changes and duplicate requests */
     bool moved;                          /* it advertises another address than the configuration */
@@ -42,13 +42,13 @@ struct peer {
     raft_index truncated_at;
     /* snapshot_fetch.c: the checksum of its last snapshot that arrived damaged; 0: none */
     uint64_t damaged_snapshot;
-    struct {                    /* follower_pacing.c, on the leader: how quickly it acknowledges */
-        raft_index timed;       /* this entry's acknowledgement is awaited; 0: none */
-        uint64_t since_us;      /* when it was sent */
-        uint64_t ack_us;        /* smoothed; 0: not known */
-        uint32_t linger_ms;     /* as set in the network */
+    struct {                /* follower_pacing.c, on the leader: how quickly it acknowledges */
+        raft_index timed;   /* this entry's acknowledgement is awaited; 0: none */
+        uint64_t since_us;  /* when it was sent */
+        uint64_t ack_us;    /* smoothed; 0: not known */
+        uint32_t linger_ms; /* as set in the network */
     } pace;
-    struct {                    /* digest_check.c, in this round */
+    struct { /* digest_check.c, in this round */
         bool answered;
         enum digest_status answer;
         uint64_t digest;
@@ -56,8 +56,8 @@ struct peer {
         bool logged;   /* that it differs */
         bool confirms; /* it confirms the leader's digest against this node's */
     } digest;
-    struct {                    /* lost_writes.c, on the leader: its newest receipt */
-        raft_term term;         /* 0: none */
+    struct {            /* lost_writes.c, on the leader: its newest receipt */
+        raft_term term; /* 0: none */
         raft_index index;
         uint64_t proof;
     } receipt;

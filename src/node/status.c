@@ -41,7 +41,7 @@ static void leader_http(const struct node *node, char out[ADDRESS_MAX + 1])
 void node_status(const struct node *node, struct node_status *out)
 {
     uint64_t now_ms = node_now(node);
-    *out = (struct node_status) {
+    *out = (struct node_status){
         .id = node->config.identity.id,
         .leader = node->leader,
         .vote = node->vote,
@@ -133,8 +133,10 @@ uint32_t node_members(const struct node *node, struct node_member *out)
     for (uint32_t i = 0; i < current->members.n; i++) {
         const struct raft_member *at = &current->members.at[i];
         struct node_member *member = &out[i];
-        *member = (struct node_member){ .id = at->id, .voter = at->voter || at->old_voter,
-                                        .leaving = at->leaving, .stays = current->stays[i],
+        *member = (struct node_member){ .id = at->id,
+                                        .voter = at->voter || at->old_voter,
+                                        .leaving = at->leaving,
+                                        .stays = current->stays[i],
                                         .replaces = current->replaces[i],
                                         .silence_ms = silence_of(node, at->id),
                                         .acknowledge_us = acknowledge_us(node, at->id) };

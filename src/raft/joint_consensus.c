@@ -52,12 +52,12 @@ static bool enter_joint(const struct raft_members *old, const struct raft_member
     for (uint32_t i = 0; i < old->n; i++) {
         uint32_t k = members_find(new, old->at[i].id);
         joint->at[joint->n++] =
-            (struct raft_member) { .id = old->at[i].id,
-                                   .incarnation =
-                                       k < new->n ? new->at[k].incarnation : old->at[i].incarnation,
-                                   .voter = k < new->n &&new->at[k].voter,
-                                   .old_voter = old->at[i].voter,
-                                   .leaving = k == new->n };
+            (struct raft_member){ .id = old->at[i].id,
+                                  .incarnation =
+                                      k < new->n ? new->at[k].incarnation : old->at[i].incarnation,
+                                  .voter = k < new->n &&new->at[k].voter,
+                                  .old_voter = old->at[i].voter,
+                                  .leaving = k == new->n };
     }
     for (uint32_t k = 0; k < new->n; k++) {
         if (members_find(old, new->at[k].id) < old->n)

@@ -323,7 +323,7 @@ void members_install(struct raft *r, raft_index last, const struct raft_members 
         old++;
     struct raft_config_at base = { .index = last, .members = *members };
     n = r->n_configs - old;
-    if (old == 0) {  /* only possible with a full history: the oldest is dropped */
+    if (old == 0) { /* only possible with a full history: the oldest is dropped */
         ASSERT(n > 0);
         old = 1;
         n--;

@@ -270,7 +270,7 @@ uint32_t raft_progress(const struct raft *r, struct raft_progress *out)
     for (uint32_t i = 0; i < r->members.n; i++) {
         const struct progress *p = &r->progress[i];
         out[i] =
-            (struct raft_progress) { .id = r->members.at[i].id, .voter = r->members.at[i].voter };
+            (struct raft_progress){ .id = r->members.at[i].id, .voter = r->members.at[i].voter };
         if (r->role != RAFT_LEADER)
             continue;
         out[i].match = p->match;

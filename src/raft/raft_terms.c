@@ -105,8 +105,8 @@ void terms_compact(struct raft_terms *terms, raft_index index)
     uint32_t gone = run_of(terms, index);
     terms->base_term = run_at(terms, gone)->term;
     terms->base = index;
-    bool ends_there = index == (gone + 1 < terms->n ? run_at(terms, gone + 1)->first - 1
-                                                    : terms->last);
+    bool ends_there =
+        index == (gone + 1 < terms->n ? run_at(terms, gone + 1)->first - 1 : terms->last);
     if (ends_there)
         gone++;
     terms->head = (terms->head + gone) % RAFT_RUNS_MAX;

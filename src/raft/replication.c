@@ -205,8 +205,8 @@ static void on_refused(struct raft *r, uint32_t slot, const struct raft_msg *msg
      * entries here of later terms than the follower's at `conflict` are not in its log.  If
      * something was lost on the way, this is the last entry that arrived, though it may not be
      * durable there yet. */
-    raft_index agree = terms_find(&r->log, msg->append_reply.conflict,
-                                  msg->append_reply.conflict_term);
+    raft_index agree =
+        terms_find(&r->log, msg->append_reply.conflict, msg->append_reply.conflict_term);
     if (agree >= prev)
         agree = prev - 1;
     if (agree < p->match)

@@ -74,8 +74,7 @@ static bool check_bootstrap(const struct options *out, char *why)
         snprintf(why, WHY_MAX, "discover finds the other nodes itself: use it without %s",
                  out->peers.n > 0 ? "peers" : "join");
     else if (!discovers && (out->expect > 0 || out->dns_server[0] != '\0'))
-        snprintf(why, WHY_MAX, "%s requires discover",
-                 out->expect > 0 ? "expect" : "dns-server");
+        snprintf(why, WHY_MAX, "%s requires discover", out->expect > 0 ? "expect" : "dns-server");
     else if (!enters && special)
         snprintf(why, WHY_MAX, "%s requires join or discover", word);
     else if (out->rejoin && (!enters || out->storage == STORAGE_MEMORY))

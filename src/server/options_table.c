@@ -31,11 +31,10 @@ static bool read_own_address(const struct flag *flag, const char *text, void *at
     if (!address_is_any(address))
         return true;
     const char *port = strrchr(address, ':');
-    snprintf(
-        why, WHY_MAX,
-        "%s is a wildcard address that others cannot connect to; to listen there, use "
-        "--%.4s-listen=%s --%.4s-addr=HOST%s with the name or address of this machine as HOST",
-        address, flag->name, address, flag->name, port);
+    snprintf(why, WHY_MAX,
+             "%s is a wildcard address that others cannot connect to; to listen there, use "
+             "--%.4s-listen=%s --%.4s-addr=HOST%s with the name or address of this machine as HOST",
+             address, flag->name, address, flag->name, port);
     return false;
 }
 
@@ -47,8 +46,7 @@ static bool read_addresses(const struct flag *flag, const char *text, void *at, 
         return false;
     for (uint32_t i = 0; i < list->n; i++) {
         if (address_is_any(list->at[i])) {
-            snprintf(why, WHY_MAX,
-                     "%s does not identify a machine: use the other node's raft-addr",
+            snprintf(why, WHY_MAX, "%s does not identify a machine: use the other node's raft-addr",
                      list->at[i]);
             return false;
         }

@@ -143,7 +143,8 @@ enum err statemachine_apply_part(struct statemachine *sm, const struct record *e
     blob_unref(sm->replayed);
     sm->replayed = NULL;
     sm->term = entry->term;
-    *result = (struct command_result){ .index = entry->index, .term = entry->term,
+    *result = (struct command_result){ .index = entry->index,
+                                       .term = entry->term,
                                        .results = sm->results };
     enum err err = apply_entry(sm, entry, work, result, done);
     tables_end_read(&sm->mvcc.tables);
@@ -167,7 +168,8 @@ enum err statemachine_query(struct statemachine *sm, struct program_run *run, st
     bool begins = program_run_revision(run) == 0;
     enum err err = OK;
     *result = (struct command_result){ .revision = statemachine_revision(sm),
-                                       .index = sm->applied, .term = sm->applied_term };
+                                       .index = sm->applied,
+                                       .term = sm->applied_term };
     if (!command_is_readonly(bytes) || command_decode(bytes, sm->ops, &command) != OK)
         result->err = ERR_BAD_REQUEST;
     else if (begins && !statemachine_admits(sm, &command))

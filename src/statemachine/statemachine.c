@@ -19,8 +19,9 @@ struct meta_number {
     uint64_t *number;
 };
 
-static const char *const divergence_names[] = { [DIVERGENCE_UNDECIDED] = "undecided ",
-                                                [DIVERGENCE_CONFIRMED] = "differs " };
+static const char *const divergence_names[] = {
+    [DIVERGENCE_UNDECIDED] = "undecided ", [DIVERGENCE_CONFIRMED] = "differs "
+};
 
 /* "keys" and "digest" describe the applied index.  During an unfinished entry, three more rows
  * describe the tables' actual contents. */
@@ -134,7 +135,7 @@ static enum err load_meta(struct statemachine *sm)
         err = load_unfinished(sm);
     sm->durable = sm->applied;
     sm->durable_swept = mvcc->swept;
-    sm->durable_charges = (struct charges) { mvcc->charged, mvcc->prepaid };
+    sm->durable_charges = (struct charges){ mvcc->charged, mvcc->prepaid };
     mvcc->last_delete = mvcc_end(mvcc);
     mvcc->sweep_at = (struct kv_position){ mvcc->swept, 0 };
     return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
@@ -196,9 +197,8 @@ static void put_meta(struct statemachine *sm)
 enum err statemachine_new(struct state_store *store, struct statemachine **out)
 {
     enum err (*const loaders[])(struct statemachine *) = {
-        load_meta,   load_divergence,  members_load,       auth_store_load,
-        leases_load, idempotency_load, configuration_load, jump_load,
-        load_last_backup, import_load,
+        load_meta,        load_divergence,    members_load, auth_store_load,  leases_load,
+        idempotency_load, configuration_load, jump_load,    load_last_backup, import_load,
     };
     struct statemachine *sm = memory_new(sizeof *sm);
     enum err err = OK;
@@ -303,8 +303,8 @@ uint64_t statemachine_last_backup_ms(const struct statemachine *sm)
 
 bool statemachine_unsaved(const struct statemachine *sm)
 {
-    return !sm->failed && (sm->applied != sm->durable || sm->mvcc.tables.open.n > 0 ||
-                           sm->divergence_unsaved);
+    return !sm->failed &&
+           (sm->applied != sm->durable || sm->mvcc.tables.open.n > 0 || sm->divergence_unsaved);
 }
 
 bool statemachine_urgent(const struct statemachine *sm)
@@ -349,7 +349,7 @@ struct state_job *statemachine_seal(struct statemachine *sm, raft_index *applied
     tables->open = (struct write_buffer){ 0 };
     sm->sealed_applied = sm->applied;
     sm->sealed_swept = sm->mvcc.swept;
-    sm->sealed_charges = (struct charges) { sm->mvcc.charged, sm->mvcc.prepaid };
+    sm->sealed_charges = (struct charges){ sm->mvcc.charged, sm->mvcc.prepaid };
     sm->sealed_out = true;
     sm->job.n = tables->sealed.n;
     sm->job.changes = memory_grow(NULL, sm->job.n, sizeof *sm->job.changes);

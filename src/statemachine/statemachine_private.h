@@ -47,7 +47,7 @@ struct statemachine {
     uint32_t n_removed;
     raft_id removed[REMOVED_MAX]; /* the latest last */
     bool awaits_jump;
-    uint64_t jump_min_revision;   /* for that jump */
+    uint64_t jump_min_revision; /* for that jump */
     uint64_t last_backup_ms;
     struct import_state import;
     uint64_t window, quota;
@@ -56,7 +56,7 @@ struct statemachine {
     bool sealed_out;           /* the sealed buffer's batch is in flight */
     raft_index sealed_applied; /* that it carries */
     raft_index durable;
-    uint64_t sealed_swept, durable_swept; /* mvcc.swept in that batch, and in the store */
+    uint64_t sealed_swept, durable_swept;           /* mvcc.swept in that batch, and in the store */
     struct charges sealed_charges, durable_charges; /* the same */
     struct state_job job;
     enum state_divergence divergence;
@@ -70,8 +70,8 @@ struct statemachine {
     struct program_run *run;
     uint64_t applied_keys, applied_sum; /* as they were before it, like the next two */
     uint64_t applied_charged, applied_data_bytes;
-    uint64_t needed_bytes;              /* see struct command_result */
-    struct idempotency idempotency;     /* borrowed from the entry */
+    uint64_t needed_bytes;          /* see struct command_result */
+    struct idempotency idempotency; /* borrowed from the entry */
     uint64_t idempotency_owner;
     struct blob *replayed; /* the saved result that `results` points into; or NULL */
     struct kv_op ops[PROGRAM_OPS_MAX];

@@ -51,7 +51,7 @@ def check(top):
             complaints += check_functions(path, lines)
         if path.startswith(("src/", "include/")):
             complaints += [f"{path}:{n}: more than {COLUMNS_MAX} columns: run "
-                           f"clang-format -i --lines={n}:{n} {path}"
+                           "tests/lint/format.sh --fix, or wrap it by hand"
                            for n, line in enumerate(lines, 1) if len(line) > COLUMNS_MAX]
     return complaints, len(paths)
 

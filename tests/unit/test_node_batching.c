@@ -1,7 +1,7 @@
 /* test_node_batching.c - when the leader proposes writes: batches and expensive writes, in virtual
  * time. */
 #include "src/node/requests/batching.h"
-#include "src/node/requests/expensive_writes.h"
+#include "src/node/requests/write_cost.h"
 #include "tests/support/cluster.h"
 
 #include <check.h>

@@ -13,7 +13,7 @@ struct stream_events {
     void (*ready)(struct call *call);
     void (*closed)(struct call *call); /* or NULL.  Then the call and its children end */
     bool may_pause;                    /* a client that does not read has no timeout */
-    bool is_unary;  /* the client sees a unary call with one large response */
+    bool is_unary;                     /* the client sees a unary call with one large response */
 };
 
 /* The call may end right away; `closed` is called then, too. */

@@ -31,11 +31,11 @@ static const char *local_fault_text(const struct node_status *status)
 
 static const char *local_fault_code(const struct node_status *status)
 {
-    return status->stopping              ? "shutting_down"
-           : status->repairing           ? "state_damaged"
-           : status->disk_stalled        ? "disk_stalled"
+    return status->stopping                        ? "shutting_down"
+           : status->repairing                     ? "state_damaged"
+           : status->disk_stalled                  ? "disk_stalled"
            : status->divergence != DIVERGENCE_NONE ? "state_differs"
-                                         : "no_space";
+                                                   : "no_space";
 }
 
 /* By the names of etcd's alarms. */
@@ -132,7 +132,9 @@ static void readyz_done(struct call *call)
     add_line(lines, sizeof lines, !status->stopping,
              status->stopping ? "node stopping" : "node ok");
     add_line(lines, sizeof lines, !differs && !catching_up,
-             differs ? "state differs" : catching_up ? "state catching up" : "state ok");
+             differs       ? "state differs"
+             : catching_up ? "state catching up"
+                           : "state ok");
     reply_lines(call, strstr(lines, "[-]") == NULL, lines);
 }
 

@@ -194,8 +194,7 @@ static void status_done(struct call *call)
     json_text(&out, "storage", api->config.storage);
     json_text(&out, "version", PACKAGE_VERSION);
     json_u64(&out, "cluster_version", status->cluster_version);
-    json_u64(&out, "uptime_ms",
-                    api->config.now_ms(api->config.arg) - api->started_ms);
+    json_u64(&out, "uptime_ms", api->config.now_ms(api->config.arg) - api->started_ms);
     json_u64(&out, "time_ms", status->wall_ms);
     json_bool(&out, "stopping", status->stopping);
     if (status->bootstrapping)

@@ -59,12 +59,11 @@ static void put_histogram(FILE *out, const char *name, const char *label, enum m
                 (double)bounds[i] * scale_of(unit), histogram_count_up_to(h, bounds[i]));
     fprintf(out, "%s_bucket{%sle=\"+Inf\"} %" PRIu64 "\n", name, label, h->count);
     if (label_size > 0) /* without the comma */
-        fprintf(out, "%s_sum{%.*s} %.9g\n%s_count{%.*s} %" PRIu64 "\n", name,
-                label_size - 1, label, (double)h->total * scale_of(unit), name, label_size - 1,
-                label, h->count);
+        fprintf(out, "%s_sum{%.*s} %.9g\n%s_count{%.*s} %" PRIu64 "\n", name, label_size - 1, label,
+                (double)h->total * scale_of(unit), name, label_size - 1, label, h->count);
     else
-        fprintf(out, "%s_sum %.9g\n%s_count %" PRIu64 "\n", name,
-                (double)h->total * scale_of(unit), name, h->count);
+        fprintf(out, "%s_sum %.9g\n%s_count %" PRIu64 "\n", name, (double)h->total * scale_of(unit),
+                name, h->count);
 }
 
 static void put_table(FILE *out, const char *prefix, const struct metric *table, size_t n,
@@ -296,9 +295,23 @@ static void label_method(char *out, size_t size, const char *name, uint64_t star
 static void put_methods(FILE *out, const struct collected *collected)
 {
     static const char *const codes[GRPC_CODES] = {
-        "OK", "Canceled", "Unknown", "InvalidArgument", "DeadlineExceeded", "NotFound",
-        "AlreadyExists", "PermissionDenied", "ResourceExhausted", "FailedPrecondition", "Aborted",
-        "OutOfRange", "Unimplemented", "Internal", "Unavailable", "DataLoss", "Unauthenticated",
+        "OK",
+        "Canceled",
+        "Unknown",
+        "InvalidArgument",
+        "DeadlineExceeded",
+        "NotFound",
+        "AlreadyExists",
+        "PermissionDenied",
+        "ResourceExhausted",
+        "FailedPrecondition",
+        "Aborted",
+        "OutOfRange",
+        "Unimplemented",
+        "Internal",
+        "Unavailable",
+        "DataLoss",
+        "Unauthenticated",
     };
     const struct method_counts *counts = collected->methods;
     char labels[METHODS_MAX][160];

@@ -32,12 +32,12 @@ struct h2 {
     nghttp2_session *session;
     struct h2_streams streams;
     struct h2_streams pending; /* streams with events for their handler */
-    struct event *run_event;      /* delivers those events, then writes */
+    struct event *run_event;   /* delivers those events, then writes */
     bool is_scheduled;
-    size_t bytes;        /* of all streams */
-    unsigned refusals;   /* streams with is_over_limit */
-    uint64_t last_active_ms;    /* when it last had a stream */
-    uint64_t written_ms; /* when the socket's output was last filled */
+    size_t bytes;            /* of all streams */
+    unsigned refusals;       /* streams with is_over_limit */
+    uint64_t last_active_ms; /* when it last had a stream */
+    uint64_t written_ms;     /* when the socket's output was last filled */
 };
 
 /* Freed once nghttp2 has closed it and its handler has finished it. */
@@ -46,32 +46,32 @@ struct h2_stream {
     struct h2 *h2; /* NULL: the connection has ended */
     int32_t id;
     const struct h2_protocol *protocol; /* NULL until the request's headers are complete */
-    struct http_request *request; /* while the handler has it */
+    struct http_request *request;       /* while the handler has it */
     struct http_stream_events events;
     struct header_list headers;
     size_t headers_size, path_size; /* for their limit */
     int header_status; /* not 0: the HTTP status for headers that are invalid or too large */
     struct evbuffer *input, *output;
-    size_t taken;   /* bytes at the front of `input` that the handler has received */
+    size_t taken; /* bytes at the front of `input` that the handler has received */
     size_t input_peak, output_peak; /* since the buffer was last empty */
-    uint64_t unsent; /* of a message that is sent in pieces */
-    size_t counted; /* its share of h2->bytes */
-    uint64_t input_ms, output_ms; /* when the front message began to arrive; last progress */
+    uint64_t unsent;                /* of a message that is sent in pieces */
+    size_t counted;                 /* its share of h2->bytes */
+    uint64_t input_ms, output_ms;   /* when the front message began to arrive; last progress */
     bool is_pending;
     bool is_grpc;
     bool input_ended;
-    bool responding;  /* the response's headers are submitted */
+    bool responding; /* the response's headers are submitted */
     bool behind;
-    bool may_pause;   /* its output has no timeout, until it ends */
-    bool ended;       /* the status is set; nothing more is sent or received */
-    bool closed;      /* by nghttp2 */
+    bool may_pause; /* its output has no timeout, until it ends */
+    bool ended;     /* the status is set; nothing more is sent or received */
+    bool closed;    /* by nghttp2 */
     bool close_reported;
     /* h2_http.c */
     enum http_method method; /* 0: the head is not checked yet */
     uint64_t content_length; /* UINT64_MAX: not announced */
     bool body_too_large;
     bool is_over_limit; /* it only remains to say that memory is short */
-    bool aborted; /* it is reset after the queued output */
+    bool aborted;       /* it is reset after the queued output */
     /* grpc.c */
     enum grpc_code code;
     char *message; /* percent-encoded; or NULL */

@@ -234,7 +234,7 @@ static bool parse_transfer_encoding(struct slice value, struct seen *seen, struc
 
 static bool check_host(struct slice value, struct seen *seen, struct refusal *refusal)
 {
-    static const bool forbidden[0x7f] = { [','] = 1, ['/'] = 1, ['?'] = 1, ['#'] = 1, ['@'] = 1,
+    static const bool forbidden[0x7f] = { [','] = 1,  ['/'] = 1, ['?'] = 1, ['#'] = 1, ['@'] = 1,
                                           ['\\'] = 1, ['"'] = 1, ['<'] = 1, ['>'] = 1 };
     const unsigned char *at = value.data;
     if (seen->host)

@@ -53,12 +53,12 @@ enum { FRAMING_SIZE_MAX = 128 };
 size_t head_write_framing(const struct head *head, char out[FRAMING_SIZE_MAX]);
 
 enum chunk_state {
-    CHUNK_SIZE,       /* within the digits of a size */
+    CHUNK_SIZE, /* within the digits of a size */
     CHUNK_SIZE_LF,
     CHUNK_DATA,
     CHUNK_DATA_CR,
     CHUNK_DATA_LF,
-    CHUNK_LAST_CR,    /* the empty line after the last chunk */
+    CHUNK_LAST_CR, /* the empty line after the last chunk */
     CHUNK_LAST_LF,
     CHUNK_END,
 };

@@ -176,8 +176,8 @@ static void filter_head(struct connection *connection)
     if (!count_input(connection, end))
         return;
     bool is_h2 = h2_is_preface(connection, slice_of(data, end));
-    if (!is_h2 && !head_parse(data, end, config->body_max, &connection->head,
-                              &connection->headers, &refusal)) {
+    if (!is_h2 && !head_parse(data, end, config->body_max, &connection->head, &connection->headers,
+                              &refusal)) {
         refuse(connection, &refusal);
         return;
     }

@@ -37,8 +37,7 @@ static void keep_peer(struct http_request *request)
     *stpncpy(request->peer, address != NULL ? address : "", sizeof request->peer - 1) = '\0';
 }
 
-static struct http_request *allocate(struct connection *connection, const char *target,
-                                     size_t size)
+static struct http_request *allocate(struct connection *connection, const char *target, size_t size)
 {
     /* Not zeroed: `query` and `space` are large, and mostly unused. */
     struct http_request *request = memory_grow(NULL, 1, size);

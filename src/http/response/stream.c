@@ -72,8 +72,9 @@ static struct http_stream *open_on_h2(struct http_request *request, const struct
                                       const struct http_stream_events *events)
 {
     struct http_stream *stream = memory_new(sizeof *stream);
-    *stream = (struct http_stream){ .request = request, .h2 = request->stream, .events = *events,
-                                    .missing = response->body_size };
+    *stream = (struct http_stream){
+        .request = request, .h2 = request->stream, .events = *events, .missing = response->body_size
+    };
     if (h2_http_open(stream->h2, response,
                      &(struct http_stream_events){ on_h2_ready, on_h2_close, stream }))
         return stream;

@@ -14,7 +14,7 @@ struct member_sample {
     raft_id id;
     bool voter;
     struct measurements measured; /* zeros: it does not answer */
-    int64_t clock_ahead_ms; /* of this node's clock */
+    int64_t clock_ahead_ms;       /* of this node's clock */
 };
 
 struct cluster_sample {

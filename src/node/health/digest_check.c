@@ -37,11 +37,11 @@ struct digests {
     uint32_t n_asked;
     struct digest_sample agreed; /* by a majority of the voters, the last that this node knows of */
     bool counted;                /* this node has counted their answers itself */
-    uint64_t verification;      /* request that verifies a leader's claim with the peers; 0: none */
+    uint64_t verification; /* request that verifies a leader's claim with the peers; 0: none */
     struct digest_sample claimed;
 
     /* the current round, on leader and follower */
-    uint64_t round;            /* its number */
+    uint64_t round; /* its number */
     raft_term round_term;
     raft_index index;
     raft_id wanted_by;         /* the leader waits until this node has applied it; 0: no */
@@ -90,8 +90,7 @@ static void log_divergence(const struct node *node, enum state_divergence diverg
                   "holdfast recover on the member whose data is right",
                   "index=%" PRIu64, index);
     else
-        log_info("this node's data matches the majority's; serving again",
-                 "index=%" PRIu64, index);
+        log_info("this node's data matches the majority's; serving again", "index=%" PRIu64, index);
 }
 
 static void set_divergence(struct node *node, enum state_divergence divergence, raft_index index)
@@ -301,7 +300,7 @@ void digest_on_reply(struct node *node, raft_id from, const struct frame *frame)
     struct peer *peer = peers_find(node, from);
     if (d->verification != 0 && frame->request == d->verification) {
         peer->digest.confirms = frame->digest_reply.status == DIGEST_KNOWN &&
-                               frame->digest_reply.digest == d->claimed.digest;
+                                frame->digest_reply.digest == d->claimed.digest;
         count_confirmations(node);
         return;
     }
@@ -366,8 +365,7 @@ void digest_applied(struct node *node)
 {
     struct digests *d = node->digests;
     raft_index index = statemachine_applied(node->sm);
-    d->newest[index % NEWEST_MAX] =
-        (struct digest_sample){ index, statemachine_digest(node->sm) };
+    d->newest[index % NEWEST_MAX] = (struct digest_sample){ index, statemachine_digest(node->sm) };
     if (index == d->agreed.index)
         compare_with_agreed(node);
     if (index != d->index)
@@ -424,8 +422,7 @@ void digest_start(struct node *node)
     raft_index index = statemachine_applied(node->sm);
     memset(d->newest, 0, sizeof d->newest);
     memset(d->asked, 0, sizeof d->asked);
-    d->newest[index % NEWEST_MAX] =
-        (struct digest_sample){ index, statemachine_digest(node->sm) };
+    d->newest[index % NEWEST_MAX] = (struct digest_sample){ index, statemachine_digest(node->sm) };
     if (node_is_diverged(node))
         log_error("this node's data was found to differ from the other members'; it serves no "
                   "clients",

@@ -162,8 +162,9 @@ static void collect_samples(struct node *node, uint32_t self, uint64_t now_ms)
     struct cluster_sample *all = &probes->all;
     struct measurements *own = &probes->own;
     *own = (struct measurements){ .log_write_us = measure_disk(probes, &node->stats.log_us) };
-    *all = (struct cluster_sample){ .n = members->n, .self = self,
-                                 .election_min_ms = node->config.election_min_ms };
+    *all = (struct cluster_sample){ .n = members->n,
+                                    .self = self,
+                                    .election_min_ms = node->config.election_min_ms };
     for (uint32_t i = 0; i < members->n; i++) {
         const struct peer *peer = peers_find(node, members->at[i].id);
         all->at[i].id = members->at[i].id;

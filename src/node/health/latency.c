@@ -18,16 +18,16 @@
 #include <inttypes.h>
 
 enum {
-    WRITE_MAX_MS = 5000,      /* longer measurements stretch no timeout further */
+    WRITE_MAX_MS = 5000, /* longer measurements stretch no timeout further */
     ROUND_TRIP_MAX_MS = 2000,
-    HUNG_MS = 10 * 1000,      /* a write that takes this long is a stall on any machine */
-    STALL_TIMES = 4,          /* what a majority needs */
-    STALL_MIN_TIMEOUTS = 3,   /* election timeouts; a shorter hiccup costs less than a failover */
-    REQUEST_TIMES = 8,        /* commits: an election, the queue, and the request's own */
-    PAUSE_TIMES = 100,        /* the recent waits for pages: a hiccup is far longer than a read */
+    HUNG_MS = 10 * 1000,    /* a write that takes this long is a stall on any machine */
+    STALL_TIMES = 4,        /* what a majority needs */
+    STALL_MIN_TIMEOUTS = 3, /* election timeouts; a shorter hiccup costs less than a failover */
+    REQUEST_TIMES = 8,      /* commits: an election, the queue, and the request's own */
+    PAUSE_TIMES = 100,      /* the recent waits for pages: a hiccup is far longer than a read */
     PAUSE_MAX_MS = 2000,
     DECAY_MS = 1000,
-    DECAY_PART = 8,           /* what is recent halves in five seconds */
+    DECAY_PART = 8, /* what is recent halves in five seconds */
 };
 
 #define UNKNOWN UINT64_MAX

@@ -119,7 +119,7 @@ static struct progress_row parse_progress(const char *text)
 {
     char *rest;
     uint64_t completed = strtoull(text, &rest, 10);
-    return (struct progress_row) { completed, *rest != '\0', strcmp(rest, REPLACING) == 0 };
+    return (struct progress_row){ completed, *rest != '\0', strcmp(rest, REPLACING) == 0 };
 }
 
 enum err repair_boot(struct node *node, char *message)
@@ -134,8 +134,8 @@ enum err repair_boot(struct node *node, char *message)
     }
     repair->saved_auth = get_row(node, AUTH_ROW, text) && strcmp(text, ENABLED) == 0;
     /* After `holdfast recover` the log knows better than the rows. */
-    bool alone = load_peers(node) == 0 ||
-                 (configs_current(node)->members.n == 1 && configs_single(node));
+    bool alone =
+        load_peers(node) == 0 || (configs_current(node)->members.n == 1 && configs_single(node));
     if (!node->stateless || !alone)
         return OK;
     snprintf(message, STORAGE_MESSAGE_MAX,

@@ -43,7 +43,7 @@ void scrub_run(struct node *node)
     if (scrub->running && !scrub->ending &&
         space->state.space.pinned_bytes > space->report.free_bytes + space->step_bytes) {
         scrub->ending = true;
-        scrub->end_job = (struct snapshot_job) { .type = SNAPSHOT_END_SCRUB };
+        scrub->end_job = (struct snapshot_job){ .type = SNAPSHOT_END_SCRUB };
         node->snapshots->ops->submit(node->snapshots, &scrub->end_job);
     }
     if (node->now_ms < scrub_deadline(node))

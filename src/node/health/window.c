@@ -80,11 +80,11 @@ static void combine_reports(struct node *node)
     }
     w->is_known = n > half;
     w->quorum =
-        (struct space_report) { .window = min_u64(own->window, window[half]),
-                                .free_bytes = min_u64(own->free_bytes, free_bytes[half]),
-                                .entry_bytes = min_u64(own->entry_bytes, entry_bytes[half]) };
-    w->others = (struct space_report) { .free_bytes = free_bytes[half + 1],
-                                        .entry_bytes = entry_bytes[half + 1] };
+        (struct space_report){ .window = min_u64(own->window, window[half]),
+                               .free_bytes = min_u64(own->free_bytes, free_bytes[half]),
+                               .entry_bytes = min_u64(own->entry_bytes, entry_bytes[half]) };
+    w->others = (struct space_report){ .free_bytes = free_bytes[half + 1],
+                                       .entry_bytes = entry_bytes[half + 1] };
 }
 
 struct blob *window_next_command(const struct node *node)

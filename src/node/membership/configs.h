@@ -17,7 +17,7 @@ struct configs {
     struct config_at {
         raft_index index; /* of its log entry */
         struct configuration configuration;
-    } *at;                /* [0]: as of the applied index; then those after it in the log */
+    } *at; /* [0]: as of the applied index; then those after it in the log */
     uint32_t n;
 };
 

@@ -103,7 +103,8 @@ void lost_on_acknowledged(struct node *node, raft_id from, const struct frame *f
     char text[META_TEXT_MAX];
     snprintf(text, sizeof text,
              "the log ends at entry %" PRIu64 ", but entry %" PRIu64
-             " was acknowledged here in term %" PRIu64, last, index, term);
+             " was acknowledged here in term %" PRIu64,
+             last, index, term);
     log_writer_save_row(node, ROW, text);
 }
 

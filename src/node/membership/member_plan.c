@@ -287,8 +287,8 @@ static enum err remove_member(struct node *node, struct plan *plan, raft_id id)
     struct configuration *c = &plan->to;
     int i = configuration_slot(c, id);
     if (i < 0)
-        return satisfied_if(plan, statemachine_was_removed(node->sm, id) ||
-                                      configs_is_recent_member(node, id), id);
+        return satisfied_if(
+            plan, statemachine_was_removed(node->sm, id) || configs_is_recent_member(node, id), id);
     if (c->members.at[i].voter && configs_voters(c) == 1)
         return refuse(plan, ERR_QUORUM_AT_RISK,
                       "this is the last voter of the cluster: stop it instead, or add another "

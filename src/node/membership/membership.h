@@ -4,7 +4,7 @@
 
 #include "../node_private.h"
 
-/* ---- member_requests.c: requests to change the members or the leader (OP_CHANGE) */
+/* ---- change_requests.c: requests to change the members or the leader (OP_CHANGE) */
 
 void change_submit(struct node *node, struct op *op);
 void change_run(struct node *node);
@@ -17,7 +17,7 @@ void change_on_reply(struct node *node, raft_id from, const struct frame *frame)
 
 struct plan {
     struct configuration to;
-    bool satisfied; /* there is nothing to do */
+    bool satisfied;               /* there is nothing to do */
     char why[CHANGE_WHY_MAX + 1]; /* the reason if the change is refused */
 };
 

@@ -20,15 +20,15 @@ enum {
 
 struct applying {
     apply_fn *fn;
-    bool is_behind;         /* the last iteration ran out of work */
-    uint64_t applied_ms;    /* when something was last applied */
-    uint64_t unsaved_ms;    /* since when applied state waits for the state store */
-    uint64_t refilled_ms;   /* when a full burst of small flushes is allowed again */
-    struct state_job *job;  /* sealed, waits for the log to be durable up to job_applied */
+    bool is_behind;        /* the last iteration ran out of work */
+    uint64_t applied_ms;   /* when something was last applied */
+    uint64_t unsaved_ms;   /* since when applied state waits for the state store */
+    uint64_t refilled_ms;  /* when a full burst of small flushes is allowed again */
+    struct state_job *job; /* sealed, waits for the log to be durable up to job_applied */
     raft_index job_applied;
     bool submitted;
     uint64_t submitted_us;
-    uint64_t replay_bytes;  /* of entries applied since the last job was sealed */
+    uint64_t replay_bytes; /* of entries applied since the last job was sealed */
 };
 
 static void publish_auth(struct node *node)

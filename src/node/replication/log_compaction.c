@@ -21,9 +21,9 @@ enum {
 };
 
 struct compaction {
-    raft_index goal; /* entries up to here may be dropped */
-    raft_index base; /* the log's base, as reported to the Raft core */
-    raft_index seen; /* durable state for which the goal was last considered, */
+    raft_index goal;  /* entries up to here may be dropped */
+    raft_index base;  /* the log's base, as reported to the Raft core */
+    raft_index seen;  /* durable state for which the goal was last considered, */
     uint64_t seen_ms; /* and the time of the space check that was used */
 };
 
@@ -48,8 +48,8 @@ static raft_index retain_for_followers(struct node *node, raft_index goal, raft_
     uint64_t now = node_now(node);
     for (uint32_t i = 0; i < n; i++) {
         const struct raft_progress *m = &members[i];
-        bool alive = m->last_contact != 0 &&
-                     now < m->last_contact + 10 * raft_network_timeout(node->raft);
+        bool alive =
+            m->last_contact != 0 && now < m->last_contact + 10 * raft_network_timeout(node->raft);
         if (m->id != node->config.identity.id && alive && !m->snapshot && m->match >= floor)
             goal = min_u64(goal, m->match);
     }

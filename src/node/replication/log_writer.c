@@ -21,7 +21,7 @@ struct log_writer {
         struct tail_entry {
             struct slice record;
             struct blob *owner;
-        } *ring;          /* by index; capacity a power of two */
+        } *ring; /* by index; capacity a power of two */
         size_t capacity;
         raft_index first; /* entries first .. first + n - 1 */
         size_t n;
@@ -32,10 +32,10 @@ struct log_writer {
         raft_index first, last; /* first 0: no entries */
         uint64_t since_ms;
     } writes[LOG_WRITES_MAX];
-    uint32_t head; /* the oldest; there are node->n_log_writes */
+    uint32_t head;   /* the oldest; there are node->n_log_writes */
     raft_index drop; /* not 0: the next write drops the entries up to here */
     raft_term drop_term;
-    bool dropping;   /* such a write is under way */
+    bool dropping;                 /* such a write is under way */
     uint64_t write_us, written_ms; /* how long writes of entries take, smoothed; when the last
                                     * ended */
     uint64_t latest_ms;            /* duration of the last write of any kind */
@@ -144,8 +144,8 @@ void log_writer_accept(struct node *node, struct log_job *job)
     ASSERT(node->n_log_writes < LOG_WRITES_MAX);
     struct unfinished *write = &w->writes[(w->head + node->n_log_writes++) % LOG_WRITES_MAX];
     *write = (struct unfinished){ .ticket = job->ticket,
-                                   .first = job->first,
-                                   .since_ms = node_now(node) };
+                                  .first = job->first,
+                                  .since_ms = node_now(node) };
     if (job->first > 0) {
         write->last = job->first + job->n - 1;
         if (job->n == 0) /* a snapshot replaces the whole log */

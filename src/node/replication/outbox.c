@@ -35,8 +35,8 @@ static bool is_reply(enum raft_msg_type type)
 
 struct append {
     struct node *node;
-    struct frame frame;      /* the one being filled; msg.append.n counts its records */
-    uint32_t left;           /* entries still asked for */
+    struct frame frame; /* the one being filled; msg.append.n counts its records */
+    uint32_t left;      /* entries still asked for */
     size_t frame_bytes, bytes;
 };
 

@@ -85,8 +85,9 @@ static void take_received(struct node *node, struct log_job *job, const struct s
 static void add_entries(struct node *node, struct log_job *job, const struct source *source)
 {
     const struct raft_update *u = &node->core->update;
-    struct record record = { .index = u->save.first, .term = u->term, .kind = RAFT_NOOP,
-                             .time_ms = timestamp_take(node) };
+    struct record record = {
+        .index = u->save.first, .term = u->term, .kind = RAFT_NOOP, .time_ms = timestamp_take(node)
+    };
     job->first = u->save.first;
     configs_truncate(node, job->first);
     if (u->what & RAFT_SAVE_NOOP) {

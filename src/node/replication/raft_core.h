@@ -6,10 +6,10 @@
 
 /* An event's payload, stored if the core requests it. */
 struct source {
-    const struct record *records; /* of an append: decoded, */
-    const struct slice *bytes;    /* as received, */
-    struct blob *owner;           /* and the buffer that holds them */
-    const struct op_list *ops;    /* of a proposal */
+    const struct record *records;              /* of an append: decoded, */
+    const struct slice *bytes;                 /* as received, */
+    struct blob *owner;                        /* and the buffer that holds them */
+    const struct op_list *ops;                 /* of a proposal */
     const struct configuration *configuration; /* of a change of the members, or of a snapshot */
 };
 

@@ -52,6 +52,8 @@ void batching_proposed(struct batching *batching, uint64_t in_flight, uint64_t c
     *batching = (struct batching){
         .expected = in_flight,
         .batch_us = now_us,
-        .balance_us = balance > bound ? bound : balance < -bound ? -bound : balance,
+        .balance_us = balance > bound    ? bound
+                      : balance < -bound ? -bound
+                                         : balance,
     };
 }

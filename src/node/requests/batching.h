@@ -18,9 +18,9 @@
 
 /* Starts zeroed. */
 struct batching {
-    uint64_t arrived;  /* writes since the last batch */
-    uint64_t expected; /* peak number of unanswered writes since then */
-    uint64_t batch_us; /* when that batch was proposed */
+    uint64_t arrived;            /* writes since the last batch */
+    uint64_t expected;           /* peak number of unanswered writes since then */
+    uint64_t batch_us;           /* when that batch was proposed */
     uint64_t since_us, until_us; /* the current wait; until_us 0: none */
     int64_t balance_us;
 };

@@ -102,8 +102,8 @@ static void compact(struct node *node, uint64_t now_ms)
     enum err err = statemachine_find_compaction(node->sm, wanted, before_ms, &revision);
     node_damaged(node, err);
     if (err == OK && is_short && revision == compacted) /* the oldest revision alone is too large */
-        revision = min_u64((compacted > 0 ? compacted : 1) + 1,
-                           statemachine_applied_revision(node->sm));
+        revision =
+            min_u64((compacted > 0 ? compacted : 1) + 1, statemachine_applied_revision(node->sm));
     if (err != OK || revision <= compacted)
         return;
     if (is_short && wanted < node->config.history_bytes) {

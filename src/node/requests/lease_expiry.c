@@ -9,8 +9,8 @@ enum {
 };
 
 struct expiry {
-    raft_index entry;  /* the one that is being applied in parts, */
-    uint64_t since_ms; /* since then */
+    raft_index entry;   /* the one that is being applied in parts, */
+    uint64_t since_ms;  /* since then */
     uint64_t resume_ms; /* no lease expires before this */
 };
 

@@ -19,8 +19,8 @@
 enum { DRIFT = 1000 }; /* clocks may differ by one part in this many */
 
 struct lease_times {
-    raft_term term;     /* led by this node, */
-    uint64_t since_ms;  /* from then on */
+    raft_term term;    /* led by this node, */
+    uint64_t since_ms; /* from then on */
 };
 
 void leases_start(struct node *node)

@@ -145,7 +145,7 @@ static bool get_lease(struct node *node, struct op *op, uint64_t *work, enum err
     get->found = lease != NULL;
     if (!get->found || work == NULL)
         return !get->found;
-    get->entry = (struct lease_entry) { lease->info, lease->n_keys };
+    get->entry = (struct lease_entry){ lease->info, lease->n_keys };
     *err = statemachine_lease_keys(node->sm, get->id,
                                    get->after != NULL ? blob_slice(get->after) : slice_of(NULL, 0),
                                    &get->keys, work);
@@ -189,7 +189,7 @@ static bool list_leases(struct node *node, struct op *op, uint64_t *share, enum 
             continue;
         enum err access = authorize_listing(node, lease, token, &work);
         if (access == OK)
-            page->at[page->n++] = (struct lease_entry) { lease->info, lease->n_keys };
+            page->at[page->n++] = (struct lease_entry){ lease->info, lease->n_keys };
         *err = access == ERR_FORBIDDEN ? OK : access;
     }
     *share = excess(*share, WORK_SLICE - work);

@@ -29,10 +29,10 @@ struct round {
 };
 
 struct reads {
-    struct op_list asking;    /* wait for a round */
+    struct op_list asking; /* wait for a round */
     struct round rounds[ROUNDS_MAX];
-    struct op_list applying;  /* have their index, wait until it is applied */
-    struct op_list behind;    /* wait for a revision */
+    struct op_list applying; /* have their index, wait until it is applied */
+    struct op_list behind;   /* wait for a revision */
     uint32_t n_behind;
     uint32_t n_rechecks;      /* ops in READ_AUTH_RECHECK, in any list */
     struct fair_queue large;  /* large reads waiting for their turn */
@@ -40,8 +40,8 @@ struct reads {
     uint64_t ask_ms;          /* the leader is not asked before this */
 
     /* how fresh the applied state is */
-    uint64_t fresh_ms;        /* it holds all that was committed anywhere before; 0: not known */
-    uint64_t fresh_next_ms;   /* the same once fresh_next_commit is applied; 0: none */
+    uint64_t fresh_ms;      /* it holds all that was committed anywhere before; 0: not known */
+    uint64_t fresh_next_ms; /* the same once fresh_next_commit is applied; 0: none */
     raft_index fresh_next_commit;
 };
 
@@ -302,8 +302,7 @@ static void retry_later(struct node *node, struct round *round)
 static bool wants_round(const struct node *node)
 {
     const struct reads *r = node->reads;
-    return !TAILQ_EMPTY(&r->asking) ||
-           (node->catch_up_index == UINT64_MAX && !r->rounds[0].active);
+    return !TAILQ_EMPTY(&r->asking) || (node->catch_up_index == UINT64_MAX && !r->rounds[0].active);
 }
 
 void reads_run(struct node *node)

@@ -25,8 +25,8 @@ void writes_run(struct node *node); /* proposes what was gathered, or sends it t
 /* The next write with a COMMAND_KEEP_LEASE, or NULL.  The leader answers these without the log. */
 struct op *writes_take_keepalive(struct node *node);
 uint64_t writes_deadline(const struct node *node);
-bool writes_are_proposed(const struct node *node); /* nothing is left to propose */
-void writes_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
+bool writes_are_proposed(const struct node *node);       /* nothing is left to propose */
+void writes_sweep(struct node *node, uint64_t now_ms);   /* UINT64_MAX: ends all */
 void writes_refuse_all(struct node *node, enum err err); /* what was not proposed */
 
 void writes_applied(struct node *node, const struct record *record,

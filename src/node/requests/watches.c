@@ -40,7 +40,7 @@ struct watches {
     uint32_t n;
     struct kv_position dispatched; /* idle topics have seen every change before this */
     uint64_t sweep_ms;
-    uint64_t cut_off_ms; /* when watches end, unless there is a leader by then */
+    uint64_t cut_off_ms;   /* when watches end, unless there is a leader by then */
     uint64_t auth_version; /* at the last permission check of all watches */
 };
 
@@ -136,7 +136,8 @@ static void done(struct node *node, struct op *op, enum err err)
 
 static void dispatch(struct node *node, uint64_t *work)
 {
-    const struct changes_query query = { .keys_only = true, .bytes_max = WATCH_BYTES,
+    const struct changes_query query = { .keys_only = true,
+                                         .bytes_max = WATCH_BYTES,
                                          .revision_bytes_max = WATCH_BYTES };
     struct watches *all = node->watches;
     struct kv_page page = { 0 };
@@ -169,9 +170,12 @@ static void take_turn(struct node *node, struct op *op, uint64_t budget)
 {
     struct watch_cursor *cursor = op->watch.cursor;
     const struct changes_query query = {
-        .lower = cursor->lower, .upper = cursor->upper, .keys_only = cursor->keys_only,
+        .lower = cursor->lower,
+        .upper = cursor->upper,
+        .keys_only = cursor->keys_only,
         .previous_from = cursor->previous ? cursor->previous_from : 0,
-        .bytes_max = WATCH_BYTES, .revision_bytes_max = WATCH_REVISION_BYTES,
+        .bytes_max = WATCH_BYTES,
+        .revision_bytes_max = WATCH_REVISION_BYTES,
     };
     uint64_t work = budget;
     leave(node->watches, op);
@@ -236,8 +240,8 @@ void watches_submit(struct node *node, struct op *op)
     struct watches *all = node->watches;
     struct watch_cursor *cursor = op->watch.cursor;
     uint64_t compacted = statemachine_compacted(node->sm);
-    bool is_gone = cursor->previous_from == 0 &&
-                   cursor->next.revision < statemachine_oldest_changes(node->sm);
+    bool is_gone =
+        cursor->previous_from == 0 && cursor->next.revision < statemachine_oldest_changes(node->sm);
     if (cursor->previous_from == 0 && !is_gone) {
         cursor->previous_from = compacted + 1;
         skip_to(cursor, FIRST_CHANGE);

@@ -17,8 +17,8 @@
 #include "../replication/raft_core.h"
 #include "access.h"
 #include "batching.h"
-#include "expensive_writes.h"
 #include "fair_queue.h"
+#include "write_cost.h"
 
 #include <holdfast/budget.h>
 #include <holdfast/memory_limit.h>
@@ -187,8 +187,7 @@ static bool is_keepalive(const struct op *op)
 /* For a later iteration, which forwards or admits it. */
 static void defer(struct node *node, struct op *op)
 {
-    struct op_list *queue =
-        &node->writes->queues[is_keepalive(op) ? KEEPALIVES : NOT_ADMITTED];
+    struct op_list *queue = &node->writes->queues[is_keepalive(op) ? KEEPALIVES : NOT_ADMITTED];
     release_charge(node, op);
     TAILQ_INSERT_TAIL(queue, op, link);
 }
@@ -272,7 +271,7 @@ static void propose(struct node *node, struct op_list *from, enum write_cost cos
     raft_index index = raft_last_index(node->raft) + 1;
     struct raft_event event = { .type = RAFT_PROPOSE, .propose = { kinds, n } };
     bool fits = space_take_for_log(node, size);
-    if (!fits || core_step(node, &event, &(struct source) { .ops = &batch }) != RAFT_OK) {
+    if (!fits || core_step(node, &event, &(struct source){ .ops = &batch }) != RAFT_OK) {
         TAILQ_CONCAT(&batch, from, link);
         TAILQ_CONCAT(from, &batch, link);
         if (!fits && !window_admits(node, TAILQ_FIRST(from), 0)) /* the log has lost space */
@@ -315,7 +314,7 @@ static void propose_expensive(struct node *node, enum write_cost cost)
  * there is no answer, its outcome is unknown. */
 static void forward(struct node *node, struct op *op)
 {
-    op->write.forwarded = (struct forwarded) { node->leader, ++node->next_request };
+    op->write.forwarded = (struct forwarded){ node->leader, ++node->next_request };
     struct frame frame = { .type = FRAME_FORWARD, .request = op->write.forwarded.request };
     frame.forward.timeout_ms = op_time_left(op, node_now(node));
     frame.forward.term = node->term;
@@ -455,7 +454,7 @@ void writes_run(struct node *node)
     }
     const struct peer *leader = peers_find(node, node->leader);
     if (leader == NULL || leader->silent || node_now(node) < w->hold_ms)
-        return; /* its successor will be known soon */
+        return;                   /* its successor will be known soon */
     if (configs_is_leaving(node)) /* the leader ignores it; soon it knows that it is removed */
         return;
     struct op_list batch;

@@ -236,9 +236,9 @@ void defrag_run(struct node *node)
     if (defrag->phase == PAUSING && !apply_is_flushing(node)) {
         sender_drop_unused(node);
         defrag->phase = REWRITING_STATE;
-        defrag->job = (struct snapshot_job) { .type = SNAPSHOT_REWRITE,
-                                              .size = space_last_sample(node)->reserve_bytes,
-                                              .checks = &node_state_checks };
+        defrag->job = (struct snapshot_job){ .type = SNAPSHOT_REWRITE,
+                                             .size = space_last_sample(node)->reserve_bytes,
+                                             .checks = &node_state_checks };
         node->snapshots->ops->submit(node->snapshots, &defrag->job);
     }
 }

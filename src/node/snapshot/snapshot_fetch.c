@@ -24,7 +24,7 @@
 #include <stdlib.h>
 
 enum {
-    CHUNK_BYTES = 256 * 1024,  /* asked for at a time, unless configured */
+    CHUNK_BYTES = 256 * 1024, /* asked for at a time, unless configured */
     WINDOW = 8,               /* chunks asked for and not yet stored */
     /* in election timeouts: */
     RETRY_TIMEOUTS = 4,       /* before a request is retried */
@@ -38,8 +38,8 @@ enum {
 struct fetch {
     enum {
         IDLE,
-        OPENING,    /* waiting for the sender to offer a snapshot */
-        BEGINNING,  /* the store checks how much it already has */
+        OPENING,   /* waiting for the sender to offer a snapshot */
+        BEGINNING, /* the store checks how much it already has */
         READING,
         VERIFYING,
         SAVING,     /* the log's write, so that a crash ends in the new state or the old one */
@@ -64,7 +64,7 @@ struct fetch {
     } window[WINDOW];
     struct snapshot_job job;
     bool job_in_flight;
-    raft_ticket ticket;        /* SAVING: of the log's write */
+    raft_ticket ticket; /* SAVING: of the log's write */
 };
 
 void fetch_start(struct node *node)
@@ -185,18 +185,18 @@ static void store_next(struct node *node)
     if (fetch->stored == fetch->info.size) {
         fetch->phase = VERIFYING;
         fetch->asked_ms = node_now(node);
-        submit(node, (struct snapshot_job) { .type = SNAPSHOT_VERIFY,
-                                             .info = fetch->info,
-                                             .checks = &node_state_checks });
+        submit(node, (struct snapshot_job){ .type = SNAPSHOT_VERIFY,
+                                            .info = fetch->info,
+                                            .checks = &node_state_checks });
         return;
     }
     struct blob *next = fetch->window[0].bytes;
     if (next != NULL)
         submit(node, (struct snapshot_job){ .type = SNAPSHOT_WRITE,
-                                             .info = fetch->info,
-                                             .offset = fetch->stored,
-                                             .size = next->size,
-                                             .bytes = blob_ref(next) });
+                                            .info = fetch->info,
+                                            .offset = fetch->stored,
+                                            .size = next->size,
+                                            .bytes = blob_ref(next) });
 }
 
 /* ---- requests and replies */
@@ -276,8 +276,7 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
 void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame)
 {
     struct fetch *fetch = node->fetch;
-    if (fetch->phase != READING || fetch->from != from ||
-        frame->snapshot_chunk.file != fetch->file)
+    if (fetch->phase != READING || fetch->from != from || frame->snapshot_chunk.file != fetch->file)
         return;
     struct slice bytes = frame->snapshot_chunk.bytes;
     if (bytes.size == 0) { /* the sender dropped the file or restarted */
@@ -372,8 +371,9 @@ static void on_verified(struct node *node, const struct snapshot_job *job)
         offer_to_core(node);
         return;
     }
-    log_error("a fetched snapshot is damaged and was dropped", "from=%016" PRIx64 " index=%" PRIu64
-              " err=%s", fetch->from, fetch->info.index, err_name(job->err));
+    log_error("a fetched snapshot is damaged and was dropped",
+              "from=%016" PRIx64 " index=%" PRIu64 " err=%s", fetch->from, fetch->info.index,
+              err_name(job->err));
     node->stats.snapshots_damaged++;
     struct peer *sender = peers_find(node, fetch->from);
     if (job->err == ERR_CORRUPT && sender != NULL)
@@ -390,8 +390,7 @@ void fetch_done(struct node *node, struct snapshot_job *job)
     /* It may have been given up while the store was busy with it. */
     if (job->type == SNAPSHOT_BEGIN && fetch->phase == BEGINNING)
         on_begun(node, job);
-    else if (job->type == SNAPSHOT_WRITE && fetch->phase == READING &&
-             job->offset == fetch->stored)
+    else if (job->type == SNAPSHOT_WRITE && fetch->phase == READING && job->offset == fetch->stored)
         on_written(node, job);
     else if (job->type == SNAPSHOT_VERIFY && fetch->phase == VERIFYING)
         on_verified(node, job);
@@ -413,8 +412,7 @@ static bool is_obsolete(const struct node *node, uint64_t now)
         return false;
     return node->role == RAFT_LEADER ||
            (fetch->phase == READING && fetch->info.index <= node->commit) ||
-           (fetch->phase == OPENING &&
-            now >= fetch->wanted_ms + timeouts(node, UNWANTED_TIMEOUTS));
+           (fetch->phase == OPENING && now >= fetch->wanted_ms + timeouts(node, UNWANTED_TIMEOUTS));
 }
 
 static uint64_t progress_timeout_ms(const struct node *node)
@@ -507,9 +505,10 @@ void fetch_installed(struct node *node)
     uint64_t ms = node_now(node) - fetch->begun_ms;
     node->stats.snapshots_installed++;
     node->stats.snapshot_ms += ms;
-    log_info("installed a snapshot", "from=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64
-             " ms=%" PRIu64 " revision=%" PRIu64, fetch->from, fetch->info.index, fetch->info.size,
-             ms, statemachine_revision(node->sm));
+    log_info("installed a snapshot",
+             "from=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64
+             " revision=%" PRIu64,
+             fetch->from, fetch->info.index, fetch->info.size, ms, statemachine_revision(node->sm));
     node->installing = node->stateless = false;
     fetch->backoff_ms = fetch->next_ms = 0;
     reset(node);

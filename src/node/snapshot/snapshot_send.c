@@ -31,7 +31,7 @@ enum {
 
 struct snapshot {
     enum { FILE_NONE, FILE_CREATING, FILE_READY, FILE_DROPPING } state;
-    bool damaged;             /* a follower found it corrupt or unusable: not offered again */
+    bool damaged; /* a follower found it corrupt or unusable: not offered again */
     uint64_t file, used_ms;
     struct snapshot_info info;  /* CREATING: it will hold info.index, or more */
     uint64_t swept;             /* it has nothing that a compaction at this revision has dropped */
@@ -42,9 +42,9 @@ struct snapshot {
 };
 
 struct receiver {
-    uint64_t number; /* 0: free slot.  Never reused, so late chunks reach no other receiver */
-    raft_id follower;          /* 0: it is a backup */
-    struct op *op;             /* a backup's, until it is completed */
+    uint64_t number;  /* 0: free slot.  Never reused, so late chunks reach no other receiver */
+    raft_id follower; /* 0: it is a backup */
+    struct op *op;    /* a backup's, until it is completed */
     struct snapshot *snapshot; /* NULL: a backup waiting for a flush or a snapshot slot */
     bool opening;              /* waits for its snapshot */
     raft_index applied;        /* by the follower; or that must be in the backup */
@@ -52,15 +52,15 @@ struct receiver {
     uint64_t max_size;         /* that the follower can store; 0: any */
     uint64_t request, last_contact_ms, begun_ms;
     bool has_entries; /* that the snapshot covers, from the start: it is repairing its state */
-    bool complete; /* the last chunk was sent */
-    uint64_t read; /* by the backup's client, in bytes */
+    bool complete;    /* the last chunk was sent */
+    uint64_t read;    /* by the backup's client, in bytes */
 };
 
 /* A chunk of a snapshot that a receiver has requested. */
 struct chunk {
     enum { CHUNK_NONE, CHUNK_WAITING, CHUNK_READING } state;
     struct receiver *receiver; /* if it still has... */
-    uint64_t number;          /* ...this number */
+    uint64_t number;           /* ...this number */
     uint64_t request;
     struct snapshot_job job;
 };
@@ -70,8 +70,8 @@ struct snapshot_sender {
     struct receiver receivers[RECEIVERS_MAX];
     struct chunk chunks[CHUNKS_MAX];
     uint32_t n_backups;
-    uint32_t first_chunk;            /* the chunk that is looked at first */
-    uint64_t next_us; /* when a follower's next chunk may be read; up to BURST_US in the past */
+    uint32_t first_chunk; /* the chunk that is looked at first */
+    uint64_t next_us;     /* when a follower's next chunk may be read; up to BURST_US in the past */
     uint64_t sweep_ms;
     /* a follower that rejects every snapshot must not keep the disk busy */
     uint64_t next_snapshot_ms;
@@ -155,7 +155,7 @@ static void drop_if_unused(struct node *node, struct snapshot *snapshot)
         return;
     snapshot->state = FILE_DROPPING;
     snapshot->job =
-        (struct snapshot_job) { .type = SNAPSHOT_DROP, .file = snapshot->file, .user = snapshot };
+        (struct snapshot_job){ .type = SNAPSHOT_DROP, .file = snapshot->file, .user = snapshot };
     node->snapshots->ops->submit(node->snapshots, &snapshot->job);
 }
 
@@ -211,7 +211,7 @@ static void open_snapshot(struct node *node, struct receiver *receiver)
         return;
     }
     receiver->op->backup_open =
-        (struct backup_open_op) { receiver->number, receiver->snapshot->info };
+        (struct backup_open_op){ receiver->number, receiver->snapshot->info };
     node->stats.backups++;
     end_backup(node, receiver, OK);
 }
@@ -223,14 +223,14 @@ static uint64_t state_replacements(const struct node *node)
 
 static void create_snapshot(struct node *node, struct snapshot *snapshot)
 {
-    *snapshot = (struct snapshot) { .state = FILE_CREATING,
-                                    .info.index = statemachine_durable(node->sm),
-                                    .swept = statemachine_durable_swept(node->sm),
-                                    .replacements = state_replacements(node),
-                                    .used_ms = node_now(node) };
-    snapshot->job = (struct snapshot_job) { .type = SNAPSHOT_COPY,
-                                            .checks = &node_state_checks,
-                                            .user = snapshot };
+    *snapshot = (struct snapshot){ .state = FILE_CREATING,
+                                   .info.index = statemachine_durable(node->sm),
+                                   .swept = statemachine_durable_swept(node->sm),
+                                   .replacements = state_replacements(node),
+                                   .used_ms = node_now(node) };
+    snapshot->job = (struct snapshot_job){ .type = SNAPSHOT_COPY,
+                                           .checks = &node_state_checks,
+                                           .user = snapshot };
     node->snapshots->ops->submit(node->snapshots, &snapshot->job);
 }
 
@@ -248,9 +248,9 @@ static bool is_usable_by(const struct node *node, const struct snapshot *snapsho
         return false;
     if (receiver->follower == 0)
         return snapshot->info.index >= receiver->applied && snapshot->swept >= receiver->compacted;
-    return !ready || (snapshot->info.index + 1 >= raft_first_index(node->raft) &&
-                      snapshot->info.index > receiver->applied &&
-                      fits(receiver, snapshot->info.size));
+    return !ready ||
+           (snapshot->info.index + 1 >= raft_first_index(node->raft) &&
+            snapshot->info.index > receiver->applied && fits(receiver, snapshot->info.size));
 }
 
 /* A snapshot from before this index is useless to a follower (take_configuration), and a new member
@@ -380,17 +380,17 @@ static struct chunk *free_chunk(struct snapshot_sender *s)
 }
 
 static void queue_chunk(struct chunk *chunk, struct receiver *receiver, uint64_t request,
-                       uint64_t offset, size_t size)
+                        uint64_t offset, size_t size)
 {
     uint64_t left = receiver->snapshot->info.size - offset;
     *chunk = (struct chunk){
         .state = CHUNK_WAITING, .receiver = receiver, .number = receiver->number, .request = request
     };
     chunk->job = (struct snapshot_job){ .type = SNAPSHOT_READ,
-                                       .file = receiver->snapshot->file,
-                                       .offset = offset,
-                                       .size = min_u64(size, left),
-                                       .user = chunk };
+                                        .file = receiver->snapshot->file,
+                                        .offset = offset,
+                                        .size = min_u64(size, left),
+                                        .user = chunk };
 }
 
 void sender_on_read(struct node *node, raft_id from, const struct frame *frame)
@@ -433,10 +433,10 @@ static void begin_backup(struct node *node, struct op *op)
         complete(node, op, ERR_OVERLOADED);
     } else {
         *slot = (struct receiver){ .number = ++node->next_request,
-                                    .op = op,
-                                    .opening = true,
-                                    .applied = statemachine_readable(node->sm),
-                                    .compacted = statemachine_compacted(node->sm) };
+                                   .op = op,
+                                   .opening = true,
+                                   .applied = statemachine_readable(node->sm),
+                                   .compacted = statemachine_compacted(node->sm) };
         node->sender->n_backups++;
         node_demand_flush(node, slot->applied, slot->compacted);
     }
@@ -494,7 +494,7 @@ void sender_submit_backup(struct node *node, struct op *op)
 }
 
 static void send_chunk(struct node *node, struct receiver *receiver, uint64_t request,
-                      const struct snapshot_job *job)
+                       const struct snapshot_job *job)
 {
     const struct snapshot_info *info = &receiver->snapshot->info;
     if (job->err != OK) {
@@ -722,8 +722,7 @@ void sender_fini(struct node *node)
 {
     for (int i = 0; i < SNAPSHOT_FILES_MAX; i++) {
         blob_unref(node->sender->files[i].configuration);
-        node->sender->files[i] =
-            (struct snapshot){ 0 }; /* the store is already closed */
+        node->sender->files[i] = (struct snapshot){ 0 }; /* the store is already closed */
     }
     sender_refuse_waiting(node);
 }

@@ -16,7 +16,7 @@ void sender_job_done(struct node *node, struct snapshot_job *job); /* COPY, READ
 void sender_on_open(struct node *node, raft_id from, const struct frame *frame);
 void sender_on_read(struct node *node, raft_id from, const struct frame *frame);
 void sender_submit_backup(struct node *node, struct op *op); /* OP_BACKUP_* */
-void sender_refuse_waiting(struct node *node);            /* ends backups that wait for something */
+void sender_refuse_waiting(struct node *node); /* ends backups that wait for something */
 
 void sender_drop_unused(struct node *node); /* the snapshots that are kept for later followers */
 /* The index of the oldest snapshot that a follower fetches, and its size; UINT64_MAX: none does. */

@@ -89,14 +89,14 @@ static bool decode(struct slice key, struct slice row, struct lease *out)
     const unsigned char *bytes = row.data;
     if (key.size != LEASE_ID_SIZE || row.size != LEASE_ROW_SIZE || bytes[48] > 1)
         return false;
-    *out = (struct lease) { .info = { .id = big_endian_get(key.data, LEASE_ID_SIZE),
-                                      .ttl_ms = little_endian_get(bytes, 8),
-                                      .owner = little_endian_get(bytes + 8, 8),
-                                      .granted = little_endian_get(bytes + 16, 8),
-                                      .single = bytes[48] },
-                            .n_keys = little_endian_get(bytes + 24, 8),
-                            .renewed_term = little_endian_get(bytes + 32, 8),
-                            .silent_since_ms = little_endian_get(bytes + 40, 8) };
+    *out = (struct lease){ .info = { .id = big_endian_get(key.data, LEASE_ID_SIZE),
+                                     .ttl_ms = little_endian_get(bytes, 8),
+                                     .owner = little_endian_get(bytes + 8, 8),
+                                     .granted = little_endian_get(bytes + 16, 8),
+                                     .single = bytes[48] },
+                           .n_keys = little_endian_get(bytes + 24, 8),
+                           .renewed_term = little_endian_get(bytes + 32, 8),
+                           .silent_since_ms = little_endian_get(bytes + 40, 8) };
     return out->info.id != 0 && out->info.ttl_ms >= LEASE_TTL_MIN_MS &&
            out->info.ttl_ms <= LEASE_TTL_MAX_MS;
 }
@@ -260,8 +260,8 @@ enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_
     }
     if (entry != NULL) /* only a repeated entry can have this id */
         return ERR_BAD_REQUEST;
-    return create(sm, &(struct lease_info){ .id = op->lease, .ttl_ms = op->ttl_ms, .owner = as,
-                                            .single = true });
+    return create(sm, &(struct lease_info){
+                          .id = op->lease, .ttl_ms = op->ttl_ms, .owner = as, .single = true });
 }
 
 void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to)
@@ -389,7 +389,8 @@ enum err leases_check_end(const struct statemachine *sm, const struct command *c
 static void replace(struct statemachine *sm, const struct lease_info *info)
 {
     struct entry *old = find(sm, info->id);
-    const struct lease lease = { .info = *info, .n_keys = old != NULL ? old->lease.n_keys : 0,
+    const struct lease lease = { .info = *info,
+                                 .n_keys = old != NULL ? old->lease.n_keys : 0,
                                  .renewed_term = sm->term };
     save(sm, old != NULL ? &old->lease : NULL, &lease);
     if (old != NULL)
@@ -411,8 +412,8 @@ void leases_move_imported(struct statemachine *sm, struct slice key, uint64_t fr
 
 void leases_set_imported(struct statemachine *sm, const struct lease_info *info)
 {
-    replace(sm, &(struct lease_info){ .id = info->id, .ttl_ms = info->ttl_ms,
-                                      .granted = sm->applied + 1 });
+    replace(sm, &(struct lease_info){
+                    .id = info->id, .ttl_ms = info->ttl_ms, .granted = sm->applied + 1 });
 }
 
 void leases_reset_imported(struct statemachine *sm)

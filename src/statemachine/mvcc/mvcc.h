@@ -26,17 +26,17 @@ struct mvcc {
     struct tables tables;
 
     /* Equal on all nodes.  Those before `revision` include the unfinished revision. */
-    uint32_t sub;             /* its changes so far */
-    uint64_t keys, data_bytes; /* live keys, and their key_data_bytes */
-    uint64_t charged, prepaid; /* see struct charges */
-    uint64_t offset;          /* change_row_weight of all changes ever made */
-    uint64_t time_ms;         /* that its changes get: see mvcc_set_time */
-    uint64_t revision;        /* the last finished one */
+    uint32_t sub;                         /* its changes so far */
+    uint64_t keys, data_bytes;            /* live keys, and their key_data_bytes */
+    uint64_t charged, prepaid;            /* see struct charges */
+    uint64_t offset;                      /* change_row_weight of all changes ever made */
+    uint64_t time_ms;                     /* that its changes get: see mvcc_set_time */
+    uint64_t revision;                    /* the last finished one */
     uint64_t compacted, compacted_offset; /* `offset` at the end of that revision */
     uint64_t revision_ms, compacted_ms;   /* the times of `revision` and of `compacted` */
 
     /* Local: no answer depends on these. */
-    struct kv_position last_delete; /* later views need not look at TABLE_DELETED */
+    struct kv_position last_delete;           /* later views need not look at TABLE_DELETED */
     struct blob *doomed_lower, *doomed_upper; /* see mvcc_doom; or NULL */
     uint64_t doomed_lease;                    /* see mvcc_doom_lease; or 0 */
     uint64_t horizon, swept;     /* targets of the latest sweep, and of the last one to finish */
@@ -44,7 +44,7 @@ struct mvcc {
     struct sweep_queue obsolete; /* changes that the sweep has yet to delete */
     uint64_t unswept_bytes;
     uint64_t wasted_work; /* on tombstones of the write buffer, since the last flush */
-    uint64_t spent_us; /* of the store's waited_us */
+    uint64_t spent_us;    /* of the store's waited_us */
 };
 
 enum {

@@ -153,8 +153,8 @@ static bool find_start(const struct walk_range *range, struct slice *start)
         *start = resumes ? after : range->lower;
         return resumes;
     }
-    *start = after.size > 0 && kv_range_contains(NO_ROW, range->upper, after) ? after
-                                                                              : range->upper;
+    *start =
+        after.size > 0 && kv_range_contains(NO_ROW, range->upper, after) ? after : range->upper;
     return true;
 }
 

@@ -9,8 +9,8 @@
 static void spend_work(const struct change_row *change, uint64_t *work)
 {
     enum { NODES = 4, NODE_BYTES = 160 };
-    work_spend(work, (NODES * (NODE_BYTES + change->key.size) + change->value.size) /
-                         WORK_BUFFER_BYTES);
+    work_spend(work,
+               (NODES * (NODE_BYTES + change->key.size) + change->value.size) / WORK_BUFFER_BYTES);
 }
 
 /* ---- the indexes */
@@ -77,8 +77,11 @@ static void append(struct mvcc *mvcc, struct change_row *change, uint64_t *work)
 enum err mvcc_put(struct mvcc *mvcc, struct slice key, const struct index_row *before,
                   struct slice value, uint64_t lease, struct index_row *after, uint64_t *work)
 {
-    struct change_row change = { .key = key, .value = value, .lease = lease,
-                                 .create_revision = mvcc->revision + 1, .version = 1 };
+    struct change_row change = { .key = key,
+                                 .value = value,
+                                 .lease = lease,
+                                 .create_revision = mvcc->revision + 1,
+                                 .version = 1 };
     if (before != NULL) {
         change.create_revision = before->create_revision;
         change.version = before->version + 1;
@@ -125,9 +128,12 @@ static void insert(struct mvcc *mvcc, struct change_row *change, uint64_t *work)
 enum err mvcc_load(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
                    struct index_row *after, uint64_t *work)
 {
-    struct change_row change = { .at = { item->revision, sub }, .key = item->key,
-                                 .value = item->value, .create_revision = item->create_revision,
-                                 .version = item->version, .lease = item->lease };
+    struct change_row change = { .at = { item->revision, sub },
+                                 .key = item->key,
+                                 .value = item->value,
+                                 .create_revision = item->create_revision,
+                                 .version = item->version,
+                                 .lease = item->lease };
     enum err err = take_deleted(mvcc, item->key, &(struct kv_position){ 0 });
     if (err != OK)
         return err;
@@ -142,8 +148,9 @@ enum err mvcc_load(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
 void mvcc_unload(struct mvcc *mvcc, struct slice key, const struct index_row *before, uint32_t sub,
                  uint64_t *work)
 {
-    struct change_row change = { .at = { mvcc->revision, sub }, .key = key,
-                                 .previous = before->at, .replaces = true };
+    struct change_row change = {
+        .at = { mvcc->revision, sub }, .key = key, .previous = before->at, .replaces = true
+    };
     insert(mvcc, &change, work);
     set_live(mvcc, key, before, NULL);
     mvcc_extend_sweep(mvcc, change.at);

@@ -167,12 +167,12 @@ static uint8_t page_share_of(const struct write_buffer *buffer, enum state_table
 
 struct buffer_usage buffer_usage_of(const struct write_buffer *buffer)
 {
-    return (struct buffer_usage) { .bytes = buffer->bytes,
-                                   .appended_bytes = buffer->appended_bytes,
-                                   .charge = buffer->charge,
-                                   .segments = buffer->segments,
-                                   .index_pages = buffer->page_shares[0] / PAGE_SHARES,
-                                   .swept_pages = buffer->page_shares[1] / PAGE_SHARES };
+    return (struct buffer_usage){ .bytes = buffer->bytes,
+                                  .appended_bytes = buffer->appended_bytes,
+                                  .charge = buffer->charge,
+                                  .segments = buffer->segments,
+                                  .index_pages = buffer->page_shares[0] / PAGE_SHARES,
+                                  .swept_pages = buffer->page_shares[1] / PAGE_SHARES };
 }
 
 uint64_t buffer_rewritten_bytes(const struct buffer_usage *buffer, const struct state_stats *store)
@@ -265,9 +265,9 @@ void buffer_changes(struct write_buffer *buffer, struct state_change *out)
     struct buffer_node *node;
     for (enum state_table table = 0; table < STATE_TABLES; table++)
         RB_FOREACH (node, buffer_tree, &buffer->tables[table].tree)
-            *out++ = (struct state_change){
-                table, buffer_key(node), node->tombstone ? slice_of(NULL, 0) : buffer_row(node)
-            };
+            *out++ =
+                (struct state_change){ table, buffer_key(node),
+                                       node->tombstone ? slice_of(NULL, 0) : buffer_row(node) };
 }
 
 static void free_tree(struct buffer_node *root)

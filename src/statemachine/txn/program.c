@@ -111,9 +111,13 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     static const struct kv_op lease_keys = { .type = KV_DELETE, .scope = SCOPE_RANGE };
     bool is_program = command->type == COMMAND_PROGRAM;
     const struct kv_op *op = is_program ? &command->ops[run->next] : &lease_keys;
-    const struct step step = { .sm = sm, .run = run, .as = command->as, .op = op,
+    const struct step step = { .sm = sm,
+                               .run = run,
+                               .as = command->as,
+                               .op = op,
                                .n_later = run->outcome.n - run->next - 1,
-                               .result = &run->outcome.results[run->next], .work = work };
+                               .result = &run->outcome.results[run->next],
+                               .work = work };
     if (!run->in_range && !(run->has_path && is_branch(step.result->type)))
         *step.result = (struct kv_result){ .type = op->type };
     if (is_branch(step.result->type) == run->has_path) { /* it is for the other pass */

@@ -7,19 +7,21 @@
 
 #include "../statemachine_private.h"
 
+enum { STEP_LIST_BYTES = 16 * 1024 }; /* of the keys that an operation lists at a time */
+
 struct program_run {
-    uint64_t revision; /* of the state before it; 0: it is not under way */
-    uint64_t oldest;   /* revision that it reads */
-    uint32_t changes;  /* that it has made */
+    uint64_t revision;    /* of the state before it; 0: it is not under way */
+    uint64_t oldest;      /* revision that it reads */
+    uint32_t changes;     /* that it has made */
     struct growth growth; /* that the trial of a revert has counted */
     bool has_path;        /* all guards have run, and the results show what is skipped */
-    bool is_trial;     /* see needs_trial */
-    uint32_t next;     /* the current operation, */
-    bool in_range;     /* which is part of the way through its keys: */
+    bool is_trial;        /* see needs_trial */
+    uint32_t next;        /* the current operation, */
+    bool in_range;        /* which is part of the way through its keys: */
     struct list_result page;
-    size_t page_at;             /* its next item, if an operation pauses within a page */
-    uint64_t range_keys;        /* of that range, so far */
-    uint64_t ranges, read;      /* against PROGRAM_RANGES_MAX and PROGRAM_READ_MAX */
+    size_t page_at;                /* its next item, if an operation pauses within a page */
+    uint64_t range_keys;           /* of that range, so far */
+    uint64_t ranges, read;         /* against PROGRAM_RANGES_MAX and PROGRAM_READ_MAX */
     struct command_result outcome; /* so far.  With an error, it is being rolled back */
     uint32_t capacity;             /* of outcome.results */
     struct kv_page values;         /* of the results, back to back */

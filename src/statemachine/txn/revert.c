@@ -9,7 +9,6 @@
 #include "revert.h"
 
 enum {
-    PAGE_BYTES = 16 * 1024, /* of the keys that are listed in one go */
     /* Old versions may have to come from the disk.  With this, an iteration of the loop reads no
      * more of them than it does for a list. */
     WORK_OLD_VERSION = 160,
@@ -133,7 +132,7 @@ static enum err revert_range(const struct step *step)
     if (!run->in_range || run->page_at == run->page.items.size) {
         struct list_query query = list_query_of(step->op);
         query.keys_only = query.changed_only = true;
-        query.bytes_max = PAGE_BYTES;
+        query.bytes_max = STEP_LIST_BYTES;
         list_result_continue(&run->page);
         run->page_at = 0;
         err = mvcc_list(&step->sm->mvcc, kv_view_at(run->oldest), &query, &run->page, step->work);

@@ -7,7 +7,6 @@
 #include "evaluate.h"
 
 enum {
-    PAGE_BYTES = 16 * 1024,       /* of the keys that are compared or deleted in one go */
     INLINE_BYTES_MAX = 64 * 1024, /* of results; further gets are deferred if they may be */
 };
 
@@ -41,7 +40,7 @@ static enum err read_page(const struct step *step, bool keys_only)
 {
     struct list_query query = list_query_of(step->op);
     query.keys_only = keys_only;
-    query.bytes_max = PAGE_BYTES;
+    query.bytes_max = STEP_LIST_BYTES;
     list_result_continue(&step->run->page);
     enum err err =
         mvcc_list(&step->sm->mvcc, current_view(step->run), &query, &step->run->page, step->work);
@@ -183,7 +182,7 @@ enum err operation_end_lease(const struct step *step, uint64_t lease)
     if (err != OK)
         return err;
     list_result_continue(page);
-    err = leases_list_keys(step->sm, lease, NO_ROW, PAGE_BYTES, page, step->work);
+    err = leases_list_keys(step->sm, lease, NO_ROW, STEP_LIST_BYTES, page, step->work);
     step->run->in_range = !page->complete || page->more;
     return err == OK ? delete_page(step, true) : err;
 }

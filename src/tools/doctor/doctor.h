@@ -126,9 +126,9 @@ void doctor_check_space(struct report *report, const struct observed_node *node,
 struct observed_member { /* as the leader sees it */
     char id[20], name[NODE_NAME_MAX + 1], role[16], http_addr[ADDRESS_MAX + 1],
         raft_addr[ADDRESS_MAX + 1];
-    enum health health;              /* HEALTH_OK without the view of the leader */
-    uint64_t match, lag;             /* UINT64_MAX: not known */
-    bool stuck;                      /* lag did not shrink between two samples */
+    enum health health;  /* HEALTH_OK without the view of the leader */
+    uint64_t match, lag; /* UINT64_MAX: not known */
+    bool stuck;          /* lag did not shrink between two samples */
 };
 
 struct observed_cluster {

@@ -198,9 +198,9 @@ static const struct node_member *take_member(struct call *call, enum member_chan
 static void add(struct call *call)
 {
     const Etcd__MemberAddRequest *request = call->rpc->request;
-    *change_of(call) = (struct member_change) { .type = MEMBER_ADD,
-                                                .id = random_id() | 1,
-                                                .stay_learner = request->islearner };
+    *change_of(call) = (struct member_change){ .type = MEMBER_ADD,
+                                               .id = random_id() | 1,
+                                               .stay_learner = request->islearner };
     if (!rpc_failed(call, 0) && take_address(call, request->peerurls, request->n_peerurls))
         call_change(call, change_of(call), on_changed);
 }
@@ -272,7 +272,7 @@ static void move_leader(struct call *call)
         return;
     const Etcd__MoveLeaderRequest *request = call->rpc->request;
     const struct node_member *target = find(call->op.cluster, request->targetid);
-    *change_of(call) = (struct member_change) { .type = MEMBER_LEAD, .id = request->targetid };
+    *change_of(call) = (struct member_change){ .type = MEMBER_LEAD, .id = request->targetid };
     if (target == NULL || !target->voter)
         rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "bad leader transferee"));
     else

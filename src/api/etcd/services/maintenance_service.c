@@ -10,9 +10,9 @@
 
 static bool is_raised(const struct node_status *node, Etcd__AlarmType type)
 {
-    return type == ETCD__ALARM_TYPE__NOSPACE ? node->no_space || node->at_quota
-                                             : node->divergence != DIVERGENCE_NONE ||
-                                                   node->repairing;
+    return type == ETCD__ALARM_TYPE__NOSPACE
+               ? node->no_space || node->at_quota
+               : node->divergence != DIVERGENCE_NONE || node->repairing;
 }
 
 static void reply_status(struct call *call)
@@ -191,7 +191,7 @@ static void begin_hashing(struct call *call)
     if (hashing->revision > hashing->latest)
         rpc_fail(call, error_of(ERR_OUT_OF_RANGE, NULL));
     else
-        call_list(call, &(struct list_query) { .limit = PAGE_KEYS_MAX }, hashing->revision,
+        call_list(call, &(struct list_query){ .limit = PAGE_KEYS_MAX }, hashing->revision,
                   hash_page);
 }
 

@@ -3,8 +3,8 @@
 #include "../rpc_stream.h"
 #include "services.h"
 
-#include <holdfast/log.h>
 #include <holdfast/backup_checksums.h>
+#include <holdfast/log.h>
 
 #include <inttypes.h>
 
@@ -62,7 +62,7 @@ static void on_ready(struct call *call)
     } else if (!transfer->reading) {
         struct call *child = stream_child(call, sizeof(struct call *));
         *(struct call **)child->ctx = call;
-        call_prepare(child, OP_BACKUP_READ)->backup_read = (struct backup_read_op) {
+        call_prepare(child, OP_BACKUP_READ)->backup_read = (struct backup_read_op){
             .id = call->op.backup_open.id,
             .offset = call->op.backup_open.info.size - transfer->left,
             .size = transfer->left < PART_SIZE ? (size_t)transfer->left : PART_SIZE,

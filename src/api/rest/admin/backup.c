@@ -72,7 +72,7 @@ static void read_chunk(void *arg)
     struct call *call = arg;
     const struct backup *backup = call->ctx;
     uint64_t left = backup->file.info.size - backup->offset;
-    call_prepare(call, OP_BACKUP_READ)->backup_read = (struct backup_read_op) {
+    call_prepare(call, OP_BACKUP_READ)->backup_read = (struct backup_read_op){
         .id = backup->file.id,
         .offset = backup->offset,
         .size = left < HTTP_STREAM_PART ? (size_t)left : HTTP_STREAM_PART,
@@ -110,9 +110,12 @@ static void begin_stream(struct call *call)
     snprintf(name, sizeof name, "attachment; filename=\"holdfast-%" PRIu64 ".mdb\"",
              info->revision);
     const struct http_header headers[SNAPSHOT_HEADERS] = {
-        { "Holdfast-Snapshot-Index", index },       { "Holdfast-Snapshot-Term", term },
-        { "Holdfast-Snapshot-Revision", revision }, { "Holdfast-Snapshot-Keys", keys },
-        { "Holdfast-Snapshot-Digest", digest },     { "Holdfast-Snapshot-Checksum", checksum },
+        { "Holdfast-Snapshot-Index", index },
+        { "Holdfast-Snapshot-Term", term },
+        { "Holdfast-Snapshot-Revision", revision },
+        { "Holdfast-Snapshot-Keys", keys },
+        { "Holdfast-Snapshot-Digest", digest },
+        { "Holdfast-Snapshot-Checksum", checksum },
         { "Content-Disposition", name },
     };
     backup->stream = call_reply_stream(call, "application/octet-stream", headers, SNAPSHOT_HEADERS,

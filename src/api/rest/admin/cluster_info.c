@@ -67,10 +67,7 @@ static void write_info_member(struct json *out, const struct node_member *member
     info_member_text(out, "name", member->name);
     json_text(out, "raft_addr", member->raft_addr);
     info_member_text(out, "http_addr", member->http_addr);
-    json_text(out, "role",
-                     member->id == status->leader ? "leader"
-                     : voter                      ? "voter"
-                                                  : "learner");
+    json_text(out, "role", member->id == status->leader ? "leader" : voter ? "voter" : "learner");
     json_u64_or_null(out, "match_index", progress != NULL, progress != NULL ? progress->match : 0);
     write_progress(out, info, progress);
     json_bool(out, "self", member->id == status->id);
@@ -114,10 +111,10 @@ static void write_member(struct json *out, const struct node_member *member, raf
     json_id(out, "id", member->id);
     info_member_text(out, "name", member->name);
     json_text(out, "role",
-                     member->leaving        ? "leaving"
-                     : member->id == leader ? "leader"
-                     : member->voter        ? "voter"
-                                            : "learner");
+              member->leaving        ? "leaving"
+              : member->id == leader ? "leader"
+              : member->voter        ? "voter"
+                                     : "learner");
     json_text(out, "raft_addr", member->raft_addr);
     info_member_text(out, "http_addr", member->http_addr);
     json_bool(out, "stays_learner", member->stays);

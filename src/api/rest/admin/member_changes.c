@@ -152,9 +152,21 @@ static void on_changed(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-enum { BODY_ID, BODY_INCARNATION, BODY_NAME, BODY_RAFT_ADDR, BODY_HTTP_ADDR, BODY_LEARNER,
-       BODY_REPLACE, BODY_FORCE, BODY_TO, BODY_FORMAT_VERSION, BODY_CLUSTER_VERSION, BODY_REJOIN,
-       BODY_MEMBERS };
+enum {
+    BODY_ID,
+    BODY_INCARNATION,
+    BODY_NAME,
+    BODY_RAFT_ADDR,
+    BODY_HTTP_ADDR,
+    BODY_LEARNER,
+    BODY_REPLACE,
+    BODY_FORCE,
+    BODY_TO,
+    BODY_FORMAT_VERSION,
+    BODY_CLUSTER_VERSION,
+    BODY_REJOIN,
+    BODY_MEMBERS
+};
 static const struct json_member_spec body_specs[BODY_MEMBERS] = {
     [BODY_ID] = { "id", JSON_STRING },
     [BODY_INCARNATION] = { "incarnation", JSON_STRING },
@@ -180,8 +192,7 @@ static bool read_body(struct call *call, struct cJSON **tree, struct json_value 
     if (body.size == 0)
         return true;
     *tree = json_parse(body, problem);
-    return *tree != NULL &&
-           json_read_object(*tree, body_specs, BODY_MEMBERS, "", values, problem);
+    return *tree != NULL && json_read_object(*tree, body_specs, BODY_MEMBERS, "", values, problem);
 }
 
 static bool read_address(const struct json_value *value, struct member_change *change,

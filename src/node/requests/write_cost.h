@@ -1,11 +1,11 @@
-/* expensive_writes.h - recognizes expensive writes, and spaces them out.
+/* write_cost.h - recognizes expensive writes, and spaces them out.
  *
  * A small request may be expensive to apply: a delete by prefix of 100,000 keys, even one that
  * fails in the end, or gets that return 4 MiB.  That holds up all that is committed after it, on
  * every node.  So the leader proposes such writes one at a time, with pauses that leave most of the
  * time to others. */
-#ifndef NODE_REQUESTS_EXPENSIVE_WRITES_H
-#define NODE_REQUESTS_EXPENSIVE_WRITES_H
+#ifndef NODE_REQUESTS_WRITE_COST_H
+#define NODE_REQUESTS_WRITE_COST_H
 
 #include <holdfast/statemachine.h>
 

@@ -1,6 +1,6 @@
-/* expensive_writes.c - estimates the cost of a write from the current state, and computes the pause
+/* write_cost.c - estimates the cost of a write from the current state, and computes the pause
  * that follows an expensive one. */
-#include "expensive_writes.h"
+#include "write_cost.h"
 
 #include "../node_private.h"
 
@@ -91,7 +91,7 @@ void cost_pause_begin(struct cost_pause *pause, uint64_t proposed_us, uint64_t c
 bool cost_pause_is_over(const struct cost_pause *pause, uint64_t submitted_us, uint64_t now_us)
 {
     uint64_t paused_us = now_us - pause->ended_us;
-    bool extended = now_us - pause->ordinary_us < pause->base_us &&
-                    paused_us < pause->longest_us && now_us - submitted_us < BUSY_WAIT_US_MAX;
+    bool extended = now_us - pause->ordinary_us < pause->base_us && paused_us < pause->longest_us &&
+                    now_us - submitted_us < BUSY_WAIT_US_MAX;
     return paused_us >= pause->base_us && !extended;
 }

@@ -1,4 +1,4 @@
-/* member_requests.c - membership changes and leadership transfers.  A request is forwarded to the
+/* change_requests.c - membership changes and leadership transfers.  A request is forwarded to the
  * leader, starts there, and completes when its result is applied.
  *
  * A request describes a target state, so it is idempotent: if the leader fails, it is resent to the
@@ -188,7 +188,7 @@ static void forward(struct node *node, struct op *op, uint64_t now_ms)
     frame.change.term = node->term;
     frame.change.change = *op->change.request;
     op->change.stage = CHANGE_FORWARDED;
-    op->change.forwarded = (struct forwarded) { node->leader, frame.request };
+    op->change.forwarded = (struct forwarded){ node->leader, frame.request };
     peers_send(node, node->leader, LANE_BULK, false, &frame);
 }
 
