@@ -62,7 +62,7 @@ void *job_queue_next(struct job_queue *queue, struct job_list *taken);
 /* Returns record_bytes with the new record, or 0 if that exceeds `bytes_max` or the memory. */
 size_t job_queue_add_record(struct job_queue *queue, struct slice bytes, size_t bytes_max);
 void job_queue_release(struct job_queue *queue, struct job_record *record);
-/* Releases the records of `taken`, and returns their bytes in one blob. */
-struct blob *job_queue_join(struct job_queue *queue, struct job_list *taken);
+/* Moves the bytes of the records in `taken` to `all`, a new blob of record_bytes. */
+void job_queue_join(struct job_queue *queue, struct job_list *taken, struct blob *all);
 
 #endif

@@ -92,7 +92,8 @@ static void *run(void *arg)
         if (events & QUEUE_WOKEN)
             reopen(audit);
         if (events & QUEUE_JOBS) {
-            struct blob *lines = job_queue_join(&audit->lines, &taken);
+            struct blob *lines = blob_new(audit->lines.record_bytes);
+            job_queue_join(&audit->lines, &taken, lines);
             errno = 0;
             write_lines(audit, lines);
             error = errno;

@@ -134,14 +134,12 @@ void job_queue_release(struct job_queue *queue, struct job_record *record)
     free(record);
 }
 
-struct blob *job_queue_join(struct job_queue *queue, struct job_list *taken)
+void job_queue_join(struct job_queue *queue, struct job_list *taken, struct blob *all)
 {
-    struct blob *all = blob_new(queue->record_bytes); /* includes those of `taken` */
     all->size = 0;
     for (struct job_record *record; (record = job_list_pop(taken)) != NULL;) {
         memcpy(all->data + all->size, record->data, record->size);
         all->size += record->size;
         job_queue_release(queue, record);
     }
-    return all;
 }

@@ -175,15 +175,15 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
     TAILQ_INIT(&server->connections);
     TAILQ_INIT(&server->deferred);
     server->defer = new_event(server, on_deferred);
-    server->sweep = new_event(server, sweep);
-    sweep_tick(server);
+    server->sweep = new_event(server, timeouts_sweep);
+    timeouts_tick(server);
     set_up_evhttp(server);
     server->io_size = config->large_io ? IO_SIZE_LARGE : IO_SIZE;
     server->read_buffer = memory_grow(NULL, server->io_size, 1);
     server->tls_output = evbuffer_new();
     require_memory(server->tls_output != NULL);
     start_listening(server, &listeners);
-    uint32_t interval_ms = sweep_interval_ms(config);
+    uint32_t interval_ms = timeouts_interval_ms(config);
     struct timeval interval = { interval_ms / 1000, interval_ms % 1000 * 1000 };
     event_add(server->sweep, &interval);
     server->next = servers;

@@ -43,27 +43,27 @@ struct connection {
     bool is_deferred;                 /* waits to be adopted (evcon is NULL) or to leave */
     struct http_server *server;
     struct bufferevent *bev;
-    struct evhttp_connection *evcon;   /* NULL until adopted */
+    struct evhttp_connection *evcon; /* NULL until adopted */
     struct event *readable;
     struct evbuffer_cb_entry *input_watch;
     int fd;
-    bool secure;          /* TLS */
-    bool opening;         /* no input has arrived through TLS yet */
-    unsigned tls_version; /* of the settings that accepted the client */
+    bool secure;                             /* TLS */
+    bool opening;                            /* no input has arrived through TLS yet */
+    unsigned tls_version;                    /* of the settings that accepted the client */
     char common_name[IDENTITY_NAME_MAX + 1]; /* of its certificate, once it was asked for */
 
     enum phase phase;
-    uint64_t since_ms;            /* when the phase began, or its last progress */
-    struct http_request *request; /* the one that the handler has */
+    uint64_t since_ms;               /* when the phase began, or its last progress */
+    struct http_request *request;    /* the one that the handler has */
     struct evhttp_request *answered; /* WRITING: evhttp's request, until all is written */
-    void (*on_close)(void *arg);  /* of a stream or tunnel */
+    void (*on_close)(void *arg);     /* of a stream or tunnel */
     void *on_close_arg;
-    struct h2 *h2;    /* H2 */
-    bool in_use;      /* H2: its handlers are running, so it must not be closed for others */
-    bool editing;     /* we change the input ourselves */
-    bool shut;        /* CLOSING: the last response is sent */
-    bool input_closed;     /* CLOSING: the client sends no more, but may still read */
-    size_t input_max;      /* reading pauses at this length of the input */
+    struct h2 *h2;      /* H2 */
+    bool in_use;        /* H2: its handlers are running, so it must not be closed for others */
+    bool editing;       /* we change the input ourselves */
+    bool shut;          /* CLOSING: the last response is sent */
+    bool input_closed;  /* CLOSING: the client sends no more, but may still read */
+    size_t input_max;   /* reading pauses at this length of the input */
     uint64_t unwritten; /* WRITING: output left at the last sweep; TLS: bytes written until then */
 
     unsigned char *partial; /* an incomplete head, hidden from evhttp */
@@ -74,13 +74,13 @@ struct connection {
     struct chunk_scanner chunks; /* BODY, chunked */
     uint64_t body_size;          /* received so far, plus a large head */
     uint64_t body_grew_ms;       /* when that last passed a multiple of SMALL_BODY_MAX */
-    size_t buffered;                 /* its bytes in server->buffered */
+    size_t buffered;             /* its bytes in server->buffered */
     uint64_t address_client;     /* what config.client_of returned */
     uint64_t client;             /* that holds it and its bytes in the server's budgets */
     bool gives_way;              /* it closes after its next response, for other clients */
     bool trusted;                /* http_request_trust */
-    bool may_pause;                /* its stream has no write timeout */
-    bool streaming;                /* it carries a live stream, or gRPC calls */
+    bool may_pause;              /* its stream has no write timeout */
+    bool streaming;              /* it carries a live stream, or gRPC calls */
     bool cancelled;              /* HANDLING: the handler was asked to answer soon, and will */
 };
 
@@ -103,8 +103,8 @@ struct http_server {
     uint16_t port;
     bool stopping;
     bool paused_by_owner; /* do not accept yet */
-    bool paused;   /* not accepting: at the limit, or out of descriptors */
-    bool out_of_fds; /* out of descriptors */
+    bool paused;          /* not accepting: at the limit, or out of descriptors */
+    bool out_of_fds;      /* out of descriptors */
 
     struct connection_list connections, deferred;
     struct connection **by_fd;
@@ -112,15 +112,15 @@ struct http_server {
     size_t io_size; /* of one read or write, and of read_buffer */
     void *read_buffer;
     struct evbuffer *tls_output; /* empty between calls: a response on its way through TLS */
-    struct event *defer; /* activated manually: handles `deferred` */
-    struct event *sweep; /* the one timer */
-    uint64_t now_ms;     /* of the last sweep: precise enough for deadlines */
+    struct event *defer;         /* activated manually: handles `deferred` */
+    struct event *sweep;         /* the one timer */
+    uint64_t now_ms;             /* of the last sweep: precise enough for deadlines */
     unsigned sweeps;
     struct response_writer writer; /* with the date of the last sweep */
     uint64_t handshake_logged_ms; /* when a failed one was logged last, and how many failed since */
     uint32_t handshakes_failed;
     uint32_t pending;
-    size_t buffered;      /* by connections: large bodies and unsent responses */
+    size_t buffered; /* by connections: large bodies and unsent responses */
     struct budget connection_budget, own_byte_budget, *byte_budget;
     uint64_t paused_ms;   /* when accepting paused, or connections were last asked to give way */
     size_t buffered_peak; /* since memory was last given back */
@@ -135,7 +135,7 @@ struct http_request {
     struct evhttp_request *ev;     /* owned by this request once the connection is gone */
     struct h2_stream *stream;      /* instead of `ev`, with `body`; or NULL */
     struct slice body;
-    struct header_list headers;    /* borrowed from `stream`, if there is one */
+    struct header_list headers; /* borrowed from `stream`, if there is one */
     enum http_method method;
     struct slice target, path;
     char peer[HTTP_PEER_MAX]; /* the client's address, which stays when the connection is gone */

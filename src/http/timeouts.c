@@ -23,7 +23,7 @@ enum {
     SWEEPS_PER_CHECK = 8 /* whether the client of an idle stream is still there */
 };
 
-uint32_t sweep_interval_ms(const struct http_config *config)
+uint32_t timeouts_interval_ms(const struct http_config *config)
 {
     const uint32_t timeouts[] = { config->headers_timeout_ms, config->body_timeout_ms,
                                   config->idle_timeout_ms, config->write_timeout_ms };
@@ -34,7 +34,7 @@ uint32_t sweep_interval_ms(const struct http_config *config)
     return interval > INTERVAL_MIN_MS ? interval : INTERVAL_MIN_MS;
 }
 
-void sweep_tick(struct http_server *server)
+void timeouts_tick(struct http_server *server)
 {
     server->now_ms = clock_monotonic_ms();
     evutil_date_rfc1123(server->writer.date, sizeof server->writer.date, NULL);
@@ -132,18 +132,19 @@ static void check_deadline(struct connection *connection, uint64_t at_ms)
     }
 }
 
-void sweep(evutil_socket_t fd, short what, void *arg)
+void timeouts_sweep(evutil_socket_t fd, short what, void *arg)
 {
     struct http_server *server = arg;
     struct connection *next;
     uint64_t previous_ms = server->now_ms;
     (void)fd;
     (void)what;
-    sweep_tick(server);
+    timeouts_tick(server);
     server->sweeps++;
     /* What arrived while the loop stalled is not read yet: that time counts only from the next
      * sweep on. */
-    bool is_late = server->now_ms - previous_ms > 2 * (uint64_t)sweep_interval_ms(&server->config);
+    bool is_late =
+        server->now_ms - previous_ms > 2 * (uint64_t)timeouts_interval_ms(&server->config);
     for (struct connection *c = TAILQ_FIRST(&server->connections); c != NULL; c = next) {
         next = TAILQ_NEXT(c, entry);
         if (c->is_deferred)

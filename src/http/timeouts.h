@@ -5,8 +5,8 @@
 #include "server_state.h"
 
 /* Updates the server's time and Date. */
-void sweep_tick(struct http_server *server);
-uint32_t sweep_interval_ms(const struct http_config *config);
-void sweep(evutil_socket_t fd, short what, void *server); /* the timer's callback */
+void timeouts_tick(struct http_server *server);
+uint32_t timeouts_interval_ms(const struct http_config *config);
+void timeouts_sweep(evutil_socket_t fd, short what, void *server); /* the timer's callback */
 
 #endif

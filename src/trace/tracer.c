@@ -104,7 +104,8 @@ static void *run(void *arg)
         unsigned events =
             job_queue_wait(&tracer->spans, QUEUE_WOKEN | QUEUE_CLOSED, EVERY_US, &taken);
         last = (events & QUEUE_CLOSED) != 0;
-        struct blob *spans = job_queue_join(&tracer->spans, &taken);
+        struct blob *spans = blob_new(tracer->spans.record_bytes);
+        job_queue_join(&tracer->spans, &taken, spans);
         if (spans->size > 0)
             export(tracer, (void *)spans->data, spans->size / sizeof(struct trace_span), last);
         blob_unref(spans);

@@ -40,7 +40,8 @@ START_TEST(records_count_until_they_are_released)
     ck_assert_uint_eq(job_queue_add_record(&queue, slice_text("cde"), 5), 5);
     ck_assert_uint_eq(job_queue_wait(&queue, QUEUE_DRAINED, 1, &taken), 0);
     ck_assert_uint_eq(job_queue_add_record(&queue, slice_text("f"), 5), 0);
-    struct blob *all = job_queue_join(&queue, &taken);
+    struct blob *all = blob_new(queue.record_bytes);
+    job_queue_join(&queue, &taken, all);
     ck_assert(slice_equal(blob_slice(all), slice_text("abcde")));
     ck_assert_uint_eq(job_queue_wait(&queue, QUEUE_DRAINED | QUEUE_JOBS, 0, NULL), QUEUE_DRAINED);
     blob_unref(all);

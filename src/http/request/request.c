@@ -85,7 +85,7 @@ struct http_request *request_new(struct connection *connection, struct evhttp_re
     struct http_request *request = request_of_head(connection, NULL, connection->head.method,
                                                    connection->headers, slice_of(NULL, 0), refusal);
     request->ev = ev;
-    connection->headers = (struct header_list) { 0 };
+    connection->headers = (struct header_list){ 0 };
     connection->request = request;
     connection->server->pending++;
     return request;
