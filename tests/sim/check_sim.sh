@@ -18,7 +18,7 @@ seeds=${HOLDFAST_SEEDS:-$seeds} jobs=${HOLDFAST_JOBS:-2}
 for seed in 105 30239 34583 127571 217102 950142 978095; do
     "$sim" --tier 1 --seed $seed > /dev/null
 done
-for seed in 121 1940 2844 3708 4076 7667 10133 19857 25049 55526 67088 72301 78180 93232 118721 199531 311714; do
+for seed in 121 1118 1940 2844 3708 4076 7667 10133 19857 25049 55526 67088 72301 78180 93232 118721 199531 311714; do
     "$sim" --tier 2 --seed $seed > /dev/null
 done
 

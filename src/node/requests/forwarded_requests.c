@@ -44,9 +44,10 @@ static void remote_free(struct remote *remote)
 
 static bool is_late_or_repeated(struct node *node, raft_id from, uint64_t request, raft_term term)
 {
-    if (term > node->term) /* nonsense, whose id must not make the peer's real requests look old */
+    /* The id of such a request must not make the peer's current run look like an earlier one. */
+    if (term > node->term || term <= node->boot_term)
         return true;
-    return peers_is_duplicate(peers_find(node, from), request) || term <= node->boot_term;
+    return peers_is_duplicate(peers_find(node, from), request);
 }
 
 static void refuse(struct node *node, struct op *op)
