@@ -39,6 +39,12 @@ void real_run_seed(uint64_t seed, uint64_t *coverage)
     (void)coverage;
 }
 
+void real_crossing_run(uint64_t seed, uint64_t *coverage)
+{
+    (void)seed;
+    (void)coverage;
+}
+
 static void start(struct core_world *w)
 {
     struct raft_config config = { .election_min_ms = ELECTION_MIN_MS,

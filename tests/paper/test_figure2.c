@@ -546,6 +546,27 @@ START_TEST(leaders_begin_with_a_noop)
 }
 END_TEST
 
+/* Not in the paper: a later no-op shows which members can store entries. */
+START_TEST(a_proposed_noop_is_stored_and_committed_like_any_entry)
+{
+    static const enum raft_kind noop = RAFT_NOOP;
+    struct raft_event event = { .type = RAFT_PROPOSE, .propose = { &noop, 1 } };
+    fixture_lead(&f, "1v 2v 3v");
+    ck_assert_int_eq(fixture_step(&f, event), RAFT_OK);
+    ck_assert(f.u.what & RAFT_SAVE_ENTRIES && f.u.what & RAFT_SAVE_NOOP);
+    ck_assert_uint_eq(f.u.save.first, 3);
+    ck_assert_uint_eq(SENT(RAFT_APPEND, 2)->append.n, 1);
+    fixture_persist(&f);
+    fixture_accept(&f, 2, 3);
+    ck_assert_uint_eq(f.u.commit, 3);
+    fixture_propose(&f, 1);
+    ck_assert(!(f.u.what & RAFT_SAVE_NOOP));
+    fixture_transfer(&f, 2);
+    ck_assert_int_eq(fixture_step(&f, event), RAFT_NOT_LEADER);
+    fixture_fini(&f);
+}
+END_TEST
+
 /* "repeat during idle periods to prevent election timeouts" */
 START_TEST(leaders_repeat_heartbeats)
 {
@@ -695,6 +716,7 @@ int main(void)
         candidates_step_down_for_a_leader,
         candidates_start_a_new_election_after_a_timeout,
         leaders_begin_with_a_noop,
+        a_proposed_noop_is_stored_and_committed_like_any_entry,
         leaders_repeat_heartbeats,
         leaders_append_proposals,
         leaders_send_entries_from_next_index,

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Simulated clusters: seeds of both tiers, the same seed twice, the planted bugs.
+# Simulated clusters: seeds of tiers 1 and 2, all cases of tier 3, the same seed twice, the planted bugs.
 #
 # HOLDFAST_SEEDS: how many of each tier; HOLDFAST_JOBS: processes; HOLDFAST_MUTANTS: --all for the
 # slow ones, too, or none.
@@ -13,6 +13,11 @@ fi
 seeds=${HOLDFAST_SEEDS:-$seeds} jobs=${HOLDFAST_JOBS:-2}
 "$sim" --tier 1 --seeds "$seeds" --jobs "$jobs"
 "$sim" --tier 2 --seeds "$seeds" --jobs "$jobs"
+if [ $slow = no ]; then
+    "$sim" --tier 3 --jobs "$jobs"
+else
+    "$sim" --tier 3 --seeds "$seeds" --jobs "$jobs"
+fi
 
 # Seeds that once found something.
 for seed in 105 30239 34583 127571 217102 950142 978095; do
@@ -24,7 +29,7 @@ done
 
 traces=$(mktemp -d)
 trap 'rm -rf "$traces"' EXIT
-for tier in 1 2; do
+for tier in 1 2 3; do
     for seed in 1 7 99; do
         "$sim" --tier $tier --seed $seed --trace > "$traces/once"
         "$sim" --tier $tier --seed $seed --trace > "$traces/twice"

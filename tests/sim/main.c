@@ -9,10 +9,11 @@
 #include <unistd.h>
 
 static const char usage[] =
-    "usage: holdfast-sim [--tier 1|2] [--from N] [--seeds N | --minutes M] [--jobs J]\n"
-    "       holdfast-sim --tier 1|2 --seed N [--trace]\n"
+    "usage: holdfast-sim [--tier 1|2|3] [--from N] [--seeds N | --minutes M] [--jobs J]\n"
+    "       holdfast-sim --tier 1|2|3 --seed N [--trace]\n"
     "       holdfast-sim --mutants [--all] [--jobs J] [NAME...]\n"
-    "Tier 1 is the Raft core alone, tier 2 the whole node with clients.  With --seed one run is\n"
+    "Tier 1 is the Raft core alone, tier 2 the whole node with clients.  Tier 3 crosses changes\n"
+    "of members and leaders with faults, by default each case once.  With --seed one run is\n"
     "replayed; --trace shows everything that happens in it.\n";
 
 struct arguments {
@@ -37,7 +38,9 @@ static bool parse(int argc, char **argv, struct arguments *a)
     while ((c = getopt_long(argc, argv, "", options, NULL)) != -1) {
         uint64_t number = optarg != NULL ? strtoull(optarg, NULL, 10) : 0;
         switch (c) {
-        case 't': a->run.tier = number == 2 ? SIM_NODE : SIM_CORE; break;
+        case 't':
+            a->run.tier = number == 3 ? SIM_CROSSING : number == 2 ? SIM_NODE : SIM_CORE;
+            break;
         case 's': a->seed = number; a->one = true; break;
         case 'n': a->run.seeds = number; break;
         case 'f': a->run.from = number; break;
@@ -89,6 +92,6 @@ int main(int argc, char **argv)
     if (a.one)
         return run_one(&a);
     if (a.run.seeds == 0 && a.run.minutes == 0)
-        a.run.seeds = 1000;
+        a.run.seeds = a.run.tier == SIM_CROSSING ? real_crossing_cases : 1000;
     return runner_seeds(&a.run);
 }

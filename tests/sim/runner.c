@@ -123,7 +123,7 @@ int runner_seeds(const struct runner_options *options)
                (int)options->tier, worker->failed_seed, worker->why, (int)options->tier,
                worker->failed_seed);
     }
-    if (!print_coverage(options, coverage, seeds))
+    if (options->tier != SIM_CROSSING && !print_coverage(options, coverage, seeds))
         good = false;
     printf("tier=%d from=%" PRIu64 " seeds=%" PRIu64 " events=%" PRIu64 " events_per_seed=%" PRIu64
            " seconds=%" PRIu64 ".%03" PRIu64 " seeds_per_second=%" PRIu64 " jobs=%u %s\n",

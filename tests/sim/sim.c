@@ -26,8 +26,10 @@ void sim_run(enum sim_tier tier, uint64_t seed, FILE *trace, uint64_t *coverage,
     if (setjmp(end_of_run) == 0) {
         if (tier == SIM_CORE)
             core_run_seed(seed, coverage);
-        else
+        else if (tier == SIM_NODE)
             real_run_seed(seed, coverage);
+        else
+            real_crossing_run(seed, coverage);
     }
     if (result->failed)
         TRACE("FAILED %s", result->why);

@@ -1,4 +1,4 @@
-/* sim.h - what both tiers of the simulator share: random numbers, the event heap, the trace, the
+/* sim.h - what the tiers of the simulator share: random numbers, the event heap, the trace, the
  * coverage counters, and the end of a run that found something.
  *
  * A run follows from its seed alone: no clock, no pointer, no hash order and no floating point
@@ -23,13 +23,15 @@ struct sim_result {
     char why[SIM_WHY_MAX]; /* failed: which invariant, and how */
 };
 
-enum sim_tier { SIM_CORE = 1, SIM_NODE = 2 };
+enum sim_tier { SIM_CORE = 1, SIM_NODE = 2, SIM_CROSSING = 3 };
 
 /* `trace` may be NULL.  Adds to `coverage` (SIM_COUNTERS_MAX elements). */
 void sim_run(enum sim_tier tier, uint64_t seed, FILE *trace, uint64_t *coverage,
              struct sim_result *result);
 void core_run_seed(uint64_t seed, uint64_t *coverage);
 void real_run_seed(uint64_t seed, uint64_t *coverage);
+void real_crossing_run(uint64_t seed, uint64_t *coverage);
+extern const uint32_t real_crossing_cases; /* this many seeds in a row cover all cases */
 
 /* An invariant is broken: the run ends here, with this sentence. */
 _Noreturn void sim_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));

@@ -38,7 +38,7 @@ struct leadership {
         enum yield_reason reason;
         raft_id to;
         raft_term term;
-        uint64_t at_ms;
+        uint64_t at_ms, until_ms;
         uint64_t backoff_timeouts;
     } last;
     bool is_unfit; /* as the Raft core knows */
@@ -87,13 +87,23 @@ static bool is_better(struct rank a, struct rank b)
     return false;
 }
 
+/* A target with a hung disk falls silent, because it cannot store its new term.  Another attempt
+ * that counted on its vote could silence the rest of this leader's majority. */
+static bool is_silent_since_failure(const struct node *node, const struct raft_progress *member)
+{
+    const struct leadership *l = node->leadership;
+    return l->last.term == node->term && member->id != node->config.identity.id &&
+           member->last_contact < l->last.until_ms;
+}
+
 static raft_id choose_successor(const struct node *node, const struct yield *yield)
 {
     struct raft_progress members[RAFT_MEMBERS_MAX], *best = NULL;
     uint64_t health[RAFT_MEMBERS_MAX];
     uint32_t n = raft_progress(node->raft, members);
     for (uint32_t i = 0; i < n; i++) {
-        health[i] = health_of(node, members[i].id);
+        health[i] = is_silent_since_failure(node, &members[i]) ? HEALTH_DOWN
+                                                               : health_of(node, members[i].id);
         if (members[i].voter && is_eligible(node, yield, members[i].id) &&
             (best == NULL || is_better(rank_of(node, &members[i]), rank_of(node, best))))
             best = &members[i];
@@ -128,6 +138,7 @@ raft_id leadership_yield(struct node *node, struct yield yield)
     l->last.to = to;
     l->last.term = node->term;
     l->last.at_ms = node_now(node);
+    l->last.until_ms = l->last.at_ms + raft_commit_timeout(node->raft);
     return to;
 }
 

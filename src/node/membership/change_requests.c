@@ -127,8 +127,10 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
      * even a rollback. */
     if (err == OK)
         err = plan_check_quorum(node, &plan, op->change.index);
+    bool removes_last_voter = change->type == MEMBER_REMOVE && configs_single(node) &&
+                              change->id == node->config.identity.id;
     /* A node that lost its disk a moment ago still counts as alive at its own address. */
-    bool may_pass = err == ERR_QUORUM_AT_RISK ||
+    bool may_pass = (err == ERR_QUORUM_AT_RISK && !removes_last_voter) ||
                     (err == ERR_MEMBER_EXISTS && plan_has_learner_at(node, change->raft_addr));
     if (may_pass && !over) {
         plan_request_proof(node, op->change.index);

@@ -306,9 +306,11 @@ static enum err promote_on_request(struct node *node, struct plan *plan, int i, 
             plan, ERR_QUORUM_AT_RISK,
             "the learner at %.200s has not answered this leader: start it, then promote it",
             plan->to.raft_addr[i]);
+    enum health health = health_of(node, id);
     if (!force && !plan_is_promotable(node, id))
         return refuse(plan, ERR_QUORUM_AT_RISK, "the learner at %.200s is not ready to vote (%s)",
-                      plan->to.raft_addr[i], health_name(health_of(node, id)));
+                      plan->to.raft_addr[i],
+                      health_name(health > HEALTH_FULL ? health : HEALTH_FULL));
     return plan_promote(plan, id);
 }
 

@@ -71,6 +71,7 @@ struct real_node {
     uint32_t flood_frames;
     uint64_t timer_us, stalled_until_us, wall_skew_ms;
     bool writing[3];        /* log, state, snapshots: the oldest job is under way */
+    uint32_t held_queues;   /* a bit for each of these: no job begins */
     struct real_outgoing out[SIM_NODES_MAX][LANES];
     struct real_packet forward; /* the last to arrive with a forwarded write; `boot_id` is this node's */
 
@@ -95,7 +96,8 @@ struct real_options {
     uint32_t mix[12];      /* of each operation */
     uint32_t safety_ms;
     uint32_t election_min_ms, election_max_ms, heartbeat_ms, batch_entries, linger_ms, flush_ms;
-    uint32_t cache_bytes;
+    uint32_t cache_bytes, degraded_after_ms;
+    uint32_t state_page_bytes; /* 0: the default */
     uint64_t log_keep, snapshot_rate;
     uint32_t snapshot_chunk, snapshot_faults;
     uint32_t timeouts; /* each start draws an election timeout up to this many times as long */
@@ -355,6 +357,9 @@ int real_leader(const struct real_world *w); /* of the highest term; -1: none */
 bool real_exists(const struct real_world *w, raft_id id); /* a reserved id may have no node */
 uint32_t real_slot(const struct real_world *w, raft_id id);
 
+/* ---- real_run.c */
+void real_run_event(struct real_world *w); /* the next one */
+
 /* ---- real_network.c */
 void real_net_init(struct real_node *m);
 void real_post_all(struct real_world *w, uint32_t i);
@@ -435,6 +440,7 @@ struct real_filler { /* its latest write */
     bool is_waiting;
     enum err err;
 };
+void real_space_begin(struct real_world *w);
 void real_space_options(struct real_world *w);
 void real_space_new_disk(struct real_world *w, uint32_t i);
 void real_space_next(struct real_world *w);

@@ -124,7 +124,7 @@ static void disk_start(struct real_world *w, uint32_t i)
     for (uint32_t queue = 0; queue < 3; queue++) {
         size_t n = queue == 2 ? memory_disk_unwritten_snapshot(m->disk)
                               : memory_disk_unwritten(m->disk, queue == 1);
-        if (m->writing[queue] || n == 0)
+        if (m->writing[queue] || n == 0 || (m->held_queues >> queue & 1))
             continue;
         uint32_t most = queue == 0 ? w->options.log_us
                         : queue == 1 ? w->options.state_us : w->options.state_us / 8;
@@ -303,6 +303,7 @@ static struct node_config config_of(struct real_world *w, uint32_t i)
                                   .batch_entries = o->batch_entries,
                                   .linger_ms = o->linger_ms,
                                   .flush_ms = o->flush_ms,
+                                  .degraded_after_ms = o->degraded_after_ms,
                                   .log_keep = o->log_keep,
                                   .snapshot_chunk = o->snapshot_chunk,
                                   .snapshot_rate = o->snapshot_rate,

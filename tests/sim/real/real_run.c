@@ -423,7 +423,7 @@ static void deliver(struct real_world *w, uint32_t packet)
     real_arrive(w, packet);
 }
 
-static void run_next_event(struct real_world *w)
+void real_run_event(struct real_world *w)
 {
     struct sim_event event;
     MUST(sim_heap_next(&w->heap, &event), "nothing is left to happen");
@@ -619,12 +619,12 @@ static void must_write(struct real_world *w)
             uint32_t i = sim_below(&w->random, w->options.n);
             if (!real_is_member(w, i)) {
                 next = w->now_us + 10000;
-                run_next_event(w);
+                real_run_event(w);
                 continue;
             }
             next = real_write_one(w, i, &written) ? w->now_us + retry_us : w->now_us;
         }
-        run_next_event(w);
+        real_run_event(w);
     }
 }
 
@@ -636,7 +636,7 @@ static enum err must_fill(struct real_world *w, uint32_t bytes, enum err tolerat
              bytes == 0 ? "no delete works" : "writes do not resume");
         const struct real_filler *filler = real_space_write(w, bytes);
         while (filler->is_waiting || (filler->err != OK && w->now_us < filler->asked_us + 20000))
-            run_next_event(w);
+            real_run_event(w);
         if (filler->err == OK || filler->err == tolerated)
             return filler->err;
     }
@@ -645,7 +645,7 @@ static enum err must_fill(struct real_world *w, uint32_t bytes, enum err tolerat
 static void must_empty(struct real_world *w)
 {
     while (w->now_us < w->healed_us + 2500 * (uint64_t)w->options.timeout_ms)
-        run_next_event(w); /* earlier puts may still arrive */
+        real_run_event(w); /* earlier puts may still arrive */
     must_fill(w, 0, OK);
     must_fill(w, 1, OK);
 }
@@ -664,7 +664,7 @@ static void must_refill(struct real_world *w)
     uint64_t expired_us = w->now_us + 4000000; /* the last report of a node that is down */
     for (uint32_t i = 0; i < w->options.n; i++)
         while (!real_is_up(w, i) && w->now_us < expired_us)
-            run_next_event(w);
+            real_run_event(w);
     uint32_t n = must_fill_up(w, REAL_FILL_BYTES);
     must_fill_up(w, 500);
     must_fill_up(w, 1);
@@ -691,7 +691,7 @@ static void must_converge(struct real_world *w, const char *when)
             end += w->options.n * deadline_us(w) + 10000 * w->committed;
     while (!converged(w)) {
         MUST(is_in_time(w, end), "I13: not converged %s", when);
-        run_next_event(w);
+        real_run_event(w);
         /* A leader may record a learner's disk after that was lost, and then rightly refuses it. */
         for (uint32_t i = 0; i < w->options.n; i++)
             if (w->node[i].replaced && is_healthy(w, i) && real_lost_disk_is_recorded(w, i)) {
@@ -719,7 +719,7 @@ static void must_end_leases(struct real_world *w)
     uint64_t end = w->now_us + deadline_us(w) + 3000 * LEASE_TTL_MIN_MS;
     while (real_leases_remain(w)) {
         MUST(is_in_time(w, end), "I13: a lease that is not renewed does not end");
-        run_next_event(w);
+        real_run_event(w);
     }
 }
 
@@ -734,7 +734,7 @@ static void must_keep_leader(struct real_world *w)
         for (int i = 0; i < WRITES; i++)
             must_write(w);
         while (w->now_us < until)
-            run_next_event(w);
+            real_run_event(w);
         int leader = real_leader(w);
         if (leader >= 0 && w->node[leader].node->term == term)
             return;
@@ -766,10 +766,11 @@ void real_run_seed(uint64_t seed, uint64_t *coverage)
     real_begin(w, seed, coverage);
     draw_options(w);
     draw_machine(w);
+    real_space_begin(w);
     real_space_options(w);
     begin(w);
     for (uint64_t end = w->now_us + 1000 * (uint64_t)w->options.safety_ms; w->now_us < end;)
-        run_next_event(w);
+        real_run_event(w);
     heal(w);
     if (real_can_do_without(w)) {
         if (w->options.small_disks)
@@ -787,7 +788,7 @@ void real_run_seed(uint64_t seed, uint64_t *coverage)
     } else { /* a change that needs the lost disk is under way: nobody leads, nothing is lost */
         for (uint64_t end = w->now_us + 5 * deadline_us(w) + 2500 * (uint64_t)w->options.timeout_ms;
              w->now_us < end && w->heap.n > 0;) /* all members may be lost */
-            run_next_event(w);
+            real_run_event(w);
     }
     real_clients_check(w);
     real_end(w);

@@ -34,11 +34,15 @@ static struct {
     struct real_filler filler;
 } all;
 
+void real_space_begin(struct real_world *w)
+{
+    memset(&all, 0, sizeof all);
+    all.dice.state = w->seed ^ UINT64_C(0x7370616365);
+}
+
 void real_space_options(struct real_world *w)
 {
     struct real_options *o = &w->options;
-    memset(&all, 0, sizeof all);
-    all.dice.state = w->seed ^ UINT64_C(0x7370616365);
     /* Never with real_auth.c: the model does not know its charges. */
     o->small_disks = (w->seed % 24 == 0 || w->seed % 24 == 6 || w->seed % 24 == 14) &&
                      !o->lease_stress && machine_slowness(&w->machine) == 1;
@@ -53,6 +57,8 @@ void real_space_options(struct real_world *w)
 void real_space_new_disk(struct real_world *w, uint32_t i)
 {
     struct memory_disk *disk = w->node[i].disk;
+    if (w->options.state_page_bytes != 0)
+        disk->state_file.page_bytes = w->options.state_page_bytes;
     if (!w->options.small_disks)
         return;
     disk->log_file.allocated_bytes = LOG_BYTES;
