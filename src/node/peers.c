@@ -145,22 +145,17 @@ void peers_greet_all(struct node *node)
 }
 
 /* A request id is a random number per process run (high bits) and a counter.  Requests arrive in
- * order on a lane, so one from an earlier run, or not newer than the last, is a duplicate. */
+ * order on a lane, so one that is not newer than the last of its run is a duplicate.  Runs have no
+ * order: a late request of a dead process may arrive after those of its successor. */
 bool peers_is_duplicate(struct peer *peer, uint64_t request)
 {
-    uint32_t run = (uint32_t)(request >> 32), count = (uint32_t)request;
-    enum { RUNS = sizeof peer->runs / sizeof peer->runs[0] };
-    if (run != peer->runs[peer->run]) {
-        for (uint32_t i = 0; i < RUNS; i++)
-            if (peer->runs[i] == run)
-                return true;
-        peer->run = (peer->run + 1) % RUNS;
-        peer->runs[peer->run] = run;
-        peer->last_request = 0;
-    }
-    if (count <= peer->last_request)
+    enum { RUNS = sizeof peer->last_requests / sizeof peer->last_requests[0] };
+    uint32_t i = 0;
+    while (i < RUNS && peer->last_requests[i] >> 32 != request >> 32)
+        i++;
+    if (i < RUNS && request <= peer->last_requests[i])
         return true;
-    peer->last_request = count;
+    peer->last_requests[i < RUNS ? i : peer->n_runs++ % RUNS] = request;
     return false;
 }
 

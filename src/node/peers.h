@@ -33,10 +33,9 @@ struct peer {
     bool moved;                          /* it advertises another address than the configuration */
     char previous_addr[ADDRESS_MAX + 1]; /* where it was until moved_ms */
     uint64_t moved_ms;
-    uint64_t duplicate_ms; /* when two processes last used its identity; 0: never */
-    uint32_t runs[8];      /* the latest process runs that sent requests, */
-    uint32_t run;          /* and the index of the latest */
-    uint32_t last_request; /* in that run */
+    uint64_t duplicate_ms;     /* when two processes last used its identity; 0: never */
+    uint64_t last_requests[8]; /* of each of its latest process runs */
+    uint32_t n_runs;
 
     /* outbox.c: the last append to it was sent only up to here; 0: whole */
     raft_index truncated_at;

@@ -3,6 +3,7 @@
  *
  * HOLDFAST_HOSTILE_SEEDS: how many floods of each kind (20); HOLDFAST_HOSTILE_FROM: the first
  * seed. */
+#include "src/node/peers.h"
 #include "tests/support/cluster.h"
 #include "tests/support/hostile_peer.h"
 #include "tests/support/memory_faults.h"
@@ -281,6 +282,16 @@ START_TEST(hostile_frames_from_a_false_leader_crash_no_node)
 }
 END_TEST
 
+START_TEST(a_late_request_of_a_dead_process_does_not_block_its_successor)
+{
+    static struct peer peer;
+    const uint64_t live = UINT64_C(5) << 32, dead = UINT64_C(9) << 32;
+    const uint64_t requests[] = { live + 1, dead + 7, live + 2 };
+    for (int i = 0; i < 6; i++)
+        ck_assert_int_eq(peers_is_duplicate(&peer, requests[i % 3]), i >= 3);
+}
+END_TEST
+
 int main(void)
 {
     log_set_level(getenv("HOLDFAST_HOSTILE_LOG") != NULL ? LOG_LEVEL_INFO : LOG_LEVEL_ERROR);
@@ -293,6 +304,7 @@ int main(void)
     tcase_add_test(tcase, configurations_of_unknown_nodes_do_not_evict_the_sender);
     tcase_add_test(tcase, the_cluster_recovers_after_a_flood_of_hostile_frames);
     tcase_add_test(tcase, hostile_frames_from_a_false_leader_crash_no_node);
+    tcase_add_test(tcase, a_late_request_of_a_dead_process_does_not_block_its_successor);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);
