@@ -22,7 +22,7 @@ enum {
 static const struct {
     const char *name;
     enum health worst; /* of the successor */
-    bool is_fault;     /* the successor may share it, so its health must have lasted */
+    bool is_fault;     /* the successor may have it too, so its health must be stable */
 } REASONS[] = {
     [YIELD_REQUESTED] = { "requested", HEALTH_FULL, false },
     [YIELD_REMOVED] = { "removed", HEALTH_FULL, false },
@@ -35,12 +35,13 @@ static const struct {
 
 struct leadership {
     struct { /* the last attempt */
-        enum yield_reason reason;
         raft_id to;
         raft_term term;
-        uint64_t at_ms, until_ms;
-        uint64_t backoff_timeouts;
+        uint64_t until_ms;
     } last;
+    struct backoff {
+        uint64_t since_ms, timeouts;
+    } backoff[sizeof REASONS / sizeof REASONS[0]];
     bool is_unfit; /* as the Raft core knows */
 };
 
@@ -104,7 +105,8 @@ static raft_id choose_successor(const struct node *node, const struct yield *yie
     for (uint32_t i = 0; i < n; i++) {
         health[i] = is_silent_since_failure(node, &members[i]) ? HEALTH_DOWN
                                                                : health_of(node, members[i].id);
-        if (members[i].voter && is_eligible(node, yield, members[i].id) &&
+        if (members[i].voter && health[i] != HEALTH_DOWN &&
+            is_eligible(node, yield, members[i].id) &&
             (best == NULL || is_better(rank_of(node, &members[i]), rank_of(node, best))))
             best = &members[i];
     }
@@ -118,11 +120,12 @@ static raft_id choose_successor(const struct node *node, const struct yield *yie
 raft_id leadership_yield(struct node *node, struct yield yield)
 {
     struct leadership *l = node->leadership;
-    uint64_t timeouts = (node_now(node) - l->last.at_ms) / raft_commit_timeout(node->raft);
-    bool repeats = yield.reason == l->last.reason && yield.reason != YIELD_REQUESTED &&
+    struct backoff *backoff = &l->backoff[yield.reason];
+    uint64_t timeouts = (node_now(node) - backoff->since_ms) / raft_commit_timeout(node->raft);
+    bool repeats = backoff->timeouts > 0 && yield.reason != YIELD_REQUESTED &&
                    timeouts < 2 * BACKOFF_MAX_TIMEOUTS;
     if (node->role != RAFT_LEADER || raft_transfer_target(node->raft) != 0 ||
-        (repeats && timeouts < l->last.backoff_timeouts))
+        (repeats && timeouts < backoff->timeouts))
         return raft_transfer_target(node->raft);
     raft_id to = choose_successor(node, &yield);
     struct raft_event event = { .type = RAFT_TRANSFER, .transfer.to = to };
@@ -132,13 +135,11 @@ raft_id leadership_yield(struct node *node, struct yield yield)
               "handing over leadership", "reason=%s to=%016" PRIx64, REASONS[yield.reason].name,
               to);
     node->stats.degraded_handovers += yield.reason == YIELD_DEGRADED;
-    l->last.backoff_timeouts =
-        repeats ? min_u64(2 * l->last.backoff_timeouts, BACKOFF_MAX_TIMEOUTS) : 1;
-    l->last.reason = yield.reason;
+    backoff->timeouts = repeats ? min_u64(2 * backoff->timeouts, BACKOFF_MAX_TIMEOUTS) : 1;
+    backoff->since_ms = node_now(node);
     l->last.to = to;
     l->last.term = node->term;
-    l->last.at_ms = node_now(node);
-    l->last.until_ms = l->last.at_ms + raft_commit_timeout(node->raft);
+    l->last.until_ms = node_now(node) + raft_commit_timeout(node->raft);
     return to;
 }
 

@@ -79,8 +79,9 @@ static void await_transfer(struct node *node, struct op *op, uint64_t now_ms)
 
 static void refuse_transfer(struct node *node, struct op *op, raft_id to)
 {
-    char why[CHANGE_WHY_MAX] = "no other voter can lead now (see holdfast member list)";
-    if (to != 0)
+    char why[CHANGE_WHY_MAX] =
+        "too few voters are healthy to elect another leader (see holdfast member list)";
+    if (to != 0 && health_of(node, to) > HEALTH_FULL)
         snprintf(why, sizeof why, "that member cannot lead now (%s)",
                  health_name(health_of(node, to)));
     refuse(node, op, ERR_QUORUM_AT_RISK, why);

@@ -59,12 +59,11 @@ static enum err check_majority(const struct node *node, struct plan *plan,
     if (counted > voters / 2)
         return OK;
     return refuse(plan, ERR_QUORUM_AT_RISK,
-                  "of the %u voters %s only %u can store writes and %u are needed; the health of "
-                  "this one is %s: %s",
+                  "of the %u voters %s only %u can store writes and %u are needed; the voter at "
+                  "%s is %s",
                   voters, c == &plan->to ? "after the change" : "at present", counted,
-                  voters / 2 + 1,
-                  health_name(named_health > HEALTH_DEFRAGMENTING ? named_health : HEALTH_BEHIND),
-                  c->raft_addr[named]);
+                  voters / 2 + 1, c->raft_addr[named],
+                  health_name(named_health > HEALTH_DEFRAGMENTING ? named_health : HEALTH_BEHIND));
 }
 
 /* An answer to a heartbeat proves nothing about a disk, so an idle leader appends an entry. */
@@ -85,6 +84,7 @@ enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proo
     enum health worst = health_of_majority(node, &current->members);
     if (worst < HEALTH_DEFRAGMENTING)
         worst = HEALTH_DEFRAGMENTING;
+    /* Health first, so that a hopeless promotion does not keep appending entries. */
     enum err err = check_majority(node, plan, &plan->to, worst, 0);
     if (err != OK)
         return err;

@@ -74,8 +74,9 @@ static bool path_member(struct call *call, const char *action, struct problem *p
 /* A lost member may always be removed, and then the others are a majority again. */
 static void advise_change(const struct op *op, char *out, size_t size)
 {
-    const char *unhealthy = op->why != NULL ? strstr(op->why, "this one is ") : NULL;
-    const char *address = unhealthy != NULL ? strrchr(unhealthy, ' ') + 1 : NULL;
+    static const char before[] = "the voter at ";
+    const char *unhealthy = op->why != NULL ? strstr(op->why, before) : NULL;
+    const char *address = unhealthy != NULL ? unhealthy + strlen(before) : NULL;
     out[0] = '\0';
     if (op->err == ERR_CHANGE_UNDER_WAY)
         snprintf(out, size, "try again when it is done");
@@ -84,8 +85,8 @@ static void advise_change(const struct op *op, char *out, size_t size)
     if (op->err == ERR_QUORUM_AT_RISK && address != NULL)
         snprintf(out, size,
                  "start or repair that member; if it is lost for good, remove it first: holdfast "
-                 "member remove %s",
-                 address);
+                 "member remove %.*s",
+                 (int)strcspn(address, " "), address);
 }
 
 static void fail_change(struct call *call)
