@@ -18,6 +18,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -60,11 +61,10 @@ static void show(struct target *target, bool last)
 static bool on_begin(void *arg, const struct holdfast_snapshot *snapshot)
 {
     struct target *target = arg;
-    if (target->written > 0) { /* the previous node's transfer failed */
-        target->cut = target->file == NULL;
-        if (!target->cut && (ftruncate(target->fd, 0) != 0 || lseek(target->fd, 0, SEEK_SET) != 0))
-            target->code = errno;
-    }
+    if (target->file == NULL)
+        target->cut = target->written > 0; /* the previous node's transfer failed */
+    else if (ftruncate(target->fd, 0) != 0 || lseek(target->fd, 0, SEEK_SET) != 0)
+        target->code = errno;
     target->snapshot = *snapshot;
     snprintf(target->node, sizeof target->node, "%s", snapshot->node);
     target->snapshot.node = target->node;
@@ -88,12 +88,27 @@ static bool on_data(void *arg, const void *data, size_t size)
 
 /* ---- the file */
 
-static const char *unfinished; /* the file that is being written */
+static const struct target *unfinished;
+
+/* False once a backup has renamed or deleted the open file. */
+static bool is_part(const struct target *target)
+{
+    struct stat opened, named;
+    return fstat(target->fd, &opened) == 0 && lstat(target->part, &named) == 0 &&
+           opened.st_ino == named.st_ino;
+}
+
+/* Unless it is another backup's. */
+static void remove_part(const struct target *target)
+{
+    if ((flock(target->fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK) && is_part(target))
+        (void)unlink(target->part);
+}
 
 /* The node drops its snapshot when the connection closes. */
 static void on_interrupt(int number)
 {
-    (void)unlink(unfinished);
+    remove_part(unfinished);
     interrupt_exit(number);
 }
 
@@ -114,13 +129,18 @@ static int open_target(struct target *target, const char *file, bool force)
                    : COMMAND_OK;
     if (strpbrk(file, "\n\\") != NULL || strlen(file) > SUMS_PATH_MAX - 32)
         return usage_error("the file name is too long, or contains a backslash or a line break");
-    if (!force && lstat(file, &found) == 0)
-        return usage_error("%s already exists; name another file, or use --force to replace it",
-                           file);
     target->file = file;
     snprintf(target->part, sizeof target->part, "%s.part", file);
-    target->fd = open(target->part, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
-    return target->fd >= 0 ? COMMAND_OK : refuse_file("write", target->part, errno);
+    while (force || lstat(file, &found) != 0) {
+        target->fd = open(target->part, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+        if (target->fd < 0)
+            return refuse_file("write", target->part, errno);
+        backup_folder_lock(target->fd, file);
+        if (is_part(target))
+            return COMMAND_OK;
+        close(target->fd);
+    }
+    return usage_error("%s already exists; name another file, or use --force to replace it", file);
 }
 
 /* Flushes the file, gives it its final name, and writes the checksum file. */
@@ -247,7 +267,7 @@ static int save(struct session *session, const struct client_flags *flags, struc
     if (status == COMMAND_OK)
         report(target, flags, sha256);
     else if (target->file != NULL)
-        (void)unlink(target->part);
+        remove_part(target);
     if (status == COMMAND_OK && client_call(flags).consistency == HOLDFAST_STALE)
         fputs("holdfast: a stale backup may lack acknowledged writes, even some that are in the "
               "node's log. If the majority is lost, keep the node's data directory: "
@@ -265,7 +285,7 @@ static int back_up_to_file(struct session *session, const struct client_flags *f
                            const char *file)
 {
     struct target target = { .fd = -1, .show = isatty(STDERR_FILENO) && !flags->json };
-    unfinished = target.part;
+    unfinished = &target;
     interrupt_catch(on_interrupt);
     int status = open_target(&target, file, flags->force);
     if (status == COMMAND_OK)
@@ -281,9 +301,7 @@ static int back_up_to_folder(struct session *session, const struct client_flags 
     struct backup_folder folder;
     unsigned removed = 0;
     int code = backup_folder_open(&folder, path), status = COMMAND_NOT_FOUND;
-    if (code == EWOULDBLOCK)
-        fprintf(stderr, "holdfast: another backup is writing to %s; try again later\n", path);
-    else if (code != 0)
+    if (code != 0)
         refuse_file("use the directory", path, code);
     else
         status = back_up_to_file(session, flags, folder.file);

@@ -81,6 +81,17 @@ static int choose_name(struct backup_folder *folder)
     return size < (int)sizeof folder->file ? 0 : ENAMETOOLONG;
 }
 
+/* Some network file systems cannot lock. */
+void backup_folder_lock(int fd, const char *path)
+{
+    if (flock(fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK)
+        return;
+    fprintf(stderr, "holdfast: waiting for another backup to %s\n", path);
+    fflush(stderr);
+    while (flock(fd, LOCK_EX) != 0 && errno == EINTR)
+        continue;
+}
+
 int backup_folder_open(struct backup_folder *folder, const char *path)
 {
     unsigned removed = 0;
@@ -91,9 +102,7 @@ int backup_folder_open(struct backup_folder *folder, const char *path)
     folder->fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (folder->fd < 0)
         return errno;
-    /* Some network file systems cannot lock a directory. */
-    if (flock(folder->fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
-        return EWOULDBLOCK;
+    backup_folder_lock(folder->fd, path);
     code = choose_name(folder);
     return code == 0 ? remove_oldest(folder, is_unfinished, 0, &removed) : code;
 }

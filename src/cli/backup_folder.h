@@ -10,8 +10,9 @@ struct backup_folder {
     char name[64], file[SUMS_PATH_MAX]; /* of the new backup, without and with `path` */
 };
 
-/* Creates the directory if necessary, and removes what killed backups have left.  0 or errno;
- * EWOULDBLOCK: another backup is writing to it. */
+/* Waits until no other backup holds this directory or file. */
+void backup_folder_lock(int fd, const char *path);
+/* Creates the directory if necessary, and removes what killed backups have left.  0 or errno. */
 int backup_folder_open(struct backup_folder *folder, const char *path);
 /* Keeps the new backup and the `keep` - 1 before it, and as many that are dated after it.  Files
  * with other names are never touched.  0 or errno. */

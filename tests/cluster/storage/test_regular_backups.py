@@ -8,8 +8,8 @@ import threading
 import time
 import unittest
 
-from support.cluster import STABLE_LEADER, TOP, Cluster, ask, main, metrics, series, wait_for
-from support.commands import run
+from support.cluster import PROGRAM, STABLE_LEADER, TOP, Cluster, ask, main, metrics, series, wait_for
+from support.commands import Program, run
 
 
 def last_backup(node):
@@ -55,6 +55,27 @@ class RegularBackups(unittest.TestCase):
                 db.backup_verified()
             wait_for("a script has reported its own", lambda: (last_backup(first) or 0) > at_ms)
 
+    def test_backups_to_one_place_take_turns(self):
+        with Cluster(1) as cluster:
+            node, folder = cluster.wait_ready(), pathlib.Path(cluster.directory, "backups")
+            folder.mkdir()
+            (folder / "b.part").write_bytes(bytes(1 << 20))
+            for held, *words in (folder / "b.part", folder / "b", "--force"), (folder, folder, "--keep=1"):
+                locked = os.open(held, os.O_RDONLY)
+                fcntl.flock(locked, fcntl.LOCK_EX)
+                jobs = [Program(None, PROGRAM, "backup", *words, f"--endpoints={node.url}", "--timeout=60s") for _ in range(3)]
+                for job in jobs:
+                    self.addCleanup(job.end)
+                    job.prints("holdfast: waiting for another backup .*")
+                jobs[0].terminate()
+                jobs[0].wait_end()
+                self.assertTrue(held.exists())
+                os.close(locked)
+                for job in jobs[1:]:
+                    self.assertEqual(job.wait_end(), 0, job.lines)
+            self.assertEqual(len(names(folder)), 4)
+            self.assertIn("matches its SHA-256", run("doctor", f"--backup={folder}/b").stdout)
+
     def test_old_backups_are_deleted_only_after_a_new_one_is_verified(self):
         with Cluster(1) as cluster:
             node = cluster.wait_ready()
@@ -77,10 +98,6 @@ class RegularBackups(unittest.TestCase):
             # Its checksum is right (XXH3 of "x"), so only the verifier can refuse it.
             with DamagedSource({**good.headers, "Holdfast-Snapshot-Checksum": "eaf06c6480b2cd11"}, b"x") as source:
                 self.assertIn("not a valid backup: it", self.back_up(source.url, folder, "--keep=1", status=1).stderr)
-            locked = os.open(folder, os.O_RDONLY)
-            fcntl.flock(locked, fcntl.LOCK_EX)
-            self.assertIn("another backup", self.back_up(node.url, folder, "--keep=1", status=1).stderr)
-            os.close(locked)
             self.assertIn("--keep=N", self.back_up(node.url, folder, status=2).stderr)
             self.back_up(node.url, folder, "--keep=0", status=2)
             self.assertEqual(names(folder), before)
