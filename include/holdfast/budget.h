@@ -15,8 +15,9 @@
 
 /* A client is any number.  Without this bit it is anonymous. */
 #define CLIENT_IDENTITY (UINT64_C(1) << 63)
-/* The limit whose overdraft ends at `ceiling`. */
-#define BUDGET_BELOW(ceiling) ((ceiling) / 4 * 3)
+/* The limit whose overdrafts, of the identities and of the anonymous eighth, end at `ceiling`.
+ * Anonymous clients that came first may hold more, until they have given way. */
+#define BUDGET_BELOW(ceiling) ((ceiling) / 3 * 2)
 
 struct budget {
     uint64_t limit;

@@ -25,20 +25,37 @@ struct run {
 };
 
 /* With JSON output there is one document for all nodes. */
+static void begin_failure(struct run *run, const char *url, const char *message)
+{
+    json_open(&run->report, NULL, '{');
+    json_text(&run->report, "node", url);
+    json_text(&run->report, "error", message);
+    json_close(&run->report, '}');
+    fprintf(stderr, "%s: ", url);
+}
+
 static void fail(struct run *run, const char *url, struct holdfast_result *result)
 {
     struct client_flags as_text = *run->flags;
     as_text.json = false;
-    json_open(&run->report, NULL, '{');
-    json_text(&run->report, "node", url);
-    json_text(&run->report, "error", result->message);
-    json_close(&run->report, '}');
-    fprintf(stderr, "%s: ", url);
+    begin_failure(run, url, result->message);
     run->status = client_fail(run->session, &as_text, result);
 }
 
+static bool is_hung(const struct holdfast_result *info, const char *id)
+{
+    char cell[TABLE_CELL_MAX] = "";
+    cJSON *json = cJSON_ParseWithLength(info->json.data, info->json.size);
+    const cJSON *members = cJSON_GetObjectItemCaseSensitive(json, "members");
+    for (size_t i = 0; i < info->n_members; i++)
+        if (strcmp(info->members[i].id, id) == 0)
+            client_cell(cJSON_GetArrayItem(members, (int)i), "health", cell);
+    cJSON_Delete(json);
+    return strcmp(cell, "hung") == 0;
+}
+
 /* A node that does not respond fails here, within the usual timeout. */
-static void add_target(struct run *run, const char *url)
+static void add_target(struct run *run, const struct holdfast_result *info, const char *url)
 {
     struct holdfast_call call = client_call(run->flags);
     call.node = url;
@@ -50,7 +67,11 @@ static void add_target(struct run *run, const char *url)
     bool is_new = true; /* a node may have two names */
     for (size_t i = 0; i < run->n; i++)
         is_new = is_new && strcmp(run->targets[i].id, result->status->id) != 0;
-    if (is_new) {
+    if (is_hung(info, result->status->id)) {
+        begin_failure(run, url, "its disk does not answer");
+        fputs("skipped, because its disk does not answer; see: holdfast doctor\n", stderr);
+        run->status = COMMAND_NO_CLUSTER;
+    } else if (is_new) {
         struct target *target = &run->targets[run->n++];
         snprintf(target->url, sizeof target->url, "%.*s", HOLDFAST_URL_MAX - 1, url);
         snprintf(target->id, sizeof target->id, "%s", result->status->id);
@@ -120,7 +141,7 @@ static void find_targets(struct run *run, const struct holdfast_result *info)
             snprintf(urls[n], sizeof urls[n], "%.*s://%s", (int)strcspn(info->node, ":"),
                      info->node, info->members[n].http_addr);
     for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++)
-        add_target(run, urls[i]);
+        add_target(run, info, urls[i]);
 }
 
 int client_defrag(struct session *session, const struct client_flags *flags, int argc, char **argv)

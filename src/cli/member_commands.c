@@ -28,7 +28,7 @@ static void print_members(cJSON *json)
     client_print_rows(members, sizeof names / sizeof names[0], headings, names);
 }
 
-/* Sends a request, and prints `done` if it succeeds. */
+/* Sends a request, and prints `done`, if any, when it succeeds. */
 static int request(struct session *session, const struct client_flags *flags, const char *method,
                    const char *path, cJSON *body, const char *done)
 {
@@ -37,7 +37,7 @@ static int request(struct session *session, const struct client_flags *flags, co
         return client_fail_with(session, flags, result,
                                 "the change may have been made: see holdfast member list");
     int status = client_show(session, flags, result, NULL);
-    if (status == COMMAND_OK && !flags->json)
+    if (status == COMMAND_OK && !flags->json && done != NULL)
         puts(done);
     return status;
 }
@@ -141,5 +141,15 @@ int client_leader(struct session *session, const struct client_flags *flags, int
     if (strcmp(argv[0], "transfer") != 0)
         return usage_error("leader takes: transfer [MEMBER]");
     cJSON *body = argc == 2 ? body_of("to", argv[1], false) : NULL;
-    return request(session, flags, "POST", "/cluster/leader", body, "leadership was transferred");
+    int status = request(session, flags, "POST", "/cluster/leader", body, NULL);
+    if (status != COMMAND_OK || flags->json)
+        return status;
+    struct holdfast_result *info = holdfast_info(session->db, &session->call);
+    const char *name = "another member";
+    for (size_t i = 0; i < info->n_members; i++)
+        if (info->members[i].leader)
+            name = info->members[i].name;
+    printf("leadership was transferred to %s\n", name);
+    holdfast_result_free(info);
+    return status;
 }

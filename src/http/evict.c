@@ -14,6 +14,7 @@
 
 enum {
     EVICT_FRACTION = 16, /* at most 1 in this many connections is closed at a time */
+    FLOOD_MIN = 8,       /* anonymous connections of one address; fewer get time to log in */
     QUIET_MS = 10 * 1000,
     QUIET_REQUESTS = 10 * 1000,
     TRIM_BYTES = 8 * 1024 * 1024, /* give memory back only after a burst above this */
@@ -34,10 +35,11 @@ static void record(struct http_server *server, enum overload limit)
 
 enum step {
     IDLE,
-    STREAMING, /* clients resume a stream, on this node or another */
-    TRUSTED,   /* and idle */
-    WAITING,   /* the request is cancelled */
-    BUSY,      /* closed after the next response, or others would stay in the listen backlog */
+    TRANSFERRING, /* a request or response, or HTTP/2; only in a flood or an overdraft */
+    STREAMING,    /* clients resume a stream, on this node or another */
+    TRUSTED,      /* and idle */
+    WAITING,      /* the request is cancelled */
+    BUSY,         /* closed after the next response, or others would stay in the listen backlog */
 };
 
 struct need {
@@ -64,7 +66,8 @@ static uint64_t score_of(const struct connection *c, const struct need *need, en
     bool handling = c->phase == PHASE_HANDLING;
     const uint64_t scores[] = {
         [IDLE] = handling || c->trusted ? 0 : idle,
-        [STREAMING] = need->limit == OVERLOAD_BUFFERS ? !handling && !c->trusted : c->streaming,
+        [TRANSFERRING] = !handling && !c->trusted,
+        [STREAMING] = c->streaming,
         [TRUSTED] = handling ? 0 : idle,
         [WAITING] = handling && c->request != NULL && !c->cancelled ? idle : 0,
         [BUSY] = !c->gives_way,
@@ -100,14 +103,29 @@ static bool evict(struct http_server *server, struct need need, enum step step)
     return highest > 0;
 }
 
+/* Identities may leave only an eighth of the connections to new clients.  If each of those had
+ * evict_after_ms, one address could keep the listen backlog full.  Its newer half stays, which may
+ * be about to present a token. */
+static bool evict_flood(struct http_server *server, struct need need)
+{
+    const struct connection *c;
+    if ((need.victim.client & CLIENT_IDENTITY) || need.victim.held < FLOOD_MIN)
+        return false;
+    need.n = (uint32_t)MIN(need.n, need.victim.held / 2);
+    TAILQ_FOREACH (c, &server->connections, entry)
+        if (c->client & CLIENT_IDENTITY)
+            return evict(server, need, TRANSFERRING);
+    return false;
+}
+
 void evict_for_connections(struct http_server *server)
 {
     struct need need = { OVERLOAD_CONNECTIONS, budget_victim(&server->connection_budget),
                          server->config.connections_max / EVICT_FRACTION + 1, NULL };
     need.victim.excess = UINT64_MAX; /* the length of the listen backlog is unknown */
-    for (enum step step = IDLE; step <= TRUSTED; step++)
-        if (evict(server, need, step))
-            return;
+    if (evict(server, need, IDLE) || evict_flood(server, need) || evict(server, need, STREAMING) ||
+        evict(server, need, TRUSTED))
+        return;
     if (server->cancel != NULL)
         evict(server, need, WAITING);
     if (server->config.client_of != NULL &&
@@ -133,7 +151,7 @@ bool evict_for_bytes(struct connection *connection, size_t bytes)
 
 void evict_overdraft(struct http_server *server)
 {
-    for (enum step step = IDLE; step <= STREAMING; step++) {
+    for (enum step step = IDLE; step <= TRANSFERRING; step++) {
         struct need need = { OVERLOAD_BUFFERS, budget_victim(server->byte_budget), 0, NULL };
         if (need.victim.excess > 0)
             evict(server, need, step);

@@ -110,8 +110,7 @@ static int listen_on_all(const struct addrinfo *infos, uint16_t port, struct lis
     return out->n > 0 ? 0 : error;
 }
 
-static enum err listen_on_host(const char *address, bool is_first, struct listeners *out,
-                               char *message)
+static enum err listen_on_host(const char *address, struct listeners *out, char *message)
 {
     char host[256];
     uint16_t port;
@@ -132,8 +131,8 @@ static enum err listen_on_host(const char *address, bool is_first, struct listen
         return OK;
     if (error == EADDRINUSE)
         snprintf(message, HTTP_MESSAGE_MAX,
-                 "the address %s is in use by another process; stop that, or choose another port%s",
-                 address, is_first ? "" : "; or it overlaps an earlier address of the list");
+                 "the address %s is in use by another process; stop that, or choose another port",
+                 address);
     else
         snprintf(message, HTTP_MESSAGE_MAX, "cannot listen on %s: %s", address, strerror(error));
     return error == EADDRNOTAVAIL ? ERR_NOT_FOUND : ERR_IO;
@@ -145,7 +144,14 @@ enum err address_listen(const char *list, struct listeners *out, char *message)
     out->n = 0;
     while (address_next(&list, address)) {
         struct listeners more;
-        enum err err = listen_on_host(address, out->n == 0, &more, message);
+        enum err err = listen_on_host(address, &more, message);
+        if (err != OK && out->n > 0) {
+            close_all(out);
+            if (listen_on_host(address, out, message) == OK)
+                snprintf(message, HTTP_MESSAGE_MAX,
+                         "%.200s overlaps an earlier address of the list; remove one of them",
+                         address);
+        }
         if (err == OK && out->n + more.n > ADDRESS_SOCKETS_MAX) {
             snprintf(message, HTTP_MESSAGE_MAX,
                      "cannot listen on more than %d IP addresses; [::]:%u stands for all",

@@ -183,6 +183,20 @@ static enum flags_end find_config(int argc, char **argv, struct options *out, ch
     return end;
 }
 
+/* The last of a repeated flag counts, which would silently leave addresses unserved. */
+static bool check_one_listen_flag(int argc, char **argv, char *why)
+{
+    int n = 0;
+    for (int i = 1; i < argc; i++) {
+        const char *value;
+        const struct flag *flag = flags_find(options_table, 0, argv[i], &value);
+        n += argv[i][0] == '-' && flag != NULL && strcmp(flag->name, "http-listen") == 0;
+    }
+    return n <= 1 ||
+           reject(why,
+                  "--http-listen is repeated: give it once, with commas between the addresses");
+}
+
 /* join overrides the other ways to enter a cluster if they come from a weaker source, so that a new
  * node can use the configuration file of the first ones. */
 static void unset_bootstrap(struct options *out)
@@ -225,7 +239,7 @@ enum flags_end options_load(int *argc, char **argv, struct options *out, char *w
         return FLAGS_INVALID;
     if (join_variable != NULL && is_set(join_variable))
         unset_bootstrap(out);
-    if (!set_from_environment(out, why))
+    if (!set_from_environment(out, why) || !check_one_listen_flag(*argc, argv, why))
         return FLAGS_INVALID;
     if (flag_joins)
         unset_bootstrap(out);

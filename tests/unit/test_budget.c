@@ -94,6 +94,17 @@ START_TEST(anonymous_clients_give_way_to_an_identity_down_to_an_eighth)
 }
 END_TEST
 
+START_TEST(both_overdrafts_together_stay_below_the_ceiling)
+{
+    budget_init(budget, BUDGET_BELOW(1200));
+    uint64_t used = budget->limit + budget->limit / 8;
+    ck_assert(take(A, budget->limit) && take(1, budget->limit / 8));
+    for (uint64_t i = 2; i < 1000; i++)
+        used += (uint64_t)take(CLIENT_IDENTITY | i, 1) + take(i, 1);
+    ck_assert_uint_le(used, 1200);
+}
+END_TEST
+
 START_TEST(anonymous_clients_share_their_part_by_the_same_rule)
 {
     ck_assert(take(A, 100) && take(1, 12) && !take(1, 1) && take(2, 3));
@@ -114,6 +125,7 @@ int main(void)
     tcase_add_test(tcase, what_the_largest_holder_forces_in_does_not_shut_out_others);
     tcase_add_test(tcase, anonymous_clients_give_way_to_an_identity_down_to_an_eighth);
     tcase_add_test(tcase, anonymous_clients_share_their_part_by_the_same_rule);
+    tcase_add_test(tcase, both_overdrafts_together_stay_below_the_ceiling);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);

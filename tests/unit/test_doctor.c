@@ -120,6 +120,17 @@ START_TEST(a_failed_link_between_followers_is_reported_with_its_step)
 }
 END_TEST
 
+START_TEST(a_hung_disk_is_one_problem)
+{
+    cluster.members[1].lag = 1;
+    cluster.members[1].health = HEALTH_HUNG;
+    cluster.members[1].stuck = true;
+    if (_i == 1)
+        strcpy(cluster.nodes[1].alarms, "disk_stalled");
+    expect(1, 1, _i == 1 ? "n2: alarm disk_stalled" : "n2: is 1 entry behind");
+}
+END_TEST
+
 START_TEST(a_follower_behind_a_thin_link_is_not_stuck)
 {
     cluster.members[1].lag = 40;
@@ -433,6 +444,7 @@ int main(void)
     tcase_add_test(tcase, a_node_that_only_the_doctor_command_cannot_reach_is_a_warning);
     tcase_add_test(tcase, a_node_that_the_leader_cannot_reach_is_a_problem);
     tcase_add_test(tcase, a_failed_link_between_followers_is_reported_with_its_step);
+    tcase_add_loop_test(tcase, a_hung_disk_is_one_problem, 0, 2);
     tcase_add_test(tcase, a_follower_behind_a_thin_link_is_not_stuck);
     tcase_add_test(tcase, refused_connections_to_a_node_that_is_down_are_no_further_finding);
     tcase_add_test(tcase, a_stale_leader_is_a_problem);

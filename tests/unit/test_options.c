@@ -143,6 +143,7 @@ START_TEST(errors_for_invalid_values_name_the_valid_ones)
     ck_refused("--http-listen=[::0]:80 --http-addr=HOST:80", "--http-addr=[::0]:80", NULL);
     ck_refused("0:9002 does not identify a machine", "--peers=0:9002", NULL);
     ck_refused("different ports", "--http-listen=a:8,a:9", "--raft-listen=a:9", NULL);
+    ck_refused("with commas", "--http-listen=a:8", "--http-listen=b:8", NULL);
     ck_refused("http-listen", "--http-listen=a:8,", NULL);
     ck_refused("different ports", "--http-listen=0.0.0.0:9", "--raft-listen=0.0.0.0:9", NULL);
     ck_refused("its own port", "--http-addr=localhost:9001", NULL);

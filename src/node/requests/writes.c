@@ -65,8 +65,9 @@ void writes_start(struct node *node)
 
 static uint32_t budgeted_bytes(const struct op *op)
 {
-    return (uint32_t)max_u64(op->write.command->size,
-                             EXPENSIVE_WRITES_BYTES_MAX / EXPENSIVE_WRITES_MAX);
+    /* The largest command must fit in an empty budget. */
+    uint64_t size = min_u64(op->write.command->size, BUDGET_BELOW(EXPENSIVE_WRITES_BYTES_MAX));
+    return (uint32_t)max_u64(size, EXPENSIVE_WRITES_BYTES_MAX / EXPENSIVE_WRITES_MAX);
 }
 
 static void release_charge(struct node *node, struct op *op)

@@ -588,18 +588,21 @@ static void check_lag(struct report *report, const struct observed_cluster *clus
     const char *name = member_label(member);
     if (!is_reachable(cluster, member) || member->lag == UINT64_MAX)
         return;
+    if (node != NULL && strstr(node->alarms, "disk_stalled") != NULL)
+        return; /* the cause is reported */
+    const char *entries = member->lag == 1 ? "entry" : "entries";
     if (node != NULL && node->fetching)
         warning(report, name, "", "is fetching a snapshot from the leader");
     else if (member->stuck && node != NULL && node->receiving)
         warning(report, name, "if this persists, check the bandwidth between it and the leader",
-                "is %" PRIu64 " entries behind, and is receiving them slowly", member->lag);
+                "is %" PRIu64 " %s behind, and is receiving them slowly", member->lag, entries);
     else if (member->stuck)
         problem(report, name, "check its log and its disk",
-                "%s %" PRIu64 " entries behind, and is not catching up",
-                is_voter(member) ? "is" : "is a learner", member->lag);
+                "%s %" PRIu64 " %s behind, and is not catching up",
+                is_voter(member) ? "is" : "is a learner", member->lag, entries);
     else if (member->health == HEALTH_BEHIND)
         warning(report, name, "if this persists, check its disk and the network",
-                "is %" PRIu64 " entries behind the leader", member->lag);
+                "is %" PRIu64 " %s behind the leader", member->lag, entries);
 }
 
 static void check_digests(struct report *report, const struct observed_cluster *cluster)

@@ -8,7 +8,7 @@ import unittest
 from support import disk_faults, ram_disk
 from support.chaos_cluster import ChaosCluster
 from support.cluster import Cluster, main, wait_for
-from support.commands import output_of
+from support.commands import output_of, run
 from support.members import Joiner, members, settle, wait_members
 
 STEADY = "--election-timeout=1000-1500ms" # a busy machine must not cause an election
@@ -44,10 +44,18 @@ class MemberHealth(unittest.TestCase):
                 self.assertRegex(output_of(*words, f"--endpoints={leader.url}"), rf"{hung.name} .* hung ")
             refusal = leader.request("POST", "/cluster/leader?timeout=2s", json.dumps({"to": hung.name}))
             self.assertIn(b"cannot lead now (hung)", refusal.body)
+            refusal = etcd(other, "maintenance/transfer-leadership", targetID=int(hung.status()["id"], 16))
+            self.assertIn("cannot lead now (hung)", refusal["message"])
+            done = run("defrag", f"--endpoints={leader.url}")
+            self.assertEqual((done.returncode, done.stdout.count(": from ")), (3, 2), done)
+            self.assertIn(f"{hung.url}: skipped", done.stderr)
+            self.assertNotIn("?timeout", run("get", "k", "--min-revision=999", "--timeout=500ms",
+                                             f"--endpoints={leader.url}", "--only-endpoints").stderr)
 
             hung.kill()
             wait_for("it is down", lambda: health(leader)[hung.name] == "down")
             self.assertEqual(leader.request("DELETE", f"/cluster/members/{hung.raft_addr}").status, 200)
+            self.assertIn(f"transferred to {other.name}", output_of("leader", "transfer", f"--endpoints={leader.url}"))
 
     def test_reads_and_keepalives_continue_while_all_disks_hang(self):
         with ChaosCluster(3, STEADY) as cluster:

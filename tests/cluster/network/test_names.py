@@ -155,9 +155,11 @@ class Names(unittest.TestCase):
                 with contextlib.closing(Connection(number, host=host)) as connection:
                     self.assertEqual(connection.request("GET", "/status").status, 200)
             self.assertNotIn("anyone who can reach", node.log())
+            self.assertIn(" http_threads=2", node.log())
             node.stop()
+            cluster.extra = ()
             for addresses, expected in ((f"localhost:{node.http_port},0.0.0.0:{port}", "in plain text"),
-                                        (f"{node.http_addr},localhost:{node.http_port}", "overlaps an earlier address"),
+                                        (f"{node.http_addr},localhost:{node.http_port}", f"{node.http_port} overlaps an earlier"),
                                         (",".join(f"127.0.0.{i}:{port}" for i in range(1, 10)), "more than 8")):
                 self.assertIn(expected, failed_start(*node.flags(), "--auth", f"--http-listen={addresses}")[1])
 

@@ -105,6 +105,16 @@ class Watchers(Shares):
     def test_they_also_give_way_on_other_threads(self):
         self.check_guest_gives_way("--http-threads=2")
 
+    def test_threads_do_not_divide_what_one_connection_may_hold(self):
+        def capacity(threads):
+            self.start(f"--http-threads={threads}", secured=True)
+            channel, n = self.channel(), 0
+            with contextlib.suppress(g.Status):
+                while channel.open(g.WATCH, token=auth.ROOT).send(create_request={"key": b"w"}).receive():
+                    n += 1
+            return n
+        self.assertGreater(capacity(8), 0.9 * capacity(0))
+
 
 class Strangers(Shares):
     """Clients without an identity, each of which holds less than the user."""
@@ -139,6 +149,17 @@ class Strangers(Shares):
 
     def test_they_take_no_connections_from_an_identity(self):
         self.check_watches_survive("connections", 8, 1, 1, "--max-connections=64", "--http-threads=0")
+
+    def test_one_cannot_keep_the_listen_backlog_full(self):
+        self.start("--max-connections=64", "--http-threads=0", secured=True)
+        streams = [self.channel().open(g.WATCH, token=auth.ROOT).send(create_request={"key": b"w"}) for _ in range(48)]
+        for stream in streams:
+            self.assertTrue(stream.receive()["created"])
+        for _ in range(800): # a minute, if each could stay until it is idle
+            self.send_as_other(b"G")
+        self.channel().open(g.PUT, token=auth.ROOT).send(key=b"w").end().receive()
+        for stream in streams:
+            self.assertTrue(stream.receive()["events"])
 
 
 class Connections(Shares):

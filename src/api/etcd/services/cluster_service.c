@@ -262,7 +262,10 @@ void etcd_member_update(struct call *call)
 
 static void on_leader_moved(struct call *call)
 {
-    if (!change_failed(call))
+    /* Clients would repeat the call after UNAVAILABLE, and report only their deadline. */
+    if (call->op.err == ERR_QUORUM_AT_RISK && call->op.why != NULL)
+        rpc_fail(call, (struct rpc_error){ GRPC_FAILED_PRECONDITION, call->op.why });
+    else if (!change_failed(call))
         rpc_reply_done(call);
 }
 
