@@ -215,4 +215,10 @@ void http_server_set_error_headers(struct http_server *server, http_error_header
 void http_request_set_user(struct http_request *request, void *user);
 void *http_request_user(const struct http_request *request);
 
+/* event_new that cannot fail.  0 is the highest priority; an event with PRIORITY_LOWEST runs after
+ * the socket events of the same poll. */
+enum { PRIORITY_LOWEST = -1 };
+struct event *http_event_new(struct event_base *base, int priority, int fd, short what,
+                             void (*callback)(int, short, void *), void *arg);
+
 #endif

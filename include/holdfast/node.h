@@ -243,8 +243,6 @@ struct node_cluster {
     bool knows_first; /* `first` holds the initial configuration */
     struct configuration first;
 };
-/* The cluster's initial configuration, which joining nodes need.  False if unknown. */
-bool node_first_members(const struct node *node, struct configuration *out);
 /* The address of a node, member or not; NULL if unknown. */
 const char *node_address(const struct node *node, raft_id id);
 /* The member `id` has reported this address, outside the peer links.  They check its identity when

@@ -1,6 +1,7 @@
 /* admission.c - identifies a request's credential, and applies the rate limits.  Limits are
  * keyed by a seeded hash of the identity or the address, the client key. */
 #include <holdfast/admission.h>
+#include <holdfast/arithmetic.h>
 
 #include "audit_writer.h"
 #include "credential.h"
@@ -50,11 +51,6 @@ static bool given(const char *path)
     return path != NULL && path[0] != '\0';
 }
 
-static uint64_t max_u64(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 bool admission_open(const struct admission_config *config, struct admission **out, char *why)
 {
     struct admission *admission = memory_new(sizeof *admission);
@@ -93,9 +89,9 @@ void admission_close(struct admission *admission)
     rate_limiter_free(admission->identity_bytes);
     rate_limiter_free(admission->failures);
     rate_limiter_free(admission->refusals);
-    recent_keys_free(admission->verified);
-    recent_keys_free(admission->logins);
-    recent_keys_free(admission->bad_guesses);
+    free(admission->verified);
+    free(admission->logins);
+    free(admission->bad_guesses);
     free(admission);
 }
 
@@ -258,23 +254,14 @@ void admission_set_verified(struct admission *admission, const struct credential
 uint64_t admission_client_key(const struct admission *admission,
                               const struct credential *credential, uint64_t address_key)
 {
-    uint64_t token;
-    switch (credential->kind) {
-    case CREDENTIAL_ROOT:
+    if (credential->kind == CREDENTIAL_ROOT)
         return hash_of(admission, credential->kind, "", 0);
-    case CREDENTIAL_TOKEN:
-        token = hash_of_token(admission, credential);
-        if (recent_keys_get(admission->verified, token) != 0)
-            return token;
-        break;
-    case CREDENTIAL_CERTIFICATE:
+    if (credential->kind == CREDENTIAL_CERTIFICATE)
         return hash_of(admission, credential->kind, credential->name, strlen(credential->name));
-    case CREDENTIAL_UNCHECKED:
-    case CREDENTIAL_NONE:
-    case CREDENTIAL_NODE:
-        break;
-    }
-    return address_key;
+    if (credential->kind != CREDENTIAL_TOKEN)
+        return address_key;
+    uint64_t token = hash_of_token(admission, credential);
+    return recent_keys_get(admission->verified, token) != 0 ? token : address_key;
 }
 
 uint64_t admission_bytes_wait_ms(struct admission *admission, uint64_t client_key, size_t own,

@@ -25,11 +25,6 @@ struct recent_keys *recent_keys_new(void)
     return memory_new(sizeof(struct recent_keys));
 }
 
-void recent_keys_free(struct recent_keys *recent)
-{
-    free(recent);
-}
-
 static unsigned find(const struct slot *set, uint64_t key)
 {
     unsigned way = 0;

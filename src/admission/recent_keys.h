@@ -7,8 +7,7 @@
 
 struct recent_keys;
 
-struct recent_keys *recent_keys_new(void);
-void recent_keys_free(struct recent_keys *recent);
+struct recent_keys *recent_keys_new(void); /* release it with free() */
 uint64_t recent_keys_get(const struct recent_keys *recent, uint64_t key); /* 0: it is absent */
 void recent_keys_set(struct recent_keys *recent, uint64_t key, uint64_t time_ms); /* 0 removes it */
 

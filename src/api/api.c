@@ -70,12 +70,6 @@ void api_reconfigure(struct api *api, const struct api_config *config)
     api->slow_ms = config->slow_ms;
 }
 
-void api_handle(void *arg, struct http_request *request)
-{
-    struct api *api = arg;
-    worker_handle_peer(&api->workers[0], request);
-}
-
 uint16_t api_port(const struct api *api)
 {
     return http_server_port(api->workers[api->n_workers > 1 ? 1 : 0].http);

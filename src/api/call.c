@@ -30,7 +30,7 @@ struct call *call_new(struct worker *worker, struct http_request *request)
         return call;
     call->http = request;
     http_request_set_user(request, call);
-    call->started_us = worker->api->config.now_us(worker->api->config.arg);
+    call->started_us = call_now_us(call);
     if (worker->api->config.tracer != NULL)
         spans_begin(call);
     TAILQ_INSERT_TAIL(&worker->calls, call, link);
@@ -298,6 +298,11 @@ void call_submit_op(struct call *call, void (*finish)(struct call *))
     submit_with(call, &call->parameters, finish);
 }
 
+void call_continue(struct call *call)
+{
+    call_submit_op(call, call->finish);
+}
+
 void call_submit_linearizable(struct call *call, void (*finish)(struct call *))
 {
     const struct parameters latest = { .timeout_ms = call->parameters.timeout_ms,
@@ -355,13 +360,6 @@ void call_query_ttl(struct call *call, uint64_t lease, void (*finish)(struct cal
 {
     call_prepare(call, OP_KEEPALIVE)->keepalive =
         (struct keepalive_op){ .lease = lease, .query_only = true };
-    call_submit_op(call, finish);
-}
-
-void call_get(struct call *call, struct slice key, uint64_t revision, void (*finish)(struct call *))
-{
-    call_prepare(call, OP_GET)->get.key = key;
-    call->op.read.revision = revision;
     call_submit_op(call, finish);
 }
 

@@ -123,6 +123,11 @@ struct call {
     char *location;     /* owned */
 };
 
+static inline uint64_t call_now_us(const struct call *call)
+{
+    return call->worker->api->config.now_us(call->worker->api->config.arg);
+}
+
 /* ---- call.c: the only way to the node */
 
 /* `request` (NULL: none) is open from now on, until it is taken for its response. */
@@ -150,8 +155,6 @@ void call_read_available(struct call *call, void (*finish)(struct call *));
 void call_write(struct call *call, struct blob *command, void (*finish)(struct call *));
 void call_keepalive(struct call *call, uint64_t lease, void (*finish)(struct call *));
 void call_query_ttl(struct call *call, uint64_t lease, void (*finish)(struct call *));
-void call_get(struct call *call, struct slice key, uint64_t revision,
-              void (*finish)(struct call *));
 void call_list(struct call *call, const struct list_query *query, uint64_t revision,
                void (*finish)(struct call *));
 /* Linearizable.  The result is in op.read.seen_revision; kv_fail_read reports a failure. */
@@ -165,6 +168,8 @@ void call_close_backup(struct worker *worker, uint64_t id);
 
 /* The command of the call's last write, even if other ops have followed it; or NULL. */
 struct blob *call_command(const struct call *call);
+/* Submits call->op again with the same `finish`, for the next page. */
+void call_continue(struct call *call);
 /* Caps the timeout at one second, for probes and for queries that can do without the leader. */
 void call_limit_timeout(struct call *call);
 uint64_t call_now_ms(const struct call *call);
@@ -222,15 +227,17 @@ void call_fail(struct call *call, const struct problem *problem); /* nothing was
 /* call_fail with the arguments of problem_set. */
 void call_reject(struct call *call, enum err err, const char *hint, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
+/* call_fail, with `example` as the hint of a bad request that has none. */
+void call_fail_example(struct call *call, struct problem *problem, const char *example);
+/* For a write that was applied, or may have been. */
+void call_fail_outcome(struct call *call, enum outcome outcome, enum err err, const char *hint,
+                       const char *message);
 void call_fail_err(struct call *call, enum err err, const char *message);
 /* Responds to a failed op with an error, or with a redirect to the leader if requested. */
 void call_fail_op(struct call *call);
 void call_explain_no_space(const struct call *call, struct problem *problem);
 /* True: the operation has failed, and the call has ended with its error. */
 bool call_op_failed(struct call *call);
-/* With ERR_COMPACTED, also reports the oldest available revision. */
-void call_fail_compacted(struct call *call, const struct problem *problem,
-                         uint64_t oldest_revision);
 /* The error object, for a response that has begun already. */
 void call_write_problem(struct json *out, const struct problem *problem, uint64_t oldest_revision);
 /* At shutdown: fails an open call and releases it. */
@@ -239,8 +246,9 @@ void call_abandon(struct call *call);
 /* Adds the headers common to all responses. */
 void reply_common_headers(const struct worker *worker, const struct node_status *status,
                           struct reply_headers *headers);
-/* The body of an error for which there is no call. */
-size_t reply_error_body(const char *code, const char *message, char *out, size_t size);
+void reply_write_time(struct json *out, const char *name,
+                      uint64_t time_ms); /* nothing if it is 0 */
+http_error_body_fn reply_error_body;     /* for an error without a call */
 
 const char *reply_row_name(const struct api *api, size_t row); /* of worker->counts */
 /* One slot for each status that this server sends; the last one counts the rest. */
@@ -284,6 +292,6 @@ bool etcd_starts_early(const struct h2_stream *stream); /* see http_config */
 
 const struct route *routes_all(size_t *n);
 /* Calls the handler of the request's route, or answers 400, 404 or 405. */
-void route_request(struct call *call, bool from_node);
+void route_request(struct call *call);
 
 #endif

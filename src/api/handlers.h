@@ -65,8 +65,7 @@ void info_member_text(struct json *out, const char *name, const char *text);
 void info_write_leader(struct json *out, const struct api *api, const struct node_status *status,
                        const struct node_cluster *cluster);
 void info_write_alarms(struct json *out, const struct api *api, const struct node_status *status);
-/* An item as an object. */
-/* `lease` may be NULL. */
+/* Writes an item as an object.  `lease` may be NULL. */
 void kv_write_item(struct json *out, const struct kv_item *item, bool with_value,
                    const struct key_lease *lease);
 /* Answers a GET with call->op.get.item, and its remaining time to live if it has one. */
@@ -79,16 +78,12 @@ void kv_fail_read(struct call *call);
 struct json_value;
 bool past_read_when(const struct json_value *value, const char *name, struct when *out,
                     struct problem *problem);
-void past_write_time(struct json *out, const char *name, uint64_t time_ms); /* nothing if it is 0 */
-bool kv_body_is_plain(const struct call *call, struct problem *problem);    /* not compressed */
+bool kv_body_is_plain(const struct call *call, struct problem *problem); /* not compressed */
+struct cJSON *kv_parse_body(struct call *call, struct problem *problem); /* plain JSON; or NULL */
 /* Checks decoded bytes against --max-request-size.  `subject` begins the message: "the value has".
  * Operations that pass also fit into a command. */
 bool kv_request_fits(const struct call *call, const char *subject, size_t size,
                      struct problem *problem);
-bool kv_operations_fit(const struct call *call, const struct kv_op *ops, uint32_t n,
-                       struct problem *problem);
-/* Responds with the results of a batch or, with call->is_txn, of a transaction. */
-void batch_reply(struct call *call);
 /* Answers a DELETE of a role or token. */
 void auth_deleted(struct call *call);
 

@@ -28,15 +28,15 @@ enum {
 
 static void on_request(void *worker, struct http_request *request)
 {
-    route_request(call_new(worker, request), false);
+    route_request(call_new(worker, request));
 }
 
-void worker_handle_peer(struct worker *worker, struct http_request *request)
+void api_handle(void *api, struct http_request *request)
 {
-    struct call *call = call_new(worker, request);
+    struct call *call = call_new(&((struct api *)api)->workers[0], request);
     call->from_node = true;
     call->op.credential.kind = CREDENTIAL_NODE;
-    route_request(call, true);
+    route_request(call);
 }
 
 /* If the client has hung up, its read is cancelled, but never its write. */
@@ -52,14 +52,6 @@ static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_
     if (may_end)
         atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
     return may_end;
-}
-
-static size_t on_error_body(void *arg, int status, const char *code, const char *message, char *out,
-                            size_t size)
-{
-    (void)arg;
-    (void)status;
-    return reply_error_body(code, message, out, size);
 }
 
 static size_t on_error_headers(void *arg, struct http_header *out, size_t max)
@@ -99,7 +91,7 @@ static enum err listen_with(struct worker *worker, const struct http_config *htt
                             http_handler_fn *handler, struct http_server **out, char *message)
 {
     enum err err =
-        http_server_new(worker->base, http, handler, on_error_body, worker, out, message);
+        http_server_new(worker->base, http, handler, reply_error_body, worker, out, message);
     if (err == OK) {
         http_server_set_error_headers(*out, on_error_headers);
         http_server_set_cancel(*out, on_cancel);
@@ -145,7 +137,7 @@ static void on_probe(void *worker, struct http_request *request)
     call->is_probe = true;
     call->op.credential.kind = CREDENTIAL_NODE;
     if (is_probe(request))
-        route_request(call, false);
+        route_request(call);
     else
         call_fail_err(call, ERR_NO_ROUTE,
                       "this port answers only GET /livez, /readyz, /leader, /health and /metrics");

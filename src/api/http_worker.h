@@ -143,7 +143,4 @@ void worker_join(struct worker *worker);
 /* Answers open requests and closes the connections. */
 void worker_fini(struct worker *worker);
 
-/* For a request on the raft port. */
-void worker_handle_peer(struct worker *worker, struct http_request *request);
-
 #endif

@@ -159,9 +159,8 @@ void lock_queue_abandon(struct call *call)
 
 static void on_watched(struct call *call)
 {
-    const struct api_config *config = &call->worker->api->config;
     struct lock_waiter *waiter = call->ctx;
-    call->started_us = config->now_us(config->arg); /* waiting does not count as a slow request */
+    call->started_us = call_now_us(call); /* waiting does not count as a slow request */
     if (call->op.watch.changes.size > 0 || call->op.err == ERR_COMPACTED)
         waiter->needs_scan = true;
     if (waiter->ttl_ms == 0) {

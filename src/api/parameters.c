@@ -76,21 +76,12 @@ static bool read_bytes(const struct reading *r)
 
 static bool read_key(const struct reading *r)
 {
-    if (r->value.size == 0)
-        return problem_invalid(r->problem, "the key is empty; a key must have 1 to %d bytes",
-                               KEY_SIZE_MAX);
-    return read_bytes(r);
+    return read_bytes(r) && problem_check_key(r->problem, "", r->value, false);
 }
 
 static bool read_cursor(const struct reading *r)
 {
     r->out->cursor = r->value;
-    return true;
-}
-
-static bool read_anything(const struct reading *r)
-{
-    (void)r;
     return true;
 }
 
@@ -219,7 +210,7 @@ static const struct {
     { "count_only", PARAM_COUNT_ONLY, read_flag, TO(count_only) },
     { "verbose", PARAM_VERBOSE, read_flag, TO(verbose) },
     { "serializable", PARAM_SERIALIZABLE, read_flag, TO(serializable) },
-    { "exclude", PARAM_EXCLUDE, read_anything, 0 },
+    { "exclude", PARAM_EXCLUDE, NULL, 0 },
     { "force", PARAM_FORCE, read_flag, TO(force) },
     { "from_revision", PARAM_FROM_REVISION, read_revision, TO(from_revision) },
     { "revision", PARAM_REVISION, read_revision, TO(revision) },
@@ -239,15 +230,12 @@ static bool refuse_unknown(const struct http_request *request, uint32_t accepted
                            struct problem *problem)
 {
     const char *known[PARAMETERS + 1];
-    char hint[PROBLEM_TEXT_MAX];
-    size_t n = 0, used;
-
-    used = (size_t)snprintf(hint, sizeof hint, "known parameters:");
+    char hint[PROBLEM_TEXT_MAX] = "known parameters:";
+    size_t n = 0;
     for (size_t i = 0; i < PARAMETERS; i++) {
         if ((accepted & table[i].bit) == 0)
             continue;
-        used += (size_t)snprintf(hint + used, sizeof hint - used, "%s %s", n > 0 ? "," : "",
-                                 table[i].name);
+        text_append(hint, sizeof hint, n > 0 ? ", " : " ", table[i].name);
         known[n++] = table[i].name;
     }
     known[n] = NULL;
@@ -312,7 +300,7 @@ bool parameters_parse(const struct http_request *request, uint32_t accepted,
             !http_request_query(request, table[i].name, &reading.value))
             continue;
         out->given |= table[i].bit;
-        if (!table[i].read(&reading))
+        if (table[i].read != NULL && !table[i].read(&reading))
             return false;
     }
     return check_combination(out, problem);
@@ -351,21 +339,14 @@ static bool read_if_match(struct slice text, struct kv_op *op, struct problem *p
                        problem_quote(text).text);
 }
 
-static bool same_condition(const struct kv_op *a, const struct kv_op *b)
-{
-    return a->condition == b->condition &&
-           (a->condition != CONDITION_REVISION || a->revision == b->revision);
-}
-
 bool parameters_condition(const struct http_request *request, const struct parameters *parameters,
                           struct kv_op *op, struct problem *problem)
 {
     const char *if_match = http_request_header(request, "If-Match");
     const char *if_none_match = http_request_header(request, "If-None-Match");
-    struct kv_op found[3];
+    struct kv_op found[3] = { 0 };
     size_t n = 0;
 
-    memset(found, 0, sizeof found);
     if (if_match != NULL && !read_if_match(slice_text(if_match), &found[n++], problem))
         return false;
     if (if_none_match != NULL) {
@@ -381,14 +362,12 @@ bool parameters_condition(const struct http_request *request, const struct param
         found[n++].revision = parameters->if_revision;
     }
     for (size_t i = 1; i < n; i++) {
-        if (!same_condition(&found[0], &found[i]))
+        if (found[i].condition != found[0].condition || found[i].revision != found[0].revision)
             return problem_set(problem, ERR_BAD_REQUEST,
                                "use only one of If-Match, If-None-Match and ?if_revision",
                                "the request's conditions contradict each other");
     }
-    if (n > 0) {
-        op->condition = found[0].condition;
-        op->revision = found[0].revision;
-    }
+    op->condition = found[0].condition;
+    op->revision = found[0].revision;
     return true;
 }

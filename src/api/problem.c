@@ -1,6 +1,8 @@
 /* problem.c - error messages for requests.  respond.c turns them into HTTP responses. */
 #include "problem.h"
 
+#include <holdfast/limits.h>
+
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -37,4 +39,20 @@ struct problem_quote problem_quote(struct slice bytes)
     quote.text[used++] = '"';
     quote.text[used] = '\0';
     return quote;
+}
+
+bool problem_check_size(struct problem *problem, const char *where, const char *what, size_t size,
+                        size_t max)
+{
+    return size <= max ||
+           problem_set(problem, ERR_TOO_LARGE, "",
+                       "%sthe %s has %zu bytes; at most %zu are allowed", where, what, size, max);
+}
+
+bool problem_check_key(struct problem *problem, const char *where, struct slice key, bool is_prefix)
+{
+    if (key.size == 0 && !is_prefix)
+        return problem_invalid(problem, "%sthe key is empty; a key must have 1 to %d bytes", where,
+                               KEY_SIZE_MAX);
+    return problem_check_size(problem, where, is_prefix ? "prefix" : "key", key.size, KEY_SIZE_MAX);
 }

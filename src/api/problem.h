@@ -27,4 +27,10 @@ struct problem_quote {
 };
 struct problem_quote problem_quote(struct slice bytes);
 
+/* These check a limit.  `where` begins the message: "operation 3: ", or "". */
+bool problem_check_size(struct problem *problem, const char *where, const char *what, size_t size,
+                        size_t max);
+bool problem_check_key(struct problem *problem, const char *where, struct slice key,
+                       bool is_prefix);
+
 #endif

@@ -24,7 +24,7 @@ const int reply_statuses[STATUS_SLOTS] = {
 static void log_slow(struct call *call, int status, uint64_t took_us)
 {
     struct worker *worker = call->worker;
-    uint64_t now_ms = worker->api->config.now_ms(worker->api->config.arg);
+    uint64_t now_ms = call_now_ms(call);
     worker->slow_requests++;
     if (now_ms - worker->slow_logged_ms < 1000)
         return;
@@ -60,7 +60,7 @@ static void count(struct call *call, int status)
     while (slot < STATUS_SLOTS - 1 && reply_statuses[slot] != status)
         slot++;
     worker->counts[route].by_status[slot]++;
-    uint64_t took_us = api->config.now_us(api->config.arg) - call->started_us;
+    uint64_t took_us = call_now_us(call) - call->started_us;
     histogram_add(&worker->latency[class], took_us);
     uint32_t slow_ms = api->slow_ms;
     if (slow_ms > 0 && took_us / 1000 >= slow_ms)
@@ -69,12 +69,8 @@ static void count(struct call *call, int status)
         spans_end(call, status, took_us);
 }
 
-static const char *consistency_name(enum consistency consistency)
-{
-    static const char *const names[] = { "linearizable", "lease", "stale", "serializable",
-                                         "available" };
-    return names[consistency];
-}
+static const char *const consistencies[] = { "linearizable", "lease", "stale", "serializable",
+                                             "available" };
 
 static const char *digits_of(uint64_t number, char out[TEXT_NUMBER_MAX])
 {
@@ -103,7 +99,7 @@ void reply_common_headers(const struct worker *worker, const struct node_status 
 static void add_call_headers(const struct call *call, int status, struct reply_headers *h)
 {
     if (call->is_read) {
-        add(h, "Holdfast-Consistency", consistency_name(call->parameters.consistency));
+        add(h, "Holdfast-Consistency", consistencies[call->parameters.consistency]);
         if (call->parameters.consistency == CONSISTENCY_STALE && call->op.err == OK &&
             status == 200) {
             if (call->op.read.staleness_ms == UINT64_MAX)
@@ -237,62 +233,47 @@ void call_reply_object(struct call *call, int status, struct json *out)
 
 /* ---- errors */
 
+static const char *const hints[ERR_COUNT] = {
+    [ERR_TOO_LARGE] = "holdfast-api(7) lists the limits",
+    [ERR_KEY_NOT_FOUND] = "GET /kv?prefix= lists all keys",
+    [ERR_NO_INTEGER] =
+        "add works only on integers such as 42 or -7; set the key to an integer first",
+    [ERR_NO_ROLE] = "GET /auth/roles lists them",
+    [ERR_NO_TOKEN] = "GET /auth/tokens lists them",
+    [ERR_TOKEN_EXISTS] = "GET /auth/tokens lists them",
+    [ERR_NO_LEASE] = "POST /leases creates a new one; GET /leases lists yours",
+    [ERR_KEY_REUSED] = "use a new key for each request; reuse a key only to retry the same request",
+    [ERR_KEYS_FULL] =
+        "acknowledge responses with Idempotency-Done, or shorten --idempotency-window",
+    [ERR_NO_MEMBER] = "GET /cluster/members lists them",
+    [ERR_QUORUM_AT_RISK] = "holdfast member lists the voters and when each was last heard from",
+    [ERR_NO_ROUTE] = "GET / lists the available paths",
+    [ERR_CONDITION_FAILED] =
+        "read the key again and, if the write still applies, retry with its current "
+        "revision",
+    [ERR_OVERLOADED] = "try again in a second, and reduce the load",
+    [ERR_NO_LEADER] =
+        "try again shortly; more than half of the members must be running and connected "
+        "(all of them when a cluster first starts); reads and backups with "
+        "consistency=stale need no leader",
+    [ERR_TOO_STALE] = "increase max_stale, ask another node, or use consistency=linearizable",
+    [ERR_NO_SPACE] =
+        "delete keys, free disk space, or increase the map sizes; holdfast doctor shows "
+        "which nodes lack space; reads and deletes still work",
+    [ERR_SHUTTING_DOWN] = "ask another node",
+    [ERR_IMPORTING] =
+        "holdfast etcd-import without --follow finishes it; with --abort it is undone",
+    [ERR_STATE_DIFFERS] = "ask another node; this one must be replaced: see its log and /status",
+    [ERR_TIMEOUT] = "try again, or allow more time with ?timeout=",
+    [ERR_INTERNAL] = "see the node's log",
+};
+
 /* The hint for an error whose message does not already give advice. */
 static const char *default_hint(enum err err, enum outcome outcome)
 {
     if (outcome == OUTCOME_UNKNOWN)
         return "read the keys to learn whether the write was applied, or write with If-Match";
-    switch (err) {
-    case ERR_TOO_LARGE:
-        return "holdfast-api(7) lists the limits";
-    case ERR_KEY_NOT_FOUND:
-        return "GET /kv?prefix= lists all keys";
-    case ERR_NO_INTEGER:
-        return "add works only on integers such as 42 or -7; set the key to an integer first";
-    case ERR_NO_ROLE:
-        return "GET /auth/roles lists them";
-    case ERR_NO_TOKEN:
-    case ERR_TOKEN_EXISTS:
-        return "GET /auth/tokens lists them";
-    case ERR_NO_LEASE:
-        return "POST /leases creates a new one; GET /leases lists yours";
-    case ERR_KEY_REUSED:
-        return "use a new key for each request; reuse a key only to retry the same request";
-    case ERR_KEYS_FULL:
-        return "acknowledge responses with Idempotency-Done, or shorten --idempotency-window";
-    case ERR_NO_MEMBER:
-        return "GET /cluster/members lists them";
-    case ERR_QUORUM_AT_RISK:
-        return "holdfast member lists the voters and when each was last heard from";
-    case ERR_NO_ROUTE:
-        return "GET / lists the available paths";
-    case ERR_CONDITION_FAILED:
-        return "read the key again and, if the write still applies, retry with its current "
-               "revision";
-    case ERR_OVERLOADED:
-        return "try again in a second, and reduce the load";
-    case ERR_NO_LEADER:
-        return "try again shortly; more than half of the members must be running and connected "
-               "(all of them when a cluster first starts); reads and backups with "
-               "consistency=stale need no leader";
-    case ERR_TOO_STALE:
-        return "increase max_stale, ask another node, or use consistency=linearizable";
-    case ERR_NO_SPACE:
-        return "delete keys, free disk space, or increase the map sizes; holdfast doctor shows "
-               "which nodes lack space; reads and deletes still work";
-    case ERR_SHUTTING_DOWN:
-        return "ask another node";
-    case ERR_IMPORTING:
-        return "holdfast etcd-import without --follow finishes it; with --abort it is undone";
-    case ERR_STATE_DIFFERS:
-        return "ask another node; this one must be replaced: see its log and /status";
-    case ERR_TIMEOUT:
-        return "try again, or allow more time with ?timeout=";
-    case ERR_INTERNAL:
-        return "see the node's log";
-    default:
-        return "see holdfast-api(7)";
-    }
+    return hints[err] != NULL ? hints[err] : "see holdfast-api(7)";
 }
 
 /* Internal errors are reported to clients as ERR_INTERNAL. */
@@ -301,21 +282,17 @@ static enum err public_err(enum err err)
     return err >= ERR_INTERNAL ? ERR_INTERNAL : err;
 }
 
-static const char *outcome_name(enum outcome outcome)
+void reply_write_time(struct json *out, const char *name, uint64_t time_ms)
 {
-    switch (outcome) {
-    case OUTCOME_APPLIED:
-        return "applied";
-    case OUTCOME_NOT_APPLIED:
-        return "not_applied";
-    case OUTCOME_UNKNOWN:
-        break;
-    }
-    return "unknown";
+    char text[TEXT_TIME_MAX];
+    if (time_ms == 0)
+        return;
+    text_time(time_ms, text);
+    json_text(out, name, text);
 }
 
 static void write_error(struct json *out, const char *code, const char *message, const char *hint,
-                        bool retryable, enum outcome outcome, const struct failure *failure)
+                        bool retryable, const struct failure *failure)
 {
     json_open(out, NULL, '{');
     json_open(out, "error", '{');
@@ -323,24 +300,23 @@ static void write_error(struct json *out, const char *code, const char *message,
     json_text(out, "message", message);
     json_text(out, "hint", hint);
     json_bool(out, "retryable", retryable);
-    json_text(out, "outcome", outcome_name(outcome));
-    if (failure != NULL && failure->branch != NULL)
+    json_text(out, "outcome",
+              failure->outcome == OUTCOME_APPLIED       ? "applied"
+              : failure->outcome == OUTCOME_NOT_APPLIED ? "not_applied"
+                                                        : "unknown");
+    if (failure->branch != NULL)
         json_text(out, "branch", failure->branch);
-    if (failure != NULL && failure->has_operation)
+    if (failure->has_operation)
         json_u64(out, "operation", failure->operation);
-    if (failure != NULL && failure->key.size > 0)
+    if (failure->key.size > 0)
         json_bytes(out, "key", failure->key);
-    if (failure != NULL && failure->has_holder)
+    if (failure->has_holder)
         json_bytes(out, "holder", failure->holder);
-    if (failure != NULL && failure->has_revision)
+    if (failure->has_revision)
         json_u64(out, "revision", failure->revision);
-    if (failure != NULL && failure->oldest_revision > 0)
+    if (failure->oldest_revision > 0)
         json_u64(out, "oldest_revision", failure->oldest_revision);
-    if (failure != NULL && failure->oldest_time_ms > 0) {
-        char time[TEXT_TIME_MAX];
-        text_time(failure->oldest_time_ms, time);
-        json_text(out, "oldest_time", time);
-    }
+    reply_write_time(out, "oldest_time", failure->oldest_time_ms);
     json_close(out, '}');
     json_close(out, '}');
 }
@@ -365,7 +341,7 @@ void call_fail_with(struct call *call, const struct failure *failure)
     write_error(&out, err_name(err), problem->message, hint,
                 err_retryable(err) && !failure->is_final &&
                     (has_key || failure->outcome == OUTCOME_NOT_APPLIED),
-                failure->outcome, failure);
+                failure);
     call->worker->errors[err]++;
     call_reply_json(call, err_http_status(err), &out);
 }
@@ -375,24 +351,15 @@ void call_fail(struct call *call, const struct problem *problem)
     call_fail_with(call, &(struct failure){ .problem = problem, .outcome = OUTCOME_NOT_APPLIED });
 }
 
-void call_fail_compacted(struct call *call, const struct problem *problem, uint64_t oldest_revision)
-{
-    call_fail_with(call,
-                   &(struct failure){ .problem = problem,
-                                      .outcome = OUTCOME_NOT_APPLIED,
-                                      .oldest_revision =
-                                          problem->err == ERR_COMPACTED ? oldest_revision : 0 });
-}
-
 void call_write_problem(struct json *out, const struct problem *problem, uint64_t oldest_revision)
 {
     enum err err = public_err(problem->err);
-    const struct failure failure = { .oldest_revision =
+    const struct failure failure = { .outcome = OUTCOME_NOT_APPLIED,
+                                     .oldest_revision =
                                          err == ERR_COMPACTED ? oldest_revision : 0 };
     const char *hint =
         problem->hint[0] != '\0' ? problem->hint : default_hint(err, OUTCOME_NOT_APPLIED);
-    write_error(out, err_name(err), problem->message, hint, err_retryable(err), OUTCOME_NOT_APPLIED,
-                &failure);
+    write_error(out, err_name(err), problem->message, hint, err_retryable(err), &failure);
 }
 
 void call_reject(struct call *call, enum err err, const char *hint, const char *format, ...)
@@ -404,6 +371,21 @@ void call_reject(struct call *call, enum err err, const char *hint, const char *
     va_end(arguments);
     snprintf(problem.hint, sizeof problem.hint, "%s", hint);
     call_fail(call, &problem);
+}
+
+void call_fail_example(struct call *call, struct problem *problem, const char *example)
+{
+    if (problem->hint[0] == '\0' && problem->err == ERR_BAD_REQUEST)
+        snprintf(problem->hint, sizeof problem->hint, "%s", example);
+    call_fail(call, problem);
+}
+
+void call_fail_outcome(struct call *call, enum outcome outcome, enum err err, const char *hint,
+                       const char *message)
+{
+    struct problem problem;
+    problem_set(&problem, err, hint, "%s", message);
+    call_fail_with(call, &(struct failure){ .problem = &problem, .outcome = outcome });
 }
 
 void call_fail_err(struct call *call, enum err err, const char *message)
@@ -493,28 +475,22 @@ static void redirect_to_leader(struct call *call)
     struct slice target = http_request_target(call->http);
     const char *leader = call->node.leader_http;
     char *location = memory_new(sizeof "https://" + strlen(leader) + target.size);
-    size_t used =
-        (size_t)(stpcpy(stpcpy(location, api_url_scheme(call->worker->api)), leader) - location);
+    char *at = stpcpy(stpcpy(location, api_url_scheme(call->worker->api)), leader);
     const char *from = target.data, *end = from + target.size;
     const char *query = memchr(from, '?', target.size);
-    size_t path_size = query != NULL ? (size_t)(query - from) : target.size;
-
-    memcpy(location + used, from, path_size);
-    used += path_size;
+    at = mempcpy(at, from, query != NULL ? (size_t)(query - from) : target.size);
     char separator = '?';
     for (from = query != NULL ? query + 1 : end; from < end;) {
         const char *stop = memchr(from, '&', (size_t)(end - from));
         struct slice part = slice_of(from, (size_t)((stop != NULL ? stop : end) - from));
         if (part.size > 0 && !slice_equal(part, slice_text("redirect")) &&
             !slice_has_prefix(part, slice_text("redirect="))) {
-            location[used++] = separator;
-            memcpy(location + used, part.data, part.size);
-            used += part.size;
+            *at++ = separator;
+            at = slice_copy(at, part);
             separator = '&';
         }
         from = stop != NULL ? stop + 1 : end;
     }
-    location[used] = '\0';
     call->location = location;
     call_reply(call, 307, NULL, slice_of("", 0));
 }
@@ -548,8 +524,7 @@ void call_fail_op(struct call *call)
                     "use the root token; if there is none, restart this node with "
                     "--root-token-file=FILE",
                     "this node has no leader, and may be too far behind to verify this identity");
-    const struct api_config *config = &call->worker->api->config;
-    uint64_t waited_ms = (config->now_us(config->arg) - call->started_us) / 1000;
+    uint64_t waited_ms = (call_now_us(call) - call->started_us) / 1000;
     if (op->err == ERR_TIMEOUT && op_is_write(op) && op->outcome == OUTCOME_UNKNOWN)
         problem_set(&problem, op->err, "",
                     waited_ms + 2 < call->parameters.timeout_ms /* clocks are rounded */
@@ -573,28 +548,23 @@ bool call_op_failed(struct call *call)
 
 void call_abandon(struct call *call)
 {
-    struct problem problem;
-    struct failure failure = { .problem = &problem, .outcome = OUTCOME_NOT_APPLIED };
-
-    if (call->submitted && (op_is_write(&call->op) || call->op.type == OP_CHANGE))
-        failure.outcome = OUTCOME_UNKNOWN;
-    problem_set(&problem, ERR_SHUTTING_DOWN, "", "this node stopped before the request completed");
-    call_fail_with(call, &failure);
+    bool in_flight = call->submitted && (op_is_write(&call->op) || call->op.type == OP_CHANGE);
+    call_fail_outcome(call, in_flight ? OUTCOME_UNKNOWN : OUTCOME_NOT_APPLIED, ERR_SHUTTING_DOWN,
+                      "", "this node stopped before the request completed");
 }
 
-size_t reply_error_body(const char *code, const char *message, char *out, size_t size)
+size_t reply_error_body(void *arg, int status, const char *code, const char *message, char *out,
+                        size_t size)
 {
     struct json json;
-    size_t used = 0;
+    (void)arg, (void)status;
 
     json_init(&json);
     write_error(&json, code, message, default_hint(ERR_BAD_REQUEST, OUTCOME_NOT_APPLIED), false,
-                OUTCOME_NOT_APPLIED, NULL);
+                &(struct failure){ .outcome = OUTCOME_NOT_APPLIED });
     json_end(&json);
-    if (json.size <= size) {
-        memcpy(out, json.data, json.size);
-        used = json.size;
-    }
+    size_t used = json.size <= size ? json.size : 0;
+    memcpy(out, json.data, used);
     json_fini(&json);
     return used;
 }

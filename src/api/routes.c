@@ -12,9 +12,7 @@ enum { READ_METHODS = HTTP_GET | HTTP_HEAD };
 /* The last word of a row is the required permission (call.h).  The compiler rejects a row without a
  * valid word. */
 #define ROUTE(methods, path, prefix, label, class, parameters, handle, callers, needs)             \
-    {                                                                                              \
-        methods, path, prefix, label, class, parameters, handle, callers, NEEDS_##needs            \
-    }
+    { methods, path, prefix, label, class, parameters, handle, callers, NEEDS_##needs }
 
 static const struct route table[] = {
     /* keys; the most frequent first */
@@ -190,14 +188,6 @@ static void refuse_path(struct call *call, struct slice path)
     call_fail(call, &problem);
 }
 
-static void refuse_raft_port(struct call *call)
-{
-    struct problem problem;
-    problem_set(&problem, ERR_NO_ROUTE, "", "this port is for the nodes of the cluster");
-    snprintf(problem.hint, sizeof problem.hint, "clients use the node's --http-addr");
-    call_fail(call, &problem);
-}
-
 /* Answers 404 or 405. */
 static void refuse_route(struct call *call, enum http_method method, struct slice path)
 {
@@ -222,12 +212,10 @@ static void refuse_route(struct call *call, enum http_method method, struct slic
         return;
     }
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        size_t length = strlen(allow);
         if (names[i].method == method)
             used = names[i].name;
         if (methods & names[i].method)
-            snprintf(allow + length, sizeof allow - length, "%s%s", length > 0 ? ", " : "",
-                     names[i].name);
+            text_append(allow, sizeof allow, ", ", names[i].name);
     }
     problem_set(&problem, ERR_METHOD_NOT_ALLOWED, "", "%s does not support %s",
                 problem_quote(path).text, used);
@@ -308,11 +296,11 @@ static bool asks_for_websocket(const struct http_request *request)
     return upgrade != NULL && strcasecmp(upgrade, "websocket") == 0;
 }
 
-void route_request(struct call *call, bool from_node)
+void route_request(struct call *call)
 {
     struct http_request *request = call->http;
     struct problem problem;
-    bool is_grpc = grpc_stream_of(request) != NULL;
+    bool from_node = call->from_node, is_grpc = grpc_stream_of(request) != NULL;
 
     call->route = is_grpc ? NULL : find_route(request, from_node);
     bool is_etcd = call->route == NULL && !from_node && etcd_claim(call);
@@ -325,7 +313,8 @@ void route_request(struct call *call, bool from_node)
     else if (!from_node && !call_admit(call, origin_ok, &problem))
         call_fail(call, &problem);
     else if (call->route == NULL && from_node)
-        refuse_raft_port(call);
+        call_reject(call, ERR_NO_ROUTE, "clients use the node's --http-addr",
+                    "this port is for the nodes of the cluster");
     else if (call->route == NULL && is_etcd && asks_for_websocket(request))
         call_fail_err(call, ERR_NO_ROUTE,
                       "WebSocket is not supported; use gRPC, or send a POST "

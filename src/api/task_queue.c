@@ -2,6 +2,7 @@
  * eventfd that wakes the receiver only when the queue was empty. */
 #include "task_queue.h"
 
+#include <holdfast/http.h>
 #include <holdfast/panic.h>
 
 #include <errno.h>
@@ -33,23 +34,14 @@ static void on_inbox(int fd, short what, void *inbox)
     task_inbox_run(inbox);
 }
 
-/* An event that runs after the socket events of the same poll. */
-static struct event *low_priority_event(struct event_base *base, int fd, short what,
-                                        event_callback_fn callback, void *arg)
-{
-    struct event *event = event_new(base, fd, what, callback, arg);
-    require_memory(event != NULL &&
-                   event_priority_set(event, event_base_get_npriorities(base) - 1) == 0);
-    return event;
-}
-
 bool task_inbox_init(struct task_inbox *inbox, struct event_base *base)
 {
     job_queue_init(&inbox->queue);
     inbox->fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     if (inbox->fd < 0)
         return false;
-    inbox->event = low_priority_event(base, inbox->fd, EV_READ | EV_PERSIST, on_inbox, inbox);
+    inbox->event =
+        http_event_new(base, PRIORITY_LOWEST, inbox->fd, EV_READ | EV_PERSIST, on_inbox, inbox);
     return event_add(inbox->event, NULL) == 0;
 }
 
@@ -72,7 +64,7 @@ void task_outbox_init(struct task_outbox *outbox, struct event_base *base, struc
 {
     outbox->to = to;
     STAILQ_INIT(&outbox->tasks);
-    outbox->flush = low_priority_event(base, -1, 0, on_flush, outbox);
+    outbox->flush = http_event_new(base, PRIORITY_LOWEST, -1, 0, on_flush, outbox);
 }
 
 void task_outbox_fini(struct task_outbox *outbox)

@@ -9,7 +9,7 @@
 static void disable(struct http_server *server)
 {
     server->paused = true;
-    for (unsigned i = 0; i < server->n_sockets; i++)
+    for (unsigned i = 0; i < server->listeners.n; i++)
         evconnlistener_disable(evhttp_bound_socket_get_listener(server->sockets[i]));
 }
 
@@ -30,7 +30,7 @@ void accept_resume(struct http_server *server)
         server->stats.connections_open >= server->config.connections_max)
         return;
     server->paused = false;
-    for (unsigned i = 0; i < server->n_sockets; i++)
+    for (unsigned i = 0; i < server->listeners.n; i++)
         evconnlistener_enable(evhttp_bound_socket_get_listener(server->sockets[i]));
 }
 

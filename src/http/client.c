@@ -192,7 +192,7 @@ struct http_client *http_client_start(struct event_base *base,
                    : tls_connect(request->tls, base, request->any_host ? NULL : host, request->key,
                                  options),
         .request = evbuffer_new(),
-        .timer = evtimer_new(base, on_timer, client),
+        .timer = http_event_new(base, 0, -1, 0, on_timer, client),
         .response_max = request->response_max,
         .upgrade_size = request->upgrade_size,
         .response_timeout_ms = request->response_timeout_ms,
@@ -200,13 +200,12 @@ struct http_client *http_client_start(struct event_base *base,
         .arg = arg,
     };
     require_memory(
-        client->bev != NULL && client->request != NULL && client->timer != NULL &&
+        client->bev != NULL && client->request != NULL &&
         evbuffer_add_printf(client->request,
                             "%s %s HTTP/1.1\r\nHost: %s\r\n%sContent-Length: %zu\r\n\r\n",
                             request->method, request->path, request->address, request->headers,
                             request->body.size) > 0 &&
         evbuffer_add(client->request, request->body.data, request->body.size) == 0);
-    event_priority_set(client->timer, 0);
     bufferevent_setcb(client->bev, on_read, NULL, on_event, client);
     if (valid)
         client->dial = dial_start(base, host, port, &request->hint, request->connect_timeout_ms,

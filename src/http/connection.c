@@ -106,7 +106,6 @@ void connection_set_buffered(struct connection *connection, size_t bytes)
     server->buffered += bytes - before;
     if (server->buffered > server->buffered_peak)
         server->buffered_peak = server->buffered;
-    server->stats.bytes_buffered = server->buffered;
 }
 
 void connection_reserve(struct connection *connection, size_t bytes)
@@ -245,10 +244,8 @@ static void adopt(struct connection *connection)
     ASSERT(connection->fd >= 0);
     identify_by_address(connection);
     set_priority(connection);
-    connection->readable =
-        event_new(server->base, connection->fd, EV_READ | EV_PERSIST, on_readable, connection);
-    require_memory(connection->readable != NULL);
-    event_priority_set(connection->readable, server->priority);
+    connection->readable = http_event_new(server->base, server->priority, connection->fd,
+                                          EV_READ | EV_PERSIST, on_readable, connection);
     connection_resume_reading(connection);
     (void)setsockopt(connection->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     if (!server->config.large_io)

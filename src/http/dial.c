@@ -9,6 +9,7 @@
  * the second name server. */
 #include "dial.h"
 
+#include <holdfast/http.h>
 #include <holdfast/lookup.h>
 #include <holdfast/panic.h>
 
@@ -51,11 +52,6 @@ struct dial {
 };
 
 static void advance(struct dial *dial);
-
-static struct timeval timeval_of(uint32_t ms)
-{
-    return (struct timeval){ ms / 1000, ms % 1000 * 1000 };
-}
 
 /* Returns the attempt's socket. */
 static int end_attempt(struct attempt *attempt)
@@ -186,7 +182,7 @@ static void on_attempt_ended(evutil_socket_t fd, short what, void *arg)
 static bool start_attempt(struct dial *dial, struct attempt *attempt)
 {
     const struct sockaddr *remote = (const struct sockaddr *)&attempt->remote.storage;
-    struct timeval timeout = timeval_of(dial->timeout_ms);
+    struct timeval timeout = { dial->timeout_ms / 1000, dial->timeout_ms % 1000 * 1000 };
     int fd = socket(remote->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0 || (connect(fd, remote, attempt->remote.size) != 0 && errno != EINPROGRESS)) {
         /* A missing route, typically for IPv6, says less than another address's answer. */
@@ -196,9 +192,7 @@ static bool start_attempt(struct dial *dial, struct attempt *attempt)
             close(fd);
         return false;
     }
-    attempt->event = event_new(dial->base, fd, EV_WRITE, on_attempt_ended, attempt);
-    require_memory(attempt->event != NULL);
-    event_priority_set(attempt->event, 0);
+    attempt->event = http_event_new(dial->base, 0, fd, EV_WRITE, on_attempt_ended, attempt);
     require_memory(event_add(attempt->event, &timeout) == 0);
     dial->n_pending++;
     return true;
@@ -207,7 +201,7 @@ static bool start_attempt(struct dial *dial, struct attempt *attempt)
 /* Takes the next step: another address, the lookup, or giving up. */
 static void advance(struct dial *dial)
 {
-    struct timeval delay = timeval_of(ATTEMPT_DELAY_MS);
+    struct timeval delay = { .tv_usec = ATTEMPT_DELAY_MS * 1000 };
     while (dial->n_started < dial->n_attempts) {
         if (start_attempt(dial, &dial->attempts[dial->n_started++])) {
             event_add(dial->timer, &delay);
@@ -243,9 +237,7 @@ struct dial *dial_start(struct event_base *base, const char *host, uint16_t port
         add_found(dial, &dial->query);
     else if (hint->worked)
         add_attempt(dial, &hint->remote);
-    dial->timer = evtimer_new(base, on_timer, dial);
-    require_memory(dial->timer != NULL);
-    event_priority_set(dial->timer, 0);
+    dial->timer = http_event_new(base, 0, -1, 0, on_timer, dial);
     event_active(dial->timer, EV_TIMEOUT, 0);
     return dial;
 }

@@ -172,23 +172,17 @@ enum err address_listen(const char *list, struct listeners *out, char *message)
 
 /* The first socket was bound exclusively and made shareable only afterwards, so a second process
  * started by mistake still finds the address in use. */
-static int listen_shared(int other)
-{
-    struct sockaddr_storage address = { 0 };
-    socklen_t size = sizeof address;
-    int on = 1;
-    if (getsockname(other, (struct sockaddr *)&address, &size) != 0 ||
-        setsockopt(other, SOL_SOCKET, SO_REUSEPORT, &on, sizeof on) != 0)
-        return -1;
-    return listen_on(&address, size, true);
-}
-
 enum err address_listen_shared(const struct listeners *others, struct listeners *out, char *message)
 {
     out->n = 0;
     out->port = others->port;
     for (unsigned i = 0; i < others->n; i++) {
-        int fd = listen_shared(others->fds[i]);
+        struct sockaddr_storage address = { 0 };
+        socklen_t size = sizeof address;
+        int on = 1, fd = -1;
+        if (getsockname(others->fds[i], (struct sockaddr *)&address, &size) == 0 &&
+            setsockopt(others->fds[i], SOL_SOCKET, SO_REUSEPORT, &on, sizeof on) == 0)
+            fd = listen_on(&address, size, true);
         if (fd < 0) {
             snprintf(message, HTTP_MESSAGE_MAX, "cannot add a listener on port %u: %s",
                      others->port, strerror(errno));

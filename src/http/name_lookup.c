@@ -3,6 +3,7 @@
  * The C library's resolver blocks and cannot be interrupted.  So each lookup has a detached thread,
  * and is freed by the thread or the loop, whichever finishes last.  With a pool, one slow name
  * would delay the others. */
+#include <holdfast/http.h>
 #include <holdfast/lookup.h>
 
 #include <holdfast/blob.h>
@@ -77,9 +78,7 @@ struct lookup *lookup_start(struct event_base *base, lookup_run_fn *run, const v
         return NULL;
     }
     pthread_detach(thread);
-    lookup->event = event_new(base, lookup->fd, EV_READ, on_answered, lookup);
-    require_memory(lookup->event != NULL);
-    event_priority_set(lookup->event, 0);
+    lookup->event = http_event_new(base, 0, lookup->fd, EV_READ, on_answered, lookup);
     require_memory(event_add(lookup->event, NULL) == 0);
     return lookup;
 }

@@ -91,8 +91,8 @@ static void on_request(struct evhttp_request *ev, void *arg)
         struct error_response error;
         refuse_describe(server, &refusal, &error);
         connection->head.close = true;
-        http_reply(request, refusal.status, "application/json", error.headers, error.n_headers,
-                   slice_of(error.body, error.body_size));
+        http_reply(request, refusal.status, "application/json", error.headers,
+                   error.response.n_headers, slice_of(error.body, error.response.body_size));
         return;
     }
     server->stats.requests++;
@@ -100,27 +100,6 @@ static void on_request(struct evhttp_request *ev, void *arg)
 }
 
 /* ---- setup and teardown */
-
-static struct event *new_event(struct http_server *server, event_callback_fn callback)
-{
-    struct event *event = event_new(server->base, -1, EV_PERSIST, callback, server);
-    require_memory(event != NULL);
-    /* The highest: adoption must precede the connection's own events. */
-    event_priority_set(event, 0);
-    return event;
-}
-
-static enum err open_listeners(const struct http_config *config, struct listeners *out,
-                               char *message)
-{
-    if (config->port_owner == NULL)
-        return address_listen(config->address, out, message);
-    struct listeners others = { .n = config->port_owner->n_sockets,
-                                .port = config->port_owner->port };
-    for (unsigned i = 0; i < others.n; i++)
-        others.fds[i] = (int)evhttp_bound_socket_get_fd(config->port_owner->sockets[i]);
-    return address_listen_shared(&others, out, message);
-}
 
 static void start_listening(struct http_server *server, const struct listeners *listeners)
 {
@@ -130,8 +109,7 @@ static void start_listening(struct http_server *server, const struct listeners *
         evconnlistener_set_error_cb(evhttp_bound_socket_get_listener(server->sockets[i]),
                                     on_accept_error);
     }
-    server->n_sockets = listeners->n;
-    server->port = listeners->port;
+    server->listeners = *listeners;
 }
 
 /* The input filter enforces the limits; evhttp's own are a little higher, as a second line of
@@ -153,7 +131,9 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
                          struct http_server **out, char *message)
 {
     struct listeners listeners;
-    enum err err = open_listeners(config, &listeners, message);
+    enum err err = config->port_owner == NULL
+                       ? address_listen(config->address, &listeners, message)
+                       : address_listen_shared(&config->port_owner->listeners, &listeners, message);
     if (err != OK)
         return err;
     event_set_log_callback(on_libevent_log);
@@ -174,8 +154,9 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
     server->arg = arg;
     TAILQ_INIT(&server->connections);
     TAILQ_INIT(&server->deferred);
-    server->defer = new_event(server, on_deferred);
-    server->sweep = new_event(server, timeouts_sweep);
+    /* The highest priority: adoption must precede the connection's own events. */
+    server->defer = http_event_new(base, 0, -1, EV_PERSIST, on_deferred, server);
+    server->sweep = http_event_new(base, 0, -1, EV_PERSIST, timeouts_sweep, server);
     timeouts_tick(server);
     set_up_evhttp(server);
     server->io_size = config->large_io ? IO_SIZE_LARGE : IO_SIZE;
@@ -204,7 +185,7 @@ void http_server_set_cancel(struct http_server *server, http_cancel_fn *cancel)
 
 uint16_t http_server_port(const struct http_server *server)
 {
-    return server->port;
+    return server->listeners.port;
 }
 
 void http_server_stop(struct http_server *server)
@@ -214,9 +195,9 @@ void http_server_stop(struct http_server *server)
         return;
     connection_handle_deferred(server);
     server->stopping = true;
-    for (unsigned i = 0; i < server->n_sockets; i++)
+    for (unsigned i = 0; i < server->listeners.n; i++)
         evhttp_del_accept_socket(server->evhttp, server->sockets[i]);
-    server->n_sockets = 0;
+    server->listeners.n = 0;
     for (struct connection *c = TAILQ_FIRST(&server->connections); c != NULL; c = next) {
         next = TAILQ_NEXT(c, entry);
         if (c->phase == PHASE_IDLE)
@@ -261,4 +242,5 @@ void http_server_free(struct http_server *server)
 void http_server_stats(const struct http_server *server, struct http_stats *out)
 {
     *out = server->stats;
+    out->bytes_buffered = server->buffered;
 }

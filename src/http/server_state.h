@@ -12,6 +12,7 @@
 #ifndef HTTP_SERVER_STATE_H
 #define HTTP_SERVER_STATE_H
 
+#include "listen.h"
 #include "request/head_parser.h"
 #include "request/query.h"
 #include "response/response_writer.h"
@@ -99,8 +100,7 @@ struct http_server {
     void *arg;
 
     struct evhttp_bound_socket *sockets[8];
-    unsigned n_sockets;
-    uint16_t port;
+    struct listeners listeners;
     bool stopping;
     bool paused_by_owner; /* do not accept yet */
     bool paused;          /* not accepting: at the limit, or out of descriptors */

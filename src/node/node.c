@@ -479,7 +479,7 @@ static const struct node_task {
     { .run = change_run },
     { promotion_run, promotion_deadline, promotion_start, STATE(promotion) },
     { probes_run, probes_deadline, probes_start, STATE(probes) },
-    { leases_take_keepalives, NULL, leases_start, STATE(leases) },
+    { .run = leases_take_keepalives },
     { window_run, NULL, window_start, STATE(window) },
     { writes_run, writes_deadline, writes_start, STATE(writes), .share = 4 },
     { reads_run, NULL, reads_start, STATE(reads) },

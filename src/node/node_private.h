@@ -51,6 +51,8 @@ struct node {
     raft_index catch_up_index; /* first commit index that a quorum confirmed since startup;
                                 * UINT64_MAX: none yet */
     raft_term boot_term;       /* the term at startup */
+    raft_term led_term;        /* the last term in which this node has timed leases, */
+    uint64_t led_since_ms;     /* and since when */
 
     /* the log's state (log_writer.c) */
     raft_index durable;         /* entries up to here are durable, with no truncation pending */
@@ -121,7 +123,6 @@ struct node {
     struct writes *writes;
     struct reads *reads;
     struct watches *watches;
-    struct lease_times *leases;
     struct lease_clock *lease_clock;
     struct expiry *expiry;
     struct retention *retention;

@@ -18,10 +18,7 @@
 
 static void copy_text(char *out, size_t size, struct slice text)
 {
-    size_t n = text.size < size - 1 ? text.size : size - 1;
-    if (n > 0)
-        memcpy(out, text.data, n);
-    out[n] = '\0';
+    *(char *)slice_copy(out, slice_of(text.data, min_u64(text.size, size - 1))) = '\0';
 }
 
 static void leader_http(const struct node *node, char out[ADDRESS_MAX + 1])
@@ -69,8 +66,7 @@ void node_status(const struct node *node, struct node_status *out)
         .defragmenting = defrag_is_running(node),
         .last_backup_ms = statemachine_last_backup_ms(node->sm),
     };
-    if (out->clock_ms < out->wall_ms)
-        out->clock_ms = out->wall_ms;
+    out->clock_ms = max_u64(out->clock_ms, out->wall_ms);
     space_status(node, out);
     fetch_status(node, out);
     probes_status(node, out);
@@ -111,12 +107,6 @@ void node_stats(struct node *node, struct node_stats *out)
     node->state->ops->stats(node->state, &out->state);
 }
 
-static uint64_t acknowledge_us(const struct node *node, raft_id id)
-{
-    const struct peer *peer = peers_find(node, id);
-    return node->role == RAFT_LEADER && peer != NULL ? peer->pace.ack_us : 0;
-}
-
 static uint64_t silence_of(const struct node *node, raft_id id)
 {
     const struct peer *peer = peers_find(node, id);
@@ -138,8 +128,7 @@ uint32_t node_members(const struct node *node, struct node_member *out)
                                         .leaving = at->leaving,
                                         .stays = current->stays[i],
                                         .replaces = current->replaces[i],
-                                        .silence_ms = silence_of(node, at->id),
-                                        .acknowledge_us = acknowledge_us(node, at->id) };
+                                        .silence_ms = silence_of(node, at->id) };
         probes_member(node, member);
         struct link_status link = peers_link_status(node, at->id);
         member->receiving = link.receiving;
@@ -154,15 +143,12 @@ uint32_t node_members(const struct node *node, struct node_member *out)
             copy_text(member->http_addr, sizeof member->http_addr, announced[j].http_addr);
         }
         const struct peer *peer = peers_find(node, at->id);
+        if (peer != NULL && node->role == RAFT_LEADER)
+            member->acknowledge_us = peer->pace.ack_us;
         if (peer != NULL && peer->moved) /* it cannot announce an address that nobody reaches */
             memcpy(member->raft_addr, peer->raft_addr, sizeof member->raft_addr);
     }
     return current->members.n;
-}
-
-bool node_first_members(const struct node *node, struct configuration *out)
-{
-    return statemachine_first_configuration(node->sm, out);
 }
 
 const char *node_address(const struct node *node, raft_id id)
@@ -181,7 +167,7 @@ void status_complete(struct node *node, struct op *op)
         node_status(node, op->status);
     if (op->cluster != NULL) {
         op->cluster->n = node_members(node, op->cluster->at);
-        op->cluster->knows_first = node_first_members(node, &op->cluster->first);
+        op->cluster->knows_first = statemachine_first_configuration(node->sm, &op->cluster->first);
     }
     if (op->stats != NULL)
         node_stats(node, op->stats);

@@ -39,14 +39,6 @@ enum {
 static void on_timer(evutil_socket_t fd, short what, void *arg);
 static void on_lingered(evutil_socket_t fd, short what, void *arg);
 
-static struct event *new_timer(struct link *link, event_callback_fn callback)
-{
-    struct event *event = event_new(link->endpoint->base, -1, 0, callback, link);
-    require_memory(event != NULL);
-    event_priority_set(event, 0);
-    return event;
-}
-
 void link_init(struct link *link, struct endpoint *endpoint, struct address *to, enum lane lane)
 {
     bool control = lane == LANE_CONTROL;
@@ -54,8 +46,8 @@ void link_init(struct link *link, struct endpoint *endpoint, struct address *to,
     link->to = to;
     link->lane = lane;
     link->backoff_ms = BACKOFF_MIN_MS;
-    link->timer = new_timer(link, on_timer);
-    link->linger = new_timer(link, on_lingered);
+    link->timer = http_event_new(endpoint->base, 0, -1, 0, on_timer, link);
+    link->linger = http_event_new(endpoint->base, 0, -1, 0, on_lingered, link);
     frame_queue_init(&link->queue, control ? CONTROL_FRAMES_MAX : BULK_FRAMES_MAX,
                      control ? CONTROL_BYTES_MAX : BULK_BYTES_MAX);
 }
@@ -87,13 +79,6 @@ static void enter(struct link *link, enum link_state state, uint32_t ms)
     struct timeval delay = { ms / 1000, ms % 1000 * 1000 };
     link->state = state;
     event_add(link->timer, &delay);
-}
-
-static void note_reachable(struct address *peer)
-{
-    if (!peer->reachable)
-        log_info("peer reachable", "peer=%016" PRIx64 " address=%s", peer->id, peer->text);
-    peer->reachable = true;
 }
 
 static void note_failure(struct address *peer, const char *step, const char *why)
@@ -334,7 +319,9 @@ static void on_response(void *arg, const struct http_client_response *response)
         on_no_response(link, response);
         return;
     }
-    note_reachable(link->to);
+    if (!link->to->reachable)
+        log_info("peer reachable", "peer=%016" PRIx64 " address=%s", link->to->id, link->to->text);
+    link->to->reachable = true;
     if (response->status != 101)
         on_rejected(link, response);
     bool accepted = response->status == 101 && upgrade(link, response);
@@ -422,11 +409,6 @@ void link_push(struct link *link, struct blob *frame, bool urgent)
     endpoint_wake(link->endpoint);
 }
 
-static bool may_linger(struct link *link)
-{
-    return link->linger_ms > 0 && !link->urgent && link->queue.bytes < LINGER_BYTES;
-}
-
 void link_flush(struct link *link)
 {
     if (!link->endpoint->started || link->queue.n == 0)
@@ -435,7 +417,7 @@ void link_flush(struct link *link)
         connect_link(link);
     } else if (link->state == LINK_OPEN) {
         struct timeval delay = { link->linger_ms / 1000, link->linger_ms % 1000 * 1000 };
-        if (!may_linger(link))
+        if (link->linger_ms == 0 || link->urgent || link->queue.bytes >= LINGER_BYTES)
             send_queued(link);
         else if (!event_pending(link->linger, EV_TIMEOUT, NULL))
             event_add(link->linger, &delay);

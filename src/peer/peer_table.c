@@ -66,25 +66,20 @@ void peer_table_forget(struct peer_table *peers, raft_id id)
     }
 }
 
-static void peer_free(struct peer_links *peer)
-{
-    for (int lane = 0; lane < LANES; lane++)
-        link_fini(&peer->links[lane]);
-    free(peer);
-}
-
 void peer_table_free_gone(struct peer_table *peers)
 {
     while (peers->gone != NULL) {
         struct peer_links *peer = peers->gone;
         peers->gone = peer->next_gone;
-        peer_free(peer);
+        for (int lane = 0; lane < LANES; lane++)
+            link_fini(&peer->links[lane]);
+        free(peer);
     }
 }
 
 void peer_table_fini(struct peer_table *peers)
 {
-    peer_table_free_gone(peers);
     while (peers->n > 0)
-        peer_free(peers->at[--peers->n]);
+        peer_table_forget(peers, peers->at[0]->address.id);
+    peer_table_free_gone(peers);
 }

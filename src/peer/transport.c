@@ -154,9 +154,7 @@ enum err transport_new(struct event_base *base, const struct transport_config *c
         return ERR_IO;
     }
     http_server_pause(transport->server);
-    endpoint->iteration_end = event_new(base, -1, 0, on_iteration_end, transport);
-    require_memory(endpoint->iteration_end != NULL);
-    event_priority_set(endpoint->iteration_end, 0);
+    endpoint->iteration_end = http_event_new(base, 0, -1, 0, on_iteration_end, transport);
     *out = transport;
     return OK;
 }

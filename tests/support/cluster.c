@@ -401,7 +401,7 @@ uint32_t cluster_add_joiner(struct cluster *cluster, uint32_t via)
     member->cluster = cluster;
     member->self = i;
     member->joined = true;
-    bool known = node_first_members(cluster->members[via].node, &first);
+    bool known = statemachine_first_configuration(node_statemachine(cluster->members[via].node), &first);
     ASSERT(known);
     member->n_initial = first.members.n;
     for (uint32_t k = 0; k < member->n_initial; k++) {

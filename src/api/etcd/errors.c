@@ -4,49 +4,34 @@
 
 struct rpc_error error_of(enum err err, const char *message)
 {
-    switch (err) {
-    case OK:
-        return ETCD_OK;
-    case ERR_UNAUTHENTICATED:
-        return ETCD_ERROR(UNAUTHENTICATED, "invalid auth token");
-    case ERR_FORBIDDEN:
-        return ETCD_ERROR(PERMISSION_DENIED, "permission denied");
-    case ERR_CONDITION_FAILED: /* of a put that keeps the value or the lease */
-        return ETCD_ERROR(INVALID_ARGUMENT, "key not found");
-    case ERR_OUT_OF_RANGE:
-        return ETCD_ERROR(OUT_OF_RANGE, "mvcc: required revision is a future revision");
-    case ERR_COMPACTED:
-        return ETCD_ERROR(OUT_OF_RANGE, "mvcc: required revision has been compacted");
-    case ERR_TOO_LARGE:
-        return ETCD_TOO_LARGE;
-    case ERR_NO_ROLE:
-        return ETCD_ERROR(FAILED_PRECONDITION, "role name not found");
-    case ERR_NO_TOKEN:
-        return ETCD_ERROR(FAILED_PRECONDITION, "user name not found");
-    case ERR_TOKEN_EXISTS:
-        return ETCD_ERROR(FAILED_PRECONDITION, "user name already exists");
-    case ERR_NO_LEASE:
-        return ETCD_ERROR(NOT_FOUND, "requested lease not found");
-    case ERR_OVERLOADED:
-        return ETCD_ERROR(RESOURCE_EXHAUSTED, "too many requests");
-    case ERR_NO_LEADER:
-        return ETCD_ERROR(UNAVAILABLE, "no leader");
-    case ERR_NO_SPACE:
-        return ETCD_ERROR(RESOURCE_EXHAUSTED, "mvcc: database space exceeded");
-    case ERR_SHUTTING_DOWN:
-        return ETCD_ERROR(UNAVAILABLE, "server stopped");
-    case ERR_STATE_DIFFERS:
-        return ETCD_ERROR(DATA_LOSS, "corrupt cluster");
-    case ERR_IMPORTING:
-        return ETCD_ERROR(UNAVAILABLE, "holdfast etcd-import is not finished");
-    case ERR_TIMEOUT:
-        return ETCD_ERROR(UNAVAILABLE, "request timed out");
-    default:
-        return (struct rpc_error){ err == ERR_NO_ROUTE   ? GRPC_UNIMPLEMENTED
-                                   : err >= ERR_INTERNAL ? GRPC_INTERNAL
-                                                         : GRPC_INVALID_ARGUMENT,
-                                   message != NULL ? message : err_text(err) };
-    }
+    const struct rpc_error known[ERR_COUNT] = {
+        [OK] = ETCD_OK,
+        [ERR_UNAUTHENTICATED] = ETCD_ERROR(UNAUTHENTICATED, "invalid auth token"),
+        [ERR_FORBIDDEN] = ETCD_ERROR(PERMISSION_DENIED, "permission denied"),
+        /* of a put that keeps the value or the lease */
+        [ERR_CONDITION_FAILED] = ETCD_ERROR(INVALID_ARGUMENT, "key not found"),
+        [ERR_OUT_OF_RANGE] =
+            ETCD_ERROR(OUT_OF_RANGE, "mvcc: required revision is a future revision"),
+        [ERR_COMPACTED] = ETCD_ERROR(OUT_OF_RANGE, "mvcc: required revision has been compacted"),
+        [ERR_TOO_LARGE] = ETCD_TOO_LARGE,
+        [ERR_NO_ROLE] = ETCD_ERROR(FAILED_PRECONDITION, "role name not found"),
+        [ERR_NO_TOKEN] = ETCD_ERROR(FAILED_PRECONDITION, "user name not found"),
+        [ERR_TOKEN_EXISTS] = ETCD_ERROR(FAILED_PRECONDITION, "user name already exists"),
+        [ERR_NO_LEASE] = ETCD_ERROR(NOT_FOUND, "requested lease not found"),
+        [ERR_OVERLOADED] = ETCD_ERROR(RESOURCE_EXHAUSTED, "too many requests"),
+        [ERR_NO_LEADER] = ETCD_ERROR(UNAVAILABLE, "no leader"),
+        [ERR_NO_SPACE] = ETCD_ERROR(RESOURCE_EXHAUSTED, "mvcc: database space exceeded"),
+        [ERR_SHUTTING_DOWN] = ETCD_ERROR(UNAVAILABLE, "server stopped"),
+        [ERR_STATE_DIFFERS] = ETCD_ERROR(DATA_LOSS, "corrupt cluster"),
+        [ERR_IMPORTING] = ETCD_ERROR(UNAVAILABLE, "holdfast etcd-import is not finished"),
+        [ERR_TIMEOUT] = ETCD_ERROR(UNAVAILABLE, "request timed out"),
+    };
+    if (known[err].text != NULL)
+        return known[err];
+    return (struct rpc_error){ err == ERR_NO_ROUTE   ? GRPC_UNIMPLEMENTED
+                               : err >= ERR_INTERNAL ? GRPC_INTERNAL
+                                                     : GRPC_INVALID_ARGUMENT,
+                               message != NULL ? message : err_text(err) };
 }
 
 int error_http_status(struct rpc_error error)

@@ -23,11 +23,3 @@ struct key_range key_range_of(struct arena *arena, ProtobufCBinaryData key,
     }
     return range;
 }
-
-bool key_range_contains(const struct key_range *range, struct slice key)
-{
-    if (!range->ranged)
-        return slice_equal(key, range->lower);
-    return slice_compare(key, range->lower) >= 0 &&
-           (range->upper.size == 0 || slice_compare(key, range->upper) < 0);
-}

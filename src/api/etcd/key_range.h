@@ -14,6 +14,5 @@ struct key_range {
 /* Borrows from the fields and the arena.  A key that is too long to exist gives an empty range. */
 struct key_range key_range_of(struct arena *arena, ProtobufCBinaryData key,
                               ProtobufCBinaryData range_end);
-bool key_range_contains(const struct key_range *range, struct slice key);
 
 #endif

@@ -64,12 +64,11 @@ Etcd__Header rpc_header(struct call *call, uint64_t revision)
 
 void rpc_count_end(struct call *call, enum grpc_code code)
 {
-    const struct api_config *config = &call->worker->api->config;
     struct method_counts *counts = call->rpc->counts;
     if (counts == NULL)
         return;
     counts->handled[code]++;
-    histogram_add(&counts->latency, config->now_us(config->arg) - call->started_us);
+    histogram_add(&counts->latency, call_now_us(call) - call->started_us);
     call->rpc->counts = NULL;
 }
 
@@ -220,11 +219,9 @@ static void run_deferred(evutil_socket_t fd, short what, void *arg)
 
 void rpc_defer(struct call *call, void (*next)(struct call *))
 {
-    struct event_base *base = call->worker->base;
     call->rpc->deferred = next;
-    call->rpc->timer = evtimer_new(base, run_deferred, call);
-    require_memory(call->rpc->timer != NULL);
-    event_priority_set(call->rpc->timer, event_base_get_npriorities(base) - 1);
+    call->rpc->timer =
+        http_event_new(call->worker->base, PRIORITY_LOWEST, -1, 0, run_deferred, call);
     evtimer_add(call->rpc->timer, &(struct timeval){ 0 });
 }
 

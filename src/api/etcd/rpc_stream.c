@@ -353,11 +353,8 @@ void stream_open(struct call *call, const struct stream_events *events)
     struct worker *worker = call->worker;
     struct rpc *rpc = call->rpc;
     struct rpc_stream *stream = rpc->stream = arena_take(&rpc->arena, sizeof *stream);
-    *stream = (struct rpc_stream){ .events = events,
-                                   .first_taken = rpc->request == NULL,
-                                   .run_event = evtimer_new(worker->base, run_pending, call) };
-    require_memory(stream->run_event != NULL);
-    event_priority_set(stream->run_event, event_base_get_npriorities(worker->base) - 1);
+    *stream = (struct rpc_stream){ .events = events, .first_taken = rpc->request == NULL };
+    stream->run_event = http_event_new(worker->base, PRIORITY_LOWEST, -1, 0, run_pending, call);
     TAILQ_INIT(&stream->children);
     rpc->on_failure = close_soon;
     bool too_large =

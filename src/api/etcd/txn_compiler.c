@@ -36,11 +36,6 @@ static struct kv_op op_on(enum kv_op_type type, struct key_range range)
                            .deferrable = type == KV_GET };
 }
 
-static struct key_range keys_of(const struct kv_op *op)
-{
-    return (struct key_range){ op->scope == SCOPE_RANGE, op->key, op->end };
-}
-
 static struct rpc_error check_put(const Etcd__PutRequest *put)
 {
     if (put->key.len == 0)
@@ -147,8 +142,9 @@ static struct rpc_error compile(struct program *program, const Etcd__RequestOp *
 
 static bool overwrites(const struct kv_op *write, const struct kv_op *set)
 {
-    const struct key_range range = keys_of(write);
-    return set->type == KV_SET && kv_op_writes(write) && key_range_contains(&range, set->key);
+    return set->type == KV_SET && kv_op_writes(write) &&
+           (write->scope == SCOPE_RANGE ? kv_range_contains(write->key, write->end, set->key)
+                                        : slice_equal(write->key, set->key));
 }
 
 /* In etcd a key changes at most once in a revision.  Writes in opposite branches never meet. */
@@ -212,12 +208,6 @@ static struct response_part *add_message(struct cursor *at, struct response_part
     return response_add(at->call, parent, field, message);
 }
 
-static void set_revision(const struct cursor *at, Etcd__Header *inner_header)
-{
-    if (inner_header != NULL)
-        inner_header->revision = (int64_t)at->revision;
-}
-
 /* `request` is NULL for `prev_kv`. */
 static void add_read(struct cursor *at, struct response_part *part, const char *field,
                      const Etcd__RangeRequest *request)
@@ -225,42 +215,13 @@ static void add_read(struct cursor *at, struct response_part *part, const char *
     static const Etcd__RangeRequest all = ETCD__RANGE_REQUEST__INIT;
     struct range_read *range = response_add_range(at->call, part, field);
     range->request = request != NULL ? request : &all;
-    range->keys = keys_of(&at->ops[at->next]);
+    const struct kv_op *op = &at->ops[at->next];
+    range->keys = (struct key_range){ op->scope == SCOPE_RANGE, op->key, op->end };
     const struct kv_result *result = next_result(at);
     if (result->deferred)
         range->view = result->view;
     else
         range_measure_known(range, result->value);
-}
-
-static void respond_range(struct cursor *at, struct response_part *parent,
-                          const Etcd__RangeRequest *request)
-{
-    Etcd__RangeResponse *response = MESSAGE_NEW(&at->call->rpc->arena, range_response);
-    add_read(at, add_message(at, parent, "response_range", response), "kvs", request);
-    set_revision(at, response->header);
-}
-
-static void respond_put(struct cursor *at, struct response_part *parent,
-                        const Etcd__PutRequest *request)
-{
-    Etcd__PutResponse *response = MESSAGE_NEW(&at->call->rpc->arena, put_response);
-    struct response_part *part = add_message(at, parent, "response_put", response);
-    if (request->prev_kv)
-        add_read(at, part, "prev_kv", NULL);
-    next_result(at);
-    set_revision(at, response->header);
-}
-
-static void respond_delete(struct cursor *at, struct response_part *parent,
-                           const Etcd__DeleteRequest *request)
-{
-    Etcd__DeleteResponse *response = MESSAGE_NEW(&at->call->rpc->arena, delete_response);
-    struct response_part *part = add_message(at, parent, "response_delete_range", response);
-    if (request->prev_kv)
-        add_read(at, part, "prev_kvs", NULL);
-    response->deleted = (int64_t)next_result(at)->deleted;
-    set_revision(at, response->header);
 }
 
 static void respond(struct cursor *at, struct response_part *parent,
@@ -288,14 +249,30 @@ static void respond_txn(struct cursor *at, struct response_part *parent,
 
 static void respond(struct cursor *at, struct response_part *parent, const Etcd__RequestOp *request)
 {
-    if (request->request_range != NULL)
-        respond_range(at, parent, request->request_range);
-    else if (request->request_put != NULL)
-        respond_put(at, parent, request->request_put);
-    else if (request->request_delete_range != NULL)
-        respond_delete(at, parent, request->request_delete_range);
-    else
+    struct arena *arena = &at->call->rpc->arena;
+    void *response;
+    if (request->request_range != NULL) {
+        response = MESSAGE_NEW(arena, range_response);
+        add_read(at, add_message(at, parent, "response_range", response), "kvs",
+                 request->request_range);
+    } else if (request->request_put != NULL) {
+        response = MESSAGE_NEW(arena, put_response);
+        struct response_part *part = add_message(at, parent, "response_put", response);
+        if (request->request_put->prev_kv)
+            add_read(at, part, "prev_kv", NULL);
+        next_result(at);
+    } else if (request->request_delete_range != NULL) {
+        Etcd__DeleteResponse *deletion = response = MESSAGE_NEW(arena, delete_response);
+        struct response_part *part = add_message(at, parent, "response_delete_range", response);
+        if (request->request_delete_range->prev_kv)
+            add_read(at, part, "prev_kvs", NULL);
+        deletion->deleted = (int64_t)next_result(at)->deleted;
+    } else {
         respond_txn(at, parent, request->request_txn);
+        return;
+    }
+    if (parent != NULL)
+        (*rpc_header_slot(response))->revision = (int64_t)at->revision;
 }
 
 void txn_respond(struct call *call, const struct program *program, const Etcd__RequestOp *request)

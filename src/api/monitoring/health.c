@@ -11,70 +11,51 @@ static bool is_excluded(const struct call *call, const char *name)
 
 /* ---- /health: a real linearizable read, and this node's known faults */
 
-/* A message, or NULL. */
-static const char *local_fault_text(const struct node_status *status)
+struct fault {
+    const char *code, *why; /* NULL: none */
+};
+
+/* `exclude` takes the names of etcd's alarms. */
+static struct fault find_fault(const struct call *call)
 {
+    const struct node_status *status = &call->node;
+    bool checks_data = !is_excluded(call, "CORRUPT"), checks_space = !is_excluded(call, "NOSPACE");
+    bool repairing = status->repairing && checks_data;
+    enum err err = repairing ? OK : call->op.err; /* the repair explains the read's error */
+    if (err == ERR_TIMEOUT)
+        return (struct fault){ err_name(err), "a linearizable read did not finish in time" };
+    if (err != OK)
+        return (struct fault){ err_name(err), err_text(err) };
     if (status->stopping)
-        return "this node is stopping";
-    if (status->repairing)
-        return "this node is repairing its damaged state";
+        return (struct fault){ "shutting_down", "this node is stopping" };
+    if (repairing)
+        return (struct fault){ "state_damaged", "this node is repairing its damaged state" };
     if (status->disk_stalled)
-        return "the disk of this node has stalled";
-    if (status->divergence != DIVERGENCE_NONE)
-        return "this node's data differs from the other members'";
-    if (status->at_quota)
-        return "the data has used up its quota";
-    if (status->no_space)
-        return "the storage of this node is full";
-    return NULL;
-}
-
-static const char *local_fault_code(const struct node_status *status)
-{
-    return status->stopping                        ? "shutting_down"
-           : status->repairing                     ? "state_damaged"
-           : status->disk_stalled                  ? "disk_stalled"
-           : status->divergence != DIVERGENCE_NONE ? "state_differs"
-                                                   : "no_space";
-}
-
-/* By the names of etcd's alarms. */
-static struct node_status without_excluded_faults(const struct call *call)
-{
-    struct node_status status = call->node;
-    if (is_excluded(call, "NOSPACE"))
-        status.at_quota = status.no_space = false;
-    if (is_excluded(call, "CORRUPT")) {
-        status.repairing = false;
-        status.divergence = DIVERGENCE_NONE;
-    }
-    return status;
+        return (struct fault){ "disk_stalled", "the disk of this node has stalled" };
+    if (status->divergence != DIVERGENCE_NONE && checks_data)
+        return (struct fault){ "state_differs",
+                               "this node's data differs from the other members'" };
+    if (status->at_quota && checks_space)
+        return (struct fault){ "no_space", "the data has used up its quota" };
+    if (status->no_space && checks_space)
+        return (struct fault){ "no_space", "the storage of this node is full" };
+    return (struct fault){ 0 };
 }
 
 static void health_done(struct call *call)
 {
-    const struct node_status considered = without_excluded_faults(call), *status = &considered;
+    struct fault fault = find_fault(call);
+    const char *why = fault.why;
     struct json out;
-    const char *why = NULL;
-
-    if (status->repairing) /* says more than the read's error */
-        call->op.err = OK;
-    if (call->op.err == ERR_TIMEOUT)
-        why = "a linearizable read did not finish in time";
-    else if (call->op.err != OK)
-        why = err_text(call->op.err);
-    if (why == NULL)
-        why = local_fault_text(status);
     json_init_object(&out);
     json_bool(&out, "healthy", why == NULL);
     json_text(&out, "health", why == NULL ? "true" : "false"); /* for etcd's clients */
     if (why != NULL) {
-        json_text(&out, "code",
-                  call->op.err != OK ? err_name(call->op.err) : local_fault_code(status));
+        json_text(&out, "code", fault.code);
         json_text(&out, "why", why);
     }
     if (!call->is_anonymous) {
-        json_text(&out, "state", info_state_name(status->role));
+        json_text(&out, "state", info_state_name(call->node.role));
         info_write_alarms(&out, call->worker->api, &call->node);
     }
     call_reply_object(call, why == NULL ? 200 : 503, &out);
@@ -146,12 +127,6 @@ void health_readyz(struct call *call)
 /* ---- /livez/CHECK and /readyz/CHECK: one of etcd's checks */
 
 /* Each returns why it fails, or NULL. */
-static const char *check_loop(const struct call *call)
-{
-    (void)call;
-    return NULL;
-}
-
 static const char *check_read(const struct call *call)
 {
     return call->op.err != OK ? err_text(call->op.err) : NULL;
@@ -180,7 +155,7 @@ static const struct check {
     enum op_type op;
     const char *(*why_failed)(const struct call *call);
 } checks[] = {
-    { "/livez/serializable_read", OP_STATUS, check_loop }, /* a restart would not end a catch-up */
+    { "/livez/serializable_read", OP_STATUS, NULL }, /* a restart would not end a catch-up */
     { "/readyz/serializable_read", OP_STATUS, check_local_read },
     { "/readyz/linearizable_read", OP_BARRIER, check_read },
     { "/readyz/data_corruption", OP_STATUS, check_data },
@@ -198,7 +173,8 @@ static const struct check *check_of(const struct call *call)
 static void check_done(struct call *call)
 {
     const struct check *check = check_of(call);
-    const char *name = strrchr(check->path, '/') + 1, *why = check->why_failed(call);
+    const char *name = strrchr(check->path, '/') + 1;
+    const char *why = check->why_failed != NULL ? check->why_failed(call) : NULL;
     char line[256];
     if (why == NULL)
         snprintf(line, sizeof line, "[+]%s ok\n", name);

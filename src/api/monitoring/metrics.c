@@ -269,15 +269,7 @@ const struct metric metrics_table[] = {
 
 const size_t metrics_n = sizeof metrics_table / sizeof metrics_table[0];
 
-uint64_t metric_number(const struct metric *metric, const struct collected *collected)
+const void *metric_value(const struct metric *metric, const struct collected *collected)
 {
-    uint64_t number;
-    memcpy(&number, (const char *)collected + metric->at, sizeof number);
-    return number;
-}
-
-const struct histogram *metric_histogram(const struct metric *metric,
-                                         const struct collected *collected)
-{
-    return (const void *)((const char *)collected + metric->at);
+    return (const char *)collected + metric->at;
 }

@@ -46,9 +46,7 @@ struct metric {
 
 extern const struct metric metrics_table[];
 extern const size_t metrics_n;
-uint64_t metric_number(const struct metric *metric, const struct collected *collected);
-const struct histogram *metric_histogram(const struct metric *metric,
-                                         const struct collected *collected);
+const void *metric_value(const struct metric *metric, const struct collected *collected);
 
 /* etcd_metrics.c: rows for /metrics whose names follow "etcd_". */
 extern const struct metric etcd_metrics_table[];

@@ -146,10 +146,7 @@ static void write_space(struct json *out, const struct node_status *status)
     json_u64(out, "reusable_bytes", status->reusable_bytes);
     json_u64(out, "free_bytes", status->free_bytes);
     json_u64_or_null(out, "quota_bytes", status->quota > 0, status->quota);
-    if (status->space_low)
-        json_text(out, "low", status->near_quota ? "quota" : "disk");
-    else
-        json_null(out, "low");
+    info_member_text(out, "low", !status->space_low ? "" : status->near_quota ? "quota" : "disk");
     json_close(out, '}');
 }
 

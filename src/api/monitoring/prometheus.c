@@ -76,10 +76,10 @@ static void put_table(FILE *out, const char *prefix, const struct metric *table,
         snprintf(name, sizeof name, "%s%s", prefix, metric->metric);
         if (metric->kind == METRIC_HISTOGRAM) {
             begin(out, name, "histogram", metric->help);
-            put_histogram(out, name, "", metric->unit, metric_histogram(metric, collected));
+            put_histogram(out, name, "", metric->unit, metric_value(metric, collected));
             continue;
         }
-        uint64_t number = metric_number(metric, collected);
+        uint64_t number = *(const uint64_t *)metric_value(metric, collected);
         begin(out, name, metric->kind == METRIC_COUNTER ? "counter" : "gauge", metric->help);
         if (metric->unit == UNIT_ONE)
             fprintf(out, "%s %" PRIu64 "\n", name, number);

@@ -28,10 +28,16 @@ static void write_section(struct json *out, const char *section, const struct co
         if (metric->section == NULL || strcmp(metric->section, section) != 0)
             continue;
         if (metric->kind == METRIC_HISTOGRAM)
-            write_histogram(out, metric->name, metric_histogram(metric, collected));
+            write_histogram(out, metric->name, metric_value(metric, collected));
         else
-            json_u64(out, metric->name, metric_number(metric, collected));
+            json_u64(out, metric->name, *(const uint64_t *)metric_value(metric, collected));
     }
+}
+
+static void open_section(struct json *out, const char *section, const struct collected *collected)
+{
+    json_open(out, section, '{');
+    write_section(out, section, collected);
 }
 
 static void write_requests(struct json *out, const struct api *api,
@@ -101,8 +107,7 @@ static uint64_t mean(uint64_t total, uint64_t n)
 static void write_node(struct json *out, const struct collected *collected)
 {
     const struct node_stats *stats = &collected->node;
-    json_open(out, "write_stages_us", '{');
-    write_section(out, "write_stages_us", collected);
+    open_section(out, "write_stages_us", collected);
     json_close(out, '}');
     write_section(out, "", collected);
     json_open(out, "raft", '{');
@@ -110,38 +115,14 @@ static void write_node(struct json *out, const struct collected *collected)
     write_messages(out, "messages_out", stats->msgs_out);
     write_section(out, "raft", collected);
     json_close(out, '}');
-    json_open(out, "log", '{');
-    write_section(out, "log", collected);
+    open_section(out, "log", collected);
     json_u64(out, "commit_us_mean", mean(stats->log.commit_us_total, stats->log.commits));
     json_close(out, '}');
-    json_open(out, "state", '{');
-    write_section(out, "state", collected);
+    open_section(out, "state", collected);
     json_u64(out, "commit_us_mean", mean(stats->state.commit_us_total, stats->state.commits));
     json_u64_or_null(out, "quota_bytes", collected->status.quota > 0, collected->status.quota);
     json_close(out, '}');
-    json_open(out, "snapshots", '{');
-    write_section(out, "snapshots", collected);
-    json_close(out, '}');
-}
-
-static void write_connections(struct json *out, const struct api *api,
-                              const struct collected *collected)
-{
-    json_open(out, "connections", '{');
-    write_section(out, "connections", collected);
-    json_u64(out, "limit", api->config.connections_max);
-    json_u64(out, "bytes_held_limit", memory_budget(HTTP_BUFFERED_MAX));
-    json_close(out, '}');
-}
-
-static void write_network(struct json *out, const struct collected *collected)
-{
-    if (!collected->has_network) {
-        json_null(out, "network");
-        return;
-    }
-    json_open(out, "network", '{');
-    write_section(out, "network", collected);
+    open_section(out, "snapshots", collected);
     json_close(out, '}');
 }
 
@@ -170,8 +151,16 @@ static void reply(struct call *call)
     write_latency(&out, collected);
     write_threads(&out, api, collected);
     write_node(&out, collected);
-    write_connections(&out, api, collected);
-    write_network(&out, collected);
+    open_section(&out, "connections", collected);
+    json_u64(&out, "limit", api->config.connections_max);
+    json_u64(&out, "bytes_held_limit", memory_budget(HTTP_BUFFERED_MAX));
+    json_close(&out, '}');
+    if (collected->has_network) {
+        open_section(&out, "network", collected);
+        json_close(&out, '}');
+    } else {
+        json_null(&out, "network");
+    }
     call_reply_object(call, 200, &out);
 }
 

@@ -1,6 +1,7 @@
-/* batch.c - POST /batch: operations in order, as one program, all or nothing. */
+/* batch.c - POST /batch and POST /txn.  Each is one program, applied entirely or not at all. */
 #include "../handlers.h"
 #include "batch_parser.h"
+#include "txn_parser.h"
 
 #include "json_reader.h"
 
@@ -71,11 +72,10 @@ static void write_result(struct json *out, const struct kv_op *op, const struct 
     json_close(out, '}');
 }
 
-void batch_reply(struct call *call)
+static void batch_reply(struct call *call)
 {
     const struct command_result *result = call->op.write.result;
     struct command command;
-    struct problem problem;
     struct json out;
 
     if (call_op_failed(call))
@@ -83,9 +83,8 @@ void batch_reply(struct call *call)
     /* Decode the operations from the command, since the JSON tree has been freed. */
     enum err err = command_decode(blob_slice(call->op.write.command), call->worker->ops, &command);
     if (err != OK || command.n != result->n) {
-        problem_set(&problem, ERR_INTERNAL, "",
-                    "the operations were applied, but their results are damaged");
-        call_fail_with(call, &(struct failure){ .problem = &problem, .outcome = OUTCOME_APPLIED });
+        call_fail_outcome(call, OUTCOME_APPLIED, ERR_INTERNAL, "",
+                          "the operations were applied, but their results are damaged");
         return;
     }
     json_init_object(&out);
@@ -100,6 +99,16 @@ void batch_reply(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
+/* ---- the requests */
+
+static bool operations_fit(const struct call *call, uint32_t n, struct problem *problem)
+{
+    size_t size = 0;
+    for (uint32_t i = 0; i < n; i++)
+        size += call->worker->ops[i].key.size + call->worker->ops[i].value.size;
+    return kv_request_fits(call, "the keys and values have", size, problem);
+}
+
 void batch_post(struct call *call)
 {
     static const char example[] =
@@ -108,20 +117,36 @@ void batch_post(struct call *call)
     struct problem problem;
     uint32_t n;
 
-    if (!kv_body_is_plain(call, &problem)) {
-        call_fail(call, &problem);
-        return;
-    }
-    struct cJSON *tree;
-    bool good =
-        batch_read_body(http_request_body(call->http), &tree, call->worker->ops, &n, &problem);
-    good = good && kv_operations_fit(call, call->worker->ops, n, &problem);
-    struct blob *command = good ? command_encode_program(call->worker->ops, n) : NULL;
-    if (!good && problem.hint[0] == '\0' && problem.err == ERR_BAD_REQUEST)
-        snprintf(problem.hint, sizeof problem.hint, "%s", example);
-    if (good)
-        call_write(call, command, batch_reply);
+    struct kv_op *ops = call->worker->ops;
+    bool is_simple =
+        kv_body_is_plain(call, &problem) && batch_read_fast(http_request_body(call->http), ops, &n);
+    struct cJSON *tree = is_simple ? NULL : kv_parse_body(call, &problem);
+    if ((is_simple || (tree != NULL && batch_read(tree, ops, &n, &problem))) &&
+        operations_fit(call, n, &problem))
+        call_write(call, command_encode_program(ops, n), batch_reply);
     else
-        call_fail(call, &problem);
+        call_fail_example(call, &problem, example);
+    json_free(tree);
+}
+
+void txn_post(struct call *call)
+{
+    static const char example[] =
+        "curl http://localhost:8001/txn -d "
+        "'{\"if\":[{\"key\":\"lock\",\"exists\":false}],\"then\":[{\"type\":\"set\",\"key\":"
+        "\"lock\",\"value\":\"me\"}],\"else\":[{\"type\":\"get\",\"key\":\"lock\"}]}'";
+    struct txn txn = { .ops = call->worker->ops };
+    struct problem problem;
+    struct cJSON *tree = kv_parse_body(call, &problem);
+    if (tree != NULL && txn_read(tree, &txn, &problem) &&
+        operations_fit(call, txn.n_if + txn.n_then + txn.n_else, &problem)) {
+        call->is_txn = true;
+        call->n_if = txn.n_if;
+        call->n_then = txn.n_then;
+        call_write(call, command_encode_txn(txn.ops, txn.n_if, txn.n_then, txn.n_else),
+                   batch_reply);
+    } else {
+        call_fail_example(call, &problem, example);
+    }
     json_free(tree);
 }

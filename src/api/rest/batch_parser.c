@@ -93,15 +93,14 @@ static bool read_either(struct reading *r, unsigned member, struct slice *bytes)
 
 static bool read_conditions(struct reading *r, struct kv_op *op)
 {
-    unsigned n = 0;
+    int n = r->values[MEMBER_IF_REVISION].present + r->values[MEMBER_IF_MATCH].present +
+            r->values[MEMBER_IF_NONE_MATCH].present;
 
     if (r->values[MEMBER_IF_REVISION].present) {
-        n++;
         op->condition = CONDITION_REVISION;
         op->revision = r->values[MEMBER_IF_REVISION].count;
     }
     if (r->values[MEMBER_IF_NONE_MATCH].present) {
-        n++;
         if (!slice_equal(r->values[MEMBER_IF_NONE_MATCH].text, slice_text("*")))
             return problem_invalid(r->problem, "%smember \"if_none_match\" must be \"*\"",
                                    r->where);
@@ -110,13 +109,10 @@ static bool read_conditions(struct reading *r, struct kv_op *op)
     }
     if (r->values[MEMBER_IF_MATCH].present) {
         struct slice text = r->values[MEMBER_IF_MATCH].text;
-        uint64_t revision = 0;
-        n++;
         if (slice_equal(text, slice_text("*"))) {
             op->condition = CONDITION_EXISTS;
-        } else if (slice_number(text, &revision) && revision > 0) {
+        } else if (slice_number(text, &op->revision) && op->revision > 0) {
             op->condition = CONDITION_REVISION;
-            op->revision = revision;
         } else {
             return problem_invalid(
                 r->problem,
@@ -146,22 +142,6 @@ static bool read_expiry(struct reading *r, struct kv_op *op)
             op->ttl_ms <= LEASE_TTL_MAX_MS) ||
            problem_invalid(r->problem, "%smember \"ttl\" must be a duration from 1s to 9000000000s",
                            r->where);
-}
-
-static bool check_sizes(struct reading *r, const struct kv_op *op)
-{
-    if (op->key.size == 0 && op->scope == SCOPE_KEY)
-        return problem_invalid(r->problem, "%sthe key is empty; a key must have 1 to %d bytes",
-                               r->where, KEY_SIZE_MAX);
-    if (op->key.size > KEY_SIZE_MAX)
-        return problem_set(r->problem, ERR_TOO_LARGE, "",
-                           "%sthe %s has %zu bytes; at most %d are allowed", r->where,
-                           batch_key_member(op), op->key.size, KEY_SIZE_MAX);
-    if (op->value.size > VALUE_SIZE_MAX)
-        return problem_set(r->problem, ERR_TOO_LARGE, "",
-                           "%sthe value has %zu bytes; at most %d are allowed", r->where,
-                           op->value.size, VALUE_SIZE_MAX);
-    return true;
 }
 
 /* The members of lists and additions other than the key. */
@@ -226,7 +206,9 @@ bool batch_read_operation(const struct cJSON *element, const char *where, bool o
         return false;
     if (op->type == KV_SET && !read_either(r, MEMBER_VALUE, &op->value))
         return false;
-    return read_conditions(r, op) && read_number(r, op) && read_expiry(r, op) && check_sizes(r, op);
+    return read_conditions(r, op) && read_number(r, op) && read_expiry(r, op) &&
+           problem_check_key(problem, where, op->key, op->scope == SCOPE_PREFIX) &&
+           problem_check_size(problem, where, "value", op->value.size, VALUE_SIZE_MAX);
 }
 
 bool batch_read(const struct cJSON *tree, struct kv_op *ops, uint32_t *n, struct problem *problem)
@@ -293,30 +275,15 @@ bool batch_read_fast(struct slice body, struct kv_op *ops, uint32_t *n)
     return json_scan_char(&s, ']') && json_scan_char(&s, '}') && json_scan_at_end(&s);
 }
 
-bool batch_read_body(struct slice body, struct cJSON **tree, struct kv_op *ops, uint32_t *n,
-                     struct problem *problem)
-{
-    *tree = NULL;
-    if (batch_read_fast(body, ops, n))
-        return true;
-    *tree = json_parse(body, problem);
-    return *tree != NULL && batch_read(*tree, ops, n, problem);
-}
-
-static unsigned key_member_of(const struct kv_op *op)
-{
-    return op->scope == SCOPE_PREFIX ? MEMBER_PREFIX : MEMBER_KEY;
-}
-
 const char *batch_key_member(const struct kv_op *op)
 {
-    return members[key_member_of(op)].name;
+    return members[op->scope == SCOPE_PREFIX ? MEMBER_PREFIX : MEMBER_KEY].name;
 }
 
 const char *batch_type_name(const struct kv_op *op)
 {
-    unsigned i = 0;
-    while (i < TYPES - 1 && (types[i].type != op->type || types[i].key != key_member_of(op)))
+    unsigned i = 0, key = op->scope == SCOPE_PREFIX ? MEMBER_PREFIX : MEMBER_KEY;
+    while (i < TYPES - 1 && (types[i].type != op->type || types[i].key != key))
         i++;
     return types[i].name;
 }

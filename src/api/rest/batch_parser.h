@@ -16,11 +16,6 @@ bool batch_read(const struct cJSON *tree, struct kv_op *ops, uint32_t *n, struct
  * False only means that it does not apply.  Bytes are borrowed from the body. */
 bool batch_read_fast(struct slice body, struct kv_op *ops, uint32_t *n);
 
-/* Reads a whole body, by either path.  Bytes are borrowed from the body or from `*tree`, which may
- * be NULL and which the caller frees afterwards. */
-bool batch_read_body(struct slice body, struct cJSON **tree, struct kv_op *ops, uint32_t *n,
-                     struct problem *problem);
-
 /* Parses one operation of a batch or a transaction.  `where` begins the error message ("operation
  * 3: ").  Only batches allow conditions. */
 bool batch_read_operation(const struct cJSON *element, const char *where, bool of_txn,

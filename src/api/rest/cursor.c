@@ -34,6 +34,12 @@ size_t cursor_encode(uint64_t digest, uint64_t revision, struct slice last_key,
     return base64_encode(BASE64_URL, slice_of(bytes, size + 8), out);
 }
 
+void cursor_write(struct json *out, uint64_t digest, uint64_t revision, struct slice last_key)
+{
+    char text[CURSOR_TEXT_MAX];
+    json_string(out, "cursor", slice_of(text, cursor_encode(digest, revision, last_key, text)));
+}
+
 bool cursor_decode(uint64_t digest, struct slice text, unsigned char *key, struct slice *after,
                    uint64_t *revision, struct problem *problem)
 {

@@ -4,6 +4,7 @@
 
 #include "../problem.h"
 
+#include <holdfast/json.h>
 #include <holdfast/node.h>
 
 #include <stdint.h>
@@ -21,6 +22,9 @@ uint64_t cursor_digest(uint64_t cluster, const struct list_query *query);
 /* Returns the characters written to `out`; no NUL. */
 size_t cursor_encode(uint64_t digest, uint64_t revision, struct slice last_key,
                      char out[CURSOR_TEXT_MAX]);
+
+/* The same, as the member "cursor". */
+void cursor_write(struct json *out, uint64_t digest, uint64_t revision, struct slice last_key);
 
 /* `key` must hold KEY_SIZE_MAX or text.size bytes; *after is set to the part that is used.  All
  * pages show the same revision. */

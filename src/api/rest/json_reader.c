@@ -6,6 +6,7 @@
 
 #include <holdfast/base64.h>
 #include <holdfast/panic.h>
+#include <holdfast/text.h>
 
 #include <cjson/cJSON.h>
 #include <stdio.h>
@@ -27,19 +28,16 @@ struct cJSON *json_parse(struct slice body, struct problem *problem)
 {
     if (!json_scan_body(body, problem))
         return NULL;
-    const char *end = NULL;
-    cJSON *tree = cJSON_ParseWithLengthOpts(body.data, body.size, &end, false);
-    if (tree == NULL) {
+    cJSON *tree = cJSON_ParseWithLength(body.data, body.size);
+    if (cJSON_IsObject(tree))
+        return tree;
+    if (tree == NULL)
         problem_invalid(problem, "the body is not JSON");
-        return NULL;
-    }
-    if (!cJSON_IsObject(tree)) {
+    else
         problem_invalid(problem, "the body is %s; it must be an object, as in {...}",
                         type_of(tree));
-        cJSON_Delete(tree);
-        return NULL;
-    }
-    return tree;
+    cJSON_Delete(tree);
+    return NULL;
 }
 
 void json_free(struct cJSON *tree)
@@ -123,14 +121,6 @@ static bool read_member(const cJSON *node, enum json_type type, const char *wher
     return true;
 }
 
-static void name_all(const struct json_member_spec *specs, size_t n, char *out, size_t size)
-{
-    size_t used = (size_t)snprintf(out, size, "known members:");
-    for (size_t i = 0; i < n && used < size; i++)
-        used +=
-            (size_t)snprintf(out + used, size - used, "%s \"%s\"", i > 0 ? "," : "", specs[i].name);
-}
-
 bool json_read_object(const struct cJSON *object, const struct json_member_spec *specs, size_t n,
                       const char *where, struct json_value *values, struct problem *problem)
 {
@@ -146,8 +136,10 @@ bool json_read_object(const struct cJSON *object, const struct json_member_spec 
         while (i < n && strcmp(specs[i].name, node->string) != 0)
             i++;
         if (i == n) {
-            char known[PROBLEM_TEXT_MAX];
-            name_all(specs, n, known, sizeof known);
+            char known[PROBLEM_TEXT_MAX] = "known members:";
+            for (i = 0; i < n; i++)
+                text_append(known, sizeof known, i > 0 ? ", " : " ",
+                            problem_quote(slice_text(specs[i].name)).text);
             return problem_set(problem, ERR_BAD_REQUEST, known, "%sunknown member %s", where,
                                problem_quote(slice_text(node->string)).text);
         }
@@ -203,9 +195,7 @@ bool json_read_value_general(struct slice body, struct cJSON **tree, struct slic
     struct json_value values[2];
 
     *tree = json_parse(body, problem);
-    if (*tree == NULL)
-        return false;
-    if (!json_read_object(*tree, specs, 2, "", values, problem))
+    if (*tree == NULL || !json_read_object(*tree, specs, 2, "", values, problem))
         return false;
     if (values[0].present == values[1].present)
         return problem_invalid(

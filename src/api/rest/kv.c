@@ -102,7 +102,9 @@ void kv_get(struct call *call)
         return;
     if ((call->parameters.given & PARAM_RAW) == 0)
         call->parameters.raw = kv_accepts(call->http, "application/octet-stream");
-    call_get(call, call->key, call->parameters.revision, get_done);
+    call_prepare(call, OP_GET)->get.key = call->key;
+    call->op.read.revision = call->parameters.revision;
+    call_submit_op(call, get_done);
 }
 
 /* ---- PUT */
@@ -119,9 +121,8 @@ static void put_done(struct call *call)
     json_u64(&out, "revision", result->revision);
     json_u64(&out, "version", result->version);
     json_bool(&out, "created", result->created);
-    json_close(&out, '}');
     call->etag = result->revision;
-    call_reply_json(call, 200, &out);
+    call_reply_object(call, 200, &out);
 }
 
 /* A type that says "these bytes are the value".  curl's own default says nothing. */
@@ -171,6 +172,12 @@ bool kv_body_is_plain(const struct call *call, struct problem *problem)
                        "Content-Encoding is not supported");
 }
 
+struct cJSON *kv_parse_body(struct call *call, struct problem *problem)
+{
+    return kv_body_is_plain(call, problem) ? json_parse(http_request_body(call->http), problem)
+                                           : NULL;
+}
+
 bool kv_request_fits(const struct call *call, const char *subject, size_t size,
                      struct problem *problem)
 {
@@ -181,15 +188,6 @@ bool kv_request_fits(const struct call *call, const char *subject, size_t size,
                            ? "send less at a time, or start the nodes with --max-request-size=10MiB"
                            : "send less at a time",
                        "%s %zu bytes; at most %u are allowed", subject, size, max);
-}
-
-bool kv_operations_fit(const struct call *call, const struct kv_op *ops, uint32_t n,
-                       struct problem *problem)
-{
-    size_t size = 0;
-    for (uint32_t i = 0; i < n; i++)
-        size += ops[i].key.size + ops[i].value.size;
-    return kv_request_fits(call, "the keys and values have", size, problem);
 }
 
 /* The value that the body carries.  False: `problem` says why not. */
@@ -281,46 +279,30 @@ void kv_delete(struct call *call)
     struct kv_op op = { .type = KV_DELETE };
     struct problem problem;
 
-    if (reject_options_in_body(call) || !read_key(call))
+    bool by_prefix = call->parameters.given & PARAM_PREFIX;
+    if (reject_options_in_body(call) || (!by_prefix && !read_key(call)))
         return;
-    op.key = call->key;
+    op.scope = by_prefix ? SCOPE_PREFIX : SCOPE_KEY;
+    op.key = by_prefix ? call->parameters.prefix : call->key;
     if (!parameters_condition(call->http, &call->parameters, &op, &problem))
         call_fail(call, &problem);
+    else if (by_prefix && op.condition != CONDITION_NONE)
+        call_fail_err(call, ERR_BAD_REQUEST,
+                      "conditions apply to a single key, not to a delete by prefix");
     else
         call_write(call, command_encode_program(&op, 1), delete_done);
-}
-
-static void delete_prefix(struct call *call)
-{
-    struct kv_op op = { .type = KV_DELETE, .scope = SCOPE_PREFIX, .key = call->parameters.prefix };
-    struct kv_op condition = { .type = KV_DELETE };
-    struct problem problem;
-
-    if (reject_options_in_body(call))
-        return;
-    if (!parameters_condition(call->http, &call->parameters, &condition, &problem)) {
-        call_fail(call, &problem);
-    } else if (condition.condition != CONDITION_NONE) {
-        call_reject(call, ERR_BAD_REQUEST, "",
-                    "conditions apply to a single key, not to a delete by prefix");
-    } else {
-        call_write(call, command_encode_program(&op, 1), delete_done);
-    }
 }
 
 void kv_collection_delete(struct call *call)
 {
     uint32_t given = call->parameters.given & (PARAM_KEY | PARAM_PREFIX);
 
-    if (given == PARAM_KEY) {
+    if (given == PARAM_KEY || given == PARAM_PREFIX)
         kv_delete(call);
-    } else if (given == PARAM_PREFIX) {
-        delete_prefix(call);
-    } else {
+    else
         call_reject(call, ERR_BAD_REQUEST,
                     "DELETE /kv/hello deletes one key, DELETE /kv?prefix=app/ all keys with that "
                     "prefix, DELETE /kv?prefix= all keys",
                     given == 0 ? "DELETE needs a key or a prefix"
                                : "parameters \"key\" and \"prefix\" cannot be combined");
-    }
 }

@@ -53,15 +53,11 @@ static bool write_keys(struct json *out, const struct kv_page *keys, bool text)
 }
 
 struct lease_query {
-    uint64_t digest;    /* for cursors */
-    struct blob *after; /* from the cursor, until the op takes it; or NULL */
+    uint64_t digest; /* for cursors */
     uint64_t left_ms;
+    struct slice after;  /* from the cursor; or empty */
+    unsigned char key[]; /* its bytes */
 };
-
-static void clear_query(void *query)
-{
-    blob_unref(((struct lease_query *)query)->after);
-}
 
 static void reply_lease(struct call *call)
 {
@@ -80,11 +76,8 @@ static void reply_lease(struct call *call)
     if (!write_keys(&out, &lease->keys.items, true))
         write_keys(&out, &lease->keys.items, false);
     json_bool(&out, "more", lease->keys.more);
-    if (lease->keys.more) {
-        char cursor[CURSOR_TEXT_MAX];
-        size_t size = cursor_encode(query->digest, 0, blob_slice(lease->keys.last), cursor);
-        json_string(&out, "cursor", slice_of(cursor, size));
-    }
+    if (lease->keys.more)
+        cursor_write(&out, query->digest, 0, blob_slice(lease->keys.last));
     call_reply_object(call, 200, &out);
 }
 
@@ -96,39 +89,25 @@ static void read_keys(struct call *call)
     if (call_op_failed(call))
         return;
     query->left_ms = call->op.keepalive.remaining_ms;
-    call_prepare(call, OP_LEASE_GET)->lease =
-        (struct lease_get_op){ .id = id, .after = query->after };
-    query->after = NULL;
+    call_prepare(call, OP_LEASE_GET)->lease.id = id;
+    call->op.lease.after = query->after.size > 0 ? blob_copy(query->after) : NULL;
     call_submit_op(call, reply_lease);
-}
-
-/* False: the call has been answered. */
-static bool read_cursor(struct call *call, struct lease_query *query)
-{
-    unsigned char key[KEY_SIZE_MAX];
-    struct problem problem;
-    struct slice after;
-    uint64_t revision;
-    if ((call->parameters.given & PARAM_CURSOR) == 0)
-        return true;
-    if (!cursor_decode(query->digest, call->parameters.cursor, key, &after, &revision, &problem)) {
-        call_reject(call, ERR_BAD_REQUEST, "omit it to start over",
-                    "parameter \"cursor\" must come from the previous page of this lease");
-        return false;
-    }
-    query->after = blob_copy(after);
-    return true;
 }
 
 void lease_get(struct call *call)
 {
-    uint64_t id;
+    struct slice cursor = call->parameters.cursor;
+    struct problem problem;
+    uint64_t id, revision;
     if (!read_id(call, "", &id))
         return;
-    struct lease_query *query = call->ctx = memory_new(sizeof *query);
-    call->clear_ctx = clear_query;
+    struct lease_query *query = call->ctx = memory_new(sizeof *query + cursor.size);
     query->digest = call->worker->api->identity.cluster ^ id;
-    if (read_cursor(call, query))
+    if ((call->parameters.given & PARAM_CURSOR) &&
+        !cursor_decode(query->digest, cursor, query->key, &query->after, &revision, &problem))
+        call_reject(call, ERR_BAD_REQUEST, "omit it to start over",
+                    "parameter \"cursor\" must come from the previous page of this lease");
+    else
         call_query_ttl(call, id, read_keys);
 }
 
@@ -213,13 +192,10 @@ void lease_grant(struct call *call)
         good = problem_set(&problem, ERR_BAD_REQUEST, example,
                            "member \"ttl\" must be a duration from 1s to 9000000000s");
     json_free(tree);
-    if (good) {
+    if (good)
         call_write(call, command_encode_lease(&lease), on_granted);
-        return;
-    }
-    if (problem.hint[0] == '\0')
-        snprintf(problem.hint, sizeof problem.hint, "%s", example);
-    call_fail(call, &problem);
+    else
+        call_fail_example(call, &problem, example);
 }
 
 /* ---- all */

@@ -28,11 +28,8 @@ static void on_listed(struct call *call)
     json_close(&out, ']');
     json_u64(&out, "count", page->n);
     json_bool(&out, "more", page->more);
-    if (page->more) {
-        char cursor[CURSOR_TEXT_MAX];
-        size_t size = cursor_encode(list->digest, revision, blob_slice(page->last), cursor);
-        json_string(&out, "cursor", slice_of(cursor, size));
-    }
+    if (page->more)
+        cursor_write(&out, list->digest, revision, blob_slice(page->last));
     json_u64(&out, "revision", revision);
     call_reply_object(call, 200, &out);
 }

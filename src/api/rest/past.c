@@ -1,5 +1,6 @@
 /* past.c - GET /history and POST /compact, and what the routes that take a WHEN share. */
 #include "../handlers.h"
+#include "watch_format.h"
 
 #include "cursor.h"
 #include "json_reader.h"
@@ -16,23 +17,13 @@ bool past_read_when(const struct json_value *value, const char *name, struct whe
     struct json_value read;
     char why[WHY_MAX], digits[24];
     if (value->present && json_read_any(value->any, JSON_COUNT, "", &read, problem)) {
-        snprintf(digits, sizeof digits, "%" PRIu64, read.count);
-        read.text = slice_text(digits);
+        read.text = text_number(read.count, digits);
     } else if (!value->present || !json_read_any(value->any, JSON_STRING, "", &read, problem)) {
         return problem_invalid(problem,
                                "member \"%s\" must be a revision, a time, an age or \"now\"", name);
     }
     return when_parse(read.text, out, why) ||
            problem_invalid(problem, "member \"%s\": %s", name, why);
-}
-
-void past_write_time(struct json *out, const char *name, uint64_t time_ms)
-{
-    char text[TEXT_TIME_MAX];
-    if (time_ms == 0)
-        return;
-    text_time(time_ms, text);
-    json_text(out, name, text);
 }
 
 /* ---- GET /history.  Its cursor is that of a list, with a position in place of the last key. */
@@ -52,12 +43,10 @@ static uint64_t history_digest(const struct call *call)
 static void write_cursor(struct json *out, const struct call *call)
 {
     unsigned char position[POSITION_BYTES];
-    char text[CURSOR_TEXT_MAX];
     little_endian_put(position, call->op.history.page.before.revision, 8);
     little_endian_put(position + 8, call->op.history.page.before.sub, 4);
-    size_t size = cursor_encode(history_digest(call), call->op.read.seen_revision,
-                                slice_of(position, sizeof position), text);
-    json_string(out, "cursor", slice_of(text, size));
+    cursor_write(out, history_digest(call), call->op.read.seen_revision,
+                 slice_of(position, sizeof position));
 }
 
 static bool read_cursor(const struct call *call, uint64_t *revision, struct kv_position *before,
@@ -80,17 +69,10 @@ static void write_change(struct json *out, const struct kv_change *change, uint6
 {
     json_open(out, NULL, '{');
     json_u64(out, "revision", change->item.revision);
-    past_write_time(out, "time", time_ms);
-    json_text(out, "type", change->deleted ? "delete" : "put");
-    json_bytes(out, "key", change->item.key);
-    if (!change->deleted) {
-        if (with_value)
-            json_bytes(out, "value", change->item.value);
-        json_u64(out, "create_revision", change->item.create_revision);
-        json_u64(out, "version", change->item.version);
-        if (change->item.lease != 0)
-            json_id(out, "lease", change->item.lease);
-    }
+    reply_write_time(out, "time", time_ms);
+    watch_write_change(out, change, with_value);
+    if (!change->deleted && change->item.lease != 0)
+        json_id(out, "lease", change->item.lease);
     json_close(out, '}');
 }
 
@@ -112,7 +94,7 @@ static void on_history(struct call *call)
         write_cursor(&out, call);
     json_u64(&out, "revision", call->op.read.seen_revision);
     json_u64(&out, "oldest_revision", page->oldest.revision);
-    past_write_time(&out, "oldest_time", page->oldest.time_ms);
+    reply_write_time(&out, "oldest_time", page->oldest.time_ms);
     call_reply_object(call, 200, &out);
 }
 
@@ -158,7 +140,7 @@ static void reply_compaction(struct call *call)
     json_init_object(&out);
     json_u64(&out, "revision", result != NULL ? result->revision : call->node.revision);
     json_u64(&out, "to", compaction->to.revision);
-    past_write_time(&out, "time", compaction->to.time_ms);
+    reply_write_time(&out, "time", compaction->to.time_ms);
     json_u64(&out, "compacted", compaction->revisions);
     call_reply_object(call, 200, &out);
 }
@@ -198,10 +180,9 @@ void past_compact(struct call *call)
                 past_read_when(&values[TO], "to", &to, &problem);
     json_free(tree);
     if (!good) {
-        if (problem.hint[0] == '\0')
-            snprintf(problem.hint, sizeof problem.hint,
-                     "curl http://localhost:8001/compact -d '{\"to\":\"2h\",\"dry_run\":true}'");
-        call_fail(call, &problem);
+        call_fail_example(
+            call, &problem,
+            "curl http://localhost:8001/compact -d '{\"to\":\"2h\",\"dry_run\":true}'");
         return;
     }
     struct compaction *compaction = call->ctx = memory_new(sizeof *compaction);

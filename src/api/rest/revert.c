@@ -47,7 +47,7 @@ static void reply_reverted(struct call *call, const struct kv_result *result)
     json_u64(&out, "revision", call->op.write.result->revision);
     json_u64(&out, "to", result->revision);
     if (result->revision == reverting->op.as_of) /* in a retry, an age means a later time */
-        past_write_time(&out, "time", reverting->time_ms);
+        reply_write_time(&out, "time", reverting->time_ms);
     json_u64(&out, "put", result->put);
     json_u64(&out, "deleted", result->deleted);
     json_u64(&out, "skipped", result->skipped);
@@ -88,13 +88,6 @@ static void fail_no_space(struct call *call)
     call_fail_with(call, &(struct failure){ &problem, OUTCOME_NOT_APPLIED, .is_final = true });
 }
 
-static void fail_damaged(struct call *call)
-{
-    struct problem problem;
-    problem_set(&problem, ERR_INTERNAL, "", "the revert was applied, but its result is damaged");
-    call_fail_with(call, &(struct failure){ .problem = &problem, .outcome = OUTCOME_APPLIED });
-}
-
 static void on_reverted(struct call *call)
 {
     const struct reverting *reverting = call->ctx;
@@ -108,7 +101,8 @@ static void on_reverted(struct call *call)
     else if (err == ERR_NO_SPACE && call->is_write)
         fail_no_space(call);
     else if (err == OK && result->n != 1)
-        fail_damaged(call);
+        call_fail_outcome(call, OUTCOME_APPLIED, ERR_INTERNAL, "",
+                          "the revert was applied, but its result is damaged");
     else if (!call_op_failed(call))
         reply_reverted(call, &result->results[0]);
 }
@@ -145,12 +139,7 @@ static bool read_scope(const struct json_value *values, struct kv_op *op, struct
     if (given != 1)
         return problem_invalid(problem, "give exactly one of \"key\", \"key_b64\", \"prefix\" and "
                                         "\"prefix_b64\"");
-    if (op->scope == SCOPE_KEY && op->key.size == 0)
-        return problem_invalid(problem, "the key is empty; a key must have 1 to %d bytes",
-                               KEY_SIZE_MAX);
-    return op->key.size <= KEY_SIZE_MAX ||
-           problem_set(problem, ERR_TOO_LARGE, "", "the %s has %zu bytes; at most %d are allowed",
-                       op->scope == SCOPE_KEY ? "key" : "prefix", op->key.size, KEY_SIZE_MAX);
+    return problem_check_key(problem, "", op->key, op->scope == SCOPE_PREFIX);
 }
 
 static bool read_revert(struct reverting *out, struct problem *problem)
@@ -184,14 +173,11 @@ void revert_post(struct call *call)
     struct reverting *reverting = call->ctx = memory_new(sizeof *reverting);
     struct problem problem;
     call->clear_ctx = clear_reverting;
-    if (kv_body_is_plain(call, &problem))
-        reverting->tree = json_parse(http_request_body(call->http), &problem);
+    reverting->tree = kv_parse_body(call, &problem);
     if (reverting->tree == NULL || !read_revert(reverting, &problem)) {
-        if (problem.hint[0] == '\0' && problem.err == ERR_BAD_REQUEST)
-            snprintf(problem.hint, sizeof problem.hint,
-                     "curl http://localhost:8001/revert -d "
-                     "'{\"prefix\":\"app/\",\"to\":\"15m\",\"dry_run\":true}'");
-        call_fail(call, &problem);
+        call_fail_example(call, &problem,
+                          "curl http://localhost:8001/revert -d "
+                          "'{\"prefix\":\"app/\",\"to\":\"15m\",\"dry_run\":true}'");
         return;
     }
     if (reverting->op.dry_run) /* its result would be stored through the log */

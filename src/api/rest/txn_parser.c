@@ -77,12 +77,9 @@ static bool check_capacity(const struct txn *txn, struct problem *problem)
 static bool add_comparison(struct reading *r, enum kv_aspect aspect, enum kv_relation relation,
                            const struct json_value *value)
 {
-    if (!check_capacity(r->txn, r->problem))
+    if (!check_capacity(r->txn, r->problem) ||
+        !problem_check_size(r->problem, r->where, "value", value->text.size, VALUE_SIZE_MAX))
         return false;
-    if (value->text.size > VALUE_SIZE_MAX)
-        return problem_set(r->problem, ERR_TOO_LARGE, "",
-                           "%sthe value has %zu bytes; at most %d are allowed", r->where,
-                           value->text.size, VALUE_SIZE_MAX);
     struct kv_op *op = &r->txn->ops[r->txn->n_if++];
     *op = r->op;
     op->aspect = aspect;
@@ -137,13 +134,7 @@ static bool read_key(struct reading *r, const struct json_value values[MEMBERS])
                             .scope = prefix ? SCOPE_PREFIX : SCOPE_KEY,
                             .holds_if_empty = prefix,
                             .key = values[given].text };
-    if (r->op.key.size == 0 && !prefix)
-        return problem_invalid(r->problem, "%sthe key is empty; a key must have 1 to %d bytes",
-                               r->where, KEY_SIZE_MAX);
-    return r->op.key.size <= KEY_SIZE_MAX ||
-           problem_set(r->problem, ERR_TOO_LARGE, "",
-                       "%sthe %s has %zu bytes; at most %d are allowed", r->where,
-                       prefix ? "prefix" : "key", r->op.key.size, KEY_SIZE_MAX);
+    return problem_check_key(r->problem, r->where, r->op.key, prefix);
 }
 
 static bool read_comparison(struct reading *r, const struct cJSON *element)

@@ -29,7 +29,7 @@ struct watching {
 
 /* ---- the stream */
 
-static void next(struct call *call);
+static void next(void *arg);
 
 /* After ERR_COMPACTED; 0: not known. */
 static uint64_t oldest_revision(const struct call *call)
@@ -43,8 +43,9 @@ static void cancel_op(struct call *call)
     atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
 }
 
-static void end(struct call *call)
+static void end(void *arg)
 {
+    struct call *call = arg;
     struct watching *watching = call->ctx;
     watching->stream = NULL;
     call_on_stop(call, NULL);
@@ -64,24 +65,31 @@ static void end_with(struct call *call, const struct problem *problem)
     end(call);
 }
 
-/* Describes why the watch ends. */
-static void explain(struct call *call, struct problem *problem)
+/* Ends the call with the op's error: as the last line of its stream, or as its response. */
+static void fail(struct call *call)
 {
+    struct problem problem;
     const struct watching *watching = call->ctx;
     enum err err = call->worker->stopping ? ERR_SHUTTING_DOWN : call->op.err;
     if (err == ERR_COMPACTED && watching->stage == STAGE_KEYS)
-        problem_set(problem, err, "restart the watch",
+        problem_set(&problem, err, "restart the watch",
                     "the changes made during the initial listing exceed the history");
     else if (err == ERR_COMPACTED)
-        problem_set(problem, err, "list the keys again, and watch from that list's revision",
+        problem_set(&problem, err, "list the keys again, and watch from that list's revision",
                     "the changes from revision %llu are no longer retained; the oldest available "
                     "revision is %llu",
                     (unsigned long long)watching->watch.next.revision,
                     (unsigned long long)oldest_revision(call));
     else if (err == ERR_UNAUTHENTICATED || err == ERR_FORBIDDEN)
-        call_explain_denial(call, problem);
+        call_explain_denial(call, &problem);
     else
-        problem_set(problem, err, "", "%s", err_text(err));
+        problem_set(&problem, err, "", "%s", err_text(err));
+    uint64_t oldest = err == ERR_COMPACTED ? oldest_revision(call) : 0;
+    if (watching->stream != NULL)
+        end_with(call, &problem);
+    else
+        call_fail_with(
+            call, &(struct failure){ &problem, OUTCOME_NOT_APPLIED, .oldest_revision = oldest });
 }
 
 static void send_text(struct call *call, struct blob *text)
@@ -108,14 +116,12 @@ static void on_changes(struct call *call)
     struct watching *watching = call->ctx;
     const struct kv_page *changes = &call->op.watch.changes;
     uint64_t next_revision = watching->watch.next.revision;
-    struct problem problem;
     if (call->op.err != OK || call->worker->stopping) {
-        explain(call, &problem);
-        end_with(call, &problem);
+        fail(call);
     } else if (changes->size == 0 && watching->open != 0 && next_revision == watching->open) {
         next(call); /* nothing yet in the rest of this revision */
     } else if (changes->size == 0 && watching->open == 0) {
-        send_text(call, watch_format_heartbeat(&watching->text, next_revision - 1));
+        send_text(call, watch_format_heartbeat(&watching->text, next_revision - 1, false));
     } else {
         struct blob *text =
             watch_format_changes(&watching->text, changes, next_revision, &watching->open);
@@ -129,10 +135,8 @@ static void on_listed(struct call *call)
 {
     struct watching *watching = call->ctx;
     const struct list_result *page = &call->op.list.page;
-    struct problem problem;
     if (call->op.err != OK || call->worker->stopping) {
-        explain(call, &problem);
-        end_with(call, &problem);
+        fail(call);
         return;
     }
     uint64_t revision = call->op.read.seen_revision;
@@ -151,8 +155,9 @@ static void on_listed(struct call *call)
         next(call);
 }
 
-static void next(struct call *call)
+static void next(void *arg)
 {
+    struct call *call = arg;
     struct watching *watching = call->ctx;
     switch (watching->stage) {
     case STAGE_KEYS:
@@ -160,7 +165,8 @@ static void next(struct call *call)
         break;
     case STAGE_SYNCED:
         watching->stage = STAGE_CHANGES;
-        send_text(call, watch_format_synced(&watching->text, watching->watch.next.revision - 1));
+        send_text(call,
+                  watch_format_heartbeat(&watching->text, watching->watch.next.revision - 1, true));
         break;
     case STAGE_CHANGES:
         watching->watch.no_wait = watching->open != 0;
@@ -169,25 +175,13 @@ static void next(struct call *call)
     }
 }
 
-static void on_ready(void *call)
-{
-    next(call);
-}
-
-static void on_close(void *call)
-{
-    end(call);
-}
-
 static void begin(struct call *call)
 {
     struct watching *watching = call->ctx;
-    const struct http_stream_events events = { on_ready, on_close, call };
+    const struct http_stream_events events = { next, end, call };
     const char *type = watching->text.server_sent ? "text/event-stream" : "application/x-ndjson";
     if (call->op.err != OK) {
-        struct problem problem;
-        explain(call, &problem);
-        call_fail_compacted(call, &problem, oldest_revision(call));
+        fail(call);
         return;
     }
     watching->stream = call_reply_stream(call, type, NULL, 0, HTTP_STREAM_LIVE, &events);
@@ -213,7 +207,6 @@ static void clear_polled(void *watching)
 
 static void reply_polled(struct call *call)
 {
-    const struct api_config *config = &call->worker->api->config;
     struct watching *watching = call->ctx;
     struct json out;
     json_init_object(&out);
@@ -221,9 +214,8 @@ static void reply_polled(struct call *call)
     json_open(&out, "changes", '[');
     watch_format_add(&out, &watching->text, &watching->polled, watching->watch.next.revision);
     json_close(&out, ']');
-    json_close(&out, '}');
-    call->started_us = config->now_us(config->arg); /* waiting does not count as a slow request */
-    call_reply_json(call, 200, &out);
+    call->started_us = call_now_us(call); /* waiting does not count as a slow request */
+    call_reply_object(call, 200, &out);
 }
 
 /* Adds the received changes to `polled`.  An incomplete revision is left for the next request,
@@ -239,10 +231,8 @@ static bool buffer_changes(struct watching *watching, const struct kv_page *chan
 static void polled(struct call *call)
 {
     struct watching *watching = call->ctx;
-    struct problem problem;
     if (call->op.err != OK) {
-        explain(call, &problem);
-        call_fail_compacted(call, &problem, oldest_revision(call));
+        fail(call);
     } else if (buffer_changes(watching, &call->op.watch.changes)) {
         reply_polled(call);
     } else if (watching->polled.size > POLLED_BYTES_MAX) {
@@ -305,9 +295,8 @@ static void set_range(struct call *call)
         list_query_range(&query, buf, &lower, &upper);
     struct watching *watching = call->ctx =
         memory_new(sizeof *watching + lower.size + upper.size + is_key);
-    slice_copy(watching->bounds, lower);
-    if (upper.size > 0) /* a single key's upper bound is the key plus a zero byte */
-        memcpy(watching->bounds + lower.size, upper.data, upper.size);
+    /* A single key's upper bound is the key plus a zero byte. */
+    slice_copy(slice_copy(watching->bounds, lower), upper);
     watching->watch.lower = slice_of(watching->bounds, lower.size);
     watching->watch.upper = slice_of(watching->bounds + lower.size, upper.size + is_key);
 }

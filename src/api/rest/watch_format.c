@@ -48,18 +48,23 @@ uint64_t watch_revision_at(const struct kv_page *changes, size_t at)
     return kv_page_next_change(changes, &at, &change) ? change.item.revision : 0;
 }
 
-static void write_change(struct json *out, const struct watch_format *text,
-                         const struct kv_change *change)
+void watch_write_change(struct json *out, const struct kv_change *change, bool with_value)
 {
-    json_open(out, NULL, '{');
     json_text(out, "type", change->deleted ? "delete" : "put");
     json_bytes(out, "key", change->item.key);
     if (!change->deleted) {
-        if (!text->keys_only)
+        if (with_value)
             json_bytes(out, "value", change->item.value);
         json_u64(out, "create_revision", change->item.create_revision);
         json_u64(out, "version", change->item.version);
     }
+}
+
+static void write_event(struct json *out, const struct watch_format *text,
+                        const struct kv_change *change)
+{
+    json_open(out, NULL, '{');
+    watch_write_change(out, change, !text->keys_only);
     if (change->has_previous)
         json_bytes(out, "previous", change->previous.value);
     else if (text->previous && (change->deleted || change->item.version > 1))
@@ -78,16 +83,19 @@ static void write_revision(struct json *out, const struct watch_format *text,
     for (size_t next = *at;
          kv_page_next_change(changes, &next, &change) && change.item.revision == revision;
          *at = next)
-        write_change(out, text, &change);
+        write_event(out, text, &change);
     json_close(out, ']');
 }
 
 /* ---- what is sent */
 
-static void write_heartbeat(struct json *out, const struct watch_format *text, uint64_t revision)
+static void write_heartbeat(struct json *out, const struct watch_format *text, uint64_t revision,
+                            bool synced)
 {
     begin_line(out, text, revision);
     json_u64(out, "revision", revision);
+    if (synced)
+        json_bool(out, "synced", true);
     end_line(out, text);
 }
 
@@ -97,7 +105,7 @@ struct blob *watch_format_changes(const struct watch_format *text, const struct 
     struct json out;
     json_init(&out);
     if (*open != 0 && watch_revision_at(changes, 0) != *open)
-        write_heartbeat(&out, text, *open);
+        write_heartbeat(&out, text, *open, false);
     *open = 0;
     for (size_t at = 0; at < changes->size;) {
         uint64_t revision = watch_revision_at(changes, at);
@@ -141,22 +149,11 @@ struct blob *watch_format_initial(const struct watch_format *text, const struct 
     return take(&out);
 }
 
-struct blob *watch_format_synced(const struct watch_format *text, uint64_t revision)
+struct blob *watch_format_heartbeat(const struct watch_format *text, uint64_t revision, bool synced)
 {
     struct json out;
     json_init(&out);
-    begin_line(&out, text, revision);
-    json_u64(&out, "revision", revision);
-    json_bool(&out, "synced", true);
-    end_line(&out, text);
-    return take(&out);
-}
-
-struct blob *watch_format_heartbeat(const struct watch_format *text, uint64_t revision)
-{
-    struct json out;
-    json_init(&out);
-    write_heartbeat(&out, text, revision);
+    write_heartbeat(&out, text, revision, synced);
     return take(&out);
 }
 

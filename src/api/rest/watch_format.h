@@ -22,13 +22,15 @@ struct blob *watch_format_changes(const struct watch_format *text, const struct 
 /* The range's keys at a revision (NULL: none in this page), and the line that ends the listing. */
 struct blob *watch_format_initial(const struct watch_format *text, const struct kv_page *page,
                                   uint64_t revision);
-struct blob *watch_format_synced(const struct watch_format *text, uint64_t revision);
 /* All up to this revision has been sent. */
-struct blob *watch_format_heartbeat(const struct watch_format *text, uint64_t revision);
+struct blob *watch_format_heartbeat(const struct watch_format *text, uint64_t revision,
+                                    bool synced /* the initial keys are complete */);
 /* The last line: an object that says why the stream ends. */
 struct blob *watch_format_end(const struct watch_format *text, struct slice error);
 /* Adds the revisions before `next_revision` to an array. */
 void watch_format_add(struct json *out, const struct watch_format *text,
                       const struct kv_page *changes, uint64_t next_revision);
+/* The members that an event shares with a change in GET /history. */
+void watch_write_change(struct json *out, const struct kv_change *change, bool with_value);
 
 #endif

@@ -186,10 +186,8 @@ static void write_command(struct audit_line *line, struct call *call)
 /* ---- from a REST request: it may have been refused before its handler has read anything */
 
 /* Under the name that the route gives it: {key}, {lease}, {lock}, {member} or {role}. */
-static void write_path(struct audit_line *line, const struct route *route, struct slice path)
+static void write_path(struct audit_line *line, const struct route *route, struct slice rest)
 {
-    size_t skip = strlen(route->path);
-    struct slice rest = slice_of((const char *)path.data + skip, path.size - skip);
     const char *open = strchr(route->label, '{'), *close = strchr(route->label, '}');
     const char *slash = close[1] == '/' ? memrchr(rest.data, '/', rest.size) : NULL;
     char name[16];
@@ -230,7 +228,7 @@ static void write_request(struct audit_line *line, struct call *call)
     const struct route *route = call->route;
     struct slice value;
     if (route->prefix)
-        write_path(line, route, http_request_path(call->http));
+        write_path(line, route, call_path_rest(call));
     /* Others are ignored, so that a client cannot override a member of the line. */
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         if ((route->parameters & names[i].bit) == 0 ||

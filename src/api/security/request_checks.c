@@ -77,28 +77,20 @@ void call_log_default_refusal(const struct call *call, enum default_refusal kind
              call->route != NULL ? call->route->label : "none", address, advice);
 }
 
-/* etcd serves these without an identity, so its clients and their monitoring expect that. */
-static bool refuse_by_default(const struct call *call, enum default_refusal kind,
-                              struct problem *problem)
-{
-    const char *advice = kind == REFUSAL_DISCOVERY
-                             ? "send a token, or start the node with --open-discovery"
-                             : "send a token, or use a port without one: --http-plain=HOST:PORT";
-    call_log_default_refusal(call, kind, advice);
-    return problem_set(problem, ERR_UNAUTHENTICATED, advice,
-                       "this node requires a token or a client certificate");
-}
-
 static bool refuse_anonymous(const struct call *call, struct problem *problem)
 {
     const struct route *route = call->route;
-    if (route != NULL && route->needs == NEEDS_DISCOVERY)
-        return refuse_by_default(call, REFUSAL_DISCOVERY, problem);
-    if (route != NULL && strcmp(route->path, "/metrics") == 0)
-        return refuse_by_default(call, REFUSAL_MONITORING, problem);
-    return problem_set(problem, ERR_UNAUTHENTICATED,
-                       "curl -H 'Authorization: Bearer TOKEN' ..., or holdfast --token-file=FILE "
-                       "...",
+    const char *advice =
+        "curl -H 'Authorization: Bearer TOKEN' ..., or holdfast --token-file=FILE ...";
+    /* etcd serves these two without an identity, so its clients and monitoring expect that. */
+    if (route != NULL && route->needs == NEEDS_DISCOVERY) {
+        advice = "send a token, or start the node with --open-discovery";
+        call_log_default_refusal(call, REFUSAL_DISCOVERY, advice);
+    } else if (route != NULL && strcmp(route->path, "/metrics") == 0) {
+        advice = "send a token, or use a port without one: --http-plain=HOST:PORT";
+        call_log_default_refusal(call, REFUSAL_MONITORING, advice);
+    }
+    return problem_set(problem, ERR_UNAUTHENTICATED, advice,
                        "this node requires a token or a client certificate");
 }
 
@@ -168,10 +160,8 @@ static bool retry_with_credential(struct call *call)
 
 static void on_authorized(struct call *call)
 {
-    if (call->op.err == OK)
+    if (!call_op_failed(call))
         call->route->handle(call);
-    else
-        call_fail_op(call);
 }
 
 static bool admit_anonymous(struct call *call)

@@ -296,9 +296,7 @@ void h2_start(struct connection *connection)
     h2->last_active_ms = server->now_ms;
     TAILQ_INIT(&h2->streams);
     TAILQ_INIT(&h2->pending);
-    h2->run_event = event_new(server->base, -1, 0, run_pending, h2);
-    require_memory(h2->run_event != NULL);
-    event_priority_set(h2->run_event, server->priority);
+    h2->run_event = http_event_new(server->base, server->priority, -1, 0, run_pending, h2);
     open_session(h2);
     connection->on_close = on_close;
     connection->on_close_arg = h2;

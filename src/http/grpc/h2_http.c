@@ -133,13 +133,9 @@ static void refuse_request(struct h2_stream *stream, const struct refusal *refus
 {
     struct error_response error;
     refuse_describe(h2_server_of(stream), refusal, &error);
-    const struct response response = { .status = refusal->status,
-                                       .content_type = "application/json",
-                                       .headers = error.headers,
-                                       .n_headers = error.n_headers,
-                                       .body_size = error.body_size };
     bool is_head = strcmp(header(stream, ":method"), "HEAD") == 0;
-    h2_http_reply(stream, &response, slice_of(error.body, is_head ? 0 : error.body_size));
+    h2_http_reply(stream, &error.response,
+                  slice_of(error.body, is_head ? 0 : error.response.body_size));
 }
 
 /* A refusal has a body, so a client that withholds its window keeps the stream beyond the limit.
@@ -198,11 +194,9 @@ static bool check_head(struct h2_stream *stream, struct refusal *refusal)
     size_t size = 0;
     if (stream->header_status == 400)
         return refusal_bad(refusal, "a header is invalid");
-    if (stream->header_status != 0) {
-        refusal_set(refusal, 431, "headers_too_large", "the headers are limited to %zu bytes",
-                    config->headers_max);
-        return false;
-    }
+    if (stream->header_status != 0)
+        return refusal_set(refusal, 431, "headers_too_large",
+                           "the headers are limited to %zu bytes", config->headers_max);
     FILE *out = open_memstream(&text, &size);
     require_memory(out != NULL);
     write_as_http1(out, stream);
@@ -222,11 +216,9 @@ static bool check_head(struct h2_stream *stream, struct refusal *refusal)
 
 static bool check_body(const struct h2_stream *stream, struct refusal *refusal)
 {
-    if (stream->body_too_large) {
-        refusal_set(refusal, 413, "too_large", "the body is limited to %zu bytes",
-                    h2_server_of(stream)->config.body_max);
-        return false;
-    }
+    if (stream->body_too_large)
+        return refusal_set(refusal, 413, "too_large", "the body is limited to %zu bytes",
+                           h2_server_of(stream)->config.body_max);
     return !stream->input_ended || stream->content_length == UINT64_MAX ||
            stream->content_length == evbuffer_get_length(stream->input) ||
            refusal_bad(refusal, "the size of the body differs from Content-Length");

@@ -21,10 +21,8 @@ static bool take_size_byte(struct chunk_scanner *scanner, unsigned char c, size_
     if (++scanner->digits > SIZE_DIGITS_MAX)
         return refusal_bad(refusal, "the size of a chunk has more than 8 digits");
     scanner->left = scanner->left * 16 + (uint64_t)digit;
-    if (scanner->total + scanner->left > body_max) {
-        refusal_set(refusal, 413, "too_large", "the body is limited to %zu bytes", body_max);
-        return false;
-    }
+    if (scanner->total + scanner->left > body_max)
+        return refusal_set(refusal, 413, "too_large", "the body is limited to %zu bytes", body_max);
     return true;
 }
 

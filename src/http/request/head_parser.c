@@ -16,7 +16,7 @@ enum {
     METHOD_SIZE_MIN = 3, /* so that the framing fits into the original head */
 };
 
-void refusal_set(struct refusal *refusal, int status, const char *code, const char *format, ...)
+bool refusal_set(struct refusal *refusal, int status, const char *code, const char *format, ...)
 {
     va_list arguments;
     refusal->status = status;
@@ -24,12 +24,12 @@ void refusal_set(struct refusal *refusal, int status, const char *code, const ch
     va_start(arguments, format);
     vsnprintf(refusal->message, sizeof refusal->message, format, arguments);
     va_end(arguments);
+    return false;
 }
 
 bool refusal_bad(struct refusal *refusal, const char *sentence)
 {
-    refusal_set(refusal, 400, "bad_request", "%s", sentence);
-    return false;
+    return refusal_set(refusal, 400, "bad_request", "%s", sentence);
 }
 
 /* ---- where the head ends */
@@ -108,12 +108,7 @@ static bool is_token(struct slice text)
     return text.size > 0;
 }
 
-static bool is_text(struct slice text, const char *word)
-{
-    return text.size == strlen(word) && memcmp(text.data, word, text.size) == 0;
-}
-
-static bool is_word(struct slice text, const char *word) /* case-insensitive */
+static inline bool is_word(struct slice text, const char *word) /* case-insensitive */
 {
     return text.size == strlen(word) && strncasecmp(text.data, word, text.size) == 0;
 }
@@ -133,7 +128,7 @@ static void parse_method(struct slice name, struct head *head)
     head->method = HTTP_OTHER;
     head->body_unread = true; /* TRACE and unknown methods */
     for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
-        if (is_text(name, methods[i].name)) {
+        if (slice_equal(name, slice_text(methods[i].name))) {
             head->method = methods[i].method;
             head->body_unread = methods[i].body_unread;
             return;
@@ -149,11 +144,9 @@ static bool check_target(struct slice target, struct refusal *refusal)
                            "the target must be a path that begins with '/', as in /kv/hello");
     if (target.size > 1 && at[1] == '/')
         return refusal_bad(refusal, "the path begins with two slashes");
-    if (target.size > TARGET_SIZE_MAX) {
-        refusal_set(refusal, 414, "uri_too_long", "the path and query are limited to %d bytes",
-                    TARGET_SIZE_MAX);
-        return false;
-    }
+    if (target.size > TARGET_SIZE_MAX)
+        return refusal_set(refusal, 414, "uri_too_long",
+                           "the path and query are limited to %d bytes", TARGET_SIZE_MAX);
     for (size_t i = 0; i < target.size; i++)
         if (at[i] < 0x21 || at[i] == 0x7f || at[i] == '#')
             return refusal_bad(refusal,
@@ -165,9 +158,7 @@ static bool parse_request_line(struct slice line, struct head *head, struct refu
 {
     const char *begin = line.data, *stop = begin + line.size;
     const char *first = memchr(begin, ' ', line.size);
-    if (first == NULL)
-        return refusal_bad(refusal, "the request line must be 'METHOD /path HTTP/1.1'");
-    const char *second = memchr(first + 1, ' ', (size_t)(stop - first - 1));
+    const char *second = first != NULL ? memchr(first + 1, ' ', (size_t)(stop - first - 1)) : NULL;
     if (second == NULL)
         return refusal_bad(refusal, "the request line must be 'METHOD /path HTTP/1.1'");
     struct slice method = slice_of(begin, (size_t)(first - begin));
@@ -176,13 +167,12 @@ static bool parse_request_line(struct slice line, struct head *head, struct refu
     if (!is_token(method) || method.size < METHOD_SIZE_MIN)
         return refusal_bad(refusal, "the method must be a token of at least three characters");
     parse_method(method, head);
-    head->http10 = is_text(version, "HTTP/1.0");
-    if (!head->http10 && !is_text(version, "HTTP/1.1")) {
+    head->http10 = slice_equal(version, slice_text("HTTP/1.0"));
+    if (!head->http10 && !slice_equal(version, slice_text("HTTP/1.1"))) {
         if (version.size == 8 && memcmp(version.data, "HTTP/", 5) == 0)
-            refusal_set(refusal, 505, "http_version", "only HTTP/1.1 and HTTP/1.0 are supported");
-        else
-            refusal_bad(refusal, "the request line must be 'METHOD /path HTTP/1.1'");
-        return false;
+            return refusal_set(refusal, 505, "http_version",
+                               "only HTTP/1.1 and HTTP/1.0 are supported");
+        return refusal_bad(refusal, "the request line must be 'METHOD /path HTTP/1.1'");
     }
     return check_target(head->target, refusal);
 }
@@ -206,24 +196,23 @@ static struct slice trim(struct slice text)
     return text;
 }
 
-static bool parse_content_length(struct slice value, struct seen *seen, struct head *head,
-                                 struct refusal *refusal)
+static bool check_once(bool *seen, const char *name, struct refusal *refusal)
 {
-    if (seen->length)
-        return refusal_bad(refusal, "Content-Length is given twice");
-    seen->length = true;
+    if (*seen)
+        return refusal_set(refusal, 400, "bad_request", "%s is given twice", name);
+    return *seen = true;
+}
+
+static bool parse_content_length(struct slice value, struct head *head, struct refusal *refusal)
+{
     if (value.size > CONTENT_LENGTH_DIGITS_MAX || !slice_number(value, &head->content_length))
         return refusal_bad(refusal, "Content-Length is not a number of bytes");
     head->has_body = head->has_body || head->content_length > 0;
     return true;
 }
 
-static bool parse_transfer_encoding(struct slice value, struct seen *seen, struct head *head,
-                                    struct refusal *refusal)
+static bool parse_transfer_encoding(struct slice value, struct head *head, struct refusal *refusal)
 {
-    if (seen->coding)
-        return refusal_bad(refusal, "Transfer-Encoding is given twice");
-    seen->coding = true;
     if (!is_word(value, "chunked"))
         return refusal_bad(refusal, "the only supported Transfer-Encoding is chunked");
     if (head->http10)
@@ -232,37 +221,14 @@ static bool parse_transfer_encoding(struct slice value, struct seen *seen, struc
     return true;
 }
 
-static bool check_host(struct slice value, struct seen *seen, struct refusal *refusal)
+static bool check_host(struct slice value, struct refusal *refusal)
 {
     static const bool forbidden[0x7f] = { [','] = 1,  ['/'] = 1, ['?'] = 1, ['#'] = 1, ['@'] = 1,
                                           ['\\'] = 1, ['"'] = 1, ['<'] = 1, ['>'] = 1 };
     const unsigned char *at = value.data;
-    if (seen->host)
-        return refusal_bad(refusal, "Host is given twice");
-    seen->host = true;
     for (size_t i = 0; i < value.size; i++)
         if (at[i] <= ' ' || at[i] >= 0x7f || forbidden[at[i]])
             return refusal_bad(refusal, "Host is not a valid name and port");
-    return true;
-}
-
-static bool check_expect(struct slice value, struct seen *seen, struct refusal *refusal)
-{
-    if (seen->expect)
-        return refusal_bad(refusal, "Expect is given twice");
-    seen->expect = true;
-    if (is_word(value, "100-continue"))
-        return true;
-    refusal_set(refusal, 417, "expectation_failed",
-                "the only supported Expect value is 100-continue");
-    return false;
-}
-
-static bool check_authorization(struct seen *seen, struct refusal *refusal)
-{
-    if (seen->authorization)
-        return refusal_bad(refusal, "Authorization is given twice");
-    seen->authorization = true;
     return true;
 }
 
@@ -301,25 +267,24 @@ static bool parse_header(struct slice line, struct seen *seen, struct head *head
         if ((at[i] < ' ' && at[i] != '\t') || at[i] == 0x7f)
             return refusal_bad(refusal, "a header contains a control character");
     header_list_add(headers, name, value);
-    switch (name.size) {
-    case 4:
-        return !is_word(name, "Host") || check_host(value, seen, refusal);
-    case 6:
-        return !is_word(name, "Expect") || check_expect(value, seen, refusal);
-    case 10:
-        if (is_word(name, "Connection"))
-            parse_connection(value, seen, head);
-        return true;
-    case 13:
-        return !is_word(name, "Authorization") || check_authorization(seen, refusal);
-    case 14:
-        return !is_word(name, "Content-Length") || parse_content_length(value, seen, head, refusal);
-    case 17:
-        return !is_word(name, "Transfer-Encoding") ||
-               parse_transfer_encoding(value, seen, head, refusal);
-    default:
-        return true;
-    }
+    if (is_word(name, "Host"))
+        return check_once(&seen->host, "Host", refusal) && check_host(value, refusal);
+    if (is_word(name, "Content-Length"))
+        return check_once(&seen->length, "Content-Length", refusal) &&
+               parse_content_length(value, head, refusal);
+    if (is_word(name, "Authorization"))
+        return check_once(&seen->authorization, "Authorization", refusal);
+    if (is_word(name, "Transfer-Encoding"))
+        return check_once(&seen->coding, "Transfer-Encoding", refusal) &&
+               parse_transfer_encoding(value, head, refusal);
+    if (is_word(name, "Expect"))
+        return check_once(&seen->expect, "Expect", refusal) &&
+               (is_word(value, "100-continue") ||
+                refusal_set(refusal, 417, "expectation_failed",
+                            "the only supported Expect value is 100-continue"));
+    if (is_word(name, "Connection"))
+        parse_connection(value, seen, head);
+    return true;
 }
 
 /* ---- the whole head */
@@ -332,14 +297,10 @@ static bool check_head(const struct seen *seen, size_t body_max, struct head *he
     if (seen->length && seen->coding)
         return refusal_bad(refusal, "Content-Length and Transfer-Encoding cannot be combined");
     /* A POST without a length has no body; a PUT would store an empty value by mistake. */
-    if (head->method == HTTP_PUT && !seen->length && !seen->coding) {
-        refusal_set(refusal, 411, "length_required", "PUT needs a Content-Length");
-        return false;
-    }
-    if (head->content_length > body_max) {
-        refusal_set(refusal, 413, "too_large", "the body is limited to %zu bytes", body_max);
-        return false;
-    }
+    if (head->method == HTTP_PUT && !seen->length && !seen->coding)
+        return refusal_set(refusal, 411, "length_required", "PUT needs a Content-Length");
+    if (head->content_length > body_max)
+        return refusal_set(refusal, 413, "too_large", "the body is limited to %zu bytes", body_max);
     head->close = head->close || (head->http10 && !seen->keep_alive);
     head->expects_continue = seen->expect && !head->http10;
     return true;

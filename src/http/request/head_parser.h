@@ -16,7 +16,8 @@ struct refusal {
     char message[HTTP_MESSAGE_MAX];
 };
 
-void refusal_set(struct refusal *refusal, int status, const char *code, const char *format, ...)
+/* Returns false, so that a parser can `return refusal_set(...)`. */
+bool refusal_set(struct refusal *refusal, int status, const char *code, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 /* Sets 400 bad_request; returns false. */
 bool refusal_bad(struct refusal *refusal, const char *sentence);

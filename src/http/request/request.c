@@ -28,15 +28,6 @@ static void decode_target(struct http_request *request, struct refusal *refusal)
         refusal_bad(refusal, wrong);
 }
 
-/* The address from accept(): it cannot be queried once the client has reset the connection. */
-static void keep_peer(struct http_request *request)
-{
-    char *address = NULL;
-    ev_uint16_t port;
-    evhttp_connection_get_peer(request->connection->evcon, &address, &port);
-    *stpncpy(request->peer, address != NULL ? address : "", sizeof request->peer - 1) = '\0';
-}
-
 static struct http_request *allocate(struct connection *connection, const char *target, size_t size)
 {
     /* Not zeroed: `query` and `space` are large, and mostly unused. */
@@ -46,7 +37,10 @@ static struct http_request *allocate(struct connection *connection, const char *
     request->connection = connection;
     request->target = slice_text(target);
     request->address_client = connection->address_client;
-    keep_peer(request);
+    /* The address from accept(): it cannot be queried once the client has reset the connection. */
+    char *address = NULL;
+    evhttp_connection_get_peer(connection->evcon, &address, &(ev_uint16_t){ 0 });
+    *stpncpy(request->peer, address != NULL ? address : "", sizeof request->peer - 1) = '\0';
     return request;
 }
 
@@ -150,10 +144,9 @@ const char *http_request_host(const struct http_request *request)
 bool http_request_query(const struct http_request *request, const char *name, struct slice *value)
 {
     const struct query_parameter *parameter = query_find(&request->query, name);
-    if (parameter == NULL)
-        return false;
-    *value = parameter->value;
-    return true;
+    if (parameter != NULL)
+        *value = parameter->value;
+    return parameter != NULL;
 }
 
 bool http_request_query_has(const struct http_request *request, const char *name, const char *value)

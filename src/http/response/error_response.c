@@ -9,13 +9,19 @@ void refuse_describe(struct http_server *server, const struct refusal *refusal,
                      struct error_response *out)
 {
     server->stats.rejected_requests++;
-    out->body_size = server->error_body(server->arg, refusal->status, refusal->code,
-                                        refusal->message, out->body, ERROR_BODY_MAX);
-    out->n_headers = server->error_headers != NULL
-                         ? server->error_headers(server->arg, out->headers, ERROR_HEADERS_MAX)
-                         : 0;
-    if (refusal->status == 429 && out->n_headers < ERROR_HEADERS_MAX)
-        out->headers[out->n_headers++] = (struct http_header){ "Retry-After", "1" };
+    size_t n = 0, size = 0;
+    if (server->error_body != NULL)
+        size = server->error_body(server->arg, refusal->status, refusal->code, refusal->message,
+                                  out->body, ERROR_BODY_MAX);
+    if (server->error_headers != NULL)
+        n = server->error_headers(server->arg, out->headers, ERROR_HEADERS_MAX);
+    if (refusal->status == 429 && n < ERROR_HEADERS_MAX)
+        out->headers[n++] = (struct http_header){ "Retry-After", "1" };
+    out->response = (struct response){ .status = refusal->status,
+                                       .content_type = "application/json",
+                                       .headers = out->headers,
+                                       .n_headers = n,
+                                       .body_size = size };
 }
 
 /* Whether the refused request is a HEAD.  It may not have been parsed. */
@@ -39,14 +45,9 @@ void refuse(struct connection *connection, const struct refusal *refusal)
     size_t before = evbuffer_get_length(out);
     struct error_response error;
     refuse_describe(server, refusal, &error);
-    struct response response = { .status = refusal->status,
-                                 .content_type = "application/json",
-                                 .headers = error.headers,
-                                 .n_headers = error.n_headers,
-                                 .body_size = error.body_size,
-                                 .close = true };
-    response_write(out, &server->writer, &response,
-                   slice_of(error.body, asks_for_head(connection) ? 0 : error.body_size));
+    error.response.close = true;
+    response_write(out, &server->writer, &error.response,
+                   slice_of(error.body, asks_for_head(connection) ? 0 : error.response.body_size));
     server->stats.bytes_out += evbuffer_get_length(out) - before;
     connection_close_gracefully(connection);
 }

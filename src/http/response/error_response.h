@@ -3,14 +3,14 @@
 #define HTTP_RESPONSE_ERROR_RESPONSE_H
 
 #include "../server_state.h"
+#include "response_writer.h"
 
 enum { ERROR_BODY_MAX = 2048, ERROR_HEADERS_MAX = 8 };
 
 struct error_response {
     char body[ERROR_BODY_MAX];
-    size_t body_size;
     struct http_header headers[ERROR_HEADERS_MAX];
-    size_t n_headers;
+    struct response response; /* points to `headers` */
 };
 
 /* Counts the refusal and lets the server's owner format it. */

@@ -53,14 +53,6 @@ static void write_response(struct connection *connection, struct response *respo
     server->stats.bytes_out += evbuffer_get_length(out) - before;
 }
 
-static void send_plain(struct connection *connection, struct response *response, struct slice body)
-{
-    begin_response(connection, response);
-    struct slice head = response_head(&connection->server->writer, response);
-    response_send_plain(connection->bev, head, body);
-    connection->server->stats.bytes_out += head.size + body.size;
-}
-
 void reply_write(struct connection *connection, struct response *response, struct slice body)
 {
     write_response(connection, response, body, bufferevent_get_output(connection->bev));
@@ -113,7 +105,10 @@ void http_reply(struct http_request *request, int status, const char *content_ty
         tls_write(connection->bev, connection->server->tls_output);
         http_write_now(connection->bev);
     } else {
-        send_plain(connection, &response, body);
+        begin_response(connection, &response);
+        struct slice head = response_head(&connection->server->writer, &response);
+        response_send_plain(connection->bev, head, body);
+        connection->server->stats.bytes_out += head.size + body.size;
     }
     size_t left = evbuffer_get_length(bufferevent_get_output(connection->bev));
     if (left > SMALL_BODY_MAX)

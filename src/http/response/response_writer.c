@@ -23,46 +23,40 @@ enum {
 
 static const char *reason_of(int status)
 {
-    static const struct {
-        int status;
-        const char *reason;
-    } reasons[] = {
-        { 101, "Switching Protocols" },
-        { 200, "OK" },
-        { 201, "Created" },
-        { 202, "Accepted" },
-        { 204, "No Content" },
-        { 304, "Not Modified" },
-        { 307, "Temporary Redirect" },
-        { 400, "Bad Request" },
-        { 401, "Unauthorized" },
-        { 403, "Forbidden" },
-        { 404, "Not Found" },
-        { 405, "Method Not Allowed" },
-        { 406, "Not Acceptable" },
-        { 408, "Request Timeout" },
-        { 409, "Conflict" },
-        { 410, "Gone" },
-        { 411, "Length Required" },
-        { 412, "Precondition Failed" },
-        { 413, "Content Too Large" },
-        { 414, "URI Too Long" },
-        { 415, "Unsupported Media Type" },
-        { 422, "Unprocessable Content" },
-        { 417, "Expectation Failed" },
-        { 429, "Too Many Requests" },
-        { 431, "Request Header Fields Too Large" },
-        { 500, "Internal Server Error" },
-        { 501, "Not Implemented" },
-        { 502, "Bad Gateway" },
-        { 503, "Service Unavailable" },
-        { 504, "Gateway Timeout" },
-        { 505, "HTTP Version Not Supported" },
+    static const char *const reasons[600] = {
+        [101] = "Switching Protocols",
+        [200] = "OK",
+        [201] = "Created",
+        [202] = "Accepted",
+        [204] = "No Content",
+        [304] = "Not Modified",
+        [307] = "Temporary Redirect",
+        [400] = "Bad Request",
+        [401] = "Unauthorized",
+        [403] = "Forbidden",
+        [404] = "Not Found",
+        [405] = "Method Not Allowed",
+        [406] = "Not Acceptable",
+        [408] = "Request Timeout",
+        [409] = "Conflict",
+        [410] = "Gone",
+        [411] = "Length Required",
+        [412] = "Precondition Failed",
+        [413] = "Content Too Large",
+        [414] = "URI Too Long",
+        [415] = "Unsupported Media Type",
+        [422] = "Unprocessable Content",
+        [417] = "Expectation Failed",
+        [429] = "Too Many Requests",
+        [431] = "Request Header Fields Too Large",
+        [500] = "Internal Server Error",
+        [501] = "Not Implemented",
+        [502] = "Bad Gateway",
+        [503] = "Service Unavailable",
+        [504] = "Gateway Timeout",
+        [505] = "HTTP Version Not Supported",
     };
-    for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++)
-        if (reasons[i].status == status)
-            return reasons[i].reason;
-    return "Unknown";
+    return (unsigned)status < 600 && reasons[status] != NULL ? reasons[status] : "Unknown";
 }
 
 bool response_has_body(int status)
@@ -101,11 +95,6 @@ static char *put_number(char *at, uint64_t number)
     return slice_copy(at, text_number(number, digits));
 }
 
-static char *put_content_length(char *at, size_t size)
-{
-    return put_text(put_number(put_text(at, "Content-Length: "), size), "\r\n");
-}
-
 struct slice response_head(struct response_writer *writer, const struct response *response)
 {
     char *at = put_number(put_text(reserve(writer, 0, 0), "HTTP/1.1 "), (uint64_t)response->status);
@@ -117,7 +106,8 @@ struct slice response_head(struct response_writer *writer, const struct response
         if (response->body_size == BODY_CHUNKED)
             at = put_text(at, "Transfer-Encoding: chunked\r\n");
         else if (response->body_size != BODY_TO_CLOSE)
-            at = put_content_length(at, response->body_size);
+            at =
+                put_text(put_number(put_text(at, "Content-Length: "), response->body_size), "\r\n");
     }
     for (size_t i = 0; i < response->n_headers; i++)
         at = put_header(writer, at, response->headers[i].name, response->headers[i].value);

@@ -48,26 +48,12 @@ static struct tail_entry *slot(const struct tail *tail, raft_index index)
     return &tail->ring[index & (tail->capacity - 1)];
 }
 
-static void tail_init(struct tail *tail, raft_index next)
+static void release(struct tail *tail, raft_index index)
 {
-    *tail = (struct tail){ .capacity = 1024, .first = next };
-    tail->ring = memory_new_array(tail->capacity, sizeof *tail->ring);
-}
-
-static void drop_oldest(struct tail *tail)
-{
-    struct tail_entry *entry = slot(tail, tail->first);
+    struct tail_entry *entry = slot(tail, index);
     tail->bytes -= entry->record.size;
     blob_unref(entry->owner);
-    tail->first++;
     tail->n--;
-}
-
-static void tail_fini(struct tail *tail)
-{
-    while (tail->n > 0)
-        drop_oldest(tail);
-    free(tail->ring);
 }
 
 static void grow(struct tail *tail)
@@ -93,12 +79,8 @@ static void tail_push(struct tail *tail, raft_index index, struct slice record, 
 
 static void tail_truncate(struct tail *tail, raft_index first)
 {
-    while (tail->n > 0 && tail->first + tail->n > first) {
-        struct tail_entry *entry = slot(tail, tail->first + tail->n - 1);
-        tail->bytes -= entry->record.size;
-        blob_unref(entry->owner);
-        tail->n--;
-    }
+    while (tail->n > 0 && tail->first + tail->n > first)
+        release(tail, tail->first + tail->n - 1);
     if (tail->n == 0)
         tail->first = first;
 }
@@ -107,7 +89,7 @@ static void tail_trim(struct tail *tail, raft_index durable)
 {
     while (tail->n > 0 && tail->first <= durable &&
            (tail->bytes > memory_budget(TAIL_BYTES_MAX) || tail->n > TAIL_ENTRIES_MAX))
-        drop_oldest(tail);
+        release(tail, tail->first++);
 }
 
 /* ---- start and stop */
@@ -116,12 +98,15 @@ void log_writer_start(struct node *node, const struct log_boot *log)
 {
     node->log_writer = memory_new(sizeof *node->log_writer);
     node->durable = log->last;
-    tail_init(&node->log_writer->tail, log->last + 1);
+    struct tail *tail = &node->log_writer->tail;
+    *tail = (struct tail){ .capacity = 1024, .first = log->last + 1 };
+    tail->ring = memory_new_array(tail->capacity, sizeof *tail->ring);
 }
 
 void log_writer_stop(struct node *node)
 {
-    tail_fini(&node->log_writer->tail);
+    tail_truncate(&node->log_writer->tail, 0);
+    free(node->log_writer->tail.ring);
 }
 
 /* ---- writing */
@@ -161,7 +146,7 @@ void log_writer_accept(struct node *node, struct log_job *job)
 
 void log_writer_submit(struct node *node, struct log_job *job)
 {
-    job->submitted_us = node->host.now_us(node->host.arg);
+    job->submitted_us = node_now_us(node);
     node->log->ops->submit(node->log, job);
 }
 
@@ -188,8 +173,7 @@ static void note_durable(struct node *node, raft_index last)
         if (first > 0)
             last = min_u64(last, first - 1);
     }
-    if (last > node->durable)
-        node->durable = last;
+    node->durable = max_u64(node->durable, last);
 }
 
 void log_writer_done(struct node *node, const struct log_job *job)

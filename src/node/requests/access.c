@@ -145,21 +145,17 @@ enum err access_check(struct node *node, struct op *op)
 
 /* ---- writes */
 
-/* The command carries the identity from now on, also to the leader. */
-static void attach_identity(struct op *op, uint64_t token)
-{
-    struct blob *command =
-        command_encode_as_user(token, op->credential.generation, blob_slice(op->write.command));
-    blob_unref(op->write.command);
-    op->write.command = command;
-}
-
-static enum err authorize_write(struct node *node, struct op *op)
+/* A permitted command carries the identity from now on, also to the leader. */
+static enum err authorize(struct node *node, struct op *op)
 {
     enum err err = access_check(node, op);
-    if (err == OK && op->credential.kind != CREDENTIAL_UNCHECKED)
-        attach_identity(op, is_trusted(op) ? 0 : op->credential.id);
-    return err;
+    if (err != OK || !op_is_write(op) || op->credential.kind == CREDENTIAL_UNCHECKED)
+        return err;
+    struct blob *plain = op->write.command;
+    op->write.command = command_encode_as_user(is_trusted(op) ? 0 : op->credential.id,
+                                               op->credential.generation, blob_slice(plain));
+    blob_unref(plain);
+    return OK;
 }
 
 void access_explain(struct op *op, uint32_t failed_op)
@@ -221,7 +217,7 @@ enum access access_submit(struct node *node, struct op *op)
         return ACCESS_GRANTED;
     if (kind == CREDENTIAL_NONE && needs_identity(op))
         return refuse(op, ERR_UNAUTHENTICATED);
-    enum err err = op_is_write(op) ? authorize_write(node, op) : access_check(node, op);
+    enum err err = authorize(node, op);
     /* Where there are users, auth may just have been enabled. */
     bool may_change =
         kind == CREDENTIAL_UNCHECKED ? statemachine_has_identities(node->sm) : !is_trusted(op);
@@ -232,6 +228,6 @@ enum access access_submit(struct node *node, struct op *op)
 
 bool access_admit(struct node *node, struct op *op)
 {
-    op->err = op_is_write(op) ? authorize_write(node, op) : access_check(node, op);
+    op->err = authorize(node, op);
     return op->err == OK;
 }

@@ -2,6 +2,8 @@
  * from the last batch, and keeps a balance of the time that waiting saved or wasted. */
 #include "batching.h"
 
+#include <holdfast/arithmetic.h>
+
 enum {
     WAIT_US_MAX = 10 * 1000,
     RECENT_COMMITS = 4,  /* an older batch says nothing about the next one */
@@ -11,14 +13,7 @@ enum {
 
 void batching_arrived(struct batching *batching, uint64_t in_flight)
 {
-    uint64_t unanswered = ++batching->arrived + in_flight;
-    if (unanswered > batching->expected)
-        batching->expected = unanswered;
-}
-
-static uint64_t longest_wait_us(uint64_t commit_us)
-{
-    return commit_us < WAIT_US_MAX ? commit_us : WAIT_US_MAX;
+    batching->expected = max_u64(batching->expected, ++batching->arrived + in_flight);
 }
 
 bool batching_wait(struct batching *batching, uint64_t commit_us, uint64_t now_us)
@@ -28,7 +23,7 @@ bool batching_wait(struct batching *batching, uint64_t commit_us, uint64_t now_u
     bool recent = now_us - batching->batch_us < RECENT_COMMITS * commit_us;
     if (recent && batching->until_us == 0 && batching->balance_us >= 0) {
         batching->since_us = now_us;
-        batching->until_us = now_us + longest_wait_us(commit_us);
+        batching->until_us = now_us + min_u64(commit_us, WAIT_US_MAX);
     }
     return now_us < batching->until_us;
 }
@@ -45,7 +40,7 @@ static int64_t gain_us(const struct batching *batching, uint64_t now_us)
 void batching_proposed(struct batching *batching, uint64_t in_flight, uint64_t commit_us,
                        uint64_t now_us)
 {
-    uint64_t wait_us = longest_wait_us(commit_us);
+    uint64_t wait_us = min_u64(commit_us, WAIT_US_MAX);
     int64_t bound = (int64_t)(BALANCE_COMMITS * wait_us);
     int64_t balance =
         batching->balance_us + gain_us(batching, now_us) + (int64_t)(wait_us / RETRY_BATCHES);

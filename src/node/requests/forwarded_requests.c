@@ -26,9 +26,7 @@ static struct remote *remote_new(struct node *node, raft_id from, uint64_t reque
                                  enum op_type type, void (*done)(struct op *op))
 {
     struct remote *remote = memory_new(sizeof *remote);
-    remote->node = node;
-    remote->from = from;
-    remote->request = request;
+    *remote = (struct remote){ .node = node, .from = from, .request = request };
     remote->op.type = type;
     remote->op.client = ~(uint64_t)from; /* unlike the id of any token */
     remote->op.done = done;
@@ -44,10 +42,8 @@ static void remote_free(struct remote *remote)
 
 static bool is_late_or_repeated(struct node *node, raft_id from, uint64_t request, raft_term term)
 {
-    /* The id of such a request must not make the peer's current run look like an earlier one. */
-    if (term > node->term || term <= node->boot_term)
-        return true;
-    return peers_is_duplicate(peers_find(node, from), request);
+    return term > node->term || term <= node->boot_term ||
+           peers_is_duplicate(peers_find(node, from), request);
 }
 
 static void refuse(struct node *node, struct op *op)

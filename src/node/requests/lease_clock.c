@@ -23,7 +23,6 @@ enum {
 struct lease_clock {
     raft_term term;        /* led by this node, with all earlier entries applied */
     uint64_t inherited_ms; /* the clock's value then */
-    uint64_t since_ms;     /* when this node began to lead */
     uint64_t counted_ms;   /* up to here its time has been proposed */
 };
 
@@ -39,10 +38,8 @@ static bool is_running(const struct node *node)
 
 uint64_t lease_clock_silence_ms(const struct node *node, const struct lease *lease)
 {
-    uint64_t inherited_ms = node->lease_clock->inherited_ms;
     bool is_known = is_running(node) && lease->renewed_term == 0;
-    return is_known && inherited_ms > lease->silent_since_ms ? inherited_ms - lease->silent_since_ms
-                                                             : 0;
+    return is_known ? excess(node->lease_clock->inherited_ms, lease->silent_since_ms) : 0;
 }
 
 uint64_t lease_clock_deadline(const struct node *node)
@@ -51,20 +48,23 @@ uint64_t lease_clock_deadline(const struct node *node)
     enum lease_inheritance inherited = statemachine_inherited_leases(node->sm, node->term);
     if (!is_running(node) || node->stopping || inherited == INHERITED_NONE)
         return UINT64_MAX;
-    uint64_t interval_ms = (clock->counted_ms - clock->since_ms) / INTERVAL_PART;
+    uint64_t interval_ms = (clock->counted_ms - node->led_since_ms) / INTERVAL_PART;
     if (interval_ms < INTERVAL_MIN_MS || inherited == INHERITED_UNTIMED)
         interval_ms = INTERVAL_MIN_MS;
     return clock->counted_ms + interval_ms;
 }
 
-bool lease_clock_run(struct node *node, uint64_t since_ms, uint64_t now_ms)
+bool lease_clock_run(struct node *node, uint64_t now_ms)
 {
     struct lease_clock *clock = node->lease_clock;
+    if (node->led_term != node->term)
+        node->led_since_ms = now_ms;
+    node->led_term = node->term;
     if (statemachine_applied_term(node->sm) != node->term)
         return false;
     if (clock->term != node->term)
-        *clock = (struct lease_clock){ node->term, statemachine_lease_clock(node->sm), since_ms,
-                                       since_ms };
+        *clock = (struct lease_clock){ node->term, statemachine_lease_clock(node->sm),
+                                       node->led_since_ms };
     if (now_ms >= lease_clock_deadline(node)) {
         uint64_t elapsed_ms = now_ms - clock->counted_ms;
         clock->counted_ms = now_ms;

@@ -48,7 +48,7 @@ void leases_run(struct node *node)
     struct lease *lease = statemachine_first_due(node->sm);
     bool suspended = is_suspended(node, now_ms);
     if (node->role != RAFT_LEADER || node->stopping || statemachine_is_importing(node->sm) ||
-        !lease_clock_run(node, leases_on_leadership(node, now_ms), now_ms) || suspended)
+        !lease_clock_run(node, now_ms) || suspended)
         return;
     for (; lease != NULL && lease->due_ms <= now_ms; lease = statemachine_first_due(node->sm)) {
         uint64_t due = leases_due_ms(node, lease, now_ms);

@@ -18,33 +18,16 @@
 
 enum { DRIFT = 1000 }; /* clocks may differ by one part in this many */
 
-struct lease_times {
-    raft_term term;    /* led by this node, */
-    uint64_t since_ms; /* from then on */
-};
-
-void leases_start(struct node *node)
-{
-    node->leases = memory_new(sizeof *node->leases);
-}
-
 static uint64_t full_ms(const struct lease *lease)
 {
     return lease->info.ttl_ms + lease->info.ttl_ms / DRIFT + 1;
 }
 
-uint64_t leases_on_leadership(struct node *node, uint64_t now_ms)
-{
-    if (node->leases->term != node->term)
-        *node->leases = (struct lease_times){ node->term, now_ms };
-    return node->leases->since_ms;
-}
-
 uint64_t leases_due_ms(const struct node *node, const struct lease *lease, uint64_t now_ms)
 {
     uint64_t silence_ms = min_u64(lease_clock_silence_ms(node, lease), full_ms(lease));
-    uint64_t again_ms = node->leases->since_ms + full_ms(lease) - silence_ms;
-    bool is_inherited = lease->renewed_term != node->term && node->leases->term == node->term;
+    uint64_t again_ms = node->led_since_ms + full_ms(lease) - silence_ms;
+    bool is_inherited = lease->renewed_term != node->term && node->led_term == node->term;
     if (lease->due_ms == 0 && !is_inherited)
         return now_ms + full_ms(lease);
     return lease->term != node->term && again_ms > lease->due_ms ? again_ms : lease->due_ms;

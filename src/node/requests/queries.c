@@ -129,14 +129,6 @@ static uint64_t token_of(const struct op *op)
     return kind == CREDENTIAL_TOKEN || kind == CREDENTIAL_CERTIFICATE ? op->credential.id : 0;
 }
 
-static void list_auth(struct node *node, struct auth_list_op *auth, uint64_t token)
-{
-    auth->list = memory_new(sizeof *auth->list);
-    auth->list->own = auth->own;
-    auth->list->user = auth->user;
-    statemachine_list_auth(node->sm, token, auth->list);
-}
-
 /* Other identities may have bound keys to the lease, so the page is authorized once it is read. */
 static bool get_lease(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
@@ -218,7 +210,9 @@ bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err
     case OP_LEASE_LIST:
         return work != NULL && list_leases(node, op, work, err);
     case OP_AUTH_LIST:
-        list_auth(node, &op->auth, token_of(op));
+        op->auth.list = memory_new(sizeof *op->auth.list);
+        *op->auth.list = (struct auth_list){ .own = op->auth.own, .user = op->auth.user };
+        statemachine_list_auth(node->sm, token_of(op), op->auth.list);
         return true;
     default:
         return true;

@@ -97,7 +97,7 @@ static uint64_t staleness_of(struct node *node)
     reads_note_fresh(node, fresh, commit);
     if (node->reads->fresh_ms == 0)
         return UINT64_MAX; /* has never heard of a leader */
-    return now > node->reads->fresh_ms ? now - node->reads->fresh_ms : 0;
+    return excess(now, node->reads->fresh_ms);
 }
 
 /* ---- serving */
@@ -212,8 +212,7 @@ void reads_submit(struct node *node, struct op *op)
     node->stats.reads++;
     op->read.stage = READ_STATE;
     op->read.view.revision = 0;
-    if (op->read.min_revision < op->read.revision + (op->read.sub > 0))
-        op->read.min_revision = op->read.revision + (op->read.sub > 0);
+    op->read.min_revision = max_u64(op->read.min_revision, op->read.revision + (op->read.sub > 0));
     if (node->stopping || node->removed)
         done(node, op, ERR_SHUTTING_DOWN, 0);
     else if (node_is_diverged(node))
@@ -229,32 +228,30 @@ void reads_submit(struct node *node, struct op *op)
         gather(node, op);
 }
 
-void reads_submit_admission(struct node *node, struct op *op)
+static void submit_for_admission(struct node *node, struct op *op, bool is_over_limit)
 {
     node->n_reads++;
-    op->read.stage = READ_ADMISSION;
     if (node->stopping || node->removed)
         done(node, op, ERR_SHUTTING_DOWN, 0);
-    else if (node->n_reads > READS_MAX)
+    else if (is_over_limit || node->n_reads > READS_MAX)
         done(node, op, ERR_OVERLOADED, 0);
     else
         gather(node, op);
 }
 
+void reads_submit_admission(struct node *node, struct op *op)
+{
+    op->read.stage = READ_ADMISSION;
+    submit_for_admission(node, op, false);
+}
+
 void reads_submit_auth_recheck(struct node *node, struct op *op)
 {
     uint64_t until = node_now(node) + RECHECK_ELECTIONS * raft_network_timeout(node->raft);
-    node->n_reads++;
-    node->reads->n_rechecks++;
     op->read.stage = READ_AUTH_RECHECK;
     op->read.saved_deadline_ms = op->deadline_ms;
     op->deadline_ms = min_u64(op->deadline_ms, until);
-    if (node->stopping || node->removed)
-        done(node, op, ERR_SHUTTING_DOWN, 0);
-    else if (node->reads->n_rechecks > AUTH_RECHECKS_MAX || node->n_reads > READS_MAX)
-        done(node, op, ERR_OVERLOADED, 0);
-    else
-        gather(node, op);
+    submit_for_admission(node, op, ++node->reads->n_rechecks > AUTH_RECHECKS_MAX);
 }
 
 void reads_submit_index_only(struct node *node, struct op *op)
@@ -284,12 +281,6 @@ static void requeue_round(struct node *node, struct round *round)
     TAILQ_CONCAT(&node->reads->asking, &round->ops, link);
 }
 
-static void retry_now(struct node *node, struct round *round)
-{
-    requeue_round(node, round);
-    node_wake(node);
-}
-
 /* The node that was asked cannot be reached, or does not lead.  Delay the retry, or a refused
  * connection would cause a busy loop. */
 static void retry_later(struct node *node, struct round *round)
@@ -308,9 +299,8 @@ static bool wants_round(const struct node *node)
 void reads_run(struct node *node)
 {
     bool leader = node->role == RAFT_LEADER;
-    if (!wants_round(node) || (!leader && node->leader == 0) ||
-        (!leader && node->leader == node->config.identity.id) ||
-        (!leader && node_now(node) < node->reads->ask_ms))
+    bool may_ask = node->leader != 0 && node->leader != node->config.identity.id;
+    if (!wants_round(node) || (!leader && (!may_ask || node_now(node) < node->reads->ask_ms)))
         return;
     struct round *round = free_round(node);
     if (round == NULL)
@@ -403,7 +393,7 @@ void reads_new_leader(struct node *node)
     for (int i = 0; i < ROUNDS_MAX; i++) {
         struct round *round = &node->reads->rounds[i];
         if (round->active && round->asked != 0 && round->asked != node->leader)
-            retry_now(node, round);
+            requeue_round(node, round);
     }
     node_wake(node);
 }
@@ -477,8 +467,10 @@ void reads_sweep(struct node *node, uint64_t now_ms)
         expire(node, &round->ops, now_ms, asking);
         /* Retry a request that the leader has not answered. */
         if (round->active && round->asked != 0 && now_ms != UINT64_MAX &&
-            now_ms >= round->begun_ms + raft_network_timeout(node->raft))
-            retry_now(node, round);
+            now_ms >= round->begun_ms + raft_network_timeout(node->raft)) {
+            requeue_round(node, round);
+            node_wake(node);
+        }
     }
     bool stuck = space_is_stalled(node);
     expire(node, &r->applying, stuck ? UINT64_MAX : now_ms, stuck ? ERR_NO_SPACE : waiting);

@@ -41,9 +41,6 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
 
 /* ---- lease_keepalive.c: keepalives, and lease deadlines */
 
-void leases_start(struct node *node);
-/* This node leads; to be called from its first loop iteration as leader on.  Returns since when. */
-uint64_t leases_on_leadership(struct node *node, uint64_t now_ms);
 /* When the lease ends, as far as is known now. */
 uint64_t leases_due_ms(const struct node *node, const struct lease *lease, uint64_t now_ms);
 /* Turn an OP_KEEPALIVE into its command, and that command's result into its own. */
@@ -56,8 +53,8 @@ bool leases_confirmed(struct node *node, struct op *op);
 /* ---- lease_clock.c */
 
 void lease_clock_start(struct node *node);
-/* This node has led since `since_ms`.  False: it has not applied all earlier entries yet. */
-bool lease_clock_run(struct node *node, uint64_t since_ms, uint64_t now_ms);
+/* On the leader.  False: it has not applied all earlier entries yet. */
+bool lease_clock_run(struct node *node, uint64_t now_ms);
 uint64_t lease_clock_deadline(const struct node *node);
 /* For how long the lease had certainly been without a keepalive when this node was elected. */
 uint64_t lease_clock_silence_ms(const struct node *node, const struct lease *lease);

@@ -47,9 +47,9 @@ static void verify_token(struct call *call, char *token)
 
 static bool may_log_in(struct call *call)
 {
-    const struct api_config *config = &call->worker->api->config;
     const struct login *login = call->rpc->state;
-    return admission_may_log_in(config->admission, login->login_key, config->now_ms(config->arg));
+    return admission_may_log_in(call->worker->api->config.admission, login->login_key,
+                                call_now_ms(call));
 }
 
 static bool has_failed_before(const struct call *call)
@@ -62,7 +62,6 @@ static bool has_failed_before(const struct call *call)
  * unknown name takes as long as a known one. */
 static enum err check_password(struct call *call)
 {
-    const struct api_config *config = &call->worker->api->config;
     const Etcd__NameRequest *request = call->rpc->request;
     struct login *login = call->rpc->state;
     if (has_failed_before(call))
@@ -72,8 +71,8 @@ static enum err check_password(struct call *call)
     enum err err = password_check(&login->user, slice_text(request->password), call_wall_ms(call),
                                   login->derived);
     if (err == ERR_UNAUTHENTICATED)
-        admission_count_bad_login(config->admission, login->login_key, login->guess_key,
-                                  config->now_ms(config->arg));
+        admission_count_bad_login(call->worker->api->config.admission, login->login_key,
+                                  login->guess_key, call_now_ms(call));
     return err;
 }
 

@@ -18,11 +18,10 @@ static void sort_names(char **names, size_t n)
 /* Searches the caller's own first, then all; the node allows the latter only for administrators. */
 static void not_found(struct call *call, enum err err)
 {
-    if (!call->op.auth.own) {
+    if (call->op.auth.own)
+        call_read_auth(call, false, call->finish);
+    else
         rpc_fail(call, error_of(err, NULL));
-        return;
-    }
-    call_read_auth(call, false, call->finish);
 }
 
 static void reply_auth_status(struct call *call)

@@ -123,13 +123,6 @@ void etcd_lease_keepalive(struct call *call)
 
 /* ---- the remaining TTL, from the leader, and the keys */
 
-static void on_keys_listed(struct call *call);
-
-static void list_keys(struct call *call)
-{
-    call_submit_op(call, on_keys_listed);
-}
-
 /* A lease's keys have no view that could be measured and then sent, so they are gathered. */
 static void on_keys_listed(struct call *call)
 {
@@ -149,7 +142,7 @@ static void on_keys_listed(struct call *call)
         rpc_fail(call, error_of(ERR_OVERLOADED, NULL));
     } else {
         op_next_page(&call->op);
-        rpc_defer(call, list_keys);
+        rpc_defer(call, call_continue);
     }
 }
 
@@ -177,7 +170,7 @@ static void on_ttl_read(struct call *call)
         return;
     }
     call_prepare(call, OP_LEASE_GET)->lease.id = (uint64_t)lease->id;
-    list_keys(call);
+    call_submit_op(call, on_keys_listed);
 }
 
 void etcd_lease_ttl(struct call *call)

@@ -149,13 +149,6 @@ struct hashing {
     uint64_t revision; /* the one that is hashed */
 };
 
-static void hash_page(struct call *call);
-
-static void read_next_page(struct call *call)
-{
-    call_submit_op(call, hash_page);
-}
-
 static void hash_page(struct call *call)
 {
     struct hashing *hashing = call->rpc->state;
@@ -166,7 +159,7 @@ static void hash_page(struct call *call)
         hashing->hash = checksum(checksum(hashing->hash + item.revision, item.key), item.value);
     if (call->op.list.page.more) {
         op_next_page(&call->op);
-        rpc_defer(call, read_next_page);
+        rpc_defer(call, call_continue);
         return;
     }
     Etcd__Header header = rpc_header(call, hashing->latest);
@@ -202,31 +195,7 @@ void etcd_hash_keys(struct call *call)
 
 /* ---- gRPC's health check means what /livez means, as in etcd */
 
-static void send_health(struct call *call)
-{
-    Etcd__HealthResponse response = ETCD__HEALTH_RESPONSE__INIT;
-    response.status = ETCD__HEALTH_RESPONSE__STATUS__SERVING;
-    stream_send(call, &response);
-    rpc_fail(call, ETCD_OK);
-}
-
-/* As a stream of one message, because rpc_reply would add a header. */
-static void reply_health(struct call *call)
-{
-    static const struct stream_events events = { .ready = send_health };
-    stream_open(call, &events);
-}
-
-void etcd_health(struct call *call)
-{
-    const Etcd__HealthRequest *request = call->rpc->request;
-    if (request->service[0] != '\0')
-        rpc_fail(call, (struct rpc_error){ GRPC_NOT_FOUND, "unknown service" });
-    else
-        call_submit(call, OP_STATUS, reply_health);
-}
-
-/* The status never changes, so there is one message.  The stream ends when the node stops. */
+/* The status never changes, so there is one message.  Watch stays open until the node stops. */
 static void send_health_once(struct call *call)
 {
     const Etcd__HealthRequest *request = call->rpc->request;
@@ -237,6 +206,8 @@ static void send_health_once(struct call *call)
     if (!*is_sent)
         stream_send(call, &response);
     *is_sent = true;
+    if (call->rpc->method->handle == etcd_health)
+        rpc_fail(call, ETCD_OK);
 }
 
 static void open_health_stream(struct call *call)
@@ -249,4 +220,14 @@ static void open_health_stream(struct call *call)
 void etcd_health_watch(struct call *call)
 {
     call_submit(call, OP_STATUS, open_health_stream);
+}
+
+/* As a stream of one message, because rpc_reply would add a header. */
+void etcd_health(struct call *call)
+{
+    const Etcd__HealthRequest *request = call->rpc->request;
+    if (request->service[0] != '\0')
+        rpc_fail(call, (struct rpc_error){ GRPC_NOT_FOUND, "unknown service" });
+    else
+        etcd_health_watch(call);
 }

@@ -11,30 +11,21 @@ struct streaming {
 
 struct chunk {
     const struct range_read *range;
-    Etcd__RangeResponse response; /* without its items */
-    uint64_t size;                /* of the response with its items */
+    const ProtobufCFieldDescriptor *field; /* that holds the response; NULL while it is measured */
+    Etcd__RangeResponse response;          /* without its items */
+    uint64_t size;                         /* of the response with its items */
 };
 
-static void encode_response(struct encoder *encoder, const ProtobufCFieldDescriptor *field,
-                            const struct chunk *chunk)
+/* Only as protobuf: the gateway does not have this method. */
+static void encode_chunk(struct encoder *encoder, const void *arg)
 {
+    const struct chunk *chunk = arg;
     const ProtobufCFieldDescriptor *kvs =
         protobuf_c_message_descriptor_get_field_by_name(&etcd__range_response__descriptor, "kvs");
     struct kv_item item;
-    encode_open(encoder, field, &chunk->response.base, chunk->size);
+    encode_open(encoder, chunk->field, &chunk->response.base, chunk->size);
     for (struct slice items = chunk->range->items; kv_items_next(&items, &item);)
         encode_key_value(encoder, kvs, &item, !chunk->range->request->keys_only);
-}
-
-static void encode_unnested(struct encoder *encoder, const void *chunk)
-{
-    encode_response(encoder, NULL, chunk);
-}
-
-/* Only as protobuf: the gateway does not have this method. */
-static void encode_chunk(struct encoder *encoder, const void *chunk)
-{
-    encode_response(encoder, &etcd__range_stream_response__descriptor.fields[0], chunk);
 }
 
 static void send_page(struct call *call)
@@ -50,7 +41,8 @@ static void send_page(struct call *call)
         chunk.response.count = (int64_t)range->count;
         chunk.response.more = range->more;
     }
-    chunk.size = encoded_size(encode_unnested, &chunk);
+    chunk.size = encoded_size(encode_chunk, &chunk);
+    chunk.field = &etcd__range_stream_response__descriptor.fields[0];
     if (!stream_fits(call, (size_t)chunk.size)) {
         range_drop_page(call, range);
         return;

@@ -13,6 +13,8 @@
 #include "services.h"
 #include "watch_events.h"
 
+#include <holdfast/arithmetic.h>
+
 #include <bsd/sys/tree.h>
 #include <stdio.h>
 
@@ -83,8 +85,7 @@ static void respond(struct call *call, uint64_t revision, Etcd__WatchResponse re
     response.header = &header;
     if (response.cancel_reason == NULL)
         response.cancel_reason = field_of_text("");
-    if (revision > watching->sent)
-        watching->sent = revision;
+    watching->sent = max_u64(watching->sent, revision);
     stream_send(call, &response);
 }
 
@@ -192,8 +193,7 @@ static void postpone_notification(struct watcher *watcher)
 
 static uint32_t notify_in_ms(const struct watcher *watcher)
 {
-    uint64_t now_ms = call_now_ms(watcher->call);
-    return watcher->notify_ms > now_ms ? (uint32_t)(watcher->notify_ms - now_ms) : 0;
+    return (uint32_t)excess(watcher->notify_ms, call_now_ms(watcher->call));
 }
 
 static void read_changes(struct watcher *watcher)
@@ -218,8 +218,7 @@ static void begin_batch(struct watcher *watcher, uint64_t end)
     struct watching *watching = watching_of(watcher);
     watching->batch = (struct event_batch){ .end = end };
     postpone_notification(watcher);
-    if (end - 1 > watching->sent)
-        watching->sent = end - 1;
+    watching->sent = max_u64(watching->sent, end - 1);
 }
 
 /* Sends as much of the page as may be sent now; its first event is of revision `first`.  Returns

@@ -74,9 +74,7 @@ static struct blob *read_step(struct call *call, const struct cJSON *tree, struc
 void import_post(struct call *call)
 {
     struct problem problem;
-    struct cJSON *tree = kv_body_is_plain(call, &problem)
-                             ? json_parse(http_request_body(call->http), &problem)
-                             : NULL;
+    struct cJSON *tree = kv_parse_body(call, &problem);
     struct blob *command = tree != NULL ? read_step(call, tree, &problem) : NULL;
     json_free(tree);
     if (command != NULL)

@@ -72,36 +72,27 @@ static bool path_member(struct call *call, const char *action, struct problem *p
 /* ---- changes */
 
 /* A lost member may always be removed, and then the others are a majority again. */
-static void advise_change(const struct op *op, char *out, size_t size)
+static void fail_change(struct call *call)
 {
+    const struct op *op = &call->op;
     static const char before[] = "the voter at ";
     const char *unhealthy = op->why != NULL ? strstr(op->why, before) : NULL;
     const char *address = unhealthy != NULL ? unhealthy + strlen(before) : NULL;
-    out[0] = '\0';
+    char hint[ADDRESS_MAX + 120] = "";
     if (op->err == ERR_CHANGE_UNDER_WAY)
-        snprintf(out, size, "try again when it is done");
+        snprintf(hint, sizeof hint, "try again when it is done");
     if (op->outcome == OUTCOME_UNKNOWN)
-        snprintf(out, size, "GET /cluster/members shows whether the change was made");
+        snprintf(hint, sizeof hint, "GET /cluster/members shows whether the change was made");
     if (op->err == ERR_QUORUM_AT_RISK && address != NULL)
-        snprintf(out, size,
+        snprintf(hint, sizeof hint,
                  "start or repair that member; if it is lost for good, remove it first: holdfast "
                  "member remove %.*s",
                  (int)strcspn(address, " "), address);
-}
-
-static void fail_change(struct call *call)
-{
-    if (call->op.elsewhere) {
+    if (op->elsewhere)
         call_fail_op(call);
-        return;
-    }
-    struct problem problem;
-    struct failure failure = { .problem = &problem, .outcome = call->op.outcome };
-    char hint[ADDRESS_MAX + 120];
-    advise_change(&call->op, hint, sizeof hint);
-    problem_set(&problem, call->op.err, hint, "%s",
-                call->op.why != NULL ? call->op.why : err_text(call->op.err));
-    call_fail_with(call, &failure);
+    else
+        call_fail_outcome(call, op->outcome, op->err, hint,
+                          op->why != NULL ? op->why : err_text(op->err));
 }
 
 static void write_configuration(struct json *out, const char *name,
@@ -134,8 +125,7 @@ static raft_id subject_of(const struct member_change *change, const struct confi
     return id;
 }
 
-/* Responds with what a joining node needs: the cluster id, the members, and the initial members,
- * since it may replay the log from the first entry. */
+/* A joining node needs the initial members, since it may replay the log from the first entry. */
 static void on_changed(struct call *call)
 {
     if (call->op.err != OK) {
@@ -146,10 +136,14 @@ static void on_changed(struct call *call)
     const struct configuration *now = call->op.change.configuration;
     struct json out;
     json_init_object(&out);
-    json_id(&out, "cluster_id", call->worker->api->identity.cluster);
-    json_id(&out, "id", subject_of(change_of(call), now));
-    write_configuration(&out, "members", now);
-    write_configuration(&out, "first_members", cluster->knows_first ? &cluster->first : now);
+    if (change_of(call)->type == MEMBER_LEAD) {
+        info_member_id(&out, "leader", call->node.leader);
+    } else {
+        json_id(&out, "cluster_id", call->worker->api->identity.cluster);
+        json_id(&out, "id", subject_of(change_of(call), now));
+        write_configuration(&out, "members", now);
+        write_configuration(&out, "first_members", cluster->knows_first ? &cluster->first : now);
+    }
     call_reply_object(call, 200, &out);
 }
 
@@ -413,18 +407,6 @@ void members_post(struct call *call)
 
 /* ---- the leader */
 
-static void on_leader_transferred(struct call *call)
-{
-    struct json out;
-    if (call->op.err != OK) {
-        fail_change(call);
-        return;
-    }
-    json_init_object(&out);
-    info_member_id(&out, "leader", call->node.leader);
-    call_reply_object(call, 200, &out);
-}
-
 static void transfer_leader(struct call *call)
 {
     struct json_value values[BODY_MEMBERS];
@@ -435,10 +417,7 @@ static void transfer_leader(struct call *call)
                 (!values[BODY_TO].present || find_member(call->op.cluster, values[BODY_TO].text,
                                                          &change_of(call)->id, &problem));
     json_free(tree);
-    if (good)
-        call_change(call, change_of(call), on_leader_transferred);
-    else
-        call_fail(call, &problem);
+    submit_or_fail(call, good, &problem);
 }
 
 void members_leader(struct call *call)

@@ -57,9 +57,7 @@ static void on_role_read(struct call *call)
     struct auth_role role;
     struct slice name;
     struct json out;
-    if (call_op_failed(call))
-        return;
-    if (!path_name(call, &name))
+    if (call_op_failed(call) || !path_name(call, &name))
         return;
     for (uint32_t i = 0; i < list->n_roles; i++) {
         if (!role_decode(blob_slice(list->roles[i]), &role) || !slice_equal(role.name, name))
@@ -99,11 +97,10 @@ void roles_put(struct call *call)
     struct cJSON *tree = NULL;
     if (!path_name(call, &role.name))
         return;
-    if (role_read(http_request_body(call->http), &tree, &role, &problem)) {
+    if (role_read(http_request_body(call->http), &tree, &role, &problem))
         call_write(call, command_encode_role(&role), on_role_set);
-    } else {
+    else
         call_fail(call, &problem);
-    }
     json_free(tree);
 }
 
@@ -125,7 +122,6 @@ void auth_deleted(struct call *call)
 void roles_delete(struct call *call)
 {
     struct slice name;
-    if (!path_name(call, &name))
-        return;
-    call_write(call, command_encode_delete_role(name), auth_deleted);
+    if (path_name(call, &name))
+        call_write(call, command_encode_delete_role(name), auth_deleted);
 }

@@ -39,23 +39,19 @@ void tokens_list(struct call *call)
 
 static void fail_creation(struct call *call)
 {
-    struct problem problem;
-    if (call->op.err == OK && call->replayed) {
-        problem_set(&problem, ERR_TOKEN_EXISTS,
-                    "if its secret is lost, delete it and create a new token",
-                    "an earlier attempt of this request created the token; secrets are not stored");
-        call_fail_with(call, &(struct failure){ .problem = &problem, .outcome = OUTCOME_APPLIED });
-        return;
-    }
-    if (call->op.outcome != OUTCOME_UNKNOWN || call->op.write.result != NULL) {
+    if (call->op.err == OK && call->replayed)
+        call_fail_outcome(
+            call, OUTCOME_APPLIED, ERR_TOKEN_EXISTS,
+            "if its secret is lost, delete it and create a new token",
+            "an earlier attempt of this request created the token; secrets are not stored");
+    else if (call->op.outcome != OUTCOME_UNKNOWN || call->op.write.result != NULL)
         call_fail_op(call);
-        return;
-    }
-    problem_set(&problem, call->op.err,
-                "GET /auth/tokens shows whether it was created; if so, delete it and create a "
-                "new token",
-                "the token was not confirmed in time, and its secret is lost");
-    call_fail_with(call, &(struct failure){ .problem = &problem, .outcome = OUTCOME_UNKNOWN });
+    else
+        call_fail_outcome(
+            call, OUTCOME_UNKNOWN, call->op.err,
+            "GET /auth/tokens shows whether it was created; if so, delete it and create a "
+            "new token",
+            "the token was not confirmed in time, and its secret is lost");
 }
 
 static void on_created(struct call *call)
@@ -73,9 +69,8 @@ static void on_created(struct call *call)
     token_write_members(&out, &token);
     if (!token.certificate)
         json_text(&out, "token", secret);
-    json_close(&out, '}');
     explicit_bzero(secret, TOKEN_TEXT_SIZE);
-    call_reply_json(call, 201, &out);
+    call_reply_object(call, 201, &out);
 }
 
 void tokens_post(struct call *call)
@@ -104,11 +99,10 @@ void tokens_post(struct call *call)
 void tokens_delete(struct call *call)
 {
     struct slice name = call_path_rest(call);
-    if (name.size == 0 || name.size > IDENTITY_NAME_MAX) {
+    if (name.size == 0 || name.size > IDENTITY_NAME_MAX)
         call_fail_err(call, ERR_NO_TOKEN, err_text(ERR_NO_TOKEN));
-        return;
-    }
-    call_write(call, command_encode_delete_token(name), auth_deleted);
+    else
+        call_write(call, command_encode_delete_token(name), auth_deleted);
 }
 
 /* ---- GET /auth/whoami */
