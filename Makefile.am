@@ -23,7 +23,7 @@ noinst_HEADERS = include/holdfast/address.h include/holdfast/api.h include/holdf
 	include/holdfast/percent.h include/holdfast/raft.h include/holdfast/secret_file.h include/holdfast/settings.h include/holdfast/server.h \
 	include/holdfast/statemachine.h include/holdfast/storage.h include/holdfast/backup_checksums.h include/holdfast/backup_file.h \
 	include/holdfast/arithmetic.h include/holdfast/job_queue.h include/holdfast/text.h include/holdfast/thread.h include/holdfast/tls.h include/holdfast/tools.h include/holdfast/trace.h \
-	include/holdfast/grpc.h include/holdfast/values.h include/holdfast/verify.h include/holdfast/when.h include/holdfast/wire.h
+	include/holdfast/grpc.h include/holdfast/values.h include/holdfast/row_stream.h include/holdfast/verify.h include/holdfast/when.h include/holdfast/wire.h
 
 # Top to bottom: each archive links only what is behind it.
 PROGRAM_ARCHIVES = libcli.a libtools.a libserver.a libapi.a libadmission.a libnode.a libstatemachine.a libstorage.a \
@@ -61,14 +61,14 @@ dist_man_MANS = man/holdfast.1 man/holdfast-api.7 man/holdfast-metrics.7 man/hol
 dist_bashcompletion_DATA = completion/holdfast
 # With their folders, so that the links between the pages work.
 nobase_dist_doc_DATA = README.md HACKING.md NEWS docs/console.png docs/growth.png docs/playground.png \
-	docs/CLIENTS.md docs/ETCD.md docs/INSTALL.md docs/OPERATIONS.md docs/PERFORMANCE.md docs/UNDO.md docs/SECURITY.md \
+	docs/BACKUP_FORMAT.md docs/CLIENTS.md docs/ETCD.md docs/INSTALL.md docs/OPERATIONS.md docs/PERFORMANCE.md docs/UNDO.md docs/SECURITY.md \
 	docs/ARCHITECTURE.md docs/internals/DIGESTS.md docs/internals/ETCD_API.md docs/internals/FAIRNESS.md docs/internals/MEMBERSHIP.md docs/internals/MVCC.md docs/internals/WORK.md \
 	docs/internals/PROTOCOL.md docs/internals/PROCESS.md docs/internals/RAFT.md docs/internals/REQUESTS.md docs/internals/STORAGE.md docs/internals/TESTING.md
 exampledir = $(docdir)/examples
 dist_example_DATA = examples/holdfast-example.c
 pythonexampledir = $(exampledir)/python
 dist_pythonexample_DATA = examples/python/configuration.py examples/python/election.py \
-	examples/python/jobs.py examples/python/registry.py
+	examples/python/jobs.py examples/python/read_backup.py examples/python/registry.py
 EXTRA_DIST += clients/python/README.md clients/python/pyproject.toml \
 	clients/python/holdfast/py.typed $(wildcard $(srcdir)/clients/python/holdfast/*.py)
 

@@ -13,7 +13,7 @@ struct backup_file {
     struct statemachine *sm;      /* only to be read */
     struct moment oldest, latest; /* of its history */
     char message[BACKUP_MESSAGE_MAX]; /* after an error: what is wrong, and what to do */
-    struct snapshot_file *file;       /* private */
+    struct snapshot_file file;
 };
 
 /* Verifies all of the file first.  Borrows `path`.  ERR_CORRUPT: it is damaged, or no backup;

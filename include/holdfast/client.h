@@ -618,7 +618,7 @@ struct holdfast_sink {
     void *arg;
 };
 
-/* Downloads a consistent copy of the state, an LMDB file, from any node.  OK: all `size` bytes
+/* Downloads a consistent copy of the state, a backup, from any node.  OK: all `size` bytes
  * arrived; the caller verifies the checksum.  The timeout applies to finding a node; the transfer
  * times out only after a minute without data, or the timeout if that is longer. */
 struct holdfast_result *holdfast_get_snapshot(struct holdfast *db, const struct holdfast_sink *sink,

@@ -11,7 +11,7 @@
 
 struct directory_scan {
     bool exists, lock, log, state;              /* the last two: with a data file in it */
-    bool creating, old_state, incoming, copies; /* temporary files and directories */
+    bool creating, old_state, incoming;         /* temporary files and directories */
     char other[256];                            /* one unexpected file name, or "" */
     bool running;                               /* a process holds the lock */
     long holder;                                /* its pid; 0: it runs in another pid namespace */

@@ -253,10 +253,10 @@ struct state_store {
     uint64_t waited_us;  /* by all reads so far, for pages that were not in memory */
 };
 
-/* ---- snapshots: the state as a file, created and verified by the snapshot thread
+/* ---- snapshots: the state as a stream of rows, created and verified by the snapshot thread
  *
- * Outgoing: SNAPSHOT_COPY makes a consistent copy of the state, a standalone LMDB file (`mdb_stat
- * -n`).  It stays until dropped; at most SNAPSHOT_FILES_MAX at a time, and none outlives the
+ * Outgoing: SNAPSHOT_COPY fixes a consistent view of the state, whose stream can be read at any
+ * offset.  It stays until dropped; at most SNAPSHOT_FILES_MAX at a time, and none outlives the
  * process.  Incoming: one at a time, written chunk by chunk at `snapshot.incoming`, verified, then
  * installed (state_store_ops.install).  One that was begun with the same info resumes where it
  * stopped, also after a restart.  From the log job with the row `install` on, until the
@@ -275,16 +275,17 @@ enum {
 #define META_UNFINISHED_DIGEST "unfinished_digest"
 
 enum snapshot_job_type {
-    SNAPSHOT_COPY,      /* -> info, file (a number that names it until SNAPSHOT_DROP).  Verifies the
-                         * state and the copy.  ERR_CORRUPT: the state is damaged */
-    SNAPSHOT_READ,      /* file, offset, size -> bytes */
-    SNAPSHOT_DROP,      /* file */
-    SNAPSHOT_BEGIN,     /* info -> offset: bytes of this snapshot already received (all, if it was
-                         * verified).  Any other incoming snapshot is dropped */
-    SNAPSHOT_WRITE,     /* offset (the end of the last write), bytes.  ERR_CORRUPT: wrong offset, or
-                         * beyond info.size; nothing is written, and BEGIN returns where to resume.
-                         * ERR_NO_SPACE, ERR_IO: dropped */
-    SNAPSHOT_VERIFY,    /* checks the file against `info` and adopts it.  ERR_CORRUPT: dropped */
+    SNAPSHOT_COPY,  /* -> info, file (a number that names it until SNAPSHOT_DROP).  Verifies the
+                     * state.  ERR_CORRUPT: it is damaged */
+    SNAPSHOT_READ,  /* file, offset, size -> bytes */
+    SNAPSHOT_SPOOL, /* file, which is `streamed`: moves it to a temporary file, if there is space */
+    SNAPSHOT_DROP,  /* file */
+    SNAPSHOT_BEGIN, /* info -> offset: bytes of this snapshot already received (all, if it was
+                     * verified).  Any other incoming snapshot is dropped */
+    SNAPSHOT_WRITE, /* offset (the end of the last write), bytes.  ERR_OUT_OF_RANGE: wrong
+                     * offset, or beyond info.size; BEGIN returns where to resume.
+                     * ERR_CORRUPT, ERR_NO_SPACE, ERR_IO: dropped */
+    SNAPSHOT_VERIFY,    /* checks the rows against `info` and adopts it.  ERR_CORRUPT: dropped */
     SNAPSHOT_ABORT,     /* drops the incoming one */
     SNAPSHOT_SCRUB,     /* verifies the state, slowly.  ERR_CORRUPT: it is damaged; ERR_OVERLOADED:
                          * gave way to another job */
@@ -308,11 +309,13 @@ struct snapshot_job {
     /* BEGIN: if it fits only in place of the state, removes that and ends the process as if the
      * state were damaged, so that the next start repairs it. */
     bool may_discard_state;
-    /* COPY: if space is short, the snapshot is `streamed` from the state, without a file.  A
-     * streamed snapshot pins all pages that the state frees until it is dropped. */
+    /* COPY: the snapshot is read from the state, and so pins all pages that the state frees until
+     * it is spooled or dropped. */
     bool streamed;
-    const struct state_checks *checks; /* COPY, VERIFY, REWRITE: see verifier_init */
+    const struct state_checks *checks; /* COPY, BEGIN, VERIFY, REWRITE: see verifier_init */
     void *user;                        /* the submitter's */
+    /* REWRITE: its progress, which any thread may read.  The total is 0 until it is known. */
+    atomic_uint_fast64_t done_bytes, total_bytes;
 };
 
 struct snapshot_store;
@@ -416,11 +419,13 @@ MUST_CHECK enum err snapshot_lmdb_open(struct data_directory *dir, struct state_
 
 /* ---- offline operations on a data directory (to read one, see readonly.h) */
 
-/* A snapshot file as a store that can only be read.  It must have been verified (verify.h). */
-struct snapshot_file;
-MUST_CHECK enum err snapshot_file_open(const char *path, struct snapshot_file **out);
-struct state_store *snapshot_file_store(struct snapshot_file *file); /* borrowed */
-void snapshot_file_close(struct snapshot_file *file);                /* NULL is fine */
+/* A verified backup; see snapshot_file_open (verify.h). */
+struct snapshot_file {
+    struct snapshot_info info;
+    struct state_store *store; /* can only be read */
+    void *map;
+    size_t map_bytes;
+};
 
 /* How a restored state moves to a new cluster. */
 struct adoption {
@@ -428,19 +433,17 @@ struct adoption {
     enum err (*edit)(void *arg, struct state_store *state);
     void *arg;
     uint64_t state_map_bytes; /* as in struct storage_options */
+    /* Called now and then with the bytes copied so far, of at most info.size.  Or NULL. */
+    void (*progress)(void *arg, uint64_t done_bytes);
 };
 
-/* Atomically creates the data directory `path` (absent or empty) from the snapshot `file`.  The
- * contents are verified first; checking the file's size and checksum is up to the caller.  The log
- * starts after the snapshot's index, with its term.  `identity` is as for a new node; its
- * incarnation is generated.  *info describes the snapshot.
- *
- * ERR_FOREIGN: `path` is not empty, or the file is from another cluster and `adopt` is NULL.  With
- * `adopt` the state moves to identity's cluster: the file's members no longer apply, and later
- * opens take the cluster id from the directory. */
+/* Atomically creates the data directory `path` from `file`.  The log starts after the snapshot's
+ * index, with its term.  `identity` is as for a new node; its incarnation is generated.  The state
+ * moves to identity's cluster: the file's members no longer apply, and later opens take the cluster
+ * id from the directory.  ERR_FOREIGN: `path` holds a node already. */
 MUST_CHECK enum err data_directory_restore(const char *path, struct identity *identity,
-                                           const char *file, const struct adoption *adopt,
-                                           struct snapshot_info *info, char *message);
+                                           const struct snapshot_file *file,
+                                           const struct adoption *adopt, char *message);
 
 /* What data_directory_recover has found. */
 struct recovery {

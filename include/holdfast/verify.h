@@ -6,6 +6,7 @@
 #ifndef HOLDFAST_VERIFY_H
 #define HOLDFAST_VERIFY_H
 
+#include <holdfast/row_stream.h>
 #include <holdfast/storage.h>
 
 /* The checks that need the state machine, which storage does not know (node_state_checks). */
@@ -22,9 +23,8 @@ struct verifier {
     /* Called for each page; may pause.  False ends the verification with ERR_SHUTTING_DOWN. */
     bool (*proceed)(void *arg);
     void *arg;
-    struct image *image; /* within src/storage: as in struct page_visitor */
 
-    /* What the state records about itself.  Size and checksum: only from verify_snapshot. */
+    /* What the state records about itself.  Size, checksum and space: only of a snapshot. */
     struct snapshot_info info;
     uint64_t cluster;
     bool has_digest, has_cluster;
@@ -45,11 +45,12 @@ struct verifier {
 /* A verifier is used once.  `checks` NULL: the contents of rows may be anything. */
 void verifier_init(struct verifier *verifier, const struct state_checks *checks);
 
-/* Verifies a file that no process writes.  This must precede LMDB's first access to a file from
- * outside.  ERR_NOT_FOUND, ERR_CORRUPT, ERR_IO.  For a node's own state, see readonly_verify. */
-MUST_CHECK enum err verify_snapshot(struct verifier *verifier, const char *file);
-/* Explains that error to the operator, in `message` (STORAGE_MESSAGE_MAX). */
-void verify_explain(const struct verifier *verifier, const char *file, char *message);
+/* Verifies and opens a file that no process writes: a stream of rows, or the data file of a state.
+ * ERR_NOT_FOUND, ERR_CORRUPT, ERR_IO.  For a running node's state, see readonly_verify. */
+MUST_CHECK enum err snapshot_file_open(const char *path, struct verifier *verifier,
+                                       struct snapshot_file *file);
+void snapshot_file_close(struct snapshot_file *file); /* also after an error */
+MUST_CHECK enum err verify_snapshot(struct verifier *verifier, const char *path); /* both */
 /* After a successful verification.  ERR_CORRUPT: it is not the snapshot that was announced;
  * ERR_FOREIGN: it is from another cluster. */
 MUST_CHECK enum err verifier_match(struct verifier *verifier, const struct snapshot_info *announced,
@@ -59,6 +60,9 @@ MUST_CHECK enum err verifier_match(struct verifier *verifier, const struct snaps
  * what the state records.  ERR_CORRUPT. */
 void verifier_add(struct verifier *verifier, enum state_table table, struct slice key,
                   struct slice stored);
+void verifier_add_row(struct verifier *verifier, const struct stream_row *row); /* no checksum */
 MUST_CHECK enum err verifier_compare(struct verifier *verifier);
+/* The last step: lets the state machine load the store that has these rows. */
+MUST_CHECK enum err verifier_load(struct verifier *verifier, struct state_store *store);
 
 #endif

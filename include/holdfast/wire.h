@@ -17,14 +17,14 @@
 /* ---- versions
  *
  * The format version names the layout of all files and frames.  A program reads exactly one, and
- * refuses data directories, backups and peers of any other.
+ * refuses data directories and peers of any other.  Backups have their own (row_stream.h).
  *
  * The cluster version allows additions within a format, by a rolling upgrade.  It is part of the
  * configuration, and the leader raises it once every member has announced that it supports a
  * higher one.  An addition is used only from then on, and older programs are refused. */
 
-#define FORMAT_VERSION 7
-#define FORMAT_VERSION_TEXT "7"
+#define FORMAT_VERSION 8
+#define FORMAT_VERSION_TEXT "8"
 /* How data gets from one format to another. */
 #define FORMAT_ADVICE \
     "to move the data, keep the old nodes running, start a new cluster on empty data " \
@@ -556,13 +556,14 @@ enum digest_status {
     DIGEST_DIVERGED = 2, /* the sender already knows that its state differs from the majority's */
 };
 
-/* A snapshot of the state, as a file. */
+/* A snapshot of the state, as a stream of rows (row_stream.h). */
 struct snapshot_info {
     raft_index index; /* the applied index that it holds */
     raft_term term;
     uint64_t revision, keys, digest;
-    uint64_t size;     /* bytes of the file */
-    uint64_t checksum; /* XXH3 of the whole file, seed 0 */
+    uint64_t size;     /* bytes of the stream */
+    uint64_t checksum; /* XXH3 of the whole stream, seed 0 */
+    uint64_t space;    /* that its rows take in the sender's store; a receiver needs as much */
 };
 
 enum degradation { DEGRADED_DISK, DEGRADED_NETWORK, DEGRADED_CLOCK, DEGRADATIONS };

@@ -8,16 +8,17 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
-#include <sha256.h>
+#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include <xxhash.h>
 
 struct checksums {
-    SHA256_CTX sha256;
+    EVP_MD_CTX *sha256; /* unlike libmd, OpenSSL uses the processor's SHA instructions */
     XXH3_state_t *xxh3;
 };
 
@@ -25,7 +26,8 @@ struct checksums *checksums_new(void)
 {
     struct checksums *sums = memory_new(sizeof *sums);
     sums->xxh3 = XXH3_createState();
-    require_memory(sums->xxh3 != NULL);
+    sums->sha256 = EVP_MD_CTX_new();
+    require_memory(sums->xxh3 != NULL && sums->sha256 != NULL);
     checksums_reset(sums);
     return sums;
 }
@@ -34,19 +36,20 @@ void checksums_free(struct checksums *sums)
 {
     if (sums == NULL)
         return;
+    EVP_MD_CTX_free(sums->sha256);
     XXH3_freeState(sums->xxh3);
     free(sums);
 }
 
 void checksums_reset(struct checksums *sums)
 {
-    SHA256_Init(&sums->sha256);
+    require_memory(EVP_DigestInit_ex(sums->sha256, EVP_sha256(), NULL) == 1);
     XXH3_64bits_reset(sums->xxh3);
 }
 
 void checksums_add(struct checksums *sums, const void *data, size_t size)
 {
-    SHA256_Update(&sums->sha256, data, size);
+    EVP_DigestUpdate(sums->sha256, data, size);
     XXH3_64bits_update(sums->xxh3, data, size);
 }
 
@@ -57,8 +60,10 @@ uint64_t checksums_xxh3(const struct checksums *sums)
 
 void checksums_sha256_bytes(const struct checksums *sums, unsigned char out[SHA256_SIZE])
 {
-    SHA256_CTX copy = sums->sha256;
-    SHA256_Final(out, &copy);
+    EVP_MD_CTX *copy = EVP_MD_CTX_new();
+    require_memory(copy != NULL && EVP_MD_CTX_copy_ex(copy, sums->sha256) == 1 &&
+                   EVP_DigestFinal_ex(copy, out, NULL) == 1);
+    EVP_MD_CTX_free(copy);
 }
 
 void checksums_sha256(const struct checksums *sums, char out[SHA256_TEXT_MAX])
@@ -124,38 +129,39 @@ int checksums_read(const char *file, char sha256[SHA256_TEXT_MAX])
     return code;
 }
 
-int checksums_of_file(const char *file, char sha256[SHA256_TEXT_MAX])
+/* `trailer`, unless NULL, gets the file's last SHA256_SIZE bytes, which are then not hashed. */
+static int hash_file(const char *file, char sha256[SHA256_TEXT_MAX], unsigned char *trailer)
 {
     static unsigned char bytes[256 * 1024];
-    ssize_t got = -1;
     int fd = open(file, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return errno;
+    off_t at = 0, end = lseek(fd, trailer != NULL ? -SHA256_SIZE : 0, SEEK_END);
     struct checksums *sums = checksums_new();
-    while ((got = read(fd, bytes, sizeof bytes)) > 0)
-        checksums_add(sums, bytes, (size_t)got);
-    int code = got == 0 ? 0 : errno;
+    for (ssize_t got; (got = pread(fd, bytes, MIN(sizeof bytes, (size_t)(end - at)), at)) > 0;
+         at += got)
+        EVP_DigestUpdate(sums->sha256, bytes, (size_t)got);
+    bool is_whole = at == end && (trailer == NULL || read(fd, trailer, SHA256_SIZE) == SHA256_SIZE);
     checksums_sha256(sums, sha256);
     checksums_free(sums);
     close(fd);
-    return code;
+    return is_whole ? 0 : EIO;
+}
+
+int checksums_of_file(const char *file, char sha256[SHA256_TEXT_MAX])
+{
+    return hash_file(file, sha256, NULL);
 }
 
 int checksums_check_trailer(const char *file)
 {
-    unsigned char block[512], digest[SHA256_SIZE];
-    struct stat found;
-    if (stat(file, &found) == 0 && (size_t)found.st_size % sizeof block != SHA256_SIZE)
+    enum { ALIGNMENT = 512 };
+    unsigned char trailer[SHA256_SIZE] = { 0 };
+    char wanted[SHA256_TEXT_MAX], found[SHA256_TEXT_MAX];
+    struct stat status;
+    if (stat(file, &status) == 0 && status.st_size % ALIGNMENT != SHA256_SIZE)
         return ENOENT;
-    FILE *in = fopen(file, "re");
-    if (in == NULL)
-        return errno;
-    struct checksums *sums = checksums_new();
-    size_t got;
-    while ((got = fread(block, 1, sizeof block, in)) == sizeof block)
-        checksums_add(sums, block, got);
-    checksums_sha256_bytes(sums, digest);
-    checksums_free(sums);
-    fclose(in);
-    return got != SHA256_SIZE ? EIO : memcmp(block, digest, got) != 0 ? EINVAL : 0;
+    int code = hash_file(file, found, trailer);
+    hex_encode(slice_of(trailer, sizeof trailer), wanted);
+    return code == 0 && strcmp(wanted, found) != 0 ? EINVAL : code;
 }

@@ -173,7 +173,7 @@ static int check(const struct target *target)
     return COMMAND_NO_CLUSTER;
 }
 
-/* As `restore` will: every page and row of the file. */
+/* As `restore` will: every block and row of the file. */
 static int verify(const struct target *target)
 {
     struct verifier verifier;

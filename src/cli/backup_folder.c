@@ -17,8 +17,9 @@
 #include <unistd.h>
 
 #define DIGITS3 "[0-9][0-9][0-9]"
-/* holdfast-20261225T093000.123Z.mdb */
-#define NAME_PATTERN "holdfast-[0-9][0-9]" DIGITS3 DIGITS3 "T" DIGITS3 DIGITS3 "." DIGITS3 "Z.mdb"
+/* holdfast-20261225T093000.123Z.backup */
+#define NAME_PATTERN                                                                               \
+    "holdfast-[0-9][0-9]" DIGITS3 DIGITS3 "T" DIGITS3 DIGITS3 "." DIGITS3 "Z.backup"
 
 static int is_backup(const struct dirent *entry)
 {
@@ -75,7 +76,7 @@ static int choose_name(struct backup_folder *folder)
     if (gmtime_r(&seconds, &parts) == NULL ||
         strftime(when, sizeof when, "%Y%m%dT%H%M%S", &parts) == 0)
         return EOVERFLOW;
-    snprintf(folder->name, sizeof folder->name, "holdfast-%s.%03uZ.mdb", when,
+    snprintf(folder->name, sizeof folder->name, "holdfast-%s.%03uZ.backup", when,
              (unsigned)(now_ms % 1000));
     int size = snprintf(folder->file, sizeof folder->file, "%s/%s", folder->path, folder->name);
     return size < (int)sizeof folder->file ? 0 : ENAMETOOLONG;

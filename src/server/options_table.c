@@ -250,7 +250,7 @@ const struct flag options_table[] = {
     { "quota", "SIZE", "maximum size of the live data; 0: no quota", flag_size, AT(quota),
       .fallback = "0", .max = 64 * TIB, .groups = OPTION_LIVE },
     { "snapshot-rate", "SIZE", "maximum snapshot bytes sent per second; 0: unlimited", flag_size,
-      AT(snapshot_rate), .fallback = "64MiB", .max = TIB, .groups = OPTION_LIVE },
+      AT(snapshot_rate), .fallback = "0", .max = TIB, .groups = OPTION_LIVE },
     { "timeout", "DURATION", "default deadline of client requests", flag_duration, AT(timeout_ms),
       .fallback = "5s", .min = 10, .max = HOUR_MS, .groups = OPTION_LIVE },
     { "max-timeout", "DURATION", "maximum deadline of client requests", flag_duration,

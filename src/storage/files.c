@@ -1,7 +1,6 @@
 /* files.c - wrappers around the system calls that create, flush, rename and remove files.  Each
  * such change is followed by a crash point, where the crash tests kill the process. */
 #include "files.h"
-#include "cancel.h"
 #include "crash_point.h"
 #include "lmdb/lmdb_env.h"
 #include "lmdb/paced_flush.h"
@@ -19,7 +18,6 @@
 #include <unistd.h>
 
 enum {
-    CHECKSUM_PIECE = 1024 * 1024,
     WRITE_STEP_BYTES = 1024 * 1024,
     FREE_STEP_BYTES = 4 * 1024 * 1024,
     LARGE_FILE_BYTES = 16 * FREE_STEP_BYTES,
@@ -207,7 +205,7 @@ int files_write_paced(int fd, const void *data, size_t size, uint64_t offset)
     int code = files_write(fd, data, size, offset);
     if (code != 0 || offset / WRITE_STEP_BYTES == (offset + size) / WRITE_STEP_BYTES)
         return code;
-    return paced_flush_step(fd, 0, 0);
+    return paced_flush_start(fd);
 }
 
 int files_read(int fd, void *out, size_t size, uint64_t offset, size_t *got)
@@ -224,23 +222,6 @@ int files_read(int fd, void *out, size_t size, uint64_t offset, size_t *got)
         *got += (size_t)part;
     }
     return 0;
-}
-
-int files_checksum(int fd, uint64_t *size, uint64_t *sum)
-{
-    unsigned char *piece = memory_new(CHECKSUM_PIECE);
-    struct checksum_stream *stream = checksum_stream_new();
-    size_t got = 0;
-    int code = 0;
-    *size = 0;
-    do {
-        code = is_cancelled() ? ECANCELED : files_read(fd, piece, CHECKSUM_PIECE, *size, &got);
-        checksum_stream_add(stream, slice_of(piece, got));
-        *size += got;
-    } while (code == 0 && got > 0);
-    *sum = checksum_stream_end(stream);
-    free(piece);
-    return code;
 }
 
 bool files_has_environment(const char *path, const char *name)

@@ -49,9 +49,6 @@ int files_write_paced(int fd, const void *data, size_t size, uint64_t offset);
 /* Reads fewer than `size` bytes only at the end of the file. */
 int files_read(int fd, void *out, size_t size, uint64_t offset, size_t *got);
 
-/* XXH3 (seed 0) and size of the whole file. */
-int files_checksum(int fd, uint64_t *size, uint64_t *sum);
-
 /* Whether "<path>/<name>" holds an LMDB data file. */
 bool files_has_environment(const char *path, const char *name);
 

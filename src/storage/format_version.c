@@ -21,12 +21,12 @@ enum err format_check(const char *path, const char *expected, const char *format
 {
     uint64_t version;
     if (strcmp(format, expected) != 0)
-        return storage_fail(
-            message, ERR_FOREIGN, "%.200s is in format \"%.30s\", this program reads \"%s\"; %s",
-            path, format, expected,
-            is_older(format) ? "serve it with the program that wrote it, after restoring it with "
-                               "that program if it is a backup; " FORMAT_ADVICE
-                             : "use the version of the program that wrote it");
+        return storage_fail(message, ERR_FOREIGN,
+                            "%.200s is in format \"%.30s\", this program reads \"%s\"; %s", path,
+                            format, expected,
+                            is_older(format) ? "serve it with the program that wrote it, and "
+                                               "restore a backup of it; or, " FORMAT_ADVICE
+                                             : "use the version of the program that wrote it");
     if (text_read_number(slice_text(cluster_version), &version) &&
         version > cluster_version_supported())
         return storage_fail(message, ERR_FOREIGN,

@@ -51,28 +51,19 @@ static enum err load_meta(struct slice key, struct slice stored, struct slice *c
     return OK;
 }
 
-enum err value_load_sum(enum state_table table, struct slice key, struct slice stored,
-                        struct slice *content, uint64_t *sum)
+enum err value_load(enum state_table table, struct slice key, struct slice stored,
+                    struct slice *content)
 {
-    *sum = 0;
     if (table == TABLE_META)
         return load_meta(key, stored, content);
     if (stored.size < VALUE_CHECKSUM_SIZE)
         return ERR_CORRUPT;
     struct slice bytes = slice_of(stored.data, stored.size - VALUE_CHECKSUM_SIZE);
     const unsigned char *tail = (const unsigned char *)stored.data + bytes.size;
-    *sum = little_endian_get(tail, VALUE_CHECKSUM_SIZE);
-    if (*sum != row_checksum(table, key, bytes))
+    if (little_endian_get(tail, VALUE_CHECKSUM_SIZE) != row_checksum(table, key, bytes))
         return ERR_CORRUPT;
     *content = bytes;
     return OK;
-}
-
-enum err value_load(enum state_table table, struct slice key, struct slice stored,
-                    struct slice *content)
-{
-    uint64_t sum;
-    return value_load_sum(table, key, stored, content, &sum);
 }
 
 void value_check_job(const struct state_job *job)

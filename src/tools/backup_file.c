@@ -89,10 +89,16 @@ static enum err check_contents(struct backup_file *backup)
 {
     struct verifier verifier;
     verifier_init(&verifier, &node_state_checks);
-    if (verify_snapshot(&verifier, backup->path) != OK) {
-        verify_explain(&verifier, backup->path, backup->message);
-        return verifier.unsupported ? ERR_FOREIGN : ERR_CORRUPT;
-    }
+    enum err err = snapshot_file_open(backup->path, &verifier, &backup->file);
+    if (verifier.unsupported)
+        return fail(backup, ERR_FOREIGN, "the backup %s", verifier.fault);
+    if (err == ERR_IO)
+        return fail(backup, err, "%s %s", backup->path, verifier.fault);
+    if (err != OK)
+        return fail(backup, ERR_CORRUPT,
+                    "%s is not a complete, valid snapshot: it %s; use another one, or make one "
+                    "with: holdfast backup FILE",
+                    backup->path, verifier.fault);
     backup->info = verifier.info;
     if (backup->info.index == 0)
         return fail(backup, ERR_CORRUPT,
@@ -105,9 +111,7 @@ static enum err check_contents(struct backup_file *backup)
 
 static enum err load(struct backup_file *backup)
 {
-    enum err err = snapshot_file_open(backup->path, &backup->file);
-    if (err == OK)
-        err = statemachine_new(snapshot_file_store(backup->file), &backup->sm);
+    enum err err = statemachine_new(backup->file.store, &backup->sm);
     if (err == OK)
         err = statemachine_resolve(backup->sm, (struct when){ WHEN_NOW, 0 }, 0, &backup->latest);
     if (err == OK)
@@ -120,18 +124,17 @@ enum err backup_file_open(const char *path, struct backup_file *out)
     *out = (struct backup_file){ .path = path };
     enum err err = check_kind(out);
     if (err == OK)
-        err = check_sha256(out);
+        err = check_contents(out); /* first, because it finds the place of a fault */
     if (err == OK)
-        err = check_contents(out);
+        err = check_sha256(out);
     return err == OK ? load(out) : err;
 }
 
 void backup_file_close(struct backup_file *backup)
 {
     statemachine_free(backup->sm);
-    snapshot_file_close(backup->file);
+    snapshot_file_close(&backup->file);
     backup->sm = NULL;
-    backup->file = NULL;
 }
 
 int backup_file_fail(const struct backup_file *backup, enum err err)

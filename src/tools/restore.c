@@ -119,20 +119,17 @@ static int make(const struct options *options, struct node_config *config,
                 const struct backup_file *backup, struct restore *restore)
 {
     char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], message[STORAGE_MESSAGE_MAX];
-    const struct adoption adopt = { edit_state, restore, options->state_map_bytes };
+    const struct adoption adopt = { edit_state, restore,
+                                    .state_map_bytes = options->state_map_bytes };
     struct identity *identity = &config->identity;
-    struct snapshot_info info;
     server_data_path(options, path, sizeof path);
     identity->cluster = new_cluster(identity->cluster, backup->info.checksum, &restore->point);
-    enum err err = data_directory_restore(path, identity, backup->path, &adopt, &info, message);
+    enum err err = data_directory_restore(path, identity, &backup->file, &adopt, message);
     statemachine_free(restore->sm);
     if (err != OK) {
         usage_error("%s", message);
         return err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE;
     }
-    if (info.checksum != backup->info.checksum)
-        return usage_error("%s changed while it was being read; remove %s and try again",
-                           backup->path, path);
     print_restored(backup, restore, config, path);
     return EXIT_STATUS_OK;
 }
@@ -158,24 +155,22 @@ static bool is_age(const char *at)
 }
 
 static int run(struct options *options, struct node_config *config,
-               const struct new_cluster_flags *flags, const char *file)
+               const struct new_cluster_flags *flags, const char *file, struct backup_file *backup)
 {
     struct restore restore = { .point.min_revision = flags->min_revision };
     struct restore_point *point = &restore.point;
-    struct backup_file backup;
     char why[WHY_MAX];
     int status = check_options(options);
     if (status != EXIT_STATUS_OK)
         return status;
     if (!server_first_members(options, config, why))
         return usage_error("%s", why);
-    enum err err = backup_file_open(file, &backup);
+    enum err err = backup_file_open(file, backup);
     if (err == OK)
-        err = backup_file_revision(&backup, flags->at, &point->revision);
-    backup_file_close(&backup);
+        err = backup_file_revision(backup, flags->at, &point->revision);
     if (err != OK)
-        return backup_file_fail(&backup, err);
-    if (!backup.has_sha256)
+        return backup_file_fail(backup, err);
+    if (!backup->has_sha256)
         fprintf(stderr,
                 "holdfast: there is no %s.sha256; verifying only the checksums inside the file\n",
                 file);
@@ -183,10 +178,10 @@ static int run(struct options *options, struct node_config *config,
         return usage_error("--at=%s would mean another revision on each node; give all of them "
                            "--at=%" PRIu64,
                            flags->at, point->revision);
-    point->latest = backup.latest;
+    point->latest = backup->latest;
     if (!new_cluster_check_jump(point->latest, point->min_revision))
         return EXIT_STATUS_USAGE;
-    return make(options, config, &backup, &restore);
+    return make(options, config, backup, &restore);
 }
 
 int restore_command(int argc, char **argv)
@@ -205,9 +200,11 @@ int restore_command(int argc, char **argv)
     struct options *options = memory_new(sizeof *options);
     struct node_config *config = memory_new(sizeof *config);
     struct new_cluster_flags flags = { 0 };
+    struct backup_file backup = { 0 };
     int status = new_cluster_read_flags(&usage, &argc, argv, options, &flags);
     if (status == COMMAND_CONTINUE)
-        status = run(options, config, &flags, argv[0]);
+        status = run(options, config, &flags, argv[0], &backup);
+    backup_file_close(&backup);
     free(config);
     free(options);
     return status;

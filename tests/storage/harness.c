@@ -3,6 +3,7 @@
 #include "harness.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/verify.h>
 
 #include <ftw.h>
 #include <poll.h>
@@ -270,6 +271,19 @@ enum err rewrite_log(struct harness *h, struct log_job *next)
     while (h->log->ops->drain(h->log, on_log_done, h), err < 0)
         ck_assert_msg(sleep_until_woken(h, deadline), "the rewrite did not come back");
     return (enum err)err;
+}
+
+enum err restore_file(const char *path, struct identity *identity, const char *file, char *message)
+{
+    struct snapshot_file opened;
+    struct verifier verifier;
+    verifier_init(&verifier, NULL);
+    enum err err = snapshot_file_open(file, &verifier, &opened);
+    strcpy(message, verifier.fault);
+    if (err == OK)
+        err = data_directory_restore(path, identity, &opened, &(struct adoption){ 0 }, message);
+    snapshot_file_close(&opened);
+    return err;
 }
 
 /* ---- jobs */

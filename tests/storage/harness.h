@@ -80,6 +80,9 @@ void snapshot_install(struct harness *h, const struct snapshot_info *info, raft_
 enum err rewrite_log(struct harness *h, struct log_job *next);
 enum err rewrite_state(struct harness *h);
 
+/* Verifies `file`, and restores it to the directory `path`. */
+enum err restore_file(const char *path, struct identity *identity, const char *file, char *message);
+
 void expect_slice(struct slice bytes, const char *text);
 
 /* A directory of its own for each call; removed with all it holds by remove_tree. */

@@ -10,7 +10,8 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-enum { KEYS = 12, VALUE = 900, ENTRIES = 20, TRIMMED = 3, OLD = 5, NEW = 30, PART = 6000 };
+/* The keys take two blocks of a snapshot.  The second is so small that only VERIFY commits it. */
+enum { KEYS = 11, VALUE = 7000, ENTRIES = 20, TRIMMED = 3, OLD = 5, NEW = 30, PART = 25000 };
 
 /* The completions that the child has received, in order. */
 enum phase {
@@ -72,6 +73,8 @@ static void copy_and_drop(struct harness *h)
 {
     struct snapshot_job copy = { .type = SNAPSHOT_COPY };
     ck_assert_int_eq(snapshot_do(h, &copy), OK);
+    struct snapshot_job spool = { .type = SNAPSHOT_SPOOL, .file = copy.file };
+    ck_assert_int_eq(snapshot_do(h, &spool), OK);
     struct snapshot_job drop = { .type = SNAPSHOT_DROP, .file = copy.file };
     ck_assert_int_eq(snapshot_do(h, &drop), OK);
 }
@@ -377,6 +380,8 @@ static void run_full(void *arg)
     crash_require(rewrite_state(&h) == ERR_NO_SPACE, "a copy of the state without space");
     struct snapshot_job backup = { .type = SNAPSHOT_COPY };
     crash_require(snapshot_do(&h, &backup) == OK && backup.streamed, "a backup without space");
+    struct snapshot_job spool = { .type = SNAPSHOT_SPOOL, .file = backup.file };
+    crash_require(snapshot_do(&h, &spool) == ERR_NO_SPACE, "a spool file without space");
     crash_shared->fail_write = 0;
     put_state(&h, OLD - 2); /* these would reuse its pages */
     put_state(&h, OLD - 1);
@@ -402,7 +407,7 @@ static void run_full(void *arg)
     char path[128];
     snprintf(path, sizeof path, "%s/snapshot.incoming", h.dir);
     crash_require(access(path, F_OK) != 0, "nothing is left of it");
-    begin.info.size = UINT64_MAX / 4;
+    begin.info.space = UINT64_MAX / 4;
     crash_require(snapshot_do(&h, &begin) == ERR_NO_SPACE, "more than any disk has");
     put_state(&h, OLD + 1); /* the others go on */
     harness_close(&h);

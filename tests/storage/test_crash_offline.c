@@ -10,7 +10,6 @@
 
 enum { LAST = 20, APPLIED = 5 };
 
-static const struct adoption adopt;
 static char base[64], file[128], restored[128];
 static struct harness node; /* one that is stopped */
 static char message[STORAGE_MESSAGE_MAX];
@@ -73,9 +72,8 @@ static struct identity new_cluster_identity(void)
 static void run_restore(void *arg)
 {
     struct identity identity = new_cluster_identity();
-    struct snapshot_info info;
     (void)arg;
-    crash_require(data_directory_restore(restored, &identity, file, &adopt, &info, message) == OK,
+    crash_require(restore_file(restored, &identity, file, message) == OK,
                   message);
 }
 
@@ -103,8 +101,7 @@ START_TEST(a_killed_restore_leaves_a_complete_node_or_nothing)
     for (bool survived = false; !survived; step++) {
         survived = crash_once(run_restore, step, _i > 0);
         struct identity identity = new_cluster_identity();
-        struct snapshot_info info;
-        enum err err = data_directory_restore(restored, &identity, file, &adopt, &info, message);
+        enum err err = restore_file(restored, &identity, file, message);
         ck_assert_msg(err == OK || err == ERR_FOREIGN, "step %u: %s", step, message);
         whole += err == ERR_FOREIGN;
         verify_restored();

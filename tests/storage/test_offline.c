@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 static struct harness a;
-static const struct adoption adopt;
 static char file[128], base[64], path[128], message[STORAGE_MESSAGE_MAX];
 static struct identity identity;
 
@@ -76,8 +75,9 @@ static void expect_message(const char *part)
 START_TEST(a_directory_is_restored_from_a_snapshot)
 {
     struct snapshot_info info;
-    enum err err = data_directory_restore(path, &identity, file, NULL, &info, message);
+    enum err err = restore_file(path, &identity, file, message);
     ck_assert_msg(err == OK, "%s", message);
+    ck_assert_int_eq(verify(&info), OK);
     ck_assert_uint_eq(info.index, 42);
     ck_assert_uint_eq(info.keys, 3);
     struct harness b = { .kind = KIND_LMDB, .identity = identity_example(), .wake_fd = a.wake_fd };
@@ -94,24 +94,54 @@ START_TEST(a_directory_is_restored_from_a_snapshot)
     expect_value(&b, TABLE_KEYS, "c", "three");
     expect_value(&b, TABLE_MEMBERS, "m", "member");
     harness_close(&b);
-    err = data_directory_restore(path, &identity, file, NULL, &info, message);
+    err = restore_file(path, &identity, file, message);
     ck_assert_int_eq(err, ERR_FOREIGN); /* never over a node that is there */
     expect_message("already holds a node");
 }
 END_TEST
 
-START_TEST(restoring_another_clusters_snapshot_must_be_explicit)
+START_TEST(a_backup_that_changes_after_its_verification_is_not_restored)
+{
+    struct snapshot_file opened;
+    struct verifier verifier;
+    verifier_init(&verifier, NULL);
+    ck_assert_int_eq(snapshot_file_open(file, &verifier, &opened), OK);
+    flip((char *)memmem(opened.map, opened.map_bytes, "three", 5) - (char *)opened.map);
+    ck_assert_int_eq(data_directory_restore(path, &identity, &opened, &(struct adoption){ 0 }, message),
+                     ERR_IO);
+    ck_assert_int_eq(data_directory_identity(path, &identity, message), ERR_NOT_FOUND);
+    snapshot_file_close(&opened);
+}
+END_TEST
+
+START_TEST(every_changed_byte_and_every_cut_is_refused_with_its_place)
 {
     struct snapshot_info info;
-    identity.cluster = 0xcc;
-    ck_assert_int_eq(data_directory_restore(path, &identity, file, NULL, &info, message),
-                     ERR_FOREIGN);
-    expect_message("cluster");
-    ck_assert_int_ne(access(path, F_OK), 0);
-    ck_assert_int_eq(data_directory_restore(path, &identity, file, &adopt, &info, message), OK);
-    struct data_directory *dir;
-    ck_assert_int_eq(data_directory_open(path, &identity, &dir, message), OK);
-    data_directory_close(dir);
+    ck_assert_int_eq(verify(&info), OK);
+    for (int cuts = 0; cuts < 2; cuts++)
+        for (long at = (long)info.size - 1; at >= 0; at--) {
+            flip(at);
+            ck_assert(!cuts || truncate(file, at) == 0);
+            ck_assert_int_eq(restore_file(path, &identity, file, message), ERR_CORRUPT);
+            expect_message(cuts ? "cut off at byte " : "at byte ");
+            const char *begins = strstr(message, "begins at byte ");
+            long place = atol(strstr(begins != NULL ? begins : message, "byte ") + 5);
+            ck_assert_msg(place <= at && (place > 0 || at <= 32), "byte %ld: %s", at, message);
+            if (!cuts)
+                flip(at);
+        }
+}
+END_TEST
+
+START_TEST(a_later_version_is_not_called_damaged)
+{
+    unsigned char header[32] = ROW_STREAM_MAGIC;
+    header[8] = ROW_STREAM_VERSION + 1;
+    little_endian_put(header + 24, checksum(0, slice_of(header, 24)), 8);
+    FILE *out = fopen(file, "r+");
+    ck_assert(fwrite(header, sizeof header, 1, out) == 1 && fclose(out) == 0);
+    ck_assert_int_ne(restore_file(path, &identity, file, message), OK);
+    expect_message("use the version of the program that wrote it");
 }
 END_TEST
 
@@ -119,10 +149,10 @@ START_TEST(restoring_a_corrupt_snapshot_creates_nothing)
 {
     struct snapshot_info info;
     ck_assert_int_eq(verify(&info), OK);
-    ck_assert_int_eq(truncate(file, (off_t)info.size - 4096), 0);
-    ck_assert_int_eq(data_directory_restore(path, &identity, file, NULL, &info, message),
+    ck_assert_int_eq(truncate(file, (off_t)info.size - 1), 0);
+    ck_assert_int_eq(restore_file(path, &identity, file, message),
                      ERR_CORRUPT);
-    expect_message("not a complete, valid snapshot");
+    expect_message("is cut off");
     FILE *text = fopen(file, "w");
     fputs("no snapshot at all", text);
     fclose(text);
@@ -167,8 +197,10 @@ START_TEST(a_flipped_bit_in_any_page_header_is_refused_or_harmless)
 {
     struct snapshot_info info, after;
     unsigned refused = 0;
+    harness_close(&a);
+    snprintf(file, sizeof file, "%s/state/data.mdb", a.dir);
     ck_assert_int_eq(verify(&info), OK);
-    for (long page = 0; page < (long)info.size; page += 4096)
+    for (long page = 0; page < (long)info.size && page < 16 * 4096; page += 4096)
         for (long at = page; at < page + (page < 8192 ? 152 : 24); at++) {
             flip(at);
             if (verify(&after) != OK) {
@@ -176,7 +208,7 @@ START_TEST(a_flipped_bit_in_any_page_header_is_refused_or_harmless)
             } else {
                 identity = identity_example();
                 ck_assert_msg(
-                    data_directory_restore(path, &identity, file, &adopt, &after, message) == OK,
+                    restore_file(path, &identity, file, message) == OK,
                     "byte %ld: %s", at, message);
                 ck_assert_msg(verify_restored() == OK, "byte %ld", at);
                 remove_tree(path);
@@ -340,7 +372,9 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_add_test(tcase, a_directory_is_restored_from_a_snapshot);
-    tcase_add_test(tcase, restoring_another_clusters_snapshot_must_be_explicit);
+    tcase_add_test(tcase, a_backup_that_changes_after_its_verification_is_not_restored);
+    tcase_add_test(tcase, every_changed_byte_and_every_cut_is_refused_with_its_place);
+    tcase_add_test(tcase, a_later_version_is_not_called_damaged);
     tcase_add_test(tcase, restoring_a_corrupt_snapshot_creates_nothing);
     tcase_add_test(tcase, a_flipped_bit_in_a_value_is_detected);
     tcase_add_test(tcase, a_flipped_bit_in_any_page_header_is_refused_or_harmless);

@@ -2,6 +2,7 @@
  * both the LMDB stores and the in-memory stores. */
 #include "harness.h"
 #include "src/storage/cancel.h"
+#include "src/storage/snapshot/stream_view.h"
 
 #include <holdfast/verify.h>
 
@@ -160,21 +161,6 @@ START_TEST(the_number_of_outgoing_snapshots_is_bounded)
 }
 END_TEST
 
-START_TEST(snapshots_left_by_a_killed_process_are_removed)
-{
-    char path[128];
-    harness_init(&a, KIND_LMDB);
-    harness_close(&a);
-    snprintf(path, sizeof path, "%s/snapshot/77.mdb", a.dir);
-    FILE *file = fopen(path, "w");
-    ck_assert_ptr_nonnull(file);
-    fclose(file);
-    harness_open(&a);
-    ck_assert(!exists(&a, "snapshot/77.mdb"));
-    harness_fini(&a);
-}
-END_TEST
-
 /* ---- incoming */
 
 START_TEST(an_installed_snapshot_replaces_the_state)
@@ -279,7 +265,7 @@ START_TEST(an_interrupted_transfer_resumes)
     ck_assert_uint_eq(begin.offset, 100000);
     harness_reopen(&b);
     ck_assert_int_eq(snapshot_do(&b, &begin), OK);
-    ck_assert_uint_le(begin.offset, 100000);
+    ck_assert(begin.offset > 60000 && begin.offset <= 100000);
     begin_and_write(&info, blob_slice(all), info.size, 9999);
     ck_assert_int_eq(snapshot_verify(&b), OK);
     harness_reopen(&b); /* a verified snapshot is not sent again */
@@ -307,12 +293,12 @@ START_TEST(snapshot_chunks_must_be_contiguous)
     struct snapshot_job begin = { .type = SNAPSHOT_BEGIN, .info = { .index = 1, .size = 15 } };
     ck_assert_int_eq(snapshot_do(&b, &begin), OK);
     write = (struct snapshot_job){ .type = SNAPSHOT_WRITE, .offset = 1, .bytes = blob_new(10) };
-    ck_assert_int_eq(snapshot_do(&b, &write), ERR_CORRUPT);
+    ck_assert_int_eq(snapshot_do(&b, &write), ERR_OUT_OF_RANGE);
     write = (struct snapshot_job){ .type = SNAPSHOT_WRITE, .offset = 0, .bytes = blob_new(10) };
     memset(write.bytes->data, 0, 10);
     ck_assert_int_eq(snapshot_do(&b, &write), OK);
     write = (struct snapshot_job){ .type = SNAPSHOT_WRITE, .offset = 10, .bytes = blob_new(6) };
-    ck_assert_int_eq(snapshot_do(&b, &write), ERR_CORRUPT); /* longer than announced */
+    ck_assert_int_eq(snapshot_do(&b, &write), ERR_OUT_OF_RANGE); /* longer than announced */
     ck_assert_int_eq(snapshot_do(&b, &begin), OK);
     ck_assert_uint_eq(begin.offset, 10);
     struct snapshot_job abort = { .type = SNAPSHOT_ABORT };
@@ -323,11 +309,13 @@ START_TEST(snapshot_chunks_must_be_contiguous)
 }
 END_TEST
 
-/* Brings `all` as announced by `info`, and expects VERIFY to refuse it and to drop it. */
+/* Brings `all` as announced by `info`, and expects the store to refuse it and to drop it. */
 static void expect_refused(const struct snapshot_info *info, struct blob *all, enum err expected)
 {
-    begin_and_write(info, blob_slice(all), info->size, SNAPSHOT_CHUNK_MAX);
-    enum err err = snapshot_verify(&b);
+    begin_and_write(info, blob_slice(all), 0, 1);
+    struct snapshot_job write = { .type = SNAPSHOT_WRITE,
+                                  .bytes = blob_copy(slice_of(all->data, info->size)) };
+    enum err err = snapshot_do(&b, &write) != OK ? write.err : snapshot_verify(&b);
     ck_assert_msg(err == expected, "expected %s, got %s", err_name(expected), err_name(err));
     struct snapshot_job begin = { .type = SNAPSHOT_BEGIN, .info = *info };
     ck_assert_int_eq(snapshot_do(&b, &begin), OK);
@@ -391,25 +379,87 @@ START_TEST(a_value_corrupted_on_the_sender_is_refused)
 }
 END_TEST
 
-/* Pages that no LMDB has written would end the process that opens them. */
-START_TEST(forged_pages_are_refused)
+START_TEST(a_snapshot_is_read_at_any_offset_before_and_after_it_is_spooled)
 {
-    setup(KIND_LMDB);
-    fill(&a, 26, 40, 700);
     struct snapshot_info info;
+    struct state_stats stats;
+    setup(KIND_LMDB);
+    fill(&a, 26, 150, 5000);
     struct blob *all = snapshot_bytes(&info);
-    for (size_t page = 0; page < all->size; page += 4096) {
-        for (size_t at = 10; at < 24; at += 2) { /* flags, free space, the first nodes */
-            unsigned char before = all->data[page + at];
-            all->data[page + at] = 0x77;
-            info.checksum = checksum(0, blob_slice(all));
-            begin_and_write(&info, blob_slice(all), info.size, SNAPSHOT_CHUNK_MAX);
-            enum err err = snapshot_verify(&b); /* this may be a place that nobody reads */
-            ck_assert_msg(err == ERR_CORRUPT || (err == OK && page < 8192), "%zu: %s", page + at, err_name(err));
-            all->data[page + at] = before;
+    ck_assert_uint_lt(info.size, 150 * 5000 * 101 / 100);
+    struct snapshot_job spool = { .type = SNAPSHOT_SPOOL, .file = take_snapshot(&a).file };
+    for (unsigned is_spooled = 0; is_spooled < 2; is_spooled++) {
+        fill(&a, 27 + is_spooled, 150, 5000);
+        for (uint64_t i = 0; i < 100; i++) {
+            struct snapshot_job read = { .type = SNAPSHOT_READ, .file = spool.file,
+                                         .offset = i * 300007 % info.size, .size = 1 + 997 * i };
+            ck_assert_int_eq(snapshot_do(&a, &read), OK);
+            ck_assert(read.bytes->size == read.size || read.offset + read.bytes->size == info.size);
+            ck_assert(memcmp(read.bytes->data, all->data + read.offset, read.bytes->size) == 0);
+            blob_unref(read.bytes);
         }
+        a.state->ops->stats(a.state, &stats);
+        ck_assert_int_eq(stats.space.pinned_bytes == 0, is_spooled);
+        ck_assert(is_spooled || snapshot_do(&a, &spool) == OK);
     }
+    ck_assert(!exists(&a, "snapshot.spool"));
     blob_unref(all);
+    teardown();
+}
+END_TEST
+
+/* A hash of what a seek and three steps find.  Each bit of `directions` is one of these moves. */
+static uint64_t walk_from(struct state_store *store, const char *start, unsigned directions)
+{
+    struct slice key, value;
+    ck_assert_int_eq(store->ops->read_begin(store), OK);
+    uint64_t hash = store->ops->get(store, TABLE_KEYS, slice_text(start), &value);
+    struct state_cursor *cursor = store->ops->cursor_open(store, TABLE_KEYS);
+    for (unsigned i = 0; i < 4; i++, directions /= 2) {
+        enum err err = i > 0 ? store->ops->step(cursor, directions % 2, &key, &value)
+                             : store->ops->seek(cursor, slice_text(start), directions % 2, &key, &value);
+        hash = err == OK ? checksum(checksum(hash, key), value) : hash + err;
+    }
+    store->ops->cursor_close(cursor);
+    store->ops->read_end(store);
+    return hash;
+}
+
+START_TEST(a_stream_is_searched_in_place_like_a_store)
+{
+    struct snapshot_info info;
+    struct state_store *view = stream_view_new();
+    struct row_decoder decoder = { .take = stream_view_add, .arg = view };
+    setup(KIND_LMDB);
+    fill(&a, 26, 50, 3000);
+    struct blob *all = snapshot_bytes(&info);
+    ck_assert_int_eq(row_decoder_feed(&decoder, blob_slice(all)), OK);
+    for (unsigned i = 0; i < 102; i++) {
+        char key[32];
+        snprintf(key, sizeof key, "key%06u%s", i / 2, i % 2 == 0 ? "" : "+");
+        const char *start = i == 100 ? "" : i == 101 ? "a" : key;
+        for (unsigned directions = 0; directions < 16; directions++)
+            ck_assert_msg(walk_from(view, start, directions) == walk_from(a.state, start, directions),
+                          "from \"%s\" in the directions %x", start, directions);
+    }
+    row_stream_fini(&decoder.stream);
+    view->ops->close(view);
+    blob_unref(all);
+    teardown();
+}
+END_TEST
+
+START_TEST(a_rewrite_packs_the_pages)
+{
+    struct state_stats before, after;
+    setup(KIND_LMDB);
+    fill(&a, 26, 3000, 300);
+    fill(&a, 27, 3000, 100);
+    a.state->ops->stats(a.state, &before);
+    ck_assert_int_eq(rewrite_state(&a), OK);
+    a.state->ops->stats(a.state, &after);
+    ck_assert_uint_lt(after.used_bytes, before.used_bytes / 2);
+    ck_assert_uint_lt(after.space.file_bytes, before.used_bytes / 2);
     teardown();
 }
 END_TEST
@@ -443,9 +493,12 @@ START_TEST(the_state_machine_checks_can_refuse_a_snapshot)
     for (int i = 0; i < 3; i++) {
         load_result = i == 0 ? ERR_CORRUPT : OK;
         rows_decode = i != 1;
-        snapshot_transfer(&a, &b, SNAPSHOT_CHUNK_MAX, &info);
-        struct snapshot_job verify = { .type = SNAPSHOT_VERIFY, .checks = &checks };
-        ck_assert_int_eq(snapshot_do(&b, &verify), i < 2 ? ERR_CORRUPT : OK);
+        struct snapshot_job write = { .type = SNAPSHOT_WRITE, .bytes = snapshot_bytes(&info) };
+        struct snapshot_job job = { .type = SNAPSHOT_BEGIN, .info = info, .checks = &checks };
+        ck_assert_int_eq(snapshot_do(&b, &job), OK);
+        ck_assert_int_eq(snapshot_do(&b, &write), rows_decode ? OK : ERR_CORRUPT);
+        job.type = SNAPSHOT_VERIFY;
+        ck_assert_int_eq(snapshot_do(&b, &job), rows_decode ? load_result : ERR_NOT_FOUND);
     }
     snapshot_install(&b, &info, 1);
     expect_value(&b, TABLE_META, "applied_index", "26");
@@ -502,6 +555,11 @@ START_TEST(closing_does_not_wait_for_a_verification_and_keeps_what_has_arrived)
     fill(&a, 26, 1000, 700);
     snapshot_transfer(&a, &b, SNAPSHOT_CHUNK_MAX, &info);
     held.in_load = _i / 2 == 1;
+    if (is_incoming && !held.in_load) { /* it verifies rows when it resumes */
+        harness_reopen(&b);
+        job.type = SNAPSHOT_BEGIN;
+        job.info = info;
+    }
     held.rows_after = 0;
     atomic_store(&held.has_arrived, false);
     h->snapshots->ops->submit(h->snapshots, &job);
@@ -602,7 +660,9 @@ int main(void)
     tcase_add_loop_test(tcase, a_snapshot_describes_its_contents, 0, KINDS);
     tcase_add_loop_test(tcase, a_snapshot_is_unaffected_by_later_writes, 0, KINDS);
     tcase_add_loop_test(tcase, the_number_of_outgoing_snapshots_is_bounded, 0, KINDS);
-    tcase_add_test(tcase, snapshots_left_by_a_killed_process_are_removed);
+    tcase_add_test(tcase, a_snapshot_is_read_at_any_offset_before_and_after_it_is_spooled);
+    tcase_add_test(tcase, a_stream_is_searched_in_place_like_a_store);
+    tcase_add_test(tcase, a_rewrite_packs_the_pages);
     tcase_add_loop_test(tcase, an_installed_snapshot_replaces_the_state, 0, KINDS);
     tcase_add_loop_test(tcase, repeated_snapshot_installs_leave_outgoing_snapshots_intact, 0,
                         KINDS);
@@ -611,7 +671,6 @@ int main(void)
     tcase_add_loop_test(tcase, corrupt_bytes_are_refused, 0, KINDS);
     tcase_add_loop_test(tcase, a_value_corrupted_on_the_sender_is_refused, 0, KINDS);
     tcase_add_test(tcase, a_snapshot_has_no_trace_of_deleted_rows);
-    tcase_add_test(tcase, forged_pages_are_refused);
     tcase_add_test(tcase, the_state_machine_checks_can_refuse_a_snapshot);
     tcase_add_loop_test(tcase, closing_does_not_wait_for_a_verification_and_keeps_what_has_arrived,
                         0, 4);

@@ -396,7 +396,7 @@ static struct blob *an_opened_snapshot(struct hostile *h, struct frame *frame)
         frame->snapshot_open_reply.wait_ms = (uint32_t)about(h, 1000);
     } else {
         *info = (struct snapshot_info){ about(h, h->last + 10), a_term(h), about(h, 10), about(h, 3),
-                                        about(h, 7), about(h, 100), about(h, 5) };
+                                        about(h, 7), about(h, 100), about(h, 5), 4096 };
         info->index += info->index == 0;
         info->size += info->size == 0;
         if (one_in(h, 2))

@@ -24,6 +24,7 @@ static void fill(struct frame frames[FRAMES])
     frames[1].snapshot_open_reply.info.digest = 0x1122334455667788;
     frames[1].snapshot_open_reply.info.size = 40960;
     frames[1].snapshot_open_reply.info.checksum = 0x8877665544332211;
+    frames[1].snapshot_open_reply.info.space = 50000;
     frames[1].snapshot_open_reply.configuration = slice_text("members");
     frames[2].type = FRAME_SNAPSHOT_OPEN_REPLY;
     frames[2].snapshot_open_reply.wait_ms = 1000;
@@ -79,6 +80,7 @@ START_TEST(the_frames_of_snapshots_keep_their_fields)
     ck_assert_uint_eq(back[1].snapshot_open_reply.info.digest, 0x1122334455667788);
     ck_assert_uint_eq(back[1].snapshot_open_reply.info.size, 40960);
     ck_assert_uint_eq(back[1].snapshot_open_reply.info.checksum, 0x8877665544332211);
+    ck_assert_uint_eq(back[1].snapshot_open_reply.info.space, 50000);
     expect_slice(back[1].snapshot_open_reply.configuration, slice_text("members"));
     ck_assert_uint_eq(back[2].snapshot_open_reply.file, 0);
     ck_assert_uint_eq(back[2].snapshot_open_reply.wait_ms, 1000);

@@ -59,7 +59,7 @@ function showMembers(info) {
 // ---- this node
 
 async function backUp() {
-  download(await (await request("GET", "snapshot", { redirect: 0 })).blob(), "holdfast-backup.mdb");
+  download(await (await request("GET", "snapshot", { redirect: 0 })).blob(), "holdfast.backup");
 }
 
 function showFigures(status, stats) {

@@ -174,7 +174,7 @@ void defrag_job_done(struct node *node, const struct snapshot_job *job)
 {
     char row[META_TEXT_MAX];
     if (job->err != OK) {
-        fail_to_copy(node, job->err, "data", job->info.size + job->size);
+        fail_to_copy(node, job->err, "data", job->info.space + job->size);
         return;
     }
     ASSERT(job->info.index == statemachine_durable(node->sm));

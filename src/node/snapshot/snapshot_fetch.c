@@ -270,6 +270,7 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
     bool is_dispensable = !node->stateless && fetch->info.index > raft_last_index(node->raft);
     submit(node, (struct snapshot_job){ .type = SNAPSHOT_BEGIN,
                                         .info = fetch->info,
+                                        .checks = &node_state_checks,
                                         .may_discard_state = is_dispensable });
 }
 
@@ -304,7 +305,7 @@ static void on_begun(struct node *node, const struct snapshot_job *job)
     fetch->lacks_space = job->err == ERR_NO_SPACE;
     if (job->err != OK || job->offset > fetch->info.size) {
         log_warn("a snapshot cannot be stored", "err=%s bytes=%" PRIu64 " space=%" PRIu64,
-                 err_name(job->err), fetch->info.size,
+                 err_name(job->err), fetch->info.space,
                  space_last_sample(node)->state.space.snapshot_bytes);
         back_off(node);
         return;
@@ -320,9 +321,26 @@ static void on_begun(struct node *node, const struct snapshot_job *job)
     store_next(node);
 }
 
+static void on_refused(struct node *node, const struct snapshot_job *job)
+{
+    struct fetch *fetch = node->fetch;
+    log_error("a fetched snapshot is damaged and was dropped",
+              "from=%016" PRIx64 " index=%" PRIu64 " err=%s", fetch->from, fetch->info.index,
+              err_name(job->err));
+    node->stats.snapshots_damaged++;
+    struct peer *sender = peers_find(node, fetch->from);
+    if (job->err == ERR_CORRUPT && sender != NULL)
+        sender->damaged_snapshot = fetch->info.checksum;
+    back_off(node);
+}
+
 static void on_written(struct node *node, const struct snapshot_job *job)
 {
     struct fetch *fetch = node->fetch;
+    if (job->err == ERR_CORRUPT) {
+        on_refused(node, job);
+        return;
+    }
     if (job->err != OK) {
         log_warn("a part of a snapshot cannot be stored", "err=%s", err_name(job->err));
         back_off(node);
@@ -364,23 +382,6 @@ static void offer_to_core(struct node *node)
     submit(node, (struct snapshot_job){ .type = SNAPSHOT_ABORT });
 }
 
-static void on_verified(struct node *node, const struct snapshot_job *job)
-{
-    struct fetch *fetch = node->fetch;
-    if (job->err == OK) {
-        offer_to_core(node);
-        return;
-    }
-    log_error("a fetched snapshot is damaged and was dropped",
-              "from=%016" PRIx64 " index=%" PRIu64 " err=%s", fetch->from, fetch->info.index,
-              err_name(job->err));
-    node->stats.snapshots_damaged++;
-    struct peer *sender = peers_find(node, fetch->from);
-    if (job->err == ERR_CORRUPT && sender != NULL)
-        sender->damaged_snapshot = fetch->info.checksum;
-    back_off(node);
-}
-
 void fetch_done(struct node *node, struct snapshot_job *job)
 {
     struct fetch *fetch = node->fetch;
@@ -392,8 +393,10 @@ void fetch_done(struct node *node, struct snapshot_job *job)
         on_begun(node, job);
     else if (job->type == SNAPSHOT_WRITE && fetch->phase == READING && job->offset == fetch->stored)
         on_written(node, job);
+    else if (job->type == SNAPSHOT_VERIFY && fetch->phase == VERIFYING && job->err == OK)
+        offer_to_core(node);
     else if (job->type == SNAPSHOT_VERIFY && fetch->phase == VERIFYING)
-        on_verified(node, job);
+        on_refused(node, job);
 }
 
 /* ---- work per loop iteration */
@@ -439,7 +442,7 @@ void fetch_run(struct node *node)
         fetch->begun_ms = now;
         reopen(node);
     }
-    if (fetch->phase == VERIFYING || fetch->phase >= SAVING) {
+    if (fetch->phase == BEGINNING || fetch->phase >= VERIFYING) {
         send_keepalive(node, now);
         return;
     }
@@ -467,7 +470,7 @@ uint64_t fetch_deadline(const struct node *node)
 {
     const struct fetch *fetch = node->fetch;
     uint64_t late = timeouts(node, RETRY_TIMEOUTS);
-    if (fetch->phase == IDLE || fetch->phase == BEGINNING || node->stopping)
+    if (fetch->phase == IDLE || node->stopping)
         return next_attempt_ms(node);
     if (fetch->phase != READING)
         return fetch->asked_ms + late;

@@ -2,8 +2,8 @@
  *
  * A snapshot has receivers: followers and backups.  A follower needs a state that the leader's log
  * continues from; a backup needs all that was applied when it was asked for.  One snapshot can
- * serve several.  The snapshot store's thread does the work on files.  Transfers to followers are
- * rate-limited, so that clients hardly notice, and a follower that is silent for too long loses its
+ * serve several.  The snapshot store's thread does the work on files.  Transfers slow down
+ * while they delay commits (transfer_pace.h), and a follower that is silent for too long loses its
  * slot.  A transfer is ended if it holds space that writes need. */
 #include "snapshots.h"
 
@@ -11,6 +11,7 @@
 #include "../membership/configs.h"
 #include "../peers.h"
 #include "../replication/raft_core.h"
+#include "transfer_pace.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -25,12 +26,14 @@ enum {
     IDLE_TIMEOUTS = 20,    /* election timeouts without a request: the follower is gone */
     STALL_MS = 30 * 1000,  /* without a read: a backup gives way to others, and to writes */
     PINNED_BYTES_MIN = 1024 * 1024, /* a streamed snapshot may pin this much even on a full disk */
+    SPOOL_PART = 4,                 /* it moves to a file once it pins this part of its own size */
     /* pause between snapshots for followers, as a multiple of the last one's time */
     CREATE_PAUSE = 3,
 };
 
 struct snapshot {
     enum { FILE_NONE, FILE_CREATING, FILE_READY, FILE_DROPPING } state;
+    bool cannot_spool;
     bool damaged; /* a follower found it corrupt or unusable: not offered again */
     uint64_t file, used_ms;
     struct snapshot_info info;  /* CREATING: it will hold info.index, or more */
@@ -39,6 +42,7 @@ struct snapshot {
     uint64_t pinned_bytes;      /* of the state, when it was ready */
     struct blob *configuration; /* as of info.index; NULL: none is known */
     struct snapshot_job job;    /* COPY or DROP */
+    struct snapshot_job spool;  /* submitted at most once */
 };
 
 struct receiver {
@@ -72,6 +76,7 @@ struct snapshot_sender {
     uint32_t n_backups;
     uint32_t first_chunk; /* the chunk that is looked at first */
     uint64_t next_us;     /* when a follower's next chunk may be read; up to BURST_US in the past */
+    struct transfer_pace pace;
     uint64_t sweep_ms;
     /* a follower that rejects every snapshot must not keep the disk busy */
     uint64_t next_snapshot_ms;
@@ -221,7 +226,8 @@ static uint64_t state_replacements(const struct node *node)
     return node->stats.snapshots_installed + node->stats.defrags;
 }
 
-static void create_snapshot(struct node *node, struct snapshot *snapshot)
+/* A follower runs the state machine's checks itself; the client of a backup may not. */
+static void create_snapshot(struct node *node, struct snapshot *snapshot, bool is_backup)
 {
     *snapshot = (struct snapshot){ .state = FILE_CREATING,
                                    .info.index = statemachine_durable(node->sm),
@@ -229,7 +235,7 @@ static void create_snapshot(struct node *node, struct snapshot *snapshot)
                                    .replacements = state_replacements(node),
                                    .used_ms = node_now(node) };
     snapshot->job = (struct snapshot_job){ .type = SNAPSHOT_COPY,
-                                           .checks = &node_state_checks,
+                                           .checks = is_backup ? &node_state_checks : NULL,
                                            .user = snapshot };
     node->snapshots->ops->submit(node->snapshots, &snapshot->job);
 }
@@ -247,10 +253,11 @@ static bool is_usable_by(const struct node *node, const struct snapshot *snapsho
     if (snapshot->damaged || (!ready && snapshot->state != FILE_CREATING))
         return false;
     if (receiver->follower == 0)
-        return snapshot->info.index >= receiver->applied && snapshot->swept >= receiver->compacted;
+        return snapshot->job.checks != NULL && snapshot->info.index >= receiver->applied &&
+               snapshot->swept >= receiver->compacted;
     return !ready ||
            (snapshot->info.index + 1 >= raft_first_index(node->raft) &&
-            snapshot->info.index > receiver->applied && fits(receiver, snapshot->info.size));
+            snapshot->info.index > receiver->applied && fits(receiver, snapshot->info.space));
 }
 
 /* A snapshot from before this index is useless to a follower (take_configuration), and a new member
@@ -322,7 +329,7 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
         if (slot == NULL || paused || !is_flushed_for(node, receiver) || node->installing ||
             !fits(receiver, space_last_sample(node)->state.used_bytes))
             return false;
-        create_snapshot(node, slot);
+        create_snapshot(node, slot, receiver->follower == 0);
         chosen = slot;
     }
     receiver->snapshot = chosen;
@@ -444,26 +451,36 @@ static void begin_backup(struct node *node, struct op *op)
 
 /* ---- chunks */
 
-/* Round-robin; a backup does not count against the rate. */
+/* --snapshot-rate does not apply to backups. */
+static bool is_capped(const struct node *node, const struct chunk *chunk)
+{
+    return node->config.snapshot_rate > 0 && chunk->receiver->follower != 0;
+}
+
+static uint64_t chunk_due_us(const struct node *node, const struct chunk *chunk)
+{
+    return max_u64(node->sender->pace.next_us, is_capped(node, chunk) ? node->sender->next_us : 0);
+}
+
+/* Round-robin. */
 static void read_chunks(struct node *node)
 {
     struct snapshot_sender *s = node->sender;
     uint64_t rate = node->config.snapshot_rate, now_us = 1000 * node_now(node);
     for (uint32_t i = 0, first = s->first_chunk; i < CHUNKS_MAX; i++) {
         struct chunk *chunk = &s->chunks[(first + i) % CHUNKS_MAX];
-        bool limited = rate > 0 && chunk->state == CHUNK_WAITING && chunk->receiver->follower != 0;
-        if (chunk->state != CHUNK_WAITING || (limited && s->next_us > now_us))
+        if (chunk->state != CHUNK_WAITING || chunk_due_us(node, chunk) > now_us)
             continue;
         if (chunk->receiver->number != chunk->number) { /* it is gone */
             chunk->state = CHUNK_NONE;
             continue;
         }
-        if (limited) {
-            uint64_t burst = now_us > BURST_US ? now_us - BURST_US : 0;
+        if (is_capped(node, chunk))
             s->next_us =
-                (s->next_us > burst ? s->next_us : burst) + chunk->job.size * 1000000 / rate;
+                max_u64(s->next_us, excess(now_us, BURST_US)) + chunk->job.size * 1000000 / rate;
+        transfer_pace_charge(&s->pace, now_us, chunk->job.size);
+        if (chunk_due_us(node, chunk) > now_us)
             s->first_chunk = (first + i + 1) % CHUNKS_MAX;
-        }
         chunk->state = CHUNK_READING;
         node->snapshots->ops->submit(node->snapshots, &chunk->job);
     }
@@ -593,6 +610,10 @@ void sender_job_done(struct node *node, struct snapshot_job *job)
         on_created(node, snapshot);
         if (job->err == ERR_CORRUPT)
             node_damaged(node, job->err);
+    } else if (job->type == SNAPSHOT_SPOOL) {
+        snapshot->job.streamed = snapshot->cannot_spool = job->err != OK;
+        if (job->err == OK)
+            log_info("moved a snapshot to a temporary file", "bytes=%" PRIu64, snapshot->info.size);
     } else {
         blob_unref(snapshot->configuration);
         *snapshot = (struct snapshot){ 0 };
@@ -618,6 +639,20 @@ static bool is_pinning(const struct node *node, const struct snapshot *snapshot)
            snapshot->replacements == state_replacements(node);
 }
 
+static void spool_if_pinning(struct node *node, struct snapshot *snapshot)
+{
+    const struct space_sample *space = space_last_sample(node);
+    uint64_t allowed =
+        snapshot->pinned_bytes + max_u64(snapshot->info.size / SPOOL_PART, PINNED_BYTES_MIN);
+    bool is_due = space->state.space.pinned_bytes > min_u64(allowed, space->report.free_bytes) ||
+                  space_is_stalled(node);
+    if (!is_due || !is_pinning(node, snapshot) || snapshot->spool.file != 0)
+        return;
+    snapshot->spool =
+        (struct snapshot_job){ .type = SNAPSHOT_SPOOL, .file = snapshot->file, .user = snapshot };
+    node->snapshots->ops->submit(node->snapshots, &snapshot->spool);
+}
+
 /* It holds more space than is left for writes.  A file does not grow, so it may stay while the
  * receiver makes progress. */
 static bool endangers_writes(const struct node *node, const struct receiver *receiver)
@@ -626,6 +661,8 @@ static bool endangers_writes(const struct node *node, const struct receiver *rec
     const struct snapshot *snapshot = receiver->snapshot;
     bool pins = is_pinning(node, snapshot);
     uint64_t held = pins ? space->state.space.pinned_bytes : snapshot->info.size;
+    if (pins && !snapshot->cannot_spool)
+        return false;
     if (pins && space_is_stalled(node))
         return true;
     return held > space->report.free_bytes &&
@@ -675,12 +712,17 @@ void sender_run(struct node *node)
     uint64_t now = node_now(node);
     for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX && s->n_backups > 0; i++)
         run_backup(node, &s->receivers[i]);
+    const struct histogram *log_us = &node->stats.log_us, *quorum_us = &node->stats.replicate_us;
+    transfer_pace_update(&s->pace, 1000 * now, log_us->count + quorum_us->count,
+                         log_us->total + quorum_us->total, has_snapshots(s));
     if (!has_snapshots(s))
         return;
     if (now >= s->sweep_ms || space_last_sample(node)->is_tight) {
         s->sweep_ms = now + idle_ms(node) / 8;
         sweep(node, now);
     }
+    for (int i = 0; i < SNAPSHOT_FILES_MAX; i++)
+        spool_if_pinning(node, &s->files[i]);
     read_chunks(node);
 }
 
@@ -689,10 +731,11 @@ uint64_t sender_deadline(const struct node *node)
     struct snapshot_sender *s = node->sender;
     if (!has_snapshots(s))
         return UINT64_MAX;
+    uint64_t due_ms = s->sweep_ms;
     for (int i = 0; i < CHUNKS_MAX; i++)
         if (s->chunks[i].state == CHUNK_WAITING)
-            return min_u64(s->sweep_ms, s->next_us / 1000 + 1);
-    return s->sweep_ms;
+            due_ms = min_u64(due_ms, chunk_due_us(node, &s->chunks[i]) / 1000 + 1);
+    return due_ms;
 }
 
 raft_index sender_oldest_index(const struct node *node, uint64_t *size)

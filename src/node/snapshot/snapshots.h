@@ -11,7 +11,7 @@ void sender_start(struct node *node);
 void sender_fini(struct node *node); /* backups end with ERR_SHUTTING_DOWN */
 void sender_run(struct node *node);
 uint64_t sender_deadline(const struct node *node);
-void sender_job_done(struct node *node, struct snapshot_job *job); /* COPY, READ, DROP */
+void sender_job_done(struct node *node, struct snapshot_job *job); /* COPY, READ, SPOOL, DROP */
 
 void sender_on_open(struct node *node, raft_id from, const struct frame *frame);
 void sender_on_read(struct node *node, raft_id from, const struct frame *frame);

@@ -6,19 +6,16 @@
 #include "create.h"
 #include "../crash_point.h"
 #include "../files.h"
+#include "../lmdb/bulk_load.h"
 #include "../lmdb/long_keys.h"
 #include "../lmdb/state_env.h"
 #include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
-
-#include <holdfast/file_user.h>
+#include "../snapshot/state_stream.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 static void move_into_place(int *code, const char *path, const char *name)
 {
@@ -61,17 +58,11 @@ static const char *const membership_rows[] = { "configuration", "initial_configu
 
 static void write_state(struct lmdb_txn *txn, const struct creation *creation)
 {
-    struct meta_put rows[3];
-    char incarnation[INCARNATION_TEXT];
-    meta_incarnation_text(creation->identity->incarnation, incarnation);
-    meta_put_text(&rows[0], "format", STATE_FORMAT);
-    meta_put_text(&rows[1], "incarnation", incarnation); /* pairs it with its log */
-    meta_of_cluster(creation->identity->cluster, &rows[2]);
+    struct meta_put cluster;
     MDB_dbi dbis[STATE_DATABASES];
-    for (unsigned i = 0; i < STATE_DATABASES; i++)
-        dbis[i] = lmdb_txn_database(txn, state_table_names[i], MDB_CREATE);
-    for (unsigned i = 0; i < 3; i++)
-        lmdb_txn_put_state_meta(txn, dbis[TABLE_META], &rows[i]);
+    state_env_create(txn, creation->identity, dbis);
+    meta_of_cluster(creation->identity->cluster, &cluster);
+    lmdb_txn_put_state_meta(txn, dbis[TABLE_META], &cluster);
     for (unsigned i = 0; creation->adopt && i < sizeof membership_rows / sizeof *membership_rows;
          i++)
         table_delete(txn, dbis, TABLE_META, slice_text(membership_rows[i]));
@@ -100,38 +91,42 @@ static enum err create_one(const char *path, fill_fn *fill, const struct creatio
     return code == 0 ? OK : storage_fail_code(message, code, "create", path);
 }
 
-/* The snapshot's pages become the state's file. */
-static enum err copy_snapshot(const char *state, const char *snapshot, char *message)
+struct copy {
+    struct bulk_load load;
+    const struct adoption *adopt;
+    uint64_t done_bytes;
+};
+
+static enum err copy_row(void *arg, const struct stream_row *row)
 {
-    char file[ENV_PATH_MAX];
-    MDB_env *env;
-    file_user_suspend();
-    int code = lmdb_open_snapshot(snapshot, &env);
-    file_user_resume();
-    if (code != 0)
-        return storage_fail_code(message, code, "read", snapshot);
-    code = files_join(file, state, "data.mdb");
-    int fd = code == 0 ? open(file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, files_mode(0600)) : -1;
-    if (fd < 0 && code == 0)
-        code = errno;
-    if (code == 0)
-        code = lmdb_copy(env, fd);
-    lmdb_env_close(env);
-    if (fd >= 0)
-        close(fd);
-    return code == 0 ? OK : storage_fail_code(message, code, "write", state);
+    struct copy *copy = arg;
+    if (copy->adopt->progress != NULL && copy->load.pending_bytes == 0)
+        copy->adopt->progress(copy->adopt->arg, copy->done_bytes);
+    copy->done_bytes += ROW_HEADER_SIZE + row->key.size + row->value.size;
+    bulk_load_state_row(&copy->load, row);
+    return bulk_load_step(&copy->load);
 }
 
-static void ignore_wake(void *arg)
+static enum err copy_snapshot(const char *state, const struct creation *creation, char *message)
 {
-    (void)arg;
+    const struct snapshot_file *file = creation->snapshot;
+    struct copy copy = { .adopt = creation->adopt };
+    bulk_load_open(&copy.load, state, "data.mdb", 0, file->info.space);
+    state_env_create(&copy.load.txn, creation->identity, copy.load.dbis);
+    enum err err = state_stream_scan(file->store, NULL, copy_row, &copy);
+    if (err == OK)
+        err = bulk_load_finish(&copy.load, 0);
+    int code = copy.load.txn.code != 0 ? copy.load.txn.code : EIO;
+    bulk_load_close(&copy.load);
+    if (checksum(0, slice_of(file->map, file->info.size)) != file->info.checksum)
+        return storage_fail(message, ERR_IO, "the backup changed while it was read; try again");
+    return err == OK ? OK : storage_fail_code(message, code, "write", state);
 }
 
 static enum err edit_state(const char *path, const struct creation *creation, char *message)
 {
     const struct adoption *adopt = creation->adopt;
-    const struct storage_options options = { .state_map_bytes = adopt->state_map_bytes,
-                                             .wake = ignore_wake };
+    const struct storage_options options = { .state_map_bytes = adopt->state_map_bytes };
     char creating[ENV_PATH_MAX];
     struct data_directory dir = { .path = creating, .identity = *creation->identity };
     struct state_store *state;
@@ -162,7 +157,7 @@ static enum err build(const char *path, const struct creation *creation, char *m
         return storage_fail_code(message, code, "create a node in", path);
     enum err err = create_one(log, write_log, creation, message);
     if (err == OK && creation->snapshot != NULL)
-        err = copy_snapshot(state, creation->snapshot, message);
+        err = copy_snapshot(state, creation, message);
     if (err == OK)
         err = create_one(state, write_state, creation, message);
     if (err == OK && creation->adopt != NULL && creation->adopt->edit != NULL)
@@ -238,7 +233,6 @@ enum err create_undo(const char *path, char *message)
     files_sync(&code, path, ".");
     files_move(&code, path, "log", CREATING_DIRECTORY "/log");
     files_sync(&code, path, ".");
-    files_remove_directory(&code, path, OUTGOING_DIRECTORY);
     return code == 0 ? create_clean_up(path, false, message)
                      : storage_fail_code(message, code, "clear the data directory", path);
 }

@@ -8,7 +8,7 @@
 
 struct creation {
     const struct identity *identity;
-    const char *snapshot;         /* a verified file with the initial state; NULL: empty */
+    const struct snapshot_file *snapshot; /* the initial state; NULL: empty */
     struct snapshot_info info;    /* of that file; the log begins after it */
     const struct adoption *adopt; /* for a new cluster: drop the file's members; or NULL */
     /* Adds to the new log, in the transaction that creates it; or NULL. */

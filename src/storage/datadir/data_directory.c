@@ -16,7 +16,6 @@
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
-#include <holdfast/verify.h>
 
 #include <dirent.h>
 #include <errno.h>
@@ -290,24 +289,15 @@ static enum err create_from_snapshot(const char *path, struct identity *identity
     return create_environments(path, creation, message);
 }
 
-enum err data_directory_restore(const char *path, struct identity *identity, const char *file,
-                                const struct adoption *adopt, struct snapshot_info *info,
+enum err data_directory_restore(const char *path, struct identity *identity,
+                                const struct snapshot_file *file, const struct adoption *adopt,
                                 char *message)
 {
     struct contents found;
-    struct verifier verifier;
-    struct creation creation = { .identity = identity, .snapshot = file, .adopt = adopt };
+    struct creation creation = { identity, file, file->info, .adopt = adopt };
     struct identity other;
     int fd = -1;
-    verifier_init(&verifier, NULL);
-    enum err err = verify_snapshot(&verifier, file);
-    *info = verifier.info;
-    if (err == OK && adopt == NULL)
-        err = verifier_match(&verifier, info, identity->cluster);
-    if (err != OK)
-        verify_explain(&verifier, file, message);
-    if (err == OK)
-        err = data_directory_act_as_owner(path, message);
+    enum err err = data_directory_act_as_owner(path, message);
     if (err == OK)
         err = ensure_directory(path, &found, message);
     if (err == OK && found.log && data_directory_identity(path, &other, message) == ERR_FOREIGN)
@@ -316,7 +306,6 @@ enum err data_directory_restore(const char *path, struct identity *identity, con
         err = directory_protect(path, message);
     if (err == OK)
         err = directory_lock(path, &fd, message);
-    creation.info = *info;
     if (err == OK)
         err = create_from_snapshot(path, identity, &creation, message);
     if (fd >= 0)

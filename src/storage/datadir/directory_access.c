@@ -32,7 +32,7 @@ bool directory_uses_name(const char *name)
                                          EMPTY_STATE_DIRECTORY,
                                          CREATING_DIRECTORY,
                                          INCOMING_DIRECTORY,
-                                         OUTGOING_DIRECTORY,
+                                         SPOOL_FILE,
                                          CHECK_FILE };
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         if (strcmp(name, names[i]) == 0)

@@ -3,7 +3,6 @@
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
 #include "../snapshot/page_check.h"
-#include "../snapshot/snapshot_info.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../value_checksum.h"
 #include "create.h"
@@ -20,19 +19,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static bool has_files(const char *path, const char *name)
-{
-    char full[ENV_PATH_MAX];
-    struct dirent *entry;
-    bool any = false;
-    DIR *dir = files_join(full, path, name) == 0 ? opendir(full) : NULL;
-    while (dir != NULL && (entry = readdir(dir)) != NULL)
-        any = any || entry->d_name[0] != '.';
-    if (dir != NULL)
-        closedir(dir);
-    return any;
-}
-
 static void classify_entry(struct directory_scan *out, const char *path, const char *name)
 {
     if (strcmp(name, "LOCK") == 0)
@@ -47,8 +33,6 @@ static void classify_entry(struct directory_scan *out, const char *path, const c
         out->old_state = true;
     else if (strcmp(name, INCOMING_DIRECTORY) == 0)
         out->incoming = true;
-    else if (strcmp(name, OUTGOING_DIRECTORY) == 0)
-        out->copies = has_files(path, name);
     else if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && strcmp(name, "lost+found") != 0 &&
              !directory_uses_name(name))
         snprintf(out->other, sizeof out->other, "%s", name);
@@ -56,10 +40,8 @@ static void classify_entry(struct directory_scan *out, const char *path, const c
 
 static void find_incoming(const char *path, struct directory_scan *out)
 {
-    char incoming[ENV_PATH_MAX];
     struct snapshot_progress progress;
-    if (!out->incoming || files_join(incoming, path, INCOMING_DIRECTORY) != 0 ||
-        snapshot_info_read(incoming, &progress) != OK)
+    if (snapshot_info_read(path, &progress) != OK)
         return;
     out->incoming_known = true;
     out->incoming_verified = progress.verified;

@@ -83,7 +83,10 @@ uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t b
 bool allocation_prepare(int fd, uint64_t bytes)
 {
     bytes = howmany(bytes + ALLOCATION_TAIL_BYTES, STEP_BYTES) * STEP_BYTES;
-    return bytes <= files_disk(fd).free_bytes && allocate(&(struct allocation){ 0 }, fd, 0, bytes);
+    struct stat file;
+    return fstat(fd, &file) == 0 &&
+           excess(bytes, (uint64_t)file.st_blocks * S_BLKSIZE) <= files_disk(fd).free_bytes &&
+           allocate(&(struct allocation){ 0 }, fd, 0, bytes);
 }
 
 void allocation_request(struct allocation *allocation, uint64_t bytes)

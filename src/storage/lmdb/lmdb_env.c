@@ -197,7 +197,7 @@ static void on_assertion(MDB_env *env, const char *what)
     panic(EXIT_STATUS_CORRUPT, "a page in %s is damaged (%s)%s", path, what, advice(MDB_CORRUPTED));
 }
 
-static int try_open(const char *path, uint64_t map_bytes, MDB_env **out)
+static int try_open(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out)
 {
     MDB_env *env;
     int code = lmdb_env_create(&env);
@@ -210,10 +210,10 @@ static int try_open(const char *path, uint64_t map_bytes, MDB_env **out)
         code = mdb_env_set_maxreaders(env, ENV_READERS_MAX);
     if (code == 0)
         code = mdb_env_set_assert(env, on_assertion);
-    if (code == 0)
+    if (code == 0 && (flags & MDB_NOLOCK) == 0)
         code = allocate_lock_file(path);
     if (code == 0)
-        code = mdb_env_open(env, path, MDB_NOTLS, files_mode(0600));
+        code = mdb_env_open(env, path, MDB_NOTLS | flags, files_mode(0600));
     if (code == 0)
         code = close_on_exec(env);
     if (code == 0)
@@ -252,43 +252,26 @@ int lmdb_open_existing(const char *path, unsigned flags, uint64_t map_bytes, MDB
     return 0;
 }
 
-int lmdb_open_snapshot(const char *file, MDB_env **out)
+int lmdb_open_with(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out)
 {
-    /* LMDB raises a map size of 1 to the size of the existing pages. */
-    return lmdb_open_existing(file, MDB_NOSUBDIR | MDB_RDONLY | MDB_NOLOCK, 1, out);
-}
-
-int lmdb_copy(MDB_env *env, int fd)
-{
-    int code = mdb_env_copyfd2(env, fd, MDB_CP_COMPACT);
-    if (code == MDB_INCOMPATIBLE) { /* leaked pages: LMDB can only copy without compacting */
-        if (ftruncate(fd, 0) != 0 || lseek(fd, 0, SEEK_SET) != 0)
-            return errno;
-        code = mdb_env_copyfd2(env, fd, 0);
+    uint64_t want = map_bytes > 0 ? map_bytes : lmdb_map_default();
+    int code = try_open(path, flags, want, out);
+    while ((code == ENOMEM || code == EINVAL) && map_bytes == 0 && want / 2 >= map_min) {
+        want /= 2;
+        code = try_open(path, flags, want, out);
     }
+    if (code == 0 && map_bytes == 0 && want < lmdb_map_default())
+        log_warn("address space is limited; using a smaller map", "path=%s map_bytes=%llu", path,
+                 (unsigned long long)want);
     return code;
 }
 
 enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool create, MDB_env **out,
                        char *message)
 {
-    if (!create) {
-        enum err err = must_exist(path, message);
-        if (err != OK)
-            return err;
-    }
-    uint64_t want = map_bytes > 0 ? map_bytes : lmdb_map_default();
-    int code = try_open(path, want, out);
-    while ((code == ENOMEM || code == EINVAL) && map_bytes == 0 && want / 2 >= map_min) {
-        want /= 2;
-        code = try_open(path, want, out);
-    }
-    if (code != 0)
-        return storage_fail_code(message, code, "open", path);
-    if (map_bytes == 0 && want < lmdb_map_default())
-        log_warn("address space is limited; using a smaller map", "path=%s map_bytes=%llu", path,
-                 (unsigned long long)want);
-    return OK;
+    enum err err = create ? OK : must_exist(path, message);
+    int code = err == OK ? lmdb_open_with(path, 0, map_bytes, out) : 0;
+    return code == 0 ? err : storage_fail_code(message, code, "open", path);
 }
 
 /* ---- truncated files */

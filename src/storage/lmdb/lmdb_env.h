@@ -1,4 +1,4 @@
-/* lmdb_env.h - opens, copies and measures LMDB environments, always with the same options. */
+/* lmdb_env.h - opens and measures LMDB environments, always with the same options. */
 #ifndef STORAGE_LMDB_LMDB_ENV_H
 #define STORAGE_LMDB_LMDB_ENV_H
 
@@ -35,16 +35,12 @@ uint64_t lmdb_map_default(void);
  * the address space is too small. */
 MUST_CHECK enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool create, MDB_env **out,
                                   char *message);
+/* The same with further flags, and always with `create`.  Returns LMDB's code. */
+int lmdb_open_with(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out);
 
 /* Opens an existing environment and returns LMDB's code: a directory, or with MDB_NOSUBDIR a file;
  * `flags` are added to MDB_NOTLS.  map_bytes 0: as large as the file says.  Checks the length. */
 int lmdb_open_existing(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out);
-/* Opens a snapshot file for reading.  verify_snapshot must have accepted it. */
-int lmdb_open_snapshot(const char *file, MDB_env **out);
-
-/* Writes the environment to the empty file `fd`, without its free pages.  0, errno or LMDB's
- * code. */
-int lmdb_copy(MDB_env *env, int fd);
 
 /* 0, or LMDB_TRUNCATED: pages that are in use lie beyond the end of the file. */
 int lmdb_check_length(MDB_env *env);

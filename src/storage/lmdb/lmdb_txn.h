@@ -15,6 +15,7 @@ struct lmdb_txn {
     MDB_txn *txn;    /* NULL once it has failed or ended */
     int code;        /* of the first failure; 0: none */
     bool committing; /* all changes were made, and the commit has begun */
+    bool appends;    /* new rows of every table are probably its last */
     /* Open cursors, indexed by database handle (LMDB reserves two); or NULL.  Closed with `txn`. */
     MDB_cursor *cursors[ENV_DBS_MAX + 2];
     struct {

@@ -208,7 +208,7 @@ static enum err replace_file(struct log_lmdb *log)
 {
     char message[STORAGE_MESSAGE_MAX];
     MDB_dbi entries, meta;
-    enum err err = log_rewrite(log->env, log->path);
+    enum err err = log_rewrite(log->env, log->path, commit_stats_get(&log->stats.used_bytes));
     if (err != OK)
         return err;
     if (lmdb_env_open(log->path, lmdb_map_bytes(log->env), false, &log->env, message) != OK)

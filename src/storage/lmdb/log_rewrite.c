@@ -3,17 +3,14 @@
  * Both files have the same rows, so a crash may leave either.  The rename is durable before the
  * next commit, which only the new file gets. */
 #include "log_rewrite.h"
-#include "../crash_point.h"
 #include "../files.h"
 #include "../snapshot/page_check.h"
-#include "../snapshot/page_image.h"
-#include "allocation.h"
+#include "bulk_load.h"
 
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 
-#include <errno.h>
-#include <fcntl.h>
+#include <stdio.h>
 #include <unistd.h>
 
 #define COPY_FILE "copy.mdb"
@@ -29,45 +26,47 @@ int log_rewrite_clean_up(const char *path)
     return code;
 }
 
-static enum err write_copy(const struct image *image, const char *path)
+static void copy_database(void *arg, struct slice name)
 {
-    char file[ENV_PATH_MAX];
-    int code = files_join(file, path, COPY_FILE);
-    if (code != 0)
-        return lmdb_err(code);
-    int fd = open(file, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, files_mode(0600));
-    if (fd < 0)
-        return lmdb_err(errno);
-    bool fits = allocation_prepare(fd, image_size(image) + SPARE_BYTES);
-    enum err err = fits ? image_write(image, fd) : ERR_NO_SPACE;
-    crash_point("log: copied");
-    if (err == OK && fsync(fd) != 0)
-        err = lmdb_err(errno);
-    if (err == OK && pages_check(fd, &(struct page_visitor){ 0 }) != OK)
-        err = ERR_IO;
-    close(fd);
-    return err;
+    struct bulk_load *load = arg;
+    char text[META_KEY_MAX];
+    snprintf(text, sizeof text, "%.*s", (int)name.size, (const char *)name.data);
+    load->dbis[0] = lmdb_txn_database(&load->txn, text, MDB_CREATE);
 }
 
-static enum err copy_log(MDB_env *env, const char *path)
+static void copy_row(void *arg, struct slice key, struct slice value)
 {
-    int fd;
-    struct image *image = image_new();
-    enum err err = lmdb_err(mdb_env_get_fd(env, &fd));
+    struct bulk_load *load = arg;
+    unsigned char *out = lmdb_txn_reserve(&load->txn, load->dbis[0], key, value.size, true);
+    if (out != NULL)
+        slice_copy(out, value);
+    load->pending_bytes += value.size;
+    bulk_load_step(load);
+}
+
+static enum err copy_log(MDB_env *env, const char *path, uint64_t used_bytes)
+{
+    struct bulk_load load;
+    const struct page_visitor visitor = { copy_database, copy_row, .arg = &load };
+    int fd, code = log_rewrite_clean_up(path);
+    if (code != 0 || (code = mdb_env_get_fd(env, &fd)) != 0)
+        return lmdb_err(code);
+    bulk_load_open(&load, path, COPY_FILE, lmdb_map_bytes(env), used_bytes + SPARE_BYTES);
+    enum err err = pages_check(fd, &visitor);
     if (err == OK)
-        err = pages_check(fd, &(struct page_visitor){ .image = image });
-    if (err == OK)
-        err = write_copy(image, path);
-    image_free(image);
+        err = bulk_load_finish(&load, SPARE_BYTES);
+    if (err == OK && pages_check(load.fd, &(struct page_visitor){ 0 }) != OK)
+        err = ERR_IO;
+    bulk_load_close(&load);
     return err;
 }
 
 /* The new environment gets a lock file of its own, because the old one stays open for a moment.
  * LMDB opens that file first, so in this order no tool pairs the new lock with the old data. */
-enum err log_rewrite(MDB_env *env, const char *path)
+enum err log_rewrite(MDB_env *env, const char *path, uint64_t used_bytes)
 {
     int code = 0;
-    enum err err = copy_log(env, path);
+    enum err err = copy_log(env, path, used_bytes);
     if (err != OK) {
         if (log_rewrite_clean_up(path) != 0)
             log_warn("a broken copy could not be removed", "path=%s", path);

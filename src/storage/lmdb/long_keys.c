@@ -207,7 +207,8 @@ static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, stru
         write_parts(txn, dbis, change, id);
         size = sizeof id;
     }
-    unsigned char *out = lmdb_txn_insert(txn, dbi, row, size, dbi == dbis[TABLE_REVISIONS], &old);
+    bool is_last = txn->appends || dbi == dbis[TABLE_REVISIONS];
+    unsigned char *out = lmdb_txn_insert(txn, dbi, row, size, is_last, &old);
     if (txn->code != 0)
         return;
     if (out == NULL)

@@ -25,12 +25,16 @@ void paced_flush_enable(bool enabled)
     paced = enabled;
 }
 
-int paced_flush_step(int fd, uint64_t offset, uint64_t size)
+static int write_range(int fd, uint64_t offset, uint64_t size, unsigned wait_flag)
 {
-    const unsigned write_and_wait = SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
-    if (sync_file_range(fd, (off_t)offset, (off_t)size, write_and_wait) == 0)
+    if (sync_file_range(fd, (off_t)offset, (off_t)size, SYNC_FILE_RANGE_WRITE | wait_flag) == 0)
         return 0;
     return errno == ENOSYS || errno == EPERM ? 0 : errno; /* a sandbox may refuse the call */
+}
+
+int paced_flush_start(int fd)
+{
+    return write_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE);
 }
 
 static int write_in_steps(int fd)
@@ -40,7 +44,7 @@ static int write_in_steps(int fd)
         return -1;
     uint64_t size = (uint64_t)file.st_size, step = (size / STEP_BYTES / STEPS_MAX + 1) * STEP_BYTES;
     for (uint64_t at = 0; at < size; at += step)
-        if (paced_flush_step(fd, at, step) != 0)
+        if (write_range(fd, at, step, SYNC_FILE_RANGE_WAIT_AFTER) != 0)
             return -1;
     return 0;
 }

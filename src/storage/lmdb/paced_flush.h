@@ -12,8 +12,8 @@
 /* Whether this thread's calls of fdatasync are paced, including those that LMDB makes. */
 void paced_flush_enable(bool enabled);
 
-/* Hands the changed pages of a range (size 0: up to the end) to the disk, and waits.  That makes
+/* Waits for the pages of the previous call, and hands the changed ones to the disk.  That makes
  * nothing durable.  0 or errno, which must not be lost: the kernel reports it only once. */
-int paced_flush_step(int fd, uint64_t offset, uint64_t size);
+int paced_flush_start(int fd);
 
 #endif

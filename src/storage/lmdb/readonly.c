@@ -345,8 +345,10 @@ enum err readonly_verify(struct readonly *readonly, struct verifier *verifier)
         err = verify_pages(verifier, fd);
     else
         snprintf(verifier->fault, sizeof verifier->fault, "cannot be read: %s", err_text(err));
+    if (err == OK)
+        err = verifier_load(verifier, readonly_store(readonly, &(uint64_t){ 0 }));
     readonly_end(readonly);
-    return err == OK ? verify_load(verifier, readonly->env) : err;
+    return err;
 }
 
 /* ---- statistics */

@@ -2,7 +2,6 @@
  * environment that a snapshot has replaced stays open for as long as a thread still reads it. */
 #include "state_env.h"
 #include "../meta_rows.h"
-#include "lmdb_txn.h"
 
 #include <stdlib.h>
 
@@ -28,6 +27,16 @@ static void put_cluster(struct lmdb_txn *txn, MDB_dbi meta, uint64_t cluster)
     meta_of_cluster(cluster, &row);
     if (txn->code == 0 && mdb_get(txn->txn, meta, &key, &value) == MDB_NOTFOUND)
         lmdb_txn_put_state_meta(txn, meta, &row);
+}
+
+void state_env_create(struct lmdb_txn *txn, const struct identity *identity, MDB_dbi *dbis)
+{
+    struct meta_put format = { "format", STATE_FORMAT }, incarnation = { .key = "incarnation" };
+    meta_incarnation_text(identity->incarnation, incarnation.text);
+    for (unsigned i = 0; i < STATE_DATABASES; i++)
+        dbis[i] = lmdb_txn_database(txn, state_table_names[i], MDB_CREATE);
+    lmdb_txn_put_state_meta(txn, dbis[TABLE_META], &format);
+    lmdb_txn_put_state_meta(txn, dbis[TABLE_META], &incarnation);
 }
 
 enum err state_env_open(const char *path, uint64_t map_bytes, uint64_t cluster,

@@ -3,7 +3,7 @@
 #ifndef STORAGE_LMDB_STATE_ENV_H
 #define STORAGE_LMDB_STATE_ENV_H
 
-#include "lmdb_env.h"
+#include "lmdb_txn.h"
 
 #include <stdatomic.h>
 
@@ -17,6 +17,8 @@ struct state_env {
 
 extern const char *const state_table_names[STATE_DATABASES];
 
+/* Creates the databases of a state, and the rows that pair it with the log of this node. */
+void state_env_create(struct lmdb_txn *txn, const struct identity *identity, MDB_dbi *dbis);
 /* The environment in directory `path`, with one reference.  `cluster` is written into its `meta` if
  * that row is missing, as after a recovery. */
 MUST_CHECK enum err state_env_open(const char *path, uint64_t map_bytes, uint64_t cluster,
@@ -31,7 +33,7 @@ struct state_env *state_lmdb_env(struct state_store *store);
  * in which env->dbis must be open.  Both are borrowed.  Any thread. */
 struct state_store *state_lmdb_view_new(struct state_env *env);
 void state_lmdb_view_set(struct state_store *view, MDB_txn *txn);
-/* Calls `load` with a store that reads one transaction of `env`, and returns its result. */
-MUST_CHECK enum err state_lmdb_trial_load(MDB_env *env, enum err (*load)(struct state_store *));
+/* Such a store on a data file whose pages are sound, and do not change.  0 or LMDB's code. */
+int state_lmdb_view_open(const char *file, struct state_store **out, uint64_t *used_bytes);
 
 #endif

@@ -57,6 +57,7 @@ struct state_lmdb {
     size_t copies_capacity;
     struct parts_reader parts;
     bool reading;
+    bool owns_txn;    /* a view that has opened its own file */
     unsigned cursors; /* open; none outlives its read */
 };
 
@@ -585,6 +586,10 @@ static enum err view_step(struct state_cursor *cursor, bool backward, struct sli
 
 static void view_close(struct state_store *store)
 {
+    if (self(store)->owns_txn) {
+        mdb_txn_abort(self(store)->txn);
+        state_env_unref(self(store)->env);
+    }
     free(self(store)->copies);
     free(store);
 }
@@ -619,19 +624,25 @@ void state_lmdb_view_set(struct state_store *view, MDB_txn *txn)
     view->exceeds_memory = atomic_load(&state->env->exceeds_memory);
 }
 
-enum err state_lmdb_trial_load(MDB_env *lmdb, enum err (*load_state)(struct state_store *))
+int state_lmdb_view_open(const char *file, struct state_store **out, uint64_t *used_bytes)
 {
-    struct state_env env = { .env = lmdb };
-    MDB_txn *txn;
-    int code = mdb_txn_begin(lmdb, NULL, MDB_RDONLY, &txn);
+    MDB_env *lmdb;
+    /* LMDB raises a map size of 1 to the size of the existing pages. */
+    int code = lmdb_open_existing(file, MDB_NOSUBDIR | MDB_RDONLY | MDB_NOLOCK, 1, &lmdb);
     if (code != 0)
-        return lmdb_err(code);
+        return code;
+    struct state_env *env = state_env_ref(memory_new(sizeof *env));
+    env->env = lmdb;
+    struct state_lmdb *view = self(state_lmdb_view_new(env));
+    view->owns_txn = true;
+    code = mdb_txn_begin(lmdb, NULL, MDB_RDONLY, &view->txn);
     for (unsigned i = 0; code == 0 && i < STATE_DATABASES; i++)
-        code = mdb_dbi_open(txn, state_table_names[i], 0, &env.dbis[i]);
-    struct state_store *view = state_lmdb_view_new(&env);
-    state_lmdb_view_set(view, txn);
-    enum err err = code == 0 ? load_state(view) : lmdb_err(code);
-    view_close(view);
-    mdb_txn_abort(txn);
-    return err;
+        code = mdb_dbi_open(view->txn, state_table_names[i], 0, &env->dbis[i]);
+    if (code != 0) {
+        view_close(&view->base);
+        return code;
+    }
+    *used_bytes = lmdb_used_bytes(view->txn, env->dbis, STATE_DATABASES);
+    state_lmdb_view_set(*out = &view->base, view->txn);
+    return 0;
 }

@@ -3,6 +3,7 @@
  * tests/support/memory_faults.c controls when jobs are written and what a crash loses. */
 #include "memory_disk.h"
 #include "../meta_rows.h"
+#include "../snapshot/state_stream.h"
 #include "../value_checksum.h"
 
 #include <holdfast/clock.h>
@@ -147,7 +148,7 @@ struct memory_row *memory_table_prev(struct memory_row *row)
     return RB_PREV(memory_table, NULL, row);
 }
 
-struct memory_row *memory_row_new(struct slice key, size_t stored_size)
+static struct memory_row *memory_row_new(struct slice key, size_t stored_size)
 {
     struct memory_row *row = memory_new(sizeof *row + key.size);
     memcpy(row + 1, key.data, key.size);
@@ -157,7 +158,7 @@ struct memory_row *memory_row_new(struct slice key, size_t stored_size)
     return row;
 }
 
-size_t memory_row_bytes(const struct memory_row *row)
+static size_t memory_row_bytes(const struct memory_row *row)
 {
     return row->key.size + row->stored_size;
 }
@@ -166,11 +167,6 @@ static void row_free(struct memory_row *row)
 {
     free(row->stored);
     free(row);
-}
-
-void memory_table_insert(struct memory_table *table, struct memory_row *row)
-{
-    RB_INSERT(memory_table, table, row);
 }
 
 void memory_table_delete(struct memory_disk *disk, enum state_table table, struct slice key)
@@ -192,7 +188,7 @@ void memory_table_set(struct memory_disk *disk, enum state_table table, struct s
     struct memory_row *row = RB_FIND(memory_table, &disk->tables[table], &like);
     if (row == NULL) {
         row = memory_row_new(key, stored_size);
-        memory_table_insert(&disk->tables[table], row);
+        RB_INSERT(memory_table, &disk->tables[table], row);
     } else {
         disk->state_bytes -= memory_row_bytes(row);
         free(row->stored);
@@ -215,6 +211,31 @@ void memory_tables_free(struct memory_table tables[STATE_TABLES])
 }
 
 /* ---- the disk */
+
+enum err memory_verify_state(struct memory_disk *disk)
+{
+    struct verifier verifier;
+    verifier_init(&verifier, NULL);
+    for (enum state_table table = 0; table < STATE_TABLES; table++)
+        for (struct memory_row *row = memory_table_first(&disk->tables[table]); row != NULL;
+             row = memory_table_next(row))
+            verifier_add(&verifier, table, row->key, slice_of(row->stored, row->stored_size));
+    return verifier_compare(&verifier);
+}
+
+enum err memory_read_incoming(struct memory_disk *disk, const struct state_checks *checks,
+                              stream_row_fn *take)
+{
+    const struct memory_incoming *in = &disk->incoming;
+    struct stream_reader reader;
+    struct verifier verifier;
+    verifier_init(&verifier, checks);
+    state_stream_read(&reader, &verifier, take, disk);
+    enum err err = row_decoder_feed(&reader.decoder, slice_of(in->bytes, in->size));
+    err = state_stream_end(&reader, err);
+    row_stream_fini(&reader.decoder.stream);
+    return err == OK ? verifier_match(&verifier, &in->info, disk->identity.cluster) : err;
+}
 
 void memory_incoming_drop(struct memory_disk *disk)
 {
@@ -240,6 +261,12 @@ struct memory_disk *memory_disk_new(const struct identity *identity)
     meta_of_vote(0, 0, rows + IDENTITY_ROWS);
     for (unsigned i = 0; i < IDENTITY_ROWS + VOTE_ROWS; i++)
         memory_meta_put(disk, &rows[i]);
+    memory_adopt_state(disk);
+    return disk;
+}
+
+void memory_adopt_state(struct memory_disk *disk)
+{
     char incarnation[INCARNATION_TEXT];
     meta_incarnation_text(disk->identity.incarnation, incarnation);
     memory_table_set(disk, TABLE_META, slice_text("format"), slice_text(STATE_FORMAT));
@@ -247,7 +274,6 @@ struct memory_disk *memory_disk_new(const struct identity *identity)
     struct meta_put cluster;
     meta_of_cluster(disk->identity.cluster, &cluster);
     memory_table_set(disk, TABLE_META, slice_text(cluster.key), slice_text(cluster.text));
-    return disk;
 }
 
 void memory_disk_free(struct memory_disk *disk)

@@ -2,9 +2,7 @@
 #ifndef STORAGE_MEMORY_MEMORY_DISK_H
 #define STORAGE_MEMORY_MEMORY_DISK_H
 
-#include <holdfast/storage.h>
-
-#include <holdfast/storage.h>
+#include <holdfast/verify.h>
 
 #include <bsd/sys/tree.h>
 
@@ -79,11 +77,14 @@ size_t snapshot_memory_unwritten(const struct snapshot_memory *store);
 void snapshot_memory_crash(struct snapshot_memory *store);
 struct slice snapshot_memory_newest(struct snapshot_memory *store); /* size 0: there is none */
 
-/* The incoming, verified snapshot becomes the state; the one before moves to `old`. */
-void memory_install(struct memory_disk *disk, struct memory_table old[STATE_TABLES]);
-/* At opening: finishes the installation that the log's row `install` requests. */
-void memory_finish_install(struct memory_disk *disk);
+/* A store that is only read, and released with free(). */
+struct state_store *state_memory_view(struct memory_disk *disk);
 MUST_CHECK enum err memory_verify_state(struct memory_disk *disk); /* ERR_CORRUPT */
+/* Sets the rows that pair the state with this disk's log. */
+void memory_adopt_state(struct memory_disk *disk);
+/* Verifies the incoming snapshot.  `take`, unless NULL, is called with the disk and each row. */
+MUST_CHECK enum err memory_read_incoming(struct memory_disk *disk,
+                                         const struct state_checks *checks, stream_row_fn *take);
 void memory_incoming_drop(struct memory_disk *disk);
 
 struct store_space memory_space(const struct memory_disk *disk, const struct memory_file *file,
@@ -103,10 +104,6 @@ const struct meta_put *memory_meta_get(const struct memory_disk *disk, const cha
 void memory_table_set(struct memory_disk *disk, enum state_table table, struct slice key,
                       struct slice content);
 void memory_table_delete(struct memory_disk *disk, enum state_table table, struct slice key);
-/* `row` is in no table. */
-void memory_table_insert(struct memory_table *table, struct memory_row *row);
-struct memory_row *memory_row_new(struct slice key, size_t stored_size);
-size_t memory_row_bytes(const struct memory_row *row);
 void memory_tables_free(struct memory_table tables[STATE_TABLES]);
 /* The first row >= key; NULL: none. */
 struct memory_row *memory_table_seek(struct memory_table *table, struct slice key);

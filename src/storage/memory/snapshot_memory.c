@@ -1,19 +1,14 @@
 /* snapshot_memory.c - the snapshot store on a simulated disk.  It has the contract of
- * snapshot_lmdb.c but no thread.
- *
- * A snapshot is the rows of all tables in order, as stored, so equal tables give equal bytes:
- *
- *     table (1), size of key (4), size of stored value (4), key, stored value */
-#include "../meta_rows.h"
+ * snapshot_lmdb.c but no thread.  It keeps whole streams, and reads one when it is complete. */
 #include "../snapshot/snapshot_info.h"
+#include "../snapshot/state_stream.h"
 #include "memory_disk.h"
 
 #include <holdfast/panic.h>
-#include <holdfast/verify.h>
 
 #include <stdlib.h>
 
-enum { ROW_HEAD = 9, SYNC_EVERY = 4096 };
+enum { SYNC_EVERY = 4096 };
 
 struct memory_outgoing {
     uint64_t number; /* 0: a free slot */
@@ -33,78 +28,6 @@ struct snapshot_memory {
 static struct snapshot_memory *self(struct snapshot_store *store)
 {
     return (struct snapshot_memory *)store;
-}
-
-/* ---- tables as bytes */
-
-static struct blob *encode(struct memory_table tables[STATE_TABLES])
-{
-    size_t size = 0;
-    for (unsigned i = 0; i < STATE_TABLES; i++)
-        for (struct memory_row *row = memory_table_first(&tables[i]); row != NULL;
-             row = memory_table_next(row))
-            size += ROW_HEAD + row->key.size + row->stored_size;
-    struct blob *bytes = blob_new(size);
-    unsigned char *at = bytes->data;
-    for (unsigned i = 0; i < STATE_TABLES; i++)
-        for (struct memory_row *row = memory_table_first(&tables[i]); row != NULL;
-             row = memory_table_next(row)) {
-            at[0] = (unsigned char)i;
-            little_endian_put(at + 1, row->key.size, 4);
-            little_endian_put(at + 5, row->stored_size, 4);
-            memcpy(at + ROW_HEAD, row->key.data, row->key.size);
-            memcpy(at + ROW_HEAD + row->key.size, row->stored, row->stored_size);
-            at += ROW_HEAD + row->key.size + row->stored_size;
-        }
-    return bytes;
-}
-
-/* Decodes into empty tables.  False: the bytes are malformed. */
-static bool decode(struct slice bytes, struct memory_table tables[STATE_TABLES])
-{
-    const unsigned char *at = bytes.data;
-    size_t rest = bytes.size;
-    for (unsigned i = 0; i < STATE_TABLES; i++)
-        RB_INIT(&tables[i]);
-    while (rest > 0) {
-        if (rest < ROW_HEAD || at[0] >= STATE_TABLES)
-            return false;
-        size_t key = little_endian_get(at + 1, 4), stored = little_endian_get(at + 5, 4);
-        if (key == 0 || key > STATE_KEY_MAX || rest - ROW_HEAD < key ||
-            rest - ROW_HEAD - key < stored)
-            return false;
-        struct memory_row *row = memory_row_new(slice_of(at + ROW_HEAD, key), stored);
-        memcpy(row->stored, at + ROW_HEAD + key, stored);
-        memory_table_insert(&tables[at[0]], row);
-        at += ROW_HEAD + key + stored;
-        rest -= ROW_HEAD + key + stored;
-    }
-    return true;
-}
-
-static void add_rows(struct verifier *verifier, struct memory_table tables[STATE_TABLES],
-                     enum state_table table)
-{
-    for (struct memory_row *row = memory_table_first(&tables[table]); row != NULL;
-         row = memory_table_next(row))
-        verifier_add(verifier, table, row->key, slice_of(row->stored, row->stored_size));
-}
-
-static struct snapshot_info describe(struct memory_disk *disk)
-{
-    struct verifier verifier;
-    verifier_init(&verifier, NULL);
-    add_rows(&verifier, disk->tables, TABLE_META);
-    return verifier.info;
-}
-
-enum err memory_verify_state(struct memory_disk *disk)
-{
-    struct verifier verifier;
-    verifier_init(&verifier, NULL);
-    for (enum state_table table = 0; table < STATE_TABLES; table++)
-        add_rows(&verifier, disk->tables, table);
-    return verifier_compare(&verifier);
 }
 
 /* ---- outgoing */
@@ -128,21 +51,33 @@ struct slice snapshot_memory_newest(struct snapshot_memory *store)
     return newest;
 }
 
+static enum err append_piece(void *arg, struct slice piece, const struct stream_row *first)
+{
+    struct blob **bytes = arg;
+    (void)first;
+    *bytes = memory_grow(*bytes, 1, sizeof **bytes + (*bytes)->size + piece.size);
+    slice_copy((*bytes)->data + (*bytes)->size, piece);
+    (*bytes)->size += piece.size;
+    return OK;
+}
+
 static enum err create_snapshot(struct snapshot_memory *store, struct snapshot_job *job)
 {
     struct memory_outgoing *file = find_outgoing(store, 0);
+    struct verifier verifier;
     if (file == NULL)
         return ERR_OVERLOADED;
     job->streamed = store->disk->full;
     if (memory_verify_state(store->disk) != OK)
         return ERR_CORRUPT;
-    file->number = ++store->last_number;
-    file->bytes = encode(store->disk->tables);
-    job->info = describe(store->disk);
-    job->info.size = file->bytes->size;
-    job->info.checksum = checksum(0, blob_slice(file->bytes));
-    job->file = file->number;
-    return OK;
+    *file = (struct memory_outgoing){ job->file = ++store->last_number, blob_new(0) };
+    struct row_encoder encoder = { .emit = append_piece, .arg = &file->bytes };
+    struct state_store *view = state_memory_view(store->disk);
+    verifier_init(&verifier, NULL);
+    enum err err = state_stream_write(view, store->disk->state_bytes, &verifier, &encoder);
+    free(view);
+    job->info = verifier.info;
+    return err;
 }
 
 static enum err read_chunk(struct snapshot_memory *store, struct snapshot_job *job)
@@ -194,7 +129,7 @@ static enum err write_chunk(struct memory_disk *disk, const struct snapshot_job 
     if (!in->begun)
         return ERR_NOT_FOUND;
     if (in->verified || job->offset != in->size || job->bytes->size > in->info.size - in->size)
-        return ERR_CORRUPT;
+        return ERR_OUT_OF_RANGE;
     if (disk->full) {
         memory_incoming_drop(disk);
         return ERR_NO_SPACE;
@@ -205,76 +140,16 @@ static enum err write_chunk(struct memory_disk *disk, const struct snapshot_job 
     return OK;
 }
 
-static enum err check_incoming(const struct memory_disk *disk, const struct state_checks *checks)
-{
-    const struct memory_incoming *in = &disk->incoming;
-    struct slice bytes = slice_of(in->bytes, in->size);
-    struct memory_table tables[STATE_TABLES];
-    struct verifier verifier;
-    verifier_init(&verifier, checks);
-    verifier.info.size = bytes.size;
-    verifier.info.checksum = checksum(0, bytes);
-    enum err err = decode(bytes, tables) ? OK : ERR_CORRUPT;
-    for (enum state_table table = 0; err == OK && table < STATE_TABLES; table++)
-        add_rows(&verifier, tables, table);
-    if (err == OK)
-        err = verifier_compare(&verifier);
-    if (err == OK)
-        err = verifier_match(&verifier, &in->info, disk->identity.cluster);
-    memory_tables_free(tables);
-    return err;
-}
-
 static enum err verify(struct memory_disk *disk, const struct state_checks *checks)
 {
     if (!disk->incoming.begun)
         return ERR_NOT_FOUND;
-    enum err err = check_incoming(disk, checks);
+    enum err err = memory_read_incoming(disk, checks, NULL);
     if (err != OK)
         memory_incoming_drop(disk);
     else
         disk->incoming.verified = true;
     return err;
-}
-
-/* ---- installation */
-
-void memory_install(struct memory_disk *disk, struct memory_table old[STATE_TABLES])
-{
-    struct memory_incoming *in = &disk->incoming;
-    char incarnation[INCARNATION_TEXT];
-    struct meta_put cluster;
-    ASSERT(in->begun && in->verified);
-    memcpy(old, disk->tables, sizeof disk->tables);
-    bool whole = decode(slice_of(in->bytes, in->size), disk->tables);
-    ASSERT(whole);
-    disk->damaged = false;
-    disk->state_bytes = 0;
-    for (unsigned i = 0; i < STATE_TABLES; i++)
-        for (struct memory_row *row = memory_table_first(&disk->tables[i]); row != NULL;
-             row = memory_table_next(row))
-            disk->state_bytes += memory_row_bytes(row);
-    meta_incarnation_text(disk->identity.incarnation, incarnation);
-    meta_of_cluster(disk->identity.cluster, &cluster);
-    memory_table_set(disk, TABLE_META, slice_text("incarnation"), slice_text(incarnation));
-    memory_table_set(disk, TABLE_META, slice_text(cluster.key), slice_text(cluster.text));
-    memory_incoming_drop(disk);
-}
-
-void memory_finish_install(struct memory_disk *disk)
-{
-    if (disk->damaged)
-        return;
-    const struct meta_put *row = memory_meta_get(disk, "install");
-    raft_index install = row != NULL ? strtoull(row->text, NULL, 10) : 0;
-    if (install > describe(disk).index) {
-        struct memory_table old[STATE_TABLES];
-        ASSERT(disk->incoming.verified && disk->incoming.info.index == install);
-        memory_install(disk, old);
-        memory_tables_free(old);
-    }
-    /* No entry may be missing between state and log.  In memory only a bug can cause that. */
-    ASSERT(disk->log.base <= describe(disk).index);
 }
 
 /* ---- jobs */
@@ -286,6 +161,8 @@ static enum err work(struct snapshot_memory *store, struct snapshot_job *job)
         return create_snapshot(store, job);
     case SNAPSHOT_READ:
         return read_chunk(store, job);
+    case SNAPSHOT_SPOOL: /* only a full disk streams */
+        return ERR_NO_SPACE;
     case SNAPSHOT_DROP:
         return drop_outgoing(store, job->file);
     case SNAPSHOT_BEGIN:

@@ -60,9 +60,53 @@ static bool install_pending(const struct state_memory *state)
     return state->installing && !state->installed;
 }
 
+static enum err install_row(void *disk, const struct stream_row *row)
+{
+    memory_table_set(disk, row->table, row->key, row->value);
+    return OK;
+}
+
+/* The incoming snapshot becomes the state; the one before moves to `old`. */
+static void replace_tables(struct memory_disk *disk, struct memory_table old[STATE_TABLES])
+{
+    memcpy(old, disk->tables, sizeof disk->tables);
+    memset(disk->tables, 0, sizeof disk->tables);
+    disk->damaged = false;
+    disk->state_bytes = 0;
+    enum err err = memory_read_incoming(disk, NULL, install_row);
+    ASSERT(disk->incoming.verified && err == OK);
+    memory_adopt_state(disk);
+    memory_incoming_drop(disk);
+}
+
+static raft_index applied_index(struct memory_disk *disk)
+{
+    struct slice key = slice_text("applied_index");
+    const struct memory_row *row = memory_table_seek(&disk->tables[TABLE_META], key);
+    raft_index index = 0;
+    if (row != NULL && slice_equal(row->key, key))
+        slice_number(slice_of(row->stored, row->stored_size - META_CHECKSUM_SIZE), &index);
+    return index;
+}
+
+/* At opening: finishes the installation that the log's row `install` requests. */
+static void finish_install(struct memory_disk *disk)
+{
+    const struct meta_put *row = memory_meta_get(disk, "install");
+    raft_index index = row != NULL ? strtoull(row->text, NULL, 10) : 0;
+    if (index > applied_index(disk)) {
+        struct memory_table old[STATE_TABLES];
+        ASSERT(disk->incoming.info.index == index);
+        replace_tables(disk, old);
+        memory_tables_free(old);
+    }
+    /* No entry may be missing between state and log.  In memory only a bug can cause that. */
+    ASSERT(disk->log.base <= applied_index(disk));
+}
+
 static void install(struct state_memory *state)
 {
-    memory_install(state->disk, state->old);
+    replace_tables(state->disk, state->old);
     state->installed = true;
 }
 
@@ -284,15 +328,22 @@ static const struct state_store_ops ops = {
     .close = state_close,
 };
 
+struct state_store *state_memory_view(struct memory_disk *disk)
+{
+    struct state_memory *state = memory_new(sizeof *state);
+    state->base.ops = &ops;
+    state->disk = disk;
+    return &state->base;
+}
+
 struct state_store *state_memory_open(struct memory_disk *disk,
                                       const struct storage_options *options)
 {
     ASSERT(disk->state_store == NULL);
-    memory_finish_install(disk);
-    struct state_memory *state = memory_new(sizeof *state);
-    state->base.ops = &ops;
+    if (!disk->damaged)
+        finish_install(disk);
+    struct state_memory *state = self(state_memory_view(disk));
     state->base.damaged = disk->damaged;
-    state->disk = disk;
     if (options != NULL)
         state->options = *options;
     STAILQ_INIT(&state->unwritten);

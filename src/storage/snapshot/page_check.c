@@ -8,7 +8,6 @@
 #include "../cancel.h"
 #include "../files.h"
 #include "../lmdb/page_format.h"
-#include "page_image.h"
 
 #include <lmdb.h>
 #include <stdint.h>
@@ -154,8 +153,6 @@ static void *read_overflow_value(struct walk *walk, uint64_t first, size_t size)
     for (uint64_t i = 0; i < head.n; i++)
         if (!claim_page(check, first + i))
             return NULL;
-    if (check->visitor->image != NULL && !walk->is_free)
-        image_add_value(check->visitor->image, first, head.n, size);
     void *value = memory_new(size + 1);
     if (read_at(check, first, PAGE_HEADER_SIZE, value, size))
         return value;
@@ -244,8 +241,6 @@ static bool check_page(struct walk *walk, uint64_t number, uint32_t depth)
         is_cancelled() || (visitor->proceed != NULL && !visitor->proceed(visitor->arg));
     if (check->cancelled || depth > walk->recorded.depth || !claim_page(check, number))
         return false;
-    if (visitor->image != NULL && !walk->is_free)
-        image_add_page(visitor->image, number);
     struct page *page = memory_new(sizeof *page);
     bool leaf = depth == walk->recorded.depth;
     bool good = read_at(check, number, 0, page, check->page_size) && page->number == number &&
@@ -344,12 +339,8 @@ enum err pages_check(int fd, const struct page_visitor *visitor)
     bool good = check_metas(&check);
     if (good)
         check.seen = memory_new(check.meta.last_page / 8 + 1);
-    if (good && visitor->image != NULL)
-        image_begin(visitor->image, fd, &check.meta);
     good = good && check_tree(&check, &check.meta.names, false, true) &&
            check_tree(&check, &check.meta.free, true, false) && is_complete(&check);
-    if (good && visitor->image != NULL)
-        image_finish(visitor->image);
     for (uint64_t page = 0; good && visitor->unlisted != NULL && page <= check.meta.last_page;
          page++)
         if (claim_page(&check, page))

@@ -8,8 +8,6 @@
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 
-struct image;
-
 /* Slices are valid during the call.  Each function may be NULL. */
 struct page_visitor {
     void (*database)(void *arg, struct slice name); /* its rows follow */
@@ -17,7 +15,6 @@ struct page_visitor {
     bool (*proceed)(void *arg);                 /* before each page; false: ERR_SHUTTING_DOWN */
     void (*unlisted)(void *arg, uint64_t page); /* in a sound file: neither in use nor free */
     void *arg;
-    struct image *image; /* a new one, which then shows the pages that were checked; or NULL */
 };
 
 /* Checks every page of the latest transaction and visits the rows.  Another process may write the

@@ -38,28 +38,23 @@ static bool proceed(void *arg)
     return atomic_load_explicit(pace->waiting, memory_order_relaxed) == 0;
 }
 
-enum err scrub_verify(struct state_env *state, struct verifier *verifier)
+enum err scrub_state(struct state_env *state, const atomic_uint *waiting)
 {
+    struct pace pace = { waiting, clock_monotonic_us(), 0 };
+    struct verifier verifier;
     const char *path;
     MDB_txn *txn;
     int fd;
     if (mdb_env_get_fd(state->env, &fd) != 0 || mdb_env_get_path(state->env, &path) != 0 ||
         mdb_txn_begin(state->env, NULL, MDB_RDONLY, &txn) != 0)
         return ERR_OVERLOADED; /* no free reader slot */
-    enum err err = verify_pages(verifier, fd);
-    mdb_txn_abort(txn);
-    if (err == OK || err == ERR_SHUTTING_DOWN)
-        return err == OK ? OK : ERR_OVERLOADED;
-    log_error("the state is damaged", "path=%s why=\"it %s\"", path, verifier->fault);
-    return ERR_CORRUPT;
-}
-
-enum err scrub_state(struct state_env *state, const atomic_uint *waiting)
-{
-    struct pace pace = { waiting, clock_monotonic_us(), 0 };
-    struct verifier verifier;
     verifier_init(&verifier, NULL);
     verifier.proceed = proceed;
     verifier.arg = &pace;
-    return scrub_verify(state, &verifier);
+    enum err err = verify_pages(&verifier, fd);
+    mdb_txn_abort(txn);
+    if (err == OK || err == ERR_SHUTTING_DOWN)
+        return err == OK ? OK : ERR_OVERLOADED;
+    log_error("the state is damaged", "path=%s why=\"it %s\"", path, verifier.fault);
+    return ERR_CORRUPT;
 }

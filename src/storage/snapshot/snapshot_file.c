@@ -1,49 +1,81 @@
-/* snapshot_file.c - reads a snapshot or backup in place, as a state store. */
+/* snapshot_file.c - verifies a backup, or the data file of a state, and reads it in place. */
 #include "../lmdb/state_env.h"
+#include "state_stream.h"
+#include "stream_view.h"
+#include "verify_lmdb.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
-struct snapshot_file {
-    struct state_env env;
-    MDB_txn *txn;
-    struct state_store *store;
-};
+enum { ETCD_HASH_SIZE = 32, LMDB_PAGE_NUMBER_SIZE = 8 };
 
-enum err snapshot_file_open(const char *path, struct snapshot_file **out)
+static enum err open_stream(struct snapshot_file *file, struct verifier *verifier)
 {
-    struct snapshot_file *file = memory_new(sizeof *file);
-    MDB_env *env;
-    int code = lmdb_open_snapshot(path, &env);
-    if (code == 0) {
-        file->env.env = env;
-        code = mdb_txn_begin(env, NULL, MDB_RDONLY, &file->txn);
-    }
-    for (unsigned i = 0; code == 0 && i < STATE_DATABASES; i++)
-        code = mdb_dbi_open(file->txn, state_table_names[i], 0, &file->env.dbis[i]);
-    if (code != 0) {
-        snapshot_file_close(file);
-        return lmdb_err(code);
-    }
-    file->store = state_lmdb_view_new(&file->env);
-    state_lmdb_view_set(file->store, file->txn);
-    *out = file;
-    return OK;
+    struct stream_reader reader;
+    size_t size = file->map_bytes;
+    if (size % ROW_STREAM_ALIGNMENT == ETCD_HASH_SIZE)
+        size -= ETCD_HASH_SIZE;
+    file->store = stream_view_new();
+    state_stream_read(&reader, verifier, stream_view_add, file->store);
+    enum err err =
+        state_stream_end(&reader, row_decoder_feed(&reader.decoder, slice_of(file->map, size)));
+    row_stream_fini(&reader.decoder.stream);
+    return err;
 }
 
-struct state_store *snapshot_file_store(struct snapshot_file *file)
+static enum err open_lmdb(struct snapshot_file *file, struct verifier *verifier, const char *path)
 {
-    return file->store;
+    verifier->info.size = file->map_bytes;
+    verifier->info.checksum = checksum(0, slice_of(file->map, file->map_bytes));
+    int code = state_lmdb_view_open(path, &file->store, &verifier->info.space);
+    return code == 0 ? OK
+                     : FAULT(verifier, lmdb_err(code), "cannot be read: %s", mdb_strerror(code));
+}
+
+static enum err open_contents(struct snapshot_file *file, struct verifier *verifier,
+                              const char *path, int fd)
+{
+    off_t size = lseek(fd, 0, SEEK_END);
+    void *map = size != 0 ? mmap(NULL, (size_t)size, PROT_READ, MAP_SHARED, fd, 0) : NULL;
+    if (map == MAP_FAILED)
+        return FAULT(verifier, ERR_IO, "cannot be read: %s", strerror(errno));
+    file->map = map;
+    file->map_bytes = (size_t)size;
+    if (size < LMDB_PAGE_NUMBER_SIZE || little_endian_get(map, LMDB_PAGE_NUMBER_SIZE) != 0)
+        return open_stream(file, verifier);
+    enum err err = verify_pages(verifier, fd);
+    return err == OK ? open_lmdb(file, verifier, path) : err;
+}
+
+enum err snapshot_file_open(const char *path, struct verifier *verifier, struct snapshot_file *file)
+{
+    *file = (struct snapshot_file){ 0 };
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return FAULT(verifier, errno == ENOENT ? ERR_NOT_FOUND : ERR_IO, "cannot be read: %s",
+                     strerror(errno));
+    enum err err = open_contents(file, verifier, path, fd);
+    close(fd);
+    file->info = verifier->info;
+    return err == OK ? verifier_load(verifier, file->store) : err;
 }
 
 void snapshot_file_close(struct snapshot_file *file)
 {
-    if (file == NULL)
-        return;
     if (file->store != NULL)
         file->store->ops->close(file->store);
-    if (file->txn != NULL)
-        mdb_txn_abort(file->txn);
-    if (file->env.env != NULL)
-        lmdb_env_close(file->env.env);
-    free(file);
+    if (file->map != NULL)
+        munmap(file->map, file->map_bytes);
+    *file = (struct snapshot_file){ 0 };
+}
+
+enum err verify_snapshot(struct verifier *verifier, const char *path)
+{
+    struct snapshot_file file;
+    enum err err = snapshot_file_open(path, verifier, &file);
+    snapshot_file_close(&file);
+    return err;
 }

@@ -1,7 +1,6 @@
 /* snapshot_info.c - writes and parses `info`, the text file with an incoming snapshot's description
  * and progress.  The file is replaced atomically, by a rename. */
 #include "snapshot_info.h"
-#include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
 
@@ -11,18 +10,20 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#define INFO_FILE INCOMING_DIRECTORY "/info"
+
 enum { INFO_TEXT_MAX = 1024 };
 
-#define INFO_LINES \
-    "format " SNAPSHOT_INFO_FORMAT "\nindex %" PRIu64 "\nterm %" PRIu64 "\nrevision %" PRIu64 \
-    "\nkeys %" PRIu64 "\ndigest %016" PRIx64 "\nsize %" PRIu64 "\nchecksum %016" PRIx64 \
-    "\nsynced %" PRIu64 "\nverified %d\n"
+#define INFO_LINES                                                                                 \
+    "format " SNAPSHOT_INFO_FORMAT "\nindex %" PRIu64 "\nterm %" PRIu64 "\nrevision %" PRIu64      \
+    "\nkeys %" PRIu64 "\ndigest %016" PRIx64 "\nsize %" PRIu64 "\nchecksum %016" PRIx64            \
+    "\nspace %" PRIu64 "\nverified %d\n"
 
 static size_t print(const struct snapshot_progress *progress, char out[INFO_TEXT_MAX])
 {
     const struct snapshot_info *info = &progress->info;
     return (size_t)snprintf(out, INFO_TEXT_MAX, INFO_LINES, info->index, info->term, info->revision,
-                            info->keys, info->digest, info->size, info->checksum, progress->synced,
+                            info->keys, info->digest, info->size, info->checksum, info->space,
                             progress->verified);
 }
 
@@ -36,9 +37,9 @@ static bool parse(const char *text, struct snapshot_progress *out)
     int n = sscanf(text,
                    "format " SNAPSHOT_INFO_FORMAT " index %" SCNu64 " term %" SCNu64
                    " revision %" SCNu64 " keys %" SCNu64 " digest %" SCNx64 " size %" SCNu64
-                   " checksum %" SCNx64 " synced %" SCNu64 " verified %d",
+                   " checksum %" SCNx64 " space %" SCNu64 " verified %d",
                    &info->index, &info->term, &info->revision, &info->keys, &info->digest,
-                   &info->size, &info->checksum, &out->synced, &verified);
+                   &info->size, &info->checksum, &info->space, &verified);
     out->verified = verified == 1;
     print(out, again);
     return n == 9 && strcmp(again, text) == 0;
@@ -47,7 +48,7 @@ static bool parse(const char *text, struct snapshot_progress *out)
 int snapshot_info_write(const char *path, const struct snapshot_progress *progress)
 {
     char text[INFO_TEXT_MAX], file[ENV_PATH_MAX];
-    int code = files_join(file, path, "info.new");
+    int code = files_join(file, path, INFO_FILE ".new");
     if (code != 0)
         return code;
     int fd = open(file, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, files_mode(0600));
@@ -57,8 +58,8 @@ int snapshot_info_write(const char *path, const struct snapshot_progress *progre
     if (code == 0 && fsync(fd) != 0)
         code = errno;
     close(fd);
-    files_move(&code, path, "info.new", "info");
-    files_sync(&code, path, ".");
+    files_move(&code, path, INFO_FILE ".new", INFO_FILE);
+    files_sync(&code, path, INCOMING_DIRECTORY);
     return code;
 }
 
@@ -66,7 +67,7 @@ enum err snapshot_info_read(const char *path, struct snapshot_progress *out)
 {
     char text[INFO_TEXT_MAX], file[ENV_PATH_MAX];
     size_t size = 0;
-    int code = files_join(file, path, "info");
+    int code = files_join(file, path, INFO_FILE);
     int fd = code == 0 ? open(file, O_RDONLY | O_CLOEXEC) : -1;
     if (fd < 0)
         return code == 0 && (errno == ENOENT || errno == ENOTDIR) ? ERR_NOT_FOUND : ERR_IO;
@@ -82,5 +83,5 @@ bool snapshot_info_equal(const struct snapshot_info *a, const struct snapshot_in
 {
     return a->index == b->index && a->term == b->term && a->revision == b->revision &&
            a->keys == b->keys && a->digest == b->digest && a->size == b->size &&
-           a->checksum == b->checksum;
+           a->checksum == b->checksum && a->space == b->space;
 }

@@ -4,15 +4,15 @@
 
 #include <holdfast/storage.h>
 
+#define INCOMING_DIRECTORY "snapshot.incoming"
 #define SNAPSHOT_INFO_FORMAT "holdfast-snapshot " FORMAT_VERSION_TEXT
 
 struct snapshot_progress {
     struct snapshot_info info;
-    uint64_t synced; /* bytes that were flushed */
-    bool verified;   /* it has passed the verifier */
+    bool verified; /* it has passed the verifier */
 };
 
-/* Replaces `<path>/info`, durably. 0 or errno. */
+/* Replaces the file in the data directory `path`, durably.  0 or errno. */
 int snapshot_info_write(const char *path, const struct snapshot_progress *progress);
 /* ERR_NOT_FOUND, ERR_CORRUPT (malformed), ERR_IO. */
 MUST_CHECK enum err snapshot_info_read(const char *path, struct snapshot_progress *out);

@@ -1,42 +1,18 @@
-/* snapshot_lmdb.c - the snapshot store on LMDB.  The snapshot thread creates and reads outgoing
- * snapshot files, runs the jobs of the incoming snapshot (snapshot_incoming.c), and scrubs.
+/* snapshot_lmdb.c - the snapshot store on LMDB.  The snapshot thread runs the jobs of the
+ * outgoing snapshots and of the incoming one, and scrubs.
  *
  * It reads the state only in its own LMDB read transaction, in an environment to which it holds a
  * reference.  It shares nothing else with the other threads. */
 #include "../cancel.h"
-#include "../crash_point.h"
-#include "../files.h"
-#include "../lmdb/allocation.h"
-#include "../lmdb/state_env.h"
 #include "../writer_thread.h"
 #include "scrub.h"
 #include "snapshot_incoming.h"
-#include "snapshot_swap.h"
-#include "state_image.h"
+#include "snapshot_outgoing.h"
 
-#include <holdfast/clock.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
-#include <holdfast/verify.h>
 
-#include <dirent.h>
-#include <errno.h>
-#include <fcntl.h>
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
-
-/* A snapshot is written to a file, so that its receiver can take its time, if that takes at most a
- * quarter of the free space.  Otherwise it is streamed, because writes need the space more. */
-enum { COPY_SPACE_PART = 4 };
-
-struct outgoing {
-    uint64_t number; /* 0: a free slot */
-    int fd;          /* -1: it has no file, and is read from `image` */
-    struct state_image image;
-    uint64_t size;
-};
 
 /* A submitted job, with the reference that it needs. */
 struct task {
@@ -48,13 +24,15 @@ struct task {
 struct snapshot_lmdb {
     struct snapshot_store base;
     struct state_store *state; /* borrowed; the loop's */
-    char path[ENV_PATH_MAX];   /* of the outgoing files */
     struct writer *writer;
     atomic_bool closing; /* cancels the job in progress, and those queued */
     atomic_uint waiting; /* queued jobs, and the closing: a scrub gives way to them */
 
     uint64_t last_number; /* the snapshot thread's, like all below */
-    struct outgoing files[SNAPSHOT_FILES_MAX];
+    struct slot {
+        uint64_t number; /* 0: free */
+        struct outgoing *snapshot;
+    } slots[SNAPSHOT_FILES_MAX];
     struct incoming incoming;
 };
 
@@ -63,190 +41,52 @@ static struct snapshot_lmdb *self(struct snapshot_store *store)
     return (struct snapshot_lmdb *)store;
 }
 
-/* ---- outgoing, on the snapshot thread */
-
-static void file_name(char out[64], uint64_t number)
+static enum err work_on_outgoing(struct snapshot_lmdb *store, struct task *task)
 {
-    snprintf(out, 64, "%" PRIu64 ".mdb", number);
-}
-
-static struct outgoing *find_file(struct snapshot_lmdb *store, uint64_t number)
-{
-    for (unsigned i = 0; i < SNAPSHOT_FILES_MAX; i++)
-        if (store->files[i].number == number)
-            return &store->files[i];
-    return NULL;
-}
-
-static enum err remove_file(struct snapshot_lmdb *store, struct outgoing *file)
-{
-    char name[64];
-    int code = 0;
-    if (file->fd < 0)
-        return OK;
-    file_name(name, file->number);
-    files_remove(&code, store->path, name);
-    files_close_paced(file->fd);
-    file->fd = -1;
-    return lmdb_err(code);
-}
-
-static enum err drop_file(struct snapshot_lmdb *store, uint64_t number)
-{
-    struct outgoing *file = number > 0 ? find_file(store, number) : NULL;
-    if (file == NULL)
+    struct snapshot_job *job = task->job;
+    bool is_new = job->type == SNAPSHOT_COPY;
+    struct slot *slot = store->slots, *end = slot + SNAPSHOT_FILES_MAX;
+    while (slot < end && slot->number != (is_new ? 0 : job->file))
+        slot++;
+    if (is_new) {
+        enum err err =
+            slot < end ? outgoing_new(task->state, job, &slot->snapshot) : ERR_OVERLOADED;
+        if (err == OK)
+            job->file = slot->number = ++store->last_number;
+        job->streamed = true;
+        return err;
+    }
+    if (slot == end || job->file == 0)
         return ERR_NOT_FOUND;
-    enum err err = remove_file(store, file);
-    state_image_close(&file->image);
-    file->number = 0;
-    return err;
-}
-
-static enum err verify_copy(const char *path, struct snapshot_job *job)
-{
-    struct verifier verifier;
-    verifier_init(&verifier, job->checks);
-    enum err err = verify_snapshot(&verifier, path);
-    job->info = verifier.info;
-    if (err != OK && !is_cancelled())
-        log_error("a copy of the state failed verification", "path=%s why=\"it %s\"", path,
-                  verifier.fault);
-    return err;
-}
-
-/* The size of a snapshot, which omits free pages. */
-static uint64_t snapshot_bytes(struct state_env *state)
-{
-    MDB_txn *txn;
-    if (mdb_txn_begin(state->env, NULL, MDB_RDONLY, &txn) != 0)
-        return 0; /* let the copy fail */
-    uint64_t bytes = lmdb_used_bytes(txn, state->dbis, STATE_DATABASES);
-    mdb_txn_abort(txn);
-    return bytes;
-}
-
-static enum err write_file(struct snapshot_lmdb *store, struct outgoing *file,
-                           struct snapshot_job *job)
-{
-    char path[ENV_PATH_MAX], name[64];
-    file_name(name, file->number);
-    int code = files_join(path, store->path, name);
-    if (code == 0) {
-        file->fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, files_mode(0600));
-        code = file->fd >= 0 ? 0 : errno;
-    }
-    enum err err = code == 0 ? image_write(file->image.pages, file->fd) : lmdb_err(code);
-    crash_point("snapshot: copied");
-    if (err != OK)
-        return err;
-    state_image_close(&file->image);
-    return verify_copy(path, job);
-}
-
-static enum err prepare_stream(struct outgoing *file, struct snapshot_job *job)
-{
-    enum err err = state_image_load(&file->image, job->checks);
-    if (err == OK)
-        err = state_image_checksum(&file->image);
-    job->info = file->image.info;
-    job->streamed = true;
-    return err;
-}
-
-static enum err copy_into(struct snapshot_lmdb *store, struct state_env *state,
-                          struct outgoing *file, struct snapshot_job *job)
-{
-    bool fits = snapshot_bytes(state) * COPY_SPACE_PART + DISK_RESERVE_BYTES <=
-                files_disk_at(store->path).free_bytes;
-    enum err err = state_image_open(&file->image, state);
-    if (err != OK)
-        return err;
-    err = fits ? write_file(store, file, job) : ERR_NO_SPACE;
-    if (err == ERR_NO_SPACE && (err = remove_file(store, file)) == OK)
-        err = prepare_stream(file, job);
-    file->size = job->info.size;
-    return err == ERR_CORRUPT ? ERR_IO : err; /* the state was sound a moment ago */
-}
-
-static enum err create_snapshot(struct snapshot_lmdb *store, struct task *task)
-{
-    struct outgoing *file = find_file(store, 0);
-    if (file == NULL)
-        return ERR_OVERLOADED;
-    uint64_t began_us = clock_monotonic_us();
-    file->number = ++store->last_number;
-    enum err err = copy_into(store, task->state, file, task->job);
-    if (err != OK) {
-        if (!is_cancelled())
-            log_warn("the state could not be copied", "path=%s err=%s", store->path, err_name(err));
-        if (drop_file(store, file->number) != OK)
-            log_warn("a broken copy could not be removed", "path=%s", store->path);
-        return err;
-    }
-    task->job->file = file->number;
-    log_info(file->fd >= 0 ? "copied the state" : "verified the state, to send it without a copy",
-             "index=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64, task->job->info.index, file->size,
-             (clock_monotonic_us() - began_us) / 1000);
+    if (job->type == SNAPSHOT_READ)
+        return outgoing_read(slot->snapshot, job);
+    if (job->type == SNAPSHOT_SPOOL)
+        return outgoing_spool(slot->snapshot, store->incoming.directory->path);
+    outgoing_free(slot->snapshot);
+    *slot = (struct slot){ 0 };
     return OK;
 }
 
-static enum err read_bytes(const struct outgoing *file, uint64_t offset, struct blob *out)
+/* The node sends a snapshot to itself. */
+static enum err rewrite_state(struct incoming *in, struct task *task)
 {
-    size_t got;
-    if (file->fd < 0)
-        return out->size > 0 ? image_read(file->image.pages, offset, out->data, out->size) : OK;
-    int code = files_read(file->fd, out->data, out->size, offset, &got);
-    return lmdb_err(code == 0 && got != out->size ? EIO : code);
+    struct snapshot_job *job = task->job, copy = { 0 };
+    struct outgoing *out = NULL;
+    struct slice part;
+    enum err err = incoming_abort(in);
+    if (err == OK && (err = outgoing_new(task->state, &copy, &out)) == OK) {
+        job->info = copy.info;
+        job->total_bytes = copy.info.size;
+        err = incoming_begin(in, job);
+    }
+    while (err == OK && (job->done_bytes = in->size) < job->info.size)
+        if ((err = outgoing_peek(out, in->size, &part)) == OK)
+            err = incoming_write(in, in->size, part);
+    outgoing_free(out);
+    if (err != OK && incoming_abort(in) != OK)
+        log_warn("a broken copy could not be removed", "path=%s", in->directory->path);
+    return err == OK ? incoming_verify(in, job) : err;
 }
-
-static enum err read_chunk(struct snapshot_lmdb *store, struct snapshot_job *job)
-{
-    const struct outgoing *file = job->file > 0 ? find_file(store, job->file) : NULL;
-    if (file == NULL)
-        return ERR_NOT_FOUND;
-    uint64_t rest = job->offset < file->size ? file->size - job->offset : 0;
-    struct blob *bytes = blob_new(rest < job->size ? (size_t)rest : job->size);
-    enum err err = read_bytes(file, job->offset, bytes);
-    if (err == OK)
-        job->bytes = bytes;
-    else
-        blob_unref(bytes);
-    return err;
-}
-
-/* ---- the node's own state as the incoming snapshot */
-
-static enum err receive_part(void *arg, uint64_t offset, const void *bytes, size_t size)
-{
-    return incoming_write(arg, offset, slice_of(bytes, size));
-}
-
-static enum err rewrite_state(struct snapshot_lmdb *store, struct task *task)
-{
-    struct snapshot_job *job = task->job;
-    struct state_image image;
-    enum err err = incoming_abort(&store->incoming);
-    if (err != OK)
-        return err;
-    err = state_image_open(&image, task->state);
-    if (err == OK)
-        err = state_image_checksum(&image);
-    job->info = image.info;
-    if (err == OK)
-        err = incoming_begin(&store->incoming, &job->info, false, &job->offset);
-    if (err == OK && !allocation_prepare(store->incoming.fd, job->info.size + job->size))
-        err = ERR_NO_SPACE;
-    if (err == OK)
-        err = image_read_all(image.pages, receive_part, &store->incoming);
-    state_image_close(&image);
-    if (err == OK)
-        err = incoming_verify(&store->incoming, job->checks);
-    else if (incoming_abort(&store->incoming) != OK)
-        log_warn("a broken copy could not be removed", "path=%s", store->path);
-    return err;
-}
-
-/* ---- all jobs */
 
 static enum err work(struct snapshot_lmdb *store, struct task *task)
 {
@@ -256,17 +96,16 @@ static enum err work(struct snapshot_lmdb *store, struct task *task)
         return ERR_SHUTTING_DOWN;
     switch (job->type) {
     case SNAPSHOT_COPY:
-        return create_snapshot(store, task);
     case SNAPSHOT_READ:
-        return read_chunk(store, job);
+    case SNAPSHOT_SPOOL:
     case SNAPSHOT_DROP:
-        return drop_file(store, job->file);
+        return work_on_outgoing(store, task);
     case SNAPSHOT_BEGIN:
-        return incoming_begin(&store->incoming, &job->info, job->may_discard_state, &job->offset);
+        return incoming_begin(&store->incoming, job);
     case SNAPSHOT_WRITE:
         return incoming_write(&store->incoming, job->offset, blob_slice(job->bytes));
     case SNAPSHOT_VERIFY:
-        return incoming_verify(&store->incoming, job->checks);
+        return incoming_verify(&store->incoming, job);
     case SNAPSHOT_ABORT:
         return incoming_abort(&store->incoming);
     case SNAPSHOT_SCRUB:
@@ -274,7 +113,7 @@ static enum err work(struct snapshot_lmdb *store, struct task *task)
     case SNAPSHOT_END_SCRUB:
         return OK;
     case SNAPSHOT_REWRITE:
-        return rewrite_state(store, task);
+        return rewrite_state(&store->incoming, task);
     }
     return ERR_INTERNAL;
 }
@@ -330,23 +169,6 @@ static void snapshot_drain(struct snapshot_store *base, snapshot_done_fn *done, 
 
 /* ---- opening and closing */
 
-/* Removes the outgoing snapshots of an earlier process. */
-static int clear_outgoing(const char *path)
-{
-    int code = 0;
-    struct dirent *entry;
-    DIR *dir = opendir(path);
-    if (dir == NULL)
-        return errno;
-    while ((entry = readdir(dir)) != NULL) {
-        size_t digits = strspn(entry->d_name, "0123456789");
-        if (digits > 0 && strcmp(entry->d_name + digits, ".mdb") == 0)
-            files_remove(&code, path, entry->d_name);
-    }
-    closedir(dir);
-    return code;
-}
-
 static void free_task(void *arg, struct job_link *link)
 {
     struct task *task = (struct task *)link;
@@ -363,11 +185,9 @@ static void snapshot_close(struct snapshot_store *base)
     struct snapshot_lmdb *store = self(base);
     atomic_store(&store->closing, true);
     atomic_fetch_add(&store->waiting, 1);
-    if (store->writer != NULL)
-        writer_close(store->writer, free_task, NULL);
+    writer_close(store->writer, free_task, NULL);
     for (unsigned i = 0; i < SNAPSHOT_FILES_MAX; i++)
-        if (store->files[i].number > 0 && drop_file(store, store->files[i].number) != OK)
-            log_warn("a copy of the state could not be removed", "path=%s", store->path);
+        outgoing_free(store->slots[i].snapshot);
     incoming_close(&store->incoming);
     free(store);
 }
@@ -378,15 +198,6 @@ static const struct snapshot_store_ops ops = {
     .close = snapshot_close,
 };
 
-static int prepare(struct snapshot_lmdb *store, const char *path)
-{
-    int code = files_join(store->path, path, OUTGOING_DIRECTORY);
-    files_make_directory(&code, path, OUTGOING_DIRECTORY);
-    if (code == EEXIST)
-        code = 0;
-    return code == 0 ? clear_outgoing(store->path) : code;
-}
-
 enum err snapshot_lmdb_open(struct data_directory *dir, struct state_store *state,
                             const struct storage_options *options, struct snapshot_store **out,
                             char *message)
@@ -396,21 +207,10 @@ enum err snapshot_lmdb_open(struct data_directory *dir, struct state_store *stat
     store->state = state;
     store->incoming.directory = dir;
     store->incoming.map_bytes = options->state_map_bytes;
-    store->incoming.fd = -1;
-    for (unsigned i = 0; i < SNAPSHOT_FILES_MAX; i++)
-        store->files[i].fd = -1;
-    enum err err = OK;
-    int code = prepare(store, dir->path);
-    if (code != 0)
-        err = storage_fail_code(message, code, "create the snapshot directory in", dir->path);
-    if (err == OK) {
-        store->writer = writer_new("snapshot", work_jobs, NULL, store, options);
-        if (store->writer == NULL)
-            err = storage_fail(message, ERR_IO, "cannot create the snapshot thread");
-    }
-    if (err != OK) {
-        snapshot_close(&store->base);
-        return err;
+    store->writer = writer_new("snapshot", work_jobs, NULL, store, options);
+    if (store->writer == NULL) {
+        free(store);
+        return storage_fail(message, ERR_IO, "cannot create the snapshot thread");
     }
     *out = &store->base;
     return OK;

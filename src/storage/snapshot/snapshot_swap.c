@@ -10,7 +10,6 @@
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/meta_read.h"
 #include "../meta_rows.h"
-#include "snapshot_info.h"
 
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
@@ -81,12 +80,10 @@ static enum err read_state(const char *path, const char *name, raft_index *appli
 static enum err check_incoming(const char *path, raft_index install, const char *incarnation,
                                char *message)
 {
-    char incoming[ENV_PATH_MAX], found[META_TEXT_MAX];
+    char found[META_TEXT_MAX];
     struct snapshot_progress progress;
     raft_index applied;
-    enum err err = files_join(incoming, path, INCOMING_DIRECTORY) == 0
-                       ? snapshot_info_read(incoming, &progress)
-                       : ERR_IO;
+    enum err err = snapshot_info_read(path, &progress);
     if (err == OK && (!progress.verified || progress.info.index != install))
         err = ERR_NOT_FOUND;
     if (err == OK)
@@ -96,7 +93,8 @@ static enum err check_incoming(const char *path, raft_index install, const char 
     if (err == OK)
         return OK;
     if (err == ERR_IO || err == ERR_NO_SPACE)
-        return storage_fail(message, err, "cannot read %.300s: %s", incoming, err_text(err));
+        return storage_fail(message, err, "cannot read %.300s/" INCOMING_DIRECTORY ": %s", path,
+                            err_text(err));
     return storage_fail(message, ERR_CORRUPT,
                         "the log in %.200s continues after a snapshot at entry %" PRIu64 ", "
                         "which is not in %.60s (%s); " DAMAGE_ADVICE,
@@ -136,11 +134,10 @@ static enum err read_log(const char *path, raft_index *install, raft_index *base
  * deleted values.  An interrupted defragmentation leaves one. */
 static void remove_outdated(int *code, const char *path, raft_index applied)
 {
-    char incoming[ENV_PATH_MAX];
     struct snapshot_progress progress;
-    if (!exists(path, INCOMING_DIRECTORY) || files_join(incoming, path, INCOMING_DIRECTORY) != 0)
+    if (!exists(path, INCOMING_DIRECTORY))
         return;
-    enum err err = snapshot_info_read(incoming, &progress);
+    enum err err = snapshot_info_read(path, &progress);
     if (err == ERR_NOT_FOUND || (err == OK && progress.info.index <= applied))
         files_remove_environment(code, path, INCOMING_DIRECTORY);
 }

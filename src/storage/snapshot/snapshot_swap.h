@@ -2,15 +2,14 @@
 #ifndef STORAGE_SNAPSHOT_SNAPSHOT_SWAP_H
 #define STORAGE_SNAPSHOT_SNAPSHOT_SWAP_H
 
-#include <holdfast/storage.h>
+#include "snapshot_info.h"
 
 #define STATE_DIRECTORY "state"
 #define DISCARDED_FILE "state/discarded" /* data.mdb was removed to make space for a snapshot */
 #define OLD_STATE_DIRECTORY "state.old"
 #define EMPTY_STATE_DIRECTORY "state.empty" /* stands in for a damaged state */
 #define CHECK_FILE "CHECK"                  /* requests a check at the next start */
-#define INCOMING_DIRECTORY "snapshot.incoming"
-#define OUTGOING_DIRECTORY "snapshot" /* outgoing snapshots */
+#define SPOOL_FILE "snapshot.spool"
 
 /* In the data directory `path`: `state` becomes `state.old`, then the incoming one `state`; both
  * flushed.  Resumes an interrupted swap.  0 or errno. */

@@ -5,7 +5,6 @@
  * and its checksum is added to a total.  The rows of `meta` record what the totals must be.  Only a
  * file that has passed all that is opened with LMDB, so that the state machine can try to load it.
  */
-#include "../files.h"
 #include "../format_version.h"
 #include "../lmdb/long_keys.h"
 #include "../lmdb/state_env.h"
@@ -16,12 +15,7 @@
 
 #include <holdfast/text.h>
 
-#include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
-#include <unistd.h>
-
-#define FAULT(verifier, err, ...) storage_fail((verifier)->fault, err, __VA_ARGS__)
 
 void verifier_init(struct verifier *verifier, const struct state_checks *checks)
 {
@@ -65,23 +59,33 @@ static bool read_meta(struct verifier *verifier, struct slice key, struct slice 
     return copy == NULL || text.size < META_TEXT_MAX;
 }
 
+static void count_row(struct verifier *verifier, const struct stream_row *row, const char *damage)
+{
+    verifier->keys += row->table == TABLE_KEYS;
+    verifier->damaged_rows += damage != NULL;
+    if (verifier->on_row != NULL)
+        verifier->on_row(verifier->arg, row->table, row->key, damage);
+}
+
+void verifier_add_row(struct verifier *verifier, const struct stream_row *row)
+{
+    const struct state_checks *checks = verifier->checks;
+    bool decodes = row->table == TABLE_META
+                       ? read_meta(verifier, row->key, row->value)
+                       : checks == NULL || checks->row_decodes(row->table, row->key, row->value);
+    if (state_table_is_replicated(row->table))
+        verifier->sum += row_checksum(row->table, row->key, row->value);
+    count_row(verifier, row, decodes ? NULL : "is malformed");
+}
+
 void verifier_add(struct verifier *verifier, enum state_table table, struct slice key,
                   struct slice stored)
 {
-    const struct state_checks *checks = verifier->checks;
-    const char *damage = NULL;
-    struct slice content;
-    uint64_t sum;
-    if (value_load_sum(table, key, stored, &content, &sum) != OK)
-        damage = "does not match its checksum";
-    else if (table == TABLE_META ? !read_meta(verifier, key, content)
-                                 : checks != NULL && !checks->row_decodes(table, key, content))
-        damage = "is malformed";
-    verifier->sum += state_table_is_replicated(table) ? sum : 0;
-    verifier->keys += table == TABLE_KEYS;
-    verifier->damaged_rows += damage != NULL;
-    if (verifier->on_row != NULL)
-        verifier->on_row(verifier->arg, table, key, damage);
+    struct stream_row row = { .table = table, .key = key };
+    if (value_load(table, key, stored, &row.value) == OK)
+        verifier_add_row(verifier, &row);
+    else
+        count_row(verifier, &row, "does not match its checksum");
 }
 
 enum err verifier_compare(struct verifier *verifier)
@@ -150,15 +154,20 @@ static void on_row(void *arg, struct slice key, struct slice stored)
         verifier_add(scan->verifier, row.table, row.key, row.stored);
 }
 
-enum err verify_pages(struct verifier *verifier, int fd)
+enum err verify_format(struct verifier *verifier, const char *format)
 {
     char refusal[STORAGE_MESSAGE_MAX];
+    verifier->unsupported =
+        format_check("it", STATE_FORMAT, format, verifier->cluster_version, refusal) != OK;
+    return verifier->unsupported ? FAULT(verifier, ERR_CORRUPT, "%s", refusal + strlen("it ")) : OK;
+}
+
+enum err verify_pages(struct verifier *verifier, int fd)
+{
     struct scan scan = { .verifier = verifier };
-    const struct page_visitor visitor = { .database = on_database,
-                                          .row = on_row,
-                                          .proceed = proceed,
-                                          .arg = &scan,
-                                          .image = verifier->image };
+    const struct page_visitor visitor = {
+        .database = on_database, .row = on_row, .proceed = proceed, .arg = &scan
+    };
     enum err err = pages_check(fd, &visitor);
     bool is_linked = long_keys_check_finish(&scan.long_keys);
     if (err != OK)
@@ -170,10 +179,8 @@ enum err verify_pages(struct verifier *verifier, int fd)
         return verifier_compare(verifier);
     if (verifier->format[0] == '\0')
         return FAULT(verifier, ERR_CORRUPT, "is an LMDB environment, but not Holdfast's");
-    verifier->unsupported = format_check("it", STATE_FORMAT, verifier->format,
-                                         verifier->cluster_version, refusal) != OK;
-    if (verifier->unsupported)
-        return FAULT(verifier, ERR_CORRUPT, "%s", refusal + strlen("it "));
+    if (verify_format(verifier, verifier->format) != OK)
+        return ERR_CORRUPT;
     if (scan.n_tables != STATE_DATABASES)
         return FAULT(verifier, ERR_CORRUPT, "lacks one of its databases");
     if (!is_linked)
@@ -182,39 +189,8 @@ enum err verify_pages(struct verifier *verifier, int fd)
     return verifier_compare(verifier);
 }
 
-enum err verify_load(struct verifier *verifier, MDB_env *env)
+enum err verifier_load(struct verifier *verifier, struct state_store *store)
 {
-    enum err err =
-        verifier->checks != NULL ? state_lmdb_trial_load(env, verifier->checks->load) : OK;
+    enum err err = verifier->checks != NULL ? verifier->checks->load(store) : OK;
     return err == OK ? OK : FAULT(verifier, err, "cannot be loaded: %s", err_text(err));
-}
-
-enum err verify_snapshot(struct verifier *verifier, const char *file)
-{
-    MDB_env *env;
-    int fd = open(file, O_RDONLY | O_CLOEXEC);
-    int code = fd >= 0 ? files_checksum(fd, &verifier->info.size, &verifier->info.checksum) : errno;
-    enum err err = code == 0 ? verify_pages(verifier, fd) : OK;
-    if (fd >= 0)
-        close(fd);
-    if (code == 0 && err == OK && verifier->checks != NULL &&
-        (code = lmdb_open_snapshot(file, &env)) == 0) {
-        err = verify_load(verifier, env);
-        lmdb_env_close(env);
-    }
-    if (code != 0)
-        return FAULT(verifier, code == ENOENT ? ERR_NOT_FOUND : lmdb_err(code),
-                     "cannot be read: %s", mdb_strerror(code));
-    return err;
-}
-
-void verify_explain(const struct verifier *verifier, const char *file, char *message)
-{
-    if (verifier->unsupported)
-        storage_fail(message, ERR_FOREIGN, "the backup %s", verifier->fault);
-    else
-        storage_fail(message, ERR_CORRUPT,
-                     "%.200s is not a complete, valid snapshot: it %s; use another one, or make "
-                     "one with: holdfast backup FILE",
-                     file, verifier->fault);
 }

@@ -1,4 +1,4 @@
-/* verify_lmdb.h - the two steps of verify_snapshot, for an environment that is open already. */
+/* verify_lmdb.h - the steps of the verifier that only src/storage takes. */
 #ifndef STORAGE_SNAPSHOT_VERIFY_LMDB_H
 #define STORAGE_SNAPSHOT_VERIFY_LMDB_H
 
@@ -6,9 +6,11 @@
 
 #include <holdfast/verify.h>
 
+#define FAULT(verifier, err, ...) storage_fail((verifier)->fault, err, __VA_ARGS__)
+
 /* Checks the pages and rows of a data file; see pages_check. */
 MUST_CHECK enum err verify_pages(struct verifier *verifier, int fd);
-/* Lets the state machine load the state.  Only after verify_pages has accepted it. */
-MUST_CHECK enum err verify_load(struct verifier *verifier, MDB_env *env);
+/* Checks this format, and the cluster version that the rows have shown. */
+MUST_CHECK enum err verify_format(struct verifier *verifier, const char *format);
 
 #endif

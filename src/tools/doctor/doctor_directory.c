@@ -30,10 +30,9 @@ static void check_leftovers(struct directory_check *check)
         passed(report, "directory", "a snapshot at entry %" PRIu64 " %s", info->index,
                found->incoming_verified ? "was received and verified"
                                         : "was partly received; the node will resume the download");
-    if (!found->running && (found->creating || found->old_state || found->copies))
-        passed(report, "directory", "an interrupted operation left%s%s%s",
-               found->creating ? " creating/" : "", found->old_state ? " state.old/" : "",
-               found->copies ? " snapshot/" : "");
+    if (!found->running && (found->creating || found->old_state))
+        passed(report, "directory", "an interrupted operation left%s%s",
+               found->creating ? " creating/" : "", found->old_state ? " state.old/" : "");
     if (found->other[0] != '\0')
         passed(report, "directory", "%s does not belong to Holdfast, but is harmless",
                found->other);

@@ -1,7 +1,7 @@
 /* frame_snapshot.c - the bodies of the frames with which a follower fetches a snapshot. */
 #include "frame.h"
 
-enum { OPEN_SIZE = 24, OPEN_REPLY_SIZE = 72, READ_SIZE = 24, CHUNK_HEADER_SIZE = 24 };
+enum { OPEN_SIZE = 24, OPEN_REPLY_SIZE = 80, READ_SIZE = 24, CHUNK_HEADER_SIZE = 24 };
 
 size_t frame_snapshot_size(const struct frame *frame)
 {
@@ -29,7 +29,7 @@ static void write_open_reply(struct writer *writer, const struct frame *frame)
     write_zeros(writer, 4);
     const struct snapshot_info *info = &frame->snapshot_open_reply.info;
     const uint64_t numbers[] = { info->index,  info->term, info->revision, info->keys,
-                                 info->digest, info->size, info->checksum };
+                                 info->digest, info->size, info->checksum, info->space };
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
         write_u64(writer, retry_later ? 0 : numbers[i]);
     if (!retry_later)
@@ -69,11 +69,11 @@ static bool decode_open_reply(struct reader *reader, struct frame *out)
     out->snapshot_open_reply.file = read_u64(reader);
     out->snapshot_open_reply.wait_ms = read_u32(reader);
     read_zeros(reader, 4);
-    uint64_t n[7], any = 0;
-    for (size_t i = 0; i < 7; i++)
+    uint64_t n[8], any = 0;
+    for (size_t i = 0; i < 8; i++)
         any |= n[i] = read_u64(reader);
     out->snapshot_open_reply.info =
-        (struct snapshot_info){ n[0], n[1], n[2], n[3], n[4], n[5], n[6] };
+        (struct snapshot_info){ n[0], n[1], n[2], n[3], n[4], n[5], n[6], n[7] };
     out->snapshot_open_reply.configuration = read_slice(reader, reader->left);
     size_t size = out->snapshot_open_reply.configuration.size;
     if (out->snapshot_open_reply.file == 0)

@@ -252,8 +252,8 @@ class Commands(SharedCluster):
         invalid = "not a complete, valid snapshot"
         table = [
             (b"", None, invalid), (whole[:100], None, invalid), (whole[:len(whole) // 8192 * 4096], None, invalid),
-            (whole[:-4096], checksum, "does not match its .sha256"), (damaged, checksum, "does not match its .sha256"),
-            (damaged, None, "damaged row"), (whole, b"nonsense", "does not begin with a checksum"),
+            (whole[:-4096], checksum, f"cut off at byte {len(whole) - 4096}"), (whole, b"0" * 64, "does not match its .sha256"),
+            (damaged, checksum, r"damaged at byte \d+"), (whole, b"nonsense", "does not begin with a checksum"),
             (whole + bytes(32), None, "SHA-256 at its end"), (b"foreign " * 5000, None, invalid),
             (bytes(16) + b"\xed\xda\x0c\xed" + bytes(9000), None, "snapshot of etcd"),
             (gzip.compress(whole), None, "is compressed"), (lzma.compress(whole[:100]), None, "is compressed"),

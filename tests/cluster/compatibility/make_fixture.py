@@ -78,13 +78,13 @@ def write_unflushed(writer):
 
 
 def fill(cluster):
-    """Leaves `data` and `backup.mdb` in the cluster's directory; returns what each contains."""
+    """Leaves `data` and `backup` in the cluster's directory; returns what each contains."""
     node, cluster.token = cluster.nodes[0], ROOT
     cluster.extra = (f"--raft-addr={RAFT_ADDR}", f"--raft-listen={node.raft_addr}", "--flush-interval=60s",
                      "--auth", f"--root-token-file={root_file(cluster)}")
     writer = Writer(cluster.start().wait_leader())
     write_flushed(writer)
-    taken = backup(node, f"{cluster.directory}/backup.mdb", f"--token-file={root_file(cluster)}")
+    taken = backup(node, f"{cluster.directory}/backup", f"--token-file={root_file(cluster)}")
     assert taken.returncode == 0, taken.stderr
     flushed = copy.deepcopy(writer.expected)
     assert node.stop() == 0
@@ -111,7 +111,7 @@ def main():
     try:
         pathlib.Path(cluster.directory, "expected.json").write_text(json.dumps(fill(cluster), indent=1), "utf-8")
         with tarfile.open(path, "w:xz") as archive:
-            for name in "expected.json", "backup.mdb", "data":
+            for name in "expected.json", "backup", "data":
                 archive.add(os.path.join(cluster.directory, name), name, filter=without_owner)
     except BaseException:
         cluster.keep = True

@@ -5,13 +5,14 @@ import base64
 import contextlib
 import json
 import pathlib
+import runpy
 import shutil
 import sys
 import unittest
 
 from support import ram_disk
 from support.auth import ROOT, root_file
-from support.cluster import PATIENT, Cluster, ask, main
+from support.cluster import PATIENT, TOP, Cluster, ask, main
 from support.commands import output_of, restore
 
 ARCHIVES = sorted(pathlib.Path(__file__).parent.glob("*.tar.xz"))
@@ -85,7 +86,7 @@ class Fixtures(unittest.TestCase):
     def test_the_backup_is_restored_as_it_is_and_at_its_oldest_revision(self):
         for archive in ARCHIVES:
             with self.subTest(archive.name), unpacked(archive) as (cluster, contents):
-                expected, file = contents["backup"], f"{cluster.directory}/backup.mdb"
+                expected, file = contents["backup"], f"{cluster.directory}/backup"
                 output_of("doctor", f"--backup={file}")
 
                 def restored(*flags):
@@ -97,6 +98,13 @@ class Fixtures(unittest.TestCase):
                 self.check_present(restored(), expected)
                 oldest = expected["history"][0]
                 self.assertEqual(keys_of(restored(f"--at={oldest['revision']}")), oldest["keys"])
+
+    def test_a_reader_that_follows_the_format_document_finds_the_keys(self):
+        read = runpy.run_path(f"{TOP}/examples/python/read_backup.py")["contents"]
+        for archive in ARCHIVES:
+            with unpacked(archive) as (cluster, contents), open(f"{cluster.directory}/backup", "rb") as file:
+                self.assertEqual(read(file), {key.encode(): kv["value"].encode()
+                                              for key, kv in contents["backup"]["history"][-1]["keys"].items()})
 
 
 if __name__ == "__main__":

@@ -176,7 +176,7 @@ class FormatVersion(Versions):
             good, file = old.directory + "/good.mdb", old.directory + "/data/old.mdb"
             self.assertEqual(run("backup", good, f"--endpoints={node.url}", "--timeout=60s")[0], 0)
             self.assertEqual(node.stop(), 0)
-            shutil.copy(good, file)
+            shutil.copy(node.data + "/state/data.mdb", file)
             shutil.copytree(node.data, node.data + ".good")
             set_format(file, "holdfast-state 3", "-n")
             set_format(node.data + "/log", "holdfast-log 1")

@@ -389,7 +389,7 @@ class Members(Page):
             with tempfile.TemporaryDirectory() as folder:
                 browser.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=folder)
                 browser.press("#cluster-actions button", "backup")
-                self.until("a backup is saved", lambda: os.listdir(folder), lambda names: names == ["holdfast-backup.mdb"])
+                self.until("a backup is saved", lambda: os.listdir(folder), lambda names: names == ["holdfast.backup"])
             leader.kill()
             self.see("#trouble", f"{leader.name} does not answer")
             self.until("the page shows the new leader", lambda: browser.text("#summary"),

@@ -62,12 +62,12 @@ class Guides(unittest.TestCase):
     def test_the_guide_to_backup_and_restore_works(self):
         backup, restore = blocks(OPERATIONS, "Back up and restore")
         self.assertEqual(self.node.put("key", b"saved").status, 200)
-        self.paste(backup.replace("/backup", "backup") + "cp backup/*.mdb monday.mdb")
+        self.paste(backup.replace("/backup", "backup") + "cp backup/*.backup monday.backup")
         for node in self.cluster.nodes:
             node.kill()
         self.paste(restore)
         for line in restore.splitlines():
-            self.cluster.start_node(line.replace("restore monday.mdb", "server"))
+            self.cluster.start_node(line.replace("restore monday.backup", "server"))
         self.assertEqual(self.cluster.wait_ready().get("key").body, b"saved")
 
     def test_the_guide_to_giving_space_back_works(self):

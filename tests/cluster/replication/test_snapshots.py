@@ -207,7 +207,7 @@ class Snapshots(unittest.TestCase):
                 self.assertEqual(content[f"w{k:08d}"], value_of(k, ROUNDS if k < again else 0).encode())
 
     def test_a_killed_receiver_resumes_the_transfer(self):
-        """What it has flushed, every 32 MiB, is not sent again."""
+        """What it has stored is not sent again."""
         if MISSED <= 20000:
             self.skipTest("only in the long form, for it needs a large state: HOLDFAST_MISSED")
         flags = (f"--log-keep={KEEP}", "--flush-interval=200ms", "--snapshot-rate=24MiB")

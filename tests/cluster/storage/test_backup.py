@@ -55,8 +55,6 @@ class Backups(unittest.TestCase):
             check = subprocess.run(["sha256sum", "-c", "backup.mdb.sha256"], cwd=cluster.directory,
                                    capture_output=True)
             self.assertEqual(check.returncode, 0, check.stderr)
-            shown = subprocess.run(["mdb_stat", "-n", "-s", "keys", file], capture_output=True, text=True)
-            self.assertIn(f"Entries: {report['keys']}\n", shown.stdout)
 
             for node in cluster.nodes:
                 node.stop()
@@ -179,16 +177,6 @@ class Backups(unittest.TestCase):
                            "bytevalue\ntype=btree\nHEADER=END\n 61\n 62\nDATA=END\n", text=True, check=True)
             with open(os.path.join(foreign, "f.mdb"), "rb") as file:
                 refused(file.read(), False)
-            # Two bits that no checksum covers, and that once crashed restore: flags of LMDB's free list, in the newer
-            # meta page.
-            for bit in (2, 4):
-                flipped = bytearray(whole)
-                flipped[4096 + 16 + 28] ^= 1 << bit
-                with open(bad, "wb") as file:
-                    file.write(flipped)
-                done = run("restore", bad, *flags)
-                self.assertIn(done.returncode, (0, 65), done.stderr)
-                shutil.rmtree(os.path.join(cluster.directory, "new"), ignore_errors=True)
             os.mkdir(os.path.join(cluster.directory, "new"))
             os.mkdir(os.path.join(cluster.directory, "new", "x"))
             with open(os.path.join(cluster.directory, "new", "x", "letter"), "w") as file:
@@ -226,7 +214,6 @@ class Backups(unittest.TestCase):
             leader = cluster.wait_ready()
             for i in range(40):
                 self.assertEqual(leader.put(f"big/{i}", os.urandom(1000 * 1000)).status, 200)
-            folder = os.path.join(leader.data, "snapshot")
             slow = leader.connect(30)
             slow.http.request("GET", "/snapshot")
             response = slow.http.getresponse()
@@ -236,10 +223,20 @@ class Backups(unittest.TestCase):
             self.assertLessEqual(held, 1024 * 1024)
             self.assertEqual(leader.put("small", b"1").status, 200)
             self.assertEqual(leader.request("GET", "/snapshot", timeout=60).status, 200, "a second download is allowed")
-            wait_for("the second is removed", lambda: len(os.listdir(folder)) == 1)
+
+            def spool_files():
+                return subprocess.run(["ls", "-l", f"/proc/{leader.process.pid}/fd"], capture_output=True, text=True,
+                                      check=False).stdout.count("snapshot.spool")
+            self.assertEqual(spool_files(), 0, "it pins only a few pages")
+            with leader.client() as db:
+                db.delete_prefix("big/")
+                db.compact(db.put("small", b"2"))
+            self.assertEqual(leader.request("GET", "/snapshot", timeout=60).status, 200) # sweeps and flushes
+            wait_for("it stops pinning the deleted values", lambda: "moved a snapshot to a temp" in leader.log())
+            self.assertEqual((spool_files(), len(response.read(10_000_000))), (1, 10_000_000))
             response.close()
             slow.close()
-            wait_for("the snapshot is removed", lambda: os.listdir(folder) == [])
+            wait_for("the snapshot is removed", lambda: spool_files() == 0)
             wait_for("the next may be taken",
                      lambda: leader.request("GET", "/snapshot", timeout=60).status == 200)
 

@@ -55,11 +55,16 @@ def leave_free(node, size):
         allocated = sum(of_each_file(node.data, lambda file: 512 * file.stat().st_blocks).values())
         return (disk.f_blocks - disk.f_bfree) * disk.f_frsize <= allocated + MIB // 4
     wait_for("the node has closed the files that it has removed", is_settled)
-    with open(node.data + "/filler", "ab") as filler:
-        disk = os.statvfs(node.data)
-        wanted = filler.tell() + disk.f_bavail * disk.f_frsize - size
-        filler.truncate(wanted)
-        os.posix_fallocate(filler.fileno(), 0, wanted)
+
+    def is_filled():
+        with open(node.data + "/filler", "ab") as filler, contextlib.suppress(OSError): # the node allocates too
+            disk = os.statvfs(node.data)
+            wanted = 512 * os.fstat(filler.fileno()).st_blocks + disk.f_bavail * disk.f_frsize - size
+            filler.truncate(wanted)
+            os.posix_fallocate(filler.fileno(), 0, wanted)
+            return True
+        return False
+    wait_for("the disk is filled", is_filled)
 
 
 def defrag(cluster, *flags):
@@ -144,7 +149,7 @@ class Defrag(unittest.TestCase):
                     cluster.start().wait_ready()
             load.verify(self)
             self.assertEqual(db.count("data/"), 8)
-            self.assertEqual(sorted(os.listdir(node.data)), ["LOCK", "log", "snapshot", "state"])
+            self.assertEqual(sorted(os.listdir(node.data)), ["LOCK", "log", "state"])
 
     def test_a_node_without_files_has_nothing_to_do(self):
         with Cluster(1, "--storage=memory") as cluster, cluster.client() as db:
@@ -181,11 +186,9 @@ class Defrag(unittest.TestCase):
             fill(db, "data/", 8)
             with_space = self.saved(node)
             wait_flushed(node)
-            wait_for("the copy is removed", lambda: os.listdir(node.data + "/snapshot") == [])
             leave_free(node, 3 * MIB // 2)
             wait_for("the node says so", lambda: node.status()["space"]["low"] == "disk")
             self.assertAlmostEqual(len(self.saved(node, "--consistency=stale")), len(with_space), delta=64 * 1024)
-            self.assertIn("without a copy", node.log())
             self.assertEqual(ask(node, "POST", "/v3/maintenance/snapshot", {}).status, 200)
             refused = defrag(node.cluster)
             self.assertEqual(refused.returncode, 3)
@@ -211,7 +214,7 @@ class Defrag(unittest.TestCase):
             with contextlib.closing(node.connect(60)) as stalled:
                 stalled.http.request("GET", "/snapshot")
                 response = stalled.http.getresponse()
-                self.assertEqual((response.status, os.listdir(node.data + "/snapshot")), (200, []))
+                self.assertEqual(response.status, 200)
                 for i in range(1600): # four times the size of the disk
                     written = node.put(f"data/{i % 80}", bytes(250_000), "?timeout=30s", timeout=40)
                     if "ended a backup" in node.log() or "download was interrupted" in node.log():

@@ -33,7 +33,7 @@ class RegularBackups(unittest.TestCase):
     def test_the_time_of_the_last_backup_is_on_every_node_and_survives_restarts(self):
         with Cluster(3, environment=STABLE_LEADER) as cluster:
             leader = cluster.wait_ready()
-            first, file = cluster.nodes[0], cluster.directory + "/b.mdb"
+            first, file = cluster.nodes[0], cluster.directory + "/b.backup"
             self.assertEqual(ask(first, "GET", "/snapshot").status, 200)
             self.back_up(first.url, file, "--consistency=stale", "--timeout=60s")
             self.assertIsNone(last_backup(first), "neither counts")
@@ -84,14 +84,14 @@ class RegularBackups(unittest.TestCase):
             made = [os.path.basename(self.back_up(node.url, folder, "--keep=2", "--timeout=60s").stdout.split(": ")[0])
                     for _ in range(3)]
             self.assertEqual(names(folder), with_sums(made[1:]))
-            others = ["holdfast-2026.mdb", "notes.txt"]
-            future = "holdfast-29990101T000000.000Z.mdb"
+            others = ["holdfast-2026.backup", "notes.txt"]
+            future = "holdfast-29990101T000000.000Z.backup"
             for name in *others, future, made[0] + ".part":
                 (folder / name).touch()
             before = [name for name in names(folder) if not name.endswith(".part")]
 
             good = ask(node, "GET", "/snapshot")
-            for body in good.body.replace(b"to damage", b"is broken"), good.body[:-4096]:
+            for body in good.body.replace(b"to damage", b"is broken"), good.body[:-512]:
                 with DamagedSource(good.headers, body) as source:
                     self.back_up(source.url, folder, "--keep=1", status=3)
                 self.assertEqual(names(folder), before)
@@ -124,12 +124,12 @@ class RegularBackups(unittest.TestCase):
                 folder = pathlib.Path(cluster.directory, os.path.basename(path))
                 folder.mkdir()
                 for day in range(1, 10):
-                    (folder / f"holdfast-2020010{day}T000000.000Z.mdb").touch()
+                    (folder / f"holdfast-2020010{day}T000000.000Z.backup").touch()
                 done = run(command, str(folder), *(flag.replace("http://holdfast:8001", node.url) for flag in flags),
                            env={**os.environ, "HOLDFAST_ENDPOINTS": node.url})
                 self.assertEqual(done.returncode, 0, done.stderr)
-                self.assertEqual((len(list(folder.glob("*.mdb"))), names(folder)[0]),
-                                 (7, "holdfast-20200104T000000.000Z.mdb"))
+                self.assertEqual((len(list(folder.glob("*.backup"))), names(folder)[0]),
+                                 (7, "holdfast-20200104T000000.000Z.backup"))
 
 
 class DamagedSource(http.server.ThreadingHTTPServer):

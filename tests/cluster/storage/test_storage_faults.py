@@ -10,7 +10,6 @@ import shutil
 import subprocess
 import time
 import unittest
-from contextlib import ExitStack
 
 from support import disk_faults as disk
 from support.chaos_cluster import ChaosCluster, seeded, some_of
@@ -309,34 +308,6 @@ class DiskFull(unittest.TestCase):
                 if node.running():
                     node.kill()
                 subprocess.run(["umount", data], check=True)
-
-
-class SnapshotSpace(unittest.TestCase):
-    """A member that is far behind needs a snapshot, which takes space on the sender's disk."""
-
-    def small_disk(self, node, disks):
-        folder = os.path.join(node.data, "snapshot")
-        if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=1m", "none", folder],
-                          stderr=subprocess.DEVNULL, check=False).returncode != 0:
-            self.skipTest("a small disk cannot be mounted: needs root")
-        disks.callback(subprocess.run, ["umount", "-l", folder], check=True)
-
-    def test_a_member_without_space_for_a_copy_streams_the_snapshot(self):
-        with ChaosCluster(3, "--flush-interval=100ms", "--log-keep=1") as cluster, ExitStack() as disks:
-            leader, lagging, other = settle(cluster)
-            last = lagging.status()["log_last_index"]
-            lagging.kill()
-            self.small_disk(leader, disks)
-            self.small_disk(other, disks)
-
-            def leave_behind():
-                self.assertEqual(leader.put("key", b"value").status, 200)
-                return all(node.status()["log_first_index"] > last + 10 for node in (leader, other))
-            wait_for("the logs begin behind what it has", leave_behind)
-            lagging.start()
-            wait_for("it has caught up", lambda: (lagging.status() or {}).get("applied_index", 0) > last + 10)
-            self.assertEqual(lagging.get("key").body, b"value")
-            self.assertIn("to send it without a copy", leader.log() + other.log())
 
 
 class Directories(unittest.TestCase):

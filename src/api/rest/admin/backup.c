@@ -107,7 +107,7 @@ static void begin_stream(struct call *call)
     snprintf(keys, sizeof keys, "%" PRIu64, info->keys);
     snprintf(digest, sizeof digest, "%016" PRIx64, info->digest);
     snprintf(checksum, sizeof checksum, "%016" PRIx64, info->checksum);
-    snprintf(name, sizeof name, "attachment; filename=\"holdfast-%" PRIu64 ".mdb\"",
+    snprintf(name, sizeof name, "attachment; filename=\"holdfast-%" PRIu64 ".backup\"",
              info->revision);
     const struct http_header headers[SNAPSHOT_HEADERS] = {
         { "Holdfast-Snapshot-Index", index },

@@ -1,0 +1,38 @@
+/* transfer_pace.c - compares the commits of each interval with those before the transfer.  If they
+ * take half as long again, the rate is halved.  Otherwise it grows by an eighth, and without
+ * commits there is no limit. */
+#include "transfer_pace.h"
+
+#include <holdfast/arithmetic.h>
+
+enum { SMOOTHING = 8, GROWTH_PART = 8, BURST_US = 2000 }; /* the loop's timers count milliseconds */
+
+void transfer_pace_update(struct transfer_pace *pace, uint64_t now_us, uint64_t commits,
+                          uint64_t commits_us, bool is_transferring)
+{
+    if (now_us < pace->since_us + PACE_INTERVAL_US)
+        return;
+    uint64_t n = commits - pace->commits, mean_us = n > 0 ? (commits_us - pace->commits_us) / n : 0;
+    uint64_t reached = pace->bytes * 1000000 / (now_us - pace->since_us), usual_us = pace->usual_us;
+    if (n > 0 && !is_transferring)
+        pace->usual_us =
+            usual_us == 0 ? mean_us : (usual_us * (SMOOTHING - 1) + mean_us) / SMOOTHING;
+    if (n == 0 || !is_transferring || usual_us == 0)
+        pace->rate = 0;
+    else if (mean_us > usual_us + usual_us / 2)
+        pace->rate = max_u64(reached / 2, PACE_RATE_MIN);
+    else if (reached > pace->rate / 2)
+        pace->rate += pace->rate / GROWTH_PART;
+    pace->since_us = now_us;
+    pace->commits = commits;
+    pace->commits_us = commits_us;
+    pace->bytes = 0;
+}
+
+void transfer_pace_charge(struct transfer_pace *pace, uint64_t now_us, uint64_t bytes)
+{
+    pace->bytes += bytes;
+    if (pace->rate > 0)
+        pace->next_us =
+            max_u64(pace->next_us, excess(now_us, BURST_US)) + bytes * 1000000 / pace->rate;
+}

@@ -1,0 +1,70 @@
+/* bulk_load.c - appends in small transactions.  The disk writes one while the next is built, so
+ * memory stays bounded, and the log's flushes never queue behind more than one. */
+#include "bulk_load.h"
+#include "../crash_point.h"
+#include "../files.h"
+#include "allocation.h"
+#include "long_keys.h"
+#include "paced_flush.h"
+
+#include <errno.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+enum { STEP_BYTES_MAX = 2 * 1024 * 1024, STEPS_MIN = 8 };
+
+void bulk_load_open(struct bulk_load *load, const char *path, const char *name, uint64_t map_bytes,
+                    uint64_t space)
+{
+    const unsigned flags = MDB_NOSUBDIR | MDB_NOLOCK | MDB_NOSYNC;
+    char file[ENV_PATH_MAX];
+    *load = (struct bulk_load){ .step_bytes = MIN(STEP_BYTES_MAX, space / STEPS_MIN) };
+    int code = files_join(file, path, name);
+    if (code == 0 && (code = lmdb_open_with(file, flags, map_bytes, &load->env)) == 0)
+        code = mdb_env_get_fd(load->env, &load->fd);
+    if (code == 0 && !allocation_prepare(load->fd, space))
+        code = ENOSPC;
+    if ((load->txn.code = code) == 0)
+        lmdb_txn_begin(&load->txn, load->env);
+}
+
+enum err bulk_load_state_row(void *arg, const struct stream_row *row)
+{
+    struct bulk_load *load = arg;
+    load->txn.appends = true;
+    table_put(&load->txn, load->dbis, &(struct state_change){ row->table, row->key, row->value });
+    load->pending_bytes += row->key.size + row->value.size;
+    return lmdb_err(load->txn.code);
+}
+
+enum err bulk_load_step(struct bulk_load *load)
+{
+    if (load->pending_bytes >= load->step_bytes && lmdb_txn_commit(&load->txn) == 0) {
+        crash_point("load: step committed");
+        load->pending_bytes = 0;
+        lmdb_txn_begin(&load->txn, load->env);
+        lmdb_txn_fail(&load->txn, paced_flush_start(load->fd));
+    }
+    return lmdb_err(load->txn.code);
+}
+
+/* Truncating returns the allocated blocks that the packed rows did not need. */
+enum err bulk_load_finish(struct bulk_load *load, uint64_t spare_bytes)
+{
+    if (lmdb_txn_commit(&load->txn) != 0)
+        return lmdb_err(load->txn.code);
+    off_t length = lseek(load->fd, 0, SEEK_END);
+    if (ftruncate(load->fd, length) != 0 || fsync(load->fd) != 0)
+        return lmdb_err(errno);
+    crash_point("load: flushed");
+    bool fits = spare_bytes == 0 || allocation_prepare(load->fd, (uint64_t)length + spare_bytes);
+    return fits ? OK : ERR_NO_SPACE;
+}
+
+void bulk_load_close(struct bulk_load *load)
+{
+    lmdb_txn_fail(&load->txn, ECANCELED);
+    if (load->env != NULL)
+        lmdb_env_close(load->env);
+    load->env = NULL;
+}

@@ -1,0 +1,194 @@
+/* snapshot_outgoing.c - serves a stream from a read transaction, without writing it anywhere.
+ *
+ * A first scan verifies the rows, finds the size and checksum to announce, and marks where each
+ * block begins.  A read encodes its blocks again from their marks. */
+#include "snapshot_outgoing.h"
+#include "../cancel.h"
+#include "../crash_point.h"
+#include "../files.h"
+#include "snapshot_swap.h"
+#include "state_stream.h"
+
+#include <holdfast/log.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+enum {
+    CACHED_BLOCKS = 4,    /* receivers read at different offsets, and a block may be large */
+    SPOOL_SPACE_PART = 4, /* of the free space; writes need the rest */
+};
+
+struct mark {
+    uint64_t offset, size, seed;
+    unsigned table;     /* STATE_TABLES: the header or the trailer */
+    struct blob *bytes; /* all of such a piece, or the first key of a block */
+};
+
+struct outgoing {
+    struct state_env *state; /* a reference; NULL once it is spooled to `fd` */
+    MDB_txn *txn;
+    struct state_store *view;
+    int fd;
+    uint64_t size;
+    struct row_encoder scan;
+    struct mark *marks;
+    size_t n_marks, n_encoded;
+    struct block {
+        const struct mark *mark;
+        struct row_encoder encoder;
+        struct slice bytes;
+    } cache[CACHED_BLOCKS];
+};
+
+static enum err add_mark(void *arg, struct slice piece, const struct stream_row *first)
+{
+    struct outgoing *out = arg;
+    if (powerof2(out->n_marks))
+        out->marks = memory_grow(out->marks, 2 * out->n_marks + 1, sizeof *out->marks);
+    out->marks[out->n_marks++] = (struct mark){ out->size, piece.size, out->scan.stream.seed,
+                                                first != NULL ? first->table : STATE_TABLES,
+                                                blob_copy(first != NULL ? first->key : piece) };
+    out->size += piece.size;
+    return OK;
+}
+
+enum err outgoing_new(struct state_env *state, struct snapshot_job *job, struct outgoing **result)
+{
+    struct verifier verifier;
+    MDB_txn *txn;
+    if (mdb_txn_begin(state->env, NULL, MDB_RDONLY, &txn) != 0)
+        return ERR_OVERLOADED; /* no free reader slot */
+    struct outgoing *out = memory_new(sizeof *out);
+    *out = (struct outgoing){ state_env_ref(state), txn, state_lmdb_view_new(state),
+                              .scan = { .emit = add_mark, .arg = out } };
+    state_lmdb_view_set(out->view, txn);
+    verifier_init(&verifier, job->checks);
+    uint64_t space = lmdb_used_bytes(txn, state->dbis, STATE_DATABASES);
+    enum err err = state_stream_write(out->view, space, &verifier, &out->scan);
+    if (err == OK && (err = verifier_compare(&verifier)) == OK &&
+        verifier_load(&verifier, out->view) != OK)
+        err = ERR_IO; /* not ERR_CORRUPT: a restart would find sound pages, and repair nothing */
+    job->info = verifier.info;
+    if (err != OK && !is_cancelled())
+        log_error("the state is damaged", "why=\"it %s\"", verifier.fault);
+    if (err == OK)
+        *result = out;
+    else
+        outgoing_free(out);
+    return err;
+}
+
+static void release_state(struct outgoing *out)
+{
+    for (size_t i = 0; i < out->n_marks; i++)
+        blob_unref(out->marks[i].bytes);
+    for (size_t i = 0; i < CACHED_BLOCKS; i++)
+        row_stream_fini(&out->cache[i].encoder.stream);
+    free(out->marks);
+    out->view->ops->close(out->view);
+    mdb_txn_abort(out->txn);
+    state_env_unref(out->state);
+    out->state = NULL;
+}
+
+void outgoing_free(struct outgoing *out)
+{
+    if (out != NULL && out->state != NULL)
+        release_state(out);
+    else if (out != NULL)
+        files_close_paced(out->fd);
+    free(out);
+}
+
+static enum err keep_block(void *block, struct slice piece, const struct stream_row *first)
+{
+    (void)first;
+    ((struct block *)block)->bytes = piece;
+    return ERR_OUT_OF_RANGE; /* ends the scan */
+}
+
+static enum err encode_row(void *encoder, const struct stream_row *row)
+{
+    return row_encoder_add(encoder, row);
+}
+
+/* NULL: the rows are no longer those of the first scan. */
+static const struct block *encode_block(struct outgoing *out, const struct mark *mark)
+{
+    for (size_t i = 0; i < CACHED_BLOCKS; i++)
+        if (out->cache[i].mark == mark)
+            return &out->cache[i];
+    struct block *block = &out->cache[out->n_encoded++ % CACHED_BLOCKS];
+    const struct stream_row from = { .table = mark->table, .key = blob_slice(mark->bytes) };
+    *block = (struct block){ .encoder = { keep_block, block, block->encoder.stream } };
+    block->encoder.stream.seed = mark->seed;
+    enum err err = state_stream_scan(out->view, &from, encode_row, &block->encoder);
+    if (err != ERR_OUT_OF_RANGE)
+        err = row_encoder_end_block(&block->encoder);
+    if (err != ERR_OUT_OF_RANGE || block->encoder.stream.seed != mark[1].seed)
+        return NULL;
+    block->mark = mark;
+    return block;
+}
+
+static int compare_offset(const void *key, const void *element)
+{
+    const uint64_t *offset = key;
+    const struct mark *mark = element;
+    return *offset < mark->offset ? -1 : *offset >= mark->offset + mark->size;
+}
+
+enum err outgoing_peek(struct outgoing *out, uint64_t offset, struct slice *bytes)
+{
+    const struct mark *mark =
+        bsearch(&offset, out->marks, out->n_marks, sizeof *mark, compare_offset);
+    const struct block *block = NULL;
+    if (mark == NULL || is_cancelled() ||
+        (mark->table < STATE_TABLES && (block = encode_block(out, mark)) == NULL))
+        return ERR_IO;
+    const unsigned char *start = block != NULL ? block->bytes.data : mark->bytes->data;
+    *bytes = slice_of(start + (offset - mark->offset), mark->offset + mark->size - offset);
+    return OK;
+}
+
+enum err outgoing_read(struct outgoing *out, struct snapshot_job *job)
+{
+    struct blob *bytes = blob_new(MIN(job->size, out->size - MIN(job->offset, out->size)));
+    struct slice part;
+    size_t got = 0;
+    if (out->state == NULL)
+        files_read(out->fd, bytes->data, bytes->size, job->offset, &got);
+    else
+        for (; got < bytes->size && outgoing_peek(out, job->offset + got, &part) == OK;
+             got += part.size)
+            memcpy(bytes->data + got, part.data, MIN(part.size, bytes->size - got));
+    job->bytes = got >= bytes->size ? blob_ref(bytes) : NULL;
+    blob_unref(bytes);
+    return job->bytes != NULL ? OK : ERR_IO;
+}
+
+/* The file loses its name at once, so that it cannot outlive the process. */
+enum err outgoing_spool(struct outgoing *out, const char *path)
+{
+    char file[ENV_PATH_MAX];
+    struct slice part = { 0 };
+    if (out->size * SPOOL_SPACE_PART + DISK_RESERVE_BYTES > files_disk_at(path).free_bytes)
+        return ERR_NO_SPACE;
+    int code = files_join(file, path, SPOOL_FILE), flags = O_RDWR | O_CREAT | O_CLOEXEC;
+    if (code != 0 || (out->fd = open(file, flags | O_NOFOLLOW, files_mode(0600))) < 0)
+        return ERR_IO;
+    files_remove(&code, path, SPOOL_FILE);
+    enum err err = lmdb_err(code);
+    for (uint64_t at = 0; err == OK && at < out->size; at += part.size)
+        if ((err = outgoing_peek(out, at, &part)) == OK)
+            err = lmdb_err(files_write_paced(out->fd, part.data, part.size, at));
+    crash_point("snapshot: spooled");
+    if (err == OK)
+        release_state(out);
+    else
+        files_close_paced(out->fd);
+    return err;
+}

@@ -1,0 +1,105 @@
+/* state_stream.c - connects the codec (row_stream.h) with a state store and the verifier. */
+#include "state_stream.h"
+#include "verify_lmdb.h"
+
+#include <inttypes.h>
+
+_Static_assert((int)ROW_STREAM_TABLES == STATE_TABLES && (int)ROW_STREAM_KEY_MAX == STATE_KEY_MAX,
+               "a change of the tables needs a new ROW_STREAM_VERSION");
+
+/* These rows describe a node's file, not its data. */
+static bool is_local(const struct stream_row *row)
+{
+    return row->table == TABLE_META && (slice_equal(row->key, slice_text("format")) ||
+                                        slice_equal(row->key, slice_text("incarnation")));
+}
+
+enum err state_stream_scan(struct state_store *store, const struct stream_row *from,
+                           stream_row_fn *fn, void *arg)
+{
+    struct stream_row row = from != NULL ? *from : (struct stream_row){ 0 };
+    enum err err = store->ops->read_begin(store);
+    if (err != OK)
+        return err;
+    for (; err == OK && row.table < STATE_TABLES; row.table++, row.key.size = 0) {
+        struct state_cursor *cursor = store->ops->cursor_open(store, row.table);
+        err = store->ops->seek(cursor, row.key, false, &row.key, &row.value);
+        while (err == OK && (is_local(&row) || (err = fn(arg, &row)) == OK)) {
+            struct slice previous = row.key;
+            err = store->ops->step(cursor, false, &row.key, &row.value);
+            if (err == OK && slice_compare(previous, row.key) >= 0)
+                err = ERR_CORRUPT; /* a damaged page can lead anywhere */
+        }
+        store->ops->cursor_close(cursor);
+        err = err == ERR_NOT_FOUND ? OK : err;
+    }
+    store->ops->read_end(store);
+    return err;
+}
+
+static void describe(struct snapshot_info *info, const struct row_stream *stream, uint64_t space)
+{
+    info->size = stream->offset;
+    info->checksum = stream->checksum;
+    info->space = space;
+}
+
+struct stream_writer {
+    struct verifier *verifier;
+    struct row_encoder *encoder;
+};
+
+static enum err write_row(void *arg, const struct stream_row *row)
+{
+    struct stream_writer *writer = arg;
+    verifier_add_row(writer->verifier, row);
+    return row_encoder_add(writer->encoder, row);
+}
+
+enum err state_stream_write(struct state_store *store, uint64_t space, struct verifier *verifier,
+                            struct row_encoder *encoder)
+{
+    struct stream_writer writer = { verifier, encoder };
+    enum err err = row_encoder_begin(encoder, space);
+    if (err == OK && (err = state_stream_scan(store, NULL, write_row, &writer)) == OK)
+        err = row_encoder_end(encoder, verifier->info.digest);
+    if (err != OK)
+        FAULT(verifier, err, "cannot be read after %" PRIu64 " rows", encoder->stream.rows);
+    describe(&verifier->info, &encoder->stream, space);
+    row_stream_fini(&encoder->stream);
+    return err;
+}
+
+static enum err read_row(void *arg, const struct stream_row *row)
+{
+    struct stream_reader *reader = arg;
+    verifier_add_row(reader->verifier, row);
+    if (reader->verifier->damaged_rows > 0 || is_local(row))
+        return ERR_CORRUPT;
+    return reader->take != NULL ? reader->take(reader->arg, row) : OK;
+}
+
+void state_stream_read(struct stream_reader *reader, struct verifier *verifier, stream_row_fn *take,
+                       void *arg)
+{
+    *reader = (struct stream_reader){ { .take = read_row, .arg = reader }, verifier, take, arg };
+}
+
+enum err state_stream_end(struct stream_reader *reader, enum err err)
+{
+    struct row_decoder *decoder = &reader->decoder;
+    struct verifier *verifier = reader->verifier;
+    if ((verifier->unsupported = decoder->version > ROW_STREAM_VERSION))
+        return FAULT(verifier, ERR_CORRUPT,
+                     "is in backup format %" PRIu64 ", and this program reads up to %d; use the "
+                     "version of the program that wrote it, or a later one",
+                     decoder->version, ROW_STREAM_VERSION);
+    if (verify_format(verifier, STATE_FORMAT) != OK)
+        return ERR_CORRUPT;
+    if (err != OK || (err = row_decoder_end(decoder)) != OK)
+        return FAULT(verifier, err, "%s", err == ERR_CORRUPT ? decoder->fault : "cannot be stored");
+    if (decoder->digest != verifier->info.digest)
+        return FAULT(verifier, ERR_CORRUPT, "has another digest in its trailer than in its rows");
+    describe(&verifier->info, &decoder->stream, decoder->space);
+    return verifier_compare(verifier);
+}

@@ -1,0 +1,150 @@
+/* stream_view.c - divides each table into short runs of adjacent rows.  A search bisects the runs,
+ * and then scans one.  That takes 16 bytes of memory per run, and no disk space. */
+#include "stream_view.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+enum { RUN_BYTES = 8192 };
+
+struct stream_view {
+    struct state_store base;
+    struct runs {
+        struct slice *at;
+        size_t n;
+    } tables[STATE_TABLES];
+};
+
+struct state_cursor {
+    const struct runs *runs;
+    size_t next_run;
+    struct slice rest;     /* of the current run */
+    struct stream_row row; /* an empty key: not positioned */
+};
+
+enum err stream_view_add(void *view, const struct stream_row *row)
+{
+    struct runs *runs = &((struct stream_view *)view)->tables[row->table];
+    const char *start = (const char *)row->key.data - ROW_HEADER_SIZE;
+    const struct slice *last = runs->n > 0 ? &runs->at[runs->n - 1] : NULL;
+    if (last == NULL || last->size >= RUN_BYTES || (const char *)last->data + last->size != start) {
+        if (powerof2(runs->n))
+            runs->at = memory_grow(runs->at, 2 * runs->n + 1, sizeof *runs->at);
+        runs->at[runs->n++] = slice_of(start, 0);
+    }
+    runs->at[runs->n - 1].size += ROW_HEADER_SIZE + row->key.size + row->value.size;
+    return OK;
+}
+
+static bool advance(struct state_cursor *cursor)
+{
+    if (cursor->rest.size == 0 && cursor->next_run < cursor->runs->n)
+        cursor->rest = cursor->runs->at[cursor->next_run++];
+    cursor->row.key.size = 0;
+    return row_stream_next(&cursor->rest, &cursor->row);
+}
+
+/* An empty key that is included stands for the end of the table. */
+static bool advance_below(struct state_cursor *cursor, struct slice key, bool inclusive)
+{
+    return advance(cursor) &&
+           (key.size == 0 ? inclusive : slice_compare(cursor->row.key, key) < (int)inclusive);
+}
+
+/* Moves to the last row below `key`, or before the first row. */
+static void move_below(struct state_cursor *cursor, struct slice key, bool inclusive)
+{
+    *cursor = (struct state_cursor){ .runs = cursor->runs };
+    for (size_t end = cursor->runs->n; cursor->next_run < end;) {
+        size_t middle = (cursor->next_run + end) / 2;
+        struct state_cursor probe = { .runs = cursor->runs, .next_run = middle };
+        if (advance_below(&probe, key, inclusive))
+            *cursor = probe;
+        else
+            end = middle;
+    }
+    for (struct state_cursor probe = *cursor; advance_below(&probe, key, inclusive);)
+        *cursor = probe;
+}
+
+static enum err deliver(const struct state_cursor *cursor, struct slice *key, struct slice *value)
+{
+    *key = cursor->row.key;
+    if (value != NULL)
+        *value = cursor->row.value;
+    return key->size > 0 ? OK : ERR_NOT_FOUND;
+}
+
+static enum err view_seek(struct state_cursor *cursor, struct slice key, bool backward,
+                          struct slice *found_key, struct slice *value)
+{
+    move_below(cursor, key, backward);
+    if (!backward)
+        advance(cursor);
+    return deliver(cursor, found_key, value);
+}
+
+static enum err view_step(struct state_cursor *cursor, bool backward, struct slice *found_key,
+                          struct slice *value)
+{
+    if (backward)
+        move_below(cursor, cursor->row.key, false);
+    else if (cursor->row.key.size > 0)
+        advance(cursor);
+    return deliver(cursor, found_key, value);
+}
+
+static enum err view_get(struct state_store *store, enum state_table table, struct slice key,
+                         struct slice *value)
+{
+    struct state_cursor cursor = { .runs = &((struct stream_view *)store)->tables[table] };
+    move_below(&cursor, key, true);
+    return slice_equal(cursor.row.key, key) ? deliver(&cursor, &key, value) : ERR_NOT_FOUND;
+}
+
+static struct state_cursor *view_cursor_open(struct state_store *store, enum state_table table)
+{
+    struct state_cursor *cursor = memory_new(sizeof *cursor);
+    cursor->runs = &((struct stream_view *)store)->tables[table];
+    return cursor;
+}
+
+static void view_cursor_close(struct state_cursor *cursor)
+{
+    free(cursor);
+}
+
+static enum err view_begin(struct state_store *store)
+{
+    (void)store;
+    return OK;
+}
+
+static void view_end(struct state_store *store)
+{
+    (void)store;
+}
+
+static void view_close(struct state_store *store)
+{
+    for (unsigned i = 0; i < STATE_TABLES; i++)
+        free(((struct stream_view *)store)->tables[i].at);
+    free(store);
+}
+
+struct state_store *stream_view_new(void)
+{
+    static const struct state_store_ops ops = {
+        .read_begin = view_begin,
+        .read_end = view_end,
+        .get = view_get,
+        .cursor_open = view_cursor_open,
+        .cursor_close = view_cursor_close,
+        .seek = view_seek,
+        .step = view_step,
+        .close = view_close,
+    };
+    struct stream_view *view = memory_new(sizeof *view);
+    view->base.ops = &ops;
+    return &view->base;
+}

@@ -1,0 +1,281 @@
+/* row_stream.c - encodes and decodes the stream of rows.  Both directions hold at most one block.
+ *
+ *     header    "HOLDFAST", version (8), space (8), checksum (8)
+ *     block     size of the body (4), table (4), body: rows, checksum (8)
+ *     row       size of the key (2), size of the value (4), key, value
+ *     trailer   a block of table 255, with the body: rows (8), digest (8), zeros */
+#include <holdfast/panic.h>
+#include <holdfast/row_stream.h>
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+enum {
+    MAGIC_SIZE = sizeof ROW_STREAM_MAGIC - 1,
+    HEADER_SIZE = 32,
+    BLOCK_HEADER_SIZE = 8,
+    CHECKSUM_SIZE = 8,
+    TOTALS_SIZE = 16,
+    TRAILER = 255,
+    BLOCK_BYTES = 64 * 1024, /* a block ends with the row that reaches this */
+    BODY_MAX = 64 * 1024 * 1024,
+};
+
+void row_stream_fini(struct row_stream *stream)
+{
+    if (stream->sum != NULL)
+        checksum_stream_end(stream->sum);
+    free(stream->buf);
+    *stream = (struct row_stream){ 0 };
+}
+
+static struct slice take_bytes(struct slice *bytes, size_t size)
+{
+    struct slice taken = slice_of(bytes->data, size);
+    *bytes = slice_of((const char *)bytes->data + size, bytes->size - size);
+    return taken;
+}
+
+static uint64_t take_number(struct slice *bytes, size_t size)
+{
+    return little_endian_get(take_bytes(bytes, size).data, size);
+}
+
+bool row_stream_next(struct slice *rows, struct stream_row *row)
+{
+    if (rows->size < ROW_HEADER_SIZE)
+        return false;
+    uint64_t key_size = take_number(rows, 2), value_size = take_number(rows, 4);
+    if (key_size == 0 || key_size > ROW_STREAM_KEY_MAX || key_size + value_size > rows->size)
+        return false;
+    row->key = take_bytes(rows, key_size);
+    row->value = take_bytes(rows, value_size);
+    return true;
+}
+
+static unsigned char *extend(struct row_stream *stream, size_t size)
+{
+    stream->size += size;
+    if (stream->size > stream->capacity) {
+        stream->capacity = stream->size + stream->size / 4;
+        stream->buf = memory_grow(stream->buf, stream->capacity, 1);
+    }
+    return stream->buf + stream->size - size;
+}
+
+static void advance(struct row_stream *stream, struct slice piece, uint64_t sum)
+{
+    if (stream->sum != NULL)
+        checksum_stream_add(stream->sum, piece);
+    stream->offset += piece.size;
+    stream->seed = sum;
+    stream->size = 0;
+    if (stream->table == TRAILER) {
+        stream->checksum = checksum_stream_end(stream->sum);
+        stream->sum = NULL;
+    }
+}
+
+static size_t trailer_padding(const struct row_stream *stream)
+{
+    uint64_t end = stream->offset + BLOCK_HEADER_SIZE + TOTALS_SIZE + CHECKSUM_SIZE;
+    return howmany(end, ROW_STREAM_ALIGNMENT) * ROW_STREAM_ALIGNMENT - end;
+}
+
+/* ---- encoding */
+
+static void put_number(struct row_stream *stream, uint64_t number, size_t size)
+{
+    little_endian_put(extend(stream, size), number, size);
+}
+
+static enum err emit_piece(struct row_encoder *encoder, bool has_rows)
+{
+    struct row_stream *stream = &encoder->stream;
+    uint64_t sum = checksum(stream->seed, slice_of(stream->buf, stream->size));
+    put_number(stream, sum, CHECKSUM_SIZE);
+    struct slice piece = slice_of(stream->buf, stream->size), body = piece;
+    struct stream_row first = { .table = stream->table };
+    take_bytes(&body, BLOCK_HEADER_SIZE);
+    has_rows = has_rows && row_stream_next(&body, &first);
+    enum err err = encoder->emit(encoder->arg, piece, has_rows ? &first : NULL);
+    advance(stream, piece, sum);
+    return err;
+}
+
+enum err row_encoder_begin(struct row_encoder *encoder, uint64_t space)
+{
+    struct row_stream *stream = &encoder->stream;
+    stream->sum = checksum_stream_new();
+    slice_copy(extend(stream, MAGIC_SIZE), slice_text(ROW_STREAM_MAGIC));
+    put_number(stream, ROW_STREAM_VERSION, 8);
+    put_number(stream, space, 8);
+    return emit_piece(encoder, false);
+}
+
+enum err row_encoder_end_block(struct row_encoder *encoder)
+{
+    struct row_stream *stream = &encoder->stream;
+    if (stream->size == 0)
+        return OK;
+    little_endian_put(stream->buf, stream->size - BLOCK_HEADER_SIZE, 4);
+    little_endian_put(stream->buf + 4, stream->table, 4);
+    return emit_piece(encoder, stream->table != TRAILER);
+}
+
+static enum err enter_table(struct row_encoder *encoder, unsigned table)
+{
+    struct row_stream *stream = &encoder->stream;
+    enum err err = table != stream->table ? row_encoder_end_block(encoder) : OK;
+    if (err == OK && stream->size == 0)
+        extend(stream, BLOCK_HEADER_SIZE);
+    stream->table = table;
+    return err;
+}
+
+enum err row_encoder_add(struct row_encoder *encoder, const struct stream_row *row)
+{
+    struct row_stream *stream = &encoder->stream;
+    size_t size = ROW_HEADER_SIZE + row->key.size + row->value.size;
+    enum err err = size <= BODY_MAX - BLOCK_BYTES ? enter_table(encoder, row->table) : ERR_CORRUPT;
+    if (err != OK)
+        return err;
+    unsigned char *out = extend(stream, size);
+    little_endian_put(out, row->key.size, 2);
+    little_endian_put(out + 2, row->value.size, 4);
+    slice_copy(slice_copy(out + ROW_HEADER_SIZE, row->key), row->value);
+    stream->rows++;
+    return stream->size >= BLOCK_BYTES ? row_encoder_end_block(encoder) : OK;
+}
+
+enum err row_encoder_end(struct row_encoder *encoder, uint64_t digest)
+{
+    struct row_stream *stream = &encoder->stream;
+    enum err err = enter_table(encoder, TRAILER);
+    if (err != OK)
+        return err;
+    put_number(stream, stream->rows, 8);
+    put_number(stream, digest, 8);
+    size_t padding = trailer_padding(stream);
+    memset(extend(stream, padding), 0, padding);
+    return row_encoder_end_block(encoder);
+}
+
+/* ---- decoding */
+
+static enum err refuse(struct row_decoder *decoder, const char *why)
+{
+    const struct row_stream *stream = &decoder->stream;
+    snprintf(decoder->fault, sizeof decoder->fault,
+             "is damaged at byte %" PRIu64 ", after %" PRIu64 " rows: %s", stream->offset,
+             stream->rows, why);
+    return ERR_CORRUPT;
+}
+
+static enum err decode_header(struct row_decoder *decoder, struct slice bytes)
+{
+    if (!slice_equal(take_bytes(&bytes, MAGIC_SIZE), slice_text(ROW_STREAM_MAGIC)))
+        return refuse(decoder, "the header is missing");
+    decoder->version = take_number(&bytes, 8);
+    decoder->space = take_number(&bytes, 8);
+    decoder->stream.sum = checksum_stream_new();
+    return decoder->version == ROW_STREAM_VERSION ? OK : refuse(decoder, "the version is unknown");
+}
+
+static enum err decode_trailer(struct row_decoder *decoder, struct slice body)
+{
+    static const char zeros[ROW_STREAM_ALIGNMENT];
+    struct row_stream *stream = &decoder->stream;
+    if (body.size < TOTALS_SIZE || take_number(&body, 8) != stream->rows)
+        return refuse(decoder, "the trailer has another count of rows");
+    decoder->digest = take_number(&body, 8);
+    if (!slice_equal(body, slice_of(zeros, trailer_padding(stream))))
+        return refuse(decoder, "the trailer is malformed");
+    decoder->ended = true;
+    stream->table = TRAILER;
+    return OK;
+}
+
+static enum err decode_block(struct row_decoder *decoder, struct slice body)
+{
+    struct row_stream *stream = &decoder->stream;
+    take_bytes(&body, 4);
+    struct stream_row row = { .table = (unsigned)take_number(&body, 4) };
+    if (row.table == TRAILER)
+        return decode_trailer(decoder, body);
+    if (row.table < stream->table || row.table >= ROW_STREAM_TABLES)
+        return refuse(decoder, "the block's table is unknown or out of order");
+    row.key = slice_of(decoder->key, row.table == stream->table ? decoder->key_size : 0);
+    stream->table = row.table;
+    do {
+        struct slice previous = row.key;
+        if (!row_stream_next(&body, &row) || slice_compare(previous, row.key) >= 0)
+            return refuse(decoder, "the next row is malformed or out of order");
+        enum err err = decoder->take(decoder->arg, &row);
+        if (err != OK)
+            return err == ERR_CORRUPT ? refuse(decoder, "the next row is invalid") : err;
+        stream->rows++;
+    } while (body.size > 0);
+    slice_copy(decoder->key, row.key);
+    decoder->key_size = row.key.size;
+    return OK;
+}
+
+static enum err decode_piece(struct row_decoder *decoder, struct slice piece)
+{
+    struct row_stream *stream = &decoder->stream;
+    struct slice rest = piece, bytes = take_bytes(&rest, piece.size - CHECKSUM_SIZE);
+    uint64_t sum = take_number(&rest, CHECKSUM_SIZE);
+    if (sum != checksum(stream->seed, bytes))
+        return refuse(decoder, "the block there does not match its checksum");
+    enum err err =
+        stream->offset == 0 ? decode_header(decoder, bytes) : decode_block(decoder, bytes);
+    if (err == OK)
+        advance(stream, piece, sum);
+    return err;
+}
+
+/* The size of the piece that begins with `start`; a lower bound while `start` is too short. */
+static uint64_t piece_size(const struct row_stream *stream, struct slice start)
+{
+    if (stream->offset == 0)
+        return HEADER_SIZE;
+    return BLOCK_HEADER_SIZE + (start.size >= 4 ? take_number(&start, 4) : 0) + CHECKSUM_SIZE;
+}
+
+enum err row_decoder_feed(struct row_decoder *decoder, struct slice bytes)
+{
+    struct row_stream *stream = &decoder->stream;
+    enum err err = OK;
+    while (err == OK && bytes.size > 0) {
+        struct slice held = slice_of(stream->buf, stream->size);
+        uint64_t size = piece_size(stream, held.size > 0 ? held : bytes);
+        if (decoder->ended)
+            return refuse(decoder, "more bytes follow the trailer");
+        if (size > BLOCK_HEADER_SIZE + BODY_MAX + CHECKSUM_SIZE)
+            return refuse(decoder, "the block there is too large");
+        if (held.size == 0 && size <= bytes.size) {
+            err = decode_piece(decoder, take_bytes(&bytes, size));
+            continue;
+        }
+        struct slice part = take_bytes(&bytes, MIN(size - held.size, bytes.size));
+        slice_copy(extend(stream, part.size), part);
+        held = slice_of(stream->buf, stream->size);
+        if (held.size == piece_size(stream, held))
+            err = decode_piece(decoder, held);
+    }
+    return err;
+}
+
+enum err row_decoder_end(struct row_decoder *decoder)
+{
+    const struct row_stream *stream = &decoder->stream;
+    if (decoder->ended)
+        return OK;
+    snprintf(decoder->fault, sizeof decoder->fault,
+             "is cut off at byte %" PRIu64 ", in the block that begins at byte %" PRIu64,
+             stream->offset + stream->size, stream->offset);
+    return ERR_CORRUPT;
+}
