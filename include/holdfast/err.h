@@ -47,6 +47,7 @@ enum err {
     ERR_SHUTTING_DOWN,
     ERR_STATE_DIFFERS,
     ERR_IMPORTING,
+    ERR_WITNESS,
     ERR_TIMEOUT,
     ERR_INTERNAL,
     /* storage and start-up; never sent over HTTP */

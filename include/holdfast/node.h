@@ -50,6 +50,7 @@ struct node_config {
     uint64_t history_bytes;     /* as leader, compact so that this many bytes of changes remain */
     uint64_t history_age_ms;    /* and compact what is older than this; 0: no limit by age */
     uint64_t quota;             /* bytes of live data, logged while this node leads; 0: none */
+    uint8_t leader_priority;    /* a healthy voter with a higher one takes over */
     uint64_t seed;
     unsigned char
         secret[RECEIPT_KEY_SIZE]; /* random; a new data directory keeps it (ack_receipt.h) */
@@ -98,7 +99,7 @@ struct network_events node_network_events(struct node *node);
 void node_damaged(struct node *node, enum err err);
 
 /* Updates only degraded_after_ms, linger_ms, flush_ms, log_keep, quota, snapshot_rate, cache_bytes,
- * scrub_ms and the history limits. */
+ * scrub_ms, leader_priority and the history limits. */
 void node_reconfigure(struct node *node, const struct node_config *config);
 
 void node_run(struct node *node);
@@ -175,10 +176,14 @@ struct node_status {
     uint64_t quota;          /* 0: no quota */
     bool fetching;           /* a snapshot; progress is in the next two */
     uint64_t fetch_bytes, fetch_size;
-    uint16_t cluster_version; /* of the current configuration (wire.h) */
-    bool bootstrapping;       /* waits for all initial members to start */
-    bool voter, learner;      /* in the active configuration; neither: not a member (yet) */
-    raft_index leader_commit; /* as last reported by the leader; 0: never */
+    uint16_t cluster_version;   /* of the current configuration (wire.h) */
+    bool bootstrapping;         /* waits for all initial members to start */
+    bool voter, learner;        /* in the active configuration; neither: not a member (yet) */
+    bool witness;               /* `last` is its mark */
+    uint64_t fewer_copies_ms;   /* for so long a witness has stood in for a node; 0: it does not */
+    bool bypassed;              /* it stands in for this node, which is therefore not ready */
+    raft_index refused_by_mark; /* no leader, and the witness's mark at this index is ahead; or 0 */
+    raft_index leader_commit;   /* as last reported by the leader; 0: never */
     char leader_http[ADDRESS_MAX + 1]; /* "" if not known */
 };
 void node_status(const struct node *node, struct node_status *out);
@@ -217,6 +222,9 @@ void node_stats(struct node *node, struct node_stats *out);
 /* This node's view of a member.  Name and addresses are empty until announced. */
 struct node_member {
     raft_id id;
+    bool witness;
+    bool can_lead;    /* a voter with data that is healthy enough to take over now */
+    uint8_t priority; /* as last reported */
     bool voter;
     bool leaving;            /* removed by the change in progress */
     bool stays;              /* a learner that is not made a voter */

@@ -38,11 +38,24 @@ enum {
     RAFT_READS_MAX = 256,  /* read rounds awaiting a leadership check; beyond: RAFT_BUSY */
     RAFT_WINDOW_MAX = 64,  /* appends in flight to one follower */
     RAFT_OUTBOX_MAX = 4 * RAFT_MEMBERS_MAX + 4,
-    RAFT_VOTERS_MAX = 7,   /* equals VOTERS_MAX of limits.h */
-    RAFT_CONFIGS_MAX = 64, /* the newest configurations kept after the latest committed one.
-                            * Only the last in a log can still be erased, because each was
-                            * appended after the previous one was committed */
+    RAFT_VOTERS_MAX = 7,           /* equals VOTERS_MAX of limits.h */
+    RAFT_MARK_SAVE_MS = 60 * 1000, /* a witness stores the commit index no more often */
+    RAFT_CONFIGS_MAX = 64,         /* the newest configurations kept after the latest committed one.
+                                    * Only the last in a log can still be erased, because each was
+                                    * appended after the previous one was committed */
 };
+
+/* The end of a log. */
+struct raft_position {
+    raft_index index;
+    raft_term term;
+};
+
+/* The log that ends at `a` is less "up-to-date", §5.4.1. */
+static inline bool raft_is_before(struct raft_position a, struct raft_position b)
+{
+    return a.term < b.term || (a.term == b.term && a.index < b.index);
+}
 
 /* Every way a step can end.  There is no "out of memory" and no "I/O error".  In the three failing
  * cases nothing has changed, and only the update's status fields are filled in. */
@@ -71,10 +84,22 @@ struct raft_members {
                            but does not vote */
         bool old_voter; /* joint only: votes in the old configuration */
         bool leaving;   /* joint only: not a member of the new configuration */
+        bool witness;   /* it gets marks instead of the log, and never leads */
         raft_incarnation incarnation; /* a voter's replies count only from this data directory; 0:
                                        * from any.  An id never gets a second one */
     } at[RAFT_MEMBERS_MAX];
 };
+
+/* Each side of a configuration needs a voter with data, and has at most one voting witness. */
+static inline bool raft_witnesses_are_valid(const struct raft_members *m)
+{
+    uint32_t next[2] = { 0 }, old[2] = { 0 }; /* [witness] */
+    for (uint32_t i = 0; i < m->n; i++) {
+        next[m->at[i].witness] += m->at[i].voter;
+        old[m->at[i].witness] += m->at[i].old_voter;
+    }
+    return next[false] > 0 && next[true] <= 1 && (old[false] > 0 || !m->joint) && old[true] <= 1;
+}
 
 enum raft_kind {
     RAFT_NOOP,    /* the empty entry with which a leader begins its term, §8 */
@@ -100,6 +125,7 @@ enum raft_msg_type {
     RAFT_SNAPSHOT,        /* the follower's next entry is no longer in the leader's log (§7).  The
                              follower's driver fetches a snapshot; an append reply follows once it
                              matches */
+    RAFT_MARK, /* to a witness, in place of all entries up to one; an append reply follows */
     RAFT_MSG_TYPES
 };
 
@@ -121,6 +147,7 @@ struct raft_msg {
             bool pre, granted; /* a granted pre-vote echoes the requested term; a refusal carries
                                 * the voter's */
             raft_incarnation candidate; /* the incarnation that asked */
+            bool witness;               /* the voter is one; the first entry records that */
         } vote_reply;
         struct { /* entries prev+1 .. prev+n; the driver fetches and may split them */
             raft_index prev;
@@ -143,6 +170,7 @@ struct raft_msg {
             uint64_t pong;      /* the follower's newest ping; 0: none */
             uint32_t behind_ms; /* `commit` covers all that was committed this long before that ping
                                    was sent */
+            bool fewer_copies, bypassed; /* see raft_update */
         } heartbeat;
         struct {
             uint64_t round;
@@ -154,6 +182,9 @@ struct raft_msg {
             raft_index base;
             raft_term base_term;
         } snapshot;
+        struct {
+            raft_index index; /* of an entry of `term` */
+        } mark;
     };
 };
 
@@ -250,6 +281,7 @@ enum {                             /* raft_update.what: what this step changed *
        RAFT_CONTRADICTED = 1 << 9, /* a leader's log differs from what is committed here:
                                     * update.contradiction.  One of the two has lost what it stored.
                                     * The message was ignored */
+       RAFT_SAVE_MARK = 1 << 10,   /* on a witness: store raft_last_position() */
        RAFT_FETCH = 1 << 8, /* this server needs a snapshot: fetch one from `leader`.  Repeated
                              * on each RAFT_SNAPSHOT while it is needed */
 };
@@ -260,12 +292,15 @@ struct raft_update {
     raft_id vote, leader; /* 0: none, or unknown */
     enum raft_role role;
     raft_index commit;
+    /* On a follower, as of the last heartbeat: */
+    bool fewer_copies;  /* a witness stands in for a voter with data */
+    bool bypassed;      /* for this one, so it may be unable to take over */
     raft_msec deadline; /* RAFT_TICK is due no later than this */
 
     /* what this step asks for */
     uint32_t what;
-    raft_ticket ticket; /* of this step's write; 0 if SAVE_VOTE, SAVE_ENTRIES, SAVE_BASE are all
-                         * off.  Vote and entries of one step are one transaction */
+    raft_ticket ticket; /* of this step's write; 0: there is nothing to save.  Vote and entries of
+                           one step are one transaction */
     struct {
         raft_index first;
         uint32_t skip, n; /* store the event's entries[skip .. skip+n) as first .. first+n-1 */
@@ -298,7 +333,8 @@ struct raft_boot {
                             * base_index */
     bool stateless;        /* the state is lost, and with it `members`.  Until RAFT_INSTALLED the
                             * server ignores all messages and never campaigns */
-    raft_msec promised_ms; /* the longest promise that may have been made before the restart */
+    struct raft_position mark; /* of a witness, whose log is empty */
+    raft_msec promised_ms;     /* the longest promise that may have been made before the restart */
     struct raft_members members;  /* as of `commit` (or base); this server need not be among them */
     const struct raft_config_at { /* the configurations after it in the log, in order */
         raft_index index;
@@ -318,8 +354,9 @@ struct raft_config {
     raft_msec election_min_ms, election_max_ms; /* randomised for each wait; bounds inclusive.
                                                  * RAFT_LATENCY may lengthen the wait */
     raft_msec heartbeat_ms;
-    uint32_t batch_entries;      /* maximum entries in one append, <= RAFT_BATCH_MAX */
-    uint32_t window;             /* appends in flight to one follower, <= RAFT_WINDOW_MAX */
+    uint32_t batch_entries; /* maximum entries in one append, <= RAFT_BATCH_MAX */
+    uint32_t window;        /* appends in flight to one follower, <= RAFT_WINDOW_MAX */
+    bool witness;
     bool pre_vote, check_quorum; /* both on in the product; off only in tests */
     uint64_t seed;               /* of the election timeouts; any number */
     /* Called for events that tests and logs record; or NULL.  `what` is one of enum raft_trace,
@@ -375,7 +412,7 @@ enum raft_status raft_step(struct raft *r, const struct raft_event *event,
 /* A follower's state, on the leader, for status and metrics. */
 struct raft_progress {
     raft_id id;
-    bool voter;
+    bool voter, witness;
     bool probing;  /* not yet known where the logs agree */
     bool snapshot; /* its next entry is compacted: it waits for a snapshot */
     raft_index match, next;
@@ -415,6 +452,10 @@ uint64_t raft_majority_bound(const struct raft *r, const uint64_t *values);
 
 raft_id raft_transfer_target(const struct raft *r); /* 0: no transfer is under way */
 
+/* On a leader: the last no-op or configuration that it has appended. */
+raft_index raft_last_noop(const struct raft *r);
+
+struct raft_position raft_last_position(const struct raft *r); /* on a witness: its mark */
 raft_index raft_last_index(const struct raft *r);
 raft_index raft_first_index(const struct raft *r);
 

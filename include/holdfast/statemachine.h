@@ -425,6 +425,11 @@ bool statemachine_configuration(const struct statemachine *sm, struct configurat
  * (row `initial_configuration`).  Stored with the next batch.  ASSERT: no configuration is known
  * yet. */
 void statemachine_bootstrap(struct statemachine *sm, const struct configuration *configuration);
+/* The members as an encoded `struct roster`, which the caller owns.  NULL before the first
+ * configuration entry, and during a change. */
+struct blob *statemachine_roster(const struct statemachine *sm);
+/* For a witness, which applies no entries.  False: it is invalid or outdated. */
+bool statemachine_adopt_roster(struct statemachine *sm, struct slice roster);
 /* The cluster's initial configuration.  False if unknown. */
 bool statemachine_first_configuration(const struct statemachine *sm, struct configuration *out);
 /* Whether this id is a former member.  The last REMOVED_MAX are remembered. */

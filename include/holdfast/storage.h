@@ -339,6 +339,7 @@ struct identity {
     raft_id id;
     unsigned char incarnation[INCARNATION_SIZE]; /* random; generated at creation */
     bool incarnation_chosen; /* a joining node has generated it already.  Not stored */
+    bool witness;            /* for good: a member never changes its kind */
     char name[NODE_NAME_MAX + 1];
     char raft_addr[ADDRESS_MAX + 1]; /* "": recovered, and not started since */
     char members[META_TEXT_MAX];     /* initial raft addresses, sorted and comma-separated */

@@ -78,6 +78,17 @@ enum { CONFIGURATION_SIZE_MAX = 16 * 1024 };
 /* ERR_CORRUPT if malformed or invalid: no voter, too many voters, a duplicate id, contradictory
  * flags or an invalid address.  ERR_FOREIGN if its cluster version is not supported. */
 MUST_CHECK enum err configuration_decode(struct slice bytes, struct configuration *out);
+
+/* What a witness knows of the members.  Its parts are not decoded yet. */
+struct roster {
+    raft_index index; /* of the configuration's entry */
+    struct slice configuration;
+    uint32_t n;
+    struct slice announcements[MEMBERS_MAX]; /* commands */
+};
+struct blob *roster_encode(const struct roster *roster);
+MUST_CHECK bool roster_decode(struct slice bytes, struct roster *out); /* points into `bytes` */
+
 /* The member's index, or -1. */
 int configuration_slot(const struct configuration *configuration, raft_id id);
 
@@ -503,7 +514,8 @@ struct member_change {
      * the id of a learner that was added for its address and has never started. */
     raft_incarnation incarnation;
     bool stay_learner;
-    bool force; /* even if a learner is unresponsive or lagging */
+    bool witness; /* ADD, REPLACE: the new member is one */
+    bool force;   /* even if a learner is unresponsive or lagging */
 };
 
 enum { CHANGE_WHY_MAX = 400 };
@@ -588,6 +600,11 @@ struct member_report {
     uint32_t write_ms; /* what its latest log write took, or has taken so far */
     uint32_t pause_ms; /* for which it may fall silent; up to 255 steps */
     struct measurements measured;
+    uint8_t priority;      /* --leader-priority */
+    raft_term pinned_term; /* an operator has chosen the receiver to lead this term */
+    bool witness;          /* the sender is one, with this mark and this checksum of its roster: */
+    struct raft_position mark;
+    uint64_t roster;
 };
 
 enum { FORWARD_TRACE_SIZE = 24 }; /* a trace id and a span id */
@@ -670,6 +687,7 @@ struct frame {
         struct member_report report;
         struct {
             uint64_t wall_ms;
+            struct slice roster; /* for a witness (statemachine_roster), or empty */
         } report_reply;
     };
 };

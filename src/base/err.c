@@ -52,6 +52,7 @@ static const struct {
                             503, true },
     [ERR_IMPORTING] = { "importing", "the cluster serves no keys until its import is finished", 503,
                         true },
+    [ERR_WITNESS] = { "witness", "this node is a witness, and has no data", 503, true },
     [ERR_TIMEOUT] = { "timeout", "the request did not finish in time", 504, true },
     [ERR_INTERNAL] = { "internal", "the node failed to serve the request", 500, false },
     [ERR_NOT_FOUND] = { "not_found", "there is no such record", 500, false },

@@ -80,9 +80,11 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     struct raft_event event = { .type = RAFT_RECV, .recv.msg = msg };
     struct source source = { 0 };
     message.incarnation = raft_incarnation_of(envelope->incarnation);
+    bool replicates = msg->type == RAFT_APPEND || msg->type == RAFT_MARK;
+    if (node->n_log_writes + (replicates ? RESERVED_FROM_APPENDS : RESERVED_FROM_MESSAGES) >=
+        LOG_WRITES_MAX)
+        return; /* the disk is far behind; the leader will send it again */
     if (msg->type == RAFT_APPEND) {
-        if (node->n_log_writes >= LOG_WRITES_MAX - RESERVED_FROM_APPENDS)
-            return; /* the disk is far behind; the leader will send it again */
         int n = take_entries(frame, entries);
         if (n < 0) {
             log_warn("a peer sent an invalid configuration", "peer=%016" PRIx64, from);
@@ -100,8 +102,6 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
         source = (struct source){ .records = frame->raft.records,
                                   .bytes = frame->raft.record_bytes,
                                   .owner = body };
-    } else if (node->n_log_writes >= LOG_WRITES_MAX - RESERVED_FROM_MESSAGES) {
-        return;
     }
     node->stats.msgs_in[msg->type]++;
     if (msg->type == RAFT_APPEND_REPLY) {
@@ -153,6 +153,15 @@ static void (*const handlers[])(struct node *node, raft_id from, const struct fr
     [FRAME_REPORT_REPLY] = probes_on_reply,
 };
 
+static bool needs_data(const struct frame *frame)
+{
+    return frame->type == FRAME_SNAPSHOT_OPEN || frame->type == FRAME_SNAPSHOT_READ ||
+           frame->type == FRAME_DIGEST || frame->type == FRAME_READ_INDEX ||
+           (frame->type == FRAME_RAFT && frame->raft.msg.type == RAFT_APPEND) ||
+           (frame->type == FRAME_FORWARD &&
+            !command_has_type(frame->forward.command, COMMAND_ANNOUNCE));
+}
+
 enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob *body,
                         struct slice frames, char *why)
 {
@@ -162,11 +171,14 @@ enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob 
         return verdict;
 
     peers_find(node, envelope->from)->silent = false;
+    bool is_from_witness = peers_find(node, envelope->from)->witness;
     node->current_sender = envelope->from;
     struct frame frame;
     enum err err;
     while ((err = frame_decode(&frames, &scratch, &frame)) == OK)
-        if (frame.type == FRAME_RAFT)
+        if (needs_data(&frame) && (node_is_witness(node) || is_from_witness))
+            continue;
+        else if (frame.type == FRAME_RAFT)
             on_raft(node, envelope, &frame, body);
         else
             handlers[frame.type](node, envelope->from, &frame);

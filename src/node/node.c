@@ -206,6 +206,12 @@ void node_submit(struct node *node, struct op *op)
         op->read.consistency = catching_up ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE;
     if (node_awaits_jump(node))
         op->read.consistency = CONSISTENCY_LINEARIZABLE;
+    if (node_is_witness(node) && op->type != OP_STATUS && op->type != OP_INFO &&
+        op->type != OP_CHANGE) {
+        op->err = ERR_WITNESS;
+        status_complete(node, op);
+        return;
+    }
     if (repair_refuses(node, op)) {
         op->err = ERR_SHUTTING_DOWN;
         status_complete(node, op);
@@ -389,6 +395,7 @@ void node_reconfigure(struct node *node, const struct node_config *config)
     node->config.scrub_ms = config->scrub_ms;
     node->config.log_keep = config->log_keep;
     node->config.quota = config->quota;
+    node->config.leader_priority = config->leader_priority;
     node->config.snapshot_rate = config->snapshot_rate;
     node->config.cache_bytes = config->cache_bytes;
     node->config.history_bytes = config->history_bytes;
@@ -452,19 +459,20 @@ static const struct node_task {
     void (*start)(struct node *node), (*fini)(struct node *node);
     size_t state;   /* freed after the last `fini` */
     unsigned share; /* its node->work is 1/share of what is left of the iteration's budget */
+    bool witness;   /* a witness runs it too */
 } TASKS[] = {
     { .start = outbox_start, STATE(outbox) },
     { .start = timestamp_start, STATE(stamp) },
     { .start = receipt_start, STATE(receipts) },
-    { latency_run, NULL, latency_start, STATE(latency) },
-    { core_run, core_deadline, STATE(core) },
+    { latency_run, NULL, latency_start, STATE(latency), .witness = true },
+    { core_run, core_deadline, STATE(core), .witness = true },
     { leadership_run, NULL, leadership_start, STATE(leadership) },
     { apply, NULL, apply_start, STATE(applying), .share = 2 },
     { watches_run, watches_deadline, watches_start, watches_fini, STATE(watches), .share = 2 },
-    { sweep, sweep_deadline, STATE(timers) },
+    { sweep, sweep_deadline, STATE(timers), .witness = true },
     { space_run, space_deadline, space_start, STATE(space) },
     { compare_digests, digest_deadline, digest_start, STATE(digests) },
-    { announce, .deadline = announce_deadline },
+    { announce, .deadline = announce_deadline, .witness = true },
     { advance_state_clock, .deadline = clock_deadline },
     { .start = lease_clock_start, STATE(lease_clock) },
     { leases_run, leases_deadline, lease_expiry_start, STATE(expiry), .share = 8 },
@@ -475,25 +483,26 @@ static const struct node_task {
     { defrag_run, every_second, defrag_start, defrag_fini, STATE(defrag) },
     { scrub_run, scrub_deadline, scrub_start, STATE(scrub) },
     { repair_run, repair_deadline, repair_start, STATE(repair) },
-    { find_leader, .deadline = find_leader_deadline },
-    { .run = change_run },
+    { find_leader, .deadline = find_leader_deadline, .witness = true },
+    { .run = change_run, .witness = true },
     { promotion_run, promotion_deadline, promotion_start, STATE(promotion) },
-    { probes_run, probes_deadline, probes_start, STATE(probes) },
+    { probes_run, probes_deadline, probes_start, STATE(probes), .witness = true },
     { leases_take_keepalives, NULL, leases_start, STATE(leases) },
     { window_run, NULL, window_start, STATE(window) },
-    { writes_run, writes_deadline, writes_start, STATE(writes), .share = 4 },
+    { writes_run, writes_deadline, writes_start, STATE(writes), .share = 4, .witness = true },
     { reads_run, NULL, reads_start, STATE(reads) },
-    { stop, .deadline = stop_deadline },
-    { apply_flush, .deadline = apply_deadline },
+    { stop, .deadline = stop_deadline, .witness = true },
+    { apply_flush, .deadline = apply_deadline, .witness = true },
     { log_writer_flush, .fini = log_writer_stop, STATE(log_writer) },
     { reads_run_large, .share = 16 }, /* a write waits for several of these slices */
-    { .run = probes_report_changes },
+    { .run = probes_report_changes, .witness = true },
 };
 enum { N_TASKS = sizeof TASKS / sizeof TASKS[0] };
 
 void node_run(struct node *node)
 {
     uint64_t left = WORK_PER_ITERATION;
+    bool has_data = !node_is_witness(node);
     node->now_ms = node_now(node);
     node->state_waited_us = node->state->waited_us;
     node->log_waited_us = node->log->waited_us;
@@ -501,7 +510,7 @@ void node_run(struct node *node)
     for (const struct node_task *task = TASKS; task != TASKS + N_TASKS; task++) {
         if (task->share > 0)
             left -= node->work = left / task->share;
-        if (task->run != NULL)
+        if (task->run != NULL && (task->witness || has_data))
             task->run(node);
         left += task->share > 0 ? node->work : 0;
     }
@@ -510,9 +519,10 @@ void node_run(struct node *node)
 uint64_t node_deadline(const struct node *node)
 {
     uint64_t due = UINT64_MAX;
+    bool has_data = !node_is_witness(node);
 #pragma GCC unroll 64
     for (const struct node_task *task = TASKS; task != TASKS + N_TASKS; task++)
-        if (task->deadline != NULL)
+        if (task->deadline != NULL && (task->witness || has_data))
             due = min_u64(due, task->deadline(node));
     return due;
 }
@@ -585,6 +595,7 @@ static void start_raft(struct node *node, const struct log_boot *log)
         .heartbeat_ms = config->heartbeat_ms,
         .batch_entries = RAFT_BATCH_MAX,
         .window = APPEND_WINDOW,
+        .witness = config->identity.witness,
         .pre_vote = config->pre_vote,
         .check_quorum = config->check_quorum,
         .seed = config->seed,
@@ -715,7 +726,7 @@ bool node_stopped(const struct node *node)
         return false;
     if (node_now(node) >= node->timers->stop_ms)
         return true;
-    bool leads = node->role == RAFT_LEADER && !configs_single(node);
+    bool leads = node->role == RAFT_LEADER && leadership_has_successor(node);
     return !leads && !has_requests(node) &&
            statemachine_applied(node->sm) == statemachine_durable(node->sm) &&
            !statemachine_urgent(node->sm);

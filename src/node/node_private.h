@@ -50,7 +50,10 @@ struct node {
     raft_index commit;
     raft_index catch_up_index; /* first commit index that a quorum confirmed since startup;
                                 * UINT64_MAX: none yet */
-    raft_term boot_term;       /* the term at startup */
+    uint64_t fewer_copies_ms;  /* since when (raft_update); 0: not now */
+    bool bypassed;
+    raft_term pinned_term; /* an operator has chosen this node to lead that term */
+    raft_term boot_term;   /* the term at startup */
 
     /* the log's state (log_writer.c) */
     raft_index durable;         /* entries up to here are durable, with no truncation pending */
@@ -134,6 +137,11 @@ struct node {
     struct node_stats stats;
 };
 
+static inline bool node_is_witness(const struct node *node)
+{
+    return node->config.identity.witness;
+}
+
 static inline uint64_t node_now(const struct node *node)
 {
     return node->host.now_ms(node->host.arg);
@@ -191,7 +199,7 @@ static inline void node_demand_flush(struct node *node, raft_index index, uint64
  * they were durable here.  Only a quorum can say how far this node may have been. */
 static inline bool node_is_catching_up(const struct node *node)
 {
-    return statemachine_applied(node->sm) < node->catch_up_index;
+    return statemachine_applied(node->sm) < node->catch_up_index && !node_is_witness(node);
 }
 
 /* After `restore` or `recover`, until the revision has jumped: no client may see the state. */

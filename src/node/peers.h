@@ -22,6 +22,7 @@ struct peer {
     char raft_addr[ADDRESS_MAX + 1];
     uint16_t cluster_version; /* the highest that it supports; 0: no contact yet */
     bool member;              /* of a configuration that may be in use */
+    bool witness;             /* by that configuration */
     bool silent;              /* its bulk lane failed, with no contact since */
     uint64_t last_contact_ms; /* time of its last message; 0: never */
     uint64_t last_ms;         /* non-member: time of its last message, or of its removal */
@@ -62,6 +63,7 @@ struct peer {
     } receipt;
     struct member_report report; /* its last one; pause_ms is 0 once its connection has been lost */
     uint64_t report_valid_until_ms;
+    raft_term pinned_term;             /* for the reports to it */
     struct {                           /* health_probes.c */
         uint64_t sent_us, answered_us; /* when the last report left, and the last answered one */
         uint64_t unanswered;

@@ -3,6 +3,7 @@
 
 #include "health/health_probes.h"
 #include "health/latency.h"
+#include "health/member_health.h"
 #include "health/repair.h"
 #include "health/scrub_schedule.h"
 #include "health/space.h"
@@ -38,6 +39,17 @@ static void leader_http(const struct node *node, char out[ADDRESS_MAX + 1])
             copy_text(out, ADDRESS_MAX + 1, members[i].http_addr);
 }
 
+static void witness_status(const struct node *node, struct node_status *out)
+{
+    out->witness = node_is_witness(node);
+    out->bypassed = node->bypassed;
+    if (node->fewer_copies_ms != 0)
+        out->fewer_copies_ms = node_now(node) - node->fewer_copies_ms + 1;
+    for (uint32_t i = 0; i < node->n_peers && node->leader == 0; i++)
+        if (raft_is_before(raft_last_position(node->raft), node->peers[i].report.mark))
+            out->refused_by_mark = node->peers[i].report.mark.index;
+}
+
 void node_status(const struct node *node, struct node_status *out)
 {
     uint64_t now_ms = node_now(node);
@@ -50,7 +62,7 @@ void node_status(const struct node *node, struct node_status *out)
         .commit = node->commit,
         .applied = statemachine_applied(node->sm),
         .first = raft_first_index(node->raft),
-        .last = raft_last_index(node->raft),
+        .last = raft_last_position(node->raft).index,
         .durable = statemachine_durable(node->sm),
         .revision = statemachine_revision(node->sm),
         .keys = statemachine_keys(node->sm),
@@ -76,6 +88,7 @@ void node_status(const struct node *node, struct node_status *out)
     probes_status(node, out);
     repair_status(node, out);
     scrub_status(node, out);
+    witness_status(node, out);
     if (node->role != RAFT_LEADER)
         out->leader_silence_ms =
             node->leader_contact_ms == 0 ? UINT64_MAX : now_ms - node->leader_contact_ms;
@@ -154,6 +167,9 @@ uint32_t node_members(const struct node *node, struct node_member *out)
             copy_text(member->http_addr, sizeof member->http_addr, announced[j].http_addr);
         }
         const struct peer *peer = peers_find(node, at->id);
+        member->witness = at->witness;
+        member->can_lead = at->voter && !at->witness && health_of(node, at->id) <= HEALTH_FULL;
+        member->priority = peer != NULL ? peer->report.priority : node->config.leader_priority;
         if (peer != NULL && peer->moved) /* it cannot announce an address that nobody reaches */
             memcpy(member->raft_addr, peer->raft_addr, sizeof member->raft_addr);
     }

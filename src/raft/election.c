@@ -9,7 +9,7 @@
  * 4.6). */
 bool may_campaign(const struct raft *r)
 {
-    if (r->stateless) /* it does not know the voters */
+    if (r->stateless || r->config.witness) /* the former does not know the voters */
         return false;
     bool may = slot_is_voter(r, r->self) || members_leaving(r);
     return may && !members_have_other_incarnation(r, r->config.self, r->config.incarnation) &&
@@ -78,12 +78,12 @@ static bool leader_is_alive(const struct raft *r)
     return r->role == RAFT_LEADER || r->now < r->promised_until;
 }
 
-/* "candidate's log is at least as up-to-date as receiver's log", §5.4.1. */
+/* "candidate's log is at least as up-to-date as receiver's log", §5.4.1.  A witness's log ends
+ * at its mark (its rule 1). */
 static bool up_to_date(const struct raft *r, const struct raft_msg *msg)
 {
-    raft_term own = terms_last(&r->log);
-    return msg->vote.last_term > own ||
-           (msg->vote.last_term == own && msg->vote.last >= r->log.last);
+    struct raft_position candidate = { msg->vote.last, msg->vote.last_term };
+    return !raft_is_before(candidate, raft_last_position(r));
 }
 
 /* "votedFor is null or candidateId".  If this term's leader is known, another vote can only
@@ -147,6 +147,7 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
     raft_emit(r, RAFT_TRACE_VOTE, msg->from, msg->term, granted, 0);
     struct raft_msg *reply = raft_message(r, RAFT_VOTE_REPLY, msg->from);
     reply->vote_reply.granted = granted;
+    reply->vote_reply.witness = r->config.witness;
     reply->vote_reply.candidate = msg->incarnation;
 }
 
@@ -167,6 +168,11 @@ void on_vote_reply(struct raft *r, const struct raft_msg *msg)
     if (!asked || !msg->vote_reply.granted || is_for_other_incarnation(r, msg)) {
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return;
+    }
+    if (!pre && msg->vote_reply.witness && members_bootstrapping(r)) {
+        if (r->granted_witness != 0 && r->granted_witness != msg->from)
+            return; /* no configuration has two */
+        r->granted_witness = msg->from;
     }
     r->granted[raft_slot(r, msg->from)] = true;
     r->granted_incarnation[raft_slot(r, msg->from)] = msg->incarnation;

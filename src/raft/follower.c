@@ -139,6 +139,10 @@ void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_ent
 void on_heartbeat(struct raft *r, const struct raft_msg *msg)
 {
     follow(r, msg->from);
+    r->fewer_copies = msg->heartbeat.fewer_copies;
+    r->bypassed = msg->heartbeat.bypassed;
+    if (r->config.witness)
+        witness_on_heartbeat(r, msg);
     if (msg->heartbeat.commit > r->commit) {
         r->leader_commit = msg->heartbeat.commit;
         r->leader_commit_term = msg->heartbeat.commit_term;

@@ -2,17 +2,19 @@
  * answers (thesis 6.2). */
 #include "raft_state.h"
 
-void heartbeat_all(struct raft *r)
+void heartbeat_all(struct raft *r, bool to_witnesses)
 {
     raft_term commit_term = terms_at(&r->log, r->commit);
     raft_msec confirmed = lease_confirmed(r, r->now);
     for (uint32_t i = 0; i < r->n_slots; i++) {
-        if (i == r->self)
+        if (i == r->self || (slot_is_witness(r, i) && !to_witnesses))
             continue;
         struct raft_msg *msg = raft_message(r, RAFT_HEARTBEAT, r->slot_id[i]);
         msg->heartbeat.commit = commit_term > 0 ? r->commit : 0;
         msg->heartbeat.commit_term = commit_term;
         msg->heartbeat.round = r->round;
+        msg->heartbeat.fewer_copies = r->fewer_copies;
+        msg->heartbeat.bypassed = witness_bypasses(r, i);
         lease_on_heartbeat_sent(r, i, confirmed, msg);
     }
 }
@@ -29,12 +31,16 @@ raft_msec raft_quorum_contact(const struct raft *r, raft_msec now)
 
 /* The start of the leadership and of the configuration in use count as answers of all members.  A
  * member's first answer waits until it has stored the term. */
-static raft_msec quorum_deadline(const struct raft *r)
+raft_msec contact_deadline(const struct raft *r, raft_msec contact)
 {
-    raft_msec contact = raft_quorum_contact(r, r->now);
     raft_msec deadline = contact > r->quorum_since ? contact + raft_network_timeout(r)
                                                    : r->quorum_since + raft_commit_timeout(r);
     return deadline + r->latency.pause_ms;
+}
+
+static raft_msec quorum_deadline(const struct raft *r)
+{
+    return contact_deadline(r, raft_quorum_contact(r, r->now));
 }
 
 void leader_tick(struct raft *r)
@@ -55,7 +61,7 @@ void leader_tick(struct raft *r)
         progress_on_heartbeat(&r->progress[i]);
     r->heartbeat_deadline = r->now + r->config.heartbeat_ms;
     r->round++; /* identifies the heartbeat that a reply echoes */
-    heartbeat_all(r);
+    heartbeat_all(r, true);
 }
 
 raft_msec leader_deadline(const struct raft *r)
@@ -77,7 +83,11 @@ static void retry_replication(struct raft *r, uint32_t slot)
     struct progress *p = &r->progress[slot];
     if (p->retried)
         return;
-    if (p->state == PROGRESS_SNAPSHOT) {
+    if (slot_is_witness(r, slot)) {
+        p->retried = true;
+        if (p->match < p->marked)
+            witness_send_mark(r, slot);
+    } else if (p->state == PROGRESS_SNAPSHOT) {
         p->retried = true;
         snapshot_offer(r, slot);
     } else if (p->state == PROGRESS_PROBE && p->probe_sent) {

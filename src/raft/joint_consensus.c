@@ -17,7 +17,8 @@ static void leave_joint(const struct raft_members *joint, struct raft_members *n
             continue;
         new->at[new->n++] = (struct raft_member){ .id = joint->at[i].id,
                                                   .incarnation = joint->at[i].incarnation,
-                                                  .voter = joint->at[i].voter };
+                                                  .voter = joint->at[i].voter,
+                                                  .witness = joint->at[i].witness };
     }
 }
 
@@ -56,6 +57,7 @@ static bool enter_joint(const struct raft_members *old, const struct raft_member
                                   .incarnation =
                                       k < new->n ? new->at[k].incarnation : old->at[i].incarnation,
                                   .voter = k < new->n &&new->at[k].voter,
+                                  .witness = k < new->n ? new->at[k].witness : old->at[i].witness,
                                   .old_voter = old->at[i].voter,
                                   .leaving = k == new->n };
     }
@@ -66,7 +68,8 @@ static bool enter_joint(const struct raft_members *old, const struct raft_member
             return false;
         joint->at[joint->n++] = (struct raft_member){ .id = new->at[k].id,
                                                       .incarnation = new->at[k].incarnation,
-                                                      .voter = new->at[k].voter };
+                                                      .voter = new->at[k].voter,
+                                                      .witness = new->at[k].witness };
     }
     return true;
 }
@@ -96,11 +99,24 @@ static bool add_incarnations(const struct raft *r, struct raft_members *members)
     return true;
 }
 
+/* Only a learner that has never had a data directory may become, or cease to be, a witness. */
+static bool changes_kind(const struct raft *r, const struct raft_members *new)
+{
+    for (uint32_t i = 0; i < r->members.n; i++) {
+        const struct raft_member *old = &r->members.at[i];
+        uint32_t k = members_find(new, old->id);
+        if (k < new->n && old->witness != new->at[k].witness &&
+            (old->voter || incarnation_of(r, old->id) != 0))
+            return true;
+    }
+    return false;
+}
+
 /* ---- the steps */
 
 static void append_members(struct raft *r, const struct raft_members *members)
 {
-    raft_index index = r->log.last + 1;
+    raft_index index = r->last_noop = r->log.last + 1;
     raft_save_entries(r, index, 0, 1);
     r->update->what |= RAFT_SAVE_MEMBERS;
     members_append(r, index, members);
@@ -116,8 +132,10 @@ void change_bootstrap(struct raft *r)
 {
     struct raft_members first = r->members;
     first.bootstrapping = false;
-    for (uint32_t i = 0; i < first.n; i++)
+    for (uint32_t i = 0; i < first.n; i++) {
         first.at[i].incarnation = r->granted_incarnation[i];
+        first.at[i].witness = first.at[i].id == r->granted_witness;
+    }
     append_members(r, &first);
 }
 
@@ -137,7 +155,8 @@ enum raft_status on_change(struct raft *r, const struct raft_members *wanted)
     if (r->role != RAFT_LEADER || r->transfer_to != 0)
         return RAFT_NOT_LEADER;
     struct raft_members new = *wanted, next;
-    if (new.joint || new.version < r->members.version || !members_are_valid(&new))
+    if (new.joint || new.version < r->members.version || !members_are_valid(&new) ||
+        changes_kind(r, &new))
         return RAFT_INVALID;
     if (is_busy(r) || !add_incarnations(r, &new))
         return RAFT_BUSY;
@@ -158,7 +177,7 @@ enum raft_status on_change(struct raft *r, const struct raft_members *wanted)
  * immediately, so that they need not wait for an election timeout (thesis 3.10). */
 static void step_down_removed(struct raft *r)
 {
-    heartbeat_all(r);
+    heartbeat_all(r, true);
     uint32_t successor = transfer_most_advanced(r);
     if (r->transfer_to == 0 && successor < r->members.n) {
         raft_message(r, RAFT_TIMEOUT_NOW, r->members.at[successor].id);

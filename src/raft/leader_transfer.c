@@ -8,7 +8,7 @@ uint32_t transfer_most_advanced(const struct raft *r)
 {
     uint32_t best = r->members.n;
     for (uint32_t i = 0; i < r->members.n; i++) {
-        if (i == r->self || !r->members.at[i].voter)
+        if (i == r->self || !r->members.at[i].voter || slot_is_witness(r, i))
             continue;
         const struct progress *p = &r->progress[i];
         if (best == r->members.n || p->match > r->progress[best].match ||
@@ -38,7 +38,8 @@ enum raft_status on_transfer(struct raft *r, raft_id to)
     if (r->transfer_to != 0)
         return RAFT_BUSY;
     uint32_t slot = to == 0 ? transfer_most_advanced(r) : raft_slot(r, to);
-    if (slot >= r->members.n || slot == r->self || !r->members.at[slot].voter)
+    if (slot >= r->members.n || slot == r->self || !r->members.at[slot].voter ||
+        slot_is_witness(r, slot))
         return RAFT_INVALID;
     r->transfer_to = r->members.at[slot].id;
     r->transfer_sent = false;

@@ -32,7 +32,7 @@ bool members_are_valid(const struct raft_members *m)
         old_voters += m->at[i].old_voter;
     }
     return voters >= 1 && voters <= RAFT_VOTERS_MAX && (old_voters >= 1) == m->joint &&
-           old_voters <= RAFT_VOTERS_MAX;
+           old_voters <= RAFT_VOTERS_MAX && raft_witnesses_are_valid(m);
 }
 
 uint32_t members_find(const struct raft_members *m, raft_id id)
@@ -51,6 +51,19 @@ bool slot_is_voter(const struct raft *r, uint32_t slot)
            (r->members.at[slot].voter || (r->members.joint && r->members.at[slot].old_voter));
 }
 
+bool slot_is_witness(const struct raft *r, uint32_t slot)
+{
+    return slot < r->members.n && r->members.at[slot].witness;
+}
+
+bool members_have_witness(const struct raft_members *m)
+{
+    for (uint32_t i = 0; i < m->n; i++)
+        if (m->at[i].witness)
+            return true;
+    return false;
+}
+
 bool raft_is_only_voter(const struct raft *r)
 {
     for (uint32_t i = 0; i < r->members.n; i++) {
@@ -63,7 +76,7 @@ bool raft_is_only_voter(const struct raft *r)
 /* Any entry in the log shows that the bootstrap is complete, here or elsewhere. */
 bool members_bootstrapping(const struct raft *r)
 {
-    return r->members.bootstrapping && r->log.last == r->log.base;
+    return r->members.bootstrapping && r->log.last == r->log.base && r->mark.index == 0;
 }
 
 bool members_have_other_incarnation(const struct raft *r, raft_id id, raft_incarnation incarnation)
@@ -148,7 +161,7 @@ static void add_departed(struct raft *r, raft_id id, raft_index index)
 
 /* Assigns slots for the configuration in use.  Members keep their progress, new ones are probed,
  * and members that leave while this server leads keep a slot for a while. */
-static void assign_slots(struct raft *r)
+static void assign_slots(struct raft *r, const struct raft_members *before)
 {
     struct progress progress[SLOTS_MAX];
     raft_id id[SLOTS_MAX];
@@ -163,7 +176,8 @@ static void assign_slots(struct raft *r)
     add_members(r);
     for (uint32_t i = 0; i < n; i++) {
         uint32_t slot = raft_slot(r, id[i]);
-        if (slot == r->n_slots && i != self && r->role == RAFT_LEADER)
+        bool was_witness = i < before->n && before->at[i].witness; /* it must not get the log */
+        if (slot == r->n_slots && i != self && !was_witness && r->role == RAFT_LEADER)
             add_departed(r, id[i], left[i].index > 0 ? left[i].index : r->members_index);
         if (slot == r->n_slots)
             continue;
@@ -183,7 +197,7 @@ void members_become_leader(struct raft *r)
      * get it. */
     const struct raft_members *before = &r->configs[r->n_configs - 2].members;
     for (uint32_t i = 0; i < before->n; i++) {
-        if (raft_slot(r, before->at[i].id) == r->n_slots)
+        if (raft_slot(r, before->at[i].id) == r->n_slots && !before->at[i].witness)
             add_departed(r, before->at[i].id, r->members_index);
     }
 }
@@ -231,9 +245,10 @@ static const struct raft_config_at *latest(const struct raft *r)
 static void use_latest(struct raft *r)
 {
     const struct raft_config_at *config = latest(r);
+    struct raft_members before = r->members;
     r->members = config->members;
     r->members_index = config->index;
-    assign_slots(r);
+    assign_slots(r, &before);
     if (r->update == NULL)
         return; /* at the beginning */
     uint32_t voters = 0;

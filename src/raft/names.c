@@ -35,6 +35,8 @@ const char *raft_msg_type_name(enum raft_msg_type type)
         return "timeout-now";
     case RAFT_SNAPSHOT:
         return "snapshot";
+    case RAFT_MARK:
+        return "mark";
     case RAFT_MSG_TYPES:
         break;
     }

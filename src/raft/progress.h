@@ -24,6 +24,8 @@ struct progress {
                      still unanswered */
     bool retried; /* an empty append or a snapshot offer was sent since the last heartbeat */
     bool resent;  /* everything in flight was resent since match last rose, or since a heartbeat */
+    bool unreachable;  /* RAFT_UNREACHABLE, and no reply since */
+    raft_index marked; /* of a witness: the highest mark sent */
     raft_msec contact; /* last reply in this term; 0: none */
     uint64_t round;    /* highest read round echoed */
 

@@ -45,6 +45,7 @@ void raft_init(struct raft *r, const struct raft_config *config, const struct ra
     r->vote = boot->vote;
     r->commit = boot->commit;
     r->stateless = boot->stateless;
+    r->mark = r->saved_mark = boot->mark;
     if (forgot)
         raft_emit(r, RAFT_TRACE_TERMS_DROPPED, r->log.base, 0, 0, 0);
     r->role = RAFT_FOLLOWER;
@@ -194,6 +195,7 @@ static raft_ticket ticket_before(const struct raft *r, const struct raft_msg *ms
     case RAFT_HEARTBEAT_REPLY:
     case RAFT_TIMEOUT_NOW:
     case RAFT_SNAPSHOT:
+    case RAFT_MARK:
     case RAFT_MSG_TYPES:
         break;
     }
@@ -202,7 +204,7 @@ static raft_ticket ticket_before(const struct raft *r, const struct raft_msg *ms
 
 static void issue_ticket(struct raft *r, struct raft_update *update)
 {
-    if (update->what & (RAFT_SAVE_VOTE | RAFT_SAVE_ENTRIES | RAFT_SAVE_BASE))
+    if (update->what & (RAFT_SAVE_VOTE | RAFT_SAVE_ENTRIES | RAFT_SAVE_BASE | RAFT_SAVE_MARK))
         update->ticket = ++r->ticket;
     if (update->what & RAFT_SAVE_VOTE)
         r->vote_ticket = update->ticket;
@@ -240,6 +242,8 @@ enum raft_status raft_step(struct raft *r, const struct raft_event *event,
     r->cause = event->type == RAFT_RECV ? (uint32_t)event->recv.msg->type + 1 : 0;
 
     enum raft_status status = dispatch(r, event);
+    if (status == RAFT_OK && r->role == RAFT_LEADER)
+        witness_advance(r);
 
     if (r->term != term || r->vote != vote)
         update->what |= RAFT_SAVE_VOTE;
@@ -258,6 +262,8 @@ enum raft_status raft_step(struct raft *r, const struct raft_event *event,
     update->leader = r->leader;
     update->role = r->role;
     update->commit = r->commit;
+    update->fewer_copies = r->fewer_copies;
+    update->bypassed = r->bypassed;
     update->deadline = deadline(r);
     r->update = NULL;
     return status;
@@ -269,8 +275,9 @@ uint32_t raft_progress(const struct raft *r, struct raft_progress *out)
 {
     for (uint32_t i = 0; i < r->members.n; i++) {
         const struct progress *p = &r->progress[i];
-        out[i] =
-            (struct raft_progress){ .id = r->members.at[i].id, .voter = r->members.at[i].voter };
+        out[i] = (struct raft_progress){ .id = r->members.at[i].id,
+                                         .voter = r->members.at[i].voter,
+                                         .witness = r->members.at[i].witness };
         if (r->role != RAFT_LEADER)
             continue;
         out[i].match = p->match;
@@ -279,7 +286,7 @@ uint32_t raft_progress(const struct raft *r, struct raft_progress *out)
             out[i].last_contact = r->now;
         } else {
             out[i].probing = p->state == PROGRESS_PROBE;
-            out[i].snapshot = p->state == PROGRESS_SNAPSHOT;
+            out[i].snapshot = p->state == PROGRESS_SNAPSHOT && !out[i].witness;
             out[i].next = p->next;
             out[i].last_contact = p->contact;
         }
@@ -293,6 +300,16 @@ uint64_t raft_majority_bound(const struct raft *r, const uint64_t *values)
     for (uint32_t i = 0; i < r->members.n; i++)
         inverted[i] = ~values[i];
     return r->members.n > 0 ? ~members_reached(r, inverted) : 0; /* none: it is stateless */
+}
+
+raft_index raft_last_noop(const struct raft *r)
+{
+    return r->last_noop;
+}
+
+struct raft_position raft_last_position(const struct raft *r)
+{
+    return r->config.witness ? r->mark : (struct raft_position){ r->log.last, terms_last(&r->log) };
 }
 
 raft_index raft_last_index(const struct raft *r)

@@ -100,14 +100,29 @@ struct raft {
     raft_msec fresh; /* fresh_commit covers all that was committed before this moment */
     raft_index fresh_commit;
 
+    bool fewer_copies, bypassed; /* see raft_update */
+
+    /* witness */
+    struct raft_position mark, saved_mark; /* neither ever falls */
+    raft_msec mark_due;                    /* of the next lazy write */
+
     /* (pre-)candidate: votes granted, by slot */
     bool granted[SLOTS_MAX];
     raft_incarnation granted_incarnation[SLOTS_MAX]; /* during bootstrap */
+    raft_id granted_witness;                         /* likewise; 0: none */
 
     /* leader */
     struct progress progress[SLOTS_MAX]; /* own slot: match is what is durable here */
     raft_msec quorum_since; /* start of the leadership or of the configuration in use: the quorum
                              * check assumes that every member answered then */
+    raft_index last_noop;   /* see raft_last_noop */
+    struct witness_use {
+        bool is_needed;
+        raft_index marked; /* the highest mark sent */
+        raft_index stored; /* by a majority without the witnesses */
+        raft_index round_index;
+        raft_msec round_since;
+    } witness;
     raft_msec heartbeat_deadline;
     raft_id transfer_to; /* 0: no transfer under way */
     bool transfer_sent;
@@ -139,6 +154,8 @@ uint32_t members_find(const struct raft_members *m, raft_id id);
 uint32_t raft_slot(const struct raft *r, raft_id id);
 /* A voter of the configuration in use, or of the old one if that is joint. */
 bool slot_is_voter(const struct raft *r, uint32_t slot);
+bool slot_is_witness(const struct raft *r, uint32_t slot);
+bool members_have_witness(const struct raft_members *m);
 bool raft_is_only_voter(const struct raft *r); /* no other server votes */
 bool members_bootstrapping(const struct raft *r);
 /* The configuration in use has no member `id`, or not with this data directory. */
@@ -217,7 +234,9 @@ enum raft_status on_sent(struct raft *r, raft_id peer, raft_index last);
 void append_noop(struct raft *r);
 
 /* ---- heartbeat.c: heartbeats and the check of the quorum */
-void heartbeat_all(struct raft *r);
+void heartbeat_all(struct raft *r, bool to_witnesses);
+/* When a server whose last answer came at `contact` (0: none) has been silent for too long. */
+raft_msec contact_deadline(const struct raft *r, raft_msec contact);
 void leader_tick(struct raft *r);
 raft_msec leader_deadline(const struct raft *r);
 void on_heartbeat_reply(struct raft *r, const struct raft_msg *msg);
@@ -256,5 +275,13 @@ void transfer_advance(struct raft *r);
 void transfer_abort(struct raft *r);
 void transfer_end(struct raft *r); /* completed or impossible */
 void on_timeout_now(struct raft *r, const struct raft_msg *msg);
+
+/* ---- witness.c */
+void on_mark(struct raft *r, const struct raft_msg *msg);
+void witness_on_heartbeat(struct raft *r, const struct raft_msg *msg);
+void witness_advance(struct raft *r);                  /* after each step of a leader */
+void witness_send_mark(struct raft *r, uint32_t slot); /* the last one, again */
+/* Entries are committed by marks, without this voter. */
+bool witness_bypasses(const struct raft *r, uint32_t slot);
 
 #endif

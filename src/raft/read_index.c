@@ -53,7 +53,7 @@ void read_release(struct raft *r)
 static void begin_round(struct raft *r)
 {
     r->round++;
-    heartbeat_all(r);
+    heartbeat_all(r, r->witness.is_needed);
 }
 
 enum raft_status on_read(struct raft *r, uint64_t tag)

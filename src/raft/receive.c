@@ -62,6 +62,8 @@ static bool body_is_well_formed(const struct raft_msg *msg, const struct raft_en
     case RAFT_SNAPSHOT:
         return msg->term > 0 && msg->snapshot.base > 0 &&
                is_position(msg->snapshot.base, msg->snapshot.base_term, msg->term);
+    case RAFT_MARK:
+        return msg->term > 0 && is_position(msg->mark.index, msg->term, msg->term);
     case RAFT_MSG_TYPES:
         break;
     }
@@ -72,7 +74,7 @@ static bool body_is_well_formed(const struct raft_msg *msg, const struct raft_en
 static bool is_leader_message(const struct raft_msg *msg)
 {
     return msg->type == RAFT_APPEND || msg->type == RAFT_HEARTBEAT ||
-           msg->type == RAFT_TIMEOUT_NOW || msg->type == RAFT_SNAPSHOT;
+           msg->type == RAFT_TIMEOUT_NOW || msg->type == RAFT_SNAPSHOT || msg->type == RAFT_MARK;
 }
 
 static bool is_reply(const struct raft_msg *msg)
@@ -113,6 +115,9 @@ static bool is_non_member_reply(const struct raft *r, const struct raft_msg *msg
 static bool is_possible(const struct raft *r, const struct raft_msg *msg)
 {
     bool this_term = msg->term == r->term;
+    if (r->config.witness ? msg->type == RAFT_APPEND || msg->type == RAFT_SNAPSHOT
+                          : msg->type == RAFT_MARK)
+        return false;
     /* A term has one leader (Election Safety, Figure 3). */
     if (is_leader_message(msg) && this_term && r->leader != 0 && r->leader != msg->from)
         return false;
@@ -179,6 +184,9 @@ static void handle(struct raft *r, const struct raft_msg *msg, const struct raft
         break;
     case RAFT_SNAPSHOT:
         on_snapshot(r, msg);
+        break;
+    case RAFT_MARK:
+        on_mark(r, msg);
         break;
     case RAFT_MSG_TYPES:
         break;

@@ -44,7 +44,7 @@ void replicate_check_tail(struct raft *r, uint32_t slot)
 void replicate_to(struct raft *r, uint32_t slot)
 {
     struct progress *p = &r->progress[slot];
-    if (slot == r->self)
+    if (slot == r->self || slot_is_witness(r, slot))
         return;
     if (p->state == PROGRESS_SNAPSHOT) {
         if (!p->probe_sent)
@@ -87,6 +87,7 @@ void append_noop(struct raft *r)
     raft_save_entries(r, r->log.last + 1, 0, 1);
     r->update->what |= RAFT_SAVE_NOOP;
     raft_log_append(r, r->term, 1);
+    r->last_noop = r->log.last;
     replicate_to_self(r);
     replicate_to_all(r);
 }
@@ -100,9 +101,11 @@ enum raft_status on_propose(struct raft *r, const enum raft_kind *kinds, uint32_
         return RAFT_NOT_LEADER;
     if (r->log.last + n > RAFT_NUMBER_MAX)
         return RAFT_BUSY;
+    if (kinds[0] == RAFT_NOOP) {
+        append_noop(r);
+        return RAFT_OK;
+    }
     raft_save_entries(r, r->log.last + 1, 0, n);
-    if (kinds[0] == RAFT_NOOP)
-        r->update->what |= RAFT_SAVE_NOOP;
     raft_log_append(r, r->term, n);
     replicate_to_self(r);
     replicate_to_all(r);
@@ -121,6 +124,7 @@ struct progress *replicate_note_reply(struct raft *r, const struct raft_msg *msg
         progress_init(p, r->log.last + 1);
     p->incarnation = msg->incarnation;
     p->contact = r->now;
+    p->unreachable = false;
     return p;
 }
 
@@ -144,6 +148,9 @@ static void advance_commit(struct raft *r)
 
 bool append_reply_is_possible(const struct raft *r, const struct raft_msg *msg)
 {
+    uint32_t slot = raft_slot(r, msg->from);
+    if (slot_is_witness(r, slot))
+        return msg->append_reply.ok && msg->append_reply.match <= r->progress[slot].marked;
     if (msg->append_reply.match > r->log.last)
         return false; /* no append reached further */
     return msg->append_reply.ok || msg->append_reply.conflict <= msg->append_reply.match;
@@ -233,8 +240,9 @@ void on_append_reply(struct raft *r, const struct raft_msg *msg)
     else
         on_refused(r, slot, msg);
     if (r->role != RAFT_LEADER)
-        return; /* that was the commit of its own removal */
-    replicate_to(r, slot);
+        return;            /* that was the commit of its own removal */
+    if (slot < r->n_slots) /* a witness that has just left has none */
+        replicate_to(r, slot);
     transfer_advance(r);
 }
 
@@ -250,7 +258,7 @@ enum raft_status on_unreachable(struct raft *r, raft_id peer)
         if (p->state == PROGRESS_REPLICATE)
             become_probe(r, slot);
         snapshot_if_needed(r, slot);
-        p->probe_sent = true;
+        p->probe_sent = p->unreachable = true;
     }
     return RAFT_OK;
 }

@@ -97,6 +97,7 @@ void become_candidate(struct raft *r)
 {
     set_term(r, r->term + 1);
     r->vote = r->config.self;
+    r->granted_witness = 0;
     memset(r->granted, 0, sizeof r->granted);
     set_role(r, RAFT_CANDIDATE, 0);
     election_timer_reset(r, WAIT_FOR_VOTES);
@@ -112,6 +113,7 @@ void become_leader(struct raft *r)
     set_role(r, RAFT_LEADER, r->config.self);
     r->quorum_since = r->now;
     r->sent_timeout_now = false;
+    r->witness = (struct witness_use){ 0 };
     members_become_leader(r);
     if (members_bootstrapping(r))
         change_bootstrap(r);

@@ -38,7 +38,8 @@ void snapshot_if_needed(struct raft *r, uint32_t slot)
 {
     struct progress *p = &r->progress[slot];
     raft_index first_index = r->log.base + 1;
-    if (slot == r->self || p->state == PROGRESS_SNAPSHOT || p->next >= first_index)
+    if (slot == r->self || slot_is_witness(r, slot) || p->state == PROGRESS_SNAPSHOT ||
+        p->next >= first_index)
         return;
     progress_become_snapshot(p);
     raft_emit(r, RAFT_TRACE_SNAPSHOT, r->slot_id[slot], r->log.base, 0, 0);

@@ -35,12 +35,13 @@ static int write_member(const struct configuration *configuration, uint32_t i, c
         snprintf(incarnation, sizeof incarnation, ",incarnation=%016" PRIx64, member->incarnation);
     if (configuration->replaces[i] != 0)
         snprintf(replaces, sizeof replaces, ",replaces=%016" PRIx64, configuration->replaces[i]);
-    return snprintf(out, capacity, "%016" PRIx64 " %s%s%s%s%s %s\n", member->id,
+    return snprintf(out, capacity, "%016" PRIx64 " %s%s%s%s%s%s %s\n", member->id,
                     member->leaving ? "leaving"
                     : member->voter ? "voter"
                                     : "learner",
-                    member->old_voter ? ",old" : "", configuration->stays[i] ? ",stays" : "",
-                    replaces, incarnation, configuration->raft_addr[i]);
+                    member->witness ? ",witness" : "", member->old_voter ? ",old" : "",
+                    configuration->stays[i] ? ",stays" : "", replaces, incarnation,
+                    configuration->raft_addr[i]);
 }
 
 static void put_row(struct statemachine *sm, const char *row, raft_index index,
@@ -103,6 +104,8 @@ static bool parse_roles(char *text, struct configuration *out, uint32_t i)
     while ((word = strtok_r(NULL, ",", &save)) != NULL) {
         if (strcmp(word, "old") == 0)
             member->old_voter = true;
+        else if (strcmp(word, "witness") == 0)
+            member->witness = true;
         else if (strcmp(word, "stays") == 0)
             out->stays[i] = true;
         else if (strncmp(word, "incarnation=", 12) == 0) {
@@ -254,6 +257,38 @@ void statemachine_bootstrap(struct statemachine *sm, const struct configuration 
             members_forget(sm, sm->members[i].id);
     put_configuration(sm);
     put_row(sm, ROW_FIRST, 0, &sm->first);
+}
+
+/* ---- a witness's roster */
+
+struct blob *statemachine_roster(const struct statemachine *sm)
+{
+    if (sm->configuration_index == 0 || sm->configuration.members.joint)
+        return NULL;
+    struct blob *configuration = configuration_encode(&sm->configuration);
+    struct roster roster = { sm->configuration_index, blob_slice(configuration),
+                             .n = sm->n_members };
+    for (uint32_t i = 0; i < roster.n; i++)
+        roster.announcements[i] = blob_slice(sm->members[i].announcement);
+    struct blob *bytes = roster_encode(&roster);
+    blob_unref(configuration);
+    return bytes;
+}
+
+bool statemachine_adopt_roster(struct statemachine *sm, struct slice bytes)
+{
+    struct roster roster;
+    struct command command;
+    if (!roster_decode(bytes, &roster) || roster.index < sm->configuration_index ||
+        configuration_apply(sm, roster.index, roster.configuration) != OK)
+        return false;
+    for (uint32_t i = 0; i < roster.n; i++)
+        if (command_decode(roster.announcements[i], sm->ops, &command) != OK ||
+            command.type != COMMAND_ANNOUNCE ||
+            configuration_slot(&sm->configuration, command.member.id) < 0 ||
+            members_announce(sm, &command.member, roster.announcements[i]) != OK)
+            break;
+    return true;
 }
 
 /* ---- queries */

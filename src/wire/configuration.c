@@ -12,7 +12,8 @@ enum {
     FLAG_OLD_VOTER = 1 << 1,
     FLAG_LEAVING = 1 << 2,
     FLAG_STAYS = 1 << 3,
-    FLAGS = FLAG_VOTER | FLAG_OLD_VOTER | FLAG_LEAVING | FLAG_STAYS,
+    FLAG_WITNESS = 1 << 4,
+    FLAGS = FLAG_VOTER | FLAG_OLD_VOTER | FLAG_LEAVING | FLAG_STAYS | FLAG_WITNESS,
 };
 
 static bool member_valid(const struct configuration *configuration, uint32_t i)
@@ -49,7 +50,7 @@ bool configuration_valid(const struct configuration *configuration)
         old_voters += members->at[i].old_voter;
     }
     return voters > 0 && voters <= VOTERS_MAX && old_voters <= VOTERS_MAX &&
-           members->joint == (old_voters > 0);
+           members->joint == (old_voters > 0) && raft_witnesses_are_valid(members);
 }
 
 struct blob *configuration_encode(const struct configuration *configuration)
@@ -71,10 +72,11 @@ struct blob *configuration_encode(const struct configuration *configuration)
         struct slice address = slice_text(configuration->raft_addr[i]);
         write_u64(&writer, member->id);
         write_u64(&writer, configuration->replaces[i]);
-        write_u8(&writer, (uint8_t)((member->voter ? FLAG_VOTER : 0) |
-                                    (member->old_voter ? FLAG_OLD_VOTER : 0) |
-                                    (member->leaving ? FLAG_LEAVING : 0) |
-                                    (configuration->stays[i] ? FLAG_STAYS : 0)));
+        write_u8(
+            &writer,
+            (uint8_t)((member->voter ? FLAG_VOTER : 0) | (member->old_voter ? FLAG_OLD_VOTER : 0) |
+                      (member->leaving ? FLAG_LEAVING : 0) | (member->witness ? FLAG_WITNESS : 0) |
+                      (configuration->stays[i] ? FLAG_STAYS : 0)));
         write_zeros(&writer, 5);
         write_u16(&writer, (uint16_t)address.size);
         write_slice(&writer, address);
@@ -102,6 +104,7 @@ static bool read_member(struct reader *reader, struct configuration *out, uint32
     member->voter = flags & FLAG_VOTER;
     member->old_voter = flags & FLAG_OLD_VOTER;
     member->leaving = flags & FLAG_LEAVING;
+    member->witness = flags & FLAG_WITNESS;
     out->stays[i] = flags & FLAG_STAYS;
     return member->incarnation != 0 || !(member->voter || member->old_voter);
 }
@@ -132,4 +135,30 @@ int configuration_slot(const struct configuration *configuration, raft_id id)
         if (configuration->members.at[i].id == id)
             return (int)i;
     return -1;
+}
+
+struct blob *roster_encode(const struct roster *roster)
+{
+    size_t size = 8 + 4 + roster->configuration.size;
+    for (uint32_t i = 0; i < roster->n; i++)
+        size += 4 + roster->announcements[i].size;
+    struct blob *blob = blob_new(size);
+    struct writer writer = writer_of(blob->data, size);
+    write_u64(&writer, roster->index);
+    for (uint32_t i = 0; i <= roster->n; i++) {
+        struct slice part = i == 0 ? roster->configuration : roster->announcements[i - 1];
+        write_u32(&writer, (uint32_t)part.size);
+        write_slice(&writer, part);
+    }
+    return blob;
+}
+
+bool roster_decode(struct slice bytes, struct roster *out)
+{
+    struct reader reader = reader_of(bytes);
+    out->index = read_u64(&reader);
+    out->configuration = read_slice(&reader, read_u32(&reader));
+    for (out->n = 0; out->n < MEMBERS_MAX && reader.left > 0; out->n++)
+        out->announcements[out->n] = read_slice(&reader, read_u32(&reader));
+    return reader_ended(&reader);
 }

@@ -135,4 +135,12 @@ static inline void write_slice(struct writer *writer, struct slice bytes)
     writer->left -= bytes.size;
 }
 
+static inline bool read_bool(struct reader *reader)
+{
+    uint8_t byte = read_u8(reader);
+    if (byte > 1)
+        reader->bad = true;
+    return byte == 1;
+}
+
 #endif

@@ -114,7 +114,7 @@ void digest_contradicted(struct node *node, raft_index index)
 static void count_confirmations(struct node *node)
 {
     struct digests *d = node->digests;
-    uint32_t voters = configs_voters(configs_current(node)), agree = 0;
+    uint32_t voters = configs_copies(configs_current(node)), agree = 0;
     for (uint32_t i = 0; i < node->n_peers; i++)
         agree += node->peers[i].digest.confirms && configs_is_voter(node, node->peers[i].id);
     if (2 * agree <= voters)
@@ -135,7 +135,7 @@ static void verify_claim(struct node *node)
     for (uint32_t i = 0; i < node->n_peers; i++) {
         struct peer *peer = &node->peers[i];
         peer->digest.confirms = peer->id == node->leader;
-        if (peer->member && !peer->digest.confirms)
+        if (peer->member && !peer->witness && !peer->digest.confirms)
             peers_send(node, peer->id, LANE_CONTROL, false, &frame);
     }
     count_confirmations(node);
@@ -203,7 +203,7 @@ static void send_requests(struct node *node, bool is_periodic)
             peer->digest.answered && peer->digest.answer == DIGEST_DIVERGED; /* it differs */
         if (knows || (d->decided && votes(peer) && !agrees))
             log_diverged_peer(peer, d->index);
-        if (knows || (agrees && peer->digest.notified) ||
+        if (knows || peer->witness || (agrees && peer->digest.notified) ||
             (!is_periodic && (!ended || peer->digest.notified)))
             continue;
         peer->digest.notified = ended;
@@ -260,7 +260,7 @@ static void count_votes(struct node *node, struct count *count)
     for (uint32_t i = 0; i < n; i++) {
         const struct peer *peer = peers_find(node, members[i].id);
         uint64_t own;
-        if (!members[i].voter)
+        if (!members[i].voter || members[i].witness)
             continue;
         count->voters++;
         if (members[i].id == node->config.identity.id && own_vote(node, &own))

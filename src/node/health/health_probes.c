@@ -4,6 +4,7 @@
 #include "health_probes.h"
 
 #include "../membership/configs.h"
+#include "../membership/roster.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
 #include "diagnosis.h"
@@ -66,20 +67,30 @@ void probes_on_report(struct node *node, raft_id from, const struct frame *frame
 {
     struct peer *peer = peers_find(node, from);
     peer->report = frame->report;
+    if (frame->report.pinned_term - node->term <= 1)
+        node->pinned_term = frame->report.pinned_term;
     peer->report_valid_until_ms =
         node_now(node) + max_u64(SILENT_MS, raft_commit_timeout(node->raft));
     if (frame->request == 0)
         return;
     struct frame reply = { .type = FRAME_REPORT_REPLY, .request = frame->request };
     reply.report_reply.wall_ms = node->host.wall_ms(node->host.arg);
+    struct blob *roster = roster_for(node, &frame->report);
+    if (roster != NULL)
+        reply.report_reply.roster = blob_slice(roster);
     peers_send(node, from, LANE_CONTROL, true, &reply);
+    blob_unref(roster);
 }
 
 /* A process that waits for its disk keeps its connections. */
 void probes_peer_lost(struct node *node, raft_id id)
 {
     struct peer *peer = peers_find(node, id);
-    if (peer == NULL || peer->report.pause_ms == 0)
+    if (peer == NULL)
+        return;
+    if (configs_copies(configs_current(node)) < configs_voters(configs_current(node)))
+        peer->probe.valid_until_ms = 0; /* the timeouts must stretch to the witness at once */
+    if (peer->report.pause_ms == 0)
         return;
     peer->report.pause_ms = 0;
     node_wake(node);
@@ -109,6 +120,7 @@ void probes_on_reply(struct node *node, raft_id from, const struct frame *frame)
     peer->probe.valid_until_ms = node_now(node) + SILENT_MS;
     peer->probe.clock_ahead_ms =
         clock_ahead_ms(frame->report_reply.wall_ms, wall_ms, trip_us / 1000 + 1);
+    roster_adopt(node, from, frame->report_reply.roster);
 }
 
 static void send_report(struct node *node, raft_id to, bool measure)
@@ -128,13 +140,26 @@ static void send_report(struct node *node, raft_id to, bool measure)
         (uint32_t)min_u64(log_writer_latest_ms(node, node_now(node)), UINT32_MAX);
     frame.report.pause_ms = latency_pause_ms(node);
     frame.report.measured = node->probes->own;
+    frame.report.priority = node->config.leader_priority;
+    frame.report.pinned_term = peer->pinned_term;
+    frame.report.witness = node_is_witness(node);
+    if (frame.report.witness) {
+        frame.report.mark = raft_last_position(node->raft);
+        frame.report.roster = roster_checksum(node);
+    }
     peers_send(node, to, LANE_CONTROL, false, &frame);
+}
+
+void probes_pin(struct node *node, raft_id successor)
+{
+    peers_find(node, successor)->pinned_term = node->term + 1;
+    send_report(node, successor, false);
 }
 
 static void report_to_all(struct node *node, bool measure)
 {
     for (uint32_t i = 0; i < node->n_peers; i++)
-        if (node->peers[i].member)
+        if (node->peers[i].member && (measure || !node->peers[i].witness))
             send_report(node, node->peers[i].id, measure);
     node->probes->pause_ms = latency_pause_ms(node);
     node->probes->health = health_own(node);
@@ -231,8 +256,8 @@ void probes_run(struct node *node)
     uint64_t now_ms = node->now_ms;
     struct probes *probes = node->probes;
     uint32_t degraded_after_ms = node->config.degraded_after_ms;
-    bool diagnoses = degraded_after_ms > 0;
-    if (!diagnoses && probes->all.n > 0) { /* switched off by a reload */
+    bool diagnoses = degraded_after_ms > 0 && !node_is_witness(node); /* it may be far away */
+    if (!diagnoses && probes->all.n > 0) {                            /* switched off by a reload */
         *probes = (struct probes){ .started_us = node_now_us(node) };
         node->symptoms = node->degraded = 0;
     }
@@ -247,13 +272,15 @@ void probes_run(struct node *node)
     probes->check_ms = now_ms + every_ms;
     /* A node that is being removed may have to be elected, and its timeouts need measurements. */
     bool campaigns = node->role == RAFT_PRECANDIDATE || node->role == RAFT_CANDIDATE;
-    if (self < 0 && !campaigns && !node->stateless)
+    if (self < 0 && !campaigns && !node->stateless && !node_is_witness(node))
         return;
     if (diagnoses && self >= 0 && !configs_bootstrapping(node)) {
         collect_samples(node, (uint32_t)self, now_ms);
         diagnose(node, (uint32_t)max_u64(degraded_after_ms / every_ms, ONSET_CHECKS));
     }
     report_to_all(node, true);
+    if (node_is_witness(node) && configuration_slot(current, node->leader) < 0)
+        send_report(node, node->leader, true); /* for a newer roster */
 }
 
 void probes_report_changes(struct node *node)

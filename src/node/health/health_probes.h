@@ -15,6 +15,8 @@ uint64_t probes_deadline(const struct node *node);
 void probes_on_report(struct node *node, raft_id from, const struct frame *frame);
 void probes_on_reply(struct node *node, raft_id from, const struct frame *frame);
 void probes_peer_lost(struct node *node, raft_id id);
+/* Lets this member ignore the priorities while it leads the next term. */
+void probes_pin(struct node *node, raft_id successor);
 
 /* The round trip from this member to the nearest majority; UINT32_MAX: not known. */
 uint32_t probes_majority_us(const struct node *node, raft_id id);

@@ -100,6 +100,11 @@ static struct raft_latency measure(const struct node *node, uint64_t now_ms)
             writes[i] = trips[i] = UNKNOWN;
         }
     }
+    /* A near witness must not make a distant node look late. */
+    for (uint32_t i = 0; i < members->n; i++)
+        for (uint32_t j = 0; j < members->n && members->at[i].witness; j++)
+            if (members->at[j].voter && trips[j] != UNKNOWN)
+                trips[i] = max_u64(trips[i], trips[j]);
     return (struct raft_latency){
         .write_ms = majority_ms(node, writes, members->n, WRITE_MAX_MS),
         .round_trip_ms = majority_ms(node, trips, members->n, ROUND_TRIP_MAX_MS),

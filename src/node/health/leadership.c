@@ -16,7 +16,8 @@
 
 enum {
     BACKOFF_MAX_TIMEOUTS = 32,
-    DISTANCE_STEP_US = 10 * 1000, /* smaller differences between round trips are noise */
+    PREFERRED_AFTER_MS = 10 * 1000, /* of good health, before a higher priority takes over */
+    DISTANCE_STEP_US = 10 * 1000,   /* smaller differences between round trips are noise */
 };
 
 static const struct {
@@ -26,6 +27,7 @@ static const struct {
 } REASONS[] = {
     [YIELD_REQUESTED] = { "requested", HEALTH_FULL, false },
     [YIELD_REMOVED] = { "removed", HEALTH_FULL, false },
+    [YIELD_PRIORITY] = { "priority", HEALTH_OK, true },
     [YIELD_STOPPING] = { "stopping", HEALTH_BEHIND, false },
     [YIELD_DISK] = { "disk", HEALTH_BEHIND, true },
     [YIELD_SPACE] = { "space", HEALTH_FULL, false },
@@ -51,13 +53,30 @@ void leadership_start(struct node *node)
 
 /* ---- the ranking */
 
+static bool is_preferred(const struct node *node, const struct peer *peer)
+{
+    uint8_t own = node->config.leader_priority;
+    return peer->report.priority > own && !peer->witness &&
+           (own == 0 || health_age_ms(node, peer->id) >= PREFERRED_AFTER_MS);
+}
+
+static bool has_preferred(const struct node *node)
+{
+    for (uint32_t i = 0; i < node->n_peers; i++)
+        if (is_preferred(node, &node->peers[i]))
+            return true;
+    return false;
+}
+
 static bool is_eligible(const struct node *node, const struct yield *yield, raft_id id)
 {
     const struct configuration *among = yield->voter_in;
     const struct peer *peer = peers_find(node, id);
     int slot = among != NULL ? configuration_slot(among, id) : 0;
-    if (peer == NULL || (yield->id != 0 && yield->id != id) ||
+    if (peer == NULL || peer->witness || (yield->id != 0 && yield->id != id) ||
         (among != NULL && (slot < 0 || !among->members.at[slot].voter)))
+        return false;
+    if (yield->reason == YIELD_PRIORITY && !is_preferred(node, peer))
         return false;
     if (REASONS[yield->reason].is_fault && health_age_ms(node, id) < node->config.election_max_ms)
         return false;
@@ -67,7 +86,7 @@ static bool is_eligible(const struct node *node, const struct yield *yield, raft
 
 /* Compared from the first element on; lower is better. */
 struct rank {
-    uint64_t by[5];
+    uint64_t by[6];
 };
 
 static struct rank rank_of(const struct node *node, const struct raft_progress *member)
@@ -75,6 +94,7 @@ static struct rank rank_of(const struct node *node, const struct raft_progress *
     const struct leadership *l = node->leadership;
     bool has_failed = l->last.term == node->term && l->last.to == member->id;
     return (struct rank){ { has_failed, health_of(node, member->id),
+                            ~(uint64_t)peers_find(node, member->id)->report.priority,
                             probes_majority_us(node, member->id) / DISTANCE_STEP_US, ~member->match,
                             ~member->last_contact } };
 }
@@ -112,6 +132,15 @@ static raft_id choose_successor(const struct node *node, const struct yield *yie
     return best != NULL && can_vote ? best->id : 0;
 }
 
+bool leadership_has_successor(const struct node *node)
+{
+    for (uint32_t i = 0; i < node->n_peers; i++)
+        if (configs_is_voter(node, node->peers[i].id) &&
+            is_eligible(node, &(struct yield){ .reason = YIELD_STOPPING }, node->peers[i].id))
+            return true;
+    return false;
+}
+
 /* ---- yielding */
 
 /* Writes wait during each attempt, so attempts that follow each other become rarer. */
@@ -131,6 +160,8 @@ raft_id leadership_yield(struct node *node, struct yield yield)
     log_write(yield.reason <= YIELD_STOPPING ? LOG_LEVEL_INFO : LOG_LEVEL_WARN,
               "handing over leadership", "reason=%s to=%016" PRIx64, REASONS[yield.reason].name,
               to);
+    if (yield.id != 0)
+        probes_pin(node, to);
     node->stats.degraded_handovers += yield.reason == YIELD_DEGRADED;
     l->last.backoff_timeouts =
         repeats ? min_u64(2 * l->last.backoff_timeouts, BACKOFF_MAX_TIMEOUTS) : 1;
@@ -165,4 +196,6 @@ void leadership_run(struct node *node)
         leadership_yield(node, (struct yield){ .reason = YIELD_DEFRAGMENTING });
     else if (node->degraded & node->symptoms)
         leadership_yield(node, (struct yield){ .reason = YIELD_DEGRADED });
+    else if (node->role == RAFT_LEADER && node->pinned_term != node->term && has_preferred(node))
+        leadership_yield(node, (struct yield){ .reason = YIELD_PRIORITY });
 }

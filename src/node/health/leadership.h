@@ -7,6 +7,7 @@
 enum yield_reason {
     YIELD_REQUESTED,
     YIELD_REMOVED,
+    YIELD_PRIORITY,
     YIELD_STOPPING,
     YIELD_DISK,
     YIELD_SPACE,
@@ -30,5 +31,8 @@ void leadership_run(struct node *node);
  * transfer in progress, which may be an earlier one.  0: there is no such member, or the last
  * attempt was too recent. */
 raft_id leadership_yield(struct node *node, struct yield yield);
+
+/* A stopping leader has a member to wait for. */
+bool leadership_has_successor(const struct node *node);
 
 #endif

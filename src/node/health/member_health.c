@@ -21,7 +21,7 @@ enum health health_own(const struct node *node)
         return HEALTH_DIVERGED;
     if (node->stopping || node->removed)
         return HEALTH_STOPPING;
-    if (node->installing || node_is_catching_up(node))
+    if (node->installing || node->bypassed || node_is_catching_up(node))
         return HEALTH_BEHIND;
     if (space->report.free_bytes < space->step_bytes)
         return HEALTH_FULL;
@@ -36,6 +36,11 @@ static bool is_recent(const struct node *node, const struct peer *peer, uint64_t
     return contact_ms > node_ms_ago(node, timeout_ms);
 }
 
+static raft_index newest_for(const struct node *node, const struct peer *peer)
+{
+    return peer->witness ? raft_last_noop(node->raft) : raft_last_index(node->raft);
+}
+
 enum health health_of(const struct node *node, raft_id id)
 {
     const struct peer *peer = peers_find(node, id);
@@ -45,6 +50,8 @@ enum health health_of(const struct node *node, raft_id id)
     if (peer == NULL || peer->silent || !core_progress(node, id, &progress))
         return HEALTH_DOWN;
     enum health reported = peer->report.health;
+    if (node->role != RAFT_LEADER)
+        return node_now(node) < peer->report_valid_until_ms ? reported : HEALTH_DOWN;
     /* Such a member may be unable to answer heartbeats. */
     if (reported >= HEALTH_HUNG && node_now(node) < peer->report_valid_until_ms)
         return reported;
@@ -52,7 +59,7 @@ enum health health_of(const struct node *node, raft_id id)
         return HEALTH_DOWN;
     bool keeps_up =
         (peer->health.term == node->term && peer->health.keeps_up && !progress.snapshot) ||
-        progress.match == raft_last_index(node->raft);
+        progress.match >= newest_for(node, peer);
     return keeps_up || reported > HEALTH_BEHIND ? reported : HEALTH_BEHIND;
 }
 
@@ -86,7 +93,7 @@ static void update_record(struct node *node, struct peer *peer, uint64_t now_ms)
     if (progress.match >= record->round_index) {
         record->keeps_up = !record->is_late;
         record->is_late = false;
-        record->round_index = raft_last_index(node->raft);
+        record->round_index = newest_for(node, peer);
         record->round_ms = now_ms;
     } else if (now_ms > record->round_ms + raft_commit_timeout(node->raft)) {
         record->keeps_up = false;

@@ -9,12 +9,13 @@
 
 /* What this node reports. */
 enum health health_own(const struct node *node);
+/* A follower knows only what the member reports. */
+enum health health_of(const struct node *node, raft_id id);
 
 /* ---- on the leader */
 
 void health_run(struct node *node);
 
-enum health health_of(const struct node *node, raft_id id);
 /* For how long another member's health has been the same. */
 uint64_t health_age_ms(const struct node *node, raft_id id);
 /* The worst health in the healthiest majority of these voters. */

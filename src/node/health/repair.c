@@ -71,13 +71,18 @@ static uint32_t load_peers(struct node *node)
     return n;
 }
 
+static bool has_data(const struct peer *peer)
+{
+    return peer->member && !peer->witness;
+}
+
 static void save_peers(struct node *node, uint32_t n_members)
 {
     struct log_job *job = log_job_new(0, n_members + 1);
     uint32_t n = 0;
     for (uint32_t i = 0; i < node->n_peers; i++) {
         const struct peer *peer = &node->peers[i];
-        if (!peer->member)
+        if (!has_data(peer))
             continue;
         peer_key(job->meta[n].key, n);
         snprintf(job->meta[n++].text, META_TEXT_MAX, "%016" PRIx64 " %s", peer->id,
@@ -93,12 +98,12 @@ void repair_sweep(struct node *node)
     struct repair *repair = node->repair;
     uint64_t hash = 0;
     uint32_t n = 0;
-    if (node->stateless || configs_bootstrapping(node))
+    if (node->stateless || node_is_witness(node) || configs_bootstrapping(node))
         return;
     for (uint32_t i = 0; i < node->n_peers; i++) {
         const struct peer *peer = &node->peers[i];
-        hash += peer->member ? peer_hash(peer->id, peer->raft_addr) : 0;
-        n += peer->member;
+        hash += has_data(peer) ? peer_hash(peer->id, peer->raft_addr) : 0;
+        n += has_data(peer);
     }
     if (hash != repair->saved_peers)
         save_peers(node, n);

@@ -171,6 +171,11 @@ const struct space_sample *space_sample_now(struct node *node)
     struct space_sample *sample = &space->sample;
     const struct space_report *now = &sample->report, *last = &space->announced;
     sample->at_ms = node_now(node);
+    if (node_is_witness(node)) { /* its files do not grow */
+        sample->report = (struct space_report){ INT64_MAX, INT64_MAX, INT64_MAX, 0 };
+        sample->state.space.disk_bytes = INT64_MAX;
+        return sample;
+    }
     measure_log(node);
     measure_state(node);
     if (!sample->state.space.blocked)

@@ -86,17 +86,26 @@ static void refuse_transfer(struct node *node, struct op *op, raft_id to)
     refuse(node, op, ERR_QUORUM_AT_RISK, why);
 }
 
+static void stay_leader(struct node *node, struct op *op)
+{
+    node->pinned_term = node->term;
+    succeed(node, op);
+}
+
 static void begin_transfer(struct node *node, struct op *op, uint64_t now_ms)
 {
     raft_id to = op->change.request->id;
+    const struct peer *peer = peers_find(node, to);
     if (to == node->config.identity.id)
-        succeed(node, op);
+        stay_leader(node, op);
     else if (to != 0 && configuration_slot(configs_current(node), to) < 0)
         refuse(node, op, ERR_NO_MEMBER, "");
+    else if (peer != NULL && peer->witness)
+        refuse(node, op, ERR_BAD_REQUEST, "a witness cannot lead: it has no data");
     else if (to != 0 && !configs_is_voter(node, to))
         refuse(node, op, ERR_BAD_REQUEST, "a learner cannot lead: promote it first");
     else if (configs_single(node))
-        refuse(node, op, ERR_BAD_REQUEST, "there is no other voter");
+        refuse(node, op, ERR_BAD_REQUEST, "there is no other voter with data");
     else if (raft_transfer_target(node->raft) != 0)
         refuse(node, op, ERR_CHANGE_UNDER_WAY, "a leadership transfer is in progress");
     else if (leadership_yield(node, (struct yield){ YIELD_REQUESTED, .id = to }) != 0)

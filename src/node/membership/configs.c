@@ -32,6 +32,14 @@ uint32_t configs_voters(const struct configuration *configuration)
     return voters;
 }
 
+uint32_t configs_copies(const struct configuration *configuration)
+{
+    uint32_t copies = 0;
+    for (uint32_t i = 0; i < configuration->members.n; i++)
+        copies += configuration->members.at[i].voter && !configuration->members.at[i].witness;
+    return copies;
+}
+
 bool configs_bootstrapping(const struct node *node)
 {
     return configs_current(node)->members.bootstrapping &&
@@ -65,8 +73,9 @@ bool configs_single(const struct node *node)
     const struct raft_members *members = &configs_current(node)->members;
     uint32_t voters = 0;
     for (uint32_t i = 0; i < members->n; i++)
-        voters += members->at[i].voter || members->at[i].old_voter;
-    return voters == 1 && configs_is_voter(node, node->config.identity.id);
+        voters += (members->at[i].voter || members->at[i].old_voter) && !members->at[i].witness;
+    return voters == 1 && !node_is_witness(node) &&
+           configs_is_voter(node, node->config.identity.id);
 }
 
 raft_incarnation configs_incarnation(const struct node *node, raft_id id)
@@ -93,6 +102,8 @@ static void add_member_peers(struct node *node, const struct configuration *conf
             continue;
         if (!peer->member && !peer->moved && peer->raft_addr[0] == '\0')
             peers_set_address(node, peer, configuration->raft_addr[i]);
+        if (!peer->member)
+            peer->witness = configuration->members.at[i].witness;
         peer->member = true;
     }
 }

@@ -33,6 +33,7 @@ const struct configuration *configs_current(const struct node *node);
 /* The log index of the current configuration. */
 raft_index configs_last_index(const struct node *node);
 uint32_t configs_voters(const struct configuration *configuration);
+uint32_t configs_copies(const struct configuration *configuration); /* voters with data */
 /* The first members are still waiting for each other. */
 bool configs_bootstrapping(const struct node *node);
 /* The log holds a configuration without this node, which was a member until then. */
@@ -40,7 +41,7 @@ bool configs_is_leaving(const struct node *node);
 /* One of the configurations since the applied index lists it. */
 bool configs_is_recent_member(const struct node *node, raft_id id);
 bool configs_is_voter(const struct node *node, raft_id id);
-bool configs_single(const struct node *node); /* this node is the only voter */
+bool configs_single(const struct node *node); /* this node is the only voter with data */
 /* The data directory that the log records for this member; 0: none. */
 raft_incarnation configs_incarnation(const struct node *node, raft_id id);
 

@@ -67,12 +67,13 @@ static enum err check_majority(const struct node *node, struct plan *plan,
                   c->raft_addr[named]);
 }
 
-/* An answer to a heartbeat proves nothing about a disk, so an idle leader appends an entry. */
+/* An answer to a heartbeat proves nothing about a disk, so the leader appends a no-op, which a
+ * witness stores too. */
 void plan_request_proof(struct node *node, raft_index proof)
 {
     static const enum raft_kind noop = RAFT_NOOP;
-    raft_index last = raft_last_index(node->raft);
-    if (last < proof && node->commit == last && node->n_log_writes == 0)
+    raft_index last = raft_last_noop(node->raft);
+    if (last < proof && node->commit >= last && node->n_log_writes <= 1)
         core_step(node, &(struct raft_event){ .type = RAFT_PROPOSE, .propose = { &noop, 1 } },
                   NULL);
 }
@@ -162,6 +163,9 @@ enum err plan_promote(struct plan *plan, raft_id id)
     remove_replaced(&to, old, id);
     if (configs_voters(&to) > VOTERS_MAX)
         return refuse(plan, ERR_TOO_LARGE, "a cluster has at most %d voters", VOTERS_MAX);
+    if (!raft_witnesses_are_valid(&to.members))
+        return refuse(plan, ERR_BAD_REQUEST,
+                      "a cluster needs a voter with data, and has at most one witness");
     plan->to = to;
     return OK;
 }
@@ -240,6 +244,7 @@ static void claim_learner(struct plan *plan, int i, const struct member_change *
     struct configuration *c = &plan->to;
     plan->satisfied = c->members.at[i].incarnation != 0;
     c->members.at[i].incarnation = change->incarnation;
+    c->members.at[i].witness = change->witness;
     c->stays[i] = c->stays[i] || change->stay_learner;
     if (replaces != 0)
         c->replaces[i] = replaces;
@@ -268,6 +273,7 @@ static enum err add(struct node *node, struct plan *plan, const struct member_ch
         return refuse(plan, ERR_TOO_LARGE, "a cluster has at most %d members", MEMBERS_MAX);
     uint32_t i = c->members.n++;
     c->members.at[i] = (struct raft_member){ .id = id != 0 ? id : new_member_id(node),
+                                             .witness = change->witness,
                                              .incarnation = change->incarnation };
     memcpy(c->raft_addr[i], change->raft_addr, sizeof c->raft_addr[i]);
     c->stays[i] = change->stay_learner;
@@ -289,9 +295,9 @@ static enum err remove_member(struct node *node, struct plan *plan, raft_id id)
     if (i < 0)
         return satisfied_if(
             plan, statemachine_was_removed(node->sm, id) || configs_is_recent_member(node, id), id);
-    if (c->members.at[i].voter && configs_voters(c) == 1)
+    if (c->members.at[i].voter && !c->members.at[i].witness && configs_copies(c) == 1)
         return refuse(plan, ERR_QUORUM_AT_RISK,
-                      "this is the last voter of the cluster: stop it instead, or add another "
+                      "this is the last voter with data: stop it instead, or add another "
                       "one first");
     plan_remove(c, id);
     return OK;
@@ -345,7 +351,8 @@ static enum err promote_member(struct node *node, struct plan *plan,
     return promote_on_request(node, plan, i, change->force);
 }
 
-enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change)
+static enum err plan_request(struct node *node, struct plan *plan,
+                             const struct member_change *change)
 {
     plan_init(node, plan);
     switch (change->type) {
@@ -366,6 +373,21 @@ enum err plan_change(struct node *node, struct plan *plan, const struct member_c
         break;
     }
     return refuse(plan, ERR_BAD_REQUEST, "not a valid membership change");
+}
+
+/* A witness that joins must be promotable now, so that it does not wait for ever. */
+enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change)
+{
+    static struct plan later;
+    enum err err = plan_request(node, plan, change);
+    later = *plan;
+    for (uint32_t i = 0; err == OK && change->witness && i < plan->to.members.n; i++) {
+        const struct raft_member *at = &plan->to.members.at[i];
+        if (at->witness && plan_promote(&later, at->id) == ERR_BAD_REQUEST)
+            err = refuse(plan, ERR_BAD_REQUEST, "%s; --replace names the member that leaves",
+                         later.why);
+    }
+    return err;
 }
 
 /* Applied, too: the members that the last change removed must be known before one is added

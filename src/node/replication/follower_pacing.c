@@ -32,7 +32,7 @@ static void set_linger(struct node *node, struct peer *peer, uint32_t linger_ms)
 
 static bool keeps_up(const struct node *node, const struct raft_progress *progress)
 {
-    return !progress->probing && !progress->snapshot &&
+    return !progress->witness && !progress->probing && !progress->snapshot &&
            progress->match + LAG_MAX >= raft_last_index(node->raft);
 }
 

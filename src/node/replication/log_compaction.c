@@ -50,7 +50,8 @@ static raft_index retain_for_followers(struct node *node, raft_index goal, raft_
         const struct raft_progress *m = &members[i];
         bool alive =
             m->last_contact != 0 && now < m->last_contact + 10 * raft_network_timeout(node->raft);
-        if (m->id != node->config.identity.id && alive && !m->snapshot && m->match >= floor)
+        if (m->id != node->config.identity.id && alive && !m->snapshot && !m->witness &&
+            m->match >= floor)
             goal = min_u64(goal, m->match);
     }
     return goal;

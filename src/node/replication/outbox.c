@@ -155,7 +155,8 @@ static void send_now(struct node *node, const struct raft_msg *msg)
     struct frame frame = { .type = FRAME_RAFT, .raft.msg = *msg };
     cap_promise(node, &frame.raft.msg);
     /* A reply uses its request's lane, and releases the request that waits there. */
-    enum lane lane = msg->type == RAFT_APPEND_REPLY ? LANE_BULK : LANE_CONTROL;
+    enum lane lane =
+        msg->type == RAFT_APPEND_REPLY || msg->type == RAFT_MARK ? LANE_BULK : LANE_CONTROL;
     peers_send(node, msg->to, lane, is_reply(msg->type), &frame);
     if (msg->type == RAFT_APPEND_REPLY)
         receipt_send(node, msg);

@@ -17,8 +17,23 @@ struct core {
     bool stepping;
 };
 
-void core_start(struct node *node, const struct raft_config *config, const struct raft_boot *boot)
+static const char MARK_ROW[] = "mark";
+
+static struct raft_position load_mark(const struct node *node)
 {
+    struct raft_position mark = { 0 };
+    char text[META_TEXT_MAX];
+    enum err err = node->log->ops->meta_get(node->log, MARK_ROW, text);
+    if (err != ERR_NOT_FOUND &&
+        (err != OK || sscanf(text, "%" SCNu64 " %" SCNu64, &mark.index, &mark.term) != 2))
+        panic(EXIT_STATUS_CORRUPT, "the witness's mark cannot be read; " DAMAGE_ADVICE);
+    return mark;
+}
+
+void core_start(struct node *node, const struct raft_config *config, struct raft_boot *boot)
+{
+    if (config->witness)
+        boot->mark = load_mark(node);
     node->core = memory_new(sizeof *node->core);
     node->raft = memory_new(raft_size());
     raft_init(node->raft, config, boot, node_now(node));
@@ -104,15 +119,20 @@ static void add_entries(struct node *node, struct log_job *job, const struct sou
     }
 }
 
+static void add_row(struct log_job *job, const char *key, struct raft_position position)
+{
+    snprintf(job->meta[0].key, META_KEY_MAX, "%s", key);
+    snprintf(job->meta[0].text, META_TEXT_MAX, "%" PRIu64 " %" PRIu64, position.index,
+             position.term);
+}
+
 /* A snapshot replaces the log up to `base`.  The row makes a restart finish the installation. */
 static void add_base(struct node *node, struct log_job *job, const struct source *source)
 {
     const struct raft_update *u = &node->core->update;
     job->base = u->save.base;
     job->base_term = u->save.base_term;
-    snprintf(job->meta[0].key, META_KEY_MAX, "install");
-    snprintf(job->meta[0].text, META_TEXT_MAX, "%" PRIu64 " %" PRIu64, u->save.base,
-             u->save.base_term);
+    add_row(job, "install", (struct raft_position){ u->save.base, u->save.base_term });
     if (!u->save.keep)
         job->first = u->save.base + 1;
     if (source->configuration != NULL)
@@ -125,9 +145,9 @@ static struct log_job *prepare_write(struct node *node, const struct source *sou
     const struct raft_update *u = &node->core->update;
     bool entries = u->what & RAFT_SAVE_ENTRIES, base = u->what & RAFT_SAVE_BASE;
     ASSERT(!entries || !base);
-    if (!entries && !base && !(u->what & RAFT_SAVE_VOTE))
+    if (u->ticket == 0)
         return NULL;
-    struct log_job *job = log_job_new(entries ? u->save.n : 0, base);
+    struct log_job *job = log_job_new(entries ? u->save.n : 0, base || (u->what & RAFT_SAVE_MARK));
     job->ticket = u->ticket;
     job->save_vote = u->what & RAFT_SAVE_VOTE;
     job->term = u->term;
@@ -136,6 +156,8 @@ static struct log_job *prepare_write(struct node *node, const struct source *sou
         add_entries(node, job, source);
     if (base)
         add_base(node, job, source);
+    if (u->what & RAFT_SAVE_MARK)
+        add_row(job, MARK_ROW, raft_last_position(node->raft));
     log_writer_accept(node, job);
     return job;
 }
@@ -179,6 +201,19 @@ static void log_role(struct node *node, enum raft_role role_before, raft_id lead
         log_info("lost the leader", "term=%" PRIu64, node->term);
 }
 
+static void note_copies(struct node *node, const struct raft_update *u)
+{
+    node->bypassed = u->bypassed;
+    if (u->fewer_copies == (node->fewer_copies_ms != 0))
+        return;
+    node->fewer_copies_ms = u->fewer_copies ? node_now(node) : 0;
+    if (u->fewer_copies)
+        log_warn("the witness stands in for a node: new writes have fewer copies",
+                 "see=\"holdfast doctor\"");
+    else
+        log_info("writes have all their copies again", "");
+}
+
 enum raft_status core_step(struct node *node, struct raft_event *event, const struct source *source)
 {
     static const struct source nothing;
@@ -201,6 +236,7 @@ enum raft_status core_step(struct node *node, struct raft_event *event, const st
     node->leader = u->leader;
     node->role = u->role;
     node->commit = u->commit;
+    note_copies(node, u);
 
     struct log_job *job = prepare_write(node, source != NULL ? source : &nothing);
     /* "The leader can write to its disk in parallel with replicating to the followers" (thesis

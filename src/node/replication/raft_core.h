@@ -13,7 +13,7 @@ struct source {
     const struct configuration *configuration; /* of a change of the members, or of a snapshot */
 };
 
-void core_start(struct node *node, const struct raft_config *config, const struct raft_boot *boot);
+void core_start(struct node *node, const struct raft_config *config, struct raft_boot *boot);
 
 /* Sets the event's time itself: a loop iteration may be slow.  `source` may be NULL. */
 enum raft_status core_step(struct node *node, struct raft_event *event,

@@ -88,7 +88,8 @@ void info_applied(struct node *node)
     struct op *op, *next;
     TAILQ_FOREACH_SAFE (op, &node->infos, link, next) {
         const struct leader_view *view = op->info.view;
-        if (view == NULL || view->commit > statemachine_applied(node->sm))
+        if (view == NULL ||
+            (view->commit > statemachine_applied(node->sm) && !node_is_witness(node)))
             continue;
         TAILQ_REMOVE(&node->infos, op, link);
         info_done(node, op, OK);

@@ -266,8 +266,11 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
     fetch->info = frame->snapshot_open_reply.info;
     fetch->phase = BEGINNING;
     fetch->progress_ms = now;
-    /* Then a majority without this node has committed more than it holds. */
-    bool is_dispensable = !node->stateless && fetch->info.index > raft_last_index(node->raft);
+    /* Then a majority without this node has committed more than it holds.  With a witness, that may
+     * be a single copy. */
+    bool is_dispensable = !node->stateless && fetch->info.index > raft_last_index(node->raft) &&
+                          (configs_copies(configs_current(node)) > 2 ||
+                           !configs_is_voter(node, node->config.identity.id));
     submit(node, (struct snapshot_job){ .type = SNAPSHOT_BEGIN,
                                         .info = fetch->info,
                                         .may_discard_state = is_dispensable });

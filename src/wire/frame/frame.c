@@ -20,8 +20,9 @@ static size_t checked_body_size(const struct frame *frame)
     case FRAME_FORWARD_REPLY:
         return 8 + frame->forward_reply.result.size;
     case FRAME_READ_INDEX:
-    case FRAME_REPORT_REPLY:
         return 8;
+    case FRAME_REPORT_REPLY:
+        return 8 + frame->report_reply.roster.size;
     case FRAME_READ_INDEX_REPLY:
         return 16;
     case FRAME_INFO:
@@ -152,6 +153,7 @@ static void write_body(struct writer *writer, const struct frame *frame)
         return;
     case FRAME_REPORT_REPLY:
         write_u64(writer, frame->report_reply.wall_ms);
+        write_slice(writer, frame->report_reply.roster);
         return;
     }
 }
@@ -182,14 +184,6 @@ struct blob *frame_encode(const struct frame *frame)
 }
 
 /* ---- decoding */
-
-static bool read_bool(struct reader *reader)
-{
-    uint8_t byte = read_u8(reader);
-    if (byte > 1)
-        reader->bad = true;
-    return byte == 1;
-}
 
 static bool read_forward(struct reader *reader, struct frame *out)
 {
@@ -309,6 +303,7 @@ static bool read_body(struct reader *reader, struct frame_scratch *scratch, stru
         return out->acknowledged.term > 0 && out->acknowledged.index > 0;
     case FRAME_REPORT_REPLY:
         out->report_reply.wall_ms = read_u64(reader);
+        out->report_reply.roster = read_slice(reader, reader->left);
         return true;
     }
     return false;

@@ -2,7 +2,8 @@
 #include "../error_codes.h"
 #include "frame.h"
 
-enum { CHANGE_SIZE = 40, REPLY_HEADER_SIZE = 8, FLAG_STAY = 1 << 0, FLAG_FORCE = 1 << 1 };
+enum { CHANGE_SIZE = 40, REPLY_HEADER_SIZE = 8 };
+enum { FLAG_STAY = 1 << 0, FLAG_FORCE = 1 << 1, FLAG_WITNESS = 1 << 2 };
 
 size_t frame_change_size(const struct frame *frame)
 {
@@ -17,7 +18,8 @@ void frame_change_write(struct writer *writer, const struct frame *frame)
     write_u32(writer, frame->change.timeout_ms);
     write_u8(writer, (uint8_t)change->type);
     write_u8(writer,
-             (uint8_t)((change->stay_learner ? FLAG_STAY : 0) | (change->force ? FLAG_FORCE : 0)));
+             (uint8_t)((change->stay_learner ? FLAG_STAY : 0) | (change->force ? FLAG_FORCE : 0) |
+                       (change->witness ? FLAG_WITNESS : 0)));
     write_u16(writer, (uint16_t)address.size);
     write_u64(writer, frame->change.term);
     write_u64(writer, change->id);
@@ -39,11 +41,12 @@ bool frame_change_read(struct reader *reader, struct frame *out)
     change->incarnation = read_u64(reader);
     struct slice address = read_slice(reader, size);
     if (reader->bad || type < MEMBER_ADD || type > MEMBER_LEAD ||
-        (flags & ~(FLAG_STAY | FLAG_FORCE)) != 0 || size > ADDRESS_MAX)
+        (flags & ~(FLAG_STAY | FLAG_FORCE | FLAG_WITNESS)) != 0 || size > ADDRESS_MAX)
         return false;
     change->type = (enum member_change_type)type;
     change->stay_learner = flags & FLAG_STAY;
     change->force = flags & FLAG_FORCE;
+    change->witness = flags & FLAG_WITNESS;
     if (size > 0)
         memcpy(change->raft_addr, address.data, size);
     return size == 0 || address_valid(address);

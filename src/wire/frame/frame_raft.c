@@ -5,11 +5,14 @@
 #include "frame.h"
 
 enum {
-    MSG_HEADER_SIZE = 32,   /* type, flags, from, to, term; the same in all messages */
-    FLAG_PRE = 1 << 0,      /* vote, vote reply */
-    FLAG_TRANSFER = 1 << 1, /* vote */
-    FLAG_GRANTED = 1 << 1,  /* vote reply */
-    FLAG_OK = 1 << 0,       /* append reply */
+    MSG_HEADER_SIZE = 32,       /* type, flags, from, to, term; the same in all messages */
+    FLAG_PRE = 1 << 0,          /* vote, vote reply */
+    FLAG_TRANSFER = 1 << 1,     /* vote */
+    FLAG_GRANTED = 1 << 1,      /* vote reply */
+    FLAG_OK = 1 << 0,           /* append reply */
+    FLAG_WITNESS = 1 << 2,      /* vote reply */
+    FLAG_FEWER_COPIES = 1 << 0, /* heartbeat */
+    FLAG_BYPASSED = 1 << 1,     /* heartbeat */
 };
 
 static const struct {
@@ -18,13 +21,14 @@ static const struct {
     uint8_t known_flags;
 } kinds[RAFT_MSG_TYPES] = {
     [RAFT_VOTE] = { 1, 16, FLAG_PRE | FLAG_TRANSFER },
-    [RAFT_VOTE_REPLY] = { 2, 8, FLAG_PRE | FLAG_GRANTED },
+    [RAFT_VOTE_REPLY] = { 2, 8, FLAG_PRE | FLAG_GRANTED | FLAG_WITNESS },
     [RAFT_APPEND] = { 3, 32, 0 },
     [RAFT_APPEND_REPLY] = { 4, 24, FLAG_OK },
-    [RAFT_HEARTBEAT] = { 5, 36, 0 },
+    [RAFT_HEARTBEAT] = { 5, 36, FLAG_FEWER_COPIES | FLAG_BYPASSED },
     [RAFT_HEARTBEAT_REPLY] = { 6, 20, 0 },
     [RAFT_TIMEOUT_NOW] = { 7, 0, 0 },
     [RAFT_SNAPSHOT] = { 8, 16, 0 },
+    [RAFT_MARK] = { 9, 8, 0 },
 };
 
 static bool code_to_type(uint8_t code, enum raft_msg_type *out)
@@ -64,7 +68,12 @@ static uint8_t flags_of(const struct raft_msg *msg)
     if (msg->type == RAFT_VOTE)
         flags = (msg->vote.pre ? FLAG_PRE : 0) | (msg->vote.transfer ? FLAG_TRANSFER : 0);
     else if (msg->type == RAFT_VOTE_REPLY)
-        flags = (msg->vote_reply.pre ? FLAG_PRE : 0) | (msg->vote_reply.granted ? FLAG_GRANTED : 0);
+        flags = (msg->vote_reply.pre ? FLAG_PRE : 0) |
+                (msg->vote_reply.granted ? FLAG_GRANTED : 0) |
+                (msg->vote_reply.witness ? FLAG_WITNESS : 0);
+    else if (msg->type == RAFT_HEARTBEAT)
+        flags = (msg->heartbeat.fewer_copies ? FLAG_FEWER_COPIES : 0) |
+                (msg->heartbeat.bypassed ? FLAG_BYPASSED : 0);
     else if (msg->type == RAFT_APPEND_REPLY)
         flags = msg->append_reply.ok ? FLAG_OK : 0;
     return (uint8_t)flags;
@@ -115,6 +124,9 @@ static void write_tail(struct writer *writer, const struct raft_msg *msg)
         return;
     case RAFT_VOTE_REPLY:
         write_u64(writer, msg->vote_reply.candidate);
+        return;
+    case RAFT_MARK:
+        write_u64(writer, msg->mark.index);
         return;
     case RAFT_TIMEOUT_NOW:
     case RAFT_MSG_TYPES:
@@ -171,6 +183,7 @@ static void read_tail(struct reader *reader, uint8_t flags, struct raft_msg *msg
     case RAFT_VOTE_REPLY:
         msg->vote_reply.pre = (flags & FLAG_PRE) != 0;
         msg->vote_reply.granted = (flags & FLAG_GRANTED) != 0;
+        msg->vote_reply.witness = (flags & FLAG_WITNESS) != 0;
         msg->vote_reply.candidate = read_u64(reader);
         return;
     case RAFT_APPEND:
@@ -192,6 +205,8 @@ static void read_tail(struct reader *reader, uint8_t flags, struct raft_msg *msg
         msg->heartbeat.round = read_u64(reader);
         msg->heartbeat.pong = read_u64(reader);
         msg->heartbeat.behind_ms = read_u32(reader);
+        msg->heartbeat.fewer_copies = (flags & FLAG_FEWER_COPIES) != 0;
+        msg->heartbeat.bypassed = (flags & FLAG_BYPASSED) != 0;
         return;
     case RAFT_HEARTBEAT_REPLY:
         msg->heartbeat_reply.round = read_u64(reader);
@@ -201,6 +216,9 @@ static void read_tail(struct reader *reader, uint8_t flags, struct raft_msg *msg
     case RAFT_SNAPSHOT:
         msg->snapshot.base = read_u64(reader);
         msg->snapshot.base_term = read_u64(reader);
+        return;
+    case RAFT_MARK:
+        msg->mark.index = read_u64(reader);
         return;
     case RAFT_TIMEOUT_NOW:
     case RAFT_MSG_TYPES:
@@ -239,6 +257,8 @@ static bool msg_valid(const struct raft_msg *msg)
     case RAFT_SNAPSHOT:
         return msg->snapshot.base > 0 &&
                position_valid(msg->snapshot.base, msg->snapshot.base_term, msg->term);
+    case RAFT_MARK:
+        return msg->mark.index > 0;
     case RAFT_VOTE_REPLY:
     case RAFT_HEARTBEAT_REPLY:
     case RAFT_TIMEOUT_NOW:

@@ -1,7 +1,7 @@
 /* frame_report.c - a member's status report: its free space, and what it has measured. */
 #include "frame.h"
 
-enum { HEADER_SIZE = 44, LINK_SIZE = 12 };
+enum { HEADER_SIZE = 80, LINK_SIZE = 12 };
 
 size_t frame_report_size(const struct frame *frame)
 {
@@ -22,6 +22,13 @@ void frame_report_write(struct writer *writer, const struct frame *frame)
     write_u8(writer, measured->n);
     write_u8(writer, (uint8_t)(frame->report.pause_ms / PAUSE_STEP_MS));
     write_u32(writer, frame->report.write_ms);
+    write_u8(writer, frame->report.priority);
+    write_u8(writer, frame->report.witness);
+    write_zeros(writer, 2);
+    write_u64(writer, frame->report.pinned_term);
+    write_u64(writer, frame->report.mark.index);
+    write_u64(writer, frame->report.mark.term);
+    write_u64(writer, frame->report.roster);
     for (uint32_t i = 0; i < measured->n; i++) {
         write_u64(writer, measured->peer[i]);
         write_u32(writer, measured->round_trip_us[i]);
@@ -41,6 +48,13 @@ bool frame_report_read(struct reader *reader, struct frame *out)
     measured->n = read_u8(reader);
     out->report.pause_ms = (uint32_t)read_u8(reader) * PAUSE_STEP_MS;
     out->report.write_ms = read_u32(reader);
+    out->report.priority = read_u8(reader);
+    out->report.witness = read_bool(reader);
+    read_zeros(reader, 2);
+    out->report.pinned_term = read_u64(reader);
+    out->report.mark.index = read_u64(reader);
+    out->report.mark.term = read_u64(reader);
+    out->report.roster = read_u64(reader);
     if (measured->n > MEMBERS_MAX || measured->degraded >> DEGRADATIONS != 0 ||
         out->report.health >= HEALTHS)
         return false;

@@ -1,0 +1,30 @@
+/* roster.c - copies the leader's applied members into a witness's otherwise empty state. */
+#include "roster.h"
+
+#include "configs.h"
+
+uint64_t roster_checksum(const struct node *node)
+{
+    struct blob *roster = statemachine_roster(node->sm);
+    uint64_t sum = roster != NULL ? checksum(0, blob_slice(roster)) : 0;
+    blob_unref(roster);
+    return sum;
+}
+
+struct blob *roster_for(const struct node *node, const struct member_report *report)
+{
+    bool is_current =
+        node->role == RAFT_LEADER && statemachine_applied_term(node->sm) == node->term;
+    if (!report->witness || !is_current || report->roster == roster_checksum(node))
+        return NULL;
+    return statemachine_roster(node->sm);
+}
+
+void roster_adopt(struct node *node, raft_id from, struct slice roster)
+{
+    if (!node_is_witness(node) || from != node->leader ||
+        !statemachine_adopt_roster(node->sm, roster))
+        return;
+    configs_installed(node);
+    node_wake(node);
+}
