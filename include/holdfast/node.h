@@ -183,10 +183,17 @@ struct node_status {
     uint64_t fewer_copies_ms;   /* for so long a witness has stood in for a node; 0: it does not */
     bool bypassed;              /* it stands in for this node, which is therefore not ready */
     raft_index refused_by_mark; /* no leader, and the witness's mark at this index is ahead; or 0 */
+    char waits_for[128];        /* then: the silent voters with data, separated by commas */
     raft_index leader_commit;   /* as last reported by the leader; 0: never */
     char leader_http[ADDRESS_MAX + 1]; /* "" if not known */
 };
 void node_status(const struct node *node, struct node_status *out);
+
+/* Whether its revision and its number of keys mean anything. */
+static inline bool node_status_has_revision(const struct node_status *status)
+{
+    return !status->catching_up && !status->witness;
+}
 
 struct node_stats {
     uint64_t elections_started, terms_led, step_downs, leader_changes;

@@ -33,6 +33,7 @@ struct options {
     bool learner;                     /* joins as a permanent learner */
     char replace[ADDRESS_MAX + 1];    /* the member that this node replaces, or "" */
     bool rejoin;                      /* returns as a new member after a loss or a removal */
+    bool witness;                     /* votes, and stores no data */
     char data_dir[OPTION_PATH_MAX];   /* the node's own directory is data_dir/id */
     size_t storage;                   /* enum storage_kind */
     uint64_t auth_token_ttl_ms;
@@ -56,6 +57,7 @@ struct options {
     uint64_t identity_rate, identity_bytes; /* per identity */
     struct duration_range election;
     uint64_t heartbeat_ms;
+    uint64_t leader_priority;
     uint64_t batch_entries;
     uint64_t linger_ms;
     uint64_t flush_ms, scrub_ms;

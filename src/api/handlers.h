@@ -58,6 +58,8 @@ void tokens_whoami(struct call *call);
 
 /* ---- shared helpers */
 
+/* True: this node is a witness, and answers the call with ERR_WITNESS. */
+bool witness_port_refuses(struct call *call);
 const char *info_state_name(enum raft_role role); /* leader, follower or candidate */
 /* null if it is 0, or NULL or empty */
 void info_member_id(struct json *out, const char *name, raft_id id);

@@ -95,7 +95,7 @@ void reply_common_headers(const struct worker *worker, const struct node_status 
         stpcpy(stpcpy(h->leader, api_url_scheme(worker->api)), status->leader_http);
         add(h, "Holdfast-Leader", h->leader);
     }
-    if (!status->catching_up)
+    if (node_status_has_revision(status))
         add(h, "Holdfast-Revision", digits_of(status->revision, h->revision));
     add(h, "Holdfast-Term", digits_of(status->term, h->term));
 }
@@ -542,6 +542,10 @@ void call_fail_op(struct call *call)
         problem_set(&problem, op->err, "", "this node is repairing its damaged state");
     if (op->err == ERR_NO_SPACE)
         call_explain_no_space(call, &problem);
+    if (op->err == ERR_NO_LEADER && call->node.refused_by_mark != 0)
+        problem_set(&problem, op->err, "start that node; if its disk is lost, see holdfast doctor",
+                    "there is no leader: this node waits for %s, which has writes that it lacks",
+                    call->node.waits_for);
     if (op->err == ERR_NO_LEADER && call->parameters.consistency == CONSISTENCY_STALE &&
         op->credential.kind != CREDENTIAL_ROOT && call_needs_identity(call))
         problem_set(&problem, op->err,

@@ -338,6 +338,6 @@ void route_request(struct call *call, bool from_node)
                                &call->parameters, &problem) ||
              !idempotency_read(call, &problem))
         call_fail(call, &problem);
-    else
+    else if (!witness_port_refuses(call))
         dispatch_with_deadline(call);
 }

@@ -116,9 +116,10 @@ static void find_targets(struct run *run, const struct holdfast_result *info)
     if (run->session->connect.only_endpoints)
         n = holdfast_nodes(run->session->db, urls, HOLDFAST_NODES_MAX);
     else
-        for (; n < info->n_members && n < HOLDFAST_NODES_MAX; n++)
-            snprintf(urls[n], sizeof urls[n], "%.*s://%s", (int)strcspn(info->node, ":"),
-                     info->node, info->members[n].http_addr);
+        for (size_t i = 0; i < info->n_members && n < HOLDFAST_NODES_MAX; i++)
+            if (strcmp(info->members[i].role, "witness") != 0)
+                snprintf(urls[n++], sizeof urls[0], "%.*s://%s", (int)strcspn(info->node, ":"),
+                         info->node, info->members[i].http_addr);
     for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++)
         add_target(run, urls[i]);
 }

@@ -24,6 +24,7 @@ struct status_table {
     char seen[HOLDFAST_NODES_MAX][32];  /* ids of the nodes that are listed */
     size_t n_seen;
     cJSON *waiting_for; /* of a node whose new cluster has not started; or NULL */
+    bool witness_refused; /* it runs, but cannot verify the credential */
     unsigned answered, written;
 };
 
@@ -62,6 +63,11 @@ static void add_status(struct status_table *status_table, const char *address,
         snprintf(state, sizeof state, "fetching %.0f%%", percent->valuedouble);
         cJSON_ReplaceItemInObjectCaseSensitive(row, "state", cJSON_CreateString(state));
     }
+    if (cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(row, "witness"))) {
+        cJSON_ReplaceItemInObjectCaseSensitive(row, "state", cJSON_CreateString("witness"));
+        cJSON_DeleteItemFromObjectCaseSensitive(row, "commit_index");
+        cJSON_DeleteItemFromObjectCaseSensitive(row, "applied_index");
+    }
     if (status->leader_name[0] == '\0')
         cJSON_ReplaceItemInObjectCaseSensitive(row, "leader_name",
                                                cJSON_CreateString(status->leader));
@@ -98,8 +104,12 @@ static void add_unreachable(struct status_table *status_table, const struct hold
     if (member != NULL)
         cJSON_AddStringToObject(row, "raft_addr", member->raft_addr);
     cJSON_AddStringToObject(row, status_table->flags->json ? "http_addr" : "endpoint", address);
+    bool is_witness =
+        status_table->witness_refused && member != NULL && strcmp(member->role, "witness") == 0;
     cJSON_AddStringToObject(row, "state",
-                            is_waiting(status_table, member) ? "waiting" : "unreachable");
+                            is_witness                         ? "witness"
+                            : is_waiting(status_table, member) ? "waiting"
+                                                               : "unreachable");
     if (!status_table->flags->json) {
         cJSON_AddItemToArray(status_table->rows, row);
         return;
@@ -117,6 +127,7 @@ static void query_node(struct session *session, const char *url, struct status_t
     call.node = url;
     struct holdfast_result *result = holdfast_status(session->db, &call);
     if (result->error != HOLDFAST_OK) {
+        status_table->witness_refused |= strcmp(result->code, "witness") == 0;
         /* If the members are known, other endpoints are not listed as unreachable. */
         if (status_table->info == NULL)
             add_unreachable(status_table, NULL, address);

@@ -100,6 +100,7 @@ static const struct {
     { "too_large", HOLDFAST_TOO_LARGE },
     { "overloaded", HOLDFAST_OVERLOADED },
     { "no_leader", HOLDFAST_NO_LEADER },
+    { "witness", HOLDFAST_NO_LEADER },
     { "importing", HOLDFAST_OVERLOADED },
     { "too_stale", HOLDFAST_TOO_STALE },
     { "no_space", HOLDFAST_NO_SPACE },

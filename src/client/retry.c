@@ -149,7 +149,7 @@ static enum verdict handle_error_response(struct call *call, const char *node, c
         /* Such as /health, whose 503 has its own body format. */
         result_error(call->result, HOLDFAST_SERVER_ERROR, "%s answered %d", node, exchange->status);
     }
-    if (call->request->is_document)
+    if (call->request->is_document && strcmp(r->code, "witness") != 0)
         return CALL_DONE;
     if (!call->request->is_write)
         r->outcome = HOLDFAST_NOT_APPLIED;

@@ -15,6 +15,8 @@
 #include "requests/watches.h"
 #include "snapshot/snapshots.h"
 
+#include <holdfast/text.h>
+
 #include <stdio.h>
 
 static void copy_text(char *out, size_t size, struct slice text)
@@ -39,15 +41,31 @@ static void leader_http(const struct node *node, char out[ADDRESS_MAX + 1])
             copy_text(out, ADDRESS_MAX + 1, members[i].http_addr);
 }
 
+/* If all voters with data are up, one of them has the marked entry and is about to be elected. */
+static void note_refusal(const struct node *node, raft_index mark, struct node_status *out)
+{
+    struct node_member members[MEMBERS_MAX];
+    uint32_t n = node_members(node, members);
+    for (const struct node_member *at = members; at < members + n; at++) {
+        if (!at->voter || at->witness || health_of(node, at->id) != HEALTH_DOWN)
+            continue;
+        out->refused_by_mark = mark;
+        text_append(out->waits_for, sizeof out->waits_for, ",",
+                    at->name[0] != '\0' ? at->name : at->raft_addr);
+    }
+}
+
 static void witness_status(const struct node *node, struct node_status *out)
 {
     out->witness = node_is_witness(node);
+    if (out->witness) /* it neither lags nor takes data */
+        out->leader_commit = out->free_bytes = 0;
     out->bypassed = node->bypassed;
     if (node->fewer_copies_ms != 0)
         out->fewer_copies_ms = node_now(node) - node->fewer_copies_ms + 1;
-    for (uint32_t i = 0; i < node->n_peers && node->leader == 0; i++)
+    for (uint32_t i = 0; i < node->n_peers && node->leader == 0 && out->refused_by_mark == 0; i++)
         if (raft_is_before(raft_last_position(node->raft), node->peers[i].report.mark))
-            out->refused_by_mark = node->peers[i].report.mark.index;
+            note_refusal(node, node->peers[i].report.mark.index, out);
 }
 
 void node_status(const struct node *node, struct node_status *out)
@@ -88,7 +106,6 @@ void node_status(const struct node *node, struct node_status *out)
     probes_status(node, out);
     repair_status(node, out);
     scrub_status(node, out);
-    witness_status(node, out);
     if (node->role != RAFT_LEADER)
         out->leader_silence_ms =
             node->leader_contact_ms == 0 ? UINT64_MAX : now_ms - node->leader_contact_ms;
@@ -103,6 +120,7 @@ void node_status(const struct node *node, struct node_status *out)
     out->voter = configs_is_voter(node, out->id);
     out->learner = !out->voter && configuration_slot(configs_current(node), out->id) >= 0;
     leader_http(node, out->leader_http);
+    witness_status(node, out);
 }
 
 void node_stats(struct node *node, struct node_stats *out)
@@ -167,8 +185,10 @@ uint32_t node_members(const struct node *node, struct node_member *out)
             copy_text(member->http_addr, sizeof member->http_addr, announced[j].http_addr);
         }
         const struct peer *peer = peers_find(node, at->id);
-        member->witness = at->witness;
-        member->can_lead = at->voter && !at->witness && health_of(node, at->id) <= HEALTH_FULL;
+        /* The first configuration does not record the kinds. */
+        member->witness =
+            at->witness || (peer != NULL ? peer->report.witness : node_is_witness(node));
+        member->can_lead = at->voter && !member->witness && health_of(node, at->id) <= HEALTH_FULL;
         member->priority = peer != NULL ? peer->report.priority : node->config.leader_priority;
         if (peer != NULL && peer->moved) /* it cannot announce an address that nobody reaches */
             memcpy(member->raft_addr, peer->raft_addr, sizeof member->raft_addr);

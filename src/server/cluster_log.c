@@ -121,10 +121,10 @@ static uint64_t heard_window_ms(const struct process *process)
 }
 
 struct voter_count {
-    uint32_t voters, seen, needed;
+    uint32_t voters, seen, needed, witnesses;
     bool bootstrapping;
     bool has_data;
-    char first[ADDRESS_MAX + 1]; /* the lowest address seen, so all nodes choose the same */
+    char first[ADDRESS_MAX + 1]; /* the lowest address seen of a node with data */
     bool stateless;              /* under repair: it needs one other member, not a majority */
     char silent[600];            /* addresses of the others */
 };
@@ -139,9 +139,13 @@ static void count_voters(const struct process *process, struct voter_count *out)
         if (!members[i].voter)
             continue;
         out->voters++;
-        if (members[i].silence_ms >= heard_window_ms(process))
+        out->witnesses += members[i].witness;
+        bool is_seen = members[i].silence_ms < heard_window_ms(process);
+        out->seen += is_seen;
+        if (!is_seen)
             text_append(out->silent, sizeof out->silent, ",", members[i].raft_addr);
-        else if (out->seen++ == 0 || strcmp(members[i].raft_addr, out->first) < 0)
+        else if (!members[i].witness &&
+                 (out->first[0] == '\0' || strcmp(members[i].raft_addr, out->first) < 0))
             memcpy(out->first, members[i].raft_addr, sizeof out->first);
     }
     node_status(process->node, &status);
@@ -199,11 +203,34 @@ static void log_first_start(struct process *process, uint64_t now)
         return;
     count_voters(process, &count);
     /* Never back to a higher address: that node may have been stopped to follow the advice. */
-    if (count.seen == count.needed ||
+    if (count.seen == count.needed || count.first[0] == '\0' ||
         (process->advised_first[0] != '\0' && strcmp(count.first, process->advised_first) >= 0))
         return;
     memcpy(process->advised_first, count.first, sizeof count.first);
     server_advise_on_first_start(process, count.first, count.has_data);
+}
+
+/* The cases in which enough voters run, and still elect no leader. */
+static void log_witness(struct process *process, const struct node_status *status, uint64_t now)
+{
+    struct voter_count count;
+    if (now - process->waiting_since_ms < heard_window_ms(process) ||
+        (process->witness_logged_ms != 0 && now - process->witness_logged_ms < FORMER_AGAIN_MS))
+        return;
+    count_voters(process, &count);
+    if (status->refused_by_mark != 0)
+        log_error("the witness refuses this node, which lacks writes that another node has",
+                  "waits_for=%s last_index=%" PRIu64 " mark=%" PRIu64
+                  " advice=\"start that node; if its disk is lost, see holdfast doctor\"",
+                  status->waits_for, status->last, status->refused_by_mark);
+    else if (status->bootstrapping && count.witnesses > 1)
+        log_error("a cluster has at most one witness",
+                  "witnesses=%u advice=\"on all witnesses but "
+                  "one, move the data directory aside and start without --witness\"",
+                  count.witnesses);
+    else
+        return;
+    process->witness_logged_ms = now;
 }
 
 static void log_found(struct process *process, uint64_t now)
@@ -212,7 +239,7 @@ static void log_found(struct process *process, uint64_t now)
         log_info("the majority is back", "after_ms=%" PRIu64, now - process->waiting_since_ms);
     process->quorum_lost = false;
     process->waiting_since_ms = now;
-    process->waiting_logged_ms = 0;
+    process->waiting_logged_ms = process->witness_logged_ms = 0;
 }
 
 static void log_learner(struct process *process, const struct node_status *status, uint64_t now)
@@ -252,6 +279,7 @@ static void on_timer(int fd, short what, void *arg)
         log_found(process, now);
     else
         log_waiting(process, now);
+    log_witness(process, &status, now);
     if (status.bootstrapping)
         log_first_start(process, now);
     if (status.leader != process->leader && (status.leader == 0 || log_leader(process, &status)))

@@ -81,6 +81,9 @@ static bool check_bootstrap(const struct options *out, char *why)
         snprintf(why, WHY_MAX, "rejoin requires join or discover, and a data directory");
     else if (out->expect > 0 && special)
         snprintf(why, WHY_MAX, "a node with %s cannot create a cluster: remove expect", word);
+    else if (out->witness && out->learner)
+        snprintf(why, WHY_MAX,
+                 "a witness only votes, and a learner does not: use only one of them");
     else if (enters && out->storage == STORAGE_MEMORY && out->replace[0] != '\0')
         snprintf(why, WHY_MAX, "a node with storage=memory cannot replace a member");
     else
@@ -231,6 +234,8 @@ enum flags_end options_load(int *argc, char **argv, struct options *out, char *w
         unset_bootstrap(out);
     end = flags_read(options_table, 0, argc, argv, out, why);
     memcpy(out->config, config, sizeof config);
+    if (out->witness) /* it serves only monitoring */
+        out->http_threads = 0;
     return end != FLAGS_READ || check_together(out, why) ? end : FLAGS_INVALID;
 }
 

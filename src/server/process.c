@@ -95,7 +95,7 @@ static bool has_other_voter(const struct process *process)
 {
     struct node_member members[MEMBERS_MAX];
     for (uint32_t i = node_members(process->node, members); i-- > 0;)
-        if (members[i].voter && members[i].id != process->config.identity.id)
+        if (members[i].voter && !members[i].witness && members[i].id != process->config.identity.id)
             return true;
     return false;
 }
@@ -329,7 +329,9 @@ static void removed(void *arg, const char *why)
     node_status(process->node, &status);
     if (process->options.rejoin && process->stop_deadline_ms == 0) {
         bool is_new = process->must_join || process->must_discover;
-        bool was_down = status.catching_up && !is_new; /* at the time of its removal */
+        bool is_starting =
+            status.witness ? status.leader_silence_ms == UINT64_MAX : status.catching_up;
+        bool was_down = is_starting && !is_new; /* at the time of its removal */
         process->after_removal = was_down ? REMOVAL_REJOIN : REMOVAL_WAIT;
         log_warn("this node was removed from the cluster", "why=\"%s\"", why);
         begin_stop(process, REMOVED_STOP_MS);
@@ -464,6 +466,8 @@ static int open_server(struct process *process)
 static int find_cluster(struct process *process)
 {
     char why[WHY_MAX];
+    if (process->must_ask_id)
+        server_ask_cluster_id(process);
     if (process->must_discover && !server_discover(process, &process->stopped_early, why))
         return refuse_start(why);
     if (!process->stopped_early && process->must_join && !server_join(process, why))
@@ -512,7 +516,8 @@ static void warn_of_insecure_settings(const struct process *process)
                  "advice=\"holdfast keygen > root.token, and add --root-token-file=root.token\"");
     if (!options->auth && has_roots)
         log_warn("--root-token-file has no effect without --auth or etcdctl auth enable", "");
-    if (!options->auth && !options->insecure && !address_is_loopback(options->http_listen, true))
+    if (!options->auth && !options->insecure && !options->witness &&
+        !address_is_loopback(options->http_listen, true))
         log_warn("anyone who can reach the client port can read and change all data",
                  "listen=%s advice=\"see docs/SECURITY.md: --tls-cert, --tls-key, --auth\"",
                  options->http_listen);

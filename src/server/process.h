@@ -49,6 +49,7 @@ struct process {
     bool must_discover;                     /* no directory yet: the others are to be found */
     bool stopped_early;                     /* by a signal, before there was a cluster */
     bool must_join;                         /* no directory yet: a member is to be asked */
+    bool must_ask_id;                       /* no directory yet: a witness asks its peers */
     char stored_raft_addr[ADDRESS_MAX + 1]; /* as stored in the directory */
     bool may_move;        /* from there: with join or discover, not by a mistyped address */
     unsigned idle_checks; /* how often in a row there was nothing left to do */
@@ -61,6 +62,7 @@ struct process {
     uint64_t learner_logged_ms;
     uint64_t waiting_since_ms, waiting_logged_ms; /* for a leader */
     bool quorum_lost;                             /* and the warning was logged */
+    uint64_t witness_logged_ms;                   /* that a witness prevents an election */
     raft_id refused_by;                           /* the last peer that did; 0: none */
     uint64_t former_logged_ms;                    /* that a peer was recovered into a new cluster */
     char advised_first[ADDRESS_MAX + 1];          /* see server_advise_on_first_start */
@@ -81,6 +83,9 @@ bool server_discover(struct process *process, bool *stopped, char *why);
 /* --join: asks until a member accepts this node, and fills in cluster, id (unless it is set) and
  * members. False with a message in `why` if the cluster refuses. */
 bool server_join(struct process *process, char *why);
+/* A witness with --peers: waits for one of them, and takes its cluster id, which after a restore
+ * depends on the backup. */
+void server_ask_cluster_id(struct process *process);
 /* From now on, looks for silent members at the addresses that the flags name. */
 void server_locator_start(struct process *process);
 void server_locator_free(struct locator *locator); /* NULL is fine */

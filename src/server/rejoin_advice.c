@@ -74,6 +74,12 @@ void server_advise_on_damage(const struct process *process)
     char path[DATA_PATH_MAX], others[PEER_LIST_MAX];
     server_data_path(&process->options, path, sizeof path);
     server_stored_peers(path, others);
+    if (process->options.witness) {
+        char *replace = server_rejoin_command(process, NULL, process->options.id);
+        log_error("run this to replace the witness", "command=\"%s\"", replace);
+        free(replace);
+        return;
+    }
     if (others[0] != '\0') {
         char *rejoin = server_rejoin_command(process, others, process->options.id);
         log_error("if the other members have a leader, run this to fetch the data from them",
@@ -137,7 +143,9 @@ void server_refused(const struct process *process, const char *why)
                   "&& kubectl delete pvc/data-%s pod/%s\"",
                   process->options.id, process->options.id, process->options.id);
     char *command = server_rejoin_command(process, by, process->options.id);
-    log_error("to rejoin the cluster and fetch all data from the other members, run this",
+    log_error(process->options.witness
+                  ? "run this to replace the witness"
+                  : "to rejoin the cluster and fetch all data from the other members, run this",
               "command=\"%s\"", command);
     panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", why);
 }

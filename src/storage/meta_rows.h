@@ -12,6 +12,9 @@
 #define META_RECOVERED_AT "recovered at " /* and an index */
 #define META_RECOVERED_FROM " from cluster " /* and its id */
 
+/* Present only on a witness. */
+#define META_WITNESS "witness"
+
 enum {
     IDENTITY_ROWS = 7,
     VOTE_ROWS = 2,

@@ -17,7 +17,7 @@
 struct dialogue {
     const char *path;
     const struct new_cluster_flags *flags;
-    bool confirmed;
+    bool has_witness, confirmed;
 };
 
 static void describe(const char *path, const struct recovery *r)
@@ -66,6 +66,14 @@ static void explain(const struct recovery *r)
            r->last);
 }
 
+/* The rows of src/statemachine/configuration.c. */
+static bool find_witness(void *arg, struct slice key, struct slice text)
+{
+    if (slice_equal(key, slice_text("configuration")))
+        *(bool *)arg = memmem(text.data, text.size, ",witness", strlen(",witness")) != NULL;
+    return true;
+}
+
 static bool ask_confirmation(bool yes)
 {
     char answer[16] = "";
@@ -91,6 +99,11 @@ static bool confirm(void *arg, const struct recovery *found)
     if (!new_cluster_check_jump(at_most, dialogue->flags->min_revision))
         return false;
     describe(dialogue->path, found);
+    if (dialogue->has_witness)
+        puts("This cluster has a witness, so it accepted writes while this node was away.  If the\n"
+             "witness refuses this node, ACKNOWLEDGED WRITES ARE MISSING here: only the node that "
+             "it\n"
+             "waits for has them.  Start that node instead, if its disk can still be read.\n");
     explain(found);
     dialogue->confirmed = ask_confirmation(dialogue->flags->yes);
     return dialogue->confirmed;
@@ -138,6 +151,7 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
         return usage_error("--from-cluster must be 16 hexadecimal digits");
     server_data_path(options, path, sizeof path);
     struct dialogue dialogue = { .path = path, .flags = flags };
+    directory_scan_rows(path, READONLY_STATE, find_witness, &dialogue.has_witness);
     const struct recovery_request request = { .name = options->id,
                                               .raft_addr = options->raft_addr,
                                               .min_revision = flags->min_revision,

@@ -111,6 +111,7 @@ static void print_restored(const struct backup_file *backup, const struct restor
     if (point->min_revision != 0)
         printf(", with --min-revision=%" PRIu64, point->min_revision);
     puts(", then start each with its flags.\n"
+         "A witness needs no file, only an empty data directory.\n"
          "The revision then jumps ahead and the history ends, so that watchers list their keys "
          "again.");
 }
@@ -145,6 +146,10 @@ static int check_options(const struct options *options)
         return usage_error(
             "restore creates a new cluster: name its nodes with --peers; others --join "
             "or --discover it later, without restore");
+    if (options->witness)
+        return usage_error(
+            "a witness has no data to restore: restore the other nodes, and start the witness "
+            "with its flags and an empty data directory");
     if (options->storage != STORAGE_LMDB)
         return usage_error("restore creates a data directory, and --storage=memory has none");
     return EXIT_STATUS_OK;

@@ -47,8 +47,8 @@ _CLASSES: dict[str, type[Error]] = {
     "condition_failed": ConditionFailed, "compacted": Compacted, "locked": Locked,
     "no_such_lease": LeaseLost,
     **dict.fromkeys(("importing", "no_leader", "overloaded", "request_timeout", "shutting_down",
-                     "state_differs", "timeout", "too_many_idempotency_keys", "too_stale"),
-                    Unavailable),
+                     "state_differs", "timeout", "too_many_idempotency_keys", "too_stale",
+                     "witness"), Unavailable),
 }
 
 

@@ -34,7 +34,7 @@ function memberRow(member, info) {
     h("td", { "data-label": "Role" }, badge(member.role === "leader" ? "accent" : "plain", member.role),
       member.health && member.health !== "ok" && h("span.bad", {}, ` ${member.health}`)),
     h("td", { "data-label": "Address" }, h("span.mono", {}, member.http_addr ?? "–")),
-    h("td", { "data-label": "Lag" }, member.lag == null ? "unknown" : number(member.lag)),
+    h("td", { "data-label": "Lag" }, member.role === "witness" ? "–" : member.lag == null ? "unknown" : number(member.lag)),
     h(silent ? "td.bad" : "td", { "data-label": "Last heard" },
       !info.from_leader ? "unknown" : !silent ? "now" : contact == null ? "not yet" : `${duration(contact)} ago`),
     h("td.actions", {}, mayAdminister("members") && actions(member)));
@@ -108,6 +108,9 @@ export const troubles = (info, status) => [
   ...info.members.filter(member => !member.self).flatMap(member =>
     (member.degraded ?? []).map(cause => alarmLine(nameOf(member), DEGRADED_ALARMS[cause]))),
   ...info.leader ? [] : ["The cluster has no leader: writes fail until more than half of the voters reach each other."],
+  ...status.waits_for ? [`${status.name} waits for ${status.waits_for}, which has writes that it lacks.`] : [],
+  ...status.fewer_copies_ms ? [`New writes have fewer copies: the witness has stood in for a node for ${duration(status.fewer_copies_ms)}. ` +
+    `Able to lead: ${status.can_lead.join(", ") || "none"}.`] : [],
   ...info.members.filter(member => isSilent(member)).map(member => `${nameOf(member)} does not answer the leader.`),
 ];
 

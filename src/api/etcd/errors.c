@@ -39,6 +39,8 @@ struct rpc_error error_of(enum err err, const char *message)
         return ETCD_ERROR(DATA_LOSS, "corrupt cluster");
     case ERR_IMPORTING:
         return ETCD_ERROR(UNAVAILABLE, "holdfast etcd-import is not finished");
+    case ERR_WITNESS:
+        return (struct rpc_error){ GRPC_UNAVAILABLE, message != NULL ? message : err_text(err) };
     case ERR_TIMEOUT:
         return ETCD_ERROR(UNAVAILABLE, "request timed out");
     default:

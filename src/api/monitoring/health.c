@@ -59,6 +59,8 @@ static void health_done(struct call *call)
 
     if (status->repairing) /* says more than the read's error */
         call->op.err = OK;
+    if (status->witness && status->leader == 0 && !call->parameters.serializable)
+        call->op.err = ERR_NO_LEADER;
     if (call->op.err == ERR_TIMEOUT)
         why = "a linearizable read did not finish in time";
     else if (call->op.err != OK)
@@ -85,7 +87,8 @@ void health_get(struct call *call)
     if (call->is_anonymous)
         call->op.need.identity = false;
     call_limit_timeout(call);
-    call_submit(call, call->parameters.serializable ? OP_STATUS : OP_BARRIER, health_done);
+    bool is_local = call->parameters.serializable || call->worker->api->identity.witness;
+    call_submit(call, is_local ? OP_STATUS : OP_BARRIER, health_done);
 }
 
 /* ---- /livez and /readyz: local checks only */
@@ -120,7 +123,7 @@ static void readyz_done(struct call *call)
     const struct node_status *status = &call->node;
     bool reads = !is_excluded(call, "serializable_read");
     bool differs = status->divergence != DIVERGENCE_NONE && !is_excluded(call, "data_corruption");
-    bool catching_up = status->catching_up && reads;
+    bool catching_up = (status->catching_up || status->bypassed) && reads;
     bool stalled = status->disk_stalled && reads;
     bool needs_leader = !is_excluded(call, "linearizable_read"), has_leader = status->leader != 0;
     char lines[128] = "";
@@ -135,6 +138,8 @@ static void readyz_done(struct call *call)
              differs       ? "state differs"
              : catching_up ? "state catching up"
                            : "state ok");
+    if (status->witness)
+        add_line(lines, sizeof lines, false, "witness without data");
     reply_lines(call, strstr(lines, "[-]") == NULL, lines);
 }
 
@@ -159,9 +164,11 @@ static const char *check_read(const struct call *call)
 
 static const char *check_local_read(const struct call *call)
 {
-    return call->node.catching_up    ? "this node is catching up"
-           : call->node.disk_stalled ? "the disk of this node has stalled"
-                                     : NULL;
+    if (call->node.witness)
+        return err_text(ERR_WITNESS);
+    return call->node.catching_up || call->node.bypassed ? "this node is catching up"
+           : call->node.disk_stalled                     ? "the disk of this node has stalled"
+                                                         : NULL;
 }
 
 static const char *check_data(const struct call *call)

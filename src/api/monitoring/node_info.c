@@ -153,6 +153,22 @@ static void write_space(struct json *out, const struct node_status *status)
     json_close(out, '}');
 }
 
+/* Whether a node may fail now. */
+static void write_redundancy(struct json *out, const struct node_status *status,
+                             const struct node_cluster *cluster)
+{
+    json_bool(out, "witness", status->witness);
+    json_u64_or_null(out, "fewer_copies_ms", status->fewer_copies_ms != 0, status->fewer_copies_ms);
+    json_bool(out, "bypassed", status->bypassed);
+    json_u64_or_null(out, "refused_by_mark", status->refused_by_mark != 0, status->refused_by_mark);
+    info_member_text(out, "waits_for", status->waits_for);
+    json_open(out, "can_lead", '[');
+    for (const struct node_member *at = cluster->at; at < cluster->at + cluster->n; at++)
+        if (at->can_lead && (at->id != status->id || status->refused_by_mark == 0))
+            json_text(out, NULL, at->name[0] != '\0' ? at->name : at->raft_addr);
+    json_close(out, ']');
+}
+
 static void status_done(struct call *call)
 {
     const struct api *api = call->worker->api;
@@ -177,11 +193,12 @@ static void status_done(struct call *call)
     json_u64(&out, "log_first_index", status->first);
     json_u64(&out, "log_last_index", status->last);
     json_bool(&out, "catching_up", status->catching_up);
-    json_u64_or_null(&out, "revision", !status->catching_up, status->revision);
-    json_u64_or_null(&out, "compacted_revision", !status->catching_up, status->compacted);
+    json_u64_or_null(&out, "revision", node_status_has_revision(status), status->revision);
+    json_u64_or_null(&out, "compacted_revision", node_status_has_revision(status),
+                     status->compacted);
     json_bool(&out, "compacted_early", status->compacted_early);
-    json_u64_or_null(&out, "keys", !status->catching_up, status->keys);
-    if (call->op.err == OK)
+    json_u64_or_null(&out, "keys", node_status_has_revision(status), status->keys);
+    if (call->op.err == OK && !status->witness)
         json_id(&out, "digest", status->digest);
     json_u64_or_null(&out, "leader_silence_ms",
                      status->leader != 0 && status->leader_silence_ms != UINT64_MAX,
@@ -200,6 +217,7 @@ static void status_done(struct call *call)
     if (status->bootstrapping)
         write_waiting(&out, call->op.cluster);
     write_links(&out, call->op.cluster);
+    write_redundancy(&out, status, call->op.cluster);
     write_fetch(&out, status);
     write_integrity(&out, status);
     write_space(&out, status);

@@ -161,6 +161,8 @@ static void put_status(FILE *out, const struct api *api, const struct collected 
             api->identity.id, api->identity.cluster, PACKAGE_VERSION);
     begin(out, "holdfast_is_leader", "gauge", "1 if this node is the leader.");
     fprintf(out, "holdfast_is_leader %d\n", status->role == RAFT_LEADER);
+    begin(out, "holdfast_is_witness", "gauge", "1 on a witness.");
+    fprintf(out, "holdfast_is_witness %d\n", status->witness);
     begin(out, "holdfast_has_leader", "gauge", "1 if this node knows a leader.");
     fprintf(out, "holdfast_has_leader %d\n", status->leader != 0);
     begin(out, "holdfast_lag_entries", "gauge",
@@ -170,9 +172,9 @@ static void put_status(FILE *out, const struct api *api, const struct collected 
     begin(out, "holdfast_catching_up", "gauge", "1 until this node has caught up after its start.");
     fprintf(out, "holdfast_catching_up %d\n", status->catching_up);
     begin(out, "holdfast_revision", "gauge", "Revision of the store; NaN while catching up.");
-    put_if_known(out, "revision", !status->catching_up, status->revision);
+    put_if_known(out, "revision", node_status_has_revision(status), status->revision);
     begin(out, "holdfast_keys", "gauge", "Number of keys; NaN while catching up.");
-    put_if_known(out, "keys", !status->catching_up, status->keys);
+    put_if_known(out, "keys", node_status_has_revision(status), status->keys);
     begin(out, "holdfast_alarm", "gauge", "1 while this node raises the alarm.");
     alarms_of(api, status, raised);
     for (int i = 0; i < ALARMS; i++)
@@ -229,11 +231,14 @@ static void put_members(FILE *out, const struct collected *collected)
     for (uint32_t i = 0; i < cluster->n; i++)
         put_member(out, "member_acknowledge_seconds", &cluster->at[i],
                    (double)cluster->at[i].acknowledge_us / 1e6);
+    begin(out, "holdfast_member_can_lead", "gauge", "1 if a member leads, or could take over now.");
+    for (uint32_t i = 0; i < cluster->n; i++)
+        put_member(out, "member_can_lead", &cluster->at[i], cluster->at[i].can_lead);
     begin(out, "holdfast_member_lag_entries", "gauge",
           "Entries of the leader's log that a member has not acknowledged; only on the leader.");
     for (uint32_t i = 0; i < cluster->n; i++)
         put_member(out, "member_lag_entries", &cluster->at[i],
-                   (double)member_lag(collected, cluster->at[i].id));
+                   cluster->at[i].witness ? 0 : (double)member_lag(collected, cluster->at[i].id));
 }
 
 static void put_member_health(FILE *out, const struct node_cluster *cluster)

@@ -16,7 +16,7 @@
 enum { FIRST_LEADER_WITHIN_MS = 20000, RESTART_AFTER_S = 3 };
 
 struct demo_flags {
-    bool tour;
+    bool tour, witness;
     const char *dir;
     uint64_t nodes;
 };
@@ -29,6 +29,8 @@ static const struct flag flag_table[] = {
     { "dir", "DIR", "keep the data in DIR (default: a temporary directory)", flag_text, AT(dir) },
     { "nodes", "N", "number of nodes", flag_count, AT(nodes), .fallback = "3", .min = 1,
       .max = DEMO_NODES_MAX },
+    { "witness", NULL, "make the last node a witness, which votes but has no data", flag_true,
+      AT(witness) },
     { .name = NULL },
 };
 
@@ -47,6 +49,8 @@ static int read_flags(int argc, char **argv, struct demo_flags *flags)
         return usage_error("--dir: the path must be 1 to %d bytes", DEMO_PATH_MAX - 65);
     if (flags->tour && flags->nodes < 3)
         return usage_error("--tour kills a node: it needs --nodes=3 or more");
+    if (flags->witness && flags->nodes < 3)
+        return usage_error("a witness decides between two nodes: it needs --nodes=3 or more");
     return COMMAND_CONTINUE;
 }
 
@@ -67,12 +71,15 @@ static void print_client_lines(const struct demo *demo)
 
 static void print_lines_to_try(const struct demo *demo, unsigned leader)
 {
-    const char *first = demo->nodes[0].url, *other = demo->nodes[demo->n_nodes - 1].url;
-    printf("\nThe cluster is running; %s leads.  Any node accepts any request:\n\n",
-           demo->nodes[leader].name);
+    const struct demo_node *last = &demo->nodes[demo->n_nodes - 1];
+    const char *first = demo->nodes[0].url, *other = (last - last->witness)->url;
+    printf("\nThe cluster is running; %s leads.  Any node%s accepts any request:\n\n",
+           demo->nodes[leader].name, last->witness ? " with data" : "");
     for (unsigned i = 0; i < demo->n_nodes; i++)
         printf("  %s  %s   process %d, its log is in %s\n", demo->nodes[i].name, demo->nodes[i].url,
                (int)demo->nodes[i].pid, demo->nodes[i].log_path);
+    if (last->witness)
+        printf("\n%s is the witness: it votes, but has no data.\n", last->name);
     if (demo->page != NULL)
         printf("\nWatch Raft work, and kill nodes, in a browser:\n\n  %s\n", demo->page);
     puts("\nTry in another terminal:\n");
@@ -161,6 +168,7 @@ static bool run(struct demo *demo, const struct demo_flags *flags, const sigset_
     int leader;
     if (!demo_open(demo, flags->dir, (unsigned)flags->nodes))
         return false;
+    demo->nodes[demo->n_nodes - 1].witness = flags->witness;
     if (flags->tour)
         return start(demo, flags, &leader);
     struct event_base *base = event_base_new();

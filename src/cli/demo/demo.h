@@ -19,6 +19,7 @@ struct demo_node {
     pid_t pid;   /* 0: not running */
     bool killed; /* by another program: started again soon */
     bool paused;
+    bool witness;
     uint16_t listen_port; /* behind the demo's network; 0: it listens on raft_port itself */
     atomic_bool cut;      /* off from the other nodes */
 };

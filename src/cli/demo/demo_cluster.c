@@ -231,13 +231,16 @@ bool demo_start_node(struct demo *demo, unsigned i)
             snprintf(peers + used, sizeof peers - used, "%slocalhost:%u",
                      peers[used - 1] == '=' ? "" : ",", demo->nodes[j].raft_port);
     }
-    char program[] = "holdfast", command[] = "server";
-    char *argv[] = { program, command, id, raft, http, dir, peers, NULL, NULL, NULL };
+    char program[] = "holdfast", command[] = "server", witness[] = "--witness";
+    char *argv[] = { program, command, id, raft, http, dir, peers, NULL, NULL, NULL, NULL };
+    char **optional = &argv[7];
+    if (node->witness)
+        *optional++ = witness;
     if (demo->page != NULL) {
         snprintf(origin, sizeof origin, "--allow-origin=%s", demo->page);
-        argv[7] = origin;
+        *optional++ = origin;
         snprintf(listen, sizeof listen, "--raft-listen=127.0.0.1:%u", node->listen_port);
-        argv[8] = listen;
+        *optional = listen;
     }
 
     fflush(NULL); /* or the child would inherit buffered output */

@@ -60,7 +60,7 @@ static bool write_keys(struct tour *tour, unsigned n)
     struct demo *demo = tour->demo;
     for (unsigned end = tour->written + n, via = 0; tour->written < end; via++) {
         const struct demo_node *node = &demo->nodes[via % demo->n_nodes];
-        if (node->pid == 0)
+        if (node->pid == 0 || node->witness)
             continue;
         char key[32], value[64];
         key_and_value(tour->written, key, value);
@@ -107,7 +107,8 @@ static bool read_keys(struct tour *tour, unsigned i, enum holdfast_consistency c
 static bool read_everywhere(struct tour *tour)
 {
     for (unsigned i = 0; i < tour->demo->n_nodes; i++)
-        if (tour->demo->nodes[i].pid != 0 && !read_keys(tour, i, HOLDFAST_LINEARIZABLE))
+        if (tour->demo->nodes[i].pid != 0 && !tour->demo->nodes[i].witness &&
+            !read_keys(tour, i, HOLDFAST_LINEARIZABLE))
             return false;
     return true;
 }

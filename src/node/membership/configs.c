@@ -43,7 +43,7 @@ uint32_t configs_copies(const struct configuration *configuration)
 bool configs_bootstrapping(const struct node *node)
 {
     return configs_current(node)->members.bootstrapping &&
-           raft_last_index(node->raft) == raft_first_index(node->raft) - 1;
+           raft_last_position(node->raft).index == raft_first_index(node->raft) - 1;
 }
 
 bool configs_is_voter(const struct node *node, raft_id id)

@@ -65,6 +65,7 @@ void server_live_settings(const struct options *options, struct node_config *con
     config->flush_ms = (uint32_t)options->flush_ms;
     config->scrub_ms = options->storage == STORAGE_LMDB ? options->scrub_ms : 0;
     config->log_keep = options->log_keep;
+    config->leader_priority = (uint8_t)options->leader_priority;
     config->quota = options->quota;
     config->snapshot_rate = options->snapshot_rate;
     uint64_t cache_bytes = MIN(memory_budget(MEMORY_AMPLE) / 8, CACHE_BYTES_DEFAULT_MAX);
@@ -124,7 +125,8 @@ static bool compare_members(struct process *process, bool *same, char *why)
 }
 
 /* Clears a directory whose bootstrap never completed, if this start names other members (the first
- * may have had a mistyped address) or joins instead.  *cleared: it was cleared. */
+ * may have had a mistyped address) or joins instead.  A witness's peers may have been restored
+ * since.  *cleared: it was cleared. */
 static bool clear_if_unused(struct process *process, const char *path, bool *cleared, char *why)
 {
     const struct identity *stored = &process->config.identity;
@@ -134,16 +136,32 @@ static bool clear_if_unused(struct process *process, const char *path, bool *cle
     bool has_peers = process->options.peers.n > 0 || process->options.is_in_peers;
     if ((!has_peers && !joins) || server_has_joined(stored))
         return true;
-    if (!joins && !compare_members(process, &same, why))
+    bool has_witness = stored->witness || process->options.witness;
+    if (!joins && !has_witness && !compare_members(process, &same, why))
         return false;
     enum err err = same ? ERR_NOT_FOUND : data_directory_clear_unused(path, message);
     if (err != OK && err != ERR_NOT_FOUND)
         return reject(why, "%s", message);
     *cleared = err == OK;
-    if (*cleared)
+    if (*cleared && !has_witness)
         log_info("recreating an unused data directory that was created for other members",
                  "members_then=%s", stored->members);
     return true;
+}
+
+static bool refuse_other_kind(const struct process *process, const char *path, char *why)
+{
+    bool was_witness = process->config.identity.witness;
+    char *command = server_rejoin_command(process, NULL, process->options.id);
+    log_error(
+        "to replace this member by one of the other kind while the others have a leader, run this",
+        "command=\"%s\"", command);
+    free(command);
+    return reject(why,
+                  "the data directory %.200s belongs to a %s, and a member never changes its kind: "
+                  "start it %s --witness, or replace it",
+                  path, was_witness ? "witness" : "node with data",
+                  was_witness ? "with" : "without");
 }
 
 /* The identity comes from the data directory, regardless of --peers.  A node without one that joins
@@ -170,6 +188,8 @@ static bool join_identity(struct process *process, bool *known, bool *damaged, c
     if (*known && strcmp(identity->name, options->id) != 0)
         return reject(why, "the data directory %.200s belongs to the node named %s, not to %s",
                       path, identity->name, options->id);
+    if (*known && identity->witness != options->witness)
+        return refuse_other_kind(process, path, why);
     if (*known) {
         memcpy(process->stored_raft_addr, identity->raft_addr, sizeof identity->raft_addr);
         process->may_move = options->join.n > 0 || discovers;
@@ -177,7 +197,7 @@ static bool join_identity(struct process *process, bool *known, bool *damaged, c
             use_stored_members(process);
         return true;
     }
-    memset(identity, 0, sizeof *identity);
+    *identity = (struct identity){ .witness = options->witness };
     if (options->join.n == 0 && !discovers)
         return true;
     *known = true;
@@ -213,6 +233,11 @@ bool server_first_members(const struct options *options, struct node_config *con
 
 bool server_bootstrap(struct process *process, char *why)
 {
+    if (process->options.witness && process->options.peers.n == 0)
+        return reject(why,
+                      "a witness has no data, and cannot be a cluster by itself: name the nodes "
+                      "with data in --peers, or in --join if their cluster is running");
+    process->must_ask_id = process->options.witness && !process->must_discover;
     memcpy(process->stored_raft_addr, process->options.raft_addr, sizeof process->stored_raft_addr);
     return server_first_members(&process->options, &process->config, why);
 }

@@ -46,6 +46,8 @@ static void write_request(struct json *json, const struct process *process)
     json_u64(json, "cluster_version", cluster_version_supported());
     if (options->learner)
         json_bool(json, "learner", true);
+    if (options->witness)
+        json_bool(json, "witness", true);
     if (options->rejoin)
         json_bool(json, "rejoin", true);
     if (options->replace[0] != '\0')
@@ -176,15 +178,15 @@ static void on_response(void *arg, const struct http_client_response *response)
 }
 
 /* Waits for the response, whose body the caller releases.  Nothing else runs yet. */
-static void post(struct tls *tls, unsigned key, const char *address, struct slice payload,
-                 struct http_client_response *out)
+static void ask(struct tls *tls, unsigned key, const char *address, const char *path,
+                struct slice payload, struct http_client_response *out)
 {
     struct http_client_request request = {
         .address = address,
         .tls = tls,
         .key = key,
-        .method = "POST",
-        .path = "/cluster/members",
+        .method = payload.size > 0 ? "POST" : "GET",
+        .path = path,
         .headers = "Content-Type: application/json\r\n",
         .body = payload,
         .response_max = RESPONSE_MAX,
@@ -206,7 +208,7 @@ static enum joining ask_member(struct process *process, unsigned key, const char
 {
     enum joining result = JOINING_RETRY;
     struct http_client_response response;
-    post(process->peer_tls, key, address, payload, &response);
+    ask(process->peer_tls, key, address, "/cluster/members", payload, &response);
     if (response.status == 200 && read_response(process, blob_slice(response.body))) {
         result = JOINING_DONE;
     } else if (response.status == 200) {
@@ -283,4 +285,47 @@ bool server_join(struct process *process, char *why)
                  process->config.identity.id, process->config.identity.cluster,
                  process->config.n_members);
     return good;
+}
+
+/* ---- a witness among the first members */
+
+static bool awaits_same_members(const cJSON *whois, const struct identity *identity)
+{
+    char members[META_TEXT_MAX] = "";
+    const cJSON *item;
+    cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(whois, "first_members"))
+    {
+        if (cJSON_IsString(item))
+            text_append(members, sizeof members, ",", item->valuestring);
+    }
+    return cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(whois, "bootstrapping")) &&
+           strcmp(members, identity->members) == 0;
+}
+
+/* After any other answer it keeps the id of its flags, and is refused like any node. */
+void server_ask_cluster_id(struct process *process)
+{
+    const struct address_list *peers = &process->options.peers;
+    struct identity *identity = &process->config.identity;
+    uint64_t cluster = 0, log_ms = 0;
+    for (unsigned tries = 0; cluster == 0; tries++) {
+        const char *address = peers->at[tries % peers->n];
+        struct http_client_response response;
+        struct refusal refusal;
+        ask(process->peer_tls, tries / peers->n, address, "/raft/whois", slice_text(""), &response);
+        cJSON *json = cJSON_ParseWithLength((const char *)response.body->data, response.body->size);
+        if (server_read_id(json, "cluster_id", &cluster) && cluster != 0 &&
+            awaits_same_members(json, identity))
+            identity->cluster = cluster;
+        read_refusal(&response, &refusal);
+        cJSON_Delete(json);
+        blob_unref(response.body);
+        if (cluster == 0 && clock_monotonic_ms() >= log_ms) {
+            log_ms = clock_monotonic_ms() + LOG_AGAIN_MS;
+            log_info("a new witness waits for a node with data to start", "asked=%s why=\"%s\"",
+                     address, refusal.message);
+        }
+        if (cluster == 0)
+            nanosleep(&(struct timespec){ 0, RETRY_MS * 1000000L / peers->n }, NULL);
+    }
 }

@@ -253,7 +253,7 @@ void data_directory_close(struct data_directory *dir)
     free(dir);
 }
 
-/* Each entry, and each vote, belongs to a term above 0. */
+/* Each entry, each vote and a witness's mark belong to a term above 0. */
 enum err data_directory_clear_unused(const char *path, char *message)
 {
     struct meta_put term;

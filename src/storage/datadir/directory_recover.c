@@ -204,6 +204,11 @@ static enum err examine(struct plan *plan, bool has_incoming, char *message)
     enum err err = check_state(plan, &verifier, message);
     if (err == OK)
         err = check_log(plan, message);
+    if (err == OK && found->identity.witness)
+        return storage_fail(message, ERR_FOREIGN,
+                            "%.300s belongs to a witness, which has no data; recover another "
+                            "member, or restore a backup",
+                            plan->path);
     if (err == OK && has_incoming && !has_fault(found->log_fault)) {
         err = swap_recover(plan->path, !has_fault(found->state_fault), &found->identity, message);
         if (err == OK || err == ERR_CORRUPT) /* without the snapshot, the old state still counts */

@@ -27,6 +27,7 @@ static enum err fail_mismatch(const char *path, const char *found, const char *o
 }
 
 enum { FORMAT, CLUSTER, ID, NAME, RAFT_ADDR, MEMBERS, INCARNATION }; /* as meta_of_identity */
+enum { ORIGIN = IDENTITY_ROWS, WITNESS, ALL_ROWS };                  /* these may be absent */
 
 static enum err compare(const char *path, const struct meta_put *found, const struct meta_put *ours,
                         char *message)
@@ -52,15 +53,15 @@ static enum err compare(const char *path, const struct meta_put *found, const st
     return OK;
 }
 
-/* Reads the log's identity and then its origin, "" where absent, and checks the format. */
-static enum err read_identity(const char *path, struct meta_put rows[IDENTITY_ROWS + 1],
-                              char *message)
+/* Reads the log's identity, "" where absent, and checks the format. */
+static enum err read_identity(const char *path, struct meta_put rows[ALL_ROWS], char *message)
 {
     meta_of_identity(&(struct identity){ 0 }, rows);
     for (unsigned i = 0; i < IDENTITY_ROWS; i++)
         rows[i].text[0] = '\0';
-    meta_put_text(&rows[IDENTITY_ROWS], META_ORIGIN, "");
-    enum err err = meta_read(path, "log", rows, IDENTITY_ROWS + 1, message);
+    meta_put_text(&rows[ORIGIN], META_ORIGIN, "");
+    meta_put_text(&rows[WITNESS], META_WITNESS, "");
+    enum err err = meta_read(path, "log", rows, ALL_ROWS, message);
     if (err == OK && rows[FORMAT].text[0] == '\0')
         return meta_fail_foreign(path, message);
     return err == OK ? format_check(path, LOG_FORMAT, rows[FORMAT].text, "", message) : err;
@@ -79,7 +80,7 @@ static bool is_absent(const char *path, const char *name)
 
 enum err data_directory_identity(const char *path, struct identity *out, char *message)
 {
-    struct meta_put rows[IDENTITY_ROWS + 1];
+    struct meta_put rows[ALL_ROWS];
     memset(out, 0, sizeof *out);
     if (is_absent(path, "log/data.mdb") && files_has_environment(path, "state") &&
         is_absent(path, CREATING_DIRECTORY))
@@ -97,7 +98,8 @@ enum err data_directory_identity(const char *path, struct identity *out, char *m
     copy_row(out->name, sizeof out->name, &rows[NAME]);
     copy_row(out->raft_addr, sizeof out->raft_addr, &rows[RAFT_ADDR]);
     copy_row(out->members, sizeof out->members, &rows[MEMBERS]);
-    const char *origin = rows[IDENTITY_ROWS].text, *from = strstr(origin, META_RECOVERED_FROM);
+    out->witness = rows[WITNESS].text[0] != '\0';
+    const char *origin = rows[ORIGIN].text, *from = strstr(origin, META_RECOVERED_FROM);
     if (from != NULL &&
         !text_read_id(slice_text(from + strlen(META_RECOVERED_FROM)), &out->recovered_from))
         out->recovered_from = 0;
@@ -108,11 +110,11 @@ enum err data_directory_identity(const char *path, struct identity *out, char *m
 
 enum err identity_check_log(const char *path, struct identity *identity, char *message)
 {
-    struct meta_put ours[IDENTITY_ROWS], found[IDENTITY_ROWS + 1];
+    struct meta_put ours[IDENTITY_ROWS], found[ALL_ROWS];
     meta_of_identity(identity, ours);
     enum err err = read_identity(path, found, message);
     /* Restored or recovered: only the directory knows the cluster. */
-    if (err == OK && found[IDENTITY_ROWS].text[0] != '\0' &&
+    if (err == OK && found[ORIGIN].text[0] != '\0' &&
         text_read_id(slice_text(found[CLUSTER].text), &identity->cluster))
         meta_put_text(&ours[CLUSTER], ours[CLUSTER].key, found[CLUSTER].text);
     if (err == OK)

@@ -13,7 +13,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { STEP_BYTES = 1024 * 1024, REFUSED_MS = 1000 };
+enum {
+    STEP_BYTES = 1024 * 1024,
+    TAIL_BYTES = STEP_BYTES,
+    SMALL_STEP_PAGES = 32,
+    REFUSED_MS = 1000
+};
 
 struct data_file {
     int fd;
@@ -27,6 +32,16 @@ static struct data_file file_of(MDB_env *env)
     if (mdb_env_get_fd(env, &fd) != 0 || fstat(fd, &file) != 0)
         panic(EXIT_STATUS_IO, "cannot measure a data file: %s", mdb_strerror(errno));
     return (struct data_file){ fd, (uint64_t)file.st_size, (uint64_t)file.st_blocks * S_BLKSIZE };
+}
+
+static uint64_t step_bytes(const struct allocation *allocation, MDB_env *env)
+{
+    return allocation->is_small ? SMALL_STEP_PAGES * lmdb_page_bytes(env) : STEP_BYTES;
+}
+
+uint64_t allocation_tail_bytes(const struct allocation *allocation, MDB_env *env)
+{
+    return step_bytes(allocation, env);
 }
 
 /* False: the file system refuses. */
@@ -54,7 +69,8 @@ static uint64_t owned_bytes(const struct allocation *allocation, MDB_env *env)
 void allocation_find(struct allocation *allocation, MDB_env *env)
 {
     struct data_file file = file_of(env);
-    uint64_t owned = MAX(file.length, file.block_bytes / STEP_BYTES * STEP_BYTES);
+    uint64_t step = step_bytes(allocation, env);
+    uint64_t owned = MAX(file.length, file.block_bytes / step * step);
     if (!allocate(allocation, file.fd, 0, owned) && file_of(env).block_bytes < owned) {
         off_t hole = lseek(file.fd, 0, SEEK_HOLE);
         owned = (uint64_t)MAX(hole, 0);
@@ -70,7 +86,8 @@ uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t b
     bytes = MIN(bytes, lmdb_map_bytes(env));
     if (bytes > allocation->owned_bytes) {
         struct data_file file = file_of(env);
-        bytes = howmany(MAX(bytes, file.length), STEP_BYTES) * STEP_BYTES;
+        uint64_t step = step_bytes(allocation, env);
+        bytes = howmany(MAX(bytes, file.length), step) * step;
         uint64_t missing = excess(bytes, allocation->pretends ? file.length : file.block_bytes);
         /* Asks first, because ext4 keeps the blocks of a failed attempt. */
         if (missing + reserve_bytes <= files_disk(file.fd).free_bytes &&
@@ -82,7 +99,7 @@ uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t b
 
 bool allocation_prepare(int fd, uint64_t bytes)
 {
-    bytes = howmany(bytes + ALLOCATION_TAIL_BYTES, STEP_BYTES) * STEP_BYTES;
+    bytes = howmany(bytes + TAIL_BYTES, STEP_BYTES) * STEP_BYTES;
     return bytes <= files_disk(fd).free_bytes && allocate(&(struct allocation){ 0 }, fd, 0, bytes);
 }
 
@@ -97,7 +114,8 @@ void allocation_serve_request(struct allocation *allocation, MDB_env *env)
     uint64_t bytes = atomic_exchange(&allocation->requested_bytes, 0);
     if (bytes == 0)
         return;
-    bytes = MIN(bytes, lmdb_map_bytes(env) - ALLOCATION_TAIL_BYTES) + ALLOCATION_TAIL_BYTES;
+    uint64_t tail = allocation_tail_bytes(allocation, env);
+    bytes = MIN(bytes, lmdb_map_bytes(env) - tail) + tail;
     if (allocation_grow(allocation, env, bytes, 0) < bytes)
         allocation->refused_until_ms = clock_monotonic_ms() + REFUSED_MS;
 }
@@ -105,7 +123,8 @@ void allocation_serve_request(struct allocation *allocation, MDB_env *env)
 void allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint64_t bytes)
 {
     struct data_file file = file_of(env);
-    uint64_t length = MIN(howmany(bytes, STEP_BYTES) * STEP_BYTES, owned_bytes(allocation, env));
+    uint64_t step = step_bytes(allocation, env);
+    uint64_t length = MIN(howmany(bytes, step) * step, owned_bytes(allocation, env));
     if (length > file.length && ftruncate(file.fd, (off_t)length) != 0)
         return; /* the commit lengthens the file itself */
 }
@@ -116,7 +135,7 @@ static uint64_t largest_snapshot(uint64_t free_bytes, uint64_t map_bytes, uint64
 {
     uint64_t keeping_old = excess(free_bytes, DISK_RESERVE_BYTES / 8);
     uint64_t replacing_old = excess(MIN(free_bytes, INT64_MAX) + removed_bytes, DISK_RESERVE_BYTES);
-    return MIN(excess(map_bytes, ALLOCATION_TAIL_BYTES), MAX(keeping_old, replacing_old));
+    return MIN(excess(map_bytes, TAIL_BYTES), MAX(keeping_old, replacing_old));
 }
 
 uint64_t allocation_for_snapshot(const char *path, uint64_t map_bytes, uint64_t removed_bytes)
@@ -130,8 +149,8 @@ void allocation_measure(const struct allocation *allocation, MDB_env *env, struc
     struct data_file file = file_of(env);
     uint64_t disk = files_disk(file.fd).free_bytes;
     *out = (struct store_space){
-        .allocated_bytes = excess(owned, ALLOCATION_TAIL_BYTES),
-        .limit_bytes = excess(map, ALLOCATION_TAIL_BYTES),
+        .allocated_bytes = excess(owned, allocation_tail_bytes(allocation, env)),
+        .limit_bytes = excess(map, allocation_tail_bytes(allocation, env)),
         .disk_bytes = disk,
         .snapshot_bytes = largest_snapshot(disk, map, file.block_bytes),
         .file_bytes = file.length,

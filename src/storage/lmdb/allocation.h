@@ -12,14 +12,15 @@
 
 #include <stdatomic.h>
 
-enum { ALLOCATION_TAIL_BYTES = 1024 * 1024 };
-
 struct allocation {
     atomic_uint_fast64_t owned_bytes;
     atomic_uint_fast64_t requested_bytes; /* by the loop, without the tail; 0: no request */
     atomic_uint_fast64_t refused_until_ms;
     atomic_bool pretends; /* the file system cannot allocate ahead */
+    bool is_small;        /* a witness's file: its steps and its tail are a few pages */
 };
+
+uint64_t allocation_tail_bytes(const struct allocation *allocation, MDB_env *env);
 
 /* Measures a newly opened file's blocks.  This and the next three run on the writer thread. */
 void allocation_find(struct allocation *allocation, MDB_env *env);

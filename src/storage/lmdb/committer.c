@@ -74,11 +74,11 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     mdb_env_info(env, &info);
     uint64_t page = lmdb_page_bytes(env), end = lmdb_private_end_page(txn->txn) * page;
     uint64_t list = lmdb_private_freed_pages(txn->txn)[0] * sizeof(size_t);
-    uint64_t owned =
-        allocation_grow(&committer->allocation, env, end + list + ALLOCATION_TAIL_BYTES,
-                        attempt < ATTEMPT_ALL_SPACE ? DISK_RESERVE_BYTES : 0);
+    uint64_t tail = allocation_tail_bytes(&committer->allocation, env);
+    uint64_t owned = allocation_grow(&committer->allocation, env, end + list + tail,
+                                     attempt < ATTEMPT_ALL_SPACE ? DISK_RESERVE_BYTES : 0);
     bool grows = end > (info.me_last_pgno + 1) * page;
-    if (end > owned || (used > 0 && (grows ? end : used) + ALLOCATION_TAIL_BYTES > owned)) {
+    if (end > owned || (used > 0 && (grows ? end : used) + tail > owned)) {
         lmdb_txn_fail(txn, MDB_MAP_FULL);
         return;
     }

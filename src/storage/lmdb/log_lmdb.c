@@ -542,6 +542,7 @@ enum err log_lmdb_open(struct data_directory *dir, const struct storage_options 
 {
     struct log_lmdb *log = memory_new(sizeof *log);
     log->base.ops = &ops;
+    log->committer.allocation.is_small = dir->identity.witness;
     snprintf(log->path, sizeof log->path, "%s/log", dir->path);
     enum err err = lmdb_env_open(log->path, options->log_map_bytes, false, &log->env, message);
     log->reading = log->env;

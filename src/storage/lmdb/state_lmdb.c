@@ -549,6 +549,7 @@ enum err state_lmdb_open(struct data_directory *dir, const struct storage_option
 {
     struct state_lmdb *state = memory_new(sizeof *state);
     state->base.ops = &ops;
+    state->committer.allocation.is_small = dir->identity.witness;
     state->map_bytes = options->state_map_bytes;
     state->cluster = dir->identity.cluster;
     snprintf(state->directory, sizeof state->directory, "%s", dir->path);

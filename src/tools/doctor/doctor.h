@@ -61,7 +61,7 @@ struct directory_check {
     uint64_t applied;             /* of the state */
     bool applied_known;
     uint64_t install; /* 0: no snapshot was ever to be installed */
-    bool has_peers;
+    bool has_peers, is_witness;
     char *advice; /* for damage that the node cannot repair */
     bool advised;
 };
@@ -106,6 +106,9 @@ struct observed_node {
     uint64_t file_bytes, unused_bytes; /* 0, UINT64_MAX: not known */
     uint64_t time_ms, last_backup_ms;  /* the same */
     struct observed_space space;
+    bool witness;
+    uint64_t fewer_copies_ms;           /* 0, UINT64_MAX: writes have all their copies */
+    char can_lead[256], waits_for[128]; /* names, as in /status */
     bool stopping, fetching, receiving;
     bool repaired, compacted_early; /* as in struct node_status */
     bool bootstrapping;             /* waits for the other initial members */
@@ -162,6 +165,8 @@ bool doctor_views_agree(const struct observed_cluster *cluster);
  * node that has left that cluster, or NULL. */
 bool doctor_check_split(struct report *report, const struct observed_cluster *cluster,
                         const struct observed_node *foreign, const struct observed_node *recovered);
+bool doctor_is_witness(const struct observed_member *member);
+void doctor_check_witness(struct report *report, const struct observed_cluster *cluster);
 void doctor_diagnose(struct report *report, const struct observed_cluster *cluster);
 
 #endif

@@ -26,7 +26,7 @@ static uint64_t number(const cJSON *json, const char *name)
     return good ? (uint64_t)item->valuedouble : UINT64_MAX;
 }
 
-static void join_alarms(const cJSON *list, char *out, size_t size)
+static void join_texts(const cJSON *list, char *out, size_t size)
 {
     const cJSON *item;
     out[0] = '\0';
@@ -102,10 +102,15 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     copy_text(json, "leader", out->leader, sizeof out->leader);
     copy_text(json, "digest", out->digest, sizeof out->digest);
     copy_text(json, "version", out->version, sizeof out->version);
-    join_alarms(cJSON_GetObjectItemCaseSensitive(json, "alarms"), out->alarms, sizeof out->alarms);
+    join_texts(cJSON_GetObjectItemCaseSensitive(json, "alarms"), out->alarms, sizeof out->alarms);
     read_unreachable(cJSON_GetObjectItemCaseSensitive(json, "unreachable"), out);
     read_limits(cJSON_GetObjectItemCaseSensitive(json, "limits_reached"), out->turned_away);
     read_space(cJSON_GetObjectItemCaseSensitive(json, "space"), &out->space);
+    join_texts(cJSON_GetObjectItemCaseSensitive(json, "can_lead"), out->can_lead,
+               sizeof out->can_lead);
+    copy_text(json, "waits_for", out->waits_for, sizeof out->waits_for);
+    out->witness = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "witness"));
+    out->fewer_copies_ms = number(json, "fewer_copies_ms");
     out->term = number(json, "term");
     out->log_write_us = number(json, "log_write_us");
     out->round_trip_us = cJSON_GetNumberValue(cJSON_GetObjectItem(json, "majority_round_trip_us"));

@@ -223,9 +223,9 @@ static void advise_recovery(const struct observed_cluster *cluster,
     else
         snprintf(out, size,
                  "start it again with its own %s; if its data is lost for good, start it with an "
-                 "empty --data-dir and --join=%s --replace=%s instead of --peers",
-                 replacement ? "--data-dir" : "flags", join_address(cluster, gone),
-                 member_label(gone));
+                 "empty --data-dir and %s--join=%s --replace=%s instead of --peers",
+                 replacement ? "--data-dir" : "flags", doctor_is_witness(gone) ? "--witness " : "",
+                 join_address(cluster, gone), member_label(gone));
 }
 
 static void advise_link(const struct observed_link *link, char *out, size_t size)
@@ -289,7 +289,7 @@ static void check_member(struct report *report, const struct observed_cluster *c
     else if (node == NULL && !reachable)
         problem(report, name, todo, "does not answer at %s%s", at,
                 cluster->from_leader ? ", and the leader cannot reach it" : "");
-    else if (node == NULL && !cluster->from_leader)
+    else if (node == NULL && (!cluster->from_leader || doctor_is_witness(member)))
         passed(report, name, "is running: another member hears from it");
     else if (node == NULL)
         warning(report, name, "check its HTTP address and the network path to it",
@@ -392,7 +392,8 @@ static void report_bootstrap(struct report *report, const struct observed_cluste
         restored |= node != NULL && node->applied > 0;
         if (!is_reachable(cluster, member))
             missing = true;
-        else if (first == NULL || strcmp(member->raft_addr, first) < 0)
+        else if (!doctor_is_witness(member) &&
+                 (first == NULL || strcmp(member->raft_addr, first) < 0))
             first = member->raft_addr;
     }
     char recover[96];
@@ -607,7 +608,8 @@ static void check_digests(struct report *report, const struct observed_cluster *
     unsigned equal = 0;
     bool is_hidden = false;
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
-        is_hidden |= cluster->nodes[i].responds && cluster->nodes[i].digest[0] == '\0';
+        is_hidden |= cluster->nodes[i].responds && !cluster->nodes[i].witness &&
+                     cluster->nodes[i].digest[0] == '\0';
         for (uint32_t j = 0; j < i; j++) {
             const struct observed_node *a = &cluster->nodes[j], *b = &cluster->nodes[i];
             if (!a->responds || !b->responds || a->applied != b->applied || a->digest[0] == '\0' ||
@@ -733,6 +735,7 @@ void doctor_diagnose(struct report *report, const struct observed_cluster *clust
     check_non_members(report, cluster);
     check_cluster_ids(report, cluster);
     check_quorum(report, cluster);
+    doctor_check_witness(report, cluster);
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
         if (!cluster->nodes[i].responds)
             continue;

@@ -165,6 +165,13 @@ static void set_path(struct directory_check *check, const char *path)
     free(real);
 }
 
+static bool note_witness(void *arg, struct slice key, struct slice text)
+{
+    (void)text;
+    *(bool *)arg |= slice_equal(key, slice_text("witness"));
+    return true;
+}
+
 /* In advance, because a damaged page may end the process (doctor_guard). */
 static void prepare_advice(struct directory_check *check)
 {
@@ -172,9 +179,15 @@ static void prepare_advice(struct directory_check *check)
     char *aside = server_aside_command(check->path);
     char *recover = server_tool_command("recover", check->path);
     server_stored_peers(check->path, peers);
-    check->has_peers = peers[0] != '\0';
+    directory_scan_rows(check->path, READONLY_LOG, note_witness, &check->is_witness);
+    check->has_peers = peers[0] != '\0' && !check->is_witness; /* to repair the state from */
     int size;
-    if (check->has_peers)
+    if (check->is_witness)
+        size = asprintf(&check->advice,
+                        "stop the witness, run `%s`, and start it with `--witness --join=%s "
+                        "--replace=%s` instead of --peers",
+                        aside, peers[0] != '\0' ? peers : "ADDRESS", basename(check->path));
+    else if (check->has_peers)
         size = asprintf(&check->advice,
                         "if the other members have a leader, stop the node, run `%s`, and start it "
                         "with `--join=%s --replace=%s` instead of --peers; if the majority is lost "
@@ -200,7 +213,8 @@ int doctor_offline(struct report *report, const char *path)
         return usage_error("%s", message);
     prepare_advice(&check);
     check_layout(&check);
-    check_disk(&check);
+    if (!check.is_witness) /* its files do not grow */
+        check_disk(&check);
     check.log = open_one(&check, READONLY_LOG);
     read_log_rows(&check);
     check.state = open_one(&check, READONLY_STATE);

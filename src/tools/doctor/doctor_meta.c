@@ -51,6 +51,22 @@ static void check_identity(struct directory_check *check)
         passed(check->report, "identity", "node %s, id %s, cluster %s", name, id, cluster);
 }
 
+static void check_mark(struct directory_check *check)
+{
+    char mark[META_TEXT_MAX];
+    uint64_t index = 0, term = 0;
+    if (!check->is_witness || check->log == NULL)
+        return;
+    get_text(check->log, "mark", mark);
+    if (mark[0] != '\0' && sscanf(mark, "%" SCNu64 " %" SCNu64, &index, &term) != 2)
+        problem(check->report, "witness", doctor_advice(check), "its mark cannot be read");
+    else
+        passed(check->report, "witness",
+               "it has no data, and votes only for a log that reaches entry %" PRIu64
+               " of term %" PRIu64,
+               index, term);
+}
+
 /* ---- recorded faults */
 
 static void check_fault_flags(struct directory_check *check)
@@ -177,6 +193,7 @@ static void check_readers(struct directory_check *check, struct readonly *readon
 void doctor_check_meta(struct directory_check *check)
 {
     check_identity(check);
+    check_mark(check);
     check_fault_flags(check);
     check_space(check, check->log, "log", "--log-map-size");
     check_space(check, check->state, "state", "--state-map-size");

@@ -45,7 +45,7 @@ static void check_unused(struct report *report, const struct observed_node *node
 
 void doctor_check_space(struct report *report, const struct observed_node *node, const char *label)
 {
-    if (node->space.known)
+    if (node->space.known && !node->witness)
         report_figures(report, node, label);
     if (node->compacted_early)
         warning(report, label, "delete keys, or free space on the fullest member's disk",

@@ -148,7 +148,10 @@ static void write_op_json(struct json *json, const struct kv_op *op)
 
 static const char *role_of(const struct raft_member *member)
 {
-    return member->leaving ? "leaving" : member->voter ? "voter" : "learner";
+    return member->leaving   ? "leaving"
+           : !member->voter  ? "learner"
+           : member->witness ? "witness"
+                             : "voter";
 }
 
 static void write_configuration(FILE *out, const struct configuration *c)

@@ -5,6 +5,7 @@
         leader.put("key", b"value")
         leader.kill()
 
+Cluster(2, witness=True) has a third member, `cluster.witness`.  It is the last of `nodes`, and not in `data_nodes()`.
 Each cluster has a temporary directory, which is kept and printed if the test fails.
 """
 import http.client
@@ -141,6 +142,7 @@ class Process(subprocess.Popen):
 class Node:
     host = "127.0.0.1"
     inside = () # runs a command in the node's network namespace
+    witness = False
 
     def __init__(self, cluster, name, http_port, raft_port):
         self.cluster, self.name = cluster, name
@@ -158,7 +160,7 @@ class Node:
         others = [n.raft_addr for n in self.cluster.nodes if n is not self]
         return [f"--id={self.name}", f"--raft-addr={self.raft_addr}",
                 f"--http-addr={self.http_addr}", f"--peers={','.join(others)}",
-                f"--data-dir={os.path.join(self.cluster.directory, 'data')}"]
+                f"--data-dir={os.path.join(self.cluster.directory, 'data')}"] + ["--witness"] * self.witness
 
     def start(self, *extra):
         return self.launch([PROGRAM, "server"] + self.flags() + list(self.cluster.extra) + list(extra))
@@ -257,15 +259,24 @@ class Cluster:
     commit_s = 0 # what slow disks and links add to a write
     volume = None # see use_volume
 
-    def __init__(self, n, *extra, wrapper=(), keep=False, environment=None):
+    def __init__(self, n, *extra, wrapper=(), keep=False, environment=None, witness=False):
         self.directory = tempfile.mkdtemp(prefix="holdfast-test-")
         self.extra, self.wrapper, self.keep = extra, list(wrapper), keep
         self.environment = environment or {}
         self.headers = {}  # of each request to a node, such as a token
         self.ports = Ports()
         self.nodes = []
-        for i in range(n):
+        for i in range(n + witness):
             self.nodes.append(Node(self, f"node{i + 1}", self.ports.take(), self.ports.take()))
+        if witness:
+            self.nodes[-1].witness = True
+
+    @property
+    def witness(self):
+        return next((node for node in self.nodes if node.witness), None)
+
+    def data_nodes(self):
+        return [node for node in self.nodes if not node.witness]
 
     def __enter__(self):
         return self.start()
@@ -377,12 +388,12 @@ class Cluster:
 
     def followers(self):
         leader = self.wait_leader()
-        return [node for node in self.running() if node is not leader]
+        return [node for node in self.running() if node is not leader and not node.witness]
 
     def wait_applied(self, seconds=30.0):
         """Every running node has applied what the leader has committed."""
         def applied():
-            statuses = [node.status() for node in self.running()]
+            statuses = [node.status() for node in self.running() if not node.witness]
             if not all(statuses):
                 return False
             newest = max(status["commit_index"] for status in statuses)
@@ -393,6 +404,7 @@ class Cluster:
 class SharedCluster(unittest.TestCase):
     """Tests that share one running cluster; its files are kept if one of them failed."""
     NODES = 3
+    WITNESS = False
     ENVIRONMENT = PATIENT
 
     @classmethod
@@ -401,7 +413,7 @@ class SharedCluster(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(cls.NODES, environment=cls.ENVIRONMENT)
+        cls.cluster = Cluster(cls.NODES, environment=cls.ENVIRONMENT, witness=cls.WITNESS)
         try:
             cls.start()
             cls.cluster.wait_announced()

@@ -95,7 +95,7 @@ def backup(node, file, *flags):
 def restore(cluster, file, *flags):
     """Restores the backup for each node of a stopped cluster; returns their outputs."""
     outputs = []
-    for node in cluster.nodes:
+    for node in cluster.data_nodes():
         first, *others = node.flags()
         done = run("restore", *first.split("="), file, *others, *flags) # flags may stand on both sides
         if done.returncode != 0:

@@ -95,7 +95,7 @@ class Load:
         for writer in self.writers:
             print(f"{writer.name_of_writer}: {writer.summary()}")
             test.assertEqual(writer.problems[:3], [], "every response has an outcome")
-        for node in self.cluster.nodes:
+        for node in self.cluster.data_nodes():
             stored = read_all(node)
             for writer in self.writers:
                 lost = [i for i in writer.acknowledged
@@ -105,7 +105,7 @@ class Load:
                 test.assertEqual(present[:5], [], f"{len(present)} writes were reported as not applied, "
                                                 f"but are at {node.name}")
         print(f"all {self.acknowledged()} acknowledged writes are at each of "
-              f"{len(self.cluster.nodes)} node(s)")
+              f"{len(self.cluster.data_nodes())} node(s)")
 
 
 def read_all(node, prefix="w"):

@@ -10,6 +10,7 @@ class Joiner(Node):
 
     def __init__(self, cluster, name, *extra):
         super().__init__(cluster, name, cluster.ports.take(), cluster.ports.take())
+        self.witness = "--witness" in extra
         # The flags name the current members, and stay the same across restarts.
         self.line = [f"--id={name}", f"--raft-addr={self.raft_addr}", f"--http-addr={self.http_addr}",
                      f"--join={','.join(n.raft_addr for n in cluster.nodes)}",
@@ -36,7 +37,7 @@ def wait_members(cluster, voters, seconds=30.0):
     def as_wanted():
         found = members(cluster)
         return found is not None and sorted(found) == sorted(voters) and \
-            all(role in ("leader", "voter") for role in found.values()) and \
+            all(role in ("leader", "voter", "witness") for role in found.values()) and \
             all(node.status() for node in cluster.running() if node.name in voters)
     try:
         wait_for(f"the members are {voters}", as_wanted, seconds)
@@ -47,7 +48,7 @@ def wait_members(cluster, voters, seconds=30.0):
 def wait_stored(cluster):
     """Every running node has on its disk what is in the leader's log now.  A node may apply an entry before that."""
     last = cluster.wait_leader().status()["log_last_index"]
-    addresses = {node.raft_addr for node in cluster.running()}
+    addresses = {node.raft_addr for node in cluster.running() if not node.witness}
 
     def stored():
         info = cluster.wait_leader().request("GET", "/cluster/info").json()

@@ -57,8 +57,9 @@ static Etcd__Member *describe(struct call *call, raft_id id, const char *raft_ad
                 url_of(arena, api->config.peer_tls != NULL ? "https://" : "http://", raft_addr));
     if (known != NULL && known->http_addr[0] != '\0' && (known->voter || known->stays)) {
         member->name = field_of_text(known->name);
-        MESSAGE_ADD(arena, member, clienturls,
-                    url_of(arena, api_url_scheme(api), known->http_addr));
+        if (!known->witness)
+            MESSAGE_ADD(arena, member, clienturls,
+                        url_of(arena, api_url_scheme(api), known->http_addr));
     }
     return member;
 }
@@ -273,7 +274,7 @@ static void move_leader(struct call *call)
     const Etcd__MoveLeaderRequest *request = call->rpc->request;
     const struct node_member *target = find(call->op.cluster, request->targetid);
     *change_of(call) = (struct member_change){ .type = MEMBER_LEAD, .id = request->targetid };
-    if (target == NULL || !target->voter)
+    if (target == NULL || !target->voter || target->witness)
         rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "bad leader transferee"));
     else
         call_change(call, change_of(call), on_leader_moved);

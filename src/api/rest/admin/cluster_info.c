@@ -24,12 +24,22 @@ static const struct info_member *progress_of(const struct leader_view *info, raf
     return NULL;
 }
 
-static void write_progress(struct json *out, const struct leader_view *info,
-                           const struct info_member *progress)
+static const char *role_of(const struct node_member *member, bool voter, raft_id leader)
 {
+    return member->id == leader ? "leader"
+           : !voter             ? "learner"
+           : member->witness    ? "witness"
+                                : "voter";
+}
+
+static void write_progress(struct json *out, const struct leader_view *info,
+                           const struct node_member *member)
+{
+    const struct info_member *progress = progress_of(info, member->id);
     bool lags = progress != NULL && info->last > progress->match;
     info_member_text(out, "health", progress != NULL ? health_name(progress->health) : "");
-    json_u64_or_null(out, "lag", progress != NULL, lags ? info->last - progress->match : 0);
+    json_u64_or_null(out, "lag", progress != NULL && !member->witness,
+                     lags ? info->last - progress->match : 0);
     json_u64_or_null(out, "last_contact_ms", progress != NULL && progress->silence_ms != UINT64_MAX,
                      progress != NULL ? progress->silence_ms : 0);
 }
@@ -67,9 +77,11 @@ static void write_info_member(struct json *out, const struct node_member *member
     info_member_text(out, "name", member->name);
     json_text(out, "raft_addr", member->raft_addr);
     info_member_text(out, "http_addr", member->http_addr);
-    json_text(out, "role", member->id == status->leader ? "leader" : voter ? "voter" : "learner");
+    json_text(out, "role", role_of(member, voter, status->leader));
     json_u64_or_null(out, "match_index", progress != NULL, progress != NULL ? progress->match : 0);
-    write_progress(out, info, progress);
+    write_progress(out, info, member);
+    json_bool(out, "can_lead", member->can_lead);
+    json_u64(out, "leader_priority", member->priority);
     json_bool(out, "self", member->id == status->id);
     write_measurements(out, member);
     json_close(out, '}');
@@ -88,7 +100,7 @@ static void info_done(struct call *call)
     json_u64(&out, "term", status->term);
     json_u64(&out, "commit_index", info != NULL ? info->commit : status->commit);
     json_u64_or_null(&out, "log_last_index", info != NULL, info != NULL ? info->last : 0);
-    json_u64_or_null(&out, "revision", !status->catching_up, status->revision);
+    json_u64_or_null(&out, "revision", node_status_has_revision(status), status->revision);
     json_bool(&out, "from_leader", info != NULL);
     json_open(&out, "members", '[');
     for (uint32_t i = 0; i < cluster->n; i++)
@@ -110,16 +122,12 @@ static void write_member(struct json *out, const struct node_member *member, raf
     json_open(out, NULL, '{');
     json_id(out, "id", member->id);
     info_member_text(out, "name", member->name);
-    json_text(out, "role",
-              member->leaving        ? "leaving"
-              : member->id == leader ? "leader"
-              : member->voter        ? "voter"
-                                     : "learner");
+    json_text(out, "role", member->leaving ? "leaving" : role_of(member, member->voter, leader));
     json_text(out, "raft_addr", member->raft_addr);
     info_member_text(out, "http_addr", member->http_addr);
     json_bool(out, "stays_learner", member->stays);
     info_member_id(out, "replaces", member->replaces);
-    write_progress(out, info, progress_of(info, member->id));
+    write_progress(out, info, member);
     json_close(out, '}');
 }
 
@@ -162,6 +170,7 @@ static void whois_done(struct call *call)
     json_id(&out, "cluster_id", identity->cluster);
     json_id(&out, "id", identity->id);
     json_text(&out, "raft_addr", identity->raft_addr);
+    json_bool(&out, "bootstrapping", call->node.bootstrapping);
     json_open(&out, "first_members", '[');
     for (uint32_t i = 0; cluster->knows_first && i < cluster->first.members.n; i++)
         json_text(&out, NULL, cluster->first.raft_addr[i]);

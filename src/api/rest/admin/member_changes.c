@@ -113,7 +113,10 @@ static void write_configuration(struct json *out, const char *name,
             continue;
         json_open(out, NULL, '{');
         json_id(out, "id", members->at[i].id);
-        json_text(out, "role", members->at[i].voter ? "voter" : "learner");
+        json_text(out, "role",
+                  !members->at[i].voter    ? "learner"
+                  : members->at[i].witness ? "witness"
+                                           : "voter");
         json_text(out, "raft_addr", configuration->raft_addr[i]);
         json_close(out, '}');
     }
@@ -165,6 +168,7 @@ enum {
     BODY_FORMAT_VERSION,
     BODY_CLUSTER_VERSION,
     BODY_REJOIN,
+    BODY_WITNESS,
     BODY_MEMBERS
 };
 static const struct json_member_spec body_specs[BODY_MEMBERS] = {
@@ -180,6 +184,7 @@ static const struct json_member_spec body_specs[BODY_MEMBERS] = {
     [BODY_FORMAT_VERSION] = { "format_version", JSON_COUNT },
     [BODY_CLUSTER_VERSION] = { "cluster_version", JSON_COUNT },
     [BODY_REJOIN] = { "rejoin", JSON_BOOL },
+    [BODY_WITNESS] = { "witness", JSON_BOOL },
 };
 
 /* An empty body is equivalent to {}. */
@@ -281,6 +286,7 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
     if (values[BODY_REJOIN].count != 0 && !values[BODY_REPLACE].present)
         change->id = find_former_self(cluster, &values[BODY_NAME], change->raft_addr, id);
     change->type = values[BODY_REPLACE].present || change->id != 0 ? MEMBER_REPLACE : MEMBER_ADD;
+    change->witness = values[BODY_WITNESS].count != 0;
     change->stay_learner = values[BODY_LEARNER].count != 0;
     if (change->type == MEMBER_ADD)
         change->id = id;

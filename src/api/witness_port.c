@@ -1,0 +1,60 @@
+/* witness_port.c - the client port of a witness.
+ *
+ * A witness has no keys, roles or tokens.  It serves only what describes itself and the members.
+ * Above all it forwards no changes of the members: it cannot know whether a client may make them.
+ * A credential that it cannot verify is not wrong, so such a client is sent on as well. */
+#include "handlers.h"
+#include "monitoring/tls_status.h"
+
+#include <holdfast/text.h>
+
+#include <stdio.h>
+
+static bool needs_no_data(const struct route *route)
+{
+    static void (*const served[])(struct call *) = {
+        health_get,   health_livez, health_readyz, health_check, health_leader,   info_status,
+        info_version, stats_get,    metrics_get,   cluster_info, cluster_members, reload_post,
+    };
+    for (size_t i = 0; i < sizeof served / sizeof served[0]; i++)
+        if (route->handle == served[i])
+            return true;
+    return false;
+}
+
+/* An unverified client learns only the leader, which the headers of any response name. */
+static void name_nodes(struct call *call)
+{
+    const struct node_cluster *cluster = call->op.cluster;
+    enum credential_kind kind = call->op.credential.kind;
+    bool is_trusted = kind == CREDENTIAL_UNCHECKED || kind == CREDENTIAL_ROOT;
+    char urls[PROBLEM_TEXT_MAX] = "", url[ADDRESS_MAX + sizeof "https://"];
+    for (const struct node_member *at = cluster->at; at < cluster->at + cluster->n; at++) {
+        if (at->witness || at->http_addr[0] == '\0' || !(is_trusted || at->id == call->node.leader))
+            continue;
+        snprintf(url, sizeof url, "%s%s", api_url_scheme(call->worker->api), at->http_addr);
+        text_append(urls, sizeof urls, ",", url);
+    }
+    call_reject(
+        call, ERR_WITNESS,
+        needs_no_data(call->route)
+            ? "a witness knows only root tokens; --http-plain serves its metrics without one"
+            : "leave the witness out of endpoints and load balancers",
+        "%s; ask %s", err_text(ERR_WITNESS), urls[0] != '\0' ? urls : "another node");
+}
+
+bool witness_port_refuses(struct call *call)
+{
+    if (!call->worker->api->identity.witness || call->from_node)
+        return false;
+    enum credential_kind kind = call->op.credential.kind;
+    bool is_unverified = kind == CREDENTIAL_TOKEN || kind == CREDENTIAL_CERTIFICATE;
+    if (is_unverified && call->route->needs == NEEDS_OPTIONAL)
+        call->is_anonymous = true;
+    if (needs_no_data(call->route) && (!is_unverified || call->is_anonymous))
+        return false;
+    call->op.need.identity = false;
+    call->op.cluster = call->ctx = memory_new(sizeof *call->op.cluster);
+    call_submit(call, OP_STATUS, name_nodes);
+    return true;
+}
