@@ -42,6 +42,7 @@ static const struct {
     { ERR_KEY_REUSED, 33 },
     { ERR_KEYS_FULL, 34 },
     { ERR_IMPORTING, 35 },
+    { ERR_WITNESS, 36 },
 };
 
 enum { CODES = sizeof codes / sizeof codes[0], CODE_INTERNAL = 16 };

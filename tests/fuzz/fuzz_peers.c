@@ -153,6 +153,9 @@ static void fill_message(struct fuzz_input *in, struct raft_msg *msg)
         msg->snapshot.base = near(in, s.last);
         msg->snapshot.base_term = near(in, s.terms[s.last]);
         return;
+    case RAFT_MARK:
+        msg->mark.index = near(in, s.last);
+        return;
     case RAFT_TIMEOUT_NOW:
     case RAFT_MSG_TYPES:
         return;

@@ -153,6 +153,9 @@ static void print_message(const struct raft_msg *m)
     case RAFT_SNAPSHOT:
         print(" base=%llu/%llu", U(m->snapshot.base), U(m->snapshot.base_term));
         break;
+    case RAFT_MARK:
+        print(" index=%llu", U(m->mark.index));
+        break;
     case RAFT_TIMEOUT_NOW:
     case RAFT_MSG_TYPES:
         break;

@@ -139,6 +139,7 @@ static struct blob *a_configuration(struct hostile *h)
             m->voter = i < VOTERS_MAX && !one_in(h, 3);
             m->old_voter = c.members.joint && i < VOTERS_MAX && one_in(h, 2);
             m->leaving = c.members.joint && !m->voter && one_in(h, 2);
+            m->witness = one_in(h, 8);
             m->incarnation = known && !one_in(h, 20) ? h->incarnations[i] : 1 + hostile_random(h, 1000);
             c.stays[i] = !m->voter && !m->leaving && one_in(h, 4);
             c.replaces[i] = !m->voter && !m->leaving && one_in(h, 4) ? 7 : 0;
@@ -269,6 +270,10 @@ static void fill_leader_message(struct hostile *h, struct raft_msg *msg)
         msg->heartbeat.round = about(h, 100);
         msg->heartbeat.pong = about(h, 100);
         msg->heartbeat.behind_ms = (uint32_t)about(h, 100);
+        msg->heartbeat.fewer_copies = msg->heartbeat.round & 1;
+        msg->heartbeat.bypassed = msg->heartbeat.round & 2;
+    } else if (msg->type == RAFT_MARK) { /* a witness has to believe it */
+        msg->mark.index = h->lies ? about(h, h->last) | 1 : UINT64_MAX;
     } else if (msg->type == RAFT_SNAPSHOT) {
         msg->snapshot.base = about(h, h->lies ? h->last + 5 : 1);
         msg->snapshot.base += msg->snapshot.base == 0;
@@ -285,6 +290,7 @@ static void fill_follower_message(struct hostile *h, struct raft_msg *msg)
         msg->vote.last_term = msg->vote.last == 0 ? 0 : 1 + hostile_random(h, msg->term);
     } else if (msg->type == RAFT_VOTE_REPLY) {
         msg->vote_reply.pre = one_in(h, 2);
+        msg->vote_reply.witness = one_in(h, 2);
         msg->vote_reply.granted = h->lies && one_in(h, 2);
     } else if (msg->type == RAFT_APPEND_REPLY) {
         msg->append_reply.ok = h->lies && one_in(h, 2);
@@ -370,6 +376,7 @@ static struct blob *a_change(struct hostile *h, struct frame *frame)
                  (unsigned)hostile_random(h, 30));
     change->stay_learner = change->type == MEMBER_ADD && one_in(h, 2);
     change->force = one_in(h, 2);
+    change->witness = one_in(h, 4);
     return frame_encode(frame);
 }
 
@@ -418,6 +425,30 @@ static struct blob *a_part(struct hostile *h, struct frame *frame)
     }
     struct blob *blob = frame_encode(frame);
     blob_unref(bytes);
+    return blob;
+}
+
+struct blob *hostile_roster(struct hostile *h)
+{
+    struct blob *parts[MEMBERS_MAX + 1] = { one_in(h, 8) ? noise(h, 100) : a_configuration(h) };
+    struct roster roster = { about(h, h->last), .configuration = blob_slice(parts[0]) };
+    for (uint64_t n = hostile_random(h, MEMBERS_MAX + 1); roster.n < n; roster.n++) {
+        parts[roster.n + 1] = one_in(h, 8) ? a_command(h) : an_announcement(h);
+        roster.announcements[roster.n] = blob_slice(parts[roster.n + 1]);
+    }
+    struct blob *blob = one_in(h, 8) ? noise(h, 100) : roster_encode(&roster);
+    for (uint32_t i = 0; i <= roster.n; i++)
+        blob_unref(parts[i]);
+    return blob;
+}
+
+static struct blob *a_report_reply(struct hostile *h, struct frame *frame)
+{
+    struct blob *roster = h->lies ? hostile_roster(h) : noise(h, 100);
+    frame->report_reply.wall_ms = about(h, 0);
+    frame->report_reply.roster = blob_slice(roster);
+    struct blob *blob = frame_encode(frame);
+    blob_unref(roster);
     return blob;
 }
 
@@ -471,8 +502,11 @@ static void fill_other_small(struct hostile *h, struct frame *frame)
         frame->report.measured.log_write_us = (uint32_t)about(h, 1000);
         frame->report.health = (enum health)hostile_random(h, HEALTHS);
         frame->report.measured.n = (uint8_t)hostile_random(h, MEMBERS_MAX + 1);
-    } else if (frame->type == FRAME_REPORT_REPLY) {
-        frame->report_reply.wall_ms = about(h, 0);
+        frame->report.priority = (uint8_t)about(h, 1);
+        frame->report.pinned_term = a_term(h);
+        frame->report.witness = one_in(h, 2);
+        frame->report.mark.index = about(h, h->last);
+        frame->report.mark.term = a_term(h);
     }
 }
 
@@ -495,6 +529,8 @@ static struct blob *invented_frame(struct hostile *h, raft_id to)
         return an_opened_snapshot(h, &frame);
     case FRAME_SNAPSHOT_CHUNK:
         return a_part(h, &frame);
+    case FRAME_REPORT_REPLY:
+        return a_report_reply(h, &frame);
     default:
         fill_small(h, &frame);
         fill_other_small(h, &frame);

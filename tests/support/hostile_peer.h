@@ -41,6 +41,7 @@ void hostile_fini(struct hostile *h);
 void hostile_observe(struct hostile *h, struct slice frames);
 /* The next frame for this member. */
 struct blob *hostile_frame(struct hostile *h, raft_id to);
+struct blob *hostile_roster(struct hostile *h);
 uint64_t hostile_random(struct hostile *h, uint64_t n); /* 0..n-1; n 0: anything */
 
 #endif

@@ -96,6 +96,7 @@ START_TEST(raft_messages_keep_their_fields)
             ck_assert_uint_eq(got->snapshot.base, sent->snapshot.base);
             ck_assert_uint_eq(got->snapshot.base_term, sent->snapshot.base_term);
             break;
+        case RAFT_MARK: /* the golden bytes cover it */
         case RAFT_TIMEOUT_NOW:
         case RAFT_MSG_TYPES:
             break;
@@ -169,6 +170,14 @@ START_TEST(extreme_values_round_trip)
 
     frame = sample_msg(RAFT_VOTE_REPLY);
     frame.raft.msg.vote_reply.candidate = UINT64_MAX;
+    frame.raft.msg.vote_reply.witness = true;
+    expect_same_again(&frame);
+
+    frame = sample_msg(RAFT_HEARTBEAT);
+    frame.raft.msg.heartbeat.fewer_copies = frame.raft.msg.heartbeat.bypassed = true;
+    expect_same_again(&frame);
+
+    frame = (struct frame){ .type = FRAME_REPORT_REPLY, .report_reply.roster = slice_text("roster") };
     expect_same_again(&frame);
 
     frame = (struct frame){ .type = FRAME_FORWARD, .request = 1 };
@@ -299,7 +308,7 @@ END_TEST
 
 START_TEST(inconsistent_messages_are_refused)
 {
-    struct frame bad[8], back;
+    struct frame bad[9], back;
     bad[0] = sample_msg(RAFT_HEARTBEAT), bad[0].raft.msg.from = 0;
     bad[1] = sample_msg(RAFT_HEARTBEAT), bad[1].raft.msg.to = 0;
     bad[2] = sample_msg(RAFT_HEARTBEAT), bad[2].raft.msg.to = bad[2].raft.msg.from;
@@ -308,7 +317,8 @@ START_TEST(inconsistent_messages_are_refused)
     bad[5] = sample_msg(RAFT_HEARTBEAT), bad[5].raft.msg.heartbeat.commit_term = 3;
     bad[6] = sample_msg(RAFT_SNAPSHOT); /* of nothing */
     bad[7] = sample_msg(RAFT_SNAPSHOT), bad[7].raft.msg.snapshot.base = 5;
-    for (int i = 0; i < 8; i++) {
+    bad[8] = sample_msg(RAFT_MARK); /* of nothing */
+    for (int i = 0; i < 9; i++) {
         struct blob *blob = frame_encode(&bad[i]);
         ck_assert_msg(decode_one(blob, &back) == ERR_CORRUPT, "bad message %d", i);
         blob_unref(blob);
@@ -398,14 +408,18 @@ START_TEST(frames_match_the_golden_bytes)
         "6300000000000000efcdab89674523010100000000000000",
         "c30d214af9f73ce2280000000f00000004000000000000000100000000000000ffffffffffffffff",
         "6c987c15c6a5dce62800000010000000000000000000000009000000000000006700000000000000",
-        "4bb31874da52c2c74400000011000000000000000000000000000000050000000000100000000000"
-        "70110100000000006700000000000000000000000000000000000000",
-        "1df3d0a6bfd20e285c00000011000000050000000000000000000000000000000000000000000000"
-        "00000000000000000000000000000000"
-        "800200000301020fd00700000700000000000000960000000800000000000000905f0100",
+        "24b3eea619b5108d6800000011000000000000000000000000000000050000000000100000000000"
+        "70110100000000006700000000000000000000000000000000000000000000000000000000000000"
+        "000000000000000000000000000000000000000000000000",
+        "cde11385332223568000000011000000050000000000000000000000000000000000000000000000"
+        "00000000000000000000000000000000800200000301020fd0070000640100000a00000000000000"
+        "670000000000000009000000000000004d0000000000000007000000000000009600000008000000"
+        "00000000905f0100",
         "378a390cea629db820000000120000000500000000000000198d770ba2010000",
         "fba3095cc29df8f44700000002000000060000000000000000000000010000000000000000000000"
         "61207472616365206964206f662031367370616e20696438636f6d6d616e64",
+        "9e4af3cf5e318d724000000001000000000000000000000009000000000000000100000000000000"
+        "020000000000000009000000000000006400000000000000",
     };
     struct samples samples;
     samples_init(&samples);

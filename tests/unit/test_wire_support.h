@@ -144,7 +144,7 @@ static inline struct command_result sample_result(struct kv_result results[SAMPL
                                     .n = SAMPLE_RESULTS, .results = results };
 }
 
-enum { SAMPLE_FRAMES = 22, SAMPLE_RAFT_FRAMES = 8, SAMPLE_RECORDS = 3 };
+enum { SAMPLE_FRAMES = 23, SAMPLE_RAFT_FRAMES = 8, SAMPLE_RECORDS = 3 };
 
 /* One frame of every type and every Raft message; `records` become the append's and are to be
  * released by the caller, as is `result`. */
@@ -265,6 +265,11 @@ static inline void samples_init(struct samples *samples)
     frames[19] = (struct frame){ .type = FRAME_REPORT, .request = 5 };
     frames[19].report.write_ms = 2000;
     frames[19].report.pause_ms = 1500;
+    frames[19].report.priority = 100;
+    frames[19].report.pinned_term = 10;
+    frames[19].report.witness = true;
+    frames[19].report.mark = (struct raft_position){ 103, 9 };
+    frames[19].report.roster = 77;
     frames[19].report.health = HEALTH_FULL;
     frames[19].report.measured = (struct measurements){ 640, 1, 2, { 7, 8 }, { 150, 90000 } };
     frames[20] = (struct frame){ .type = FRAME_REPORT_REPLY, .request = 5 };
@@ -272,6 +277,8 @@ static inline void samples_init(struct samples *samples)
     frames[21] = (struct frame){ .type = FRAME_FORWARD, .request = 6 };
     frames[21].forward.command = slice_text("command");
     frames[21].forward.trace = slice_text("a trace id of 16span id8");
+    frames[22] = sample_msg(RAFT_MARK);
+    frames[22].raft.msg.mark.index = 100;
 }
 
 static inline void samples_fini(struct samples *samples)
