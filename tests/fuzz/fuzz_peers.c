@@ -73,7 +73,7 @@ static void check_update(const struct raft_event *event, enum raft_status status
     if (status != RAFT_OK)
         FUZZ_MUST(u->what == 0 && u->ticket == 0 && u->n_msgs == 0 && u->n_reads == 0 &&
                   u->term == before->term && u->commit == before->commit);
-    FUZZ_MUST((u->ticket != 0) == ((u->what & (RAFT_SAVE_VOTE | RAFT_SAVE_ENTRIES)) != 0));
+    FUZZ_MUST((u->ticket != 0) == ((u->what & (RAFT_SAVE_VOTE | RAFT_SAVE_ENTRIES | RAFT_SAVE_MARK)) != 0));
     FUZZ_MUST(u->ticket == 0 || u->ticket > s.ticket);
     s.ticket = u->ticket != 0 ? u->ticket : s.ticket;
     FUZZ_MUST(u->term == before->term || u->what & RAFT_SAVE_VOTE);
@@ -238,6 +238,8 @@ static void boot(struct fuzz_input *in)
     config.check_quorum = shape & 2;
     for (uint32_t i = 0; i < PEERS; i++)
         boot.members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < 2 || !(shape & 4) };
+    config.witness = boot.members.at[0].witness = shape >> 6 == 3;
+    boot.members.at[2].witness = shape >> 6 == 2;
     if (s.raft == NULL)
         s.raft = malloc(raft_size());
     FUZZ_MUST(s.raft != NULL);

@@ -52,6 +52,7 @@ static void start(struct core_world *w)
     static const uint32_t sizes[] = { 3, 3, 1, 2, 4, 5, 3, 3 };
     uint8_t shape = fuzz_u8(&choices);
     w->options.voters = sizes[shape % 8];
+    w->options.witnesses = shape % 8 == 7 ? 1u << 2 : 0;
     w->options.learners = shape >> 3 & 1;
     config.pre_vote = shape >> 4 & 1;
     config.check_quorum = shape >> 5 & 1;
@@ -62,10 +63,12 @@ static void start(struct core_world *w)
     config.window = 1 + fuzz_below(&choices, 6);
     w->n = w->members.n = w->options.voters + w->options.learners;
     for (uint32_t i = 0; i < w->n; i++)
-        w->members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < w->options.voters };
+        w->members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < w->options.voters,
+                                                 .witness = w->options.witnesses >> i & 1 };
     for (uint32_t i = 0; i < w->n; i++) {
         struct core_node *n = w->node[i];
         config.self = n->id;
+        config.witness = w->members.at[i].witness;
         config.trace = n->config.trace;
         config.trace_arg = n->config.trace_arg;
         n->config = config;

@@ -38,6 +38,7 @@ static void boot_at(struct fixture *f, struct raft_boot boot, struct terms log)
     boot.members = f->members;
     boot.configs = f->configs;
     boot.n_configs = f->n_configs;
+    boot.mark = f->mark;
     boot.runs = runs;
     boot.n_runs = n_runs;
     f->config.trace = on_trace;
@@ -240,6 +241,7 @@ struct raft_members fixture_members(const char *text)
             member->voter |= *text == 'v';
             member->old_voter |= *text == 'o';
             member->leaving |= *text == 'x';
+            member->witness |= *text == 'w';
             members.joint |= *text == 'o';
         }
         text += *text == ' ';
@@ -326,6 +328,7 @@ void fixture_must_use(const struct fixture *f, const char *members, raft_index i
         ck_assert_uint_eq(now->at[i].id, want.at[i].id);
         ck_assert(now->at[i].voter == want.at[i].voter);
         ck_assert(now->at[i].old_voter == want.at[i].old_voter);
+        ck_assert(now->at[i].witness == want.at[i].witness);
         ck_assert(now->at[i].leaving == want.at[i].leaving);
     }
 }

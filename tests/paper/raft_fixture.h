@@ -18,6 +18,7 @@ struct fixture {
     struct raft_members members;
     const struct raft_config_at *configs; /* of the log; set before fixture_boot */
     uint32_t n_configs;
+    struct raft_position mark; /* of a witness; likewise */
     raft_msec now;
     enum raft_status status;   /* of the last step */
     struct raft_update u;      /* of the last step */
@@ -40,8 +41,8 @@ struct terms {
 /* A new cluster: `voters` voters 1..voters, then `learners`. PreVote and CheckQuorum are off, so
  * that a test sees the paper alone unless it switches them on. */
 void fixture_init(struct fixture *f, uint32_t voters, uint32_t learners);
-/* "1vo 2ox 4v 5": ids with v for voter, o for voter of the old configuration, x for leaving.  With
- * an o anywhere it is a joint one. */
+/* "1vo 2ox 4v 5": ids with v for voter, o for voter of the old configuration, x for leaving,
+ * w for witness.  With an o anywhere it is a joint one. */
 struct raft_members fixture_members(const char *text);
 void fixture_boot(struct fixture *f, raft_term term, raft_id vote, raft_index commit, struct terms log);
 /* The same, with a log that begins after `base`. */

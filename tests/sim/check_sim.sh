@@ -11,8 +11,10 @@ if nm "$sim" | grep -q -e '__asan_init' -e '__tsan_init' -e '__gcov_'; then
     slow=yes seeds=150
 fi
 seeds=${HOLDFAST_SEEDS:-$seeds} jobs=${HOLDFAST_JOBS:-2}
-"$sim" --tier 1 --seeds "$seeds" --jobs "$jobs"
-"$sim" --tier 2 --seeds "$seeds" --jobs "$jobs"
+for tier in 1 2; do
+    "$sim" --tier $tier --seeds "$seeds" --jobs "$jobs"
+    "$sim" --tier $tier --from 1000000000 --seeds $((seeds / 3)) --jobs "$jobs" # with witnesses
+done
 if [ $slow = no ]; then
     "$sim" --tier 3 --jobs "$jobs"
 else
@@ -20,7 +22,7 @@ else
 fi
 
 # Seeds that once found something.
-for seed in 105 30239 34583 127571 217102 950142 978095; do
+for seed in 105 30239 34583 127571 217102 950142 978095 1000001730; do
     "$sim" --tier 1 --seed $seed > /dev/null
 done
 for seed in 121 1118 1940 2844 3708 4076 7667 10133 19857 25049 55526 67088 72301 78180 93232 118721 199531 311714; do
@@ -30,7 +32,7 @@ done
 traces=$(mktemp -d)
 trap 'rm -rf "$traces"' EXIT
 for tier in 1 2 3; do
-    for seed in 1 7 99; do
+    for seed in 1 7 1000000099; do
         "$sim" --tier $tier --seed $seed --trace > "$traces/once"
         "$sim" --tier $tier --seed $seed --trace > "$traces/twice"
         cmp "$traces/once" "$traces/twice"

@@ -77,6 +77,10 @@ const char *const sim_core_counters[] = {
     [CORE_WIPED_STUCK] = "lost-disks-that-prevent-elections",
     [CORE_FORGED_TERMS] = "forged-terms",
     [CORE_SLOW_MACHINES] = "slow-machines",
+    [CORE_MARKS] = "+marks-of-uncommitted-entries",
+    [CORE_TWO_WITNESSES] = "+configurations-with-two-witnesses",
+    [CORE_MARK_WAITS] = "+waits-for-a-marked-entry",
+    [CORE_FAILOVERS] = "+failovers-with-a-witness",
     [CORE_COUNTERS] = NULL,
 };
 
@@ -204,6 +208,9 @@ const char *const sim_real_counters[] = {
     [REAL_CRASHES_OF_FETCHER] = "crashes-while-fetching",
     [REAL_CRASHES_OF_SENDER] = "crashes-while-sending",
     [REAL_SLOW_MACHINES] = "slow-machines",
+    [REAL_MARKS] = "+marks-of-uncommitted-entries",
+    [REAL_TWO_WITNESSES] = "+marks-with-two-witnesses",
+    [REAL_FAILOVERS] = "+failovers-with-a-witness",
     [REAL_COUNTERS] = NULL,
 };
 

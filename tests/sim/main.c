@@ -14,7 +14,7 @@ static const char usage[] =
     "       holdfast-sim --mutants [--all] [--jobs J] [NAME...]\n"
     "Tier 1 is the Raft core alone, tier 2 the whole node with clients.  Tier 3 crosses changes\n"
     "of members and leaders with faults, by default each case once.  With --seed one run is\n"
-    "replayed; --trace shows everything that happens in it.\n";
+    "replayed; --trace shows everything that happens in it.  Seeds from 1000000000 on have witnesses.\n";
 
 struct arguments {
     struct runner_options run;

@@ -81,20 +81,24 @@ static bool run_workers(const struct runner_options *options, struct board *boar
     return good;
 }
 
+static bool is_required(const struct runner_options *options, const char *name)
+{
+    return name[0] != '~' && (name[0] == '+') == (options->from >= SIM_WITNESS_SEED);
+}
+
 static bool print_coverage(const struct runner_options *options, const uint64_t *coverage, uint64_t seeds)
 {
     const char *const *names = options->tier == SIM_CORE ? sim_core_counters : sim_real_counters;
     bool good = true;
     printf("coverage:");
     for (int i = 0; names[i] != NULL; i++) {
-        bool may_be_0 = names[i][0] == '~';
-        printf(" %s=%" PRIu64, names[i] + may_be_0, coverage[i]);
-        if (coverage[i] == 0 && !may_be_0 && seeds >= MARKS_MATTER_FROM)
+        printf(" %s=%" PRIu64, names[i] + strspn(names[i], "~+"), coverage[i]);
+        if (coverage[i] == 0 && is_required(options, names[i]) && seeds >= MARKS_MATTER_FROM)
             good = false;
     }
     printf("\n");
     for (int i = 0; names[i] != NULL && !good; i++)
-        if (coverage[i] == 0 && names[i][0] != '~')
+        if (coverage[i] == 0 && is_required(options, names[i]))
             printf("COUNTER %s stayed 0: this run proves nothing about it\n", names[i]);
     return good;
 }

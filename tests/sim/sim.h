@@ -23,6 +23,8 @@ struct sim_result {
     char why[SIM_WHY_MAX]; /* failed: which invariant, and how */
 };
 
+enum { SIM_WITNESS_SEED = 1000000000 }; /* in tiers 1 and 2, seeds from this one on have witnesses */
+
 enum sim_tier { SIM_CORE = 1, SIM_NODE = 2, SIM_CROSSING = 3 };
 
 /* `trace` may be NULL.  Adds to `coverage` (SIM_COUNTERS_MAX elements). */
@@ -158,7 +160,8 @@ bool sim_heap_next(struct sim_heap *heap, struct sim_event *out);
 
 /* ---- coverage counters: events that a long run must have seen */
 
-enum { SIM_COUNTERS_MAX = 128 };
+enum { SIM_COUNTERS_MAX = 160 };
+/* A name that begins with ~ may stay 0.  Those with + are the ones that seeds with witnesses need. */
 extern const char *const sim_core_counters[], *const sim_real_counters[]; /* end with NULL */
 
 #endif

@@ -354,7 +354,7 @@ static void start(struct cluster *cluster, uint32_t i)
 static void new_disk(struct cluster *cluster, uint32_t i)
 {
     struct member *member = &cluster->members[i];
-    struct identity identity = { .id = cluster->peers[i].id };
+    struct identity identity = { .id = cluster->peers[i].id, .witness = cluster->options.witnesses >> i & 1 };
     raft_id ids[CLUSTER_NODES_MAX];
     for (uint32_t j = 0; j < cluster->n_first; j++)
         ids[j] = cluster->peers[j].id;

@@ -12,6 +12,7 @@ struct cluster;
 
 struct cluster_options {
     uint32_t n;
+    uint32_t witnesses;                  /* a set of nodes, also of those that join later */
     uint64_t seed;
     uint32_t delay_min_ms, delay_max_ms; /* of a body on the network */
     uint32_t loss_percent, duplicate_percent;

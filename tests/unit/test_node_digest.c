@@ -14,10 +14,12 @@
 
 enum { FLUSHED_MS = 2000, SOON_MS = 6000 };
 
+static uint32_t witnesses; /* a set of nodes */
+
 static struct cluster *reliable_cluster(uint32_t n, uint64_t seed)
 {
     struct cluster_options options = { .n = n, .seed = seed, .delay_min_ms = 1, .delay_max_ms = 2,
-                                       .disk_min_ms = 1, .disk_max_ms = 3 };
+                                       .disk_min_ms = 1, .disk_max_ms = 3, .witnesses = witnesses };
     return cluster_new(&options);
 }
 
@@ -262,10 +264,10 @@ START_TEST(a_lagging_follower_is_checked_once_it_catches_up)
 }
 END_TEST
 
-START_TEST(neither_of_two_nodes_serves_if_their_state_digests_differ)
+static void two_copies_differ(uint32_t n)
 {
     uint32_t leader;
-    struct cluster *cluster = with_data(2, 7, &leader);
+    struct cluster *cluster = with_data(n, 7, &leader);
     alter(cluster, 1 - leader);
     put_ends(cluster, leader, "2", OK);
     await_divergence(cluster, leader, DIVERGENCE_UNDECIDED);
@@ -283,6 +285,14 @@ START_TEST(neither_of_two_nodes_serves_if_their_state_digests_differ)
     refuses_clients(cluster, 0);
     refuses_clients(cluster, 1);
     cluster_free(cluster);
+}
+
+START_TEST(neither_of_two_nodes_serves_if_their_state_digests_differ)
+{
+    two_copies_differ(2);
+    witnesses = 1 << 2; /* it has no digest, and so breaks no tie */
+    two_copies_differ(3);
+    witnesses = 0;
 }
 END_TEST
 

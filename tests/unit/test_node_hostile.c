@@ -17,13 +17,13 @@
 enum { N = 3, TURNS = 400 };
 
 static struct cluster *cluster;
-static uint32_t leader, evil;
+static uint32_t leader, evil, witnesses;
 
 static void set_up(uint64_t seed)
 {
     struct cluster_options options = { .n = N, .seed = seed, .delay_min_ms = 1, .delay_max_ms = 2,
                                        .disk_min_ms = 1, .disk_max_ms = 3,
-                                       .log_keep = seed % 2 == 0 ? 5 : 0 };
+                                       .witnesses = witnesses, .log_keep = seed % 2 == 0 ? 5 : 0 };
     cluster = cluster_new(&options);
     int found = cluster_await_leader(cluster);
     ck_assert_int_ge(found, 0);
@@ -58,7 +58,7 @@ static void must_serve(void)
     ck_assert_int_ge(found, 0);
     for (uint32_t i = 0; i < N; i++)
         if (i != evil)
-            ck_assert_int_eq(put(i, 10000), OK);
+            ck_assert_int_eq(put(i, 10000), witnesses >> i & 1 ? ERR_WITNESS : OK);
 }
 
 /* It sends the frame that a leader sends to a member that has lost acknowledged writes. */
@@ -220,6 +220,7 @@ static void flood(uint64_t seed, bool lies)
 {
     struct hostile h;
     raft_id ids[N];
+    witnesses = seed % 5 < 2 ? 1u << seed % N : 0; /* a victim, or the hostile member */
     set_up(seed);
     if (seed % 4 == 0) /* the leader itself */
         evil = leader;
@@ -257,6 +258,7 @@ static void flood(uint64_t seed, bool lies)
         must_serve();
     cluster_free(cluster);
     hostile_fini(&h);
+    witnesses = 0;
 }
 
 static void floods(bool lies)

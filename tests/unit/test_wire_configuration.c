@@ -7,7 +7,7 @@ static struct configuration sample(void)
     struct configuration sample = { 0 };
     static const struct raft_member at[4] = {
         { .id = 1, .voter = true, .old_voter = true, .incarnation = 11 },
-        { .id = 2, .old_voter = true, .leaving = true, .incarnation = 12 },
+        { .id = 2, .old_voter = true, .leaving = true, .witness = true, .incarnation = 12 },
         { .id = UINT64_MAX, .voter = true, .incarnation = 13 },
         { .id = 4 },
     };
@@ -33,6 +33,7 @@ static void expect_same(const struct configuration *got, const struct configurat
         ck_assert_int_eq(a->voter, b->voter);
         ck_assert_int_eq(a->old_voter, b->old_voter);
         ck_assert_int_eq(a->leaving, b->leaving);
+        ck_assert_int_eq(a->witness, b->witness);
         ck_assert_str_eq(got->raft_addr[i], wanted->raft_addr[i]);
         ck_assert_int_eq(got->stays[i], wanted->stays[i]);
         ck_assert_uint_eq(got->replaces[i], wanted->replaces[i]);
@@ -114,6 +115,8 @@ static void make_invalid(struct configuration *c, int how)
     case 11: c->replaces[3] = 4; break;                        /* itself */
     case 12: c->replaces[2] = 1; break;                        /* a voter has done it already */
     case 13: c->members.version = 0; break;
+    case 14: c->members.at[0].witness = true; break;           /* the old voters have no data */
+    case 15: c->members.at[1].voter = c->members.at[2].witness = true, c->members.at[1].leaving = false; break;
     default:
         c->members.n = MEMBERS_MAX;
         for (uint32_t i = 4; i < MEMBERS_MAX; i++) {           /* eight voters */
@@ -123,7 +126,7 @@ static void make_invalid(struct configuration *c, int how)
     }
 }
 
-enum { WAYS = 15 };
+enum { WAYS = 17 };
 
 START_TEST(inconsistent_configurations_are_refused)
 {
@@ -201,6 +204,38 @@ START_TEST(hostile_bytes_are_refused_or_reencode_identically)
 }
 END_TEST
 
+/* Refused, or written back as the same bytes. */
+static bool feed_roster(struct slice bytes)
+{
+    struct roster roster;
+    unsigned char *copy = exact_copy(bytes);
+    bool ok = roster_decode(slice_of(copy, bytes.size), &roster);
+    if (ok) {
+        struct blob *blob = roster_encode(&roster);
+        expect_slice(blob_slice(blob), bytes);
+        blob_unref(blob);
+    }
+    free(copy);
+    return ok;
+}
+
+START_TEST(a_roster_round_trips_and_damaged_ones_stay_within_their_bytes)
+{
+    static const unsigned char empty_parts[12 + 4 * (MEMBERS_MAX + 1)];
+    struct blob *blob = roster_encode(&(struct roster){ 7, slice_text("abc"), 1, { slice_text("de") } });
+    expect_hex(blob_slice(blob), "070000000000000003000000616263020000006465");
+    for (size_t size = 0; size <= blob->size; size++)
+        ck_assert(feed_roster(slice_of(blob->data, size)) == (size == 15 || size == blob->size));
+    for (size_t i = 0; i < 256 * blob->size; i++) {
+        blob->data[i / 256]++;
+        feed_roster(blob_slice(blob));
+    }
+    ck_assert(feed_roster(slice_of(empty_parts, sizeof empty_parts - 4)));
+    ck_assert(!feed_roster(slice_of(empty_parts, sizeof empty_parts)));
+    blob_unref(blob);
+}
+END_TEST
+
 /* ---- changes between nodes */
 
 static struct frame_scratch scratch;
@@ -225,6 +260,7 @@ static void expect_change(const struct member_change *change)
     ck_assert_str_eq(back.change.change.raft_addr, change->raft_addr);
     ck_assert_int_eq(back.change.change.stay_learner, change->stay_learner);
     ck_assert_int_eq(back.change.change.force, change->force);
+    ck_assert_int_eq(back.change.change.witness, change->witness);
     blob_unref(blob);
 }
 
@@ -233,7 +269,7 @@ START_TEST(membership_changes_round_trip)
     expect_change(&(struct member_change){ .type = MEMBER_ADD, .id = 5, .stay_learner = true,
                                            .raft_addr = "a:1", .incarnation = 77 });
     expect_change(&(struct member_change){ .type = MEMBER_REPLACE, .id = 5, .new_id = UINT64_MAX,
-                                           .raft_addr = "[::1]:65535", .force = true });
+                                           .raft_addr = "[::1]:65535", .force = true, .witness = true });
     expect_change(&(struct member_change){ .type = MEMBER_LEAD });
 }
 END_TEST
@@ -268,6 +304,7 @@ int main(void)
         a_configuration_record_round_trips,
         inconsistent_configurations_are_refused,
         hostile_bytes_are_refused_or_reencode_identically,
+        a_roster_round_trips_and_damaged_ones_stay_within_their_bytes,
         membership_changes_round_trip,
         membership_change_replies_round_trip,
         an_entry_needs_a_supported_version_and_each_voters_data_directory_id,

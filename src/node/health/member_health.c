@@ -57,9 +57,11 @@ enum health health_of(const struct node *node, raft_id id)
         return reported;
     if (!is_recent(node, peer, progress.last_contact))
         return HEALTH_DOWN;
-    bool keeps_up =
-        (peer->health.term == node->term && peer->health.keeps_up && !progress.snapshot) ||
-        progress.match >= newest_for(node, peer);
+    bool is_bypassed = node->fewer_copies_ms != 0 && progress.voter && !peer->witness &&
+                       progress.match < node->commit;
+    bool keeps_up = (peer->health.term == node->term && peer->health.keeps_up &&
+                     !progress.snapshot && !is_bypassed) ||
+                    progress.match >= newest_for(node, peer);
     return keeps_up || reported > HEALTH_BEHIND ? reported : HEALTH_BEHIND;
 }
 

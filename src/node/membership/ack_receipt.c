@@ -14,11 +14,13 @@ static const char ROW[] = "receipt_key";
 struct receipts {
     unsigned char key[RECEIPT_KEY_SIZE];
     bool ready; /* the key is durable */
+    struct raft_position highest; /* stored at the start, or acknowledged since */
 };
 
 void receipt_start(struct node *node)
 {
     node->receipts = memory_new(sizeof *node->receipts);
+    node->receipts->highest = raft_last_position(node->raft);
 }
 
 /* The key is stored before the first receipt is sent, so a copy of the directory includes it. */
@@ -58,11 +60,22 @@ void receipt_send(struct node *node, const struct raft_msg *reply)
 {
     if (!node->receipts->ready || !reply->append_reply.ok || reply->append_reply.match == 0)
         return;
+    struct raft_position position = { reply->append_reply.match, reply->term };
+    if (raft_is_before(node->receipts->highest, position))
+        node->receipts->highest = position;
     struct frame frame = { .type = FRAME_ACKNOWLEDGED };
     frame.acknowledged.term = reply->term;
     frame.acknowledged.index = reply->append_reply.match;
     frame.request = proof(node, reply->term, reply->append_reply.match);
     peers_send(node, reply->to, LANE_BULK, true, &frame);
+}
+
+/* A witness's present mark would hide a loss: the first heartbeat raises it. */
+raft_index receipt_bound(const struct node *node, raft_term term)
+{
+    if (!node_is_witness(node))
+        return raft_last_index(node->raft);
+    return node->receipts->highest.term == term ? node->receipts->highest.index : 0;
 }
 
 bool receipt_is_own(const struct node *node, const struct frame *frame)

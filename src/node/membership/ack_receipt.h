@@ -14,5 +14,7 @@ void receipt_saved(struct node *node, const struct log_job *job);
 /* Sends the receipt for an outgoing acknowledgement. */
 void receipt_send(struct node *node, const struct raft_msg *reply);
 bool receipt_is_own(const struct node *node, const struct frame *frame);
+/* The index up to which this directory can account for its receipts of `term`. */
+raft_index receipt_bound(const struct node *node, raft_term term);
 
 #endif

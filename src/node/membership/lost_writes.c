@@ -89,8 +89,8 @@ static void keep_receipt(struct peer *peer, const struct frame *frame)
 
 void lost_on_acknowledged(struct node *node, raft_id from, const struct frame *frame)
 {
-    raft_index last = raft_last_position(node->raft).index, index = frame->acknowledged.index;
     raft_term term = frame->acknowledged.term;
+    raft_index last = receipt_bound(node, term), index = frame->acknowledged.index;
     if (node->role == RAFT_LEADER && term == node->term) {
         keep_receipt(peers_find(node, from), frame);
         return;

@@ -235,6 +235,19 @@ static void request_chunks(struct node *node)
     }
 }
 
+/* A majority without this node has committed more than it holds.  With a witness, that may be a
+ * single copy.  The witness may have joined since this node's last entry, so the snapshot's
+ * configuration decides. */
+static bool is_state_dispensable(const struct node *node)
+{
+    const struct fetch *fetch = node->fetch;
+    const struct configuration *c =
+        fetch->has_configuration ? &fetch->configuration : configs_current(node);
+    int self = configuration_slot(c, node->config.identity.id);
+    return !node->stateless && fetch->info.index > raft_last_index(node->raft) &&
+           (configs_copies(c) > 2 || self < 0 || !c->members.at[self].voter);
+}
+
 void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *frame)
 {
     struct fetch *fetch = node->fetch;
@@ -266,14 +279,9 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
     fetch->info = frame->snapshot_open_reply.info;
     fetch->phase = BEGINNING;
     fetch->progress_ms = now;
-    /* Then a majority without this node has committed more than it holds.  With a witness, that may
-     * be a single copy. */
-    bool is_dispensable = !node->stateless && fetch->info.index > raft_last_index(node->raft) &&
-                          (configs_copies(configs_current(node)) > 2 ||
-                           !configs_is_voter(node, node->config.identity.id));
     submit(node, (struct snapshot_job){ .type = SNAPSHOT_BEGIN,
                                         .info = fetch->info,
-                                        .may_discard_state = is_dispensable });
+                                        .may_discard_state = is_state_dispensable(node) });
 }
 
 void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame)

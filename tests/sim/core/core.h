@@ -52,6 +52,7 @@ struct core_write {
     uint32_t what;
     raft_term term;
     raft_id vote;
+    struct raft_position mark; /* with RAFT_SAVE_MARK */
     raft_index first;
     uint32_t n;
     raft_index base; /* 0, or: the entries up to it go */
@@ -83,6 +84,7 @@ struct core_node {
 
     raft_term disk_term;
     raft_id disk_vote;
+    struct raft_position disk_mark, sent_mark; /* as a witness; the highest as a leader */
     raft_ticket issued, durable;
     raft_index state;          /* the state machine's, durable: all up to it is applied there */
     raft_index installed;      /* the last snapshot's, since the restart */
@@ -100,6 +102,7 @@ struct core_node {
 /* Drawn from the seed.  Chances in per mille, times in microseconds. */
 struct core_options {
     uint32_t voters, learners;
+    uint32_t witnesses; /* a set of bits */
     uint32_t loss, duplicate, late, unreachable;
     uint32_t delay_us, late_us, disk_us;
     uint32_t fault_us, client_us;
@@ -136,7 +139,8 @@ enum core_counter {
     CORE_JOINT_LEFT, CORE_PROMOTIONS, CORE_LEADERS_LEAVE, CORE_FINISHED_BY_ANOTHER,
     CORE_ROLLED_BACK, CORE_HEALED_JOINT, CORE_REMOVED_RUNNING,
     CORE_BOOTSTRAPS, CORE_WIPES, CORE_WIPES_BOOTSTRAPPING, CORE_WIPED_FOR_GOOD, CORE_WIPED_STUCK,
-    CORE_FORGED_TERMS, CORE_SLOW_MACHINES, CORE_COUNTERS
+    CORE_FORGED_TERMS, CORE_SLOW_MACHINES, CORE_MARKS, CORE_TWO_WITNESSES, CORE_MARK_WAITS, CORE_FAILOVERS,
+    CORE_COUNTERS
 };
 
 struct core_world {
@@ -146,6 +150,7 @@ struct core_world {
     struct sim_machine machine;
     uint32_t n;
     bool healed;
+    bool calm; /* all voters keep up, so no witness may be in use */
     uint64_t healed_us, old_order; /* when; and events added before have smaller orders */
     uint32_t minority; /* healed: nodes that stay down, a set of bits */
     uint32_t gone;     /* healed: no members, and shut down for good */
@@ -255,6 +260,14 @@ uint32_t core_votes_for(const struct core_world *w, const struct raft_members *m
                         raft_id candidate);
 /* After healing: can the cluster recover without the node that lost its disk? */
 bool core_do_without_wiped(struct core_world *w);
+
+/* ---- core_witness.c */
+void core_witness_options(struct core_world *w);
+bool core_has_mark(const struct core_node *n, raft_index index, raft_term term); /* or a later one */
+void core_check_witnesses(struct core_world *w, struct core_node *n, const struct raft_event *event);
+void core_check_old_copy(const struct core_world *w, const struct core_node *witness);
+/* A witness's mark is ahead of all voters that are up. */
+bool core_waits_for_marked_entry(const struct core_world *w);
 
 /* ---- core_invariants.c */
 uint64_t core_chain(uint64_t before, const struct core_entry *entry);

@@ -108,6 +108,7 @@ static void save(struct core_world *w, struct core_node *n, const struct core_en
     write->what = u->what;
     write->term = u->term;
     write->vote = u->vote;
+    write->mark = raft_last_position(n->raft);
     if (u->what & RAFT_SAVE_BASE)
         save_base(w, n, write, entries);
     if (u->what & RAFT_SAVE_ENTRIES) {
@@ -162,6 +163,8 @@ static void stored(struct core_world *w, struct core_node *n)
     }
     if (write->what & RAFT_SAVE_ENTRIES)
         log_put(w, &n->disk, write->first, write->entries, write->n);
+    if (write->what & RAFT_SAVE_MARK)
+        n->disk_mark = write->mark;
     base_stored(w, n, write);
     n->durable = write->ticket;
     n->first_write = (n->first_write + 1) % CORE_WRITES_MAX;
@@ -226,7 +229,7 @@ static void hold(struct core_world *w, struct core_node *n, const struct raft_ms
              "B21: an append of what is not there");
         memcpy(packet->entries, &n->log.at[msg->append.prev + 1],
                msg->append.n * sizeof packet->entries[0]);
-    } else if (msg->type == RAFT_APPEND_REPLY && msg->append_reply.ok) {
+    } else if (msg->type == RAFT_APPEND_REPLY && msg->append_reply.ok && !n->config.witness) {
         MUST(msg->append_reply.match <= n->log.last, "an acknowledgement of what is not there");
         packet->chain = core_chain_at(w, &n->log, msg->append_reply.match);
     }
@@ -341,6 +344,7 @@ enum raft_status core_world_step(struct core_world *w, uint32_t node, const stru
         trace_step(w, n, event, status);
     save(w, n, entries);
     core_check_step(w, n, term, vote, commit);
+    core_check_witnesses(w, n, event);
     if (n->update.what & RAFT_CONTRADICTED)
         MUST(false, "I4: the log of %" PRIu64 " contradicts %" PRIu64 " at the committed entry %" PRIu64,
              n->update.contradiction.leader, n->id, n->update.contradiction.index);
@@ -447,7 +451,7 @@ void core_restart(struct core_world *w, uint32_t node, raft_index applied)
     struct raft_boot boot = { .term = n->disk_term, .vote = n->disk_vote,
                               .base_index = base, .base_term = base == 0 ? 0 : n->log.at[base].term,
                               .last_index = n->log.last, .runs = runs, .n_runs = n_runs,
-                              .configs = configs };
+                              .configs = configs, .mark = n->disk_mark };
     /* What a node can know to be committed when it starts is durable on its own disk, too: its state
      * never gets ahead of its log. */
     boot.commit = core_known_committed(w, n, applied);
@@ -513,6 +517,7 @@ static void node_forget(struct core_node *n)
     n->timer_us = UINT64_MAX;
     n->disk_term = 0;
     n->disk_vote = 0;
+    n->disk_mark = n->sent_mark = (struct raft_position){ 0 };
     n->issued = n->durable = 0;
     n->state = 0;
     n->fetching = false;
@@ -528,7 +533,7 @@ void core_world_begin(struct core_world *w, uint64_t seed, uint64_t *coverage)
     w->random.state = seed;
     w->now_us = 1000000;
     w->coverage = coverage;
-    w->healed = false;
+    w->healed = w->calm = false;
     w->minority = w->gone = 0;
     w->wiped = UINT32_MAX;
     w->n_configs = 0;

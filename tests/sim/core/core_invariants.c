@@ -103,6 +103,8 @@ static uint32_t durable_copies(const struct core_world *w, raft_index index)
         copies |= (uint32_t)(w->node[i]->disk.last >= index &&
                              core_chain_at(w, &w->node[i]->disk, index) == w->committed_at[index].chain)
                   << i;
+    for (uint32_t i = 0; i < w->n; i++)
+        copies |= (uint32_t)core_has_mark(w->node[i], index, w->committed_in[index]) << i;
     return copies;
 }
 
@@ -141,6 +143,11 @@ static void check_progress(const struct core_world *w, const struct core_node *n
     for (uint32_t i = 0; i < members; i++) {
         const struct core_node *other = w->node[core_slot(progress[i].id)];
         raft_index match = progress[i].match;
+        if (other->config.witness) {
+            MUST(match == 0 || core_slot(other->id) == w->wiped || core_has_mark(other, match, n->update.term),
+                 "B15: %" PRIu64 " believes that %" PRIu64 " has the mark %" PRIu64, n->id, other->id, match);
+            continue;
+        }
         MUST(progress[i].next > match, "B18: next of %" PRIu64 " is not above match", other->id);
         MUST(progress[i].snapshot ? match < n->log.base : progress[i].next > n->log.base,
              "B52: %" PRIu64 " needs entry %" PRIu64 " of a log that begins after %" PRIu64, other->id,
@@ -185,6 +192,8 @@ void core_check_step(struct core_world *w, struct core_node *n, raft_term term, 
 void core_check_stored(struct core_world *w, const struct core_node *n, const struct core_write *write)
 {
     (void)w;
+    MUST(!(write->what & RAFT_SAVE_MARK) || !raft_is_before(write->mark, n->disk_mark),
+         "I27, rule 2: %" PRIu64 " stores a lower mark", n->id);
     if (!(write->what & RAFT_SAVE_VOTE))
         return;
     MUST(write->term >= n->disk_term, "I16: %" PRIu64 " stores a lower term", n->id);
@@ -216,7 +225,9 @@ void core_check_release(struct core_world *w, const struct core_node *n, const s
     if (msg->type == RAFT_VOTE_REPLY && msg->vote_reply.granted)
         check_vote(w, n, msg);
     raft_index match = msg->append_reply.match;
-    if (msg->type == RAFT_APPEND_REPLY && msg->append_reply.ok && n->disk_term == msg->term)
+    if (msg->type == RAFT_APPEND_REPLY && n->config.witness)
+        MUST(core_has_mark(n, match, msg->term), "I27, rule 2: %" PRIu64 " acknowledges a mark before it is on disk", n->id);
+    else if (msg->type == RAFT_APPEND_REPLY && msg->append_reply.ok && n->disk_term == msg->term)
         MUST(n->disk.last >= match && core_chain_at(w, &n->disk, match) == packet->chain,
              "I17: %" PRIu64 " acknowledges entry %" PRIu64 " before it is on disk", n->id, match);
 }

@@ -39,6 +39,7 @@ void core_wipe(struct core_world *w, uint32_t node)
     n->commit_seen = n->state = 0;
     n->disk_term = 0;
     n->disk_vote = 0;
+    n->disk_mark = (struct raft_position){ 0 };
     n->log.last = n->disk.last = n->log.base = n->disk.base = 0;
     memset(&n->log.at[0], 0, sizeof n->log.at[0]);
     memset(&n->disk.at[0], 0, sizeof n->disk.at[0]);
@@ -86,7 +87,7 @@ bool core_do_without_wiped(struct core_world *w)
         const struct raft_members *of[] = { core_config(w, n), core_config_at(w, n, &n->disk, n->disk.last),
                                             core_config_at(w, n, &n->log, n->update.commit) };
         /* Entries that only a learner has never spread: the cluster bootstraps again. */
-        if (i == w->wiped || !((core_all_voters(of[0]) | core_all_voters(of[2])) >> i & 1))
+        if (i == w->wiped || n->config.witness || !((core_all_voters(of[0]) | core_all_voters(of[2])) >> i & 1))
             continue;
         for (int k = 0; k < 3; k++) {
             if (of[k]->n == 0 || of[k]->bootstrapping || !lost_disk_is_recorded(w, of[k]))

@@ -112,6 +112,7 @@ struct core_entry core_config_entry(struct core_world *w, const struct core_node
     w->configs[w->n_configs++] = *after;
     w->coverage[CORE_BOOTSTRAPS] += before->bootstrapping;
     w->coverage[CORE_JOINT_ENTERED] += after->joint;
+    w->coverage[CORE_TWO_WITNESSES] += __builtin_popcount(core_all_voters(after) & w->options.witnesses) == 2;
     w->coverage[CORE_JOINT_LEFT] += before->joint;
     w->coverage[CORE_FINISHED_BY_ANOTHER] += before->joint && entry_at(w, &n->log, last)->term != u->term;
     w->coverage[CORE_LEARNER_CHANGES] += !before->joint && !after->joint;
@@ -128,7 +129,7 @@ static bool are_equal(const struct raft_members *a, const struct raft_members *b
     for (uint32_t i = 0; i < a->n; i++)
         if (a->at[i].id != b->at[i].id || a->at[i].voter != b->at[i].voter ||
             a->at[i].old_voter != b->at[i].old_voter || a->at[i].leaving != b->at[i].leaving ||
-            a->at[i].incarnation != b->at[i].incarnation)
+            a->at[i].incarnation != b->at[i].incarnation || a->at[i].witness != b->at[i].witness)
             return false;
     return true;
 }
@@ -183,7 +184,8 @@ static void set_state(const struct core_world *w, struct raft_members *m, const 
     memset(m, 0, sizeof *m);
     for (uint32_t i = 0; i < w->n; i++)
         if (state[i] != NOTHING)
-            m->at[m->n++] = (struct raft_member){ .id = i + 1, .voter = state[i] == VOTER };
+            m->at[m->n++] = (struct raft_member){ .id = i + 1, .voter = state[i] == VOTER,
+                                                  .witness = w->node[i]->config.witness };
 }
 
 /* Another configuration than `now` leads to: one member changes, or several, or one replaces
@@ -207,6 +209,11 @@ static bool draw_members(struct core_world *w, const struct raft_members *now, s
         }
     }
     set_state(w, m, state);
+    for (uint32_t i = 0; i < now->n && !raft_witnesses_are_valid(m); i++)
+        if (now->at[i].witness && now->at[i].voter) { /* the new witness replaces it */
+            state[core_slot(now->at[i].id)] = (uint8_t)sim_below(r, 2);
+            set_state(w, m, state);
+        }
     uint32_t voters = 0;
     for (uint32_t i = 0; i < m->n; i++)
         voters += m->at[i].voter;
@@ -236,7 +243,7 @@ bool core_draw_change(struct core_world *w, uint32_t leader, struct raft_members
 {
     const struct raft_members *now = core_config(w, w->node[leader]);
     return draw_members(w, now, members) && core_voters(members) != core_voters(now) &&
-           __builtin_popcount(core_voters(members)) <= RAFT_VOTERS_MAX;
+           __builtin_popcount(core_voters(members)) <= RAFT_VOTERS_MAX && raft_witnesses_are_valid(members);
 }
 
 /* A voter-to-be must have answered first, as a learner.  False: all have been asked already. */
@@ -246,7 +253,7 @@ bool core_introduce(struct core_world *w, uint32_t leader, const struct raft_mem
     uint32_t n = first.n;
     for (uint32_t i = 0; i < members->n; i++)
         if (members->at[i].voter && !core_is_member(&first, members->at[i].id))
-            first.at[first.n++] = (struct raft_member){ .id = members->at[i].id };
+            first.at[first.n++] = (struct raft_member){ .id = members->at[i].id, .witness = members->at[i].witness };
     if (first.n == n)
         return false;
     MUST(change_to(w, leader, &first) == RAFT_OK, "I13: a leader refuses learners");

@@ -83,6 +83,8 @@ static void draw_options(struct core_world *w)
     bool churn = sim_below(r, 2) == 0;
     o->change = churn ? 20 + sim_swarm(r, 400) : 0;
     o->spares = churn ? sim_below(r, 4) : 0;
+    if (w->seed >= SIM_WITNESS_SEED)
+        core_witness_options(w);
     w->machine = machine_draw(w->seed, false);
     uint32_t slowness = machine_slowness(&w->machine);
     w->coverage[CORE_SLOW_MACHINES] += slowness > 1;
@@ -122,13 +124,15 @@ static void start_nodes(struct core_world *w)
           config.pre_vote, config.check_quorum, config.batch_entries, config.window,
           (unsigned)config.heartbeat_ms, o->skewed_clocks);
     for (uint32_t i = 0; i < w->members.n; i++)
-        w->members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < o->voters };
+        w->members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < o->voters,
+                                                 .witness = !o->incarnations && o->witnesses >> i & 1 };
     for (uint32_t i = 0; i < w->n; i++) {
         struct core_node *n = w->node[i];
         n->base_members = w->members;
         if (i >= w->members.n && sim_below(r, 2) == 0)
             n->base_members.n = 0; /* it starts without a configuration */
         config.self = n->id;
+        config.witness = o->witnesses >> i & 1;
         config.incarnation = o->incarnations ? n->config.incarnation : 0;
         config.trace = n->config.trace;
         config.trace_arg = n->config.trace_arg;
@@ -448,6 +452,8 @@ static void draw_minority(struct core_world *w)
         w->minority |= 1u << sim_below(r, w->n);
     for (uint32_t i = 0; w->minority != 0 && i < w->n; i++) {
         const struct core_node *n = w->node[i];
+        if (n->config.witness)
+            continue;
         while (!has_majority(core_config_at(w, n, &n->disk, n->disk.last), ~w->minority) ||
                !has_majority(core_config(w, n), ~w->minority) ||
                !has_majority(core_config_at(w, n, &n->log, n->update.commit), ~w->minority))
@@ -512,8 +518,10 @@ static bool converged(const struct core_world *w)
         return false;
     for (uint32_t i = 0; i < w->n; i++) {
         const struct core_node *n = w->node[i];
-        if (is_healthy(w, i) && core_is_member(members, n->id) && (n->update.term != l->update.term || n->update.leader != l->id ||
-                              n->update.commit != l->log.last || n->disk.last != l->log.last))
+        bool has_all = n->config.witness ? core_has_mark(n, raft_last_noop(l->raft), l->update.term)
+                                         : n->update.commit == l->log.last && n->disk.last == l->log.last;
+        if (is_healthy(w, i) && core_is_member(members, n->id) &&
+            (n->update.term != l->update.term || n->update.leader != l->id || !has_all))
             return false;
     }
     return true;
@@ -524,7 +532,7 @@ static uint64_t catch_up_us(const struct core_world *w)
 {
     raft_index least = UINT64_MAX, most = 0;
     for (uint32_t i = 0; i < w->n; i++) {
-        if (!is_healthy(w, i))
+        if (!is_healthy(w, i) || w->node[i]->config.witness)
             continue;
         least = w->node[i]->update.commit < least ? w->node[i]->update.commit : least;
         most = w->node[i]->log.last > most ? w->node[i]->log.last : most;
@@ -561,20 +569,26 @@ static void restart_minority(struct core_world *w)
     w->minority = 0;
 }
 
-static void must_converge(struct core_world *w, const char *when)
+/* False: the only copy of a marked entry was on the lost disk. */
+static bool must_converge(struct core_world *w, const char *when)
 {
     uint64_t allowed_us = timeouts_us(w, LIVENESS_TIMEOUTS) + catch_up_us(w), end;
     if (w->options.change > 0 && !w->node[0]->config.pre_vote)
         allowed_us += 2 * timeouts_us(w, LIVENESS_TIMEOUTS); /* a removed node raises terms until there is a leader */
     end = w->now_us + allowed_us;
     while (!converged(w)) {
-        if (w->now_us >= end && waits_for_the_minority(w)) {
+        bool is_refused = w->now_us >= end && core_waits_for_marked_entry(w);
+        w->coverage[CORE_MARK_WAITS] += is_refused;
+        if (is_refused && w->minority == 0 && w->wiped < w->n)
+            return false;
+        if (w->now_us >= end && (waits_for_the_minority(w) || (is_refused && w->minority != 0))) {
             restart_minority(w);
-            end = w->now_us + allowed_us;
+            end = w->now_us + allowed_us + catch_up_us(w);
         }
         MUST(w->now_us < end, "I13: not converged within ten election timeouts %s", when);
         run_next_event(w);
     }
+    return true;
 }
 
 static void pass(struct core_world *w, uint64_t us)
@@ -694,6 +708,36 @@ static void must_stay_led(struct core_world *w)
          "B10: a leader was deposed by a non-member");
 }
 
+/* While all keep up the witness is idle, and any minority may fail, even during a write (I27). */
+static void must_fail_over(struct core_world *w)
+{
+    uint32_t voters = core_voters(core_config(w, w->node[core_leader(w)]));
+    uint32_t witnesses = voters & w->options.witnesses, spare = (uint32_t)(__builtin_popcount(voters) - 1) / 2;
+    if (witnesses == 0 || spare == 0 || voters & w->gone || w->machine.hiccups > 0)
+        return;
+    const struct core_node *witness = w->node[__builtin_ctz(witnesses)];
+    pass(w, timeouts_us(w, 1));
+    raft_ticket writes = witness->issued;
+    w->calm = true;
+    must_serve(w);
+    must_serve(w);
+    MUST(witness->issued <= writes + 1 + (w->now_us - w->healed_us) / 1000 / RAFT_MARK_SAVE_MS,
+         "I27, rule 5: the witness writes more than once a minute");
+    core_check_old_copy(w, witness);
+    core_propose(w, core_leader(w), 1);
+    pass(w, sim_below(&w->random, 5000 + machine_commit_us(&w->machine)));
+    w->calm = false;
+    for (uint32_t leader = core_leader(w); spare > 0; spare--) {
+        uint32_t i = sim_below(&w->random, 2) == 0 ? leader : sim_below(&w->random, w->n);
+        w->gone |= 1u << i;
+        if (w->node[i]->up)
+            core_crash(w, i, 0);
+    }
+    MUST(must_converge(w, "after a failure with a witness"), "I27: no node can take over");
+    must_serve(w);
+    w->coverage[CORE_FAILOVERS]++;
+}
+
 /* At the end, since the oracle cannot hold such terms: one member sends the highest term. */
 static void must_keep_terms(struct core_world *w)
 {
@@ -728,13 +772,15 @@ void core_run_seed(uint64_t seed, uint64_t *coverage)
     if (!core_do_without_wiped(w))
         return; /* too many configurations need it: its data is safe, but there is no leader */
     heal(w);
-    must_converge(w, "after healing");
+    if (!must_converge(w, "after healing"))
+        return;
     retire(w);
     must_serve(w);
     must_change(w);
     must_stay_led(w);
     must_serve_without_a_link(w);
     return_minority(w);
+    must_fail_over(w);
     core_check_end(w);
     must_keep_terms(w);
 }

@@ -124,7 +124,7 @@ void core_open(struct core_world *w, uint32_t to, uint32_t boot_id, uint32_t fro
 {
     struct core_node *n = w->node[to], *source = w->node[from];
     struct sim_random *r = &w->random;
-    if (n->boot_id != boot_id)
+    if (n->boot_id != boot_id || n->config.witness)
         return;
     uint32_t i = transfer_new(w);
     raft_index least = source->log.base, most = source->update.commit;

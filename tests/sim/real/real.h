@@ -47,6 +47,7 @@ struct real_outgoing { /* frames of one turn to one peer on one lane */
 struct real_node {
     struct network network; /* first: the ops find the node by it */
     uint32_t self;
+    uint8_t priority;
     struct sim_clock clock;
     struct memory_disk *disk;
     struct identity identity;
@@ -87,6 +88,7 @@ struct real_node {
 /* Drawn from the seed.  Chances in per mille, times in microseconds. */
 struct real_options {
     uint32_t n, keys, clients;
+    uint32_t witnesses;    /* a set of bits */
     uint32_t first, churn; /* nodes that begin the cluster; mean us between changes, or 0 */
     uint32_t loss, duplicate, late, unreachable;
     uint32_t stops;        /* a process stops just as a message comes, which then waits in its socket */
@@ -237,6 +239,9 @@ enum real_counter {
     REAL_RESENT,
     REAL_LOCKS_TAKEN,
     REAL_SLOW_MACHINES,
+    REAL_MARKS,
+    REAL_TWO_WITNESSES,
+    REAL_FAILOVERS,
     REAL_COUNTERS
 };
 
@@ -277,6 +282,7 @@ struct real_world {
     struct real_node node[SIM_NODES_MAX];
     struct node_peer peers[MEMBERS_MAX];
     bool healed;
+    bool calm; /* all voters keep up, so no witness may be in use */
     uint64_t healed_us, old_order, longest_timeout_us;
     uint64_t longest_transfer_us; /* of a snapshot after healing, at its limited rate */
     uint32_t minority; /* healed: nodes that stay down */
@@ -295,6 +301,7 @@ struct real_world {
     raft_term led; /* the highest term that has had a leader */
     raft_id vote_of[REAL_TERMS_MAX][SIM_NODES_MAX];
     raft_index committed;
+    struct raft_position mark; /* the highest that a witness was sent */
     struct {
         uint64_t hash;
         raft_term term, committed_in;
@@ -373,6 +380,7 @@ void real_clients_start(struct real_world *w);
 void real_client_next(struct real_world *w, uint32_t client);
 void real_client_gives_up(struct real_world *w, uint32_t client, uint64_t call);
 void real_node_lost(struct real_world *w, uint32_t node); /* its results reach no client */
+void real_clients_read_all(struct real_world *w);
 void real_clients_check(struct real_world *w);
 void real_clients_end(struct real_world *w);
 /* Reads the latest value of the step's key into the step; the value is kept in `text`. */
@@ -405,6 +413,18 @@ bool real_members_settled(const struct real_world *w);
 bool real_can_do_without(const struct real_world *w);
 /* has[i]: node i has it. */
 bool real_has_majority(const struct real_world *w, const struct node *node, const bool *has);
+
+/* ---- real_witness.c */
+static inline bool real_is_witness(const struct real_world *w, uint32_t i)
+{
+    return w->options.witnesses >> i & 1;
+}
+void real_witness_options(struct real_world *w);
+bool real_has_mark(const struct real_node *m, raft_index index, raft_term term); /* or a later one */
+void real_witness_check_frame(struct real_world *w, const struct node *sender, const struct frame *frame);
+/* Only nodes that are down or damaged have the entry of the highest mark. */
+bool real_waits_for_marked_entry(const struct real_world *w);
+void real_must_fail_over(struct real_world *w, uint64_t patience_us, void (*must_write)(struct real_world *));
 
 /* ---- real_auth.c */
 void real_auth_begin(struct real_world *w);

@@ -486,7 +486,7 @@ static void last_done(struct op *op)
 
 bool real_write_one(struct real_world *w, uint32_t node, bool *flag)
 {
-    if (!real_is_up(w, node))
+    if (!real_is_up(w, node) || real_is_witness(w, node))
         return false;
     struct kv_op kv = { .type = KV_SET, .key = slice_text("last"), .value = slice_text("write") };
     struct last_write *last = memory_new(sizeof *last);
@@ -498,6 +498,25 @@ bool real_write_one(struct real_world *w, uint32_t node, bool *flag)
     node_submit(w->node[node].node, &last->op);
     real_turn(w, node);
     return true;
+}
+
+/* What the cluster holds in the end belongs to the history: no acknowledged write is missing (I7). */
+void real_clients_read_all(struct real_world *w)
+{
+    uint32_t i = 0;
+    while (!real_is_up(w, i) || w->node[i].corrupted || !real_is_member(w, i) || w->node[i].applied != w->committed)
+        i++;
+    struct statemachine *sm = w->node[i].node->sm;
+    for (uint32_t key = 0; key < w->options.keys; key++) {
+        char text[32] = "";
+        struct linear_step step = { .kind = LINEAR_GET, .key = w->key[key], .revision = LINEAR_NOT_KNOWN,
+                                    .version = LINEAR_NOT_KNOWN };
+        struct linear_op op = { .process = 99, .call = ++w->sequence, .n = 1, .steps = &step };
+        op.end = ++w->sequence;
+        enum err err = real_get(sm, &step, text);
+        MUST(err == OK || err == ERR_KEY_NOT_FOUND, "the state cannot be read");
+        linear_add(w->history, &op);
+    }
 }
 
 void real_clients_check(struct real_world *w)

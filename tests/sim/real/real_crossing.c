@@ -6,6 +6,7 @@
  * from the rows, so a new row needs no list of expected results. */
 #include "src/node/health/member_health.h"
 #include "src/node/health/space.h"
+#include "src/node/peers.h"
 #include "tests/sim/real/real.h"
 #include "tests/support/memory_faults.h"
 
@@ -29,6 +30,7 @@ enum part { NOBODY, LEADER, VOTER, VICTIM, LEARNER, JOINER, PARTS };
 struct shape {
     const char *name;
     uint32_t voters, victim;
+    uint32_t witnesses; /* a set of nodes */
 };
 
 struct fault {
@@ -167,7 +169,13 @@ static bool has_majority_without(uint32_t set, uint32_t lost)
 /* The healthy nodes that could take over. */
 static uint32_t successors(void)
 {
-    return first_voters() & ~the.faulty & ~set_of(LEADER);
+    return first_voters() & ~the.faulty & ~set_of(LEADER) & ~the.shape->witnesses;
+}
+
+/* The victim can still lead, and no other voter can. */
+static bool is_last_resort(void)
+{
+    return the.shape->witnesses != 0 && successors() == 0 && the.fault->verdict <= HEALTH_BEHIND;
 }
 
 static bool successor_leads(void)
@@ -252,6 +260,21 @@ static void defragment(uint32_t i)
 static void skew_clock(uint32_t i)
 {
     w->node[i].wall_skew_ms = 5000;
+}
+
+/* The victim has the highest priority, and this node the lowest. */
+static void prefer_others(uint32_t i)
+{
+    for (uint32_t k = 0; k < w->options.n; k++) {
+        w->node[k].priority = k == i ? 0 : k == the.node[VICTIM] ? 2 : 1;
+        struct node *node = w->node[k].node;
+        if (node == NULL)
+            continue;
+        node->config.leader_priority = w->node[k].priority;
+        node->pinned_term = 0; /* by the transfer in form_cluster() */
+        for (uint32_t p = 0; p < node->n_peers; p++)
+            node->peers[p].pinned_term = 0;
+    }
 }
 
 static void recover(uint32_t i)
@@ -355,7 +378,10 @@ static void hang_all(void)
 {
     for (uint32_t i = 0; i < w->options.n; i++)
         hang(i);
-    must_not_yield();
+    if (is_last_resort() && the.fault->verdict == HEALTH_BEHIND)
+        must_stay_and_serve(); /* it and the witness have no write that could show the hang */
+    else
+        must_not_yield();
 }
 
 /* The others have stored the last entry and look healthy.  Each that is asked to campaign falls
@@ -373,10 +399,13 @@ static void hang_leader_then_all(void)
 /* ---- the cases */
 
 static const struct shape SHAPES[] = {
-    { "one of 3 voters", 3, 1 },
-    { "one of 5 voters", 5, 1 },
-    { "the learner of 1 voter", 1, 1 },
-    { "the learner of 2 voters", 2, 2 },
+    { "one of 3 voters", 3, 1, 0 },
+    { "one of 5 voters", 5, 1, 0 },
+    { "the learner of 1 voter", 1, 1, 0 },
+    { "the learner of 2 voters", 2, 2, 0 },
+    { "one of 2 voters with a witness", 3, 1, BIT(2) },
+    { "one of 4 voters with a witness", 5, 1, BIT(2) },
+    { "the witness of 2 voters", 3, 1, BIT(1) },
 };
 
 static const struct fault FAULTS[] = {
@@ -411,6 +440,7 @@ static const struct action ACTIONS[] = {
     { "the leader is full", give_reason, .inject = fill, LARGE_BYTES, .needs_others = true },
     { "the leader defragments", give_reason, .inject = defragment, .write_bytes = 1000 },
     { "the leader is degraded", give_reason, .inject = skew_clock, .needs_others = true },
+    { "the others have priority", give_reason, .inject = prefer_others },
     { "all disks hang", .run = hang_all },
     { "all disks hang, the leader's first", .run = hang_leader_then_all },
 };
@@ -432,11 +462,19 @@ static void select_case(uint64_t number)
     TRACE("%s", the.name);
 }
 
+/* A witness has no state, and writes nothing by which a hung disk could show. */
+static bool is_possible(void)
+{
+    return !(set_of(VICTIM) & the.shape->witnesses) || the.fault->verdict == HEALTH_OK ||
+           the.fault->verdict == HEALTH_DOWN;
+}
+
 static void start_nodes(void)
 {
     w->options = (struct real_options){
         .n = the.shape->voters + 2,
         .first = the.shape->voters,
+        .witnesses = the.shape->witnesses,
         .churn = 1, /* the invariants must expect changes */
         .election_min_ms = 200,
         .election_max_ms = 400,
@@ -479,8 +517,10 @@ static void form_cluster(void)
 void real_crossing_run(uint64_t seed, uint64_t *coverage)
 {
     w = real_world();
-    real_begin(w, seed, coverage);
     select_case(seed - 1);
+    if (!is_possible())
+        return;
+    real_begin(w, seed, coverage);
     start_nodes();
     form_cluster();
     if (the.fault->inject != NULL) {
@@ -491,7 +531,7 @@ void real_crossing_run(uint64_t seed, uint64_t *coverage)
           "the leader sees the fault");
     TRACE("%10" PRIu64 "  %s", w->now_us, the.action->name);
     the.action->run();
-    EXPECT(the.fault->verdict == HEALTH_OK || !(the.targets & the.faulty),
+    EXPECT(the.fault->verdict == HEALTH_OK || is_last_resort() || !(the.targets & the.faulty),
            "the leader prefers a healthy successor");
     TRACE("%10" PRIu64 "  healed", w->now_us);
     for (uint32_t i = 0; i < w->options.n; i++)

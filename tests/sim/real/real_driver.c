@@ -296,6 +296,7 @@ static struct node_config config_of(struct real_world *w, uint32_t i)
     uint32_t times = sim_between(&w->random, 1, o->timeouts); /* as when the flag is being changed */
     struct node_config config = { .identity = w->node[i].identity,
                                   .n_members = o->first,
+                                  .leader_priority = w->node[i].priority,
                                   .bootstraps = i < o->first,
                                   .election_min_ms = times * o->election_min_ms,
                                   .election_max_ms = times * o->election_max_ms,
@@ -408,7 +409,7 @@ void real_crash(struct real_world *w, uint32_t i, size_t kept_log, size_t kept_s
 static void new_disk(struct real_world *w, uint32_t i)
 {
     struct real_node *m = &w->node[i];
-    struct identity identity = { .id = w->peers[i].id };
+    struct identity identity = { .id = w->peers[i].id, .witness = real_is_witness(w, i) };
     raft_id ids[SIM_NODES_MAX];
     for (uint32_t k = 0; k < w->options.first; k++)
         ids[k] = w->peers[k].id;

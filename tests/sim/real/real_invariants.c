@@ -54,7 +54,7 @@ static bool is_safe(struct real_world *w, const struct node *node, raft_index in
     bool has[SIM_NODES_MAX];
     for (uint32_t i = 0; i < w->options.n; i++) {
         const struct blob *bytes = memory_log_at(&w->node[i].disk->log, index);
-        has[i] = index <= w->node[i].disk->log.base ||
+        has[i] = index <= w->node[i].disk->log.base || real_has_mark(&w->node[i], index, node->term) ||
                  (bytes != NULL && checksum(1, blob_slice(bytes)) == w->entry[index].hash);
         copies += has[i];
     }
@@ -286,7 +286,9 @@ static bool is_stored(void *arg, raft_index index, struct slice record)
 static void check_acknowledgement(struct real_node *m, const struct raft_msg *msg)
 {
     raft_index match = msg->append_reply.match;
-    if (!msg->append_reply.ok || match == 0 || m->disk->term != msg->term)
+    MUST(!m->identity.witness || real_has_mark(m, match, msg->term),
+         "I27, rule 2: n%u acknowledges a mark before it is on disk", m->self + 1);
+    if (!msg->append_reply.ok || match == 0 || m->identity.witness || m->disk->term != msg->term)
         return;
     const struct blob *stored = memory_log_at(&m->disk->log, match);
     if (match <= m->disk->log.base)
@@ -338,6 +340,8 @@ static void trace_frame(const struct real_world *w, uint32_t from, uint32_t to, 
     else if (msg->type == RAFT_APPEND)
         TRACE("            n%u -> n%u append term=%" PRIu64 " prev=%" PRIu64 " n=%u commit=%" PRIu64, from + 1,
               to + 1, msg->term, msg->append.prev, msg->append.n, msg->append.commit);
+    else if (msg->type == RAFT_MARK)
+        TRACE("            n%u -> n%u mark term=%" PRIu64 " index=%" PRIu64, from + 1, to + 1, msg->term, msg->mark.index);
     else if (msg->type == RAFT_APPEND_REPLY)
         TRACE("            n%u -> n%u append-reply term=%" PRIu64 " ok=%d match=%" PRIu64, from + 1, to + 1,
               msg->term, msg->append_reply.ok, msg->append_reply.match);
@@ -355,6 +359,8 @@ void real_check_frame(struct real_world *w, uint32_t from, uint32_t to, const st
          from + 1);
     if (sim_trace_file != NULL)
         trace_frame(w, from, to, &decoded);
+    if (real_is_witness(w, to))
+        real_witness_check_frame(w, w->node[from].node, &decoded);
     if (decoded.type == FRAME_REPORT)
         real_space_promised(from, decoded.report.space.window);
     if (decoded.type == FRAME_RAFT && w->node[from].node != NULL)
@@ -418,7 +424,7 @@ void real_check_converged(struct real_world *w)
 {
     for (uint32_t i = 0; i < w->options.n; i++) {
         struct real_node *m = &w->node[i];
-        if (m->node == NULL || m->corrupted || !real_is_member(w, i))
+        if (m->node == NULL || m->corrupted || !real_is_member(w, i) || real_is_witness(w, i))
             continue;
         MUST(m->applied == w->committed, "I13: n%u has applied %" PRIu64 " of %" PRIu64, i + 1, m->applied,
              w->committed);

@@ -122,6 +122,17 @@ static void vary_change(struct real_world *w, const struct configuration *now,
     request->replaces_learner = change->type == MEMBER_REPLACE && !old->voter;
 }
 
+/* A witness that joins must replace the one that is there. */
+static void set_kind(struct real_world *w, struct member_change *change)
+{
+    const struct configuration *now = leaders(w);
+    for (uint32_t i = 0; i < w->options.n && (change->type == MEMBER_ADD || change->type == MEMBER_REPLACE); i++)
+        change->witness |= real_is_witness(w, i) && strcmp(change->raft_addr, w->peers[i].raft_addr) == 0;
+    for (uint32_t k = 0; change->witness && change->type == MEMBER_REPLACE && now != NULL && k < now->members.n; k++)
+        if (now->members.at[k].witness && sim_below(&w->random, 4) != 0)
+            change->id = now->members.at[k].id;
+}
+
 /* The nodes without a vote stall until the same moment, so that several catch up together. */
 static void stall_learners(struct real_world *w, const struct node *leader)
 {
@@ -178,6 +189,7 @@ void real_members_change(struct real_world *w)
         change_request->change.type = MEMBER_REPLACE; /* a removed node never returns */
     if (varies)
         vary_change(w, leaders(w), change_request);
+    set_kind(w, &change_request->change);
     ask(w, at, change_request, sim_between(&w->random, 50, 3000));
 }
 
@@ -230,7 +242,7 @@ bool real_can_do_without(const struct real_world *w)
         const struct raft_members *last = &w->node[i].members; /* no other node may know them */
         if (w->node[i].repairable && (!majority(w, last, false, has) || !majority(w, last, true, has)))
             return false;
-        for (uint32_t k = 0; node != NULL && k < node->configs->n; k++) {
+        for (uint32_t k = 0; node != NULL && !real_is_witness(w, i) && k < node->configs->n; k++) {
             const struct raft_members *members = &node->configs->at[k].configuration.members;
             if (!majority(w, members, false, has) || !majority(w, members, true, has))
                 return false;

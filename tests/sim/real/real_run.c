@@ -117,6 +117,8 @@ static void draw_options(struct real_world *w)
     if (o->lease_stress && sim_below(r, 2) == 0)
         stress_promises(o, r);
     real_members_options(w);
+    if (w->seed >= SIM_WITNESS_SEED)
+        real_witness_options(w);
     real_store_options(w);
     o->txns = w->seed % 3 == 2; /* not drawn: the other runs stay what they were */
     o->watches = w->seed % 5 == 3; /* the same */
@@ -538,6 +540,8 @@ static void heal(struct real_world *w)
         if (!w->node[i].gone)
             real_restart(w, i);
     take_minority_down(w);
+    if (real_waits_for_marked_entry(w))
+        w->minority = 0;
     restart_stale_leaders(w);
     real_snapshot_heal(w);
     real_store_heal(w);
@@ -557,7 +561,7 @@ static void heal(struct real_world *w)
 
 static bool is_healthy(const struct real_world *w, uint32_t i)
 {
-    return real_is_up(w, i) && !w->node[i].corrupted;
+    return real_is_up(w, i) && !w->node[i].corrupted && !real_is_witness(w, i);
 }
 
 static bool converged(const struct real_world *w)
@@ -741,25 +745,6 @@ static void must_keep_leader(struct real_world *w)
     }
 }
 
-/* What the cluster holds in the end belongs to the history: no acknowledged write is missing (I7). */
-static void read_all(struct real_world *w)
-{
-    uint32_t i = 0;
-    while (!is_healthy(w, i) || !real_is_member(w, i) || w->node[i].applied != w->committed)
-        i++;
-    struct statemachine *sm = w->node[i].node->sm;
-    for (uint32_t key = 0; key < w->options.keys; key++) {
-        char text[32] = "";
-        struct linear_step step = { .kind = LINEAR_GET, .key = w->key[key], .revision = LINEAR_NOT_KNOWN,
-                                    .version = LINEAR_NOT_KNOWN };
-        struct linear_op op = { .process = 99, .call = ++w->sequence, .n = 1, .steps = &step };
-        op.end = ++w->sequence;
-        enum err err = real_get(sm, &step, text);
-        MUST(err == OK || err == ERR_KEY_NOT_FOUND, "the state cannot be read");
-        linear_add(w->history, &op);
-    }
-}
-
 void real_run_seed(uint64_t seed, uint64_t *coverage)
 {
     struct real_world *w = real_world();
@@ -772,7 +757,7 @@ void real_run_seed(uint64_t seed, uint64_t *coverage)
     for (uint64_t end = w->now_us + 1000 * (uint64_t)w->options.safety_ms; w->now_us < end;)
         real_run_event(w);
     heal(w);
-    if (real_can_do_without(w)) {
+    if (real_can_do_without(w) && !real_waits_for_marked_entry(w)) {
         if (w->options.small_disks)
             must_empty(w);
         must_write(w);
@@ -780,12 +765,13 @@ void real_run_seed(uint64_t seed, uint64_t *coverage)
         return_minority(w);
         must_end_leases(w);
         must_keep_leader(w);
+        real_must_fail_over(w, deadline_us(w) + 3000000, must_write);
         if (w->options.small_disks)
             must_refill(w);
         must_converge(w, "in the end");
         real_check_converged(w);
-        read_all(w);
-    } else { /* a change that needs the lost disk is under way: nobody leads, nothing is lost */
+        real_clients_read_all(w);
+    } else { /* a change or a witness needs the lost disk: nobody leads, and no old state is served */
         for (uint64_t end = w->now_us + 5 * deadline_us(w) + 2500 * (uint64_t)w->options.timeout_ms;
              w->now_us < end && w->heap.n > 0;) /* all members may be lost */
             real_run_event(w);

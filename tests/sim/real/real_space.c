@@ -244,7 +244,7 @@ void real_space_turn(struct real_world *w, uint32_t i)
     real_space_promised(i, sample->report.window);
     if (!statemachine_is_applying(sm) && !mutant("applied-differently"))
         check_account(w, i);
-    if (!w->options.small_disks)
+    if (!w->options.small_disks || real_is_witness(w, i))
         return;
     if (all.stalled[i] != space_is_stalled(m->node)) {
         all.stalled[i] = !all.stalled[i];
