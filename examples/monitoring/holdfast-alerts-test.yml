@@ -9,7 +9,15 @@ tests:
       - { series: 'holdfast_member_silence_seconds{job="holdfast",instance="a",member="c"}', values: "0x2 60x26" }
       - { series: 'holdfast_alarm{job="holdfast",instance="a",alarm="no_space"}', values: "0x4 1x24" }
       - { series: 'holdfast_space_low{job="holdfast",instance="a"}', values: "1x28" }
+      - { series: 'holdfast_fewer_copies_seconds{job="holdfast",instance="a"}', values: "0+15x28" }
     alert_rule_test:
+      - { eval_time: 1m, alertname: HoldfastFewerCopies, exp_alerts: [] }
+      - eval_time: 2m
+        alertname: HoldfastFewerCopies
+        exp_alerts:
+          - exp_labels: { severity: critical, job: holdfast }
+            exp_annotations:
+              summary: "The witness has stood in for a node for 2m 0s: new writes have fewer copies, and no other node may fail."
       - { eval_time: 1m, alertname: HoldfastNoLeader, exp_alerts: [] }
       - eval_time: 4m
         alertname: HoldfastNoLeader

@@ -20,6 +20,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The leader does not hear member {{ $labels.member }}: one redundant copy less."
+      - alert: HoldfastFewerCopies
+        expr: max by (job) (holdfast_fewer_copies_seconds) > 60
+        labels: { severity: critical }
+        annotations:
+          summary: "The witness has stood in for a node for {{ $value | humanizeDuration }}: new writes have fewer copies, and no other node may fail."
       - alert: HoldfastFrequentElections
         expr: increase(holdfast_leader_changes_total[15m]) > 3
         labels: { severity: warning }

@@ -271,7 +271,7 @@ struct holdfast_op_result {
 struct holdfast_member {
     const char *id;        /* 64 bits, as the node writes them */
     const char *name;      /* human-readable; "" if not announced */
-    const char *role;      /* leader, voter, learner */
+    const char *role;      /* leader, voter, witness, learner */
     const char *raft_addr; /* host:port */
     const char *http_addr; /* "" if not announced */
     bool leader;

@@ -543,7 +543,8 @@ void call_fail_op(struct call *call)
     if (op->err == ERR_NO_SPACE)
         call_explain_no_space(call, &problem);
     if (op->err == ERR_NO_LEADER && call->node.refused_by_mark != 0)
-        problem_set(&problem, op->err, "start that node; if its disk is lost, see holdfast doctor",
+        problem_set(&problem, op->err,
+                    "start or reconnect that node; if its disk is lost, see holdfast doctor",
                     "there is no leader: this node waits for %s, which has writes that it lacks",
                     call->node.waits_for);
     if (op->err == ERR_NO_LEADER && call->parameters.consistency == CONSISTENCY_STALE &&

@@ -57,15 +57,16 @@ void result_save(struct result *result, struct result *before)
     result->public.attempts = before->public.attempts;
 }
 
-static bool has_response(const struct holdfast_result *r)
+/* A witness's refusal says less than another node's error, and more than no response. */
+static int information(const struct holdfast_result *r)
 {
-    return r->code[0] != '\0';
+    return r->code[0] == '\0' ? 0 : strcmp(r->code, "witness") == 0 ? 1 : 2;
 }
 
 void result_prefer_response(struct result *result, struct result *before)
 {
     struct holdfast_result *r = &result->public;
-    if (has_response(&before->public) && !has_response(r) && r->error != HOLDFAST_OK &&
+    if (information(&before->public) > information(r) && r->error != HOLDFAST_OK &&
         r->outcome == HOLDFAST_NOT_APPLIED && !result->failed) {
         struct result newer = *result;
         before->public.attempts = r->attempts;

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* As server_stored_peers. */
+/* As server_stored_peers; if none are known, those of the flags. */
 static void list_others(const struct process *process, const char *path, char out[PEER_LIST_MAX])
 {
     struct node_member members[MEMBERS_MAX];
@@ -24,6 +24,13 @@ static void list_others(const struct process *process, const char *path, char ou
     }
     if (process->node == NULL)
         server_stored_peers(path, out);
+    const struct options *options = &process->options;
+    const struct address_list *given = options->peers.n > 0 ? &options->peers : &options->join;
+    if (given->n == 0 || (out[0] != '\0' && strcmp(out, "ADDRESS") != 0))
+        return;
+    out[0] = '\0';
+    for (uint32_t i = 0; i < given->n; i++)
+        text_append(out, PEER_LIST_MAX, ",", given->at[i]);
 }
 
 /* Takes `before`, the command that prepares the directory, or NULL.  `entry`: "join" or "peers". */

@@ -27,7 +27,8 @@ static void report_refusal(struct report *report, const struct observed_node *no
 {
     problem(
         report, node->name,
-        "start that node; only if its disk is lost for good, stop this one and run holdfast "
+        "start or reconnect that node; only if its disk is lost for good, stop this one and run "
+        "holdfast "
         "recover with its flags, which gives those writes up",
         "waits for %s, which has writes that it lacks: the witness refuses it until it has them",
         node->waits_for);
@@ -54,7 +55,7 @@ void doctor_check_witness(struct report *report, const struct observed_cluster *
             continue;
         if (strcmp(node->state, "leader") == 0)
             check_copies(report, node);
-        else if (node->waits_for[0] != '\0')
+        else if (node->waits_for[0] != '\0' && !cluster->from_leader)
             report_refusal(report, node);
     }
 }

@@ -138,6 +138,12 @@ class DemoTest(unittest.TestCase):
         directory = re.search(r"their data is in (\S+)", ran.stdout).group(1)
         self.assertFalse(os.path.exists(directory), "a directory of its own is removed")
 
+    def test_the_tour_works_with_a_witness(self):
+        ran = subprocess.run([PROGRAM, "demo", "--tour", "--witness"], capture_output=True, text=True,
+                             timeout=120 * PATIENCE, check=False, env={**os.environ, **STABLE_LEADER})
+        self.assertEqual(ran.returncode, 0, ran.stdout + ran.stderr)
+        self.assertNotIn("node3: all", ran.stdout)
+
     def test_killed_nodes_are_restarted(self):
         with Demo() as demo:
             nodes = demo.nodes()
