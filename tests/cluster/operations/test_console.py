@@ -13,6 +13,7 @@ from support import ram_disk
 from support.browser import Browser
 from support.cluster import STABLE_LEADER, Cluster, SharedCluster, ask, env_int, main, metrics, series, wait_for
 from support.commands import run
+from support.witness import wait_redundant
 
 KEYS = env_int("HOLDFAST_CONSOLE_KEYS", 6000)
 LARGE_LINES = 255 if KEYS >= 1_000_000 else 9
@@ -404,6 +405,16 @@ class Members(Page):
             with cluster.wait_ready(60).client() as db:
                 db.put("written-after-the-restart", "1")
             self.see("#list", "written-after-the-restart")
+
+
+class Witness(Page):
+    def test_the_witness_and_missing_copies_are_shown(self):
+        with Cluster(2, witness=True, environment=STABLE_LEADER) as cluster:
+            leader, follower = wait_redundant(cluster)
+            browser.open(f"{leader.url}/ui#/cluster")
+            self.see("#members", "witness")
+            follower.kill()
+            self.see("body", "New writes have fewer copies", f"Able to lead: {leader.name}.")
 
 
 class Tokens(Page):
