@@ -23,7 +23,7 @@ struct status_table {
     cJSON *rows;                        /* for people */
     char seen[HOLDFAST_NODES_MAX][32];  /* ids of the nodes that are listed */
     size_t n_seen;
-    cJSON *waiting_for; /* of a node whose new cluster has not started; or NULL */
+    cJSON *waiting_for;   /* of a node whose new cluster has not started; or NULL */
     bool witness_refused; /* it runs, but cannot verify the credential */
     unsigned answered, written;
 };

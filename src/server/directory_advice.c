@@ -32,6 +32,11 @@ void server_print_word(FILE *out, const char *word)
 
 /* ---- commands */
 
+void server_data_path(const struct options *options, char *out, size_t size)
+{
+    snprintf(out, size, "%s/%s", options->data_dir, options->id);
+}
+
 void server_aside_path(const char *path, char out[ASIDE_PATH_MAX])
 {
     snprintf(out, ASIDE_PATH_MAX, "%s.old", path);

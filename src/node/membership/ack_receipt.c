@@ -13,7 +13,7 @@ static const char ROW[] = "receipt_key";
 
 struct receipts {
     unsigned char key[RECEIPT_KEY_SIZE];
-    bool ready; /* the key is durable */
+    bool ready;                   /* the key is durable */
     struct raft_position highest; /* stored at the start, or acknowledged since */
 };
 

@@ -53,11 +53,6 @@ static bool ids_differ(const struct node_config *config, char *why)
     return true;
 }
 
-void server_data_path(const struct options *options, char *out, size_t size)
-{
-    snprintf(out, size, "%s/%s", options->data_dir, options->id);
-}
-
 void server_live_settings(const struct options *options, struct node_config *config)
 {
     config->linger_ms = (uint32_t)options->linger_ms;
