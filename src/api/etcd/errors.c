@@ -29,6 +29,7 @@ struct rpc_error error_of(enum err err, const char *message)
     if (known[err].text != NULL)
         return known[err];
     return (struct rpc_error){ err == ERR_NO_ROUTE   ? GRPC_UNIMPLEMENTED
+                               : err == ERR_WITNESS  ? GRPC_UNAVAILABLE
                                : err >= ERR_INTERNAL ? GRPC_INTERNAL
                                                      : GRPC_INVALID_ARGUMENT,
                                message != NULL ? message : err_text(err) };
