@@ -715,6 +715,8 @@ static void must_fail_over(struct core_world *w)
     uint32_t witnesses = voters & w->options.witnesses, spare = (uint32_t)(__builtin_popcount(voters) - 1) / 2;
     if (witnesses == 0 || spare == 0 || voters & w->gone || w->machine.hiccups > 0)
         return;
+    if (!w->node[0]->config.pre_vote && !w->node[0]->config.check_quorum && w->gone != 0)
+        return; /* a removed node may have returned with the minority, and disrupts: see retire() */
     const struct core_node *witness = w->node[__builtin_ctz(witnesses)];
     pass(w, timeouts_us(w, 1));
     raft_ticket writes = witness->issued;

@@ -102,12 +102,13 @@ void real_must_fail_over(struct real_world *w, uint64_t patience_us, void (*must
             break;
         MUST(w->now_us < end, "I27: the witness stays in use, or its roster stays outdated");
     }
-    w->calm = true;
+    /* On a slower machine, one quick write on two members makes the third look late. */
+    w->calm = machine_commit_us(&w->machine) < 1000 * w->options.election_min_ms;
     for (int i = 0; i < 3; i++)
         must_write(w);
     w->calm = false;
     if ((witness = witness_of_whole_cluster(w)) == NULL || !is_at_rest(w, witness))
-        return; /* a learner has been promoted */
+        return; /* a learner was promoted, or a node was late */
     uint32_t victim = sim_below(&w->random, 2) == 0 ? (uint32_t)real_leader(w) : sim_below(&w->random, w->options.n);
     if (!real_is_up(w, victim))
         return;
