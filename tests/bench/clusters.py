@@ -40,8 +40,8 @@ def get_json(url, data=None, timeout=10.0):
         return json.load(response)
 
 
-def post_json(url, what):
-    return get_json(url, json.dumps(what).encode())
+def post_json(url, what, timeout=10.0):
+    return get_json(url, json.dumps(what).encode(), timeout)
 
 
 def run_wrk(url, target, load, connections, seconds, **environment):
@@ -60,12 +60,13 @@ def parse_result(text, why=""):
     return {name: float(value) for name, value in (pair.split("=") for pair in match.group(1).split())}
 
 
-def wait_until(what, is_done, seconds=3600):
+def wait_until(what, is_done, seconds=3600, every=1):
+    """By default, the pauses are long enough for an idle node to flush."""
     end = time.monotonic() + seconds
     while not is_done():
         if time.monotonic() > end:
             raise BenchError(f"{what} takes more than {seconds} s")
-        time.sleep(1) # long enough for an idle node to flush
+        time.sleep(every)
 
 
 class Location:
@@ -124,6 +125,19 @@ class Cluster:
     def kill(self, i):
         self.processes[i].kill()
         self.processes[i].wait()
+
+    @contextlib.contextmanager
+    def new_member(self):
+        """Starts a node that joins; yields its process and its URL. Afterwards the member is removed."""
+        raft, http = (f"{LOCALHOST.host}:{port}" for port in free_ports(2))
+        command = self.prepare_join(raft, http, f"{self.directory}/new")
+        with open(f"{self.directory}/new.log", "ab") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
+            try:
+                yield process, f"http://{http}"
+                self.remove_new_member()
+            finally:
+                process.kill()
+        shutil.rmtree(f"{self.directory}/new")
 
     def await_leader(self):
         """The index of the leader."""
@@ -199,6 +213,22 @@ class Holdfast(Cluster):
     def command(self, i):
         return [self.program, "server", *self.where(i), *self.flags]
 
+    def restore_command(self):
+        return [self.program, "restore"]
+
+    def prepare_join(self, raft, http, directory):
+        return [self.program, "server", "--id=new", f"--raft-addr={raft}", f"--http-addr={http}", f"--data-dir={directory}",
+                f"--join={self.raft[0]}", *self.flags]
+
+    def new_member_votes(self):
+        found = get_json(f"{self.urls[0]}/cluster/members")
+        return not found["change_under_way"] and any(m["name"] == "new" and m["role"] != "learner" for m in found["members"])
+
+    def remove_new_member(self):
+        wait_until("the promotion", self.new_member_votes, seconds=600)
+        subprocess.run([self.program, "member", "remove", "new", "--timeout=30s", f"--endpoints={self.urls[0]}"],
+                       check=True, stdout=subprocess.DEVNULL)
+
     def leader(self):
         for i, url in enumerate(self.urls):
             try:
@@ -241,14 +271,40 @@ class Holdfast(Cluster):
 
 class Etcd(Cluster):
     name = dialect = "etcd"
+    flags = ()
+    new_member_id = None
 
     def command(self, i):
-        peer = [f"http://{address}" for address in self.raft]
-        everyone = ",".join(f"n{k}={url}" for k, url in enumerate(peer))
-        return ["etcd", "--name", f"n{i}", "--data-dir", f"{self.directory}/n{i}", "--listen-peer-urls", peer[i],
-                "--initial-advertise-peer-urls", peer[i], "--listen-client-urls", self.urls[i],
-                "--advertise-client-urls", self.urls[i], "--initial-cluster", everyone, "--initial-cluster-state", "new",
-                "--quota-backend-bytes", str(8 << 30), "--logger", "zap", "--log-level", "error"]
+        return self.member_command(self.raft, i, self.urls[i], f"{self.directory}/n{i}", "new")
+
+    def member_command(self, members, i, url, directory, state):
+        peer = [f"http://{address}" for address in members]
+        everyone = ",".join(f"n{k}={address}" for k, address in enumerate(peer))
+        return ["etcd", "--name", f"n{i}", "--data-dir", directory, "--listen-peer-urls", peer[i],
+                "--initial-advertise-peer-urls", peer[i], "--listen-client-urls", url,
+                "--advertise-client-urls", url, "--initial-cluster", everyone, "--initial-cluster-state", state,
+                "--quota-backend-bytes", str(8 << 30), "--logger", "zap", "--log-level", "error", *self.flags]
+
+    @staticmethod
+    def restore_command():
+        return [shutil.which("etcdutl") or "etcdctl", "snapshot", "restore"]
+
+    def prepare_join(self, raft, http, directory):
+        def added():
+            with contextlib.suppress(OSError): # refused until the members have been connected for five seconds
+                self.new_member_id = post_json(f"{self.urls[0]}/v3/cluster/member/add",
+                                               {"peerURLs": [f"http://{raft}"], "isLearner": True})["member"]["ID"]
+            return self.new_member_id and all(len(post_json(f"{url}/v3/cluster/member/list", {})["members"]) > len(self.urls)
+                                              for url in self.urls)
+
+        wait_until("adding a member", added, seconds=60, every=0.05)
+        return self.member_command([*self.raft, raft], len(self.raft), f"http://{http}", directory, "existing")
+
+    def remove_new_member(self):
+        post_json(f"{self.urls[0]}/v3/cluster/member/remove", {"ID": self.new_member_id})
+
+    def wait_swept(self):
+        """A physical compaction has done that when it returns."""
 
     def status(self, i):
         return get_json(f"{self.urls[i]}/v3/maintenance/status", data=b"{}")
@@ -320,16 +376,16 @@ def choose(rows, names):
     return chosen
 
 
-def systems(args, *, etcd=True):
+def systems(args, *, etcd=True, client="wrk"):
     """Name to what makes its cluster, given its locations."""
     made = {"holdfast": lambda locations: Holdfast(locations, args.directory, args.holdfast, args.holdfast_flags)}
     if args.against:
         made["against"] = lambda locations: Holdfast(locations, args.directory, args.against, args.against_flags, "against")
     if etcd and not args.no_etcd:
         made["etcd"] = lambda locations: Etcd(locations, args.directory)
-    for program in ["wrk"] + (["etcd"] if "etcd" in made else []):
+    for program in [client] + (["etcd"] if "etcd" in made else []):
         if shutil.which(program) is None:
-            raise BenchError(f"{program} is missing; scripts/bench installs it (Debian: wrk, etcd-server)")
+            raise BenchError(f"{program} is missing; scripts/bench installs it (Debian: wrk, etcd-server, etcd-client)")
     return made
 
 

@@ -15,8 +15,7 @@ import subprocess
 import time
 import urllib.request
 
-from clusters import (LOCALHOST, BenchError, Holdfast, add_flags, free_ports, get_json, parse_result, post_json, progress, run,
-                      wait_until)
+from clusters import BenchError, Holdfast, add_flags, get_json, parse_result, post_json, progress, run, wait_until
 from memory import PeakHeap
 from report import render
 
@@ -91,20 +90,10 @@ def new_member(cluster, *_):
     def votes():
         if node.poll() is not None:
             raise BenchError(f"the new member has exited with status {node.returncode}")
-        return any(member["name"] == "new" and member["role"] == "voter" for member in get_json(members)["members"])
+        return cluster.new_member_votes()
 
-    members, ports = f"{cluster.urls[0]}/cluster/members", free_ports(2)
-    with open(f"{cluster.directory}/new.log", "ab") as log, subprocess.Popen(
-            [cluster.program, "server", "--id=new", f"--raft-addr={LOCALHOST.host}:{ports[0]}",
-             f"--http-addr={LOCALHOST.host}:{ports[1]}", f"--data-dir={cluster.directory}/new", f"--join={cluster.raft[0]}",
-             *cluster.flags], stdout=log, stderr=log) as node:
-        try:
-            wait_until("joining", votes)
-            subprocess.run([cluster.program, "member", "remove", "new", "--timeout=30s", f"--endpoints={cluster.urls[0]}"],
-                           check=True, stdout=subprocess.DEVNULL)
-        finally:
-            node.kill()
-    shutil.rmtree(f"{cluster.directory}/new")
+    with cluster.new_member() as (node, _):
+        wait_until("joining", votes)
 
 
 CHORES = {"a full list": full_list, "a compaction": compaction, "a backup": backup, "a new member": new_member}

@@ -1,4 +1,5 @@
 """How much memory a process has for itself."""
+import contextlib
 import re
 import threading
 
@@ -26,4 +27,6 @@ class PeakHeap(threading.Thread):
 
     def run(self):
         while not self.over.wait(0.05):
-            self.bytes = max([self.bytes] + [anonymous_bytes(process.pid) for process in self.processes])
+            for process in self.processes:
+                with contextlib.suppress(OSError, AttributeError): # it has ended
+                    self.bytes = max(self.bytes, anonymous_bytes(process.pid))

@@ -86,6 +86,12 @@ class Bench(unittest.TestCase):
         self.assertRegex(table, r"(?m)^12,000 keys +\d")
         self.assertRegex(table, r"(?m)^a new member +cold +\d")
 
+    @unittest.skipUnless(shutil.which("etcdctl"), "etcdctl is not installed")
+    def test_the_chores_benchmark_runs(self):
+        table = self.check(run("chores.py", *self.flags, "--grpc-load", GRPC_LOAD, "--values", "200", "--value-size", "100"))
+        self.assertRegex(table, r"(?m)^restore +seconds +\d")
+        self.assertRegex(table, r"p99 during / before +\d")
+
     def test_a_missing_program_or_workload_is_reported(self):
         ran = run("bench.py", *self.flags, PATH="/nonexistent")
         self.assertNotEqual(ran.returncode, 0)
