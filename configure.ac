@@ -7,6 +7,20 @@ AM_INIT_AUTOMAKE([1.15 foreign subdir-objects no-dist-gzip dist-xz -Wall -Wno-po
 AM_SILENT_RULES([yes])
 AC_PROG_CC
 AC_USE_SYSTEM_EXTENSIONS
+
+# ---- src/storage/pages knows one layout of LMDB's pages and structures
+AC_COMPILE_IFELSE([AC_LANG_SOURCE([[_Static_assert(__SIZEOF_POINTER__ == 8, "");]])], [],
+  [AC_MSG_ERROR([Holdfast needs a 64-bit machine, because it maps its whole data into memory])])
+AC_CHECK_HEADER([lmdb.h], [],
+  [AC_MSG_ERROR([LMDB is needed (Debian: liblmdb-dev)])])
+AC_COMPILE_IFELSE([AC_LANG_SOURCE([[
+#include "$srcdir/src/storage/pages/lmdb_version.h"
+#include <lmdb.h>
+_Static_assert(LMDB_IS_KNOWN(MDB_VERSION_MAJOR, MDB_VERSION_MINOR, MDB_VERSION_PATCH), "");
+]])], [],
+  [AC_MSG_ERROR([Holdfast does not know the layout of this LMDB: it needs a release of LMDB 0.9 (Debian: liblmdb-dev).
+For one in another folder: ./configure CPPFLAGS=-IDIR/include LDFLAGS="-LDIR/lib -Wl,-rpath,DIR/lib"])])
+
 AM_PROG_AR
 AC_PROG_LN_S
 LT_INIT([disable-static])
@@ -109,8 +123,6 @@ PKG_CHECK_MODULES([CHECK], [check >= 0.15], [have_check=yes], [have_check=no])
 AM_CONDITIONAL([HAVE_CHECK], [test "x$have_check" = xyes])
 
 # LMDB, libunistring and libbsd's tree.h come without pkg-config files.
-AC_CHECK_HEADER([lmdb.h], [],
-  [AC_MSG_ERROR([LMDB is needed (Debian: liblmdb-dev)])])
 AC_CHECK_LIB([lmdb], [mdb_env_create], [LMDB_LIBS=-llmdb],
   [AC_MSG_ERROR([LMDB is needed (Debian: liblmdb-dev)])])
 AC_SUBST([LMDB_LIBS])

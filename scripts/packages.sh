@@ -26,7 +26,7 @@ apt_get() {
     LC_ALL=C apt-get -q -y -c "$apt/apt.conf" -o Debug::NoLocking=true "$@" </dev/null
 }
 
-# Sets `apt` to a new folder with current package lists.
+# apt_open [CONFIGURATION]: sets `apt` to a new folder with current package lists.
 apt_open() {
     [ -z "${apt-}" ] || return 0
     apt=$(mktemp -d)
@@ -44,6 +44,7 @@ Dir::Etc::SourceParts "$apt/sources";
 Acquire::Languages "none";
 APT::Install-Recommends "false";
 APT::Get::Remove "false";
+${1-}
 END
     # debootstrap leaves out Debian's security archive, which has the fixed libevent.
     local system

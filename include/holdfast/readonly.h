@@ -30,6 +30,11 @@ enum readonly_env { READONLY_LOG, READONLY_STATE };
 
 struct readonly;
 
+/* ERR_FOREIGN, with advice: the library, or the file, is of an LMDB version that this program does
+ * not know.  Comes before any check for damage.  A file that cannot be read passes. */
+MUST_CHECK enum err lmdb_version_check_file(const char *file, char *message);
+MUST_CHECK enum err lmdb_version_check_directory(const char *path, char *message);
+
 /* Opens `<path>/log` or `<path>/state`.  ERR_NOT_FOUND: it does not exist; ERR_FOREIGN: not ours,
  * or of another format; ERR_CORRUPT, ERR_IO; each with details in `message`
  * (STORAGE_MESSAGE_MAX). */

@@ -4,6 +4,7 @@
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
 #include <holdfast/node.h>
+#include <holdfast/readonly.h>
 #include <holdfast/verify.h>
 
 #include <errno.h>
@@ -62,7 +63,7 @@ static enum err check_kind(struct backup_file *backup)
         return fail(backup, ERR_FOREIGN,
                     "%s is an export, not a backup; write it to a cluster with: holdfast import %s",
                     backup->path, backup->path);
-    return OK;
+    return lmdb_version_check_file(backup->path, backup->message);
 }
 
 static enum err check_sha256(struct backup_file *backup)

@@ -76,7 +76,11 @@ class Packages(InACopy):
 class Building(InACopy):
     def test_the_scripts_work_after_a_manual_build(self):
         self.copy("autogen.sh", "configure.ac", "Makefile.am", "include", "scripts", "src", "tests")
-        self.shell("./autogen.sh && ./configure --disable-hardening CFLAGS=-O0")
+        self.shell("./autogen.sh && mkdir other && printf '#define MDB_VERSION_%s\\n' 'MAJOR 1' 'MINOR 0' 'PATCH 0' >other/lmdb.h")
+        self.assertIn("needs a release of LMDB 0.9", self.shell("./configure CPPFLAGS=-Iother", status=1))
+        self.assertIn("needs a 64-bit machine",
+                      self.shell("./configure CPPFLAGS='-U__SIZEOF_POINTER__ -D__SIZEOF_POINTER__=4'", status=1))
+        self.shell("./configure --disable-hardening CFLAGS=-O0")
         self.shell("scripts/demo --nodes=0", status=2) # builds the program
         with open(f"{TOP}/scripts/demo", "rb") as script, ram_disk.used():
             fcntl.flock(script, fcntl.LOCK_EX) # test_demo.py needs the same ports

@@ -16,6 +16,7 @@
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/readonly.h>
 
 #include <dirent.h>
 #include <errno.h>
@@ -135,6 +136,8 @@ static enum err check_contents(const char *path, const struct contents *found, c
 
 static enum err read_contents(const char *path, struct contents *found, char *message)
 {
+    if (lmdb_version_check_directory(path, message) != OK)
+        return ERR_FOREIGN;
     int code = list_contents(path, found);
     return code == 0 ? check_contents(path, found, message)
                      : storage_fail_code(message, code, "read", path);

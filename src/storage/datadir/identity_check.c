@@ -10,6 +10,7 @@
 #include "create.h"
 
 #include <holdfast/panic.h>
+#include <holdfast/readonly.h>
 #include <holdfast/text.h>
 
 #include <errno.h>
@@ -82,6 +83,8 @@ enum err data_directory_identity(const char *path, struct identity *out, char *m
 {
     struct meta_put rows[ALL_ROWS];
     memset(out, 0, sizeof *out);
+    if (lmdb_version_check_directory(path, message) != OK)
+        return ERR_FOREIGN;
     if (is_absent(path, "log/data.mdb") && files_has_environment(path, "state") &&
         is_absent(path, CREATING_DIRECTORY))
         return storage_fail(message, ERR_CORRUPT, "%.300s/log/data.mdb is missing; " DAMAGE_ADVICE,

@@ -40,6 +40,9 @@ struct tree {
     uint64_t branches, leaves, overflows, entries, root;
 };
 
+#define META_MAGIC 0xBEEFC0DEu
+enum { META_VERSION = 1 };
+
 struct meta {
     uint32_t magic, version;
     uint64_t address, map_size;

@@ -80,9 +80,11 @@ static enum err check_format(struct readonly *readonly, char *message)
 enum err readonly_open(const char *path, enum readonly_env which, struct readonly **out,
                        char *message)
 {
+    *out = NULL;
+    if (lmdb_version_check_directory(path, message) != OK)
+        return ERR_FOREIGN;
     struct readonly *readonly = memory_new(sizeof *readonly);
     readonly->which = which;
-    *out = NULL;
     int size = snprintf(readonly->path, sizeof readonly->path, "%s/%s", path,
                         which == READONLY_LOG ? "log" : "state");
     enum err err = size < (int)sizeof readonly->path

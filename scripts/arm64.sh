@@ -1,0 +1,30 @@
+# shellcheck shell=bash disable=SC2154 # lib.sh sets the variables
+# Provides the libraries for a cross build; sourced by scripts/check, after conformance.sh.
+#
+# They are unpacked in the build folder, so the system needs no second architecture.
+
+# fetch_arm64 FOLDER PACKAGE...: the packages and all that they depend on.
+fetch_arm64() {
+    local folder=$1 file
+    shift
+    apt_open 'APT::Architecture "arm64"; APT::Architectures "arm64"; Dir::State::status "/dev/null";'
+    apt_must --download-only install "$@"
+    for file in "$apt"/archives/*_arm64.deb; do
+        dpkg-deb --extract "$file" "$folder"
+    done
+    apt_close
+    [ -e "$folder/lib" ] || ln -s usr/lib "$folder/lib"
+    # Absolute links would lead to this machine's files.
+    find "$folder" -type l -lname '/*' | while read -r file; do
+        ln -sfnr "$folder$(readlink "$file")" "$file"
+    done
+}
+
+# provide_arm64 FOLDER: the libraries that a native build needs.
+provide_arm64() {
+    local names
+    [ "$install" = yes ] || return 0
+    mkdir -p "$(dirname "$1")"
+    mapfile -t names < <(rows install build | grep -oE 'lib[a-z0-9-]+-dev')
+    fetch_once "$1" fetch_arm64 check "${names[@]}"
+}

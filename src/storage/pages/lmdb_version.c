@@ -1,0 +1,61 @@
+/* lmdb_version.c - recognizes another version of LMDB, and its files, which LMDB calls invalid. */
+#include "lmdb_version.h"
+#include "../files.h"
+#include "../lmdb/lmdb_env.h"
+#include "../lmdb/page_format.h"
+
+#include <holdfast/readonly.h>
+
+#include <fcntl.h>
+#include <unistd.h>
+
+/* In every version, the magic number and a version follow the page's header, whose size varies.
+ * Both meta pages must agree: a difference in only one of them is damage. */
+static bool is_of_another_version(int fd)
+{
+    enum { HEADER_MAX = 64 };
+    uint32_t first[2] = { 0 }, second[2];
+    off_t at = 0;
+    while (at < HEADER_MAX && pread(fd, first, sizeof first, at) > 0 && first[0] != META_MAGIC)
+        at += 4;
+    if (first[0] != META_MAGIC || (at == PAGE_HEADER_SIZE && first[1] == META_VERSION))
+        return false;
+    for (off_t page = PAGE_SIZE_MIN; page <= 2 * PAGE_SIZE_MAX; page *= 2)
+        if (pread(fd, second, sizeof second, page + at) == sizeof second &&
+            memcmp(first, second, sizeof first) == 0)
+            return true;
+    return false;
+}
+
+enum err lmdb_version_check_file(const char *file, char *message)
+{
+    int major, minor, patch;
+    mdb_version(&major, &minor, &patch);
+    if (!LMDB_IS_KNOWN(major, minor, patch))
+        return storage_fail(message, ERR_FOREIGN,
+                            "this program does not know the layout of LMDB %s, and has changed "
+                            "nothing; run it with a release of LMDB 0.9 (Debian: liblmdb0)",
+                            storage_version());
+    int fd = open(file, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    bool is_foreign = fd >= 0 && is_of_another_version(fd);
+    if (fd >= 0)
+        close(fd);
+    if (!is_foreign)
+        return OK;
+    return storage_fail(message, ERR_FOREIGN,
+                        "%.200s is from another version of LMDB than %s; keep it.  Replace one "
+                        "node at a time (--join --replace, with a new --data-dir), or run "
+                        "`holdfast backup` on the build that wrote it and `holdfast restore` with "
+                        "this one; see UPGRADES in holdfast-server(8)",
+                        file, storage_version());
+}
+
+enum err lmdb_version_check_directory(const char *path, char *message)
+{
+    static const char *const names[] = { "log/data.mdb", "state/data.mdb" };
+    char file[ENV_PATH_MAX];
+    enum err err = OK;
+    for (size_t i = 0; err == OK && i < 2 && files_join(file, path, names[i]) == 0; i++)
+        err = lmdb_version_check_file(file, message);
+    return err;
+}
