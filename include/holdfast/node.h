@@ -15,6 +15,7 @@
 #include <holdfast/histogram.h>
 #include <holdfast/op.h>
 #include <holdfast/peer.h>
+#include <holdfast/progress.h>
 #include <holdfast/raft.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/storage.h>
@@ -249,6 +250,14 @@ struct node_member {
     char name[NODE_NAME_MAX + 1];
     char raft_addr[ADDRESS_MAX + 1], http_addr[ADDRESS_MAX + 1];
 };
+
+/* A copy of the whole state that is under way. */
+struct node_transfer {
+    enum { TRANSFER_FETCH, TRANSFER_DEFRAG, TRANSFER_SEND, TRANSFER_BACKUP } kind;
+    raft_id to; /* TRANSFER_SEND */
+    struct task_progress progress;
+};
+enum { NODE_TRANSFERS_MAX = 8 }; /* further backups are not listed */
 uint32_t node_members(const struct node *node, struct node_member *out /* MEMBERS_MAX */);
 
 /* The cluster, as an op returns it. */
@@ -257,6 +266,8 @@ struct node_cluster {
     struct node_member at[MEMBERS_MAX];
     bool knows_first; /* `first` holds the initial configuration */
     struct configuration first;
+    uint32_t n_transfers;
+    struct node_transfer transfers[NODE_TRANSFERS_MAX];
 };
 /* The address of a node, member or not; NULL if unknown. */
 const char *node_address(const struct node *node, raft_id id);

@@ -434,8 +434,6 @@ struct adoption {
     enum err (*edit)(void *arg, struct state_store *state);
     void *arg;
     uint64_t state_map_bytes; /* as in struct storage_options */
-    /* Called now and then with the bytes copied so far, of at most info.size.  Or NULL. */
-    void (*progress)(void *arg, uint64_t done_bytes);
 };
 
 /* Atomically creates the data directory `path` from `file`.  The log starts after the snapshot's

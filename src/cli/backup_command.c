@@ -7,10 +7,10 @@
 #include "session.h"
 
 #include <holdfast/backup_checksums.h>
-#include <holdfast/clock.h>
 #include <holdfast/descriptors.h>
 #include <holdfast/json.h>
 #include <holdfast/node.h>
+#include <holdfast/progress.h>
 #include <holdfast/text.h>
 #include <holdfast/verify.h>
 
@@ -22,8 +22,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { SHOW_EVERY_MS = 100, BAR_WIDTH = 30 };
-
 struct target {
     const char *file; /* NULL: standard output */
     char part[SUMS_PATH_MAX];
@@ -32,29 +30,9 @@ struct target {
     struct holdfast_snapshot snapshot;
     char node[HOLDFAST_URL_MAX];
     uint64_t written;
-    bool show; /* a bar, on a terminal */
-    uint64_t shown_ms;
     int code; /* errno of what failed here; 0: nothing */
     bool cut; /* standard output cannot be rewound */
 };
-
-static void show(struct target *target, bool last)
-{
-    uint64_t now_ms = clock_monotonic_ms(), size = target->snapshot.size;
-    char done[TEXT_SIZE_MAX], all[TEXT_SIZE_MAX], bar[BAR_WIDTH + 1];
-    if (!target->show || size == 0 || (!last && now_ms < target->shown_ms + SHOW_EVERY_MS))
-        return;
-    target->shown_ms = now_ms;
-    text_size(target->written, done);
-    text_size(size, all);
-    uint64_t filled = target->written * BAR_WIDTH / size;
-    for (uint64_t i = 0; i < BAR_WIDTH; i++)
-        bar[i] = i < filled ? '#' : '.';
-    bar[BAR_WIDTH] = '\0';
-    fprintf(stderr, "\r[%s] %3" PRIu64 " %%  %s of %s \033[K%s", bar, target->written * 100 / size,
-            done, all, last ? "\n" : "");
-    fflush(stderr);
-}
 
 /* ---- the sink */
 
@@ -69,6 +47,7 @@ static bool on_begin(void *arg, const struct holdfast_snapshot *snapshot)
     snprintf(target->node, sizeof target->node, "%s", snapshot->node);
     target->snapshot.node = target->node;
     target->written = 0;
+    progress_line_clear();
     checksums_reset(target->sums);
     return target->code == 0 && !target->cut;
 }
@@ -82,7 +61,7 @@ static bool on_data(void *arg, const void *data, size_t size)
         return false;
     }
     target->written += size;
-    show(target, false);
+    progress_line_show("downloading", target->written, target->snapshot.size, PROGRESS_BYTES);
     return true;
 }
 
@@ -232,15 +211,14 @@ static void report(const struct target *target, const struct client_flags *flags
 static int fetch(struct session *session, const struct client_flags *flags, struct target *target)
 {
     const struct holdfast_sink sink = { sizeof sink, on_begin, on_data, target };
+    progress_line_show("downloading", 0, 0, PROGRESS_BYTES);
     struct holdfast_result *result = holdfast_get_snapshot(session->db, &sink, &session->call);
+    progress_line_clear();
     if (result->error == HOLDFAST_OK) {
         client_note(session, result);
         holdfast_result_free(result);
-        show(target, true);
         return check(target);
     }
-    if (target->show && target->written > 0)
-        fputc('\n', stderr);
     if (target->code == 0 && !target->cut)
         return client_fail(session, flags, result);
     holdfast_result_free(result);
@@ -284,7 +262,7 @@ static int save(struct session *session, const struct client_flags *flags, struc
 static int back_up_to_file(struct session *session, const struct client_flags *flags,
                            const char *file)
 {
-    struct target target = { .fd = -1, .show = isatty(STDERR_FILENO) && !flags->json };
+    struct target target = { .fd = -1 };
     unfinished = &target;
     interrupt_catch(on_interrupt);
     int status = open_target(&target, file, flags->force);

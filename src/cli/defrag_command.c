@@ -5,10 +5,15 @@
 
 #include <holdfast/json.h>
 #include <holdfast/text.h>
+#include <holdfast/thread.h>
 
 #include <cjson/cJSON.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
+
+enum { STATUS_TIMEOUT_MS = 1500 };
 
 struct target {
     char url[HOLDFAST_URL_MAX], id[20];
@@ -103,12 +108,49 @@ static void report(struct run *run, const char *url, const cJSON *response)
     fflush(stdout);
 }
 
+struct monitor {
+    struct holdfast *db;
+    struct holdfast_call call;
+    atomic_bool stop;
+};
+
+/* The request has no response until it ends, so a thread polls the node's status. */
+static void *show_progress(void *arg)
+{
+    struct monitor *monitor = arg;
+    for (; !monitor->stop; usleep(1000 * PROGRESS_LINE_EVERY_MS)) {
+        char kind[TABLE_CELL_MAX], text[PROGRESS_TEXT_MAX];
+        struct holdfast_result *result = holdfast_status(monitor->db, &monitor->call);
+        cJSON *status = cJSON_ParseWithLength(result->json.data, result->json.size);
+        const cJSON *tasks = cJSON_GetObjectItemCaseSensitive(status, "progress"), *task;
+        cJSON_ArrayForEach(task, tasks)
+        {
+            client_cell(task, "kind", kind);
+            client_progress_text(status, task, text);
+            if (strcmp(kind, "defrag") == 0)
+                progress_line_print(text);
+        }
+        cJSON_Delete(status);
+        holdfast_result_free(result);
+    }
+    progress_line_clear();
+    return NULL;
+}
+
 /* False: the node may still be at work, so the next one must not begin. */
 static bool defragment(struct run *run, const char *url)
 {
     struct holdfast_call call = client_call(run->flags);
     call.node = url;
+    struct monitor monitor = { .db = run->session->db, .call = call };
+    monitor.call.timeout_ms = STATUS_TIMEOUT_MS;
+    pthread_t thread;
+    bool shows =
+        isatty(STDERR_FILENO) && thread_start(&thread, "progress", show_progress, &monitor);
     struct holdfast_result *result = holdfast_defrag(run->session->db, &call);
+    monitor.stop = true;
+    if (shows)
+        pthread_join(thread, NULL);
     if (result->error != HOLDFAST_OK) {
         bool refused = result->http_status != 0 && result->error != HOLDFAST_OVERLOADED;
         fail(run, url, result);

@@ -4,6 +4,7 @@
 #define CLI_SESSION_H
 
 #include <holdfast/connect.h>
+#include <holdfast/progress.h>
 
 /* ---- client_flags.c */
 
@@ -224,6 +225,9 @@ struct cJSON;
 /* A member of a JSON object as text: "" if it is absent or null, arrays comma-separated, members
  * ending in _ms as durations. */
 void client_cell(const struct cJSON *object, const char *name, char out[TABLE_CELL_MAX]);
+/* One item of `progress` in a response of /status, after the name of its node. */
+void client_progress_text(const struct cJSON *status, const struct cJSON *task,
+                          char out[PROGRESS_TEXT_MAX]);
 /* A table of JSON objects: `columns` headings, and the names of the members below them. */
 void client_print_rows(const struct cJSON *rows, size_t columns, const char *const *headings,
                        const char *const *names);

@@ -146,6 +146,29 @@ static void query_node(struct session *session, const char *url, struct status_t
     holdfast_result_free(result);
 }
 
+void client_progress_text(const cJSON *status, const cJSON *task, char out[PROGRESS_TEXT_MAX])
+{
+    char name[TABLE_CELL_MAX], text[TABLE_CELL_MAX];
+    client_cell(status, "name", name);
+    client_cell(task, "text", text);
+    snprintf(out, PROGRESS_TEXT_MAX, "%.*s: %.300s", NODE_NAME_MAX, name, text);
+}
+
+static void print_progress(const cJSON *rows)
+{
+    char text[PROGRESS_TEXT_MAX];
+    const cJSON *row, *task;
+    cJSON_ArrayForEach(row, rows)
+    {
+        const cJSON *tasks = cJSON_GetObjectItemCaseSensitive(row, "progress");
+        cJSON_ArrayForEach(task, tasks)
+        {
+            client_progress_text(row, task, text);
+            puts(text);
+        }
+    }
+}
+
 int client_status(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
     static const char *const headings[] = { "NODE",   "ENDPOINT", "STATE",    "LEADER", "TERM",
@@ -178,6 +201,7 @@ int client_status(struct session *session, const struct client_flags *flags, int
         puts(status_table.written == 0 ? "{\"nodes\":[]}" : "]}");
     else
         client_print_rows(status_table.rows, sizeof names / sizeof names[0], headings, names);
+    print_progress(status_table.rows);
     cJSON_Delete(status_table.rows);
     cJSON_Delete(status_table.waiting_for);
     holdfast_result_free(info);

@@ -193,6 +193,13 @@ const char *node_address(const struct node *node, raft_id id)
     return peer != NULL ? peer->raft_addr : NULL;
 }
 
+static uint32_t list_transfers(const struct node *node, struct node_transfer *out)
+{
+    uint32_t n = fetch_transfer(node, out);
+    n += defrag_transfer(node, out + n);
+    return n + sender_transfers(node, out + n, NODE_TRANSFERS_MAX - n);
+}
+
 /* ---- the end of an operation */
 
 void status_complete(struct node *node, struct op *op)
@@ -204,6 +211,7 @@ void status_complete(struct node *node, struct op *op)
     if (op->cluster != NULL) {
         op->cluster->n = node_members(node, op->cluster->at);
         op->cluster->knows_first = statemachine_first_configuration(node->sm, &op->cluster->first);
+        op->cluster->n_transfers = list_transfers(node, op->cluster->transfers);
     }
     if (op->stats != NULL)
         node_stats(node, op->stats);

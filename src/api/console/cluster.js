@@ -77,6 +77,7 @@ function showFigures(status, stats) {
     "Name": status.name, "Role": status.state, "Term": status.term, "Log": size(stats.log.used_bytes),
     "History from": status.compacted_revision == null ? "–" : `revision ${status.compacted_revision || 1}`,
     "Last backup": status.last_backup_at_ms ? `${duration(status.time_ms - status.last_backup_at_ms)} ago` : "none",
+    "In progress": status.progress.length ? status.progress.map(({ text }) => h("div", {}, text)) : null,
     "Running for": duration(status.uptime_ms), "Version": status.version,
   }));
 }

@@ -4,6 +4,7 @@
 #include "tls_status.h"
 
 #include <holdfast/overload.h>
+#include <holdfast/text.h>
 
 #include <event2/event.h>
 #include <stdio.h>
@@ -114,16 +115,47 @@ static void write_fetch(struct json *out, const struct node_status *status)
         json_null(out, "snapshot_fetch");
         return;
     }
-    char text[64] = "asking for a snapshot";
     uint64_t percent = status->fetch_size > 0 ? status->fetch_bytes * 100 / status->fetch_size : 0;
-    if (status->fetch_size > 0)
-        snprintf(text, sizeof text, "fetching a snapshot: %u %%", (unsigned)percent);
     json_open(out, "snapshot_fetch", '{');
-    json_text(out, "text", text);
     json_u64(out, "percent", percent);
     json_u64(out, "bytes", status->fetch_bytes);
     json_u64(out, "size", status->fetch_size);
     json_close(out, '}');
+}
+
+static void write_transfer(struct json *out, const struct node_cluster *cluster,
+                           const struct node_transfer *transfer)
+{
+    static const struct {
+        const char *name, *what;
+    } kinds[] = {
+        [TRANSFER_FETCH] = { "fetch", "fetching a snapshot" },
+        [TRANSFER_DEFRAG] = { "defrag", "defragmenting" },
+        [TRANSFER_SEND] = { "send", "sending a snapshot" },
+        [TRANSFER_BACKUP] = { "backup", "sending a backup" },
+    };
+    char what[PROGRESS_TEXT_MAX], text[PROGRESS_TEXT_MAX];
+    uint64_t remaining_ms = progress_remaining_ms(&transfer->progress);
+    snprintf(what, sizeof what, "%s", kinds[transfer->kind].what);
+    for (const struct node_member *to = cluster->at; to < cluster->at + cluster->n; to++)
+        if (to->id == transfer->to)
+            text_append(what, sizeof what, " to ", to->name[0] != '\0' ? to->name : to->raft_addr);
+    progress_text(what, &transfer->progress, text);
+    json_open(out, NULL, '{');
+    json_text(out, "kind", kinds[transfer->kind].name);
+    json_text(out, "text", text);
+    json_u64(out, "bytes", transfer->progress.done);
+    json_u64(out, "size", transfer->progress.total);
+    json_u64_or_null(out, "remaining_ms", remaining_ms != UINT64_MAX, remaining_ms);
+    json_close(out, '}');
+}
+
+static void write_progress(struct json *out, const struct node_cluster *cluster)
+{
+    json_open(out, "progress", '[');
+    for (uint32_t i = 0; i < cluster->n_transfers; i++)
+        write_transfer(out, cluster, &cluster->transfers[i]);
+    json_close(out, ']');
 }
 
 static void write_integrity(struct json *out, const struct node_status *status)
@@ -216,6 +248,7 @@ static void status_done(struct call *call)
     write_links(&out, call->op.cluster);
     write_redundancy(&out, status, call->op.cluster);
     write_fetch(&out, status);
+    write_progress(&out, call->op.cluster);
     write_integrity(&out, status);
     write_space(&out, status);
     tls_status_write(&out, api, status->wall_ms);

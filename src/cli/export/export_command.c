@@ -2,9 +2,9 @@
  * page at a time.  Only a complete export gets its last line, so import notices any other. */
 #include "../session.h"
 #include "export_format.h"
-#include "progress_line.h"
 
 #include <holdfast/backup_file.h>
+#include <holdfast/progress.h>
 #include <holdfast/text.h>
 
 #include <unistd.h>
@@ -16,7 +16,7 @@ static const char OVERTAKEN[] = "the export is incomplete: run it again; if this
 static bool end_page(const struct export_writer *writer)
 {
     if (!isatty(STDOUT_FILENO))
-        progress_line_show("exported", writer->count, 0);
+        progress_line_show("exporting", writer->count, 0, "keys");
     return !ferror(stdout);
 }
 

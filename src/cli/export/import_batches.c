@@ -8,11 +8,10 @@
  * all: they would block a queue. */
 #include "import_batches.h"
 
-#include "progress_line.h"
-
 #include <holdfast/limits.h>
 #include <holdfast/lock_key.h>
 #include <holdfast/panic.h>
+#include <holdfast/progress.h>
 
 #include <cjson/cJSON.h>
 #include <inttypes.h>
@@ -277,7 +276,7 @@ static void *write_batches(void *arg)
     pthread_mutex_lock(&importer->mutex);
     while (importer->outcome.failure == NULL && fill(importer, batch)) {
         write_batch(importer, batch, 0, batch->n);
-        progress_line_show("imported", importer->outcome.keys, importer->count);
+        progress_line_show("importing", importer->outcome.keys, importer->count, "keys");
     }
     pthread_mutex_unlock(&importer->mutex);
     free(batch->bytes);

@@ -2,9 +2,9 @@
  * it.  A pipe cannot be read twice, so the first pass copies it to a file without a name. */
 #include "../session.h"
 #include "import_batches.h"
-#include "progress_line.h"
 
 #include <holdfast/limits.h>
+#include <holdfast/progress.h>
 
 #include <errno.h>
 #include <fcntl.h>
@@ -83,7 +83,7 @@ static enum export_next read_all(struct export_reader *reader, struct verified *
             out->largest_key = blob_copy(item.key);
         }
         if (reader->count % KEYS_PER_PROGRESS == 0)
-            progress_line_show("verified", reader->count, 0);
+            progress_line_show("verifying", reader->count, 0, "keys");
     }
     progress_line_clear();
     out->plan.count = reader->count;

@@ -46,7 +46,7 @@ struct defrag {
     raft_index index;   /* to be flushed, and dropped from the log */
     uint64_t compacted; /* to be swept */
     unsigned round;
-    uint64_t begun_ms, dropping_ms;
+    uint64_t begun_ms, dropping_ms, copying_ms;
     uint64_t writes, progress_ms; /* flushes and drops so far, and when that last changed */
     struct snapshot_job job;
 };
@@ -61,6 +61,17 @@ void defrag_start(struct node *node)
 bool defrag_is_running(const struct node *node)
 {
     return node->defrag->phase != IDLE;
+}
+
+bool defrag_transfer(const struct node *node, struct node_transfer *out)
+{
+    struct defrag *defrag = node->defrag;
+    uint64_t done = defrag->job.done_bytes;
+    *out = (struct node_transfer){ .kind = TRANSFER_DEFRAG };
+    if (defrag->phase >= REWRITING_STATE)
+        out->progress = (struct task_progress){ PROGRESS_BYTES, done, defrag->job.total_bytes, done,
+                                                node_now(node) - defrag->copying_ms };
+    return defrag_is_running(node);
 }
 
 static void complete(struct node *node, struct op_list *ops, enum err err, const char *why)
@@ -224,6 +235,8 @@ void defrag_run(struct node *node)
     struct defrag *defrag = node->defrag;
     if (!TAILQ_EMPTY(&defrag->waiting))
         serve_waiting(node);
+    if (defrag->phase < REWRITING_STATE || defrag->job.total_bytes == 0)
+        defrag->copying_ms = now_ms; /* the rate leaves out the preparation */
     if ((defrag->phase != FLUSHING && defrag->phase != DROPPING && defrag->phase != PAUSING) ||
         gives_up(node, now_ms))
         return;

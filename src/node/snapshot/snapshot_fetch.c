@@ -33,6 +33,7 @@ enum {
     UNWANTED_TIMEOUTS = 10,   /* the leader no longer says that a snapshot is needed */
     BACKOFF_MAX_TIMEOUTS = 8, /* maximum of the exponential backoff after a failure */
     BACKOFF_MIN_MS = 50,
+    LOG_EVERY_MS = 5000,
 };
 
 struct fetch {
@@ -53,7 +54,8 @@ struct fetch {
     uint64_t progress_ms;         /* when there was progress last */
     uint64_t wanted_ms;           /* when the core last asked for a snapshot */
     uint64_t backoff_ms, next_ms; /* after a failure: how long, until when */
-    uint64_t begun_ms;
+    uint64_t begun_ms, logged_ms;
+    uint64_t reading_ms, resumed_at; /* the time and the offset at which READING began */
     bool has_configuration;
     struct configuration configuration;
     uint64_t stored;        /* bytes of the file written so far */
@@ -326,8 +328,8 @@ static void on_begun(struct node *node, const struct snapshot_job *job)
              "from=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64 " already_here=%" PRIu64,
              fetch->from, fetch->info.index, fetch->info.size, job->offset);
     fetch->phase = READING;
-    fetch->stored = job->offset;
-    fetch->progress_ms = node_now(node);
+    fetch->stored = fetch->resumed_at = job->offset;
+    fetch->reading_ms = fetch->logged_ms = fetch->progress_ms = node_now(node);
     request_chunks(node);
     store_next(node);
 }
@@ -345,6 +347,28 @@ static void on_refused(struct node *node, const struct snapshot_job *job)
     back_off(node);
 }
 
+bool fetch_transfer(const struct node *node, struct node_transfer *out)
+{
+    const struct fetch *fetch = node->fetch;
+    *out = (struct node_transfer){ .kind = TRANSFER_FETCH };
+    if (fetch->phase >= READING)
+        out->progress = (struct task_progress){ PROGRESS_BYTES, fetch->stored, fetch->info.size,
+                                                fetch->stored - fetch->resumed_at,
+                                                node_now(node) - fetch->reading_ms };
+    return fetch->phase != IDLE;
+}
+
+static void log_progress(struct node *node)
+{
+    struct node_transfer transfer;
+    char text[PROGRESS_TEXT_MAX];
+    if (node_now(node) < node->fetch->logged_ms + LOG_EVERY_MS || !fetch_transfer(node, &transfer))
+        return;
+    node->fetch->logged_ms = node_now(node);
+    progress_text("stored", &transfer.progress, text);
+    log_info("still fetching the snapshot", "progress=\"%s\"", text);
+}
+
 static void on_written(struct node *node, const struct snapshot_job *job)
 {
     struct fetch *fetch = node->fetch;
@@ -358,6 +382,7 @@ static void on_written(struct node *node, const struct snapshot_job *job)
         return;
     }
     fetch->stored += job->size;
+    log_progress(node);
     fetch->progress_ms = node_now(node);
     blob_unref(fetch->window[0].bytes);
     memmove(fetch->window, fetch->window + 1, sizeof fetch->window - sizeof fetch->window[0]);

@@ -57,7 +57,8 @@ struct receiver {
     uint64_t request, last_contact_ms, begun_ms;
     bool has_entries; /* that the snapshot covers, from the start: it is repairing its state */
     bool complete;    /* the last chunk was sent */
-    uint64_t read;    /* by the backup's client, in bytes */
+    uint64_t read;    /* in bytes */
+    uint64_t reached; /* offset; beyond `read` if a follower has resumed */
 };
 
 /* A chunk of a snapshot that a receiver has requested. */
@@ -526,6 +527,8 @@ static void send_chunk(struct node *node, struct receiver *receiver, uint64_t re
     frame.snapshot_chunk.total = info->size;
     frame.snapshot_chunk.bytes = blob_slice(job->bytes);
     peers_send(node, receiver->follower, LANE_BULK, false, &frame);
+    receiver->read += job->size;
+    receiver->reached = max_u64(receiver->reached, job->offset + job->size);
     node->stats.snapshot_chunks_out++;
     node->stats.snapshot_bytes_out += job->size;
     if (job->offset + job->size < info->size || receiver->complete)
@@ -545,7 +548,7 @@ static void on_read(struct node *node, struct chunk *chunk)
         blob_unref(bytes);
     } else if (receiver->follower == 0) {
         node->stats.backup_bytes += bytes != NULL ? bytes->size : 0;
-        receiver->read += bytes != NULL ? bytes->size : 0;
+        receiver->reached = receiver->read += bytes != NULL ? bytes->size : 0;
         receiver->last_contact_ms = node_now(node);
         receiver->op->backup_read.bytes = bytes;
         end_backup(node, receiver, chunk->job.err);
@@ -750,6 +753,22 @@ raft_index sender_oldest_index(const struct node *node, uint64_t *size)
         *size = receiver->snapshot->info.size;
     }
     return oldest;
+}
+
+uint32_t sender_transfers(const struct node *node, struct node_transfer *out, uint32_t max)
+{
+    uint32_t n = 0;
+    for (int i = 0; i < RECEIVERS_MAX && n < max; i++) {
+        const struct receiver *to = &node->sender->receivers[i];
+        if (to->number == 0 || to->complete)
+            continue;
+        out[n++] = (struct node_transfer){ to->follower != 0 ? TRANSFER_SEND : TRANSFER_BACKUP,
+                                           to->follower,
+                                           { PROGRESS_BYTES, to->reached,
+                                             to->opening ? 0 : to->snapshot->info.size, to->read,
+                                             node_now(node) - to->begun_ms } };
+    }
+    return n;
 }
 
 /* ---- shutdown */

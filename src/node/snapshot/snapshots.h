@@ -21,6 +21,7 @@ void sender_refuse_waiting(struct node *node); /* ends backups that wait for som
 void sender_drop_unused(struct node *node); /* the snapshots that are kept for later followers */
 /* The index of the oldest snapshot that a follower fetches, and its size; UINT64_MAX: none does. */
 raft_index sender_oldest_index(const struct node *node, uint64_t *size);
+uint32_t sender_transfers(const struct node *node, struct node_transfer *out, uint32_t max);
 
 /* ---- snapshot_fetch.c: when the leader no longer has the next entries */
 
@@ -40,6 +41,7 @@ void fetch_installed(struct node *node); /* after the install: reopens the state
 void fetch_status(const struct node *node, struct node_status *out);
 raft_id fetch_sender(const struct node *node); /* 0: nothing is being fetched */
 bool fetch_is_idle(const struct node *node);
+bool fetch_transfer(const struct node *node, struct node_transfer *out); /* false: none */
 
 /* ---- defragmenter.c: returns the free pages of log and state to the file system */
 
@@ -50,5 +52,6 @@ void defrag_run(struct node *node);
 void defrag_job_done(struct node *node, const struct snapshot_job *job); /* REWRITE */
 void defrag_saved(struct node *node, const struct log_job *job); /* any finished write of the log */
 bool defrag_is_running(const struct node *node);
+bool defrag_transfer(const struct node *node, struct node_transfer *out); /* false: none */
 
 #endif

@@ -13,6 +13,8 @@
 #include "../snapshot/snapshot_swap.h"
 #include "../snapshot/state_stream.h"
 
+#include <holdfast/progress.h>
+
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -95,15 +97,13 @@ static enum err create_one(const char *path, fill_fn *fill, const struct creatio
 
 struct copy {
     struct bulk_load load;
-    const struct adoption *adopt;
-    uint64_t done_bytes;
+    uint64_t done_bytes, total_bytes;
 };
 
 static enum err copy_row(void *arg, const struct stream_row *row)
 {
     struct copy *copy = arg;
-    if (copy->adopt->progress != NULL && copy->load.pending_bytes == 0)
-        copy->adopt->progress(copy->adopt->arg, copy->done_bytes);
+    progress_line_show("restoring", copy->done_bytes, copy->total_bytes, PROGRESS_BYTES);
     copy->done_bytes += ROW_HEADER_SIZE + row->key.size + row->value.size;
     bulk_load_state_row(&copy->load, row);
     return bulk_load_step(&copy->load);
@@ -112,7 +112,7 @@ static enum err copy_row(void *arg, const struct stream_row *row)
 static enum err copy_snapshot(const char *state, const struct creation *creation, char *message)
 {
     const struct snapshot_file *file = creation->snapshot;
-    struct copy copy = { .adopt = creation->adopt };
+    struct copy copy = { .total_bytes = file->info.size };
     bulk_load_open(&copy.load, state, "data.mdb", 0, file->info.space);
     state_env_create(&copy.load.txn, creation->identity, copy.load.dbis);
     enum err err = state_stream_scan(file->store, NULL, copy_row, &copy);
@@ -120,6 +120,7 @@ static enum err copy_snapshot(const char *state, const struct creation *creation
         err = bulk_load_finish(&copy.load, 0);
     int code = copy.load.txn.code != 0 ? copy.load.txn.code : EIO;
     bulk_load_close(&copy.load);
+    progress_line_clear();
     if (checksum(0, slice_of(file->map, file->info.size)) != file->info.checksum)
         return storage_fail(message, ERR_IO, "the backup changed while it was read; try again");
     return err == OK ? OK : storage_fail_code(message, code, "write", state);

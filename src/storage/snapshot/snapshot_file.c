@@ -4,6 +4,8 @@
 #include "stream_view.h"
 #include "verify_lmdb.h"
 
+#include <holdfast/progress.h>
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -12,6 +14,14 @@
 
 enum { ETCD_HASH_SIZE = 32, LMDB_PAGE_NUMBER_SIZE = 8 };
 
+static enum err add_row(void *arg, const struct stream_row *row)
+{
+    struct snapshot_file *file = arg;
+    uint64_t offset = (uintptr_t)row->key.data - (uintptr_t)file->map;
+    progress_line_show("verifying", offset, file->map_bytes, PROGRESS_BYTES);
+    return stream_view_add(file->store, row);
+}
+
 static enum err open_stream(struct snapshot_file *file, struct verifier *verifier)
 {
     struct stream_reader reader;
@@ -19,9 +29,10 @@ static enum err open_stream(struct snapshot_file *file, struct verifier *verifie
     if (size % ROW_STREAM_ALIGNMENT == ETCD_HASH_SIZE)
         size -= ETCD_HASH_SIZE;
     file->store = stream_view_new();
-    state_stream_read(&reader, verifier, stream_view_add, file->store);
+    state_stream_read(&reader, verifier, add_row, file);
     enum err err =
         state_stream_end(&reader, row_decoder_feed(&reader.decoder, slice_of(file->map, size)));
+    progress_line_clear();
     row_stream_fini(&reader.decoder.stream);
     return err;
 }

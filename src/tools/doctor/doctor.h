@@ -20,9 +20,7 @@ struct report {
     FILE *out;
     struct json *bundle; /* an open array that gets each finding, too; or NULL */
     bool json;
-    bool progress; /* on a terminal: progress of a long scan */
     unsigned n[SEVERITIES];
-    uint64_t shown_us; /* when the progress was last shown; 0: it is not on the screen */
 };
 
 /* One line.  `todo`: what to do, "" if nothing. */
@@ -34,7 +32,6 @@ void report_finding(struct report *report, enum severity severity, const char *a
 #define warning(report, about, todo, ...)                                                          \
     report_finding(report, FINDING_WARNING, about, todo, __VA_ARGS__)
 #define passed(report, about, ...) report_finding(report, FINDING_OK, about, "", __VA_ARGS__)
-void report_progress(struct report *report, const char *what, uint64_t done, uint64_t all);
 /* Prints the summary; returns the exit status. */
 int report_end(struct report *report);
 

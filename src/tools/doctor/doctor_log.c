@@ -1,6 +1,8 @@
 /* doctor_log.c - the log: every record's checksum, no gaps, no decreasing terms. */
 #include "doctor.h"
 
+#include <holdfast/progress.h>
+
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -55,7 +57,7 @@ static bool on_entry(void *arg, const struct readonly_entry *entry, raft_index e
     }
     check->first = check->first == 0 ? entry->index : check->first;
     check->last = entry->index;
-    report_progress(check->directory->report, "log", ++check->checked, check->all);
+    progress_line_show("log", ++check->checked, check->all, "entries");
     return true;
 }
 

@@ -56,9 +56,7 @@ int doctor_command(int argc, char **argv)
     int status = command_read(&usage, &argc, argv, &options);
     if (status != COMMAND_CONTINUE)
         return status;
-    struct report report = { .out = stdout,
-                             .json = options.json,
-                             .progress = isatty(STDERR_FILENO) };
+    struct report report = { .out = stdout, .json = options.json };
     bool offline = options.data_dir != NULL || options.id != NULL;
     if (options.backup != NULL &&
         (offline || options.connect.endpoints != NULL || options.bundle != NULL))

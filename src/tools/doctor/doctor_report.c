@@ -1,23 +1,16 @@
-/* doctor_report.c - prints findings as text or JSON lines, counts them for the summary and the exit
- * status, and shows the progress of long scans. */
+/* doctor_report.c - prints findings as text or JSON lines, and counts them for the summary and the
+ * exit status. */
 #include "doctor.h"
 
-#include <holdfast/clock.h>
+#include <holdfast/progress.h>
 
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdlib.h>
 
-enum { PROGRESS_EVERY_US = 200 * 1000, FINDING_TEXT_MAX = 2048 };
+enum { FINDING_TEXT_MAX = 2048 };
 
 static const char *const names[SEVERITIES] = { "ok", "warning", "problem" };
-
-static void clear_progress(struct report *report)
-{
-    if (report->shown_us != 0)
-        fputs("\r\033[K", stderr);
-    report->shown_us = 0;
-}
 
 static void write_finding(struct json *json, enum severity severity, const char *about,
                           const char *what, const char *todo)
@@ -43,7 +36,7 @@ void report_finding(struct report *report, enum severity severity, const char *a
     report->n[severity]++;
     if (report->bundle != NULL)
         write_finding(report->bundle, severity, about, what, todo);
-    clear_progress(report);
+    progress_line_clear();
     if (!report->json) {
         fprintf(report->out, "%-8s %s: %s%s%s\n", names[severity], about, what,
                 todo[0] != '\0' ? "; " : "", todo);
@@ -79,20 +72,10 @@ void doctor_guard(const struct directory_check *check, enum readonly_env which)
     free(line);
 }
 
-void report_progress(struct report *report, const char *what, uint64_t done, uint64_t all)
-{
-    uint64_t now_us = report->progress ? clock_monotonic_us() : 0;
-    if (!report->progress || now_us - report->shown_us < PROGRESS_EVERY_US)
-        return;
-    fprintf(stderr, "\r%s: %" PRIu64 " of %" PRIu64 " (%" PRIu64 " %%)\033[K", what, done, all,
-            all > 0 && done < all ? done * 100 / all : 100);
-    report->shown_us = now_us;
-}
-
 int report_end(struct report *report)
 {
     unsigned problems = report->n[FINDING_PROBLEM], warnings = report->n[FINDING_WARNING];
-    clear_progress(report);
+    progress_line_clear();
     if (!report->json && problems == 0 && warnings == 0)
         fputs("nothing is wrong\n", report->out);
     else if (!report->json)

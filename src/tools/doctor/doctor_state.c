@@ -5,6 +5,7 @@
 #include "../readonly_walk.h"
 
 #include <holdfast/node.h>
+#include <holdfast/progress.h>
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -48,7 +49,7 @@ static void on_row(void *arg, enum state_table table, struct slice key, const ch
     };
     struct state_check *check = arg;
     if (table == TABLE_KEYS)
-        report_progress(check->report, "state", check->verifier.keys, check->expected_keys);
+        progress_line_show("state", check->verifier.keys, check->expected_keys, "keys");
     if (damage != NULL && table == TABLE_REVISIONS)
         check->damaged_changes++;
     else if (damage != NULL && check->verifier.damaged_rows <= DAMAGE_SHOWN_MAX)

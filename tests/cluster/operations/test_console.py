@@ -524,6 +524,19 @@ class Space(Page):
             self.see("body", "The data is near the quota.")
             self.review("space")
 
+    def test_a_backup_shows_its_progress(self):
+        with Cluster(1, environment=STABLE_LEADER) as cluster:
+            node = cluster.wait_ready()
+            for i in range(16): # more than a connection buffers
+                ask(node, "PUT", f"/kv/{i}", {"value": "x" * 1_000_000})
+            browser.open(f"{node.url}/ui#/cluster")
+            self.see("#node", node.name)
+            unread = node.connect()
+            unread.http.request("GET", "/snapshot")
+            self.see("#node", "sending a backup: ", "s left")
+            unread.close()
+            self.gone("#node [data-id='In progress']")
+
 
 if __name__ == "__main__":
     main()

@@ -1,0 +1,40 @@
+/* test_progress.c - the estimate of the remaining time, and its text. */
+#include <holdfast/progress.h>
+
+#include <check.h>
+
+static const struct {
+    struct task_progress progress;
+    const char *text;
+} cases[] = {
+    { { PROGRESS_BYTES, 0, 0, 0, 500 }, "x: preparing" },
+    { { "keys", 7, 0, 7, 500 }, "x: 7 keys" },
+    { { PROGRESS_BYTES, 0, 400, 0, 500 }, "x: 0 B of 400 B (0 %)" },
+    { { PROGRESS_BYTES, 100, 400, 100, 21000 }, "x: 100 B of 400 B (25 %), 1m03s left" },
+    { { PROGRESS_BYTES, 300, 400, 10, 1000 }, "x: 300 B of 400 B (75 %), 10s left" }, /* resumed */
+    { { PROGRESS_BYTES, 400, 400, 400, 1000 }, "x: 400 B of 400 B (100 %)" },
+    { { "keys", 9, 8, 9, 1000 }, "x: 9 keys of 8 keys (100 %)" },
+    { { "keys", 1, 1000000000000, 1, 1000000000 }, "x: 1 keys of 1000000000000 keys (0 %)" },
+};
+
+START_TEST(the_remaining_time_follows_the_measured_rate)
+{
+    char text[PROGRESS_TEXT_MAX];
+    progress_text("x", &cases[_i].progress, text);
+    ck_assert_str_eq(text, cases[_i].text);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("progress");
+    TCase *tcase = tcase_create("progress");
+    tcase_add_loop_test(tcase, the_remaining_time_follows_the_measured_rate, 0,
+                        sizeof cases / sizeof cases[0]);
+    suite_add_tcase(suite, tcase);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed != 0;
+}
