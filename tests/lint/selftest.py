@@ -10,6 +10,7 @@ import doc_paths
 import file_names
 import includes
 import listed
+import lmdb_layout
 import names
 import purity
 import size
@@ -258,6 +259,14 @@ class Listed(unittest.TestCase):
         self.assertEqual(listed.check(tree.top, both), ([], 2))
         self.assertIn("test_b.py is listed 0 times", listed.check(tree.top, both[:1])[0][0])
         self.assertIn("test_a.c is listed 2 times", listed.check(tree.top, both + both[:1])[0][0])
+
+
+class LmdbLayout(unittest.TestCase):
+    def test_only_one_folder_may_know_the_layout(self):
+        text = '#include "page_format.h"\nhead = (void *)txn->txn;\nmdb_cursor_open(txn, 0, &cursor);\n'
+        for path, count in ("pages/a.c", 0), ("pages/a.h", 3), ("lmdb/a.c", 3):
+            tree = Tree(**{f"src/storage/{path}": text})
+            self.assertEqual(len(lmdb_layout.check(tree.top)[0]), count, path)
 
 
 if __name__ == "__main__":

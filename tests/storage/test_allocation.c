@@ -2,7 +2,7 @@
  * job that does not fit waits.  The tests with a file system of their own need root. */
 #include "harness.h"
 #include "src/storage/lmdb/committer.h"
-#include "src/storage/lmdb/lmdb_private.h"
+#include "src/storage/pages/lmdb_private.h"
 
 #include <holdfast/readonly.h>
 

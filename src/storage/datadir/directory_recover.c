@@ -13,7 +13,7 @@
 #include "../lmdb/log_row.h"
 #include "../lmdb/meta_read.h"
 #include "../meta_rows.h"
-#include "../snapshot/page_check.h"
+#include "../pages/page_check.h"
 #include "../snapshot/snapshot_swap.h"
 #include "create.h"
 #include "directory_access.h"

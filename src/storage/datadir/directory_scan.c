@@ -2,7 +2,7 @@
  * lock, without changing or locking anything. */
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
-#include "../snapshot/page_check.h"
+#include "../pages/page_check.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../value_checksum.h"
 #include "create.h"

@@ -6,7 +6,7 @@
 #include "startup_check.h"
 #include "../files.h"
 #include "../lmdb/log_row.h"
-#include "../snapshot/page_check.h"
+#include "../pages/page_check.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../snapshot/verify_lmdb.h"
 

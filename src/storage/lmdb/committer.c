@@ -8,8 +8,8 @@
  * small commits list them right afterwards.  After a crash in between, the next start finds them.
  */
 #include "committer.h"
-#include "../snapshot/page_check.h"
-#include "lmdb_private.h"
+#include "../pages/lmdb_private.h"
+#include "../pages/page_check.h"
 #include "paced_flush.h"
 
 #include <holdfast/clock.h>

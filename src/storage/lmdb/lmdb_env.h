@@ -2,6 +2,7 @@
 #ifndef STORAGE_LMDB_LMDB_ENV_H
 #define STORAGE_LMDB_LMDB_ENV_H
 
+#include "../pages/page_access.h"
 #include "loop_reader.h"
 #include "reader_table.h"
 
@@ -42,13 +43,8 @@ int lmdb_open_with(const char *path, unsigned flags, uint64_t map_bytes, MDB_env
  * `flags` are added to MDB_NOTLS.  map_bytes 0: as large as the file says.  Checks the length. */
 int lmdb_open_existing(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out);
 
-/* 0, or LMDB_TRUNCATED: pages that are in use lie beyond the end of the file. */
-int lmdb_check_length(MDB_env *env);
-
 /* Bytes of the pages in use by the databases, the free list and the root. */
 uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n);
-/* The free pages that transactions after *last have freed.  Advances *last.  `txn` only reads. */
-uint64_t lmdb_count_freed(MDB_txn *txn, size_t *last);
 uint64_t lmdb_map_bytes(MDB_env *env);
 uint32_t lmdb_page_bytes(MDB_env *env);
 

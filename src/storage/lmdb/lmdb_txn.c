@@ -1,8 +1,8 @@
 /* lmdb_txn.c - a write transaction with a sticky error.  The first failure aborts the transaction
  * and turns later calls into no-ops. */
 #include "lmdb_txn.h"
+#include "../pages/lmdb_private.h"
 #include "../value_checksum.h"
-#include "lmdb_private.h"
 
 #include <holdfast/panic.h>
 

@@ -4,7 +4,7 @@
  * next commit, which only the new file gets. */
 #include "log_rewrite.h"
 #include "../files.h"
-#include "../snapshot/page_check.h"
+#include "../pages/page_check.h"
 #include "bulk_load.h"
 
 #include <holdfast/log.h>

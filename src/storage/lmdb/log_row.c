@@ -1,7 +1,7 @@
 /* log_row.c - packs log entries into rows.  A row needs no checksum of its own: a wrong count or
  * size yields records that do not match theirs. */
 #include "log_row.h"
-#include "page_format.h"
+#include "../pages/page_access.h"
 
 #include <stdlib.h>
 #include <sys/param.h>
@@ -154,7 +154,7 @@ struct row_writer {
 
 static size_t single_page_size(const struct lmdb_txn *txn)
 {
-    return lmdb_page_bytes(mdb_txn_env(txn->txn)) - PAGE_HEADER_SIZE;
+    return page_capacity(lmdb_page_bytes(mdb_txn_env(txn->txn)));
 }
 
 static uint32_t parts_left(const struct row_writer *writer)

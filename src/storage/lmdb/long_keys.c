@@ -17,8 +17,8 @@
  * A row that is too large to share a page, with a key of any length, has only an id as its value.
  * The record with that id (parts.h) has the format of a leaf, so it can be verified by itself. */
 #include "long_keys.h"
+#include "../pages/page_access.h"
 #include "../value_checksum.h"
-#include "page_format.h"
 
 #include <sha256.h>
 #include <unistd.h>
@@ -479,37 +479,12 @@ int table_cursor_step(struct table_cursor *cursor, bool backward)
     return 0;
 }
 
-/* The number of rows that follow this key on its page; 0 if any key is long.  LMDB has no call for
- * it.  The map is aligned to the system's pages, which a file from elsewhere may not have. */
-static uint32_t count_rest_of_page(MDB_txn *txn, const void *key, struct slice *last)
-{
-    size_t page_size = (size_t)getpagesize(), left;
-    MDB_stat stat;
-    if (mdb_env_stat(mdb_txn_env(txn), &stat) != 0 || stat.ms_psize != page_size)
-        return 0;
-    const struct page *page = (const void *)((uintptr_t)key & ~(page_size - 1));
-    if (page->flags != PAGE_LEAF || page->lower < PAGE_HEADER_SIZE || page->lower > page_size)
-        return 0;
-    uint32_t n = (page->lower - (uint32_t)PAGE_HEADER_SIZE) / 2;
-    for (uint32_t rest = 0; rest < n; rest++) {
-        const unsigned char *content;
-        struct node node;
-        if (!node_at(page_size, page, n - 1 - rest, &node, &content, &left) ||
-            node.key_size > KEY_SEGMENT_SIZE)
-            break;
-        if (rest == 0)
-            *last = slice_of(content, node.key_size);
-        if (content == key)
-            return rest;
-    }
-    return 0;
-}
-
 int table_cursor_leap(struct table_cursor *cursor, struct slice bound, uint64_t *steps)
 {
     struct slice last = { 0 };
     MDB_txn *txn = mdb_cursor_txn(cursor->table);
-    uint32_t n = cursor->depth == 0 ? count_rest_of_page(txn, cursor->key.data, &last) : 0;
+    uint32_t n =
+        cursor->depth == 0 ? page_count_rest(txn, cursor->key.data, KEY_SEGMENT_SIZE, &last) : 0;
     bool leaps = n > 0 && n <= *steps && (bound.size == 0 || slice_compare(last, bound) < 0);
     *steps = leaps ? n : 0;
     if (!leaps)

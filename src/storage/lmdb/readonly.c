@@ -4,7 +4,7 @@
 #include "../files.h"
 #include "../format_version.h"
 #include "../meta_rows.h"
-#include "../snapshot/page_check.h"
+#include "../pages/page_check.h"
 #include "../snapshot/verify_lmdb.h"
 #include "../value_checksum.h"
 #include "log_row.h"
@@ -355,18 +355,6 @@ enum err readonly_verify(struct readonly *readonly, struct verifier *verifier)
 
 /* ---- statistics */
 
-/* The node's map, as the two meta pages record it: after the page's header, the magic number, the
- * version and an address. */
-static uint64_t stored_map_bytes(int fd, unsigned page_bytes)
-{
-    size_t sizes[2] = { 0, 0 }, got;
-    for (unsigned i = 0; i < 2; i++)
-        if (files_read(fd, &sizes[i], sizeof sizes[i], i * page_bytes + 2 * sizeof(size_t) + 16,
-                       &got) != 0)
-            return 0;
-    return sizes[0] > sizes[1] ? sizes[0] : sizes[1];
-}
-
 enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out)
 {
     MDB_envinfo info;
@@ -383,7 +371,7 @@ enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out)
         code = errno;
     if (code != 0)
         return lmdb_err(code);
-    out->map_bytes = stored_map_bytes(fd, stat.ms_psize);
+    out->map_bytes = pages_map_bytes(fd);
     out->transaction = info.me_last_txnid;
     out->page_bytes = stat.ms_psize;
     out->file_bytes = (uint64_t)file.st_size;

@@ -5,18 +5,18 @@
  * replaces the whole environment; the loop reads the old one until it receives the completion. */
 #include "../cancel.h"
 #include "../crash_point.h"
+#include "../pages/lmdb_private.h"
+#include "../pages/page_access.h"
+#include "../pages/readahead.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../value_checksum.h"
 #include "../writer_thread.h"
 #include "commit_stats.h"
 #include "committer.h"
-#include "lmdb_private.h"
 #include "long_keys.h"
 #include "paced_flush.h"
-#include "page_format.h"
 #include "page_waits.h"
 #include "pinned_pages.h"
-#include "readahead.h"
 #include "state_env.h"
 
 #include <holdfast/log.h>

@@ -2,7 +2,7 @@
 #include "lmdb_version.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
-#include "../lmdb/page_format.h"
+#include "page_format.h"
 
 #include <holdfast/readonly.h>
 

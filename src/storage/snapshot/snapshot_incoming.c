@@ -10,7 +10,7 @@
 #include "../files.h"
 #include "../lmdb/allocation.h"
 #include "../lmdb/state_env.h"
-#include "page_check.h"
+#include "../pages/page_check.h"
 #include "snapshot_swap.h"
 
 #include <holdfast/log.h>

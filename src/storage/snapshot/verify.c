@@ -8,8 +8,8 @@
 #include "../format_version.h"
 #include "../lmdb/long_keys.h"
 #include "../lmdb/state_env.h"
+#include "../pages/page_check.h"
 #include "../value_checksum.h"
-#include "page_check.h"
 #include "snapshot_info.h"
 #include "verify_lmdb.h"
 

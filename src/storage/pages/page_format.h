@@ -1,6 +1,8 @@
 /* page_format.h - the pages of an LMDB 0.9 file on 64 bits (mdb.c).  Numbers are as in memory. */
-#ifndef STORAGE_LMDB_PAGE_FORMAT_H
-#define STORAGE_LMDB_PAGE_FORMAT_H
+#ifndef STORAGE_PAGES_PAGE_FORMAT_H
+#define STORAGE_PAGES_PAGE_FORMAT_H
+
+#include "page_access.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -12,8 +14,7 @@ enum {
     PAGE_OVERFLOW = 4,
     PAGE_META = 8, /* flags of a page */
     NODE_BIG = 1,
-    NODE_TREE = 2,     /* flags of a node: its value is in pages of its own; is a tree */
-    PAGE_BYTES = 4096, /* the usual size, for estimates */
+    NODE_TREE = 2, /* flags of a node: its value is in pages of its own; is a tree */
     PAGE_SIZE_MIN = 512,
     PAGE_SIZE_MAX = 32 * 1024,
     PAGE_HEADER_SIZE = 16,

@@ -1,6 +1,6 @@
 /* lmdb_private.h - what LMDB 0.9 knows about a write transaction's pages, but has no call for. */
-#ifndef STORAGE_LMDB_LMDB_PRIVATE_H
-#define STORAGE_LMDB_LMDB_PRIVATE_H
+#ifndef STORAGE_PAGES_LMDB_PRIVATE_H
+#define STORAGE_PAGES_LMDB_PRIVATE_H
 
 #include <lmdb.h>
 #include <stddef.h>

@@ -7,20 +7,19 @@
 #include "page_check.h"
 #include "../cancel.h"
 #include "../files.h"
-#include "../lmdb/page_format.h"
+#include "page_format.h"
 
 #include <lmdb.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 enum {
     DEPTH_MAX = 30,    /* LMDB supports 32 */
     NOSUBDIR = 0x4000, /* may have been on when the file was made */
 };
-
-static const uint32_t magic = 0xBEEFC0DE;
 
 struct key {
     size_t size;
@@ -81,7 +80,8 @@ static bool read_meta(struct check *check, uint64_t page, struct meta *out)
             return false;
     } while (memcmp(&found, &again, sizeof found) != 0);
     *out = found.meta;
-    return (found.flags & PAGE_META) != 0 && out->magic == magic && out->version == 1;
+    return (found.flags & PAGE_META) != 0 && out->magic == META_MAGIC &&
+           out->version == META_VERSION;
 }
 
 /* ---- nodes */
@@ -324,6 +324,12 @@ static bool is_complete(struct check *check)
         if (claim_page(check, page))
             return false;
     return true;
+}
+
+uint64_t pages_map_bytes(int fd)
+{
+    struct meta a, b;
+    return read_metas(&(struct check){ .fd = fd }, &a, &b) ? MAX(a.map_size, b.map_size) : 0;
 }
 
 bool pages_may_hide_a_commit(int fd)

@@ -2,8 +2,8 @@
  *
  * LMDB trusts its pages: a wrong number in one crashes the process, now or at a later write.  This
  * reader neither calls LMDB nor maps the file, so damage of any kind is only an error. */
-#ifndef STORAGE_SNAPSHOT_PAGE_CHECK_H
-#define STORAGE_SNAPSHOT_PAGE_CHECK_H
+#ifndef STORAGE_PAGES_PAGE_CHECK_H
+#define STORAGE_PAGES_PAGE_CHECK_H
 
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
@@ -24,5 +24,6 @@ MUST_CHECK enum err pages_check(int fd, const struct page_visitor *visitor);
 /* One part of that check, on the meta pages: a transaction number is damaged, so LMDB may use the
  * older page without noticing. */
 bool pages_may_hide_a_commit(int fd);
+uint64_t pages_map_bytes(int fd); /* of the file's writer; 0: unknown */
 
 #endif

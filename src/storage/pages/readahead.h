@@ -3,10 +3,10 @@
  * A page fault reads the surrounding 128 KiB or more.  That warms a small file quickly.  The extra
  * pages of a large one are evicted before they are used, and reading them saturates the disk.  So
  * there a fault reads one page, and more are requested only for large rows and forward scans. */
-#ifndef STORAGE_LMDB_READAHEAD_H
-#define STORAGE_LMDB_READAHEAD_H
+#ifndef STORAGE_PAGES_READAHEAD_H
+#define STORAGE_PAGES_READAHEAD_H
 
-#include "state_env.h"
+#include "../lmdb/state_env.h"
 
 /* A reader's position in a table.  Starts zeroed. */
 struct readahead {

@@ -1,0 +1,112 @@
+/* page_access.c - reads leaf pages and the free list in LMDB's map. */
+#include "../lmdb/lmdb_env.h"
+#include "page_format.h"
+
+#include <holdfast/mapped_files.h>
+
+#include <errno.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+uint32_t page_capacity(uint32_t page_size)
+{
+    return page_size - PAGE_HEADER_SIZE;
+}
+
+/* The map is aligned to the system's pages, which a file from elsewhere may not have. */
+uint32_t page_count_rest(MDB_txn *txn, const void *key, size_t key_max, struct slice *last)
+{
+    size_t page_size = (size_t)getpagesize(), left;
+    MDB_stat stat;
+    if (mdb_env_stat(mdb_txn_env(txn), &stat) != 0 || stat.ms_psize != page_size)
+        return 0;
+    const struct page *page = (const void *)((uintptr_t)key & ~(page_size - 1));
+    if (page->flags != PAGE_LEAF || page->lower < PAGE_HEADER_SIZE || page->lower > page_size)
+        return 0;
+    uint32_t n = (page->lower - (uint32_t)PAGE_HEADER_SIZE) / 2;
+    for (uint32_t rest = 0; rest < n; rest++) {
+        const unsigned char *content;
+        struct node node;
+        if (!node_at(page_size, page, n - 1 - rest, &node, &content, &left) ||
+            node.key_size > key_max)
+            break;
+        if (rest == 0)
+            *last = slice_of(content, node.key_size);
+        if (content == key)
+            return rest;
+    }
+    return 0;
+}
+
+/* ---- the free list */
+
+struct missing {
+    MDB_env *env;
+    MDB_txn *txn;
+    MDB_cursor *cursor;
+    size_t first;  /* the first page beyond the end of the file */
+    uint64_t free; /* of them in the free list */
+    int code;
+};
+
+/* LMDB's free list is database 0.  It maps a transaction to a count and the freed page numbers. */
+static void count_free(void *arg)
+{
+    struct missing *missing = arg;
+    MDB_val key, value;
+    int code = mdb_txn_begin(missing->env, NULL, MDB_RDONLY, &missing->txn);
+    if (code == 0)
+        code = mdb_cursor_open(missing->txn, 0, &missing->cursor);
+    while (code == 0 && (code = mdb_cursor_get(missing->cursor, &key, &value, MDB_NEXT)) == 0) {
+        const size_t *pages = value.mv_data;
+        for (size_t i = 1; i <= pages[0] && i < value.mv_size / sizeof *pages; i++)
+            missing->free += pages[i] >= missing->first;
+    }
+    missing->code = code == MDB_NOTFOUND ? 0 : code;
+}
+
+/* LMDB does not write a page that a transaction allocated and freed again, so free pages may be
+ * missing at the end of the file.  Any other missing page means truncation. */
+int lmdb_check_length(MDB_env *env)
+{
+    MDB_envinfo info;
+    MDB_stat stat;
+    struct stat file;
+    int fd;
+    int code = mdb_env_info(env, &info);
+    if (code == 0)
+        code = mdb_env_stat(env, &stat);
+    if (code == 0)
+        code = mdb_env_get_fd(env, &fd);
+    if (code == 0 && fstat(fd, &file) != 0)
+        code = errno;
+    size_t file_pages = code == 0 ? (size_t)file.st_size / stat.ms_psize : 0;
+    if (code != 0 || info.me_last_pgno < file_pages)
+        return code;
+    struct missing missing = { .env = env, .first = file_pages };
+    bool read = mapped_files_try(count_free, &missing);
+    if (missing.cursor != NULL)
+        mdb_cursor_close(missing.cursor);
+    if (missing.txn != NULL)
+        mdb_txn_abort(missing.txn);
+    if (!read || missing.free != info.me_last_pgno + 1 - file_pages)
+        return LMDB_TRUNCATED;
+    return missing.code;
+}
+
+uint64_t lmdb_count_freed(MDB_txn *txn, size_t *last)
+{
+    MDB_cursor *cursor;
+    size_t from = *last + 1, pages = 0, count;
+    MDB_val key = { sizeof from, &from }, value;
+    if (mdb_cursor_open(txn, 0, &cursor) != 0)
+        return 0;
+    int code = mdb_cursor_get(cursor, &key, &value, MDB_SET_RANGE);
+    for (; code == 0; code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) {
+        memcpy(&count, value.mv_data, sizeof count);
+        memcpy(last, key.mv_data, sizeof *last);
+        pages += count;
+    }
+    mdb_cursor_close(cursor);
+    return pages;
+}

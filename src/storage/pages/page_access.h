@@ -1,0 +1,21 @@
+/* page_access.h - facts about the pages of an open environment, for which LMDB has no call. */
+#ifndef STORAGE_PAGES_PAGE_ACCESS_H
+#define STORAGE_PAGES_PAGE_ACCESS_H
+
+#include <holdfast/blob.h>
+
+#include <lmdb.h>
+
+enum { PAGE_BYTES = 4096 }; /* the usual size, for estimates */
+
+/* The largest value that takes only one page. */
+uint32_t page_capacity(uint32_t page_size);
+/* The number of rows that follow `key` on its page; 0 if one has a key longer than `key_max`. */
+uint32_t page_count_rest(MDB_txn *txn, const void *key, size_t key_max, struct slice *last);
+
+/* 0, or LMDB_TRUNCATED: pages that are in use lie beyond the end of the file. */
+int lmdb_check_length(MDB_env *env);
+/* The free pages that transactions after *last have freed.  Advances *last.  `txn` only reads. */
+uint64_t lmdb_count_freed(MDB_txn *txn, size_t *last);
+
+#endif
