@@ -5,6 +5,7 @@
 #include <holdfast/command_line.h>
 #include <holdfast/node.h>
 #include <holdfast/readonly.h>
+#include <holdfast/thread.h>
 #include <holdfast/verify.h>
 
 #include <errno.h>
@@ -108,6 +109,35 @@ static enum err check_contents(struct backup_file *backup)
     return OK;
 }
 
+struct hashing {
+    struct backup_file backup; /* a copy, with its own message */
+    enum err err;
+};
+
+static void *run_hashing(void *arg)
+{
+    struct hashing *hashing = arg;
+    hashing->err = check_sha256(&hashing->backup);
+    return NULL;
+}
+
+/* Both checks take about as long, so they run in parallel.  A fault in the contents is reported
+ * first, because its message has the place. */
+static enum err check_file(struct backup_file *backup)
+{
+    struct hashing hashing = { *backup, OK };
+    pthread_t thread;
+    bool is_parallel = thread_start(&thread, "sha256", run_hashing, &hashing);
+    enum err err = check_contents(backup);
+    if (is_parallel)
+        pthread_join(thread, NULL);
+    else
+        run_hashing(&hashing);
+    backup->has_sha256 = hashing.backup.has_sha256;
+    return err != OK || hashing.err == OK ? err
+                                          : fail(backup, hashing.err, "%s", hashing.backup.message);
+}
+
 /* ---- opening */
 
 static enum err load(struct backup_file *backup)
@@ -125,9 +155,7 @@ enum err backup_file_open(const char *path, struct backup_file *out)
     *out = (struct backup_file){ .path = path };
     enum err err = check_kind(out);
     if (err == OK)
-        err = check_contents(out); /* first, because it finds the place of a fault */
-    if (err == OK)
-        err = check_sha256(out);
+        err = check_file(out);
     return err == OK ? load(out) : err;
 }
 

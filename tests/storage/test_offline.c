@@ -124,9 +124,10 @@ START_TEST(every_changed_byte_and_every_cut_is_refused_with_its_place)
             ck_assert(!cuts || truncate(file, at) == 0);
             ck_assert_int_eq(restore_file(path, &identity, file, message), ERR_CORRUPT);
             expect_message(cuts ? "cut off at byte " : "at byte ");
+            ck_assert(!cuts || atol(strstr(message, "byte ") + 5) == at);
             const char *begins = strstr(message, "begins at byte ");
             long place = atol(strstr(begins != NULL ? begins : message, "byte ") + 5);
-            ck_assert_msg(place <= at && (place > 0 || at <= 32), "byte %ld: %s", at, message);
+            ck_assert_msg(place <= at && (place > 0 || at < 32), "byte %ld: %s", at, message);
             if (!cuts)
                 flip(at);
         }

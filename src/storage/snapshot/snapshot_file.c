@@ -30,8 +30,10 @@ static enum err open_stream(struct snapshot_file *file, struct verifier *verifie
         size -= ETCD_HASH_SIZE;
     file->store = stream_view_new();
     state_stream_read(&reader, verifier, add_row, file);
-    enum err err =
-        state_stream_end(&reader, row_decoder_feed(&reader.decoder, slice_of(file->map, size)));
+    enum err err = row_decoder_feed(&reader.decoder, slice_of(file->map, size));
+    if (err == OK && size < file->map_bytes && !reader.decoder.ended) /* no hash: it is cut off */
+        err = row_decoder_feed(&reader.decoder, slice_of((char *)file->map + size, ETCD_HASH_SIZE));
+    err = state_stream_end(&reader, err);
     progress_line_clear();
     row_stream_fini(&reader.decoder.stream);
     return err;

@@ -18,6 +18,7 @@
 
 #include <fcntl.h>
 #include <inttypes.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -100,16 +101,17 @@ static enum err check_space(const struct incoming *in, const struct snapshot_inf
     const char *path = in->directory->path;
     uint64_t map = in->map_bytes > 0 ? in->map_bytes : lmdb_map_default();
     char file[ENV_PATH_MAX];
+    uint64_t needed = MAX(info->space, info->size);
     struct stat state;
     if (info->size == 0)
         return ERR_CORRUPT;
-    if (info->space > allocation_for_snapshot(path, map, 0))
+    if (needed > allocation_for_snapshot(path, map, 0))
         files_free_now();
-    if (info->space <= allocation_for_snapshot(path, map, 0))
+    if (needed <= allocation_for_snapshot(path, map, 0))
         return OK;
     if (!may_discard_state || files_join(file, path, STATE_DIRECTORY "/data.mdb") != 0 ||
         stat(file, &state) != 0 ||
-        info->space > allocation_for_snapshot(path, map, (uint64_t)state.st_blocks * S_BLKSIZE) ||
+        needed > allocation_for_snapshot(path, map, (uint64_t)state.st_blocks * S_BLKSIZE) ||
         unlink(file) != 0)
         return ERR_NO_SPACE;
     if (files_join(file, path, DISCARDED_FILE) == 0) /* without it, the start reports damage */
@@ -117,7 +119,7 @@ static enum err check_space(const struct incoming *in, const struct snapshot_inf
     panic(EXIT_STATUS_CORRUPT,
           "removed the outdated state in %s, because the disk has no space for both it and a "
           "snapshot of %" PRIu64 " bytes; the next start fetches the snapshot",
-          path, info->space);
+          path, needed);
 }
 
 static enum err start(struct incoming *in, const struct snapshot_job *job)
