@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-enum { RUN_BYTES = 8192 };
+enum { RUN_BYTES = 2048 };
 
 struct stream_view {
     struct state_store base;

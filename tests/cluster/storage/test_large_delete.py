@@ -208,7 +208,8 @@ class LargeDelete(unittest.TestCase):
             first.start()
             wait_for("it answers", first.status, SECONDS)
             stale = take(first, "stale")
-            self.assertTrue(is_half_done("-n", stale))
+            with open(stale, "rb") as file:
+                self.assertIn(b"unfinished_changes", file.read(64 * 1024)) # the first block has `meta`
             self.expect_restored(stale, KEYS)
             self.expect_restored(linearizable, 0)
             self.expect_restored(linearizable, KEYS, f"--at={self.before}")
