@@ -4,7 +4,6 @@
 #include <holdfast/blob.h>
 #include <holdfast/hex.h>
 #include <holdfast/panic.h>
-#include <holdfast/progress.h>
 
 #include <errno.h>
 #include <fcntl.h>
@@ -140,11 +139,8 @@ static int hash_file(const char *file, char sha256[SHA256_TEXT_MAX], unsigned ch
     off_t at = 0, end = lseek(fd, trailer != NULL ? -SHA256_SIZE : 0, SEEK_END);
     struct checksums *sums = checksums_new();
     for (ssize_t got; (got = pread(fd, bytes, MIN(sizeof bytes, (size_t)(end - at)), at)) > 0;
-         at += got) {
+         at += got)
         EVP_DigestUpdate(sums->sha256, bytes, (size_t)got);
-        progress_line_show("checking the SHA-256", (uint64_t)at, (uint64_t)end, PROGRESS_BYTES);
-    }
-    progress_line_clear();
     bool is_whole = at == end && (trailer == NULL || read(fd, trailer, SHA256_SIZE) == SHA256_SIZE);
     checksums_sha256(sums, sha256);
     checksums_free(sums);

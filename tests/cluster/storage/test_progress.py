@@ -77,7 +77,7 @@ class Progress(SharedCluster):
         self.assertEqual(run("backup", file, f"--endpoints={self.node.url}", "--timeout=60s").stderr, "")
         status, screen = run_on_terminal("restore", file, f"--data-dir={self.cluster.directory}/restored")
         self.assertEqual(status, 0, screen)
-        self.assertRegex(screen, f"verifying: {AMOUNT}.*SHA-256: {AMOUNT}.*restoring: {AMOUNT}.*{re.escape(CLEARED)}restored")
+        self.assertRegex(screen, f"verifying: {AMOUNT}.*restoring: {AMOUNT}.*{re.escape(CLEARED)}restored")
 
     def test_both_ends_of_a_join(self):
         self.assertEqual(ask(self.node, "POST", "/defrag").status, 200) # empties the log
