@@ -9,8 +9,8 @@
 struct creation {
     const struct identity *identity;
     const struct snapshot_file *snapshot; /* the initial state; NULL: empty */
-    struct snapshot_info info;    /* of that file; the log begins after it */
-    const struct adoption *adopt; /* for a new cluster: drop the file's members; or NULL */
+    struct snapshot_info info;            /* of that file; the log begins after it */
+    const struct adoption *adopt;         /* for a new cluster: drop the file's members; or NULL */
     /* Adds to the new log, in the transaction that creates it; or NULL. */
     void (*extend_log)(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_dbi meta);
     void *arg;

@@ -13,7 +13,7 @@ struct incoming {
     struct bulk_load load;                  /* closed: no transfer */
     struct stream_reader reader;
     struct verifier verifier;
-    uint64_t size;                          /* bytes received */
+    uint64_t size; /* bytes received */
     struct snapshot_progress progress;
 };
 
