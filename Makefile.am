@@ -60,7 +60,7 @@ include tests/include.am
 dist_man_MANS = man/holdfast.1 man/holdfast-api.7 man/holdfast-metrics.7 man/holdfast-server.8 man/holdfast.conf.5 man/libholdfast.3
 dist_bashcompletion_DATA = completion/holdfast
 # With their folders, so that the links between the pages work.
-nobase_dist_doc_DATA = README.md HACKING.md NEWS docs/console.png docs/growth.png docs/playground.png \
+nobase_dist_doc_DATA = README.md HACKING.md NEWS docs/console.png docs/usage.png docs/growth.png docs/playground.png \
 	docs/BACKUP_FORMAT.md docs/CLIENTS.md docs/ETCD.md docs/INSTALL.md docs/OPERATIONS.md docs/PERFORMANCE.md docs/UNDO.md docs/SECURITY.md \
 	docs/TWO_MACHINES.md docs/internals/HEALTH.md docs/internals/WITNESS.md \
 	docs/ARCHITECTURE.md docs/internals/DIGESTS.md docs/internals/ETCD_API.md docs/internals/FAIRNESS.md docs/internals/MEMBERSHIP.md docs/internals/MVCC.md docs/internals/WORK.md \

@@ -497,6 +497,12 @@ struct holdfast_result *holdfast_txn_json(struct holdfast *db, struct holdfast_b
 struct holdfast_result *holdfast_status(struct holdfast *db, const struct holdfast_call *call);
 struct holdfast_result *holdfast_info(struct holdfast *db, const struct holdfast_call *call);
 
+/* The largest prefixes under `prefix`, from the key `start` on; both may be empty.  The response of
+ * GET /usage is in `json`. */
+struct holdfast_result *holdfast_usage(struct holdfast *db, struct holdfast_bytes prefix,
+                                       struct holdfast_bytes start,
+                                       const struct holdfast_call *call);
+
 /* GET of any other document, "/stats", "/health", "/version": the text is in `json`. */
 struct holdfast_result *holdfast_document(struct holdfast *db, const char *path,
                                           const struct holdfast_call *call);

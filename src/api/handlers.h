@@ -9,6 +9,7 @@ void kv_put(struct call *call);
 void kv_delete(struct call *call);
 void kv_collection_delete(struct call *call); /* DELETE /kv: ?key= or ?prefix= */
 void list_get(struct call *call);             /* GET /kv: one key by ?key=, or a list */
+void usage_get(struct call *call);
 void past_history(struct call *call);
 void past_compact(struct call *call);
 void revert_post(struct call *call);

@@ -454,7 +454,8 @@ void call_explain_no_space(const struct call *call, struct problem *problem)
     const struct node_status *status = &call->node;
     if (op_write_result(&call->op) != NULL)
         problem_set(problem, ERR_NO_SPACE,
-                    "delete keys, or raise --quota on all nodes; reads and deletes still work",
+                    "delete keys, or raise --quota on all nodes; reads and deletes still work; "
+                    "to see what takes the space: holdfast usage",
                     "the data would exceed its quota of %" PRIu64 " bytes", status->quota);
     else if (call->is_read && !call->is_write)
         problem_set(problem, ERR_NO_SPACE, "ask another node, or read with ?consistency=stale",

@@ -39,6 +39,8 @@ static const struct route table[] = {
           watch_get, FOR_CLIENTS, KEYS),
     ROUTE(READ_METHODS, "/history", false, "GET /history", CLASS_LIST, PARAMS_READ | PARAMS_HISTORY,
           past_history, FOR_CLIENTS, KEYS),
+    ROUTE(READ_METHODS, "/usage", false, "GET /usage", CLASS_LIST,
+          PARAMS_READ | PARAM_PREFIX | PARAM_START, usage_get, FOR_CLIENTS, KEYS),
     ROUTE(HTTP_POST, "/revert", false, "POST /revert", CLASS_WRITE, PARAMS_WRITE, revert_post,
           FOR_CLIENTS, KEYS),
     ROUTE(HTTP_POST, "/compact", false, "POST /compact", CLASS_OTHER, PARAMS_FORWARDED,

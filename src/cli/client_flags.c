@@ -34,7 +34,8 @@ static bool read_output(const struct flag *flag, const char *text, void *at, cha
 
 const struct flag client_flags[] = {
     { "prefix", "PREFIX", "keys with this prefix", flag_text, AT(prefix), .groups = FLAG_PREFIX },
-    { "start", "KEY", "the first key to list", flag_text, AT(start), .groups = FLAG_RANGE },
+    { "start", "KEY", "begin at this key", flag_text, AT(start),
+      .groups = FLAG_RANGE | FLAG_START },
     { "end", "KEY", "stop before this key", flag_text, AT(end), .groups = FLAG_RANGE },
     { "limit", "N", "maximum number of keys (default: all)", flag_count, AT(limit), .min = 1,
       .max = UINT32_MAX, .groups = FLAG_RANGE },

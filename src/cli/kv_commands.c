@@ -107,8 +107,8 @@ int client_delete(struct session *session, const struct client_flags *flags, int
 static const char OVERTAKEN[] = "the list is incomplete: run it again; if this recurs, read its "
                                 "output faster, or let the nodes keep a longer history";
 
-static bool make_range(const struct client_flags *flags, int argc, char **argv,
-                       struct holdfast_range *range)
+bool client_range(const struct client_flags *flags, int argc, char **argv,
+                  struct holdfast_range *range)
 {
     if (argc == 1 && flags->prefix != NULL) {
         usage_error("the prefix was given twice");
@@ -150,7 +150,7 @@ int client_list(struct session *session, const struct client_flags *flags, int a
     uint32_t left = (uint32_t)flags->limit;
     int status = COMMAND_OK;
     bool more = true;
-    if (!make_range(flags, argc, argv, &range))
+    if (!client_range(flags, argc, argv, &range))
         return COMMAND_USAGE;
     if (flags->count)
         return client_show(session, flags, holdfast_list(session->db, &range, &session->call),

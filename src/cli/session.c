@@ -42,6 +42,7 @@ const char *client_command_meant(const char *word)
         { "snapshot", "backup FILE, restore FILE, or doctor --backup=FILE" },
         { "dump", "export" },
         { "vacuum", "defrag" },
+        { "du", "usage" },
         { "log", "history" },
         { "start", "server" },
         { "run", "server" },

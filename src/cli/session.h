@@ -86,8 +86,9 @@ enum client_flag {
     FLAG_CONFIRM = 1 << 20, /* --dry-run, --yes: see client_confirm */
     FLAG_HISTORY = 1 << 21, /* --limit, --keys-only */
     FLAG_REVERT = 1 << 22,  /* --force */
-    FLAG_EXPORT = 1 << 26,  /* --backup */
-    FLAG_IMPORT = 1 << 27,  /* --partial */
+    FLAG_START = 1 << 25,
+    FLAG_EXPORT = 1 << 26, /* --backup */
+    FLAG_IMPORT = 1 << 27, /* --partial */
 };
 
 extern const struct flag client_flags[]; /* into struct client_flags */
@@ -131,6 +132,7 @@ int client_get(struct session *session, const struct client_flags *flags, int ar
 int client_put(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_delete(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_list(struct session *session, const struct client_flags *flags, int argc, char **argv);
+int client_usage(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_history(struct session *session, const struct client_flags *flags, int argc,
                    char **argv);
 int client_compact(struct session *session, const struct client_flags *flags, int argc,
@@ -239,6 +241,13 @@ void client_print_rows(const struct cJSON *rows, size_t columns, const char *con
  * COMMAND_CONTINUE to go ahead, else the exit status. */
 int client_confirm(struct session *session, const struct client_flags *flags,
                    const struct holdfast_result *preview, const char *text);
+
+/* ---- kv_commands.c */
+
+/* The range that the flags and an optional prefix argument select.  False after an error message.
+ */
+bool client_range(const struct client_flags *flags, int argc, char **argv,
+                  struct holdfast_range *range);
 
 /* ---- past_commands.c */
 

@@ -233,6 +233,19 @@ struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast
     return finish_read(db, &target, &c, RESPONSE_LIST);
 }
 
+struct holdfast_result *holdfast_usage(struct holdfast *db, struct holdfast_bytes prefix,
+                                       struct holdfast_bytes start,
+                                       const struct holdfast_call *call)
+{
+    struct holdfast_call c = read_call(call);
+    struct buffer target = { 0 };
+    c.at = NULL;
+    buffer_text(&target, "/usage");
+    add_bytes(&target, "prefix", prefix);
+    add_bytes(&target, "start", start);
+    return finish_read(db, &target, &c, RESPONSE_DOCUMENT);
+}
+
 /* ---- the past */
 
 struct holdfast_result *holdfast_history(struct holdfast *db,

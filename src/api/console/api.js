@@ -3,6 +3,12 @@ import { toQuery } from "./bytes.js";
 
 const PAUSE_MS = 250, POLL_MS = 2000;
 
+// While this is set, reads return the node's own copy, and the page must say so.
+let stale = false;
+export const isStale = () => stale;
+export const setStale = now => stale = now;
+const consistency = () => stale ? "stale" : null;
+
 export class Failure extends Error {
   constructor(status, { message, hint, code }) {
     super([message, hint].filter(Boolean).map(text => text.replace(/^(?!curl|holdfast)[a-z]/, c => c.toUpperCase())).join("\n"));
@@ -19,15 +25,16 @@ export async function request(method, path, parameters = {}, options = {}) {
     });
   if (response.ok) return response;
   const said = await response.json().catch(() => ({})); // a proxy's error page is not JSON
-  const message = said.message ?? `The request failed with status ${response.status}.`; // under /v3
+  const message = said.message?.replace(/^etcdserver: (mvcc: )?/, "") ?? `The request failed with status ${response.status}.`; // under /v3
   throw new Failure(response.status, said.error?.message ? said.error : { message });
 }
 
 // The server must not redirect: the page may connect only to its own node.
 export const send = async (method, path, parameters, options) =>
   (await request(method, path, { ...parameters, redirect: 0 }, options)).json();
-export const get = (path, parameters, signal) => send("GET", path, parameters, { signal });
+export const get = (path, parameters, signal) => send("GET", path, { consistency: consistency(), ...parameters }, { signal });
 export const post = (path, body) => send("POST", path, {}, { body: JSON.stringify(body) });
+export const callEtcd = async (path, body) => (await request("POST", `v3/${path}`, {}, { body: JSON.stringify(body) })).json();
 
 // For catch(): a 404 becomes null.
 export function absent(failure) {
@@ -53,7 +60,7 @@ async function untilChanged(range, revision, signal, timeoutMs) {
   for (const [target, type] of [[signal, "abort"], [document, "visibilitychange"]])
     target.addEventListener(type, stop, { signal: watch.signal });
   try {
-    const parameters = { ...range, from_revision: revision + 1, keys_only: true, redirect: 0 };
+    const parameters = { ...range, from_revision: revision + 1, keys_only: true, consistency: consistency(), redirect: 0 };
     const response = await request("GET", "watch", parameters, { signal: watch.signal });
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     for (let line = ""; ;) {

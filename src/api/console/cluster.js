@@ -97,7 +97,7 @@ const ADVICE = {
 };
 const DEGRADED_ALARMS = { disk: "disk_slow", network: "network_slow", clock: "clock_wrong" };
 const alarmLine = (name, alarm) =>
-  `Alarm on ${name}: ${alarm}. ${ADVICE[alarm] ?? "For figures and advice: holdfast doctor"}`;
+  `Alarm on ${name}: ${alarm === "quota" ? "the quota is used up, so writes are refused" : alarm}. ${ADVICE[alarm] ?? "For figures and advice: holdfast doctor"}`;
 
 const lowSpaceLine = ({ name, space }) => space.low === "quota"
   ? `The data is near the quota. ${ADVICE.quota}` : `Space is running low on ${name}. ${ADVICE.no_space}`;

@@ -74,9 +74,15 @@ export const address = (view, parameters = {}) => `#/${view}${toQuery(parameters
 export const keyAddress = key => address("keys", { prefix: folderOf(key) || null, key });
 export const keyLink = (key, text = display(key)) => h("a.mono", { href: keyAddress(key) }, text);
 export const leaseLink = lease => h("a.mono", { href: address("leases", { lease }) }, lease);
+export const usageLink = onclick => h("a.underlined", { href: address("usage"), onclick }, "See what takes the space");
 export const badge = (kind, ...children) => h(`span.badge.${kind}`, {}, children);
 export const unseen = text => h("span.unseen", {}, text);
 export const failureNote = failure => h("p.note.faint", { role: "alert" }, failure.message);
+
+// Links to the folders of a prefix.  A folder without a name, as in "/config", is shown as its slash.
+export const folderPath = (view, top, prefix) => [h("a", { href: address(view) }, top),
+  Array.from(prefix.matchAll(/([^/]*)\//g), ({ 1: name, index }) =>
+    [icon("chevron"), h("a", { href: address(view, { prefix: prefix.slice(0, index + name.length + 1) }) }, display(name) || "/")])];
 
 export const empty = (symbol, title, ...text) =>
   h("div.empty", {}, icon(symbol), h("p", {}, h("strong", {}, title)), h("p", {}, text));

@@ -1,8 +1,9 @@
 // The dialog that creates a key or changes its value.  Neither overwrites another client's write.
 import { may } from "./access.js";
-import { Failure, request, send } from "./api.js";
+import { Failure, callEtcd, send } from "./api.js";
 import { display, fromArray, fromText, keyRange, parseKey, toArray } from "./bytes.js";
-import { $, keyAddress, render, toast } from "./dom.js";
+import { $, keyAddress, render, toast, usageLink } from "./dom.js";
+import { onSubmit } from "./form.js";
 
 // A textarea turns every line end into "\n".  This gives each unchanged line its own end back, and
 // the others the end of the line before them.
@@ -17,6 +18,8 @@ function withLineEnds(text, original) {
   return lines.map(line => line + (end = ends.get(line)?.pop() ?? end)).join("") + last;
 }
 
+const isOutOfSpace = ({ code, message }) => code === "no_space" || message === "Database space exceeded"; // the latter under /v3
+
 // `text`: the present value, or null if it is binary.  `save` gets the new one.
 function open({ title, key, isNew, text, note, conflict, save }) {
   const dialog = $("editor"), form = dialog.firstElementChild;
@@ -30,19 +33,11 @@ function open({ title, key, isNew, text, note, conflict, save }) {
   $("editor-ttl").parentElement.hidden = !isNew;
   $("editor-file").onchange = () => $("editor-value").disabled = $("editor-file").files.length > 0;
   $("editor-cancel").onclick = () => dialog.close();
-  form.onsubmit = async event => {
-    event.preventDefault();
-    if (form.busy) return;
-    form.busy = true;
-    try {
-      const [file] = $("editor-file").files;
-      await save(file ? fromArray(new Uint8Array(await file.arrayBuffer())) : fromText(withLineEnds($("editor-value").value, text)));
-      dialog.close();
-    } catch (failure) {
-      render($("editor-error"), failure.code === "condition_failed" ? conflict : failure.message);
-    }
-    form.busy = false;
-  };
+  onSubmit(form, $("editor-error"), async () => {
+    const [file] = $("editor-file").files;
+    await save(file ? fromArray(new Uint8Array(await file.arrayBuffer())) : fromText(withLineEnds($("editor-value").value, text)));
+    dialog.close();
+  }, failure => failure.code === "condition_failed" ? conflict : [failure.message, isOutOfSpace(failure) && ["\n", usageLink(() => dialog.close())]]);
   dialog.showModal();
   $(isNew ? "editor-key" : text === null ? "editor-file" : "editor-value").focus();
 }
@@ -65,11 +60,11 @@ export const editKey = (key, item) => open({
   note: item.lease ? "Saving does not change when the key expires." : "",
   conflict: "The key was changed meanwhile. Copy your text, cancel, and edit the new version.",
   async save(value) { // a PUT would make an expiring key permanent; etcd's API can keep its lease
-    const response = await request("POST", "v3/kv/txn", {}, { body: JSON.stringify({
+    const { succeeded } = await callEtcd("kv/txn", {
       compare: [{ key: btoa(key), target: "MOD", result: "EQUAL", mod_revision: item.revision }],
       success: [{ request_put: { key: btoa(key), value: btoa(value), ignore_lease: true } }],
-    }) });
-    if (!(await response.json()).succeeded) throw new Failure(412, { code: "condition_failed" });
+    });
+    if (!succeeded) throw new Failure(412, { code: "condition_failed" });
     toast("The value was saved.");
   },
 });

@@ -8,8 +8,29 @@ import { KeyHistory } from "./history.js";
 
 const TEXT_SHOWN = 32 * 1024, BYTES_SHOWN = 1024;
 
-function preview(value) {
-  const text = toText(value), isCut = text === null ? value.length > BYTES_SHOWN : text.length > TEXT_SHOWN;
+let formatsJson = false; // the user's choice, for all keys
+
+// Null unless the text is a JSON object or array.  Only white space changes: JSON.stringify would
+// round large numbers and reorder members.  Stops at what can be shown.
+function formatJson(text) {
+  try {
+    if (!(JSON.parse(text) instanceof Object)) return null;
+  } catch {
+    return null;
+  }
+  let result = "", depth = 0;
+  const newLine = change => `\n${"  ".repeat(depth += change)}`;
+  for (const [token] of text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|\{\}|\[\]|\S/g)) {
+    if (token === "{" || token === "[") result += token + newLine(1);
+    else if (token === "}" || token === "]") result += newLine(-1) + token;
+    else result += token + (token === "," ? newLine(0) : token === ":" ? " " : "");
+    if (result.length > TEXT_SHOWN) break;
+  }
+  return result;
+}
+
+function preview(value, text) {
+  const isCut = text === null ? value.length > BYTES_SHOWN : text.length > TEXT_SHOWN;
   const width = $("key").clientWidth < 660 ? 8 : 16;
   return [
     value === "" ? h("p.faint", {}, "The value is empty.")
@@ -28,18 +49,21 @@ async function remove(key, item) {
   toast("The key was deleted.");
 }
 
-function details(key, item) {
+function details(key, item, readAt = Date.now()) {
   const value = member(item, "value"), writable = mayChange(keyRange(key));
+  const text = toText(value), json = formatJson(text);
+  const toggle = () => (formatsJson = !formatsJson, render($("key-details"), details(key, item, readAt)));
   return [
     h("dl.facts", {}, facts({
       "Size": size(value.length), "Version": item.version, "Revision": item.revision, "Created": `revision ${item.create_revision}`,
-      "Expires": !item.lease ? "never" : item.ttl_ms == null ? "unknown" : ["in ", countdown(Date.now() + item.ttl_ms)],
+      "Expires": !item.lease ? "never" : item.ttl_ms == null ? "unknown" : ["in ", countdown(readAt + item.ttl_ms)],
       "Lease": item.lease && leaseLink(item.lease),
     })),
     h("div.bar", {}, h("h3", {}, "Value ", item.value_b64 != null && badge("plain", "binary")),
+      json && h("button", { type: "button", "aria-pressed": String(formatsJson), onclick: toggle }, "Format JSON"),
       button("", "Download", () => download(new Blob([toArray(value)]), display(key).split("/").pop() || "value")),
       writable && [button("", "Edit", () => editKey(key, item)), button(".danger", "Delete", () => remove(key, item))]),
-    preview(value),
+    preview(value, formatsJson && json || text),
   ];
 }
 

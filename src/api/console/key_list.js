@@ -1,16 +1,17 @@
 // The list of keys under a prefix, one page at a time, with "/" as the separator of folders.
-import { allowedParts, may, ownPermissions } from "./access.js";
+import { ACCESS_NAMES, allowedParts, may, ownPermissions } from "./access.js";
 import { get, live } from "./api.js";
 import { display, folderOf, keyRange, member, parseKey, prefixRange } from "./bytes.js";
-import { $, address, badge, counted, empty, failureNote, h, icon, render, size, table, unseen } from "./dom.js";
+import { $, address, badge, counted, empty, failureNote, folderPath, h, icon, render, size, table, unseen } from "./dom.js";
 import { newKey } from "./editor.js";
 import { showDeleted } from "./history.js";
 import { showKey } from "./key_details.js";
+import { showMatches } from "./search.js";
 
 const PAGE = 100;
 
 // Adds the folders and keys of a range to `found`, until it has more than a page.  A folder costs
-// at most one request, however many keys it has.  Returns the revision of the first response.
+// at most two requests, however many keys it has.  Returns the revision of the first response.
 async function scan(found, { start, end }, folder, descending, signal) {
   let revision;
   while (found.length <= PAGE && start !== null && (end === null || start < end)) {
@@ -19,8 +20,9 @@ async function scan(found, { start, end }, folder, descending, signal) {
     revision ??= page.revision;
     for (const item of page.kvs) {
       const key = member(item, "key"), slash = key.indexOf("/", folder.length);
-      const entry = slash < 0 ? { ...item, path: key } : { path: key.slice(0, slash + 1), isFolder: true };
+      const entry = slash < 0 ? { ...item, path: key } : { path: key.slice(0, slash + 1), isFolder: true, keys: 0 };
       if (found.at(-1)?.path !== entry.path) found.push(entry);
+      if (entry.isFolder) found.at(-1).keys++;
     }
     if (!page.more) break;
     if (page.kvs.length === 0) { // many keys were just deleted: only the cursor gets past them
@@ -33,6 +35,11 @@ async function scan(found, { start, end }, folder, descending, signal) {
       continue;
     }
     const last = found.at(-1), passed = (last.isFolder ? prefixRange : keyRange)(last.path);
+    if (last.isFolder) { // the page may have ended inside it
+      const key = member(page.kvs.at(-1), "key"), rest = descending ? { start, end: key } : { start: key, end };
+      const { count } = await get("kv", { ...rest, prefix: last.path, count_only: true }, signal);
+      last.keys += descending ? count : count - 1;
+    }
     [start, end] = descending ? [start, passed.start] : [passed.end, end];
   }
   return revision;
@@ -65,11 +72,12 @@ function row(entry, place, changedAfter) {
     icon(entry.isFolder ? "folder" : "key"), h("span.mono", {}, name),
     entry.lease && badge("warn", icon("clock"), "TTL", unseen(": this key expires")));
   return h("tr", { "data-id": entry.path, class: entry.revision > changedAfter && "changed" }, h("td", {}, link),
-    h("td.number", {}, !entry.isFolder && size(entry.value_size)),
+    h("td.number", {}, entry.isFolder ? counted(entry.keys, "key") : size(entry.value_size)),
     h("td.number.wide", {}, entry.version), h("td.number.wide", {}, entry.revision));
 }
 
-function nothing(prefix, parts) {
+function nothing({ prefix, find }, parts) {
+  if (find) return h("p.note.faint", {}, parts.length > 0 ? "No key" : "No key that you may read", " begins with ", h("span.mono", {}, display(prefix)), ".");
   if (parts.length === 0) return empty("lock", "No access", "Your token may not read keys here.");
   return empty("key", "No keys", prefix ? ["No key begins with ", h("span.mono", {}, display(prefix)), "."]
     : "Keys appear here as soon as they are written.");
@@ -84,10 +92,10 @@ function showList(place, signal) {
     const counts = await Promise.all(parts.map(part => get("kv", { ...part, count_only: true }, signal)));
     signal.throwIfAborted();
     seen = page.revision;
-    render($("list"), page.entries.length === 0 ? nothing(place.prefix, parts)
+    render($("list"), page.entries.length === 0 ? nothing(place, parts)
       : table(["Name", "Size.number", "Version.number.wide", "Revision.number.wide"],
         page.entries.map(entry => row(entry, place, changedAfter))));
-    render($("count"), counted(counts.reduce((sum, { count }) => sum + count, 0), "key"));
+    render($("count"), !(place.find && page.entries.length === 0) && counted(counts.reduce((sum, { count }) => sum + count, 0), "key"));
     render($("pages"), page.previous && turn("Previous", { before: page.previous }), page.next && turn("Next", { from: page.next }));
     return parts.length === 1 && page.revision ? { range: parts[0], revision: page.revision } : {};
   }, failure => render($("list"), failureNote(failure)));
@@ -96,34 +104,30 @@ function showList(place, signal) {
 // ---- around the list
 
 function showPath(view, prefix) {
-  const folders = Array.from(prefix.matchAll(/[^/]*\//g), match => [match[0], prefix.slice(0, match.index + match[0].length)]);
-  render($("path"), h("a", { href: address(view) }, "All keys"), folders.map(([name, path]) =>
-    [icon("chevron"), h("a", { href: address(view, { prefix: path }) }, display(name.slice(0, -1)) || "(empty)")]));
+  render($("path"), folderPath(view, "All keys", prefix));
   render($("tabs"), [["keys", "Current"], ["deleted", "Deleted"]].map(([name, text]) =>
     h("a", { href: address(name, { prefix: prefix || null }), "aria-current": name === view && "true" }, text)));
 }
 
 function showPermissions() {
   const limited = !may("read", prefixRange(""));
-  render($("permissions"), limited && ownPermissions().map(({ key, prefix, range, read, write }) => {
-    const name = display(key ?? prefix ?? "") || (prefix === "" ? "all keys"
-      : `${display(range.start)} … ${display(range.end ?? "")}`);
+  render($("permissions"), limited && ownPermissions().map(({ key, prefix, range, name, access }) => {
     const to = key != null ? { prefix: folderOf(key) || null, key } : prefix != null ? { prefix } : { from: range.start };
     return h("li", {}, h("a", { href: address("keys", to) }, h("span.mono", {}, name),
-      h("span.faint", {}, !write ? "read only" : read ? "read and write" : "write only")));
+      h("span.faint", {}, ACCESS_NAMES[access])));
   }));
   $("permissions").hidden = !limited;
 }
 
 let timer = 0;
 
-// Typing narrows the list.  Enter also opens the key of that name, if there is or was one.
+// Typing narrows the list, and finds the text inside other keys.  Enter also opens the key of that name, if there is or was one.
 function connectSearch(view) {
-  const input = $("find-key");
+  const input = $("find-key"), search = text => text ? { prefix: text, find: view === "keys" } : {};
   input.oninput = () => {
     clearTimeout(timer);
     timer = setTimeout(() => {
-      if (document.activeElement === input) location.replace(address(view, { prefix: parseKey(input.value) || null }));
+      if (document.activeElement === input) location.replace(address(view, search(parseKey(input.value))));
     }, 250);
   };
   $("find").onsubmit = async event => {
@@ -131,7 +135,7 @@ function connectSearch(view) {
     clearTimeout(timer);
     const key = parseKey(input.value), isKey = key !== "" && !key.endsWith("/") && may("read", keyRange(key));
     const exists = isKey && await get("history", { key, limit: 1, keys_only: true }).then(({ count }) => count > 0, () => false);
-    location.hash = address(view, exists ? { prefix: folderOf(key) || null, key } : { prefix: key || null });
+    location.hash = address(view, exists ? { prefix: folderOf(key) || null, key } : search(key));
     if (exists) input.blur();
   };
 }
@@ -144,24 +148,25 @@ export function leaveKeys() {
 }
 
 // `view` is "keys" or "deleted".
-export function showKeys(view, { prefix = "", from, before, key }, signal) {
-  const place = { prefix, from, before }, here = address(view, { ...place, prefix: prefix || null });
+export function showKeys(view, { prefix = "", from, before, find, key }, signal) {
+  const place = { prefix, from, before, find: find !== undefined && prefix !== "" }, here = address(view, { ...place, prefix: prefix || null });
   const closed = selected, isTyping = document.activeElement === $("find-key");
   selected = key || undefined;
   if (list?.id !== here) {
     leaveKeys();
     list = { id: here, controller: new AbortController() };
-    for (const id of ["list", "count", "pages"]) render($(id));
+    for (const id of ["list", "count", "pages", "matches"]) render($(id));
     showPath(view, prefix);
     showPermissions();
     connectSearch(view);
     (view === "keys" ? showList : showDeleted)(place, list.controller.signal, isSelected);
+    if (place.find) showMatches(place, list.controller.signal, isSelected);
   }
   if (!isTyping || selected) $("find-key").value = display(prefix);
   const [writable] = allowedParts("write", prefixRange(folderOf(prefix)));
   Object.assign($("new-key"), { hidden: !writable, onclick: () => newKey(writable.start) });
   $("key").hidden = !selected;
-  for (const link of $("list").querySelectorAll("a")) {
+  for (const link of $("browser").querySelectorAll("a.entry")) {
     const { id } = link.closest("[data-id]").dataset;
     link.ariaCurrent = isSelected(id) ? "true" : null;
     if (id === closed && !selected && !isTyping) link.focus();

@@ -82,7 +82,8 @@ static void fail_no_space(struct call *call)
 {
     struct problem problem;
     call_explain_no_space(call, &problem);
-    snprintf(problem.hint, sizeof problem.hint, "revert fewer keys, delete others, or %s",
+    snprintf(problem.hint, sizeof problem.hint,
+             "revert fewer keys, delete others (see holdfast usage), or %s",
              op_write_result(&call->op) != NULL ? "raise --quota on all nodes"
                                                 : "free disk space; see holdfast doctor");
     call_fail_with(call, &(struct failure){ &problem, OUTCOME_NOT_APPLIED, .is_final = true });

@@ -394,8 +394,9 @@ void space_on_applied(struct node *node, const struct command_result *result)
     struct state_account account = statemachine_account(node->sm);
     if (result->err == ERR_NO_SPACE && result->needed_bytes == 0 && is_near_quota(&account)) {
         if (space->refused_quota == 0)
-            log_error("the quota is used up, writes are refused", "quota=%" PRIu64 " data=%" PRIu64,
-                      account.quota, account.data_bytes);
+            log_error("the quota is used up, writes are refused",
+                      "quota=%" PRIu64 " data=%" PRIu64 " see=\"holdfast usage\"", account.quota,
+                      account.data_bytes);
         space->refused_data = min_u64(account.data_bytes, account.quota);
         space->refused_quota = account.quota;
     } else if (account.data_bytes < space->refused_data || account.quota != space->refused_quota) {

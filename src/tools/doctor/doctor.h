@@ -118,7 +118,9 @@ struct observed_node {
 };
 
 /* doctor_space.c */
-#define QUOTA_ADVICE "delete keys, or raise quota in each configuration, then: holdfast reload"
+#define QUOTA_ADVICE                                                                               \
+    "delete keys (holdfast usage shows what takes the space), or raise quota in each "             \
+    "configuration, then: holdfast reload"
 #define DISK_ADVICE                                                                                \
     "delete keys or free disk space; if the disk is far from full, raise --state-map-size"
 void doctor_check_space(struct report *report, const struct observed_node *node, const char *label);

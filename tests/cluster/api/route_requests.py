@@ -72,6 +72,7 @@ REST = {
               lambda f: {"query": {"start": "a", "end": "z"},
                          "headers": {"Accept": "text/event-stream", "Last-Event-ID": f.revision()}}],
     "history": [lambda f: {"query": {"key": f.key()}}, lambda f: {"query": {"prefix": f.key(), "limit": 1}}],
+    "usage": [lambda f: {"query": {"prefix": f.key(), "start": "a"}}],
     "revert": [lambda f: repeatable(body(key=f.key(), to="now")),
                lambda f: body(prefix="reverted", to="now", dry_run=True, if_unchanged_since=f.revision()),
                lambda f: body(prefix_b64="reverted", to="now")],

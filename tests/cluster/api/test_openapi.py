@@ -106,6 +106,7 @@ class OpenApi(SharedCluster):
         call("deleteKeys", prefix="b")
         call("getKey", key="a", at=str(revision))
         call("history", prefix="", cursor=call("history", prefix="", limit=2)["cursor"])
+        call("usage", prefix="")
         preview = call("revert", {"prefix": "", "to": revision, "dry_run": True})
         call("revert", {"key": "a", "to": "now", "if_unchanged_since": preview["revision"]})
         call("compact", {"to": "2h", "dry_run": True})

@@ -54,6 +54,7 @@ static void call_all(struct holdfast *db, const struct holdfast_call *call)
         holdfast_batch_json(db, holdfast_text("{\"operations\":[{\"type\":\"set\"}]}"), call),
         holdfast_txn(db, &txn, call),
         holdfast_txn_json(db, holdfast_text("{\"then\":[{\"type\":\"set\"}]}"), call),
+        holdfast_usage(db, holdfast_text("a"), holdfast_text("a"), call),
         holdfast_history(db, &history, call),
         holdfast_revert(db, &revert, call),
         holdfast_compact(db, "1", false, call),

@@ -10,6 +10,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from support import ram_disk
+from support.auth import ROOT, make_token, root_file, set_role
 from support.browser import Browser
 from support.cluster import STABLE_LEADER, Cluster, SharedCluster, ask, env_int, main, metrics, series, wait_for
 from support.commands import run
@@ -124,8 +125,9 @@ class Page(unittest.TestCase):
             browser.set_screen(*screen)
             self.assertEqual(browser.run("const e = document.documentElement; return e.scrollWidth - e.clientWidth"), 0,
                              f"{name}{suffix} is wider than the screen")
-            if folder:
-                browser.save_picture(os.path.join(folder, f"{name}{suffix}.png"))
+            for scheme, ending in (("dark", "-dark.png"), ("light", ".png")) if folder else ():
+                browser.set_scheme(scheme)
+                browser.save_picture(os.path.join(folder, name + suffix + ending))
         with self.subTest(f"axe-core: {name}"):
             self.assertEqual(browser.accessibility_violations(), [])
 
@@ -193,6 +195,24 @@ class Keys(Page, SharedCluster):
         self.listed("grüße/")
         browser.command("POST", "back")
         self.see_all("#value", ["changed by another client"])
+
+    def test_keys_of_etcd_are_counted_found_and_formatted(self):
+        value = r'{"id":12345678901234567890,"2":[1.0,{}],"1":"a, \"b\": {\\"}'
+        for key in "/config/db/pool", "/config/db/host", "/config/web/ThreadPool", "/config/name":
+            self.db.put(key, value)
+        self.open("keys?prefix=/config/")
+        self.see_all("#path a", ["All keys", "/", "config"])
+        self.see_all("#list td:nth-child(2)", ["2 keys", f"{len(value)} B", "1 key"])
+        browser.fill("#find-key", "/config/host")
+        self.see_all("#matches .mono", ["/config/db/host"])
+        browser.fill("#find-key", "pool")
+        self.see_all("#matches .mono", ["/config/db/pool", "/config/web/ThreadPool"])
+        browser.press("#matches a", "db")
+        browser.press("#key button", "Format JSON")
+        self.see_all("#value", [json.dumps(json.loads(value), indent=2)])
+        self.review("search")
+        browser.press("#key button", "Format JSON")
+        self.see_all("#value", [value])
 
     def test_saving_changes_only_what_was_edited(self):
         self.open("keys?prefix=text/")
@@ -353,13 +373,21 @@ class Keys(Page, SharedCluster):
         self.listed("a/", "b")
         self.see("#count", f"{KEYS + 1:,} keys")
         print(f"{KEYS} keys: the first view took {time.monotonic() - began:.2f} s")
-        self.assertLessEqual(lists() - before, 6, "three requests, which may be repeated once")
+        self.assertLessEqual(lists() - before, 8, "four requests, which may be repeated once")
+        self.see("#list", f"{KEYS:,} keys")
+        self.open("keys?prefix=large/&before=large/b")
+        self.listed("a/")
+        self.see("#list", f"{KEYS:,} keys")
         browser.press("#list a", "a/")
         for button, first in ("Next", 0), ("Next", 100), ("Previous", 200), ("Previous", 100), (None, 0):
             self.listed(*(f"{i:07}" for i in range(first, first + 100)))
             if button:
                 browser.press("#pages a", button)
         self.see_all("#pages a", ["Next"])
+        browser.fill("#find-key", "a/0001")
+        self.see("#matches", "100 of the first")
+        browser.press("#matches button", "Search further")
+        self.see("#matches", "200 of the first")
         browser.fill("#find-key", "large/a/000599")
         self.listed(*(f"{i:07}" for i in range(5990, 6000)))
 
@@ -405,6 +433,27 @@ class Members(Page):
             with cluster.wait_ready(60).client() as db:
                 db.put("written-after-the-restart", "1")
             self.see("#list", "written-after-the-restart")
+            self.lose_the_quorum(cluster, follower)
+
+    def lose_the_quorum(self, cluster, survivor):
+        with cluster.client() as db:
+            db.put("expiring", "kept", ttl=3600)
+        self.see("#list", "expiring")
+        other = next(node for node in cluster.running() if node is not survivor)
+        other.kill()
+        self.see("#stale", "Possibly stale", survivor.name)
+        browser.command("POST", "refresh")
+        browser.press("#views a", "Usage")
+        self.see("#usage", "expiring")
+        browser.press("#usage a", "expiring")
+        self.listed("expiring", "load", "ready", "written-after-the-restart")
+        self.see("#value", "kept")
+        self.see("#stale")
+        self.see_all("#new-key, #key button:not(.change)", ["Download"])
+        self.review("stale")
+        other.start()
+        self.gone("#stale")
+        self.see("#key", "kept", "Edit")
 
 
 class Witness(Page):
@@ -418,19 +467,46 @@ class Witness(Page):
 
 
 class Tokens(Page):
-    ROOT = "a-root-token-of-this-test"
-
     def sign_in(self, token):
         browser.fill("#token", token, submit=True)
 
+    def sign_out(self):
+        browser.run("window.signedIn = true")
+        browser.press("#sign-out")
+        wait_for("the page is loaded again", lambda: not browser.run("return window.signedIn"), 60)
+
+    def submit(self, *toggled, **fields):
+        for name, text in fields.items():
+            browser.fill(f"#form [name={name}]", text)
+        for value in toggled:
+            browser.focus(f"#form input[value={value}]")
+            browser.run("document.activeElement.click()")
+        browser.press("#form button", "Save")
+
     def test_a_token_sees_its_own_keys_and_buttons(self):
         with tempfile.NamedTemporaryFile("w") as file:
-            print(self.ROOT, file=file, flush=True)
+            print(ROOT, file=file, flush=True)
             with Cluster(1, "--auth", f"--root-token-file={file.name}", environment=STABLE_LEADER) as cluster:
                 self.node = cluster.nodes[0]
                 wait_for("the node is ready", self.is_ready)
                 self.use_as_root()
                 self.use_as_limited_token()
+                self.use_with_a_password()
+
+    def test_a_limited_token_signs_in_and_reads_without_a_quorum(self):
+        cluster = Cluster(2, environment=STABLE_LEADER)
+        cluster.extra, cluster.token = ("--auth", f"--root-token-file={root_file(cluster)}"), ROOT
+        with cluster:
+            node = cluster.wait_ready()
+            set_role(node, "own", {"key": "own", "access": "write"})
+            token = make_token(node, "own", "own")["token"]
+            node.put("own", "kept")
+            next(other for other in cluster.nodes if other is not node).kill()
+            browser.open(f"{node.url}/ui#/keys?key=own")
+            self.sign_in(token)
+            self.see("#stale", "Possibly stale")
+            self.listed("own")
+            self.see("#value", "kept")
 
     def is_ready(self):
         try:
@@ -439,7 +515,7 @@ class Tokens(Page):
             return False
 
     def as_root(self, method, path, body=None):
-        response = ask(self.node, method, path, body, headers={"Authorization": "Bearer " + self.ROOT})
+        response = ask(self.node, method, path, body, headers={"Authorization": "Bearer " + ROOT})
         self.assertLess(response.status, 300, response)
         return response.json()
 
@@ -450,11 +526,60 @@ class Tokens(Page):
         self.sign_in("wrong")
         self.see("#sign-in-error", "not valid")
         self.review("sign-in")
-        self.sign_in(self.ROOT)
+        self.sign_in(ROOT)
         self.see_all("#cluster-view button", ["Download a backup", "Remove"])
-        browser.run("window.signedIn = true")
-        browser.press("#sign-out")
-        wait_for("the page is loaded again", lambda: not browser.run("return window.signedIn"), 60)
+        browser.press("#views a", "Access")
+        self.manage_roles()
+        self.manage_identities()
+        browser.press("#views a", "Cluster")
+        self.sign_out()
+
+    def manage_roles(self):
+        browser.press("#role-actions button")
+        browser.press("#form button", "Add a permission")
+        self.submit(name="app", key="app/billing/")
+        self.see("#roles [data-id=app]", "app/billing/", "read only")
+        browser.press("#role-actions button")
+        self.submit(name="app")
+        self.see("#form-error", "exists already")
+        browser.press("#form button", "Cancel")
+        permissions = [{"key_b64": "/wA=", "access": "write-only"}, {"start": "m", "end": "p", "access": "write"},
+                       {"start": "x", "access": "read"}]
+        self.as_root("PUT", "/auth/roles/jobs", {"permissions": permissions})
+        browser.press("#roles [data-id=jobs] button", "Edit")
+        self.review("role")
+        self.submit("backup")
+        self.see("#roles [data-id=jobs]", "admin: backup")
+        self.assertEqual(self.as_root("GET", "/auth/roles/jobs")["permissions"], [*permissions, {"admin": ["backup"]}])
+
+    def manage_identities(self):
+        browser.press("#identity-actions button", "New token")
+        self.submit("jobs", name="nightly", ttl="30d")
+        self.see("#secret", "hf_")
+        bearer = {"Authorization": "Bearer " + browser.text("#secret")}
+        self.assertEqual(ask(self.node, "GET", "/auth/whoami", headers=bearer).json()["roles"], ["jobs"])
+        browser.press("#question-no")
+        browser.press("#identity-actions button", "New user")
+        self.submit("jobs", name="alice", password="first")
+        self.see("#identities [data-id=alice]", "password", "jobs")
+        browser.press("#identities [data-id=alice] button", "Edit")
+        self.submit("jobs", "app", password="grüne Wiese")
+        self.gone("#form")
+        self.see_all("#identities [data-id=alice] .badge", ["app"])
+        self.review("access")
+        for row in "#identities [data-id=nightly]", "#roles [data-id=jobs]":
+            browser.press(f"{row} button", "Delete")
+            self.confirm("at once")
+            self.gone(row)
+
+    def use_with_a_password(self):
+        browser.fill("#user", "alice")
+        self.sign_in("first")
+        self.see("#sign-in-error", "invalid user ID or password")
+        self.sign_in("grüne Wiese")
+        self.see("#identity", "alice")
+        browser.press("#views a", "Keys")
+        self.listed("app/")
 
     def use_as_limited_token(self):
         self.as_root("PUT", "/auth/roles/billing", {"permissions": [
@@ -469,6 +594,16 @@ class Tokens(Page):
         self.listed("app/", "m1", "shared/", "single")
         self.see("#permissions", "app/billing/", "m … p", "read and write", "read only", "write only")
         self.review("limited")
+        self.see("#list [data-id='app/']", "1 key")
+        browser.fill("#find-key", "e")
+        self.see_all("#matches .mono", ["app/billing/rate", "shared/motd", "single"])
+        browser.press("#views a", "Usage")
+        self.see("#usage-total", "4 keys that you may read")
+        self.see_all("#usage .mono, #usage button", ["app/billing/rate", "Delete", "shared/motd", "single", "m1"])
+        self.gone("#access-link")
+        browser.open(f"{self.node.url}/ui#/access")
+        self.see("#identities", "No access")
+        browser.press("#views a", "Keys")
         browser.press("#list a", "app/")
         self.listed("billing/")
         self.save("app/billing/rate", "old", "new")
@@ -536,6 +671,36 @@ class Space(Page):
             self.see("#node", "sending a backup: ", "s left")
             unread.close()
             self.gone("#node [data-id='In progress']")
+
+    def test_a_full_quota_is_explained_and_repaired(self):
+        with Cluster(1, "--quota=4MiB", environment=STABLE_LEADER) as cluster, cluster.wait_ready().client() as db:
+            node = cluster.nodes[0]
+            for prefix, n, size in (("/ci/logs/api/", 400, 5000), ("/ci/logs/web/", 170, 5000), ("/ci/jobs/", 300, 600),
+                                    ("/shop/carts/", 700, 400), ("/shop/products/", 150, 1500), ("session:", 1000, 60)):
+                for first in range(0, n, 100):
+                    db.batch([{"type": "set", "key": f"{prefix}{i}", "value": "x" * size} for i in range(first, min(n, first + 100))])
+            db.put("motd", "hello")
+            db.put("/shop/catalog.json", "x" * (4 * 2**20 - node.status()["space"]["data_bytes"] - 100))
+            browser.open(f"{node.url}/ui#/keys?key=motd")
+            browser.press("#key button", "Edit")
+            browser.fill("#editor-value", "hello again")
+            browser.press("#editor-save")
+            self.see("#trouble", "Alarm", "quota", "See what takes the space")
+            browser.press("#editor-error a", "See what takes the space")
+            self.see("#quota", "4.0 MiB quota (100%)")
+            self.see("#usage [data-id='prefix /ci/logs/']", "69%", "570", "2.8 MiB")
+            self.gone("#trouble a")
+            self.review("usage")
+            browser.press("#usage-tabs a", "Most keys")
+            self.see("#usage [data-id='prefix session:']", "37%", "1,000")
+            browser.press("#usage a", "/ci/logs/")
+            self.see_all("#usage .mono", ["/ci/logs/api/", "/ci/logs/web/"])
+            browser.press("#usage button", "Delete")
+            self.confirm("400 keys", "/ci/logs/api/")
+            self.see("#quota", "51%")
+            self.see_all("#trouble p", [])
+            browser.press("#views a", "Keys")
+            self.save("motd", "hello", "hello again")
 
 
 if __name__ == "__main__":

@@ -25,6 +25,7 @@ ALLOWED = {
     "DELETE /kv": ("DELETE", "/kv?prefix=", None, WRITE),
     "GET /watch": ("GET", "/watch?wait=100ms", None, READ),
     "GET /history": ("GET", "/history?prefix=", None, READ),
+    "GET /usage": ("GET", "/usage", None, VALID),
     "POST /revert": ("POST", "/revert", {"prefix": "", "to": "now"}, WRITE),
     "POST /compact": ("POST", "/compact", {"to": 1}, ["operate", "root"]),
     "POST /batch": ("POST", "/batch", {"operations": [{"type": "get", "key": "a"}]}, READ),

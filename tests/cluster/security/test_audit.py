@@ -35,6 +35,7 @@ ROUTES = {
     "POST /revert": (WRITE, "/revert", {"prefix": "k", "to": "now"}, {}, {"prefix": "k"}),
     "GET /watch": (READ, "/watch?prefix=k&wait=30s&from_revision=1", None, {"prefix": "k"}),
     "GET /history": (READ, "/history?key=k", None, {"key": "k"}),
+    "GET /usage": (ANY_READ, "/usage?prefix=k", None, {"prefix": "k"}),
     "POST /compact": (ADMIN, "/compact", {"to": "2h"}, {"to": "2h"}),
     "GET /leases": (ANY_READ, "/leases", None, {}),
     "POST /leases": (ANY_WRITE, "/leases", {"ttl": "1h"}, {}, {"lease": ...}),

@@ -88,6 +88,7 @@ class Quota(Configured):
         self.assertEqual((response.code(), response.outcome()), ("no_space", "not_applied"))
         self.assertIn(f"quota of {quota} bytes", error["message"])
         self.assertIn("--quota", error["hint"])
+        self.assertIn("holdfast usage", error["hint"])
         return error
 
     def test_the_limit_is_exact_and_a_delete_frees_it_at_once(self):
@@ -153,7 +154,7 @@ class Quota(Configured):
         expect_status(put(node, "q/more", 160_000), 200)
         self.wait_space(low="quota")
         wait_for("it is logged", lambda: "space is running low cause=quota" in node.log())
-        self.assertRegex(doctor(node), "warning .* near the quota")
+        self.assertRegex(doctor(node), r"warning .* near the quota[\s\S]*holdfast usage")
         self.assertEqual(series(metrics(node))["holdfast_space_low"], 1)
         self.assertTrue(etcd_alert_fires(node))
         expect_status(node.request("GET", "/health"), 200)

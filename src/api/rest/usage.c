@@ -1,0 +1,176 @@
+/* usage.c - GET /usage: the prefixes with the most bytes and keys.
+ *
+ * The handler lists each range that the caller may read, without values and all at one revision.
+ * These are ordinary lists: the node authorizes every page and reads it within its work budget.
+ * Other keys are never visited, so they affect neither the result nor the limit. */
+#include "../handlers.h"
+
+#include "prefix_tally.h"
+
+#include <stdlib.h>
+
+enum { USAGE_PAGE_BYTES = 64 * 1024 }; /* tallied in one step */
+
+struct usage {
+    struct prefix_tally tally;
+    struct auth_rights rights; /* points to `roles`, which point into `encoded` */
+    struct auth_role *roles;
+    struct auth_list encoded;
+    unsigned char start[KEY_SIZE_MAX], end[KEY_SIZE_MAX + 1]; /* of the current range */
+};
+
+static void clear_usage(void *ctx)
+{
+    struct usage *usage = ctx;
+    prefix_tally_fini(&usage->tally);
+    auth_list_clear(&usage->encoded);
+    free(usage->roles);
+}
+
+/* ---- the response */
+
+static void write_ranking(struct json *out, const char *name, const struct tally_ranking *ranking)
+{
+    json_open(out, name, '[');
+    for (const struct tally_row *row = ranking->rows; row < ranking->rows + ranking->n; row++) {
+        json_open(out, NULL, '{');
+        json_bytes(out, row->sum.keys == 1 ? "key" : "prefix", blob_slice(row->name));
+        json_u64(out, "keys", row->sum.keys);
+        json_u64(out, "bytes", row->sum.bytes);
+        json_close(out, '}');
+    }
+    json_close(out, ']');
+}
+
+/* `next`: the first key beyond the limit, or NULL. */
+static void reply(struct call *call, uint64_t revision, const struct slice *next)
+{
+    struct usage *usage = call->ctx;
+    struct json out;
+    prefix_tally_end(&usage->tally);
+    json_init_object(&out);
+    json_u64(&out, "keys", usage->tally.total.keys);
+    json_u64(&out, "bytes", usage->tally.total.bytes);
+    write_ranking(&out, "by_bytes", &usage->tally.by_bytes);
+    write_ranking(&out, "by_keys", &usage->tally.by_keys);
+    json_bool(&out, "restricted",
+              !auth_allows_prefix(&usage->rights, ACCESS_READ, call->parameters.prefix));
+    if (next != NULL)
+        json_bytes(&out, "next", *next);
+    json_u64(&out, "revision", revision);
+    call_reply_object(call, 200, &out);
+}
+
+/* ---- the readable ranges */
+
+/* Advances *key to the first readable key.  False: there is none. */
+static bool skip_unreadable(const struct auth_rights *rights, struct slice *key)
+{
+    const struct slice *first = NULL;
+    if (auth_allows_key(rights, ACCESS_READ, *key))
+        return true;
+    for (uint32_t i = 0; i < rights->n; i++)
+        for (uint32_t j = 0; j < rights->roles[i]->n; j++) {
+            const struct auth_permission *p = &rights->roles[i]->permissions[j];
+            if (p->scope != GRANT_ADMIN && p->access != ACCESS_WRITE_ONLY &&
+                !auth_covers_no_key(p) && slice_compare(p->key, *key) > 0 &&
+                (first == NULL || slice_compare(p->key, *first) < 0))
+                first = &p->key;
+        }
+    if (first != NULL)
+        *key = *first;
+    return first != NULL;
+}
+
+/* The query for the first readable range at or after `from`.  False: the prefix has none. */
+static bool find_range(struct call *call, struct slice from, struct list_query *query)
+{
+    struct usage *usage = call->ctx;
+    if (!skip_unreadable(&usage->rights, &from) || !slice_has_prefix(from, call->parameters.prefix))
+        return false;
+    slice_copy(usage->start, from);
+    *query = (struct list_query){ .prefix = call->parameters.prefix,
+                                  .start = slice_of(usage->start, from.size),
+                                  .keys_only = true,
+                                  .bytes_max = USAGE_PAGE_BYTES };
+    return auth_allows_from(&usage->rights, ACCESS_READ, query->start, usage->end, &query->end);
+}
+
+/* Turns the op into the request for the next page.  False: all ranges are read. */
+static bool advance(struct call *call)
+{
+    struct op *op = &call->op;
+    unsigned char buf[KEY_SIZE_MAX];
+    struct slice from = op->list.query.end;
+    if (op->list.page.more) {
+        op_next_page(op);
+        return true;
+    }
+    if (from.size > KEY_SIZE_MAX) /* the range was one key of the maximum size */
+        from = slice_prefix_end(slice_of(from.data, KEY_SIZE_MAX), buf);
+    op_read_at(op, kv_view_at(op->read.seen_revision));
+    return from.size > 0 && find_range(call, from, &op->list.query);
+}
+
+static void on_page(struct call *call)
+{
+    struct usage *usage = call->ctx;
+    struct op *op = &call->op;
+    struct kv_item item;
+    if (op->err != OK) {
+        kv_fail_read(call);
+        return;
+    }
+    for (size_t at = 0; kv_page_next(&op->list.page.items, &at, &item);)
+        if (!prefix_tally_add(&usage->tally, item.key, item.value_size)) {
+            reply(call, op->read.seen_revision, &item.key);
+            return;
+        }
+    if (!advance(call)) {
+        reply(call, op->read.seen_revision, NULL);
+        return;
+    }
+    /* The first page has fixed the revision and the deadline; the others need no leader. */
+    op->read.consistency = CONSISTENCY_STALE;
+    op->read.max_stale_ms = UINT64_MAX;
+    op->at_leader = false;
+    call_submit_again(call);
+}
+
+/* Takes what `own` holds.  It has no token if the caller may do everything. */
+static void take_rights(struct usage *usage, struct auth_list *own)
+{
+    struct auth_token token;
+    if (own->n_tokens == 0 || (token_decode(blob_slice(own->tokens[0]), &token) &&
+                               auth_has_role(&token, slice_text(AUTH_ROOT)))) {
+        usage->rights = (struct auth_rights){ 1, { auth_root_role() } };
+        return;
+    }
+    usage->roles = memory_new_array(own->n_roles, sizeof *usage->roles);
+    for (uint32_t i = 0; i < own->n_roles; i++)
+        if (role_decode(blob_slice(own->roles[i]), &usage->roles[i]))
+            usage->rights.roles[usage->rights.n++] = &usage->roles[i];
+    usage->encoded = *own;
+    *own = (struct auth_list){ 0 };
+}
+
+static void on_rights(struct call *call)
+{
+    struct slice prefix = call->parameters.prefix, start = call->parameters.start;
+    struct list_query query;
+    if (call_op_failed(call))
+        return;
+    struct usage *usage = call->ctx = memory_new(sizeof *usage);
+    call->clear_ctx = clear_usage;
+    usage->tally.base_size = prefix.size;
+    take_rights(usage, call->op.auth.list);
+    if (find_range(call, slice_compare(start, prefix) > 0 ? start : prefix, &query))
+        call_list(call, &query, 0, on_page);
+    else
+        reply(call, call->node.revision, NULL);
+}
+
+void usage_get(struct call *call)
+{
+    call_read_auth(call, true, on_rights);
+}
