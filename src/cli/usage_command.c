@@ -73,9 +73,13 @@ int client_usage(struct session *session, const struct client_flags *flags, int 
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
     if (!client_range(flags, argc, argv, &range))
         return COMMAND_USAGE;
-    if (session->call.timeout_ms == 0)
-        session->call.timeout_ms = USAGE_TIMEOUT_MS;
-    return client_show(session, flags,
-                       holdfast_usage(session->db, range.prefix, range.start, &session->call),
-                       print_usage);
+    struct holdfast_call call = session->call;
+    if (call.timeout_ms == 0)
+        call.timeout_ms = USAGE_TIMEOUT_MS;
+    struct holdfast_result *result = holdfast_usage(session->db, range.prefix, range.start, &call);
+    if (result->error == HOLDFAST_BAD_REQUEST) { /* the node may have a lower --max-timeout */
+        holdfast_result_free(result);
+        result = holdfast_usage(session->db, range.prefix, range.start, &session->call);
+    }
+    return client_show(session, flags, result, print_usage);
 }

@@ -36,7 +36,7 @@ class Usage(SharedCluster):
 
     @classmethod
     def start(cls):
-        cls.cluster.extra = "--auth", f"--root-token-file={root_file(cls.cluster)}"
+        cls.cluster.extra = "--auth", "--max-timeout=40s", f"--root-token-file={root_file(cls.cluster)}"
         cls.cluster.token = ROOT
         cls.node = cls.cluster.start().wait_ready()
         choose = random.Random(1)
@@ -46,7 +46,7 @@ class Usage(SharedCluster):
         values[b"ready"] = 0  # the fixture writes it
         cls.sizes = {key: 80 + len(key) + size for key, size in values.items()}
         puts = [holdfast.op.put(key, "x" * size) for key, size in values.items()]
-        with cls.node.client() as db:
+        with cls.node.client(timeout=40) as db:
             for i in range(0, len(puts), 1000):
                 db.batch(puts[i:i + 1000])
             db.put("deleted", "x" * 100_000)
@@ -89,7 +89,7 @@ class Usage(SharedCluster):
 
     def test_all_pages_show_one_revision(self):
         def move_a_key():
-            with self.node.client() as db:
+            with self.node.client(timeout=40) as db:
                 for old, new in [("m/1", "!/1"), ("!/1", "m/1")] * 50:
                     db.batch([holdfast.op.delete(old), holdfast.op.put(new, "")])
         with ThreadPoolExecutor() as pool:
