@@ -81,4 +81,13 @@ void api_detach(struct api *api);
  * must not run in between. */
 void api_free(struct api *api); /* NULL is fine */
 
+/* A file of a web page, built into the program. */
+struct web_file {
+    const char *path, *type;
+    const unsigned char *data;
+    const size_t *size;
+};
+/* The console's file at a path such as /ui/console.css, or NULL. */
+const struct web_file *api_console_file(struct slice path);
+
 #endif

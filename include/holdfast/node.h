@@ -260,6 +260,8 @@ struct node_transfer {
 enum { NODE_TRANSFERS_MAX = 8 }; /* further backups are not listed */
 uint32_t node_members(const struct node *node, struct node_member *out /* MEMBERS_MAX */);
 
+enum { NODE_LOG_TERMS_MAX = 16 };
+
 /* The cluster, as an op returns it. */
 struct node_cluster {
     uint32_t n;
@@ -268,6 +270,8 @@ struct node_cluster {
     struct configuration first;
     uint32_t n_transfers;
     struct node_transfer transfers[NODE_TRANSFERS_MAX];
+    uint32_t n_log_terms;
+    struct raft_run log_terms[NODE_LOG_TERMS_MAX]; /* of this node's log, newest first */
 };
 /* The address of a node, member or not; NULL if unknown. */
 const char *node_address(const struct node *node, raft_id id);

@@ -200,6 +200,25 @@ static uint32_t list_transfers(const struct node *node, struct node_transfer *ou
     return n + sender_transfers(node, out + n, NODE_TRANSFERS_MAX - n);
 }
 
+/* Terms never fall along a log, so a binary search finds where each begins. */
+static uint32_t newest_log_terms(const struct raft *raft, struct raft_run *out)
+{
+    uint32_t n = 0;
+    raft_index first = raft_first_index(raft);
+    for (raft_index at = raft_last_index(raft); at >= first && n < NODE_LOG_TERMS_MAX; at--) {
+        raft_term term = raft_term_at(raft, at);
+        for (raft_index low = first; low < at;) {
+            raft_index middle = low + (at - low) / 2;
+            if (raft_term_at(raft, middle) == term)
+                at = middle;
+            else
+                low = middle + 1;
+        }
+        out[n++] = (struct raft_run){ .first = at, .term = term };
+    }
+    return n;
+}
+
 /* ---- the end of an operation */
 
 void status_complete(struct node *node, struct op *op)
@@ -212,6 +231,7 @@ void status_complete(struct node *node, struct op *op)
         op->cluster->n = node_members(node, op->cluster->at);
         op->cluster->knows_first = statemachine_first_configuration(node->sm, &op->cluster->first);
         op->cluster->n_transfers = list_transfers(node, op->cluster->transfers);
+        op->cluster->n_log_terms = newest_log_terms(node->raft, op->cluster->log_terms);
     }
     if (op->stats != NULL)
         node_stats(node, op->stats);

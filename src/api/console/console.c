@@ -9,30 +9,34 @@
     { "/ui/" #name ".js", "text/javascript; charset=utf-8", console_##name##_js,                   \
       &console_##name##_js_size },
 
-static const struct {
-    const char *path, *type;
-    const unsigned char *data;
-    const size_t *size;
-} files[] = { { "/ui", "text/html; charset=utf-8", console_index_html, &console_index_html_size },
-              { "/ui/console.css", "text/css; charset=utf-8", console_console_css,
-                &console_console_css_size },
-              { "/ui/icon.svg", "image/svg+xml", console_icon_svg, &console_icon_svg_size },
-              CONSOLE_MODULES(MODULE) };
+static const struct web_file files[] = {
+    { "/ui", "text/html; charset=utf-8", console_index_html, &console_index_html_size },
+    { "/ui/console.css", "text/css; charset=utf-8", console_console_css,
+      &console_console_css_size },
+    { "/ui/icon.svg", "image/svg+xml", console_icon_svg, &console_icon_svg_size },
+    CONSOLE_MODULES(MODULE)
+};
+
+const struct web_file *api_console_file(struct slice path)
+{
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++)
+        if (slice_equal(path, slice_text(files[i].path)))
+            return &files[i];
+    return NULL;
+}
 
 void console_get(struct call *call)
 {
     struct slice path = http_request_path(call->http);
-
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
-        if (!slice_equal(path, slice_text(files[i].path)))
-            continue;
-        call->nosniff = true;
-        call->policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
-                       "connect-src 'self'; base-uri 'none'; form-action 'none'; "
-                       "frame-ancestors 'none'; require-trusted-types-for 'script'";
-        call_reply(call, 200, files[i].type, slice_of(files[i].data, *files[i].size));
+    const struct web_file *file = api_console_file(path);
+    if (file == NULL) {
+        call_reject(call, ERR_NO_ROUTE, "the console is at /ui", "there is nothing at %s",
+                    problem_quote(path).text);
         return;
     }
-    call_reject(call, ERR_NO_ROUTE, "the console is at /ui", "there is nothing at %s",
-                problem_quote(path).text);
+    call->nosniff = true;
+    call->policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
+                   "connect-src 'self'; base-uri 'none'; form-action 'none'; "
+                   "frame-ancestors 'none'; require-trusted-types-for 'script'";
+    call_reply(call, 200, file->type, slice_of(file->data, *file->size));
 }

@@ -108,6 +108,21 @@ static void write_links(struct json *out, const struct node_cluster *cluster)
     json_close(out, ']');
 }
 
+static void write_log(struct json *out, const struct node_status *status,
+                      const struct node_cluster *cluster)
+{
+    json_u64(out, "log_first_index", status->first);
+    json_u64(out, "log_last_index", status->last);
+    json_open(out, "log_terms", '[');
+    for (uint32_t i = 0; i < cluster->n_log_terms; i++) {
+        json_open(out, NULL, '{');
+        json_u64(out, "term", cluster->log_terms[i].term);
+        json_u64(out, "first_index", cluster->log_terms[i].first);
+        json_close(out, '}');
+    }
+    json_close(out, ']');
+}
+
 /* The progress of a snapshot fetch. */
 static void write_fetch(struct json *out, const struct node_status *status)
 {
@@ -219,8 +234,7 @@ static void status_done(struct call *call)
     json_u64(&out, "commit_index", status->commit);
     json_u64(&out, "applied_index", status->applied);
     json_u64(&out, "durable_index", status->durable);
-    json_u64(&out, "log_first_index", status->first);
-    json_u64(&out, "log_last_index", status->last);
+    write_log(&out, status, call->op.cluster);
     json_bool(&out, "catching_up", status->catching_up);
     json_u64_or_null(&out, "revision", node_status_has_revision(status), status->revision);
     json_u64_or_null(&out, "compacted_revision", node_status_has_revision(status),

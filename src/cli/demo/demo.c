@@ -9,6 +9,7 @@
 #include <signal.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/signalfd.h>
 #include <unistd.h>
@@ -171,6 +172,8 @@ static bool run(struct demo *demo, const struct demo_flags *flags, const sigset_
     demo->nodes[demo->n_nodes - 1].witness = flags->witness;
     if (flags->tour)
         return start(demo, flags, &leader);
+    /* Slow enough to watch an election, and to write to a cut-off leader before it steps down. */
+    setenv("HOLDFAST_ELECTION_TIMEOUT", "1000-2000ms", 0);
     struct event_base *base = event_base_new();
     struct playground *playground = base != NULL ? playground_new(base, demo) : NULL;
     demo->page = playground != NULL ? playground_url(playground) : NULL;

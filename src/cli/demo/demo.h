@@ -21,7 +21,7 @@ struct demo_node {
     bool paused;
     bool witness;
     uint16_t listen_port; /* behind the demo's network; 0: it listens on raft_port itself */
-    atomic_bool cut;      /* off from the other nodes */
+    atomic_bool cut[DEMO_NODES_MAX]; /* its link to each other node */
 };
 
 struct demo {

@@ -1,6 +1,6 @@
 /* demo_network.c - a TCP proxy between the demo's nodes, on its own thread.  It identifies the
- * sender of each connection by its Raft-Addr header, and drops the connections of a node that is
- * cut off. */
+ * sender of each connection by its Raft-Addr header, and drops the connections of a link that is
+ * cut. */
 #include "demo_network.h"
 
 #include <holdfast/blob.h>
@@ -62,7 +62,7 @@ static bool contains(struct evbuffer *input, const char *text)
     return evbuffer_search(input, text, strlen(text), NULL).pos >= 0;
 }
 
-/* A greeting names its sender.  A caller from outside the demo is cut off with the receiver. */
+/* A greeting names its sender.  A caller from outside the demo is never cut off. */
 static const struct demo_node *find_caller(const struct relay *relay, struct evbuffer *input)
 {
     const struct demo *demo = relay->network->demo;
@@ -82,7 +82,8 @@ static void on_read(struct bufferevent *end, void *arg)
     struct evbuffer *output = bufferevent_get_output(other_end(relay, end));
     if (relay->from == NULL && (relay->from = find_caller(relay, input)) == NULL)
         return;
-    if (relay->from->cut || relay->to->cut || evbuffer_add_buffer(output, input) != 0)
+    bool is_cut = relay->from->cut[relay->to - relay->network->demo->nodes];
+    if (is_cut || evbuffer_add_buffer(output, input) != 0)
         relay_free(relay);
     else if (evbuffer_get_length(output) > BUFFER_MAX)
         bufferevent_disable(end, EV_READ);

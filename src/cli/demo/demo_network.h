@@ -1,4 +1,4 @@
-/* demo_network.h - the network between the demo's nodes, which can cut a node off.
+/* demo_network.h - the network between the demo's nodes, which can cut the link between any two.
  *
  * A thread listens on the raft address of each node, and relays connections to the port on which
  * the node really listens.  The nodes are ordinary servers, and know nothing of it. */

@@ -1,8 +1,10 @@
 /* playground.c - the web server of the demo's page.  GET /nodes lists the demo's processes, and
- * POST /nodes/{name}/kill|start|pause|resume|cut|connect acts on one.  The page asks each node for
- * its own view; the demo starts the nodes with --allow-origin for this page. */
+ * POST /nodes/{name}/kill|start|pause|resume|cut|connect acts on one; cut/{peer} and connect/{peer}
+ * act on a single link.  The page asks each node for its own view; the demo starts the nodes with
+ * --allow-origin for this page. */
 #include "playground.h"
 
+#include <holdfast/api.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
 
@@ -49,7 +51,12 @@ static void list_nodes(const struct playground *playground, struct http_request 
         json_text(&out, "name", node->name);
         json_text(&out, "url", node->url);
         json_text(&out, "state", node->pid == 0 ? "stopped" : node->paused ? "paused" : "running");
-        json_bool(&out, "cut", node->cut);
+        json_bool(&out, "witness", node->witness);
+        json_open(&out, "cut", '[');
+        for (unsigned j = 0; j < demo->n_nodes; j++)
+            if (node->cut[j])
+                json_text(&out, NULL, demo->nodes[j].name);
+        json_close(&out, ']');
         json_close(&out, '}');
     }
     json_close(&out, ']');
@@ -58,7 +65,20 @@ static void list_nodes(const struct playground *playground, struct http_request 
     json_fini(&out);
 }
 
-static bool act(struct demo *demo, unsigned i, const char *action)
+/* The link from node `i` to `peer`, or all its links if that is "".  False: no such peer. */
+static bool set_links(struct demo *demo, unsigned i, const char *peer, bool cut)
+{
+    bool all = peer[0] == '\0', found = all;
+    for (unsigned j = 0; j < demo->n_nodes; j++) {
+        if (j == i || !(all || strcmp(peer, demo->nodes[j].name) == 0))
+            continue;
+        demo->nodes[i].cut[j] = demo->nodes[j].cut[i] = cut;
+        found = true;
+    }
+    return found;
+}
+
+static bool act(struct demo *demo, unsigned i, const char *action, const char *peer)
 {
     struct demo_node *node = &demo->nodes[i];
     if (strcmp(action, "start") == 0)
@@ -68,7 +88,7 @@ static bool act(struct demo *demo, unsigned i, const char *action)
     else if (strcmp(action, "pause") == 0 || strcmp(action, "resume") == 0)
         demo_pause_node(demo, i, action[0] == 'p');
     else if (strcmp(action, "cut") == 0 || strcmp(action, "connect") == 0)
-        node->cut = strcmp(action, "cut") == 0;
+        return set_links(demo, i, peer, strcmp(action, "cut") == 0);
     else
         return false;
     return true;
@@ -77,17 +97,17 @@ static bool act(struct demo *demo, unsigned i, const char *action)
 static void on_action(struct playground *playground, struct http_request *request)
 {
     struct slice path = http_request_path(request);
-    char text[64], name[32], action[16];
+    char text[64], name[32], action[16], peer[32] = "";
     snprintf(text, sizeof text, "%.*s", (int)path.size, (const char *)path.data);
-    if (sscanf(text, "/nodes/%31[^/]/%15s", name, action) == 2)
+    if (sscanf(text, "/nodes/%31[^/]/%15[^/]/%31s", name, action, peer) >= 2)
         for (unsigned i = 0; i < playground->demo->n_nodes; i++)
             if (strcmp(name, playground->demo->nodes[i].name) == 0 &&
-                act(playground->demo, i, action)) {
+                act(playground->demo, i, action, peer)) {
                 list_nodes(playground, request);
                 return;
             }
     reply_text(request, playground, 404,
-               "POST /nodes/{name}/kill, start, pause, resume, cut or connect\n");
+               "POST /nodes/{name}/kill, start, pause, resume, cut[/{peer}] or connect[/{peer}]\n");
 }
 
 /* ---- requests */
@@ -102,19 +122,27 @@ static bool is_own_page(const struct playground *playground, const struct http_r
            (origin == NULL || strcmp(origin, playground->url) == 0);
 }
 
-static void on_request(void *arg, struct http_request *request)
+#define MODULE(name)                                                                               \
+    { "/" #name ".js", "text/javascript; charset=utf-8", playground_##name##_js,                   \
+      &playground_##name##_js_size },
+
+static const struct web_file *find_file(struct slice path)
 {
-    static const struct {
-        const char *path, *type;
-        const unsigned char *data;
-        const size_t *size;
-    } files[] = {
+    static const struct web_file files[] = {
         { "/", "text/html; charset=utf-8", playground_index_html, &playground_index_html_size },
-        { "/playground.js", "text/javascript; charset=utf-8", playground_playground_js,
-          &playground_playground_js_size },
         { "/playground.css", "text/css; charset=utf-8", playground_playground_css,
           &playground_playground_css_size },
+        PLAYGROUND_MODULES(MODULE)
     };
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++)
+        if (slice_equal(path, slice_text(files[i].path)))
+            return &files[i];
+    /* The console's style sheet and modules are shared, but its page works only on a node. */
+    return slice_equal(path, slice_text("/ui")) ? NULL : api_console_file(path);
+}
+
+static void on_request(void *arg, struct http_request *request)
+{
     struct playground *playground = arg;
     struct slice path = http_request_path(request);
     if (!is_own_page(playground, request)) {
@@ -131,12 +159,11 @@ static void on_request(void *arg, struct http_request *request)
         list_nodes(playground, request);
         return;
     }
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++)
-        if (slice_equal(path, slice_text(files[i].path))) {
-            reply(request, playground, 200, files[i].type, slice_of(files[i].data, *files[i].size));
-            return;
-        }
-    reply_text(request, playground, 404, "there is nothing here: open /\n");
+    const struct web_file *file = find_file(path);
+    if (file != NULL)
+        reply(request, playground, 200, file->type, slice_of(file->data, *file->size));
+    else
+        reply_text(request, playground, 404, "there is nothing here: open /\n");
 }
 
 static size_t error_body(void *arg, int status, const char *code, const char *message, char *out,
@@ -181,7 +208,7 @@ struct playground *playground_new(struct event_base *base, struct demo *demo)
              http_server_port(playground->server));
     size_t used = (size_t)snprintf(playground->policy, sizeof playground->policy,
                                    "default-src 'none'; script-src 'self'; style-src 'self'; "
-                                   "frame-ancestors 'none'; connect-src 'self'");
+                                   "img-src 'self'; frame-ancestors 'none'; connect-src 'self'");
     for (unsigned i = 0; i < demo->n_nodes; i++)
         used += (size_t)snprintf(playground->policy + used, sizeof playground->policy - used, " %s",
                                  demo->nodes[i].url);

@@ -1,0 +1,56 @@
+"""Runs `holdfast demo`."""
+import re
+import signal
+import subprocess
+import threading
+
+from support.cluster import PATIENCE, PROGRAM, wait_for
+
+
+class Demo:
+    """A running demo and its output so far."""
+
+    def __init__(self, *flags):
+        self.process = subprocess.Popen([PROGRAM, "demo", *flags], stdout=subprocess.PIPE,
+                                        stderr=subprocess.STDOUT, text=True, stdin=subprocess.DEVNULL)
+        self.output = ""
+        self.reader = threading.Thread(target=self.read, daemon=True)
+        self.reader.start()
+
+    def read(self):
+        for line in self.process.stdout:
+            self.output += line
+
+    def __enter__(self):
+        self.wait_output("Ctrl-C stops the cluster")
+        return self
+
+    def __exit__(self, *_):
+        if self.process.poll() is None:
+            self.interrupt()
+        self.process.stdout.close()
+
+    def wait_output(self, words):
+        wait_for(f"the demo prints: {words}", lambda: words in self.output or self.process.poll() is not None,
+                 40)
+        if words not in self.output:
+            raise AssertionError(f"the demo ended; its output:\n{self.output}")
+
+    def interrupt(self, number=signal.SIGINT):
+        self.process.send_signal(number)
+        status = self.process.wait(30 * PATIENCE)
+        self.reader.join()
+        return status
+
+    def nodes(self):
+        return {name: (url, int(pid)) for name, url, pid in
+                re.findall(r"(node\d)  (http://\S+)   process (\d+)", self.output)}
+
+    def directory(self):
+        return re.search(r"their data is in (\S+)", self.output).group(1)
+
+    def leader(self):
+        return re.search(r"running; (\w+) leads", self.output).group(1)
+
+    def page(self):
+        return re.search(r"in a browser:\s+(\S+)", self.output).group(1)
