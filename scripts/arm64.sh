@@ -18,6 +18,12 @@ fetch_arm64() {
     find "$folder" -type l -lname '/*' | while read -r file; do
         ln -sfnr "$folder$(readlink "$file")" "$file"
     done
+    # LMDB's table of readers differs between processors, so the native tools cannot share it.
+    mkdir "$folder/emulated"
+    for file in mdb_stat mdb_dump; do
+        printf '#!/bin/sh\nexec qemu-aarch64 "${0%%/*}/../usr/bin/%s" "$@"\n' $file >"$folder/emulated/$file"
+        chmod +x "$folder/emulated/$file"
+    done
 }
 
 # provide_arm64 FOLDER: the libraries that a native build needs.
@@ -26,5 +32,5 @@ provide_arm64() {
     [ "$install" = yes ] || return 0
     mkdir -p "$(dirname "$1")"
     mapfile -t names < <(rows install build | grep -oE 'lib[a-z0-9-]+-dev')
-    fetch_once "$1" fetch_arm64 check "${names[@]}"
+    fetch_once "$1" fetch_arm64 check lmdb-utils "${names[@]}"
 }

@@ -20,7 +20,10 @@
 
 /* Address space, not memory and not disk.  Sanitizers may give less (ENOMEM), and so does valgrind
  * (EINVAL). */
-static const uint64_t map_unlimited = (uint64_t)64 << 30;
+#ifndef LMDB_MAP_MIB
+#define LMDB_MAP_MIB (64 * 1024)
+#endif
+static const uint64_t map_unlimited = (uint64_t)LMDB_MAP_MIB << 20;
 static const uint64_t map_min = (uint64_t)64 << 20;
 
 enum { LOCK_FILE_BYTES = 8192 };
