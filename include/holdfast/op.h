@@ -86,6 +86,7 @@ struct write_op {
     uint64_t charge;           /* on the leader: the part of the window that it is known to need */
     bool is_admitted;          /* that part is set aside for it */
     bool is_revert;
+    enum write_cost cost;    /* that its next entry allows */
     struct budget *budget;   /* that counts it, if it is admitted and expensive */
     struct program_run *run; /* of a read-only program */
     bool resent;             /* an earlier copy may have been applied */

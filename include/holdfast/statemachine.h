@@ -163,6 +163,9 @@ struct list_query {
                          * put or deleted after it.  Only `key` is set in the items */
     uint32_t limit;     /* of items; 0: none */
     uint32_t bytes_max; /* of the encoded items, but there is at least one; 0: PAGE_BYTES_MAX */
+    uint64_t value_max; /* ERR_TOO_LARGE instead of reading a larger value; 0: no limit */
+    bool (*hides)(const void *arg, struct slice key, uint64_t revision); /* a filter, or NULL */
+    const void *arg;
 }; /* slices have at most KEY_SIZE_MAX bytes, `end` one more (ASSERT) */
 
 /* The query's key range, ignoring its cursor: from `lower` to `upper`, excluded; size 0: no bound.

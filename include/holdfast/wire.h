@@ -40,12 +40,20 @@ enum {
     RECORD_SIZE_MAX = RECORD_HEADER_SIZE + COMMAND_SIZE_MAX,
 };
 
+/* What applying an entry may cost (docs/internals/WORK.md). */
+enum write_cost {
+    EXPENSIVE_READS,   /* up to the limits of a program */
+    EXPENSIVE_RESULTS, /* it reads little, but its gets and lists may return many bytes */
+    NOT_EXPENSIVE,
+};
+
 struct record {
     raft_index index; /* not encoded, but covered by the checksum */
     raft_term term;
     enum raft_kind kind;
     uint64_t time_ms;     /* the leader's wall clock when it proposed */
     struct slice payload; /* a command, a configuration; empty for RAFT_NOOP */
+    enum write_cost cost;
 };
 
 /* Writes the RECORD_HEADER_SIZE bytes that go before the payload; the checksum (XXH3) covers
@@ -420,6 +428,7 @@ struct command_result {
                             * ERR_TOKEN_EXISTS.  With a lease: ERR_NO_LEASE.  Beyond the window
                             * or the quota: ERR_NO_SPACE */
     uint64_t needed_bytes; /* beyond the window: its charge is at least this.  Not encoded */
+    enum write_cost cost;  /* ERR_OVERLOADED: its entry has to allow this.  Not encoded */
     uint64_t revision;     /* the store's, after it */
     raft_index index;      /* of the entry */
     raft_term term;

@@ -39,6 +39,7 @@ static enum err run_program(struct statemachine *sm, const struct record *entry,
                             struct command_result *result)
 {
     mvcc_set_time(&sm->mvcc, entry->time_ms);
+    sm->run->cost = entry->cost;
     enum err err = program_continue(sm, sm->run, command, work, result);
     if (err != OK || is_running(sm))
         return err;

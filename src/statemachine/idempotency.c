@@ -232,7 +232,7 @@ static int expired_limit(const struct record *entry)
 bool idempotency_stores(enum err err)
 {
     return err != ERR_UNAUTHENTICATED && err != ERR_KEY_REUSED && err != ERR_KEYS_FULL &&
-           err != ERR_IMPORTING && err != ERR_NO_SPACE;
+           err != ERR_IMPORTING && err != ERR_NO_SPACE && err != ERR_OVERLOADED;
 }
 
 void idempotency_applied(struct statemachine *sm, const struct record *entry,

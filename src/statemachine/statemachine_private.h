@@ -134,10 +134,10 @@ void leases_drop(struct statemachine *sm, uint64_t id); /* after its keys; fine 
 /* Before a KV_SET binds its key: checks the lease, or creates the one for its time to live.
  * ERR_NO_LEASE, ERR_TOO_LARGE, ERR_BAD_REQUEST. */
 enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t as,
-                        uint64_t *work, uint64_t *read);
-/* See statemachine_authorize_lease.  Adds to *read the work that is equal on all nodes. */
+                        uint64_t *work, int64_t *read_left);
+/* See statemachine_authorize_lease.  ERR_TOO_LARGE once *read_left is negative. */
 MUST_CHECK enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
-                                     enum auth_access access, uint64_t *work, uint64_t *read);
+                                     enum auth_access access, uint64_t *work, int64_t *read_left);
 /* The key has gone from one lease to another; 0: none. */
 void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to);
 lease_undo_fn leases_undo_move; /* its `arg` is the state machine */

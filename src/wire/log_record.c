@@ -23,7 +23,8 @@ void record_encode_header(const struct record *record, unsigned char out[RECORD_
     struct writer writer = writer_of(out, RECORD_HEADER_SIZE);
     write_u64(&writer, record->term);
     write_u8(&writer, (uint8_t)record->kind);
-    write_zeros(&writer, 7);
+    write_u8(&writer, (uint8_t)record->cost);
+    write_zeros(&writer, 6);
     write_u64(&writer, record->time_ms);
     write_u64(&writer, record_checksum(record->index, out, record->payload));
 }
@@ -40,7 +41,9 @@ static struct record read_record(raft_index index, struct reader *reader, uint64
 {
     struct record record = { .index = index, .term = read_u64(reader) };
     record.kind = (enum raft_kind)read_u8(reader);
-    read_zeros(reader, 7);
+    record.cost = (enum write_cost)read_u8(reader);
+    reader->bad |= record.cost > NOT_EXPENSIVE;
+    read_zeros(reader, 6);
     record.time_ms = read_u64(reader);
     *sum = read_u64(reader);
     record.payload = read_slice(reader, reader->left);

@@ -64,7 +64,7 @@ static const struct command_result *apply_to_both(struct blob *payload /* takes 
 static void apply_to_model(void)
 {
     struct slice body = command_body(blob_slice(calm.log[calm.last - 1]));
-    struct record entry = { calm.result.index, calm.result.term, RAFT_DATA, 0, body };
+    struct record entry = { calm.result.index, calm.result.term, RAFT_DATA, 0, .payload = body };
     struct blob *wanted = model_apply(&model, &entry);
     check_result(&model, body, blob_slice(wanted), &calm.result);
     blob_unref(wanted);

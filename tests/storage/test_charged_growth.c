@@ -109,7 +109,7 @@ static void end_phase(void)
 static void apply(struct blob *command /* takes */)
 {
     raft_index index = statemachine_applied(t.sm) + 1;
-    const struct record entry = { index, 1, RAFT_DATA, index, blob_slice(command) };
+    const struct record entry = { index, 1, RAFT_DATA, index, .payload = blob_slice(command) };
     struct command_result result;
     if (statemachine_apply(t.sm, &entry, &result) != OK || result.err != OK)
         ck_abort_msg("HOLDFAST_SEED=%" PRIu64 ": entry %" PRIu64 " fails", t.seed, index);

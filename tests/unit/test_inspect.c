@@ -64,7 +64,7 @@ END_TEST
 static void write_entry(bool json, raft_index index, enum raft_kind kind, struct slice payload)
 {
     static struct kv_op ops[PROGRAM_OPS_MAX];
-    struct record record = { index, 7, kind, 1795488714009, payload };
+    struct record record = { index, 7, kind, 1795488714009, .payload = payload };
     struct blob *blob = record_encode(&record);
     struct readonly_entry entry = { .index = index, .bytes = blob_slice(blob), .record = record };
     inspect_write_entry(out, json, &entry, ops);

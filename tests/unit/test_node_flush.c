@@ -264,10 +264,14 @@ START_TEST(a_flood_of_expensive_deletes_does_not_starve_other_writes)
     memset(outcomes, 0, sizeof outcomes);
     for (uint32_t i = 0; i < EXPENSIVE_WRITES_MAX / 4 * 3 + 10; i++) /* the rest is for others */
         submit(cluster, failing_delete, 2, count_outcome, NULL);
+    while (outcomes[ERR_CONDITION_FAILED] == 0)
+        ck_assert(cluster_step(cluster, cluster_now(cluster) + 1000));
     ck_assert_uint_eq(outcomes[ERR_OVERLOADED], 10);
     submit(cluster, large, 2, written, &answers);
     set_keys(cluster, &next, 1);
-    ck_assert_uint_eq(answers, 1);
+    while (answers == 0)
+        ck_assert(cluster_step(cluster, cluster_now(cluster) + 1000));
+    ck_assert_uint_le(outcomes[ERR_CONDITION_FAILED], 3);
     cluster_free(cluster);
 }
 END_TEST

@@ -1,5 +1,6 @@
 /* test_node_history.c - how much history the nodes keep, when they sweep, and what a delete of many
  * keys does to reads and to memory; real nodes in virtual time. */
+#include "src/node/node_private.h"
 #include "tests/support/cluster.h"
 
 #include <check.h>
@@ -224,18 +225,15 @@ END_TEST
 
 enum { CACHE = 512 * 1024, KEYS = 20 * 1000, BATCH = 500 };
 
-/* It fails by lists that return too much, which a trial does not foresee. */
+/* It fails by the quota, which a trial does not foresee. */
 static struct blob *delete_all(bool fails)
 {
-    enum { LISTS = 200 };
-    static char value[BATCH_RESULT_MAX / LISTS];
-    struct kv_op ops[2 + LISTS] = {
+    static char value[KEYS * 2 * KEY_OVERHEAD];
+    const struct kv_op ops[] = {
         { KV_DELETE, SCOPE_PREFIX, .key = slice_text("many/") },
         { KV_SET, .key = slice_text("v"), .value = slice_of(value, sizeof value) },
     };
-    for (int i = 0; i < LISTS; i++)
-        ops[2 + i] = (struct kv_op){ KV_GET, SCOPE_PREFIX, .key = ops[1].key, .number = 1 };
-    return command_encode_program(ops, fails ? 2 + LISTS : 1);
+    return command_encode_program(ops, fails ? 2 : 1);
 }
 
 static void start_with_many_keys(void)
@@ -264,6 +262,7 @@ static bool all_are_applying(struct cluster *unused, void *arg)
 
 static void begin_delete(struct op *op, bool fails)
 {
+    cluster_node(cluster, leader)->config.quota = fails ? KEYS * 2 * KEY_OVERHEAD : 0;
     *op = (struct op){ .type = OP_WRITE, .write.command = delete_all(fails) };
     submit(leader, op);
     ck_assert(cluster_run_until(cluster, all_are_applying, NULL, 1000));
@@ -301,7 +300,7 @@ START_TEST(no_read_sees_a_long_delete_that_fails_in_the_end)
         ck_assert_int_eq(get(i % NODES, "many/00000", stale), OK);
         cluster_run(cluster, 5);
     }
-    ck_assert_int_eq(finish(&delete), ERR_TOO_LARGE);
+    ck_assert_int_eq(finish(&delete), ERR_NO_SPACE);
     ck_assert_uint_eq(statemachine_keys(state_of(leader)), KEYS + 1);
     cluster_free(cluster);
 }
@@ -327,7 +326,7 @@ START_TEST(a_lease_does_not_expire_while_a_long_entry_delays_its_keepalives)
     ck_assert(!is_done(cluster, &keepalive));
     hold_disks(false);
     ck_assert_int_eq(finish(&keepalive), OK);
-    ck_assert_int_eq(finish(&delete), ERR_TOO_LARGE);
+    ck_assert_int_eq(finish(&delete), ERR_NO_SPACE);
     cluster_run(cluster, 3 * lease.ttl_ms);
     ck_assert_ptr_null(statemachine_lease(state_of(leader), lease.id));
     cluster_free(cluster);

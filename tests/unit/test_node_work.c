@@ -191,8 +191,8 @@ START_TEST(reverts_and_revocations_cost_in_proportion_to_their_keys)
 }
 END_TEST
 
-/* Each key of the lease has a permission of its own, and each put checks them all. */
-START_TEST(permission_checks_end_at_the_limit)
+/* Each key of the lease has a permission of its own. */
+START_TEST(a_program_authorizes_a_lease_once)
 {
     static struct auth_role role = { .n = ROLE_PERMISSIONS_MAX };
     struct auth_token token = { TOKEN, slice_text("user"), .certificate = true,
@@ -208,9 +208,58 @@ START_TEST(permission_checks_end_at_the_limit)
     }
     ck_assert_int_eq(run(command_encode_token(&token)), OK);
     struct blob *puts = batch_of(ops, BATCH_OPS_MAX);
-    EXPECT_WRITE(command_encode_as_user(TOKEN, 0, blob_slice(puts)), ERR_TOO_LARGE,
-                 PROGRAM_READ_MAX);
+    EXPECT_WRITE(command_encode_as_user(TOKEN, 0, blob_slice(puts)), OK, BATCH_OPS_MAX * PER_KEY);
     blob_unref(puts);
+    one_node_free(one);
+}
+END_TEST
+
+static struct blob *put_megabyte(const char *key)
+{
+    static char value[1000 * 1000 + 1];
+    return program_of(op_set(key, memset(value, 'v', sizeof value - 1)));
+}
+
+START_TEST(a_program_that_fails_late_has_changed_little)
+{
+    const struct kv_op copy = { KV_SET, .key = slice_text("kz"), .condition = CONDITION_EXISTS,
+                                .keep_value = true };
+    start();
+    fill(KEYS, 0);
+    run(put_megabyte("kz")); /* the lists reach it only after the delete */
+    flush();
+    EXPECT_WRITE(repeat(op_delete_prefix("k0"), list(1), 40), ERR_TOO_LARGE, 16 * KEYS);
+    ck_assert_int_eq(run(repeat(copy, copy, 160)), ERR_TOO_LARGE);
+    EXPECT_WRITE(repeat(op_delete_prefix("k"), list(1), 20), OK, KEYS * PER_KEY);
+    one_node_free(one);
+}
+END_TEST
+
+START_TEST(writes_behind_a_put_in_flight_are_measured_and_applied_once)
+{
+    enum { TXNS = 8 };
+    static struct op writes[TXNS + 2];
+    start();
+    writes[0].write.command = put_megabyte("k");
+    struct blob *txn = repeat(op_set("x", ""), guard(SCOPE_PREFIX, ASPECT_VALUE), 20);
+    for (uint32_t i = 1; i <= TXNS; i++) /* each key twice */
+        writes[i].write.command = command_encode_idempotent(
+            &(struct idempotency){ key_of(i % (TXNS / 2)), .window_ms = 60000 }, blob_slice(txn));
+    writes[TXNS + 1].write.command = program_of(op_set("bystander", ""));
+    uint64_t before = statemachine_revision(node->sm);
+    for (int i = 0; i < TXNS + 2; i++) {
+        writes[i].type = OP_WRITE;
+        submit(&writes[i]);
+    }
+    while (pending > 0)
+        iterate();
+    ck_assert_uint_eq(writes[TXNS + 1].write.result->revision, before + 2);
+    ck_assert_uint_eq(statemachine_revision(node->sm), before + 2 + TXNS / 2);
+    for (int i = 0; i < TXNS + 2; i++) {
+        ck_assert_int_eq(writes[i].err, OK);
+        op_clear(&writes[i]);
+    }
+    blob_unref(txn);
     one_node_free(one);
 }
 END_TEST
@@ -258,7 +307,9 @@ int main(void)
         comparisons_of_the_largest_value_end_at_the_limit,
         deleted_keys_are_not_visited_for_each_range,
         reverts_and_revocations_cost_in_proportion_to_their_keys,
-        permission_checks_end_at_the_limit,
+        a_program_authorizes_a_lease_once,
+        a_program_that_fails_late_has_changed_little,
+        writes_behind_a_put_in_flight_are_measured_and_applied_once,
         all_kinds_of_work_together_share_one_budget,
     };
     return run_tests("work", tests, sizeof tests / sizeof tests[0], 300);

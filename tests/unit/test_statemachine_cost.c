@@ -27,7 +27,8 @@ static void restart_counted(struct machine *m)
 static void apply_unlogged(struct machine *m, struct kv_op op)
 {
     struct blob *command = command_encode_program(&op, 1);
-    struct record entry = { statemachine_applied(m->sm) + 1, 1, RAFT_DATA, 0, blob_slice(command) };
+    struct record entry = { statemachine_applied(m->sm) + 1, 1, RAFT_DATA, 0,
+                            .payload = blob_slice(command) };
     EXPECT(statemachine_apply(m->sm, &entry, &m->result) == OK && m->result.err == OK);
     blob_unref(command);
 }
@@ -294,21 +295,27 @@ START_TEST(a_large_delete_and_its_sweep_need_a_bounded_write_buffer)
 }
 END_TEST
 
+/* The trial puts the value, which cannot be divided. */
+static void flush_trial_and_slices(struct machine *m)
+{
+    if (slices == 0)
+        machine_flush(m);
+    flush_slice(m);
+}
+
 START_TEST(rolling_back_a_large_delete_needs_a_bounded_write_buffer)
 {
     struct machine m;
     begin_large(&m);
-    enum { LISTS = 200 };
-    static char value[BATCH_RESULT_MAX / LISTS];
+    static char value[VALUE_SIZE_MAX];
     memset(value, 'v', sizeof value - 1);
+    machine_apply(&m, command_encode_window(WINDOW_UNSET, 1));
     uint64_t digest = statemachine_digest(m.sm);
-    const struct kv_op list = { .type = KV_GET, .scope = SCOPE_PREFIX, .key = slice_text("v"),
-                                .number = 1 };
-    /* The one failure that a trial does not foresee: lists that return too much. */
-    struct kv_op ops[2 + LISTS] = { op_delete_prefix("k"), op_set("v", value) };
-    for (int i = 0; i < LISTS; i++)
-        ops[2 + i] = list;
-    ck_assert_int_eq(apply_ops(&m, ops, 2 + LISTS)->err, ERR_TOO_LARGE);
+    /* The one failure that a trial does not foresee: the quota. */
+    const struct kv_op ops[] = { op_delete_prefix("k00"), op_set("v", value) };
+    m.between = flush_trial_and_slices;
+    ck_assert_int_eq(apply_ops(&m, ops, 2)->err, ERR_NO_SPACE);
+    ck_assert_uint_gt(slices, 10);
     flush_slice(&m);
     ck_assert_uint_eq(statemachine_digest(m.sm), digest);
     ck_assert_uint_eq(count_rows(m.store, TABLE_KEYS), LARGE);
@@ -390,7 +397,8 @@ START_TEST(waiting_for_the_disk_ends_a_slice)
     for (int i = 0; i < 100; i++)
         ops[i] = op_set(&"abcdefghij"[i % 10], "value");
     struct blob *command = batch_of(ops, 100);
-    struct record entry = { statemachine_applied(m.sm) + 1, 1, RAFT_DATA, 0, blob_slice(command) };
+    struct record entry = { statemachine_applied(m.sm) + 1, 1, RAFT_DATA, 0,
+                            .payload = blob_slice(command) };
     bool done;
     EXPECT(statemachine_apply_part(m.sm, &entry, cold_slice(), &m.result, &done) == OK && !done);
     cold_slice();

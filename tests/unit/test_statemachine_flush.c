@@ -226,7 +226,7 @@ START_TEST(a_corrupt_row_is_never_served)
     /* nor built upon */
     struct kv_op ops[] = { op_set("c", "1"), op_set("b", "2") };
     struct blob *command = batch_of(ops, 2);
-    struct record entry = { 3, 1, RAFT_DATA, 0, blob_slice(command) };
+    struct record entry = { 3, 1, RAFT_DATA, 0, .payload = blob_slice(command) };
     ck_assert_int_eq(statemachine_apply(m.sm, &entry, &m.result), ERR_CORRUPT);
     ck_assert_uint_eq(statemachine_applied(m.sm), 2);
     raft_index applied;
@@ -331,7 +331,8 @@ static enum err act_apply(struct statemachine *sm)
     struct kv_op ops[] = { op_set("a", "2"), op_delete_prefix("b"), op_set("c", "2"),
                            if_exists(op_get("absent")) };
     struct blob *command = batch_of(ops, 4);
-    struct record entry = { statemachine_applied(sm) + 1, 9, RAFT_DATA, 0, blob_slice(command) };
+    struct record entry = { statemachine_applied(sm) + 1, 9, RAFT_DATA, 0,
+                            .payload = blob_slice(command) };
     struct command_result result;
     raft_index applied;
     enum err err = statemachine_apply(sm, &entry, &result);

@@ -23,7 +23,7 @@ static bool is_replayed_at(struct machine *m, raft_term term, uint64_t time_ms, 
 {
     struct blob *command = keyed("k", "", window_ms, op_set("a", "1"));
     struct record entry = { statemachine_applied(m->sm) + 1, term, RAFT_DATA, time_ms,
-                            blob_slice(command) };
+                            .payload = blob_slice(command) };
     ck_assert_int_eq(statemachine_apply(m->sm, &entry, &m->result), OK);
     blob_unref(command);
     return m->result.replayed;
@@ -107,7 +107,8 @@ START_TEST(a_new_leaders_clock_expires_no_idempotency_key)
     ck_assert(!is_replayed_at(&m, 3, 6001, WINDOW_MS));
     ck_assert(is_replayed_at(&m, 3, 7000, HOUR_MS)); /* asks for more */
     ck_assert(is_replayed_at(&m, 3, HOUR_MS, WINDOW_MS));
-    struct record idle = { statemachine_applied(m.sm) + 1, 3, RAFT_NOOP, 2 * HOUR_MS, { 0 } };
+    struct record idle = { statemachine_applied(m.sm) + 1, 3, RAFT_NOOP, 2 * HOUR_MS,
+                           .payload = { 0 } };
     ck_assert_int_eq(statemachine_apply(m.sm, &idle, &m.result), OK);
     ck_assert_uint_eq(statemachine_idempotency_keys(m.sm), 0);
     restart(&m);

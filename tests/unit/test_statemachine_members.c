@@ -18,7 +18,7 @@ static void apply_configuration(struct machine *m, const struct configuration *c
 {
     struct blob *payload = configuration_encode(configuration);
     struct record entry = { statemachine_applied(m->sm) + 1, 1, RAFT_MEMBERS, 0,
-                            blob_slice(payload) };
+                            .payload = blob_slice(payload) };
     ck_assert_int_eq(statemachine_apply(m->sm, &entry, &m->result), OK);
     ck_assert_int_eq(m->result.err, OK);
     blob_unref(payload);
@@ -30,7 +30,8 @@ static enum err announce(struct machine *m, raft_id id, const char *raft_addr)
     snprintf(name, sizeof name, "node%u", (unsigned)id);
     struct member_info info = { id, slice_text(name), slice_text(raft_addr), slice_text("h:1") };
     struct blob *command = command_encode_announce(&info);
-    struct record entry = { statemachine_applied(m->sm) + 1, 1, RAFT_DATA, 0, blob_slice(command) };
+    struct record entry = { statemachine_applied(m->sm) + 1, 1, RAFT_DATA, 0,
+                            .payload = blob_slice(command) };
     ck_assert_int_eq(statemachine_apply(m->sm, &entry, &m->result), OK);
     blob_unref(command);
     return m->result.err;
@@ -184,7 +185,7 @@ START_TEST(an_invalid_configuration_entry_changes_nothing)
     struct configuration one = simple((raft_id[]){ 1 }, 1);
     machine_init(&m);
     statemachine_bootstrap(m.sm, &one);
-    struct record entry = { 1, 1, RAFT_MEMBERS, 0, slice_text("nonsense") };
+    struct record entry = { 1, 1, RAFT_MEMBERS, 0, .payload = slice_text("nonsense") };
     ck_assert_int_eq(statemachine_apply(m.sm, &entry, &m.result), OK);
     ck_assert_int_eq(m.result.err, ERR_BAD_REQUEST);
     expect_configuration(&m, &one, 0);

@@ -101,7 +101,8 @@ static void append(struct world *world, struct blob *payload /* takes; NULL: a n
     raft_index index = ++world->last;
     struct entry *entry = &world->log[index];
     entry->payload = payload;
-    entry->record = (struct record){ index, 1 + index / 100, RAFT_NOOP, next_time(world), { 0 } };
+    entry->record =
+        (struct record){ index, 1 + index / 100, RAFT_NOOP, next_time(world), .payload = { 0 } };
     if (payload != NULL) {
         entry->record.kind = RAFT_DATA;
         entry->record.payload = blob_slice(payload);
@@ -403,7 +404,7 @@ static void restart_in_another_entry(struct world *world, struct replica *replic
 {
     struct blob *command = random_command(&world->random, &world->model);
     struct record other = { statemachine_applied(replica->sm) + 1, 1, RAFT_DATA, 1,
-                            blob_slice(command) };
+                            .payload = blob_slice(command) };
     struct command_result result;
     bool done = false;
     flush_all(replica);

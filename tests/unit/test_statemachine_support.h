@@ -54,7 +54,7 @@ static inline enum err machine_feed(struct machine *m, raft_index index)
 {
     struct blob *payload = m->log[index - 1];
     struct record entry = { index, 1 + index / 100, payload != NULL ? RAFT_DATA : RAFT_NOOP, index,
-                            payload != NULL ? blob_slice(payload) : slice_of(NULL, 0) };
+                            .payload = payload != NULL ? blob_slice(payload) : slice_of(NULL, 0) };
     for (;;) {
         uint64_t work = m->part;
         bool done;

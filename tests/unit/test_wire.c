@@ -22,18 +22,18 @@ START_TEST(records_round_trip)
 {
     struct blob *large = blob_new(COMMAND_SIZE_MAX);
     memset(large->data, 0xa5, large->size);
-    expect_record(&(struct record){ 1, 1, RAFT_NOOP, 0, { NULL, 0 } });
-    expect_record(&(struct record){ 1, 1, RAFT_DATA, 0, { NULL, 0 } });
-    expect_record(&(struct record){ 2, 3, RAFT_DATA, 4, slice_text("x") });
+    expect_record(&(struct record){ 1, 1, RAFT_NOOP, 0, .payload = { NULL, 0 } });
+    expect_record(&(struct record){ 1, 1, RAFT_DATA, 0, .payload = { NULL, 0 } });
+    expect_record(&(struct record){ 2, 3, RAFT_DATA, 4, .payload = slice_text("x") });
     expect_record(&(struct record){ UINT64_MAX, UINT64_MAX, RAFT_DATA, UINT64_MAX,
-                                    blob_slice(large) });
+                                    .payload = blob_slice(large) });
     blob_unref(large);
 }
 END_TEST
 
 START_TEST(a_record_at_another_index_fails_its_checksum)
 {
-    struct record record = { 42, 7, RAFT_DATA, 9, slice_text("payload") }, back;
+    struct record record = { 42, 7, RAFT_DATA, 9, .payload = slice_text("payload") }, back;
     struct blob *blob = record_encode(&record);
     ck_assert_int_eq(record_decode(42, blob_slice(blob), &back), OK);
     ck_assert_int_eq(record_decode(43, blob_slice(blob), &back), ERR_CORRUPT);
@@ -45,7 +45,7 @@ END_TEST
 
 START_TEST(a_flipped_bit_of_a_record_is_detected)
 {
-    struct record record = { 42, 7, RAFT_DATA, 9, slice_text("payload") }, back;
+    struct record record = { 42, 7, RAFT_DATA, 9, .payload = slice_text("payload") }, back;
     struct blob *blob = record_encode(&record);
     for (size_t bit = 0; bit < 8 * blob->size; bit++) {
         blob->data[bit / 8] ^= (unsigned char)(1u << (bit % 8));
@@ -652,8 +652,8 @@ END_TEST
 
 START_TEST(encodings_match_the_golden_bytes)
 {
-    struct record noop = { 1, 2, RAFT_NOOP, 3, { NULL, 0 } };
-    struct record data = { 1042, 7, RAFT_DATA, 1700000000000, slice_text("payload") };
+    struct record noop = { 1, 2, RAFT_NOOP, 3, .payload = { NULL, 0 } };
+    struct record data = { 1042, 7, RAFT_DATA, 1700000000000, .payload = slice_text("payload") };
     struct blob *blob = record_encode(&noop);
     expect_hex(blob_slice(blob),
                "02000000000000000000000000000000030000000000000072ed1aa1d20cd56e");

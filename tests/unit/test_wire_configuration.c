@@ -86,7 +86,7 @@ START_TEST(a_configuration_record_round_trips)
 {
     struct configuration configuration = sample();
     struct blob *payload = configuration_encode(&configuration);
-    struct record record = { 7, 3, RAFT_MEMBERS, 4, blob_slice(payload) }, back;
+    struct record record = { 7, 3, RAFT_MEMBERS, 4, .payload = blob_slice(payload) }, back;
     struct blob *blob = record_encode(&record);
     ck_assert_int_eq(record_decode(7, blob_slice(blob), &back), OK);
     ck_assert_int_eq(back.kind, RAFT_MEMBERS);

@@ -232,7 +232,7 @@ static enum err decode_append(const struct append *append)
     struct frame frame = sample_msg(RAFT_APPEND), back;
     for (uint32_t i = 0; i < append->n; i++) {
         struct record record = { append->first + i, append->terms[i], RAFT_DATA, 1,
-                                 slice_text("x") };
+                                 .payload = slice_text("x") };
         records[i] = record_encode(&record);
         bytes[i] = blob_slice(records[i]);
     }
@@ -281,7 +281,8 @@ START_TEST(an_append_holds_the_largest_batch)
     struct frame frame = sample_msg(RAFT_APPEND), back;
     size_t size = 0;
     for (uint32_t i = 0; i < RAFT_BATCH_MAX; i++) {
-        struct record record = { 101 + i, 7 + i / 512, RAFT_DATA, i, slice_of("payload", i % 8) };
+        struct record record = { 101 + i, 7 + i / 512, RAFT_DATA, i,
+                                 .payload = slice_of("payload", i % 8) };
         records[i] = record_encode(&record);
         bytes[i] = blob_slice(records[i]);
         size += FRAME_RECORD_OVERHEAD + bytes[i].size;

@@ -165,9 +165,9 @@ static inline void sample_records(struct samples *samples)
 {
     struct slice command = blob_slice(samples->command);
     struct record records[SAMPLE_RECORDS] = {
-        { 101, 7, RAFT_DATA, 1700000000000, command },
-        { 102, 9, RAFT_NOOP, 1700000000001, { NULL, 0 } },
-        { 103, 9, RAFT_DATA, 1700000000002, command },
+        { 101, 7, RAFT_DATA, 1700000000000, .payload = command },
+        { 102, 9, RAFT_NOOP, 1700000000001, .payload = { NULL, 0 } },
+        { 103, 9, RAFT_DATA, 1700000000002, .payload = command },
     };
     for (int i = 0; i < SAMPLE_RECORDS; i++) {
         samples->records[i] = record_encode(&records[i]);

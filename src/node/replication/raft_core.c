@@ -56,6 +56,7 @@ static void encode_proposal(struct log_job *job, const struct op_list *ops, stru
     struct log_entry *entry = job->entries;
     TAILQ_FOREACH (op, ops, link) {
         record.payload = blob_slice(op->write.command);
+        record.cost = op->write.cost;
         record_encode_header(&record, at);
         memcpy(at + RECORD_HEADER_SIZE, op->write.command->data, op->write.command->size);
         entry->record = slice_of(at, RECORD_HEADER_SIZE + op->write.command->size);

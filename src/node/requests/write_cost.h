@@ -1,4 +1,4 @@
-/* write_cost.h - recognizes expensive writes, and spaces them out.
+/* write_cost.h - spaces out expensive writes.
  *
  * A small request may be expensive to apply: a delete by prefix of 100,000 keys, even one that
  * fails in the end, or gets that return 4 MiB.  That holds up all that is committed after it, on
@@ -7,18 +7,8 @@
 #ifndef NODE_REQUESTS_WRITE_COST_H
 #define NODE_REQUESTS_WRITE_COST_H
 
-#include <holdfast/statemachine.h>
-
-/* Each kind has its own queue, because the first can take a thousand times as long. */
-enum write_cost {
-    EXPENSIVE_READS,   /* it reads many keys or large values, or it is a revert */
-    EXPENSIVE_RESULTS, /* its gets and lists return many bytes */
-    NOT_EXPENSIVE,
-};
-
-bool write_is_revert(const struct command *command);
-/* From the index of the current state; reads no values, and a bounded number of keys. */
-enum write_cost write_cost_of(struct statemachine *sm, const struct command *command);
+#include <stdbool.h>
+#include <stdint.h>
 
 /* The pause after an expensive write.  Ordinary writes extend it, but the extension holds no
  * request for more than a second.  Starts zeroed. */

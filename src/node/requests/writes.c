@@ -129,8 +129,9 @@ static enum err check(const struct node *node, const struct op *op)
     return op->write.local_only && node->role != RAFT_LEADER ? ERR_NO_LEADER : OK;
 }
 
-static void enqueue(struct node *node, struct op *op, enum write_cost cost)
+static void enqueue(struct node *node, struct op *op)
 {
+    enum write_cost cost = op->write.cost;
     struct writes *w = node->writes;
     uint64_t client = CLIENT_IDENTITY | op->client;
     op->write.is_admitted = true;
@@ -155,17 +156,17 @@ static void admit(struct node *node, struct op *op, bool has_waited)
     struct writes *w = node->writes;
     struct command command;
     bool known = command_decode(blob_slice(op->write.command), steps, &command) == OK;
-    /* The queue of a forbidden program must not reveal what its keys hold.  Applying refuses it,
-     * unless an entry in flight grants the permission. */
     bool permitted = known && statemachine_permits(node->sm, &command);
     if (known && command.as != 0) /* an identity is one client, through whichever node it writes */
         op->client = command.as;
     if (permitted && op->write.charge == 0)
         op->write.charge = statemachine_expected_charge(node->sm, &command);
-    op->write.is_revert = known && write_is_revert(&command);
+    op->write.is_revert = known && command.n > 0 && command.ops[0].type == KV_REVERT;
+    if (op->write.is_revert) /* its reads are not counted */
+        op->write.cost = EXPENSIVE_READS;
     bool is_next = has_waited || op->write.charge == 0 || TAILQ_EMPTY(&w->queues[NO_SPACE]);
     if (is_next && window_admits(node, op, w->pending_charge))
-        enqueue(node, op, permitted ? write_cost_of(node->sm, &command) : NOT_EXPENSIVE);
+        enqueue(node, op);
     else
         TAILQ_INSERT_TAIL(&w->queues[NO_SPACE], op, link);
 }
@@ -198,6 +199,7 @@ void writes_submit(struct node *node, struct op *op)
     enum err err = check(node, op);
     op->write.resent = false;
     op->write.charge = 0;
+    op->write.cost = NOT_EXPENSIVE;
     op->write.is_admitted = false;
     node->n_writes++;
     node->writes_bytes += op->write.command->size;
@@ -494,11 +496,16 @@ static void complete_applied(struct node *node, struct op *op, const struct comm
         done(node, op, ERR_STATE_DIFFERS, OUTCOME_UNKNOWN);
         return;
     }
-    if (result->needed_bytes > 0) { /* nothing was applied, and the window may grow */
-        if (result->term == node->term)
+    if (result->err == ERR_OVERLOADED)
+        op->write.cost = result->cost;
+    if (result->err == ERR_OVERLOADED || result->needed_bytes > 0) { /* nothing was applied */
+        if (result->term != node->term)
+            retry(node, op);
+        else if (result->needed_bytes > 0) /* the window may grow */
             wait_for_space(node, op, result->needed_bytes);
         else
-            retry(node, op);
+            defer(node, op);
+        node_wake(node);
         return;
     }
     uint64_t committed_us = node->committed_us;

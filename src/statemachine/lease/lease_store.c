@@ -224,7 +224,7 @@ static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key
 
 /* Skips all keys that one permission covers, so the cost does not grow with their number. */
 enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
-                          enum auth_access access, uint64_t *work, uint64_t *read)
+                          enum auth_access access, uint64_t *work, int64_t *read_left)
 {
     unsigned char buf[KEY_SIZE_MAX + 1];
     struct slice key = slice_of(buf, 0);
@@ -237,7 +237,8 @@ enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
         for (uint32_t i = 0; i < rights.n; i++)
             amount += rights.roles[i]->n;
         work_spend(work, amount);
-        *read += amount;
+        if ((*read_left -= (int64_t)amount) < 0)
+            return ERR_TOO_LARGE;
         enum err err = seek_key(sm, id, &key, buf, work);
         if (err != OK || key.size == 0)
             return err;
@@ -250,12 +251,12 @@ enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
 /* ---- for programs */
 
 enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t as,
-                        uint64_t *work, uint64_t *read)
+                        uint64_t *work, int64_t *read_left)
 {
     const struct entry *entry = find(sm, op->lease);
     if (op->ttl_ms == 0) {
         bool usable = entry != NULL && !entry->lease.info.single;
-        return usable ? leases_authorize(sm, op->lease, as, ACCESS_WRITE, work, read)
+        return usable ? leases_authorize(sm, op->lease, as, ACCESS_WRITE, work, read_left)
                       : ERR_NO_LEASE;
     }
     if (entry != NULL) /* only a repeated entry can have this id */

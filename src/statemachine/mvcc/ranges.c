@@ -80,12 +80,17 @@ static bool is_full(const struct listing *listing, size_t item_size)
 
 static enum err add_item(struct listing *listing, struct slice key, struct version *version)
 {
-    bool with_value = !listing->query->keys_only;
+    const struct list_query *query = listing->query;
+    if (query->hides != NULL && query->hides(query->arg, key, version->row.at.revision))
+        return OK;
+    bool with_value = !query->keys_only;
     size_t size = KV_ITEM_OVERHEAD + key.size + (with_value ? version->row.value_size : 0);
     if (is_full(listing, size)) {
         list_result_end_with_more(listing->result);
         return OK;
     }
+    if (with_value && query->value_max > 0 && version->row.value_size > query->value_max)
+        return ERR_TOO_LARGE;
     size_t mark = tables_mark(&listing->mvcc->tables);
     enum err err = with_value ? mvcc_read_value(listing->mvcc, key, version, listing->work) : OK;
     if (err != OK)

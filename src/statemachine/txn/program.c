@@ -42,8 +42,19 @@ size_t program_run_bytes(const struct program_run *run)
     return run->values.size + run->page.items.size;
 }
 
-static void begin(struct program_run *run, uint64_t revision, uint32_t n)
+/* Beyond a fixed amount, an ordinary entry may read in proportion to its own size. */
+static int64_t ordinary_read_max(const struct command *command)
 {
+    enum { FIXED = PAGE_BYTES_MAX / WORK_READ_BYTES, PER_OP = 1 + WORK_ITEM + WORK_LOOKUP };
+    uint64_t work = FIXED;
+    for (uint32_t i = 0; i < command->n; i++)
+        work += PER_OP + command->ops[i].value.size / WORK_READ_BYTES;
+    return (int64_t)work;
+}
+
+static void begin(struct program_run *run, uint64_t revision, const struct command *command)
+{
+    uint32_t n = command->type == COMMAND_PROGRAM ? command->n : 1;
     struct kv_result *results = run->outcome.results;
     if (n > run->capacity || results == NULL) {
         run->capacity = n > 0 ? n : 1;
@@ -53,7 +64,9 @@ static void begin(struct program_run *run, uint64_t revision, uint32_t n)
         kv_page_clear(&run->values);
     run->revision = run->oldest = revision;
     run->has_path = false;
-    run->ranges = run->read = run->values.size = run->changes = run->next = 0;
+    run->read_max = run->cost == EXPENSIVE_READS ? PROGRAM_READ_MAX : ordinary_read_max(command);
+    run->read_left = run->read_max;
+    run->ranges = run->values.size = run->n_hidden = run->changes = run->next = 0;
     run->growth = (struct growth){ 0 };
     run->outcome = (struct command_result){ .n = n, .results = results };
 }
@@ -111,20 +124,15 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     static const struct kv_op lease_keys = { .type = KV_DELETE, .scope = SCOPE_RANGE };
     bool is_program = command->type == COMMAND_PROGRAM;
     const struct kv_op *op = is_program ? &command->ops[run->next] : &lease_keys;
-    const struct step step = { .sm = sm,
-                               .run = run,
-                               .as = command->as,
-                               .op = op,
-                               .n_later = run->outcome.n - run->next - 1,
-                               .result = &run->outcome.results[run->next],
-                               .work = work };
-    if (!run->in_range && !(run->has_path && is_branch(step.result->type)))
-        *step.result = (struct kv_result){ .type = op->type };
-    if (is_branch(step.result->type) == run->has_path) { /* it is for the other pass */
+    const struct step step = { sm, run, command, op, &run->outcome.results[run->next], work };
+    if (run->has_path && is_branch(step.result->type)) { /* the first pass ran or skipped it */
         run->next++;
         return OK;
     }
-    enum err err = !is_program             ? operation_end_lease(&step, command->lease.id)
+    if (!run->in_range)
+        *step.result = (struct kv_result){ .type = op->type };
+    enum err err = !run->has_path          ? operation_plan(&step)
+                   : !is_program           ? operation_end_lease(&step, command->lease.id)
                    : op->type == KV_REVERT ? operation_revert(&step)
                                            : operation_run(&step);
     if (err == OK && !run->in_range)
@@ -160,6 +168,15 @@ enum err program_roll_back(struct statemachine *sm, uint64_t *work)
     return err;
 }
 
+/* After ERR_TOO_LARGE: the cost that an entry must allow for the program to get further. */
+static enum write_cost needed_cost(const struct program_run *run)
+{
+    enum kv_op_type type = run->outcome.results[run->next].type;
+    if (run->read_left < 0 || type == KV_GUARD)
+        return EXPENSIVE_READS;
+    return type == KV_GET && run->cost == NOT_EXPENSIVE ? EXPENSIVE_RESULTS : run->cost;
+}
+
 static void finish(struct program_run *run, struct command_result *result)
 {
     const struct command_result *outcome = &run->outcome;
@@ -170,7 +187,8 @@ static void finish(struct program_run *run, struct command_result *result)
         value->data = value->size > 0 ? run->values.bytes + at : NULL;
         at += value->size;
     }
-    result->err = outcome->err;
+    result->cost = outcome->err == ERR_TOO_LARGE ? needed_cost(run) : run->cost;
+    result->err = result->cost != run->cost ? ERR_OVERLOADED : outcome->err;
     result->revision = run->revision + (run->changes > 0);
     result->otherwise = succeeded && outcome->otherwise;
     result->failed_op = succeeded ? 0 : run->next;
@@ -186,8 +204,7 @@ enum err program_continue(struct statemachine *sm, struct program_run *run,
 {
     struct command_result *outcome = &run->outcome;
     if (run->revision == 0) {
-        begin(run, mvcc_readable_revision(&sm->mvcc),
-              command->type == COMMAND_PROGRAM ? command->n : 1);
+        begin(run, mvcc_readable_revision(&sm->mvcc), command);
         run->is_trial = needs_trial(command);
     }
     enum err err = mvcc_check_view(&sm->mvcc, kv_view_at(run->oldest));
@@ -215,7 +232,8 @@ enum err program_continue(struct statemachine *sm, struct program_run *run,
     }
     if (run->is_trial && outcome->err == OK) {
         run->is_trial = false;
-        run->ranges = run->read = run->values.size = run->next = 0;
+        run->read_left = run->read_max;
+        run->ranges = run->values.size = run->n_hidden = run->next = 0;
         return program_continue(sm, run, command, work, result);
     }
     finish(run, result);

@@ -10,6 +10,7 @@
 enum { STEP_LIST_BYTES = 16 * 1024 }; /* of the keys that an operation lists at a time */
 
 struct program_run {
+    enum write_cost cost; /* that its entry allows; set by the caller */
     uint64_t revision;    /* of the state before it; 0: it is not under way */
     uint64_t oldest;      /* revision that it reads */
     uint32_t changes;     /* that it has made */
@@ -21,7 +22,9 @@ struct program_run {
     struct list_result page;
     size_t page_at;                /* its next item, if an operation pauses within a page */
     uint64_t range_keys;           /* of that range, so far */
-    uint64_t ranges, read;         /* against PROGRAM_RANGES_MAX and PROGRAM_READ_MAX */
+    uint64_t ranges;               /* against PROGRAM_RANGES_MAX */
+    int64_t read_max, read_left;   /* in units of work */
+    uint32_t n_hidden, hidden[PROGRAM_RANGES_MAX]; /* the range deletes that a trial has passed */
     struct command_result outcome; /* so far.  With an error, it is being rolled back */
     uint32_t capacity;             /* of outcome.results */
     struct kv_page values;         /* of the results, back to back */

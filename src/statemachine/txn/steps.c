@@ -7,7 +7,8 @@
 #include "evaluate.h"
 
 enum {
-    INLINE_BYTES_MAX = 64 * 1024, /* of results; further gets are deferred if they may be */
+    INLINE_BYTES_MAX = 64 * 1024, /* of results; further gets are deferred, or expensive */
+    WORK_COPY_BYTES = 16,         /* written and flushed in one unit */
 };
 
 static struct kv_position current_view(const struct program_run *run)
@@ -17,7 +18,7 @@ static struct kv_position current_view(const struct program_run *run)
 
 static enum err count_read(const struct step *step, uint64_t work)
 {
-    return (step->run->read += work) > PROGRAM_READ_MAX ? ERR_TOO_LARGE : OK;
+    return (step->run->read_left -= (int64_t)work) < 0 ? ERR_TOO_LARGE : OK;
 }
 
 static enum err count_item(const struct step *step, struct slice key, size_t size, bool with_value)
@@ -41,6 +42,7 @@ static enum err read_page(const struct step *step, bool keys_only)
     struct list_query query = list_query_of(step->op);
     query.keys_only = keys_only;
     query.bytes_max = STEP_LIST_BYTES;
+    query.value_max = (uint64_t)step->run->read_max * WORK_READ_BYTES; /* it would begin a page */
     list_result_continue(&step->run->page);
     enum err err =
         mvcc_list(&step->sm->mvcc, current_view(step->run), &query, &step->run->page, step->work);
@@ -84,14 +86,26 @@ static enum err put(const struct step *step, const struct version *before, struc
     return OK;
 }
 
+/* Since an earlier put's check, the lease has gained only keys that the program may write. */
+static bool lease_is_authorized(const struct step *step)
+{
+    for (uint32_t i = step->run->next; step->op->ttl_ms == 0 && i-- > 0;)
+        if (step->command->ops[i].lease == step->op->lease &&
+            step->run->outcome.results[i].type == KV_SET)
+            return true;
+    return false;
+}
+
 static enum err set(const struct step *step, struct version *before)
 {
     const struct kv_op *op = step->op;
-    uint64_t read = 0;
-    enum err err = op->lease != 0 ? leases_prepare(step->sm, op, step->as, step->work, &read) : OK;
+    uint64_t as = op->lease == 0 || lease_is_authorized(step) ? 0 : step->command->as;
+    enum err err =
+        op->lease != 0 ? leases_prepare(step->sm, op, as, step->work, &step->run->read_left) : OK;
     if (err != OK)
         return err;
-    err = count_read(step, read);
+    if (op->keep_value) /* the request's size does not limit the copy, which may be rolled back */
+        err = count_read(step, before->row.value_size / WORK_COPY_BYTES);
     if (err == OK && op->keep_value)
         err = read_value(step, before);
     step->result->put_bytes = op->keep_value ? before->value.size : 0;
@@ -150,18 +164,21 @@ static enum err delete_range(const struct step *step)
     return err == OK ? delete_page(step, false) : err;
 }
 
-/* In a trial, only those keys of the range go that a later operation can miss. */
+static bool covers(const struct kv_op *range, struct slice key)
+{
+    return range->scope == SCOPE_PREFIX ? slice_has_prefix(key, range->key)
+                                        : kv_range_contains(range->key, range->end, key);
+}
+
+/* A trial deletes only the keys that other operations name, and hides the rest from lists. */
 static enum err delete_named_keys(const struct step *step)
 {
-    unsigned char buf[KEY_SIZE_MAX];
-    const struct list_query query = list_query_of(step->op);
+    const struct command *command = step->command;
     struct mvcc *mvcc = &step->sm->mvcc;
-    struct slice lower, upper;
-    list_query_range(&query, buf, &lower, &upper);
-    for (const struct kv_op *op = step->op + 1; op <= step->op + step->n_later; op++) {
+    step->run->hidden[step->run->n_hidden++] = step->run->next;
+    for (const struct kv_op *op = command->ops; op < command->ops + command->n; op++) {
         struct version before;
-        if (op->type == KV_SKIP || op->scope != SCOPE_KEY ||
-            !kv_range_contains(lower, upper, op->key))
+        if (op->type == KV_SKIP || op->scope != SCOPE_KEY || !covers(step->op, op->key))
             continue;
         enum err err = mvcc_find(mvcc, mvcc_end(mvcc), op->key, &before, step->work);
         if (err == OK)
@@ -169,16 +186,17 @@ static enum err delete_named_keys(const struct step *step)
         else if (err != ERR_KEY_NOT_FOUND)
             return err;
     }
-    work_spend(step->work, step->n_later);
+    work_spend(step->work, command->n);
     return OK;
 }
 
 enum err operation_end_lease(const struct step *step, uint64_t lease)
 {
     struct list_result *page = &step->run->page;
-    enum err err = step->run->in_range ? OK
-                                       : leases_authorize(step->sm, lease, step->as, ACCESS_WRITE,
-                                                          step->work, &step->run->read);
+    enum err err = step->run->in_range
+                       ? OK
+                       : leases_authorize(step->sm, lease, step->command->as, ACCESS_WRITE,
+                                          step->work, &step->run->read_left);
     if (err != OK)
         return err;
     list_result_continue(page);
@@ -205,14 +223,28 @@ static enum err get(const struct step *step, struct version *version)
 {
     struct slice key = step->op->key;
     size_t size = step->run->values.size;
-    if (step->op->deferrable && size + key.size + version->row.value_size > INLINE_BYTES_MAX)
-        return defer(step);
-    enum err err = read_value(step, version);
+    bool is_large = size + key.size + version->row.value_size > INLINE_BYTES_MAX;
+    if (is_large && (step->op->deferrable || step->run->cost == NOT_EXPENSIVE))
+        return step->op->deferrable ? defer(step) : ERR_TOO_LARGE;
+    enum err err = mvcc_read_value(&step->sm->mvcc, key, version, step->work);
     if (err != OK)
         return err;
     const struct kv_item item = version_item(key, version, true);
     kv_page_add(&step->run->values, &item);
     return add_value(step, size);
+}
+
+/* Counts each key that a list visits.  True: a trial has left it in a deleted range. */
+static bool on_listed_key(const void *arg, struct slice key, uint64_t revision)
+{
+    const struct step *step = arg;
+    const struct program_run *run = step->run;
+    work_spend(step->work, WORK_ITEM + run->n_hidden);
+    (void)count_read(step, 1 + WORK_ITEM + key_extra_work(key) + run->n_hidden);
+    for (uint32_t i = 0; i < run->n_hidden; i++)
+        if (revision <= run->revision && covers(&step->command->ops[run->hidden[i]], key))
+            return true;
+    return false;
 }
 
 static enum err get_range(const struct step *step)
@@ -221,10 +253,17 @@ static enum err get_range(const struct step *step)
     struct list_query query = list_query_of(step->op);
     size_t size = run->values.size;
     query.limit = (uint32_t)step->op->number;
+    query.value_max = run->cost == NOT_EXPENSIVE ? INLINE_BYTES_MAX : 0;
+    query.hides = on_listed_key;
+    query.arg = step;
     enum err err = mvcc_list(&step->sm->mvcc, current_view(run), &query, &run->page, step->work);
     run->in_range = !run->page.complete;
+    if (err == OK)
+        err = count_read(step, 0);
     if (err != OK || run->in_range)
         return err;
+    if (run->cost == NOT_EXPENSIVE && size + run->page.items.size > INLINE_BYTES_MAX)
+        return ERR_TOO_LARGE;
     step->result->more = run->page.more;
     kv_page_append(&run->values, kv_page_slice(&run->page.items));
     return add_value(step, size);
@@ -243,22 +282,25 @@ static enum err guard(const struct step *step, struct version *version)
     return err;
 }
 
-static enum err guard_range(const struct step *step)
+/* For a delete, only counts the keys. */
+static enum err scan_range(const struct step *step)
 {
     struct program_run *run = step->run;
     struct kv_item item;
+    bool is_guard = step->op->type == KV_GUARD;
     enum err err = read_page(step, step->op->aspect != ASPECT_VALUE);
     if (err != OK)
         return err;
     for (size_t at = 0; kv_page_next(&run->page.items, &at, &item); run->range_keys++) {
         err = count_item(step, item.key, item.value.size, step->op->aspect == ASPECT_VALUE);
-        if (err != OK || !guard_holds(step->op, &item)) {
+        if (err != OK || (is_guard && !guard_holds(step->op, &item))) {
             run->in_range = false;
             return err;
         }
     }
-    step->result->holds = !run->in_range && (run->range_keys > 0 || step->op->holds_if_empty ||
-                                             guard_holds(step->op, NULL));
+    step->result->holds =
+        is_guard && !run->in_range &&
+        (run->range_keys > 0 || step->op->holds_if_empty || guard_holds(step->op, NULL));
     return OK;
 }
 
@@ -305,8 +347,6 @@ static enum err run_on_key(const struct step *step)
 enum err operation_run(const struct step *step)
 {
     const struct kv_op *op = step->op;
-    if (op->type == KV_SKIP)
-        return OK;
     if (op->deferrable && (op->scope != SCOPE_KEY || op->as_of != 0))
         return defer(step);
     if (op->scope == SCOPE_KEY)
@@ -314,8 +354,21 @@ enum err operation_run(const struct step *step)
     if (!step->run->in_range && ++step->run->ranges > PROGRAM_RANGES_MAX)
         return ERR_TOO_LARGE;
     if (op->type == KV_GUARD)
-        return guard_range(step);
-    if (step->run->is_trial)
-        return op->type == KV_GET ? OK : delete_named_keys(step);
-    return op->type == KV_GET ? get_range(step) : delete_range(step);
+        return scan_range(step);
+    if (op->type == KV_GET)
+        return get_range(step);
+    return step->run->is_trial ? delete_named_keys(step) : delete_range(step);
+}
+
+enum err operation_plan(const struct step *step)
+{
+    const struct kv_op *op = step->op;
+    if (op->type == KV_GUARD)
+        return operation_run(step);
+    if (op->type != KV_DELETE || op->scope == SCOPE_KEY || step->run->cost == EXPENSIVE_READS)
+        return OK;
+    if (step->command->type == COMMAND_PROGRAM)
+        return scan_range(step);
+    const struct lease *lease = statemachine_lease(step->sm, step->command->lease.id);
+    return count_read(step, (1 + WORK_ITEM) * lease->n_keys);
 }

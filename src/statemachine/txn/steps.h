@@ -10,13 +10,14 @@
 struct step {
     struct statemachine *sm;
     struct program_run *run;
-    uint64_t as; /* the token that asks for it; 0: none */
+    const struct command *command;
     const struct kv_op *op;
-    uint32_t n_later;         /* operations of the program that follow it, at op + 1 */
     struct kv_result *result; /* zeroed before the first call, except for its type */
     uint64_t *work;
 };
 
+/* The first pass, before any change: runs a guard, or counts the keys of a delete. */
+MUST_CHECK enum err operation_plan(const struct step *step);
 MUST_CHECK enum err operation_run(const struct step *step);
 /* Deletes the keys of a lease, like a KV_DELETE of a range. */
 MUST_CHECK enum err operation_end_lease(const struct step *step, uint64_t lease);

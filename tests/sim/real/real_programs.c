@@ -223,10 +223,13 @@ static struct blob *draw_write(struct kv_random *random)
     EXPECT_EQ(command_decode(blob_slice(drawn), ops, &command), OK);
     if (command.type != COMMAND_PROGRAM)
         return drawn;
-    for (uint32_t i = 0; i < command.n; i++) {
+    /* The model does not count reads.  Three ranges of our keys always fit in an ordinary entry. */
+    for (uint32_t i = 0, ranges = 0; i < command.n; i++) {
+        if (ops[i].scope != SCOPE_KEY && !ops[i].deferrable && ++ranges > 3)
+            ops[i] = (struct kv_op){ .type = KV_SKIP };
         if (ops[i].value.size > REAL_VALUE_BYTES)
             ops[i].value.size = REAL_VALUE_BYTES;
-        if (ops[i].type == KV_DELETE || ops[i].type == KV_REVERT)
+        if (!ops[i].deferrable)
             spare_other_clients(&ops[i]);
     }
     bool reverts = command.n > 0 && ops[0].type == KV_REVERT;
