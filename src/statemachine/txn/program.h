@@ -20,10 +20,10 @@ struct program_run {
     uint32_t next;        /* the current operation, */
     bool in_range;        /* which is part of the way through its keys: */
     struct list_result page;
-    size_t page_at;                /* its next item, if an operation pauses within a page */
-    uint64_t range_keys;           /* of that range, so far */
-    uint64_t ranges;               /* against PROGRAM_RANGES_MAX */
-    int64_t read_max, read_left;   /* in units of work */
+    size_t page_at;              /* its next item, if an operation pauses within a page */
+    uint64_t range_keys;         /* of that range, so far */
+    uint64_t ranges;             /* against PROGRAM_RANGES_MAX */
+    int64_t read_max, read_left; /* in units of work */
     uint32_t n_hidden, hidden[PROGRAM_RANGES_MAX]; /* the range deletes that a trial has passed */
     struct command_result outcome; /* so far.  With an error, it is being rolled back */
     uint32_t capacity;             /* of outcome.results */
