@@ -85,6 +85,29 @@ START_TEST(the_roster_follows_changes_and_survives_a_restart)
 }
 END_TEST
 
+START_TEST(a_stale_roster_is_not_reported_as_the_leaders_view)
+{
+    struct client_op op;
+    struct node_member members[MEMBERS_MAX];
+    struct member_change learner = { .type = MEMBER_ADD,
+                                     .stay_learner = true,
+                                     .raft_addr = "raft.test:9077" };
+    set_up(1 << W);
+    client_change(cluster, a, &op, &learner, SETTLE_MS);
+    client_wait(&op);
+    ck_assert_int_eq(op.err, OK);
+    client_info(cluster, W, &op, 100);
+    client_wait(&op);
+    ck_assert_uint_eq(node_members(cluster_node(cluster, W), members), 3);
+    ck_assert_int_eq(op.err, ERR_NO_LEADER);
+    cluster_run(cluster, SETTLE_MS);
+    client_info(cluster, W, &op, 100);
+    client_wait(&op);
+    ck_assert_int_eq(op.err, OK);
+    cluster_free(cluster);
+}
+END_TEST
+
 START_TEST(a_witness_restarts_after_any_roster_from_its_leader)
 {
     for (uint64_t seed = 0; seed < 20; seed++) {
@@ -231,6 +254,7 @@ int main(void)
 {
     const struct TTest *const tests[] = {
         the_roster_follows_changes_and_survives_a_restart,
+        a_stale_roster_is_not_reported_as_the_leaders_view,
         a_witness_restarts_after_any_roster_from_its_leader,
         a_witness_writes_once_a_minute_and_serves_no_keys,
         a_node_that_missed_writes_waits_for_the_other,

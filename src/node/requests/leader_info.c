@@ -3,6 +3,7 @@
 #include "requests.h"
 
 #include "../health/member_health.h"
+#include "../membership/configs.h"
 #include "../peers.h"
 
 enum { TIMEOUT_MS = 500 }; /* after this the client gets this node's own view */
@@ -83,6 +84,17 @@ void info_on_reply(struct node *node, raft_id from, const struct frame *frame)
     info_applied(node);
 }
 
+static bool has_same_members(const struct node *node, const struct leader_view *view)
+{
+    const struct configuration *own = configs_current(node);
+    for (uint32_t i = 0; i < view->n; i++) {
+        int slot = configuration_slot(own, view->members[i].id);
+        if (slot < 0 || own->members.at[slot].voter != view->members[i].voter)
+            return false;
+    }
+    return own->members.n == view->n;
+}
+
 void info_applied(struct node *node)
 {
     struct op *op, *next;
@@ -92,7 +104,9 @@ void info_applied(struct node *node)
             (view->commit > statemachine_applied(node->sm) && !node_is_witness(node)))
             continue;
         TAILQ_REMOVE(&node->infos, op, link);
-        info_done(node, op, OK);
+        /* A witness's roster lags until its next report, and must not pass for the leader's. */
+        bool is_stale = node_is_witness(node) && !has_same_members(node, view);
+        info_done(node, op, is_stale ? ERR_NO_LEADER : OK);
     }
 }
 
