@@ -242,7 +242,8 @@ class Holdfast(Cluster):
         post_json(f"{self.urls[leader]}/cluster/leader", {"to": f"node{i + 1}"})
 
     def term(self):
-        return max(get_json(f"{url}/status")["term"] for url in self.urls)
+        return max(get_json(f"{url}/status")["term"] for url, process in zip(self.urls, self.processes)
+                   if process.poll() is None)
 
     def loop_cpu_us(self, i):
         return get_json(f"{self.urls[i]}/stats").get("loop", {}).get("cpu_us")

@@ -71,6 +71,10 @@ class Bench(unittest.TestCase):
         table = self.check(run("far.py", *self.flags, "--wire", wire, "--connections", "4"))
         self.assertIn("both far", table)
 
+    def test_the_witness_benchmark_runs(self):
+        table = self.check(run("witness.py", *self.flags, "--rows", "put-1", "--layouts", "*witness; one*"))
+        self.assertRegex(table, r"two and a witness; one node down +[1-9]")
+
     def test_the_grpc_benchmark_runs(self):
         table = self.check(run("grpc_table.py", *self.flags, "--grpc-load", GRPC_LOAD, "--rows", "put-64KiB,page,count",
                                "--shrink", "100"))

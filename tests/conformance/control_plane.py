@@ -50,10 +50,11 @@ class StoreNode(Node):
 class ControlPlane(Cluster):
     """As a Cluster it is the store; its other processes are in `processes`, by name."""
 
-    def __init__(self):
+    def __init__(self, witness=False):
         need("etcd", "kubeadm", "kube-apiserver", *CONTROLLERS)
         super().__init__(0)
         self.nodes = [StoreNode(self, number) for number in (1, 2, 3)]
+        self.nodes[-1].witness = witness
         self.root = pathlib.Path(self.directory)
         self.pki = self.root / "etc/kubernetes/pki"
         self.processes = {}
@@ -73,7 +74,7 @@ class ControlPlane(Cluster):
 
     def configuration(self, name="control-plane", host=HOST, on_holdfast=False, pki="/etc/kubernetes/pki"):
         local = {"imageTag": run("etcd", "--version").split()[2]} # etcd's flags depend on its version
-        external = {"endpoints": [node.url for node in self.nodes], "caFile": f"{pki}/etcd/ca.crt",
+        external = {"endpoints": [node.url for node in self.data_nodes()], "caFile": f"{pki}/etcd/ca.crt",
                     "certFile": f"{pki}/apiserver-etcd-client.crt", "keyFile": f"{pki}/apiserver-etcd-client.key"}
         documents = [
             {"kind": "InitConfiguration", "localAPIEndpoint": {"advertiseAddress": host},
@@ -148,7 +149,7 @@ class ControlPlane(Cluster):
 
     def command(self, name, *words):
         """A command of holdfast's, with the API server's certificate."""
-        return [PROGRAM, name, f"--endpoints={','.join(node.url for node in self.nodes)}",
+        return [PROGRAM, name, f"--endpoints={','.join(node.url for node in self.data_nodes())}",
                 f"--cacert={self.pki}/etcd/ca.crt", f"--cert={self.pki}/apiserver-etcd-client.crt",
                 f"--key={self.pki}/apiserver-etcd-client.key", "--timeout=60s", *words]
 

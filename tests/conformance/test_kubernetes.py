@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A real Kubernetes control plane on three nodes.
+"""A real Kubernetes control plane on three nodes, and on two nodes and a witness.
 
 HOLDFAST_PODS, HOLDFAST_SECRETS_MB: see control_plane.py.
 """
@@ -7,10 +7,12 @@ import re
 import shutil
 import subprocess
 import time
+import unittest
 
 from control_plane import MAPS, PODS, SECRETS_MB, ControlPlane, Informer, Writers
 from programs import main_isolated, report, run
 from support.cluster import PROGRAM, SharedCluster, series, wait_for
+from support.witness import wait_fewer_copies, wait_redundant
 
 
 class Kubernetes(SharedCluster):
@@ -103,6 +105,30 @@ class Kubernetes(SharedCluster):
         self.assertEqual(counts, (PODS, 2 * SECRETS_MB))
         self.plane.deploy("after-restart")
         report(f"with {PODS} pods of {pod_size} bytes and {SECRETS_MB} MB of Secrets, the API server restarted in {seconds:.0f} s")
+
+
+class TwoNodesAndAWitness(unittest.TestCase):
+    def test_the_control_plane_works_without_each_member_in_turn(self):
+        with ControlPlane(witness=True) as plane:
+            wait_redundant(plane)
+            plane.start_api_server()
+            informer = Informer(plane)
+            lists = informer.lines("list")
+            with Writers(plane, "faults") as writers:
+                writers.wait_progress()
+                for member in *wait_redundant(plane), plane.witness:
+                    member.kill()
+                    writers.wait_progress()
+                    plane.deploy(f"without-{member.name}")
+                    if not member.witness:
+                        wait_fewer_copies(plane.wait_leader())
+                    member.start()
+                    wait_redundant(plane)
+            informer.wait_current(plane)
+            self.assertEqual(set(writers.written) - set(informer.lines("set")), set())
+            self.assertEqual(informer.lines("list"), lists)
+        report(f"on two nodes and a witness, pods were scheduled without each member; an informer saw all "
+               f"{len(writers.written)} writes without listing again; {writers.failed} writes failed")
 
 
 if __name__ == "__main__":

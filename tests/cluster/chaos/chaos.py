@@ -1,6 +1,6 @@
 """Injects faults into a cluster of real nodes under load, and checks that it stays correct.
 
-    tests/run tests/cluster/chaos/chaos.py [--nodes 3|5] [--seconds N] [--seed N]
+    tests/run tests/cluster/chaos/chaos.py [--nodes N] [--witness] [--seconds N] [--rate N] [--seed N]
         [--faults NAME,...] [--options NAME,...] [--namespaces] [--machine FIELD=N,...]
 
 Eight clients record their requests and responses while faults are injected, alone and combined.  At the end
@@ -30,6 +30,7 @@ import chaos_faults
 import chaos_members
 import chaos_options
 import chaos_wipes
+import chaos_witness
 from chaos_clients import ClientPool
 from chaos_locks import Locks
 from chaos_revisions import Revisions
@@ -44,17 +45,23 @@ WATCHERS = int(os.environ.get("HOLDFAST_WATCHERS", 5))
 ROUNDS_MIN = 8 # in half a minute; slow machines and instrumented nodes get up to four times as long
 HEAL_S, HEAL_SAMPLES = 4.0, 5
 SLOW_FLUSH_MS = 30 # with queueing and hiccups, a write may take the 250 ms that raise an alarm
+FULL_RATE = 400 # about the requests a second without --rate, for which the other figures are chosen
 LEASED = "leased/"
 ALL = chaos_faults.ALL + chaos_members.MEMBERS + chaos_wipes.WIPES + chaos_members.SNAPSHOTS + chaos_damage.DAMAGE
 
 
+def slowdown(rate):
+    return max(1, FULL_RATE / rate) if rate else 1
+
+
 class Run:
-    def __init__(self, cluster, seconds, seed, kinds, short_log=False, lying=False):
+    def __init__(self, cluster, seconds, seed, kinds, short_log=False, lying=False, rate=0):
         self.cluster, self.seconds, self.kinds = cluster, seconds, kinds
-        self.seed, self.short_log, self.lying = seed, short_log, lying
+        self.seed, self.short_log, self.lying, self.rate = seed, short_log, lying, rate
         self.rng = seeded(seed, "faults")
         # On a slow machine, rounds of faults take this many times as long, and so do requests.
-        self.round_scale, self.request_scale = 1 + cluster.commit_s / 0.2, cluster.machine.request_scale
+        self.round_scale = 1 + cluster.commit_s / 0.2
+        self.request_scale = max(cluster.machine.request_scale, slowdown(rate))
         self.counts = collections.Counter()
         self.problems = []
         self.freezes = contextlib.ExitStack()
@@ -82,10 +89,11 @@ class Run:
 
     def initial_order(self):
         """The shuffled faults, arranged so that even a short run has a membership change, a lost disk, a
-        snapshot and a freeze."""
+        snapshot, a freeze and a lost site."""
         upcoming = list(self.kinds)
         self.rng.shuffle(upcoming)
-        for early in ((chaos_faults.Freeze,), chaos_members.FINISHED, chaos_wipes.WIPES, chaos_members.SNAPSHOTS):
+        for early in ((chaos_faults.Freeze,), chaos_members.FINISHED, chaos_wipes.WIPES, chaos_members.SNAPSHOTS,
+                      (chaos_witness.SiteLost,)):
             kinds = [kind for kind in upcoming if kind in early]
             if kinds:
                 upcoming.remove(kinds[0])
@@ -184,13 +192,13 @@ class Run:
     def abandon_lease(self):
         """Puts a key with a lease that is never renewed, if the cluster happens to work."""
         with contextlib.suppress(OSError, http.client.HTTPException):
-            response = self.rng.choice(self.cluster.nodes).put(f"{LEASED}{self.rounds}", b"", "?ttl=2s",
-                                                               timeout=0.2 + 4 * self.cluster.commit_s)
+            response = self.rng.choice(self.cluster.data_nodes()).put(f"{LEASED}{self.rounds}", b"", "?ttl=2s",
+                                                                      timeout=0.2 + 4 * self.cluster.commit_s)
             self.count("leases abandoned", int(response.status == 200))
 
     def leases_end(self):
         def ended():
-            response = self.cluster.nodes[0].request("GET", f"/kv?prefix={LEASED}", timeout=30)
+            response = self.cluster.data_nodes()[0].request("GET", f"/kv?prefix={LEASED}", timeout=30)
             return response.status == 200 and not response.json()["kvs"]
         wait_for("the leases that were not renewed have ended", ended, 30 + 10 * self.cluster.commit_s, 0.1)
 
@@ -205,7 +213,7 @@ class Run:
             node.faults.set(disk.LIE, int(self.lying))
         if self.short_log:
             chaos_members.write_large_values(cluster.wait_leader())
-        with Watchers(cluster, WATCHERS, self.seed) as watchers, Revisions(cluster) as revisions:
+        with Watchers(cluster, WATCHERS, self.seed) as watchers, Revisions(cluster, slowdown(self.rate)) as revisions:
             if not self.run_clients(cluster):
                 return False
             self.leases_end()
@@ -220,7 +228,7 @@ class Run:
         return True
 
     def run_clients(self, cluster):
-        with ClientPool(cluster, self.seed) as pool, Locks(cluster, self.seed) as locks:
+        with ClientPool(cluster, self.seed, self.rate) as pool, Locks(cluster, self.seed, slowdown(self.rate)) as locks:
             self.pool = pool
             wait_for("enough requests are answered before the first fault",
                      lambda: pool.answered() >= BEFORE_FIRST_FAULT / self.request_scale, 60)
@@ -258,7 +266,7 @@ class Run:
         return self.healed >= 0.8 * self.all_healed and self.healed >= 100 / self.request_scale
 
     def last_write(self):
-        for node in self.cluster.nodes:
+        for node in self.cluster.data_nodes():
             response = ask(node, "PUT", "/kv/the-last-write", {"value": node.name})
             if response.status != 200:
                 self.problem(f"after all is healed a write through {node.name} fails: {response}")
@@ -281,7 +289,7 @@ class Run:
         self.membership.check()
 
         def same_index():
-            statuses = [node.status() for node in self.cluster.nodes]
+            statuses = [node.status() for node in self.cluster.data_nodes()]
             return all(statuses) and len({(s["applied_index"], s["commit_index"], s["revision"], s["keys"],
                                        s["log_last_index"]) for s in statuses}) == 1 and statuses
         lasting = {"clock_wrong", "network_slow"} # clocks stay wrong, and recovery takes time
@@ -296,19 +304,19 @@ class Run:
         if len({s["digest"] for s in statuses}) != 1 or any(set(s["alarms"]) - lasting for s in statuses):
             self.problem(f"at entry {statuses[0]['applied_index']} the nodes report these digests and alarms: "
                          f"{[(s['name'], s['digest'], s['alarms']) for s in statuses]}")
-        first = self.listing(self.cluster.nodes[0], "&consistency=stale")
-        for node in self.cluster.nodes[1:]:
+        first = self.listing(self.cluster.data_nodes()[0], "&consistency=stale")
+        for node in self.cluster.data_nodes()[1:]:
             other = self.listing(node, "&consistency=stale")
             if other != first:
                 keys = sorted(k for k in first.keys() | other.keys() if first.get(k) != other.get(k))
-                self.problem(f"{node.name} differs from {self.cluster.nodes[0].name} in {len(keys)} keys: "
+                self.problem(f"{node.name} differs from {self.cluster.data_nodes()[0].name} in {len(keys)} keys: "
                              f"{[(k, first.get(k), other.get(k)) for k in keys[:3]]}")
         self.keys = len(first)
 
     def read_all(self):
         """Completes the history with a final read of every key."""
         call = time.monotonic_ns()
-        found = self.listing(self.cluster.nodes[-1], "")
+        found = self.listing(self.cluster.data_nodes()[-1], "")
         done = time.monotonic_ns()
         self.history = os.path.join(self.cluster.directory, "history.jsonl")
         named = set()
@@ -411,6 +419,7 @@ class Run:
              "a membership change completes"),
             (not self.wipes_disks() or self.counts["disks wiped"] > 1, "a disk is lost while clients write"),
             (chaos_faults.Freeze not in self.kinds or self.counts["freeze"] > 0, "a file system is frozen"),
+            (not self.membership.has_witness or self.counts[chaos_witness.MARKED] > 0, "marks commit writes"),
         ]
         if self.rounds > 3 * len(self.kinds): # long enough for all
             wanted += [(self.counts[kind.name] > 0, f"'{kind.name}' happens") for kind in self.kinds]
@@ -436,30 +445,33 @@ def choose_log_keep(kinds, seed):
     return rng.choice((50, 100, 300)) if len(kinds) < len(ALL) or rng.random() < 0.8 else 0
 
 
-def execute(nodes, seconds, seed, kinds=ALL, lying=False, keep=True, network=Proxy, options=None, machine=None):
+def execute(nodes, seconds, seed, kinds=ALL, lying=False, keep=True, network=Proxy, options=None, machine=None,
+            witness=False, rate=0):
     """Runs one chaos test and returns its problems."""
     log_keep = choose_log_keep(kinds, seed)
     if not log_keep:
         kinds = tuple(kind for kind in kinds if kind not in chaos_members.SNAPSHOTS)
-    slots = nodes + 2 if any(kind in chaos_members.MEMBERS + chaos_wipes.WIPES for kind in kinds) else nodes
+    kinds += chaos_witness.WITNESS * witness
+    slots = nodes + witness + 2 if any(kind in chaos_members.MEMBERS + chaos_wipes.WIPES for kind in kinds) else nodes
     options = chaos_options.draw(seed) if options is None else options
     # Half a minute allows commits of 10 ms, five minutes of a second, and ten minutes the slowest machine.
-    machine = machine or machines.draw(seeded(seed, "machine"), (seconds / 300) ** 2)
-    log_keep = math.ceil(log_keep / machine.request_scale)
-    print(f"chaos: {nodes} nodes, {seconds} s, seed {seed}, network: {network.kind}, log-keep: {log_keep}, "
-          f"options: {','.join(options) or 'none'}, {machine}", flush=True)
-    cluster = cluster_for(nodes, slots, log_keep, network, machine)
+    # With a rate, the machine must be fast enough for it.
+    machine = machine or machines.draw(seeded(seed, "machine"), min((seconds / 300) ** 2, 1 / rate if rate else math.inf))
+    log_keep = math.ceil(log_keep / max(machine.request_scale, slowdown(rate)))
+    print(f"chaos: {nodes} nodes{' and a witness' * witness}, {seconds} s, seed {seed}, network: {network.kind}, "
+          f"log-keep: {log_keep}, options: {','.join(options) or 'none'}, {machine}", flush=True)
+    cluster = cluster_for(nodes, slots, log_keep, network, machine, witness)
     if chaos_faults.Freeze in kinds and not cluster.use_volume():
         print("SKIPPED: frozen file systems: a loop device cannot be mounted here")
         kinds = tuple(kind for kind in kinds if kind is not chaos_faults.Freeze) or (chaos_faults.SlowDisk,)
     with chaos_options.applied(cluster, options):
-        return execute_on(cluster, lambda cluster: Run(cluster, seconds, seed, kinds, log_keep > 0, lying), keep)
+        return execute_on(cluster, lambda cluster: Run(cluster, seconds, seed, kinds, log_keep > 0, lying, rate), keep)
 
 
-def cluster_for(nodes, slots, log_keep, network=Proxy, machine=None):
+def cluster_for(nodes, slots, log_keep, network=Proxy, machine=None, witness=False):
     flags = (f"--log-keep={log_keep}", *chaos_members.SNAPSHOT_FLAGS) if log_keep else ()
     return ChaosCluster(nodes, "--log-level=info", *flags, *chaos_damage.FLAGS, network=network, slots=slots,
-                        machine=machine)
+                        machine=machine, witness=witness)
 
 
 def execute_on(cluster, new_run, keep=True):
@@ -494,6 +506,8 @@ def named(text):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("--nodes", type=int, default=3)
+    parser.add_argument("--witness", action="store_true", help="adds a witness, and the faults of chaos_witness.py")
+    parser.add_argument("--rate", type=int, default=0, help="limits the answered requests a second, on average")
     parser.add_argument("--seconds", type=int, default=30)
     parser.add_argument("--seed", type=int, default=SEED)
     parser.add_argument("--faults", default="", help="only these, by their names")
@@ -506,6 +520,8 @@ def main():
     parser.add_argument("--namespaces", action="store_true",
                         help="nodes in network namespaces instead of behind a proxy")
     options = parser.parse_args()
+    if options.witness and options.nodes not in (2, 4):
+        parser.error("--witness needs --nodes 2 or --nodes 4")
     if options.namespaces:
         why_not = namespaces.enter()
         if why_not:
@@ -513,6 +529,7 @@ def main():
             return 77
     problems = execute(options.nodes, options.seconds, options.seed, named(options.faults),
                     lying=options.lying_disks, options=options.options, machine=options.machine,
+                    witness=options.witness, rate=options.rate,
                     network=namespaces.Namespaces if options.namespaces else Proxy)
     return 1 if problems else 0
 

@@ -13,6 +13,7 @@ from support.cluster import PATIENCE
 
 TIMEOUT_S, STRETCH_MAX = 0.2, 10
 KEYS = 10
+CLIENTS, PAUSE_S = 8, 0.004
 # Operations with an unknown outcome stay open forever, and the checker must try each at every position. So the
 # clients move to fresh keys after this many operations.
 OPS_PER_EPOCH, UNKNOWN_PER_EPOCH = 2500, 25
@@ -89,7 +90,8 @@ class HttpConnection:
 class Shared:
     """What the clients of one run have in common."""
 
-    def __init__(self, cluster):
+    def __init__(self, cluster, rate):
+        self.rate, self.started = rate, time.monotonic()
         self.cluster, self.directory = cluster, cluster.directory
         self.stopping = threading.Event()
         self.lock = threading.Lock()
@@ -98,6 +100,16 @@ class Shared:
         self.outcomes = {"ok": 0, "condition": 0, "failed": 0, "unknown": 0}
         self.kinds = {}
         self.problems = []
+
+    def answered(self):
+        return self.outcomes["ok"] + self.outcomes["condition"]
+
+    def pause_s(self):
+        """A client's mean pause.  With a rate, the clients catch up after an outage, at ten times that rate."""
+        if not self.rate:
+            return PAUSE_S
+        is_behind = self.answered() < self.rate * (time.monotonic() - self.started)
+        return CLIENTS / self.rate / (10 if is_behind else 1)
 
     def count(self, kind, outcome):
         with self.lock:
@@ -112,9 +124,9 @@ class Shared:
 class Client(threading.Thread):
     connection_class = HttpConnection
 
-    def __init__(self, shared, nodes, number, seed, pause_s):
+    def __init__(self, shared, nodes, number, seed):
         super().__init__(daemon=True)
-        self.shared, self.number, self.pause_s = shared, number, pause_s
+        self.shared, self.number = shared, number
         self.rng = seeded(seed, "client", number)
         self.connections = [self.connection_class(node) for node in nodes]
         self.revisions = {} # what was last seen of a key
@@ -130,7 +142,7 @@ class Client(threading.Thread):
                 except Exception as error: # pylint: disable=broad-except
                     self.shared.problems.append(f"client {self.number}: {error!r}")
                     raise
-                time.sleep(self.rng.random() * 2 * self.pause_s)
+                time.sleep(self.rng.random() * 2 * self.shared.pause_s())
         for connection in self.connections:
             connection.close()
 
@@ -188,7 +200,7 @@ class Client(threading.Thread):
 
     def send(self, record, method, target, query, body, on_response):
         """Sends the request, lets `on_response(status, body)` fill in the record, and appends it to the history."""
-        connection = self.connections[self.rng.choice(self.shared.cluster.occupied())]
+        connection = self.connections[self.rng.choice(self.shared.cluster.serving())]
         target += "?" + "&".join(query) if query else ""
         record["process"] = self.number
         record["node"] = self.connections.index(connection) + 1
@@ -402,10 +414,10 @@ class GrpcClient(Client):
 class ClientPool:
     """A context manager that runs the clients."""
 
-    def __init__(self, cluster, seed, clients=8, pause_s=0.004):
-        self.shared = Shared(cluster)
-        self.clients = [(GrpcClient if n % 2 else Client)(self.shared, cluster.slots, n, seed, pause_s)
-                        for n in range(clients)]
+    def __init__(self, cluster, seed, rate=0):
+        self.shared = Shared(cluster, rate)
+        self.clients = [(GrpcClient if n % 2 else Client)(self.shared, cluster.slots, n, seed)
+                        for n in range(CLIENTS)]
 
     def __enter__(self):
         for client in self.clients:
@@ -418,7 +430,7 @@ class ClientPool:
             client.join(30)
 
     def answered(self):
-        return self.shared.outcomes["ok"] + self.shared.outcomes["condition"]
+        return self.shared.answered()
 
     def snapshot(self):
         return dict(self.shared.outcomes)

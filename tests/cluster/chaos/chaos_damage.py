@@ -17,12 +17,18 @@ class BitsFlip(Background):
 
     def work(self):
         members, rng = self.run.membership, self.own
+        # Of two nodes, the leader may have the only copy of a write, and other faults change the leader.
+        only_follower = members.has_witness and members.base == 3
+        members.until(lambda: not only_follower or self.healed)
         with members.lock: # no other node loses its disk or leaves meanwhile
             node = self.cluster.leader() if rng.random() < 0.5 else None
-            node = node if node in self.cluster.nodes else rng.choice(self.cluster.nodes)
+            node = node if node in self.cluster.nodes else rng.choice(self.cluster.data_nodes())
+            if only_follower:
+                members.until(lambda: members.commits(rng) and members.has_all_copies())
+                node = self.cluster.followers()[0]
             self.add_targets(node)
             key, value = (f"{what}-{rng.getrandbits(64):016x}" for what in ("cold", "value"))
-            members.until(lambda: self.succeeds(lambda: rng.choice(self.cluster.nodes).put(key, value.encode())))
+            members.until(lambda: self.succeeds(lambda: rng.choice(self.cluster.data_nodes()).put(key, value.encode())))
             before = self.status(node)["repairs"]
             texts = [rng.choice((key, value)).encode(), *rng.sample(META_ROWS, rng.randrange(2))]
             again = 0

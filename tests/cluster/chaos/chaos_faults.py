@@ -24,9 +24,9 @@ class Fault:
         self.run, self.cluster, self.rng = run, run.cluster, run.rng
         self.targets = []
 
-    def leader_or_any(self, chance=0.6):
+    def leader_or_any(self, chance=0.6, among=None):
         leader = self.cluster.leader() if self.rng.random() < chance else None
-        return leader or self.rng.choice(self.cluster.nodes)
+        return leader or self.rng.choice(among or self.cluster.nodes)
 
     def add_targets(self, *nodes):
         self.targets += [node.name for node in nodes]
@@ -287,7 +287,7 @@ class Overload(Fault):
     KEYS = 2000
 
     def begin(self):
-        node = self.leader_or_any()
+        node = self.leader_or_any(among=self.cluster.data_nodes())
         self.add_targets(node)
         self.attacks = contextlib.ExitStack()
         self.attacks.enter_context(overload.repeating(

@@ -38,7 +38,7 @@ class Contender(threading.Thread):
         cluster = self.pool.cluster
         for _ in range(3):
             with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(
-                    self.rng.choice(cluster.nodes).connect(self.rng.uniform(0.1, 0.5) * self.ttl)) as connection:
+                    self.rng.choice(cluster.data_nodes()).connect(self.rng.uniform(0.1, 0.5) * self.ttl)) as connection:
                 response = connection.request(method, path, body and json.dumps(body), {**cluster.client_headers, **(headers or {})})
                 if response.status < 300:
                     return response.json()
@@ -91,7 +91,7 @@ class Contender(threading.Thread):
         self.pool.holds.append(Hold(begin, min(time.monotonic(), begin + self.ttl), token, self.api))
 
     def run(self):
-        while not self.pool.ended.wait(0.02):
+        while not self.pool.ended.wait(self.pool.pause_s):
             self.lease = None
             with contextlib.suppress(Failed):
                 self.hold()
@@ -101,12 +101,12 @@ class Contender(threading.Thread):
 
 
 class Locks(Checker):
-    """with Locks(cluster, seed) as locks: ...; locks.problems()"""
+    """with Locks(cluster, seed, slowdown) as locks: ...; locks.problems()"""
     APIS = "rest", "rest", "service", "recipe"
 
-    def __init__(self, cluster, seed):
+    def __init__(self, cluster, seed, slowdown):
         super().__init__(cluster)
-        self.holds = []
+        self.holds, self.pause_s = [], 0.02 * slowdown
         self.threads = [Contender(self, api, seeded(seed, f"contender {i}")) for i, api in enumerate(self.APIS)]
 
     def wait_for_each_api(self, since):

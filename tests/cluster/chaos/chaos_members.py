@@ -13,7 +13,8 @@ from chaos_faults import Fault
 from support.cluster import PATIENCE, ask, wait_for
 
 REMOVED_STATUSES = (0, 77) # removed while running; or restarted after its removal
-FINISH_S = 60.0
+FINISH_S, TAKE_OVER_S = 60.0, 3.0
+VOTING = ("leader", "voter", "witness")
 LARGE_KEYS, LARGE_VALUE_SIZE = 24, 128 * 1024
 SNAPSHOT_FLAGS = ("--flush-interval=100ms", "--snapshot-rate=4MiB")
 
@@ -31,13 +32,14 @@ class Membership:
 
     def __init__(self, run, base):
         self.run, self.cluster, self.base = run, run.cluster, base
+        self.has_witness = self.cluster.witness is not None
         self.lock = threading.Lock()
         self.over = threading.Event()
         self.last = None # the last request and its result
 
     def send(self, rng, method, path, body=None):
         """Sends the request to a random running node. Returns the response, or None."""
-        running = [node for node in self.cluster.nodes if node.running()]
+        running = [node for node in self.cluster.data_nodes() if node.running()]
         if not running:
             return None
         node = rng.choice(running)
@@ -80,11 +82,39 @@ class Membership:
     def settle(self, rng):
         """Waits until the last change is committed: only then is a no-op promotion confirmed."""
         def confirmed():
-            response = self.send(rng, "POST", f"/cluster/members/{rng.choice(self.cluster.nodes).raft_addr}/promote")
+            response = self.send(rng, "POST", f"/cluster/members/{rng.choice(self.cluster.data_nodes()).raft_addr}/promote")
             return response is not None and response.status == 200
         self.until(confirmed)
 
+    def commits(self, rng):
+        response = self.send(rng, "PUT", "/kv/probe", {"value": ""})
+        return response is not None and response.status == 200
+
+    def has_all_copies(self):
+        leader = self.cluster.leader()
+        status = leader and leader.status()
+        return status and not status["fewer_copies_ms"]
+
     # ---- changes; the caller holds the lock
+
+    def fail_over(self, rng, nodes):
+        """Takes the nodes down while writes have all their copies.  Another fault may intervene between the check and
+        the kill, so only a commit without the nodes proves that the others have every write."""
+        while True:
+            self.until(self.has_all_copies)
+            self.cluster.take_down(nodes)
+            end = time.monotonic() + TAKE_OVER_S * PATIENCE + 20 * self.cluster.commit_s
+            while time.monotonic() < end:
+                if self.commits(rng):
+                    return
+                self.pause()
+            self.run.count("failovers retried")
+            self.cluster.bring_up(nodes)
+
+    def prepare_loss(self, rng, nodes):
+        """Before disks are destroyed: with a witness, half of the nodes may have the only copies of a write."""
+        if self.has_witness and 2 * sum(not node.witness for node in nodes) >= len(self.cluster.data_nodes()):
+            self.fail_over(rng, nodes)
 
     def start_joiner(self, rng, instead_of=None, at=None, how=()):
         """Starts a new node with --join."""
@@ -92,7 +122,8 @@ class Membership:
         flags = [f"--join={','.join(n.raft_addr for n in self.cluster.nodes)}", *how]
         if instead_of is not None:
             flags.append(f"--replace={instead_of.name}")
-        node.start_with(flags)
+            node.witness = instead_of.witness
+        node.start_with(flags + ["--witness"] * node.witness)
         self.cluster.nodes = self.cluster.nodes + [node]
         return node
 
@@ -104,7 +135,7 @@ class Membership:
             role = current and current.get((node.name, node.raft_addr))
             if promote and role == "learner":
                 self.send(rng, "POST", f"/cluster/members/{node.name}/promote")
-            return role in ("voter", "leader") and \
+            return role in VOTING and \
                 (instead_of is None or (instead_of.name, instead_of.raft_addr) not in current)
         self.until(is_voter)
         return node
@@ -114,6 +145,7 @@ class Membership:
         with self.cluster.lock:
             self.cluster.nodes = [other for other in self.cluster.nodes if other is not node]
             self.cluster.leaving = self.cluster.leaving + [node]
+            node.stays_down = False
 
     def mark_member(self, node):
         with self.cluster.lock:
@@ -143,6 +175,7 @@ class Membership:
 
     def replace(self, rng, victim):
         """Kills the victim and replaces it with a new node, sometimes at the same address."""
+        self.prepare_loss(rng, [victim])
         self.mark_leaving(victim)
         if victim.running():
             victim.kill()
@@ -156,10 +189,11 @@ class Membership:
     def check(self):
         """The members are those that were asked for."""
         asked = sorted((node.name, node.raft_addr) for node in self.cluster.nodes)
+        roles = set(VOTING) if self.has_witness else {"leader", "voter"}
 
         def as_asked():
             current = self.roles()
-            return current and sorted(current) == asked and set(current.values()) == {"leader", "voter"}
+            return current and sorted(current) == asked and set(current.values()) == roles
         try:
             wait_for("the members are as asked", as_asked, 30)
         except AssertionError:
@@ -168,6 +202,7 @@ class Membership:
 
 class Background(Fault):
     """A fault that runs in its own thread."""
+    healed = False
 
     def begin(self):
         self.own = random.Random(self.rng.random())
@@ -187,6 +222,7 @@ class Background(Fault):
 
     def finish(self):
         """After all is healed."""
+        self.healed = True
         end = time.monotonic() + FINISH_S * PATIENCE + 100 * self.cluster.commit_s
         while self.thread.is_alive() and time.monotonic() < end and not self.run.problems:
             self.thread.join(0.2)
@@ -208,15 +244,18 @@ class Change(Background):
             begun = time.monotonic()
             self.change(members, self.own)
             members.settle(self.own)
+            if members.has_witness and len(self.cluster.nodes) > members.base: # the run is to test its own shape
+                members.leave(self.own, self.any_member(self.own, 0))
+                members.settle(self.own)
             self.run.count("changes of the members finished")
             self.run.log(f"   done in {time.monotonic() - begun:.1f} s: {self!r}")
 
     def change(self, members, rng):
         raise NotImplementedError
 
-    def any_member(self, rng, chance):
+    def any_member(self, rng, chance, among=None):
         leader = self.cluster.leader() if rng.random() < chance else None
-        return leader if leader in self.cluster.nodes else rng.choice(self.cluster.nodes)
+        return leader if leader in self.cluster.nodes else rng.choice(among or self.cluster.data_nodes())
 
 
 class MemberJoins(Change):
@@ -261,7 +300,7 @@ class MemberReplaced(Change):
     name = "member replaced"
 
     def change(self, members, rng):
-        self.add_targets(node := self.any_member(rng, 0.5))
+        self.add_targets(node := self.any_member(rng, 0.5, self.cluster.nodes))
         members.replace(rng, node)
 
 
@@ -342,7 +381,7 @@ class SnapshotCut(Background):
 
     def work(self):
         leader = self.cluster.leader()
-        nodes = [node for node in self.cluster.nodes if node is not leader and node.expected_status is None]
+        nodes = [node for node in self.cluster.data_nodes() if node is not leader and node.expected_status is None]
         if leader is None or not nodes:
             return
         away = self.own.choice(nodes)

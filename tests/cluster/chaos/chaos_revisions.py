@@ -16,25 +16,26 @@ REQUESTS = (
 
 
 class Revisions(Checker):
-    """with Revisions(cluster) as revisions: ...; revisions.problems"""
+    """with Revisions(cluster, slowdown) as revisions: ...; revisions.problems"""
 
-    def __init__(self, cluster):
+    def __init__(self, cluster, slowdown):
         super().__init__(cluster)
-        self.problems, self.observed = [], 0
+        self.problems, self.observed, self.pause_s = [], 0, 0.02 * slowdown
         self.threads = [threading.Thread(target=self.observe, args=(node,), daemon=True) for node in cluster.slots]
 
     def observe(self, node):
         connection, highest = node.connect(timeout=0.3), 0
         for path, method, body, revision_of in itertools.cycle(REQUESTS):
-            if self.ended.wait(0.02):
+            if self.ended.wait(self.pause_s):
                 break
+            asked = self.cluster.slots[node.number]
             try:
                 response = connection.request(method, path, body, self.cluster.client_headers)
             except (OSError, http.client.HTTPException):
                 connection.close()
                 continue
             revision = revision_of(response) if response.status == 200 else None
-            if revision is None:
+            if revision is None or asked.witness or self.cluster.slots[node.number].witness:
                 continue
             self.observed += 1
             if int(revision) < highest:

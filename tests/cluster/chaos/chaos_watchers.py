@@ -49,7 +49,7 @@ class Watcher(threading.Thread):
 
     def run(self):
         while not self.pool.ended.is_set():
-            node = self.rng.choice(self.pool.cluster.nodes)
+            node = self.rng.choice(self.pool.cluster.data_nodes())
             self.hops += 1
             try:
                 self.follow(node)

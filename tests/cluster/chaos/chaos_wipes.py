@@ -2,7 +2,7 @@
 in the node's log, as an operator would, until the node is a member again.
 
 At most a minority of the voters is wiped at a time: the other disks hold every acknowledged write, even
-while their nodes are down."""
+while their nodes are down.  With a witness that needs more care: see `Membership.prepare_loss`."""
 import os
 import re
 import shlex
@@ -11,7 +11,7 @@ import subprocess
 import time
 
 from chaos_faults import ELECTION_S, minority
-from chaos_members import Change
+from chaos_members import VOTING, Change
 from support.chaos_cluster import shuffled, some_of
 from support.cluster import PATIENCE, wait_for
 
@@ -45,11 +45,12 @@ class Wiped:
         self.node.start()
 
     def update_join_flag(self):
-        """The original --join may name only nodes that have since left."""
-        there = [node.raft_addr for node in self.cluster.nodes if node is not self.node]
+        """The original --join may name only nodes that have since left.  So may the --peers that a witness asks."""
+        there = [node.raft_addr for node in self.cluster.data_nodes() if node is not self.node]
         for word in self.node.line:
-            if word.startswith("--join=") and not set(word[7:].split(",")) & set(there):
-                self.node.line = [*without(self.node.line, "--join="), f"--join={','.join(there)}"]
+            flag, _, named = word.partition("=")
+            if (flag == "--join" or flag == "--peers" and self.node.witness) and not set(named.split(",")) & set(there):
+                self.node.line = [*without(self.node.line, flag + "="), f"{flag}={','.join(there)}"]
 
     def is_back(self):
         """Takes the next step; returns whether the node is a member again."""
@@ -64,10 +65,10 @@ class Wiped:
     def is_member(self):
         """Whether the node has the log, is a voter, and is the only member at its address."""
         listed, status = self.members.listed(), self.node.status()
-        if not listed or not status or status["applied_index"] == 0:
+        if not listed or not status or status["log_last_index" if self.node.witness else "applied_index"] == 0:
             return False
         here = [member for member in listed if member["raft_addr"] == self.node.raft_addr]
-        if len(here) != 1 or here[0]["id"] != status["id"] or here[0]["role"] not in ("leader", "voter"):
+        if len(here) != 1 or here[0]["id"] != status["id"] or here[0]["role"] not in VOTING:
             return False
         if self.node not in self.cluster.nodes:
             self.members.mark_member(self.node)
@@ -89,6 +90,8 @@ class Wiped:
         elif replace:
             self.node.line = [*without(self.node.line, "--replace="), replace[-1]]
             self.rejoin()
+        elif self.node.process.poll() in (self.node.expected_status or ()): # another fault broke the new disk
+            self.start()
         else:
             raise AssertionError(f"{self.node.name} has lost its disk, ended with status "
                                  f"{self.node.process.poll()} and does not say how it comes back: {output[-600:]}")
@@ -115,7 +118,7 @@ def bring_back(run, wiped):
 def wipe_at_first_start(run):
     """Wipes a node during or just after bootstrap."""
     time.sleep(run.rng.uniform(0, 1) * PATIENCE)
-    wiped = wipe(run, run.rng, [run.rng.choice(run.cluster.nodes)])
+    wiped = wipe(run, run.rng, [run.cluster.witness or run.rng.choice(run.cluster.nodes)])
     run.log(f"{wiped[0].node.name} loses its disk at its first start")
     wiped[0].start()
     wait_for("the node that lost its disk is a member again", wiped[0].is_back, 120, 0.05)
@@ -135,8 +138,10 @@ class DiskWiped(Change):
         self.add_targets(*nodes)
         return wipe(self.run, rng, nodes)
 
-    def any_moment(self, _members, rng):
-        wiped = self.lose(rng, some_of(rng, self.cluster.nodes, rng.randint(1, minority(self.cluster))))
+    def any_moment(self, members, rng):
+        nodes = some_of(rng, self.cluster.nodes, rng.randint(1, minority(self.cluster)))
+        members.prepare_loss(rng, nodes)
+        wiped = self.lose(rng, nodes)
         for one in wiped:
             one.start()
         return wiped
@@ -149,30 +154,19 @@ class DiskWiped(Change):
             return self.any_moment(members, rng)
         others = shuffled(rng, [node for node in nodes if node is not leader])
         others.sort(key=lambda node: not node.is_founder) # under the id of its lost disk it might vote twice
+        others.sort(key=lambda node: not node.witness) # so less than half of the nodes with data are wiped
         holders, lagging = others[:len(nodes) // 2], others[len(nodes) // 2:]
-        self.take_down(lagging)
+        self.cluster.take_down(lagging)
         time.sleep(rng.uniform(0.5, 2) * ELECTION_S * PATIENCE)
         wiped = self.lose(rng, holders[:minority(self.cluster)])
-        self.take_down([leader])
+        self.cluster.take_down([leader])
         for one in wiped:
             one.start()
-        self.bring_up(lagging)
+        self.cluster.bring_up(lagging)
         time.sleep(rng.uniform(2, 8) * ELECTION_S * PATIENCE)
-        self.bring_up([leader])
+        self.cluster.bring_up([leader])
         self.run.count("only copies wiped")
         return wiped
-
-    @staticmethod
-    def take_down(nodes):
-        for node in nodes:
-            node.stays_down = True
-            if node.running():
-                node.kill()
-
-    def bring_up(self, nodes):
-        for node in nodes:
-            node.stays_down = False
-            self.cluster.revive(node)
 
     def newcomer(self, members, rng):
         """Wipes a node that has just joined, and may still be a learner."""

@@ -1,7 +1,8 @@
 """Chaos on real processes: see chaos.py.
 
 HOLDFAST_CHAOS_SECONDS: how long on three nodes (28); HOLDFAST_CHAOS_SECONDS_FIVE: on five (0: not);
-HOLDFAST_CHAOS_SECONDS_NAMESPACES: on three in network namespaces (0: not)."""
+HOLDFAST_CHAOS_SECONDS_NAMESPACES: on three in network namespaces (0: not);
+HOLDFAST_CHAOS_SECONDS_WITNESS: with all faults on two nodes and a witness, and on four (0: not)."""
 import os
 import re
 import subprocess
@@ -10,6 +11,7 @@ import unittest
 
 import chaos
 import chaos_faults
+import chaos_wipes
 from support import ram_disk
 from support.cluster import SEED, env_int, main
 
@@ -29,6 +31,16 @@ class Chaos(unittest.TestCase):
         if seconds == 0:
             self.skipTest("HOLDFAST_CHAOS_SECONDS_FIVE is 0")
         self.assertEqual(chaos.execute(5, seconds, SEED), [])
+
+    def test_two_nodes_and_a_witness_survive_lost_sites_and_disks(self):
+        self.assertEqual(chaos.execute(2, 10, SEED, (chaos_wipes.DiskWiped,), witness=True, rate=100), [])
+
+    def test_clusters_with_a_witness_stay_linearizable_and_converge(self):
+        seconds = env_int("HOLDFAST_CHAOS_SECONDS_WITNESS", 0)
+        if seconds == 0:
+            self.skipTest("HOLDFAST_CHAOS_SECONDS_WITNESS is 0")
+        for nodes in 2, 4:
+            self.assertEqual(chaos.execute(nodes, seconds, SEED, witness=True), [])
 
     def test_three_nodes_stay_linearizable_with_packet_loss(self):
         """By network namespaces, where that is allowed."""

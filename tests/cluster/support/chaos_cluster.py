@@ -38,9 +38,10 @@ class ChaosNode(Node):
 
     def lose_power(self, rng, chance):
         """Simulates a power loss: kill -9, and each unflushed page is lost with this probability."""
-        if self.running():
-            self.kill()
-        return self.faults.lose_unflushed(self.data, chance, rng)
+        with self.cluster.lock: # another fault must not restart it meanwhile
+            if self.running():
+                self.kill()
+            return self.faults.lose_unflushed(self.data, chance, rng)
 
 
 class Proxy:
@@ -102,7 +103,8 @@ class ChaosCluster(Cluster):
     node_class = ChaosNode
     client_headers = {} # for the load-generating clients: a token, if they need one
 
-    def __init__(self, n, *extra, network=Proxy, slots=0, machine=None, **more):
+    def __init__(self, n, *extra, network=Proxy, slots=0, machine=None, witness=False, **more):
+        n += witness
         self.machine = machine or Machine()
         super().__init__(max(n, slots), *extra, *self.machine.flags(), **more)
         self.slots = [self.node_class(self, node.name, node.http_port, node.raft_port)
@@ -115,6 +117,7 @@ class ChaosCluster(Cluster):
         self.network = network(self.slots)
         self.network.shape(self.slots, self.machine)
         self.nodes = self.slots[:n]
+        self.nodes[-1].witness = witness
         for node in self.nodes:
             node.line, node.is_founder = node.flags(), True
 
@@ -140,6 +143,23 @@ class ChaosCluster(Cluster):
         with self.lock:
             if node in self.nodes and not node.running() and not node.stays_down:
                 node.start()
+
+    def take_down(self, nodes):
+        """Kills the nodes; healing does not restart them."""
+        for node in nodes:
+            with self.lock:
+                node.stays_down = True
+            if node.running():
+                node.kill()
+
+    def bring_up(self, nodes):
+        for node in nodes:
+            node.stays_down = False
+            self.revive(node)
+
+    def serving(self):
+        """The numbers of the slots that clients use."""
+        return [node.number for node in self.nodes + self.leaving if not node.witness]
 
     def occupied(self):
         """The numbers of the slots in use."""
