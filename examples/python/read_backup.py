@@ -46,7 +46,7 @@ def contents(file):
     for table, key, value in rows(file):
         if table == META:
             meta[key] = value
-        elif table == REVISIONS and int.from_bytes(key[:8], "big") <= int(meta[b"revision"]):
+        elif table == REVISIONS and int.from_bytes(key[:8], "big") <= int(meta.get(b"revision", 1)):
             flags, key_size = struct.unpack_from("<BH", value)
             at = 19 + sum(size for flag, size in ((PUT, 16), (LEASE, 8), (PREVIOUS, 12)) if flags & flag)
             values[value[at:at + key_size]] = value[at + key_size:] if flags & PUT else None

@@ -263,7 +263,7 @@ struct state_store {
  * installation is complete, no BEGIN and no ABORT. */
 
 enum {
-    SNAPSHOT_FILES_MAX = 4,
+    SNAPSHOT_FILES_MAX = 10,
     CONFIGURATION_TEXT_MAX = 8 * 1024,
 };
 

@@ -176,8 +176,7 @@ static enum err refuse(struct row_decoder *decoder, const char *why)
 
 static enum err decode_header(struct row_decoder *decoder, struct slice bytes)
 {
-    if (!slice_equal(take_bytes(&bytes, MAGIC_SIZE), slice_text(ROW_STREAM_MAGIC)))
-        return refuse(decoder, "the header is missing");
+    take_bytes(&bytes, MAGIC_SIZE);
     decoder->version = take_number(&bytes, 8);
     decoder->space = take_number(&bytes, 8);
     decoder->stream.sum = checksum_stream_new();
@@ -245,10 +244,22 @@ static uint64_t piece_size(const struct row_stream *stream, struct slice start)
     return BLOCK_HEADER_SIZE + (start.size >= 4 ? take_number(&start, 4) : 0) + CHECKSUM_SIZE;
 }
 
+/* Before any checksum, so that a file of another kind is named as such. */
+static enum err check_magic(struct row_decoder *decoder, struct slice bytes)
+{
+    uint64_t at = decoder->stream.offset + decoder->stream.size;
+    if (at >= MAGIC_SIZE || bytes.size == 0 ||
+        memcmp(bytes.data, &ROW_STREAM_MAGIC[at], MIN(bytes.size, MAGIC_SIZE - at)) == 0)
+        return OK;
+    snprintf(decoder->fault, sizeof decoder->fault,
+             "is not a Holdfast backup, or is damaged at byte 0");
+    return ERR_CORRUPT;
+}
+
 enum err row_decoder_feed(struct row_decoder *decoder, struct slice bytes)
 {
     struct row_stream *stream = &decoder->stream;
-    enum err err = OK;
+    enum err err = check_magic(decoder, bytes);
     while (err == OK && bytes.size > 0) {
         struct slice held = slice_of(stream->buf, stream->size);
         uint64_t size = piece_size(stream, held.size > 0 ? held : bytes);

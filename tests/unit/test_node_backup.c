@@ -123,14 +123,19 @@ static uint64_t copies_made(uint32_t i)
     return stats.snapshot_copies;
 }
 
-static void take_two_outdated_copies(uint32_t i)
+enum { SLOW = 8 };
+static struct backup_client slow[SLOW];
+
+/* `one` shares the first. */
+static void take_all_snapshots(uint32_t node)
 {
-    must_take(&one, i);
-    must_write("a");
     cluster_run(cluster, 500);
-    must_take(&other_one, i);
-    must_write("b");
-    cluster_run(cluster, 500);
+    must_take(&one, node);
+    for (int i = 0; i < SLOW; i++) {
+        must_take(&slow[i], node);
+        must_write(i < SLOW - 1 ? "a" : "b");
+        cluster_run(cluster, 500);
+    }
 }
 
 START_TEST(backups_wait_for_slow_ones_and_share_the_next_copy)
@@ -138,37 +143,50 @@ START_TEST(backups_wait_for_slow_ones_and_share_the_next_copy)
     static struct backup_client later[BACKUPS_MAX];
     uint32_t node = (uint32_t)_i;
     must_write("k");
-    take_two_outdated_copies(node);
-    for (int i = 0; i < BACKUPS_MAX - 1; i++)
+    take_all_snapshots(node);
+    drop(&one, node);
+    for (int i = 0; i < BACKUPS_MAX - SLOW + 1; i++)
         ask(&later[i], node);
-    ck_assert_int_eq(later[BACKUPS_MAX - 2].op.err, ERR_OVERLOADED);
+    ck_assert_int_eq(later[BACKUPS_MAX - SLOW].op.err, ERR_OVERLOADED);
     later[0].op.cancelled = true;
     for (int i = 0; i < 3; i++) {
         cluster_run(cluster, 20000);
-        ck_assert_int_eq(read_all(&one, node), OK);
-        ck_assert_int_eq(read_all(&other_one, node), OK);
+        for (int k = 0; k < SLOW; k++)
+            ck_assert_int_eq(read_all(&slow[k], node), OK);
     }
     ck_assert(later[0].done && !later[1].done);
-    drop(&one, node);
-    for (int i = 1; i < BACKUPS_MAX - 2; i++) {
+    drop(&slow[0], node);
+    for (int i = 1; i < BACKUPS_MAX - SLOW; i++) {
         ck_assert(cluster_run_until(cluster, is_done, &later[i], 10000));
         ck_assert_uint_eq(later[i].file.info.keys, 3);
     }
-    ck_assert_uint_eq(copies_made(node), 3);
+    ck_assert_uint_eq(copies_made(node), SLOW + 1);
 }
 END_TEST
 
-START_TEST(a_stalled_backup_ends_only_when_another_waits)
+START_TEST(a_stalled_backup_ends_only_if_that_lets_another_start)
 {
-    static struct backup_client third;
     must_write("k");
-    take_two_outdated_copies(leader);
+    take_all_snapshots(leader);
     cluster_run(cluster, 60000);
+    ck_assert_int_eq(read_all(&one, leader), OK);
+    must_take(&other_one, leader);
+    for (int i = 0; i < SLOW; i++)
+        ck_assert_int_eq(read_all(&slow[i], leader), i == SLOW - 1 ? ERR_OVERLOADED : OK);
+    drop(&slow[SLOW - 1], leader);
+}
+END_TEST
+
+START_TEST(a_backup_ends_after_an_hour_without_a_read)
+{
+    must_write("k");
+    must_take(&one, leader);
+    must_take(&other_one, leader);
+    cluster_run(cluster, 59 * 60000);
     ck_assert_int_eq(read_all(&other_one, leader), OK);
-    must_take(&third, leader);
+    cluster_run(cluster, 2 * 60000);
     ck_assert_int_eq(read_all(&one, leader), ERR_OVERLOADED);
     ck_assert_int_eq(read_all(&other_one, leader), OK);
-    drop(&one, leader);
 }
 END_TEST
 
@@ -215,7 +233,8 @@ int main(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, a_backup_contains_every_applied_write);
     tcase_add_loop_test(tcase, backups_wait_for_slow_ones_and_share_the_next_copy, 0, 3);
-    tcase_add_test(tcase, a_stalled_backup_ends_only_when_another_waits);
+    tcase_add_test(tcase, a_stalled_backup_ends_only_if_that_lets_another_start);
+    tcase_add_test(tcase, a_backup_ends_after_an_hour_without_a_read);
     tcase_add_test(tcase, shutdown_fails_a_backup_that_waits_for_a_flush);
     tcase_add_test(tcase, freeing_a_node_completes_its_pending_backups);
     suite_add_tcase(suite, tcase);

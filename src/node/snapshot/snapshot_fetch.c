@@ -337,12 +337,17 @@ static void on_begun(struct node *node, const struct snapshot_job *job)
 static void on_refused(struct node *node, const struct snapshot_job *job)
 {
     struct fetch *fetch = node->fetch;
+    if (job->err != ERR_CORRUPT) {
+        log_warn("a part of a snapshot cannot be stored", "err=%s", err_name(job->err));
+        back_off(node);
+        return;
+    }
     log_error("a fetched snapshot is damaged and was dropped",
               "from=%016" PRIx64 " index=%" PRIu64 " err=%s", fetch->from, fetch->info.index,
               err_name(job->err));
     node->stats.snapshots_damaged++;
     struct peer *sender = peers_find(node, fetch->from);
-    if (job->err == ERR_CORRUPT && sender != NULL)
+    if (sender != NULL)
         sender->damaged_snapshot = fetch->info.checksum;
     back_off(node);
 }
@@ -372,13 +377,8 @@ static void log_progress(struct node *node)
 static void on_written(struct node *node, const struct snapshot_job *job)
 {
     struct fetch *fetch = node->fetch;
-    if (job->err == ERR_CORRUPT) {
-        on_refused(node, job);
-        return;
-    }
     if (job->err != OK) {
-        log_warn("a part of a snapshot cannot be stored", "err=%s", err_name(job->err));
-        back_off(node);
+        on_refused(node, job);
         return;
     }
     fetch->stored += job->size;

@@ -11,38 +11,35 @@
 #include "../membership/configs.h"
 #include "../peers.h"
 #include "../replication/raft_core.h"
+#include "snapshot_space.h"
 #include "transfer_pace.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 
 enum {
-    BACKUP_FILES_MAX = 2, /* further backups share one of these, or wait and share the next */
+    BACKUP_FILES_MAX = 8, /* further backups share one of these, or wait and share the next */
     FOLLOWERS_MAX = SNAPSHOT_FILES_MAX - BACKUP_FILES_MAX, /* at a time; others retry later */
     RECEIVERS_MAX = FOLLOWERS_MAX + BACKUPS_MAX,           /* followers' slots come first */
     FOLLOWER_CHUNKS_MAX = 16, /* outstanding per follower; more are ignored and must be retried */
     CHUNKS_MAX = FOLLOWERS_MAX * FOLLOWER_CHUNKS_MAX + 2 * BACKUPS_MAX,
-    BURST_US = 125 * 1000, /* burst window of the rate limit */
-    IDLE_TIMEOUTS = 20,    /* election timeouts without a request: the follower is gone */
-    STALL_MS = 30 * 1000,  /* without a read: a backup gives way to others, and to writes */
-    PINNED_BYTES_MIN = 1024 * 1024, /* a streamed snapshot may pin this much even on a full disk */
-    SPOOL_PART = 4,                 /* it moves to a file once it pins this part of its own size */
+    BURST_US = 125 * 1000,         /* burst window of the rate limit */
+    IDLE_TIMEOUTS = 20,            /* election timeouts without a request: the follower is gone */
+    STALL_MS = 30 * 1000,          /* without a read: a backup gives way to others, and to writes */
+    ABANDONED_MS = 60 * 60 * 1000, /* without a read: it ends in any case */
     /* pause between snapshots for followers, as a multiple of the last one's time */
     CREATE_PAUSE = 3,
 };
 
 struct snapshot {
     enum { FILE_NONE, FILE_CREATING, FILE_READY, FILE_DROPPING } state;
-    bool cannot_spool;
     bool damaged; /* a follower found it corrupt or unusable: not offered again */
     uint64_t file, used_ms;
     struct snapshot_info info;  /* CREATING: it will hold info.index, or more */
     uint64_t swept;             /* it has nothing that a compaction at this revision has dropped */
-    uint64_t replacements;      /* of the state's file, before it was created */
-    uint64_t pinned_bytes;      /* of the state, when it was ready */
     struct blob *configuration; /* as of info.index; NULL: none is known */
     struct snapshot_job job;    /* COPY or DROP */
-    struct snapshot_job spool;  /* submitted at most once */
+    struct snapshot_space space;
 };
 
 struct receiver {
@@ -51,6 +48,7 @@ struct receiver {
     struct op *op;    /* a backup's, until it is completed */
     struct snapshot *snapshot; /* NULL: a backup waiting for a flush or a snapshot slot */
     bool opening;              /* waits for its snapshot */
+    bool wait_logged;
     raft_index applied;        /* by the follower; or that must be in the backup */
     uint64_t compacted;        /* the compaction revision when the backup was asked for */
     uint64_t max_size;         /* that the follower can store; 0: any */
@@ -188,15 +186,26 @@ static void complete(struct node *node, struct op *op, enum err err)
     node->complete(node, op);
 }
 
-/* Completes the backup's op.  An error also ends the backup. */
-static void end_backup(struct node *node, struct receiver *receiver, enum err err)
+static void answer_backup(struct node *node, struct receiver *receiver)
 {
     struct op *op = receiver->op;
     receiver->op = NULL;
-    if (err != OK)
-        drop_backup(node, receiver);
+    complete(node, op, OK);
+}
+
+static void end_backup(struct node *node, struct receiver *receiver, enum err err)
+{
+    struct op *op = receiver->op;
+    drop_backup(node, receiver);
     if (op != NULL)
         complete(node, op, err);
+}
+
+static void evict_backup(struct node *node, struct receiver *backup, enum err err, const char *why)
+{
+    log_warn("ended a backup", "why=\"%s\" bytes=%" PRIu64 " of=%" PRIu64, why, backup->read,
+             backup->snapshot->info.size);
+    end_backup(node, backup, err);
 }
 
 static bool has_entries(const struct node *node, const struct receiver *receiver)
@@ -219,12 +228,7 @@ static void open_snapshot(struct node *node, struct receiver *receiver)
     receiver->op->backup_open =
         (struct backup_open_op){ receiver->number, receiver->snapshot->info };
     node->stats.backups++;
-    end_backup(node, receiver, OK);
-}
-
-static uint64_t state_replacements(const struct node *node)
-{
-    return node->stats.snapshots_installed + node->stats.defrags;
+    answer_backup(node, receiver);
 }
 
 /* A follower runs the state machine's checks itself; the client of a backup may not. */
@@ -233,7 +237,7 @@ static void create_snapshot(struct node *node, struct snapshot *snapshot, bool i
     *snapshot = (struct snapshot){ .state = FILE_CREATING,
                                    .info.index = statemachine_durable(node->sm),
                                    .swept = statemachine_durable_swept(node->sm),
-                                   .replacements = state_replacements(node),
+                                   .space = snapshot_space_begin(node),
                                    .used_ms = node_now(node) };
     snapshot->job = (struct snapshot_job){ .type = SNAPSHOT_COPY,
                                            .checks = is_backup ? &node_state_checks : NULL,
@@ -285,16 +289,33 @@ static bool is_stalled(const struct node *node, const struct receiver *receiver)
            node_now(node) >= receiver->last_contact_ms + STALL_MS;
 }
 
-static void end_stalled_backups(struct node *node)
+static void give_way(struct node *node, struct receiver *backup)
 {
-    for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX; i++) {
-        struct receiver *backup = &node->sender->receivers[i];
-        if (!is_stalled(node, backup))
-            continue;
-        log_warn("ended a backup whose client has stopped reading, because another is waiting",
-                 "bytes=%" PRIu64 " of=%" PRIu64, backup->read, backup->snapshot->info.size);
-        end_backup(node, backup, ERR_OVERLOADED);
-    }
+    evict_backup(node, backup, ERR_OVERLOADED,
+                 "its client has stopped reading, and another is waiting");
+}
+
+/* Ends the backups of one snapshot, if all of them have stalled.  `taken`: files_of_backups. */
+static void free_stalled_snapshot(struct node *node, unsigned taken)
+{
+    struct snapshot_sender *s = node->sender;
+    unsigned stalled = taken;
+    for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX; i++)
+        if (s->receivers[i].snapshot != NULL && !is_stalled(node, &s->receivers[i]))
+            stalled &= ~(1u << (s->receivers[i].snapshot - s->files));
+    for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX && stalled != 0; i++)
+        if (s->receivers[i].snapshot == &s->files[__builtin_ctz(stalled)])
+            give_way(node, &s->receivers[i]);
+}
+
+/* A free slot, or that of a stalled backup, which ends.  NULL: there is neither. */
+static struct receiver *take_backup_slot(struct node *node)
+{
+    struct snapshot_sender *s = node->sender;
+    for (int i = FOLLOWERS_MAX; i < RECEIVERS_MAX && s->n_backups == BACKUPS_MAX; i++)
+        if (is_stalled(node, &s->receivers[i]))
+            give_way(node, &s->receivers[i]);
+    return find_backup(s, 0);
 }
 
 /* One bit for each of s->files. */
@@ -321,7 +342,12 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
             slot = &files[i];
     }
     if (chosen == NULL && must_share) {
-        end_stalled_backups(node);
+        if (!receiver->wait_logged)
+            log_warn("a backup waits, because earlier ones hold all snapshots; end a slow client, "
+                     "or back up another node",
+                     "snapshots=%d backups=%" PRIu32, BACKUP_FILES_MAX, node->sender->n_backups);
+        receiver->wait_logged = true;
+        free_stalled_snapshot(node, taken);
         return false;
     }
     if (chosen == NULL) {
@@ -431,13 +457,12 @@ void sender_on_read(struct node *node, raft_id from, const struct frame *frame)
 
 static void begin_backup(struct node *node, struct op *op)
 {
-    struct receiver *slot = find_backup(node->sender, 0);
+    struct receiver *slot;
     if (node->stopping) {
         complete(node, op, ERR_SHUTTING_DOWN);
     } else if (node_is_diverged(node)) {
         complete(node, op, ERR_STATE_DIFFERS);
-    } else if (slot == NULL || node->snapshots == NULL) {
-        end_stalled_backups(node);
+    } else if (node->snapshots == NULL || (slot = take_backup_slot(node)) == NULL) {
         complete(node, op, ERR_OVERLOADED);
     } else {
         *slot = (struct receiver){ .number = ++node->next_request,
@@ -551,7 +576,10 @@ static void on_read(struct node *node, struct chunk *chunk)
         receiver->reached = receiver->read += bytes != NULL ? bytes->size : 0;
         receiver->last_contact_ms = node_now(node);
         receiver->op->backup_read.bytes = bytes;
-        end_backup(node, receiver, chunk->job.err);
+        if (chunk->job.err == OK)
+            answer_backup(node, receiver);
+        else
+            end_backup(node, receiver, chunk->job.err);
     } else {
         send_chunk(node, receiver, chunk->request, &chunk->job);
         blob_unref(bytes);
@@ -584,8 +612,7 @@ static void on_created(struct node *node, struct snapshot *snapshot)
     snapshot->damaged = err == OK && !take_configuration(node, snapshot);
     if (!snapshot->damaged)
         node->sender->next_snapshot_ms = node_now(node) + CREATE_PAUSE * took_ms;
-    if (snapshot->job.streamed)
-        snapshot->pinned_bytes = space_sample_now(node)->state.space.pinned_bytes;
+    snapshot_space_on_created(node, &snapshot->space, &snapshot->job);
     node->stats.snapshot_copies += err == OK;
     if (err != OK)
         log_warn("the state could not be copied", "err=%s", err_name(err));
@@ -614,9 +641,7 @@ void sender_job_done(struct node *node, struct snapshot_job *job)
         if (job->err == ERR_CORRUPT)
             node_damaged(node, job->err);
     } else if (job->type == SNAPSHOT_SPOOL) {
-        snapshot->job.streamed = snapshot->cannot_spool = job->err != OK;
-        if (job->err == OK)
-            log_info("moved a snapshot to a temporary file", "bytes=%" PRIu64, snapshot->info.size);
+        snapshot_space_on_spooled(&snapshot->space);
     } else {
         blob_unref(snapshot->configuration);
         *snapshot = (struct snapshot){ 0 };
@@ -635,42 +660,9 @@ static bool is_gone(const struct node *node, const struct receiver *receiver, ui
            configuration_slot(configs_current(node), receiver->follower) < 0;
 }
 
-/* A snapshot without a file pins the state's pages, and more of them with every flush. */
-static bool is_pinning(const struct node *node, const struct snapshot *snapshot)
-{
-    return snapshot->state == FILE_READY && snapshot->job.streamed &&
-           snapshot->replacements == state_replacements(node);
-}
-
-static void spool_if_pinning(struct node *node, struct snapshot *snapshot)
-{
-    const struct space_sample *space = space_last_sample(node);
-    uint64_t allowed =
-        snapshot->pinned_bytes + max_u64(snapshot->info.size / SPOOL_PART, PINNED_BYTES_MIN);
-    bool is_due = space->state.space.pinned_bytes > min_u64(allowed, space->report.free_bytes) ||
-                  space_is_stalled(node);
-    if (!is_due || !is_pinning(node, snapshot) || snapshot->spool.file != 0)
-        return;
-    snapshot->spool =
-        (struct snapshot_job){ .type = SNAPSHOT_SPOOL, .file = snapshot->file, .user = snapshot };
-    node->snapshots->ops->submit(node->snapshots, &snapshot->spool);
-}
-
-/* It holds more space than is left for writes.  A file does not grow, so it may stay while the
- * receiver makes progress. */
 static bool endangers_writes(const struct node *node, const struct receiver *receiver)
 {
-    const struct space_sample *space = space_last_sample(node);
-    const struct snapshot *snapshot = receiver->snapshot;
-    bool pins = is_pinning(node, snapshot);
-    uint64_t held = pins ? space->state.space.pinned_bytes : snapshot->info.size;
-    if (pins && !snapshot->cannot_spool)
-        return false;
-    if (pins && space_is_stalled(node))
-        return true;
-    return held > space->report.free_bytes &&
-           (is_stalled(node, receiver) ||
-            (pins && held > snapshot->pinned_bytes + PINNED_BYTES_MIN));
+    return snapshot_space_is_needed(node, &receiver->snapshot->space, is_stalled(node, receiver));
 }
 
 static void run_backup(struct node *node, struct receiver *backup)
@@ -680,12 +672,13 @@ static void run_backup(struct node *node, struct receiver *backup)
         end_backup(node, backup, ERR_OVERLOADED);
     else if (waits)
         choose_snapshot(node, backup);
-    if (backup->number == 0 || backup->opening || !endangers_writes(node, backup))
+    if (backup->number == 0 || backup->opening)
         return;
-    log_warn("ended a backup, because writes need the space that it holds; free some space, or "
-             "back up another node",
-             "bytes=%" PRIu64 " of=%" PRIu64, backup->read, backup->snapshot->info.size);
-    end_backup(node, backup, ERR_NO_SPACE);
+    if (endangers_writes(node, backup))
+        evict_backup(node, backup, ERR_NO_SPACE,
+                     "writes need the space that it holds; free some, or back up another node");
+    else if (backup->op == NULL && node_now(node) >= backup->last_contact_ms + ABANDONED_MS)
+        evict_backup(node, backup, ERR_OVERLOADED, "its client has read nothing for an hour");
 }
 
 static void sweep(struct node *node, uint64_t now)
@@ -696,7 +689,7 @@ static void sweep(struct node *node, uint64_t now)
             (is_gone(node, &s->receivers[i], now) || endangers_writes(node, &s->receivers[i])))
             s->receivers[i] = (struct receiver){ 0 };
     for (int i = 0; i < SNAPSHOT_FILES_MAX; i++)
-        if (s->files[i].damaged || is_pinning(node, &s->files[i]) ||
+        if (s->files[i].damaged || snapshot_space_pins(&s->files[i].space) ||
             space_last_sample(node)->is_tight || now >= s->files[i].used_ms + idle_ms(node))
             drop_if_unused(node, &s->files[i]);
 }
@@ -725,7 +718,8 @@ void sender_run(struct node *node)
         sweep(node, now);
     }
     for (int i = 0; i < SNAPSHOT_FILES_MAX; i++)
-        spool_if_pinning(node, &s->files[i]);
+        if (s->files[i].state == FILE_READY)
+            snapshot_space_run(node, &s->files[i].space);
     read_chunks(node);
 }
 

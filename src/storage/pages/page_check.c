@@ -354,3 +354,10 @@ enum err pages_check(int fd, const struct page_visitor *visitor)
     free(check.seen);
     return good ? OK : check.cancelled ? ERR_SHUTTING_DOWN : check.io_failed ? ERR_IO : ERR_CORRUPT;
 }
+
+bool pages_have_magic(const void *file, size_t size)
+{
+    const struct page *first = file;
+    return size >= PAGE_HEADER_SIZE + sizeof(uint32_t) && first->number == 0 &&
+           memcmp(first->rest, &(uint32_t){ META_MAGIC }, sizeof(uint32_t)) == 0;
+}

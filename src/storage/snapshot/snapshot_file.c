@@ -1,5 +1,6 @@
 /* snapshot_file.c - verifies a backup, or the data file of a state, and reads it in place. */
 #include "../lmdb/state_env.h"
+#include "../pages/page_check.h"
 #include "state_stream.h"
 #include "stream_view.h"
 #include "verify_lmdb.h"
@@ -12,7 +13,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-enum { ETCD_HASH_SIZE = 32, LMDB_PAGE_NUMBER_SIZE = 8 };
+enum { ETCD_HASH_SIZE = 32 };
 
 static enum err add_row(void *arg, const struct stream_row *row)
 {
@@ -57,7 +58,7 @@ static enum err open_contents(struct snapshot_file *file, struct verifier *verif
         return FAULT(verifier, ERR_IO, "cannot be read: %s", strerror(errno));
     file->map = map;
     file->map_bytes = (size_t)size;
-    if (size < LMDB_PAGE_NUMBER_SIZE || little_endian_get(map, LMDB_PAGE_NUMBER_SIZE) != 0)
+    if (!pages_have_magic(map, file->map_bytes))
         return open_stream(file, verifier);
     enum err err = verify_pages(verifier, fd);
     return err == OK ? open_lmdb(file, verifier, path) : err;

@@ -254,7 +254,8 @@ class Commands(SharedCluster):
             (b"", None, invalid), (whole[:100], None, invalid), (whole[:len(whole) // 8192 * 4096], None, invalid),
             (whole[:-4096], checksum, f"cut off at byte {len(whole) - 4096}"), (whole, b"0" * 64, "does not match its .sha256"),
             (damaged, checksum, r"damaged at byte \d+"), (whole, b"nonsense", "does not begin with a checksum"),
-            (whole + bytes(32), None, "SHA-256 at its end"), (b"foreign " * 5000, None, invalid),
+            (whole + bytes(32), None, "SHA-256 at its end"), (b"foreign " * 5000, None, "not a Holdfast backup"),
+            (b"hi", None, "not a Holdfast backup"), (bytes(512) + whole[512:], None, "damaged at byte 0"),
             (bytes(16) + b"\xed\xda\x0c\xed" + bytes(9000), None, "snapshot of etcd"),
             (gzip.compress(whole), None, "is compressed"), (lzma.compress(whole[:100]), None, "is compressed"),
             (lines_of({"key": "a", "value": "1"}), None, "holdfast import"), (None, None, "not a regular file")]

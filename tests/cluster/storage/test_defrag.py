@@ -208,6 +208,25 @@ class Defrag(unittest.TestCase):
             wait_for("writes work again", lambda: node.put("again", b"1").status == 200)
             self.assertEqual(db.count("data/"), 32)
 
+    def test_a_backup_does_not_keep_the_file_that_a_defragmentation_replaces(self):
+        for free_mb, outcome in (120, "moved a snapshot to a temp"), (52, "cannot move a snapshot"):
+            with self.subTest(outcome), self.small_disk(200) as node, node.client() as db:
+                fill(db, "data/", 12)
+                with contextlib.closing(node.connect(60)) as slow:
+                    slow.http.request("GET", "/snapshot")
+                    response = slow.http.getresponse()
+                    leave_free(node, free_mb * MIB)
+                    self.assertEqual(node.request("POST", "/defrag", timeout=60).status, 200)
+                    wait_for(outcome, lambda: outcome in node.log())
+                    self.assertNotIn("ended a backup", node.log())
+
+                    def gives_way():
+                        with open(node.data + "/filler", "ab", buffering=0) as filler, contextlib.suppress(OSError):
+                            filler.write(bytes(32 * MIB))
+                        return "ended a backup" in node.log()
+                    wait_for("it gives way on a full disk", gives_way)
+                    self.assertRaises((http.client.IncompleteRead, ConnectionError), response.read)
+
     def test_a_stalled_backup_is_ended_before_it_fills_the_disk(self):
         with self.small_disk(100, "--history-size=1MiB", "--log-keep=10") as node, node.client() as db:
             fill(db, "data/", 20)
