@@ -531,11 +531,12 @@ struct holdfast_lease_options {
     /* lock: polled on the calling thread, about once a second and after a signal.  True: leave the
      * queue, and return CANCELLED.  It must stay true.  May be NULL. */
     bool (*cancelled)(void *arg);
+    /* holdfast_lock calls it, on the caller's thread, whenever all nodes have failed and it tries
+     * them again.  May be NULL. */
+    void (*retrying)(void *arg, const char *why);
 };
 #define HOLDFAST_LEASE_OPTIONS_INIT                                                                \
-    {                                                                                              \
-        sizeof(struct holdfast_lease_options), 0, 0, { NULL, 0 }, NULL, NULL, NULL                 \
-    }
+    { sizeof(struct holdfast_lease_options), 0, 0, { NULL, 0 }, NULL, NULL, NULL, NULL }
 #define HOLDFAST_WAIT_FOREVER UINT64_MAX
 
 /* *out is NULL unless the result is OK.  Close all leases before their handle. */

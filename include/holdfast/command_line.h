@@ -59,6 +59,8 @@ const struct flag *flags_find(const struct flag *flags, unsigned groups, const c
                               const char **value);
 /* The name that was probably meant, or NULL. */
 const char *flags_nearest(const struct flag *flags, unsigned groups, const char *name);
+/* `names` are separated by spaces. */
+bool flags_list_has(const char *names, const char *name);
 void flags_set_defaults(const struct flag *flags, unsigned groups, void *out);
 /* One line each.  Returns the width of the first column. */
 int flags_print(FILE *out, const struct flag *flags, unsigned groups);

@@ -39,4 +39,9 @@ struct connect {
  * exits.  COMMAND_OK, or the exit status after an error message. */
 int connect_open(struct connect *connect, struct holdfast_options *options, struct holdfast **out);
 
+/* Whether another kind of server has answered: it has neither our paths nor our errors. */
+bool connect_is_foreign(const struct holdfast_result *result);
+#define CONNECT_FOREIGN_HINT                                                                       \
+    "check --endpoints; if that is etcd, use etcdctl, or copy its data with holdfast etcd-import"
+
 #endif

@@ -235,6 +235,10 @@ int client_token(struct session *session, const struct client_flags *flags, int 
 {
     char path[PATH_TEXT_MAX];
     const char *what = argc > 0 ? argv[0] : "list";
+    if ((flags->role != NULL || flags->ttl_ms > 0 || flags->certificate) &&
+        strcmp(what, "create") != 0)
+        return usage_error(
+            "--role, --ttl and --certificate are only for: holdfast token create NAME");
     if (strcmp(what, "list") == 0 && argc <= 1)
         return client_show_parsed(session, flags,
                                   holdfast_document(session->db, "/auth/tokens", &session->call),

@@ -26,6 +26,11 @@ static bool is_agreed(struct session *session)
     return agreed;
 }
 
+bool client_is_confirmed(const struct client_flags *flags)
+{
+    return flags->yes && !flags->dry_run;
+}
+
 int client_confirm(struct session *session, const struct client_flags *flags,
                    const struct holdfast_result *preview, const char *text)
 {

@@ -37,9 +37,9 @@ static const struct subcommand commands[] = {
 
 enum { COMMANDS = sizeof commands / sizeof commands[0], NAMES_MAX = 64 };
 
-static int unknown_command(const char *name)
+static int unknown_command(const char *name, const char *next)
 {
-    const char *names[NAMES_MAX], *meant = client_command_meant(name);
+    const char *names[NAMES_MAX], *meant = client_command_meant(name, next);
     size_t n = 0;
     if (meant != NULL)
         return usage_error("there is no command \"%s\"; use: holdfast %s", name, meant);
@@ -70,7 +70,7 @@ static int run(int argc, char **argv)
     struct session session = { .commands = client_commands };
     if (client != NULL)
         return client_command_run(&session, client, argc, argv);
-    return command != NULL ? command->run(argc, argv) : unknown_command(argv[0]);
+    return command != NULL ? command->run(argc, argv) : unknown_command(argv[0], argv[1]);
 }
 
 static int help_command(int argc, char **argv)
@@ -111,11 +111,17 @@ static const char *take_mode(int *argc, char **argv)
     return NULL;
 }
 
+static bool may_take_value(const char *word)
+{
+    const char *value;
+    const struct flag *flag = flags_find(client_flags, 0, word, &value);
+    return word[0] == '-' && value == NULL && (flag == NULL || flag->argument != NULL);
+}
+
 /* `holdfast --endpoints=db1 get a`: the command moves before its flags.  A flag's value may be a
  * separate argument, and is not a command name. */
 static int run_command_after_flags(int argc, char **argv)
 {
-    char *unknown = NULL;
     for (int i = 1; i < argc; i++) {
         char *word = argv[i];
         if (find_command(word) != NULL || client_command_find(client_commands, word) != NULL) {
@@ -123,12 +129,10 @@ static int run_command_after_flags(int argc, char **argv)
             argv[1] = word;
             return run(argc - 1, argv + 1);
         }
-        bool value = argv[i - 1][0] == '-' && strchr(argv[i - 1], '=') == NULL;
-        if (unknown == NULL && word[0] != '-' && !value)
-            unknown = word;
+        /* A later word is not the command: `alarm list` must not run `list alarm`. */
+        if (word[0] != '-' && !may_take_value(argv[i - 1]))
+            return unknown_command(word, argv[i + 1]);
     }
-    if (unknown != NULL)
-        return unknown_command(unknown);
     return usage_error(
         "a command is required: holdfast server, holdfast demo, ...; see: holdfast help");
 }

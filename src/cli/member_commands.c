@@ -28,6 +28,52 @@ static void print_members(cJSON *json)
     client_print_rows(members, sizeof names / sizeof names[0], headings, names);
 }
 
+static bool is_unreachable(const cJSON *status, const cJSON *member)
+{
+    const cJSON *links = cJSON_GetObjectItemCaseSensitive(status, "unreachable"), *link;
+    cJSON_ArrayForEach(link, links)
+    {
+        if (cJSON_Compare(cJSON_GetObjectItemCaseSensitive(link, "id"),
+                          cJSON_GetObjectItemCaseSensitive(member, "id"), true))
+            return true;
+    }
+    return false;
+}
+
+/* Only a leader judges health, but any node knows which members it cannot connect to. */
+static void fill_health(struct session *session, const char *node, cJSON *members)
+{
+    struct holdfast_call call = session->call;
+    call.node = node;
+    struct holdfast_result *result = holdfast_status(session->db, &call);
+    cJSON *status = cJSON_ParseWithLength(result->json.data, result->json.size), *member;
+    cJSON_ArrayForEach(member, members)
+    {
+        cJSON_DeleteItemFromObjectCaseSensitive(member, "health");
+        cJSON_AddStringToObject(member, "health",
+                                is_unreachable(status, member) ? "down" : "unknown");
+    }
+    cJSON_Delete(status);
+    holdfast_result_free(result);
+}
+
+int client_show_members(struct session *session, const struct client_flags *flags,
+                        struct holdfast_result *result, void (*print)(cJSON *json))
+{
+    if (result->error != HOLDFAST_OK || flags->json)
+        return client_show(session, flags, result, NULL);
+    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
+    if (cJSON_IsFalse(cJSON_GetObjectItemCaseSensitive(json, "from_leader"))) {
+        fprintf(stderr,
+                "holdfast: no leader answered, so this is the view of %s; see: holdfast doctor\n",
+                result->node);
+        fill_health(session, result->node, cJSON_GetObjectItemCaseSensitive(json, "members"));
+    }
+    print(json);
+    cJSON_Delete(json);
+    return client_show(session, flags, result, NULL);
+}
+
 /* Sends a request, and prints `done`, if any, when it succeeds. */
 static int request(struct session *session, const struct client_flags *flags, const char *method,
                    const char *path, cJSON *body, const char *done)
@@ -120,8 +166,10 @@ static int promote_or_remove(struct session *session, const struct client_flags 
 int client_member(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
     const char *what = argc > 0 ? argv[0] : "list";
+    if (flags->learner && strcmp(what, "add") != 0)
+        return usage_error("--learner is only for: holdfast member add HOST:RAFTPORT");
     if (strcmp(what, "list") == 0 && argc <= 1)
-        return client_show_parsed(
+        return client_show_members(
             session, flags, holdfast_document(session->db, "/cluster/members", &session->call),
             print_members);
     if (strcmp(what, "add") == 0 && argc == 2)

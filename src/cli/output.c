@@ -84,6 +84,8 @@ enum command_status client_status_of(const struct holdfast_result *result)
 /* The node's hints assume curl; some are replaced with CLI equivalents. */
 static const char *hint_for(const struct session *session, const struct holdfast_result *result)
 {
+    if (connect_is_foreign(result))
+        return CONNECT_FOREIGN_HINT;
     if (result->error == HOLDFAST_UNAUTHENTICATED && session->connect.token == NULL)
         return "give a token with --token-file or HOLDFAST_TOKEN; an administrator "
                "can create one with: holdfast token create NAME --role=ROLE > "

@@ -28,7 +28,8 @@ static void print_action(const struct client_flags *flags, const struct holdfast
         printf("%s\t... and %" PRIu64 " more\n", names[action], counts[action] - shown);
 }
 
-static void describe_preview(const struct holdfast_reverted *reverted, char *out, size_t size)
+static void describe_preview(const struct client_flags *flags,
+                             const struct holdfast_reverted *reverted, char *out, size_t size)
 {
     char time[64] = "", skipped[64] = "";
     if (reverted->time[0] != '\0')
@@ -36,9 +37,9 @@ static void describe_preview(const struct holdfast_reverted *reverted, char *out
     if (reverted->skipped > 0)
         snprintf(skipped, sizeof skipped, ", skip %" PRIu64 " leased key%s", reverted->skipped,
                  reverted->skipped == 1 ? "" : "s");
-    snprintf(out, size,
-             "would revert to revision %" PRIu64 "%s: put %" PRIu64 ", delete %" PRIu64 "%s",
-             reverted->to, time, reverted->put, reverted->deleted, skipped);
+    snprintf(out, size, "%s to revision %" PRIu64 "%s: put %" PRIu64 ", delete %" PRIu64 "%s",
+             client_is_confirmed(flags) ? "reverting" : "would revert", reverted->to, time,
+             reverted->put, reverted->deleted, skipped);
 }
 
 static void print_reverted(const struct client_flags *flags, const struct holdfast_result *result)
@@ -128,7 +129,7 @@ int client_revert(struct session *session, const struct client_flags *flags, int
         print_action(flags, preview->reverted, (enum holdfast_revert_action)action);
     if (preview->reverted->put + preview->deleted == 0)
         return finish_unchanged(session, flags, revert.key, preview);
-    describe_preview(preview->reverted, text, sizeof text);
+    describe_preview(flags, preview->reverted, text, sizeof text);
     snprintf(to, sizeof to, "%" PRIu64, preview->reverted->to); /* an age would have moved on */
     revert.to = to;
     revert.dry_run = false;

@@ -13,10 +13,30 @@ const struct client_command *client_command_find(const struct client_command *co
     return commands->name != NULL ? commands : NULL;
 }
 
-const char *client_command_meant(const char *word)
+const char *client_command_meant(const char *word, const char *next)
 {
     static const char *const words[][2] = {
-        { "watch", "list PREFIX --min-revision=N, which waits for revision N" },
+        { "endpoint health", "health" },
+        { "snapshot save", "backup FILE" },
+        { "snapshot restore", "restore FILE" },
+        { "snapshot status", "doctor --backup=FILE" },
+        { "user list", "token list" },
+        { "user get", "token list" },
+        { "user delete", "token delete NAME" },
+        { "auth status", "whoami" },
+        { "role get", "role show ROLE" },
+        { "role add", "role set ROLE read:PREFIX write:PREFIX" },
+        { "role grant-permission", "role set ROLE PERMISSION..., with all its permissions" },
+        { "role revoke-permission", "role set ROLE PERMISSION..., with those that remain" },
+        { "lease keep-alive", "lease keepalive LEASE, which renews it once" },
+        { "lease timetolive", "lease list; GET /leases/LEASE has the time that remains" },
+        { "member update", "server with the member's new --raft-addr and --join" },
+        { "alarm", "status; alarms clear by themselves" },
+        { "check", "bench, or doctor" },
+        { "compaction", "compact --to=REVISION" },
+        { "elect", "lock NAME --value=PROPOSAL" },
+        { "make-mirror", "export, and import" },
+        { "move-leader", "leader transfer MEMBER" },
         { "del", "delete" },
         { "rm", "delete" },
         { "remove", "delete" },
@@ -33,7 +53,7 @@ const char *client_command_meant(const char *word)
         { "write", "put" },
         { "read", "get" },
         { "members", "member list" },
-        { "endpoint", "health, or status" },
+        { "endpoint", "status" },
         { "roles", "role list" },
         { "tokens", "token list" },
         { "login", "whoami" },
@@ -48,8 +68,10 @@ const char *client_command_meant(const char *word)
         { "run", "server" },
         { "certificate", "cert" },
     };
+    char both[64];
+    snprintf(both, sizeof both, "%s %s", word, next != NULL ? next : "");
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
-        if (strcmp(words[i][0], word) == 0)
+        if (strcmp(words[i][0], both) == 0 || strcmp(words[i][0], word) == 0)
             return words[i][1];
     }
     return NULL;
@@ -90,6 +112,10 @@ int client_command_run(struct session *session, const struct client_command *com
     int status = command_read(&usage, &argc, argv, &flags);
     if (status != COMMAND_CONTINUE)
         return status;
+    const char *meant = argc > 0 ? client_command_meant(command->name, argv[0]) : NULL;
+    if (meant != NULL)
+        return usage_error("there is no command \"%s %s\"; use: %s%s", command->name, argv[0],
+                           session->in_shell ? "" : "holdfast ", meant);
     session->call = client_call(&flags);
     return session->in_shell ? command->run(session, &flags, argc, argv)
                              : run_in_own_session(session, command, &flags, argc, argv);

@@ -120,8 +120,9 @@ struct client_command {
 /* NULL if there is no such command. */
 const struct client_command *client_command_find(const struct client_command *commands,
                                                  const char *name);
-/* Our equivalent of another store's command, such as "delete" for "rm"; or NULL. */
-const char *client_command_meant(const char *word);
+/* Our equivalent of another store's command, such as "delete" for "rm"; or NULL.  `next` is the
+ * word after it, or NULL. */
+const char *client_command_meant(const char *word, const char *next);
 /* Runs a command in a session of its own, or in that of the shell; argv[0] is its name. */
 int client_command_run(struct session *session, const struct client_command *command, int argc,
                        char **argv);
@@ -236,6 +237,8 @@ void client_print_rows(const struct cJSON *rows, size_t columns, const char *con
 
 /* ---- confirm.c */
 
+/* Whether the command goes ahead without a question. */
+bool client_is_confirmed(const struct client_flags *flags);
 /* Shows `text`, which says what the command would do, and asks unless there is --yes.  With
  * --dry-run it stops there; the JSON output is then `preview`, the response to a dry run.  Returns
  * COMMAND_CONTINUE to go ahead, else the exit status. */
@@ -248,6 +251,12 @@ int client_confirm(struct session *session, const struct client_flags *flags,
  */
 bool client_range(const struct client_flags *flags, int argc, char **argv,
                   struct holdfast_range *range);
+
+/* ---- member_commands.c */
+
+/* client_show_parsed for a response with `members`.  Each has a health even without a leader. */
+int client_show_members(struct session *session, const struct client_flags *flags,
+                        struct holdfast_result *result, void (*print)(struct cJSON *json));
 
 /* ---- past_commands.c */
 

@@ -195,7 +195,7 @@ static bool run_line(struct session *session, char *line, int *status)
         return true;
     }
     const struct client_command *command = find(session, words[0]);
-    const char *meant = command == NULL ? client_command_meant(words[0]) : NULL;
+    const char *meant = command == NULL ? client_command_meant(words[0], words[1]) : NULL;
     if (meant != NULL)
         *status = usage_error("there is no command \"%.100s\" here; use: %s", words[0], meant);
     else if (command == NULL)

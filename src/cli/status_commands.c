@@ -185,7 +185,7 @@ int client_status(struct session *session, const struct client_flags *flags, int
     /* The library also learns the members that are not endpoints.  Their status is unknown unless
      * we may connect to them. */
     struct holdfast_result *info = holdfast_info(session->db, &call);
-    if (client_is_refused(info))
+    if (client_is_refused(info) || connect_is_foreign(info))
         return client_fail(session, flags, info);
     if (info->error == HOLDFAST_OK && info->n_members > 0 && !session->connect.only_endpoints)
         status_table.info = info;
@@ -241,40 +241,55 @@ int client_info(struct session *session, const struct client_flags *flags, int a
 {
     (void)argc, (void)argv;
     struct holdfast_result *result = holdfast_info(session->db, &session->call);
-    return client_show_parsed(session, flags, result, print_info);
+    return client_show_members(session, flags, result, print_info);
 }
 
-/* ---- documents */
+/* ---- stats and health */
 
-/* Indented in text mode, unchanged in JSON mode. */
-static int print_document(struct session *session, const struct client_flags *flags,
-                          const char *path)
+static void print_indented(cJSON *json)
 {
-    struct holdfast_result *result = holdfast_document(session->db, path, &session->call);
-    if (result->http_status == 0 || result->code[0] != '\0')
-        return client_fail(session, flags, result);
-    int status = result->error == HOLDFAST_OK ? COMMAND_OK : COMMAND_NO_CLUSTER;
-    cJSON *json = flags->json ? NULL : cJSON_ParseWithLength(result->json.data, result->json.size);
-    char *text = json == NULL ? NULL : cJSON_Print(json);
+    char *text = cJSON_Print(json);
     if (text != NULL)
         puts(text);
-    else
-        client_print_json(result);
-    client_note(session, result);
     cJSON_free(text);
-    cJSON_Delete(json);
-    holdfast_result_free(result);
-    return status;
 }
 
 int client_stats(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
     (void)argc, (void)argv;
-    return print_document(session, flags, "/stats");
+    struct holdfast_result *result = holdfast_document(session->db, "/stats", &session->call);
+    return client_show_parsed(session, flags, result, print_indented);
+}
+
+static void print_health(const char *node, const cJSON *json)
+{
+    char why[TABLE_CELL_MAX], alarms[TABLE_CELL_MAX];
+    client_cell(json, "why", why);
+    client_cell(json, "alarms", alarms);
+    printf("%s is %s%s", node, why[0] == '\0' ? "healthy" : "unhealthy: ", why);
+    if (alarms[0] != '\0')
+        printf("; alarms: %s", alarms);
+    puts(why[0] != '\0' || alarms[0] != '\0' ? "; see: holdfast doctor" : "");
 }
 
 int client_health(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
     (void)argc, (void)argv;
-    return print_document(session, flags, "/health");
+    struct holdfast_result *result = holdfast_document(session->db, "/health", &session->call);
+    if (result->http_status == 0 || result->code[0] != '\0')
+        return client_fail(session, flags, result);
+    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
+    const cJSON *healthy = cJSON_GetObjectItemCaseSensitive(json, "healthy");
+    int status = cJSON_IsTrue(healthy) ? COMMAND_OK : COMMAND_NO_CLUSTER;
+    if (healthy == NULL) /* etcd has this path, too */
+        fprintf(stderr, "holdfast: %s answered %d with something that is not Holdfast's; %s\n",
+                result->node, result->http_status, CONNECT_FOREIGN_HINT);
+    else if (flags->json)
+        client_print_json(result);
+    else
+        print_health(result->node, json);
+    client_note(session, result);
+    cJSON_Delete(json);
+    holdfast_result_free(result);
+    return status;
 }

@@ -81,10 +81,11 @@ int client_watch(struct session *session, const struct client_flags *flags, int 
         return usage_error("--initial starts from the current keys and --from-revision from a "
                            "past revision: use only one");
     if (flags->exact && argc == 0)
-        return usage_error("--exact needs a key");
-    if (argc == 1 &&
-        !client_key(argv[0], flags->percent, flags->exact ? &watch.key : &watch.prefix))
+        return usage_error("--exact needs a key, as in: holdfast watch --exact KEY");
+    struct holdfast_range range = HOLDFAST_RANGE_INIT;
+    if (!client_range(flags, argc, argv, &range))
         return COMMAND_USAGE;
+    *(flags->exact ? &watch.key : &watch.prefix) = range.prefix;
     struct holdfast_result *result = watch_on(session, &watch, &session->call);
     if (result->error == HOLDFAST_COMPACTED && !watch.initial)
         return client_fail_with(session, flags, result,

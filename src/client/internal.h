@@ -161,6 +161,8 @@ struct request {
     const struct holdfast_sink *sink; /* takes the body of a 200; NULL: it is kept in memory */
     const struct write_key *key;      /* set by retry.c; or NULL */
     const struct cancel *cancel;      /* or NULL */
+    void (*retrying)(void *arg, const char *why); /* before each further round; or NULL */
+    void *retrying_arg;
 };
 
 static inline bool request_is_cancelled(const struct request *request)

@@ -286,6 +286,8 @@ static struct holdfast_result *request_lock(struct holdfast_lease *lease,
                                          .is_write = true,
                                          .takes_timeout = true,
                                          .wants_leader = true,
+                                         .retrying = lease->options.retrying,
+                                         .retrying_arg = lease->options.arg,
                                          .cancel = cancel.wanted != NULL ? &cancel : NULL };
         call_run(lease->db, &request, &call, result);
     }

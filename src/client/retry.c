@@ -366,6 +366,8 @@ static bool choose(struct call *call, char node[HOLDFAST_URL_MAX])
             return false;
         if (!back_off(call))
             return false;
+        if (call->request->retrying != NULL)
+            call->request->retrying(call->request->retrying_arg, call->result->public.message);
     }
 }
 

@@ -1,5 +1,7 @@
 /* options.c - loads and validates the server's options.  Precedence, highest first: flags,
  * environment, configuration file, defaults. */
+#include "etcd_settings.h"
+
 #include <holdfast/address.h>
 #include <holdfast/blob.h>
 #include <holdfast/cgroup.h>
@@ -20,6 +22,9 @@ static bool set_option(struct options *out, const char *where, const char *name,
     const char *value;
     const struct flag *flag = flags_find(options_table, 0, name, &value);
     if (flag == NULL || strcmp(flag->name, name) != 0) {
+        const char *advice = etcd_settings_advice(name);
+        if (advice != NULL)
+            return reject(why, "%.200s: etcd's %.60s: %s", where, name, advice);
         const char *nearest = flags_nearest(options_table, 0, name);
         return reject(why, "%.200s: there is no option %.60s%s%s%s", where, name,
                       nearest ? "; did you mean " : "", nearest ? nearest : "", nearest ? "?" : "");
@@ -257,6 +262,8 @@ int options_read(const struct usage *usage, int *argc, char **argv, struct optio
 {
     const char *name = argv[0];
     char why[WHY_MAX];
+    if (etcd_settings_explain_flags(*argc, argv))
+        return COMMAND_USAGE;
     enum flags_end end = options_load(argc, argv, out, why);
     return command_check(usage, name, end, why, *argc, argv);
 }

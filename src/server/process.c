@@ -1,6 +1,7 @@
 /* process.c - `holdfast server`: opens a node's modules, runs it until a signal, and closes them in
  * reverse order. */
 #include "process.h"
+#include "etcd_settings.h"
 #include "systemd_notify.h"
 
 #include <holdfast/address.h>
@@ -619,6 +620,7 @@ int server_command(int argc, char **argv)
     if (status == COMMAND_CONTINUE) {
         log_setup((enum log_level)process->options.log_level,
                   (enum log_format)process->options.log_format, process->options.id);
+        etcd_settings_warn_of_variables();
         enum err err = server_identity(process, why);
         if (err != OK)
             status = refuse_start_for(err, why);

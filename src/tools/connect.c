@@ -143,6 +143,8 @@ static bool resolve_settings(struct connect *connect, char *why)
             return false;
         fill_all(connect, &profile.connect);
     }
+    if (connect->endpoints == NULL && variable("ETCDCTL_ENDPOINTS") != NULL)
+        fputs("holdfast: ETCDCTL_ENDPOINTS is ignored; set HOLDFAST_ENDPOINTS\n", stderr);
     fill(&connect->endpoints, "localhost:8001,8002,8003");
     return (connect->token != NULL || connect->token_file == NULL || read_token(connect, why)) &&
            (connect->key == NULL || check_key(connect->key, why));
@@ -163,4 +165,9 @@ int connect_open(struct connect *connect, struct holdfast_options *options, stru
     if (holdfast_open(connect->endpoints, options, out, why) != HOLDFAST_OK)
         return usage_error("%s", why);
     return COMMAND_OK;
+}
+
+bool connect_is_foreign(const struct holdfast_result *result)
+{
+    return result->http_status == 404 && result->code[0] == '\0';
 }

@@ -401,7 +401,7 @@ START_TEST(info_is_a_table_of_members)
                   "\"http_addr\":\"h:2\",\"match_index\":42,\"lag\":0,\"last_contact_ms\":null}]}");
     ck_assert_int_eq(run("info"), 0);
     ck_assert_ptr_nonnull(strstr(out, "cluster    c1\n"));
-    ck_assert_ptr_nonnull(strstr(out, "node1  a1  leader  h:2   h:1   42     0    -\n"));
+    ck_assert_ptr_nonnull(strstr(out, "node1  a1  leader  h:2   h:1   42     0    -       -\n"));
 }
 END_TEST
 

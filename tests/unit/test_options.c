@@ -116,9 +116,6 @@ END_TEST
 START_TEST(errors_for_invalid_values_name_the_valid_ones)
 {
     ck_refused("did you mean --election-timeout?", "--election-timeot=1s", NULL);
-    ck_refused("did you mean --max-request-size?", "--max-request-bytes=1", NULL);
-    ck_refused("did you mean --quota?", "--quota-backend-bytes=1", NULL);
-    ck_refused("did you mean --history-age?", "--auto-compaction-retention=1", NULL);
     ck_refused("cache-size is above memory", "--memory=64MiB", "--cache-size=65MiB", NULL);
     ck_assert_msg(load("--memory=64MiB", "--cache-size=64MiB", NULL), "%s", why);
     ck_refused("server has no flag --colour", "--colour=red", NULL);

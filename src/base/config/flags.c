@@ -79,29 +79,67 @@ static const struct flag *next_of(const struct flag *flag, unsigned groups)
     for (const struct flag *flag = next_of(flags, groups); (flag) != NULL;                         \
          (flag) = next_of((flag) + 1, groups))
 
-/* The name that is meant by a flag of etcd or of a related command, or NULL. */
+bool flags_list_has(const char *names, const char *name)
+{
+    for (size_t size; *names != '\0'; names += size + (names[size] == ' ')) {
+        size = strcspn(names, " ");
+        if (strncmp(names, name, size) == 0 && name[size] == '\0')
+            return true;
+    }
+    return false;
+}
+
+/* The names that a flag of etcdctl or of a related command may mean, or NULL. */
 static const char *translate(const char *name, size_t size)
 {
     static const char *const names[][2] = {
-        { "max-request-bytes", "max-request-size" },
-        { "quota-backend-bytes", "quota" },
-        { "auto-compaction-retention", "history-age" },
         { "name", "id" },
-        { "initial-cluster", "peers" },
-        { "listen-client-urls", "http-listen" },
-        { "advertise-client-urls", "http-addr" },
-        { "listen-peer-urls", "raft-listen" },
-        { "initial-advertise-peer-urls", "raft-addr" },
         { "w", "output" },
         { "write-out", "output" },
-        { "rev", "at" },
-        { "revision", "at" },
-        { "to", "at" },
-        { "at", "to" },
+        { "rev", "at to from-revision" },
+        { "revision", "at to from-revision" },
+        { "to", "at last" },
+        { "at", "to from-revision" },
+        { "command-timeout", "timeout" },
+        { "dial-timeout", "timeout" },
+        { "count-only", "count" },
+        { "from-key", "start" },
+        { "hex", "percent" },
+        { "order", "reverse" },
+        { "prev-kv", "previous" },
     };
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
         if (strlen(names[i][0]) == size && memcmp(names[i][0], name, size) == 0)
             return names[i][1];
+    return NULL;
+}
+
+/* For flags of etcdctl that no flag of the same command replaces; or NULL. */
+static const char *advice_for(const char *command, const char *name)
+{
+    static const struct {
+        const char *commands, *names, *advice; /* no commands: all */
+    } rows[] = {
+        { "get", "prefix keys-only limit order sort-by", "use: holdfast list PREFIX" },
+        { "get", "from-key", "use: holdfast list --start=KEY" },
+        { "get", "count-only", "use: holdfast list PREFIX --count" },
+        { "get", "print-value-only", "leave it out: only the value is printed" },
+        { "put delete", "prev-kv", "for earlier values, use: holdfast history KEY" },
+        { "member", "peer-urls", "use: holdfast member add HOST:RAFTPORT" },
+        { "status defrag", "cluster", "leave it out: all members are included" },
+        { "health", "cluster", "for each member's health, use: holdfast member list" },
+        { "compact", "physical", "to shrink the files afterwards, use: holdfast defrag" },
+        { "restore", "bump-revision mark-compacted", "leave it out: the revision always jumps" },
+        { NULL, "user password",
+          "clients give a token with --token-file; to get one for a password, see "
+          "/v3/auth/authenticate in holdfast(1)" },
+        { NULL, "insecure-skip-tls-verify",
+          "certificates are always verified: give their authority with --cacert" },
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
+        if ((rows[i].commands == NULL || flags_list_has(rows[i].commands, command)) &&
+            flags_list_has(rows[i].names, name))
+            return rows[i].advice;
     return NULL;
 }
 
@@ -131,10 +169,12 @@ const char *flags_nearest(const struct flag *flags, unsigned groups, const char 
     const char *meant = translate(name, strlen(name)), *nearest = NULL;
     FOR_EACH_FLAG(flag, flags, groups)
     {
+        if (meant != NULL && flags_list_has(meant, flag->name))
+            return flag->name;
         const char *pair[] = { nearest != NULL ? nearest : flag->name, flag->name };
-        nearest = nearest_word(meant != NULL ? meant : name, pair, 2);
+        nearest = nearest_word(name, pair, 2);
     }
-    return nearest;
+    return meant == NULL ? nearest : NULL;
 }
 
 /* ---- a command line */
@@ -147,8 +187,9 @@ static enum flags_end unknown(const struct flag *flags, unsigned groups, const c
     snprintf(name, sizeof name, "%.*s", (int)strcspn(bare, "="), bare);
     const char *nearest = flags_nearest(flags, groups, name);
     const char *dashes = word[1] == '-' ? "--" : "-";
-    if (strcmp(command, "get") == 0 && strcmp(name, "prefix") == 0) /* as with etcdctl */
-        snprintf(why, WHY_MAX, "get has no flag %sprefix; use: holdfast list PREFIX", dashes);
+    const char *advice = advice_for(command, name);
+    if (advice != NULL)
+        snprintf(why, WHY_MAX, "%s has no flag %s%s; %s", command, dashes, name, advice);
     else if (nearest != NULL)
         snprintf(why, WHY_MAX, "%s has no flag %s%s; did you mean --%s?", command, dashes, name,
                  nearest);
@@ -190,7 +231,8 @@ enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, 
             return unknown(flags, groups, command, argv[i], why);
         if (value == NULL && flag->argument == NULL)
             value = "true";
-        if (value == NULL && ++i < *argc)
+        /* etcdctl's --prefix takes no value, so the next flag must not become one. */
+        if (value == NULL && ++i < *argc && strncmp(argv[i], "--", 2) != 0)
             value = argv[i];
         if (value == NULL) {
             snprintf(why, WHY_MAX, "--%s needs a value, as in --%s=%s", flag->name, flag->name,

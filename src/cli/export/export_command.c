@@ -111,12 +111,11 @@ static int export_backup(const struct client_flags *flags, struct slice prefix,
 
 int client_export(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
-    struct holdfast_bytes prefix = { 0 };
+    struct holdfast_range range = HOLDFAST_RANGE_INIT;
     struct export_writer writer;
-    (void)argc;
-    (void)argv;
-    if (flags->prefix != NULL && !client_key(flags->prefix, flags->percent, &prefix))
+    if (!client_range(flags, argc, argv, &range))
         return COMMAND_USAGE;
+    struct holdfast_bytes prefix = range.prefix;
     if (prefix.size > KEY_SIZE_MAX)
         return usage_error("the prefix is longer than %d bytes", KEY_SIZE_MAX);
     export_writer_init(&writer);

@@ -30,6 +30,7 @@ enum {
     REVOKED_MS = 1000, /* time for the command to exit after the lock is revoked */
     CHECK_MS = 250,    /* timers stop while the machine is suspended */
     POLL_MS = 10,      /* polling interval for leftover processes */
+    REPORT_EVERY_MS = 60 * 1000,
     NOT_RUN = 127,
 };
 
@@ -41,6 +42,7 @@ struct lock {
     uint64_t kill_ms; /* 0: it was not asked to exit */
     bool ended;       /* the child; its descendants may still run */
     bool interrupted; /* by a signal */
+    uint64_t next_report_ms;
     sigset_t signals, mask_before;
 };
 
@@ -69,6 +71,35 @@ static void on_lock_lost(void *arg, bool revoked)
     lock->revoked = revoked;
     lock->lost = true;
     kill(getpid(), SIGCHLD); /* wakes hold() */
+}
+
+static void on_retry(void *arg, const char *why)
+{
+    struct lock *lock = arg;
+    if (clock_boot_ms() < lock->next_report_ms)
+        return;
+    lock->next_report_ms = clock_boot_ms() + REPORT_EVERY_MS;
+    fprintf(stderr, "holdfast: %s; waiting for the cluster\n", why);
+}
+
+/* A wait without a limit begins only if the cluster serves a read within --timeout.  Other errors
+ * are left to the request for the lock. */
+static int check_cluster(struct session *session, const struct client_flags *flags,
+                         const char *name)
+{
+    char prefix[LOCK_NAME_MAX + 2];
+    struct holdfast_range range = HOLDFAST_RANGE_INIT;
+    snprintf(prefix, sizeof prefix, "%s/", name);
+    range.prefix = holdfast_text(prefix);
+    range.keys_only = true;
+    range.limit = 1;
+    struct holdfast_result *result = holdfast_list(session->db, &range, &session->call);
+    if (client_status_of(result) == COMMAND_NO_CLUSTER)
+        return client_fail(session, flags, result);
+    if (result->n_kvs > 0 && result->kvs[0].lease != NULL && isatty(STDERR_FILENO))
+        fputs("holdfast: waiting for the lock; --wait sets a limit\n", stderr);
+    holdfast_result_free(result);
+    return COMMAND_OK;
 }
 
 static int fail_held(struct session *session, const struct client_flags *flags,
@@ -102,6 +133,7 @@ static int acquire(struct lock *lock, struct session *session, const struct clie
     options.lost = on_lock_lost;
     options.arg = lock;
     options.cancelled = is_cancelled;
+    options.retrying = on_retry;
     interrupt_catch(on_interrupt);
     struct holdfast_result *result =
         holdfast_lock(session->db, holdfast_text(name), &options, &lock->lease);
@@ -307,7 +339,9 @@ int client_lock(struct session *session, const struct client_flags *flags, int a
     for (size_t i = 0; i < sizeof awaited / sizeof awaited[0]; i++)
         sigaddset(&lock.signals, awaited[i]);
     interrupt_add_signals(&lock.signals);
-    int status = acquire(&lock, session, flags, argv[0]);
+    int status = flags->wait.given ? COMMAND_OK : check_cluster(session, flags, argv[0]);
+    if (status == COMMAND_OK)
+        status = acquire(&lock, session, flags, argv[0]);
     if (status != COMMAND_OK)
         return status;
     bool started = argc == 1 ? print_token(&lock) : start(&lock, argv + 1);

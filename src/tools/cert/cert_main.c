@@ -12,7 +12,7 @@
 static const struct flag flags[] = {
     { "dir", "DIR", "issue: the directory of the certificate authority", flag_text, AT(dir),
       .fallback = "." },
-    { "ttl", "TIME",
+    { "ttl", "DURATION",
       "init, issue: how long the certificate is valid, such as 90d (3650d for the "
       "authority, else 825d)",
       flag_duration, AT(valid_ms), .min = 1000, .max = 100 * YEAR_MS },

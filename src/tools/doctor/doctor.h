@@ -14,7 +14,7 @@
 
 /* ---- doctor_report.c: findings */
 
-enum severity { FINDING_OK, FINDING_WARNING, FINDING_PROBLEM, SEVERITIES };
+enum severity { FINDING_OK, FINDING_NOTE, FINDING_WARNING, FINDING_PROBLEM, SEVERITIES };
 
 struct report {
     FILE *out;
@@ -31,6 +31,9 @@ void report_finding(struct report *report, enum severity severity, const char *a
     report_finding(report, FINDING_PROBLEM, about, todo, __VA_ARGS__)
 #define warning(report, about, todo, ...)                                                          \
     report_finding(report, FINDING_WARNING, about, todo, __VA_ARGS__)
+/* Neither a fault nor a check that has passed. */
+#define noted(report, about, todo, ...)                                                            \
+    report_finding(report, FINDING_NOTE, about, todo, __VA_ARGS__)
 #define passed(report, about, ...) report_finding(report, FINDING_OK, about, "", __VA_ARGS__)
 /* Prints the summary; returns the exit status. */
 int report_end(struct report *report);

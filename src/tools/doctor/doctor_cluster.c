@@ -218,6 +218,9 @@ static void query_members(struct client *client, const char *node, struct observ
                  result->error == HOLDFAST_UNTRUSTED
                      ? result->hint
                      : "the doctor needs a valid token: --token-file=FILE, or HOLDFAST_TOKEN");
+    } else if (connect_is_foreign(result)) {
+        snprintf(out->refused, sizeof out->refused, "%s", result->message);
+        snprintf(out->hint, sizeof out->hint, "%s", CONNECT_FOREIGN_HINT);
     }
     holdfast_result_free(result);
 }

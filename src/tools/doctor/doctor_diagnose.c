@@ -629,7 +629,8 @@ static void check_digests(struct report *report, const struct observed_cluster *
     if (equal > 0 && report->n[FINDING_PROBLEM] == 0)
         passed(report, "data", "nodes with the same applied index have the same digest");
     else if (is_hidden)
-        passed(report, "data", "digests were not compared: that needs the permission admin:backup");
+        noted(report, "data", "",
+              "digests were not compared: that needs the permission admin:backup");
 }
 
 /* Reports a disk much slower than the others.  If all are slow, the nodes' alarms cover it. */
@@ -716,7 +717,8 @@ static void check_backup(struct report *report, const struct observed_cluster *c
     }
     if (newest == NULL) {
         if (responds)
-            passed(report, "backup", "none is recorded yet: holdfast backup DIRECTORY --keep=7");
+            noted(report, "backup", "make one with: holdfast backup DIRECTORY --keep=7",
+                  "none is recorded yet");
         return;
     }
     uint64_t age_ms =

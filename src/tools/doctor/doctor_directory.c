@@ -31,11 +31,11 @@ static void check_leftovers(struct directory_check *check)
                found->incoming_verified ? "was received and verified"
                                         : "was partly received; the node will resume the download");
     if (!found->running && (found->creating || found->old_state))
-        passed(report, "directory", "an interrupted operation left%s%s",
-               found->creating ? " creating/" : "", found->old_state ? " state.old/" : "");
+        noted(report, "directory", "", "an interrupted operation left%s%s",
+              found->creating ? " creating/" : "", found->old_state ? " state.old/" : "");
     if (found->other[0] != '\0')
-        passed(report, "directory", "%s does not belong to Holdfast, but is harmless",
-               found->other);
+        noted(report, "directory", "", "%s does not belong to Holdfast, but is harmless",
+              found->other);
 }
 
 static void check_layout(struct directory_check *check)

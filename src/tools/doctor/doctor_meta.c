@@ -166,9 +166,9 @@ static void check_readers(struct directory_check *check, struct readonly *readon
     for (size_t i = 0; i < before.n; i++) {
         const struct readonly_reader *reader = &before.at[i];
         if (!reader->alive)
-            passed(check->report, name,
-                   "a process has exited but is still registered as a reader; the node "
-                   "clears that");
+            noted(check->report, name, "",
+                  "a process has exited but is still registered as a reader; the node "
+                  "clears that");
         else
             suspect = suspect || (reader->reads && reader->transaction < last);
     }

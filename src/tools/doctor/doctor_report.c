@@ -10,7 +10,7 @@
 
 enum { FINDING_TEXT_MAX = 2048 };
 
-static const char *const names[SEVERITIES] = { "ok", "warning", "problem" };
+static const char *const names[SEVERITIES] = { "ok", "note", "warning", "problem" };
 
 static void write_finding(struct json *json, enum severity severity, const char *about,
                           const char *what, const char *todo)

@@ -480,7 +480,7 @@ static bool find_range(struct inspect *inspect, struct readonly *readonly, raft_
     }
     if (*last > 0)
         snprintf(holds, sizeof holds, "holds entries %" PRIu64 " to %" PRIu64, first, *last);
-    *status = usage_error("the log %s; choose --from and --to in that range%s", holds,
+    *status = usage_error("the log %s; choose --first and --last in that range%s", holds,
                           base > 0 ? " (earlier entries are in the state)" : "");
     return false;
 }

@@ -22,9 +22,9 @@ static const struct flag flags[] = {
     { "data-dir", "DIR", "data directory of one or more nodes", flag_text, AT(data_dir),
       .fallback = "./data" },
     { "id", "NAME", "the node's name, if the directory holds several", flag_text, AT(id) },
-    { "from", "N", "log: the first entry to show", flag_count, AT(inspect.from), .min = 1,
+    { "first", "N", "log: the first entry to show", flag_count, AT(inspect.from), .min = 1,
       .max = UINT64_MAX },
-    { "to", "N", "log: the last entry to show", flag_count, AT(inspect.to), .min = 1,
+    { "last", "N", "log: the last entry to show", flag_count, AT(inspect.to), .min = 1,
       .max = UINT64_MAX },
     { "limit", "N", "log, state: maximum number of lines", flag_count, AT(inspect.limit), .min = 1,
       .max = UINT64_MAX },
@@ -56,7 +56,7 @@ static bool check(struct command_options *options, const char *what)
 {
     struct inspect *inspect = &options->inspect;
     if (inspect->from > inspect->to) {
-        usage_error("--from=%" PRIu64 " is after --to=%" PRIu64, inspect->from, inspect->to);
+        usage_error("--first=%" PRIu64 " is after --last=%" PRIu64, inspect->from, inspect->to);
         return false;
     }
     if ((options->prefix != NULL || inspect->table != INSPECT_KV) && strcmp(what, "state") != 0) {
@@ -64,7 +64,7 @@ static bool check(struct command_options *options, const char *what)
         return false;
     }
     if ((inspect->from > 0 || inspect->to < UINT64_MAX) && strcmp(what, "log") != 0) {
-        usage_error("--from and --to are for inspect log");
+        usage_error("--first and --last are for inspect log");
         return false;
     }
     if (inspect->export && (inspect->table != INSPECT_KV || strcmp(what, "state") != 0)) {

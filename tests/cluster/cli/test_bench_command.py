@@ -117,7 +117,7 @@ class Loads(SharedCluster, ResultChecks):
     def test_reported_writes_match_the_store(self):
         for flags in (["--load=put"], ["--load=mixed", "--reads=40"], ["--load=batch", "--batch=7"]):
             with self.subTest(flags=flags):
-                result = self.run_json("--requests=600", "--value-size=10", "--keep", *flags)
+                result = self.run_json("--requests=600", "--value-size=10", "--keep-keys", *flags)
                 self.assertEqual((result["keys_kept"], result["keys_deleted"]), (True, 0))
                 keys = self.node.request("GET", "/kv?prefix=bench/&limit=1000").json()["kvs"]
                 # Each write of a key makes a version of it.
@@ -202,7 +202,7 @@ class Loads(SharedCluster, ResultChecks):
 
     def test_a_custom_key_prefix_is_used(self):
         prefix = "load \"1\"/\u00e4"
-        ran = bench(self.cluster, "--requests=50", "--keep", f"--prefix={prefix}", "--output=json")
+        ran = bench(self.cluster, "--requests=50", "--keep-keys", f"--prefix={prefix}", "--output=json")
         self.assertEqual(ran.returncode, 0, ran.stderr)
         result = json.loads(ran.stdout)
         self.assertEqual((result["prefix"], result["keys_kept"], result["keys_deleted"]), (prefix, True, 0))

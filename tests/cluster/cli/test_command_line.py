@@ -5,7 +5,8 @@ import subprocess
 import unittest
 
 from support import ram_disk
-from support.cluster import PATIENCE, PROGRAM, TOP, SharedCluster, main
+from support.cluster import PATIENCE, PROGRAM, TOP, Cluster, SharedCluster, main, wait_for
+from support.commands import Program
 
 setUpModule = ram_disk.use_in_module
 
@@ -14,6 +15,13 @@ def run(*arguments, stdin="", environment=None):
     ran = subprocess.run([PROGRAM, *arguments], capture_output=True, text=True, input=stdin,
                          timeout=30 * PATIENCE, env={**os.environ, **(environment or {})})
     return ran.returncode, ran.stdout, ran.stderr
+
+
+def start(test, environment, *arguments):
+    program = Program({**os.environ, **environment}, PROGRAM, *arguments)
+    test.addCleanup(program.wait)
+    test.addCleanup(program.kill)
+    return program
 
 
 def manual(name):
@@ -73,6 +81,20 @@ class Commands(unittest.TestCase):
                 self.assertIn(expected_text, err)
                 self.assertEqual(err.count("\n"), 1, err)
 
+    def test_a_flag_takes_the_same_kind_of_value_on_every_command(self):
+        seen = {}
+        for command in re.findall(r"(?m)^  ([a-z-]+) ", run("help")[1]):
+            text = run("help", command)[1]
+            flags = dict(re.findall(r"(?m)^  (--[a-z-]+)(\S*)", text))
+            for flag, value in flags.items():
+                first, expected = seen.setdefault(flag, (command, value))
+                self.assertEqual(value, expected, f"{flag} of {command} and of {first}")
+            for sign, needed in (("[PREFIX]", ["--prefix"]), ("  --prefix=", ["--percent"]),
+                                 ("  --endpoints=", ["--timeout", "--token-file", "--cacert"])):
+                if sign in text:
+                    self.assertLessEqual(set(needed), set(flags), f"{command} has {sign}")
+        self.assertIn("--prefix", seen)
+
     def test_version_lists_the_program_and_its_libraries(self):
         code, out, _ = run("version")
         self.assertEqual(code, 0)
@@ -128,13 +150,63 @@ class Client(SharedCluster):
 
     def test_an_unreachable_cluster_exits_with_status_3(self):
         port = self.cluster.ports.take()
-        code, _, err = run("get", "k", "--timeout=300ms", f"--endpoints=http://127.0.0.1:{port}")
-        self.assertEqual(code, 3, err)
+        for command in "get", "watch", "lock":
+            code, _, err = run(command, "k", "--timeout=300ms", f"--endpoints=http://127.0.0.1:{port}")
+            self.assertEqual(code, 3, err)
+
+    def output(self, *words):
+        code, out, err = run(*words, "--timeout=30s", environment=self.environment)
+        self.assertEqual(code, 0, err)
+        return out
+
+    def test_a_prefix_selects_the_same_keys_on_every_command(self):
+        self.output("batch", "set", "p-outside", "1", "set", "p/inside", "1")
+        for prefix in "p/", "--prefix=p/":
+            for command in "list", "export", "usage":
+                self.assertEqual(set(re.findall(r"\w+side", self.output(command, prefix))), {"inside"}, command)
+            watch = start(self, self.environment, "watch", prefix, "--initial")
+            watch.prints(".*inside.*")
+            self.assertNotIn("outside", "".join(watch.lines))
+
+    def test_only_a_preview_says_would(self):
+        revision = self.output("put", "undone", "1").split()[-1]
+        self.output("put", "undone", "2")
+        for words in ["revert", "undone", f"--to={revision}"], ["compact", "--to=now"]:
+            self.assertIn("would", self.output(*words, "--yes", "--dry-run"))
+            self.assertNotIn("would", self.output(*words, "--yes"))
+
+    def test_health_is_one_line(self):
+        self.assertRegex(self.output("health"), r"\Ahttp://\S+ is healthy.*\n\Z")
 
     def test_client_mode_starts_the_interactive_shell(self):
         code, out, err = run("-mode=client", stdin="put a 1\nget a\n", environment=self.environment)
         self.assertEqual(code, 0, err)
         self.assertIn("1", out)
+
+
+class Outage(unittest.TestCase):
+    def test_commands_report_a_lost_quorum_and_a_lost_cluster(self):
+        with Cluster(2) as cluster:
+            cluster.wait_announced()
+            left, lost = cluster.nodes
+            environment = {"HOLDFAST_ENDPOINTS": left.url}
+            start(self, environment, "lock", "job", "--ttl=1h", "--wait=1m").prints(r"\d+")
+            waiter = start(self, environment, "lock", "job", "--timeout=30s")
+            with cluster.client() as db:
+                wait_for("the second command waits", lambda: db.count("job/") == 2)
+            lost.kill()
+            wait_for("no leader is known", lambda: (status := left.status()) and not status["leader"] and status["unreachable"])
+            for command in "member", "info":
+                _, out, err = run(command, environment=environment)
+                self.assertRegex(out, rf"(?m)^{lost.name} .* down ")
+                self.assertRegex(out, rf"(?m)^{left.name} .* unknown ")
+                self.assertIn("no leader", err)
+            code, out, err = run("health", environment=environment)
+            self.assertEqual(code, 3, err)
+            self.assertRegex(out, r"is unhealthy: .*holdfast doctor\n\Z", err)
+            self.assertEqual(run("lock", "other", "--timeout=300ms", environment=environment)[0], 3)
+            left.kill()
+            waiter.prints("holdfast: .+; waiting for the cluster")
 
 
 if __name__ == "__main__":

@@ -103,7 +103,7 @@ class RoundTrip(unittest.TestCase):
             export("third", "--backup=" + path("backup"))
             self.assertTrue(filecmp.cmp(path("first"), path("third"), shallow=False))
             if KEYS >= 1_000_000:
-                batch_s, _ = measure("bench", "--load=batch", "--batch=1000", "--clients=4", "--value-size=100", "--keep",
+                batch_s, _ = measure("bench", "--load=batch", "--batch=1000", "--clients=4", "--value-size=100", "--keep-keys",
                                      f"--keys={KEYS}", f"--requests={KEYS // 1000}", *endpoints(source))
                 print(f"the same number in batches: {batch_s:.1f} s")
                 self.assertLess(max(export_s, import_s), 2 * batch_s)

@@ -123,12 +123,12 @@ class Inspect(NodeWithKeys):
     def test_index_ranges_select_entries(self):
         last = self.status["log_last_index"]
         shown = lambda *flags: [entry["index"] for entry in lines("inspect", "log", self.where, *flags)]
-        self.assertEqual(shown("--from=2", "--to=4"), [2, 3, 4])
-        self.assertEqual(shown("--from=2", "--limit=1"), [2])
-        self.assertEqual(shown(f"--from={last}", f"--to={last + 100}"), [last])
-        for flags, expected_text in (((f"--from={last + 1}",), f"1 to {last}"), (("--from=4", "--to=3"), "is after"),
-                            (("--from=x",), "not a whole number"), (("--from=0",), "out of range"),
-                            (("--prefix=a",), "inspect state"), (("--form=1",), "--from")):
+        self.assertEqual(shown("--first=2", "--last=4"), [2, 3, 4])
+        self.assertEqual(shown("--first=2", "--limit=1"), [2])
+        self.assertEqual(shown(f"--first={last}", f"--last={last + 100}"), [last])
+        for flags, expected_text in (((f"--first={last + 1}",), f"1 to {last}"), (("--first=4", "--last=3"), "is after"),
+                            (("--first=x",), "not a whole number"), (("--first=0",), "out of range"),
+                            (("--prefix=a",), "inspect state"), (("--frist=1",), "--first")):
             self.assertIn(expected_text, holdfast("inspect", "log", self.where, *flags, expect=2))
 
     def test_the_state_lists_keys_and_members(self):

@@ -2,6 +2,7 @@
 afterwards. No node bootstraps alone by accident."""
 import http.client
 import json
+import socket
 import unittest
 
 from support.cluster import PATIENCE, Cluster, Node, ask, main, wait_for
@@ -101,6 +102,21 @@ class Discover(unittest.TestCase):
             self.assertIn("waits", one.whois())
             DiscoveringNode(cluster, "node3", "127.0.7.3", dns).start()
             wait_members(cluster, ["node1", "node2", "node3"])
+
+    def test_a_waiting_node_survives_malformed_requests(self):
+        with Dns() as dns, empty_cluster(dns) as cluster:
+            dns.addresses[NAME] = hosts(1)
+            node = DiscoveringNode(cluster, "node1", "127.0.7.1", dns).start()
+            node.wait_logged("1 of 3 expected addresses found")
+            post = b"POST /raft/whois HTTP/1.1\r\nHost: a\r\n"
+            for request in (b"nonsense\r\n\r\n", post + b"no colon\r\n\r\n", post + b"Content-Length: -1\r\n\r\n",
+                            post + b"Content-Length: 99999999\r\n\r\n", post + b"Long: " + b"x" * 5000 + b"\r\n\r\n",
+                            post + b"Transfer-Encoding: chunked\r\n\r\nzz\r\n"):
+                with socket.create_connection((node.raft_host, node.raft_port), 30 * PATIENCE) as connection:
+                    connection.sendall(request)
+                    self.assertRegex(connection.recv(100), rb"^HTTP/1\.1 4", request[:80])
+            wait_for("it still answers", lambda: "waits" in node.whois())
+            self.assertEqual(node.stop(), 0)
 
     def test_too_many_nodes_wait_and_log_why(self):
         with Dns() as dns, empty_cluster(dns) as cluster:

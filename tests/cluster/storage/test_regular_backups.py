@@ -37,7 +37,7 @@ class RegularBackups(unittest.TestCase):
             self.assertEqual(ask(first, "GET", "/snapshot").status, 200)
             self.back_up(first.url, file, "--consistency=stale", "--timeout=60s")
             self.assertIsNone(last_backup(first), "neither counts")
-            self.assertIn("backup: none is recorded", run("doctor", f"--endpoints={first.url}").stdout)
+            self.assertIn("note     backup: none is recorded", run("doctor", f"--endpoints={first.url}").stdout)
             revision, began_ms = leader.status()["revision"], int(time.time() * 1000)
             self.back_up(first.url, file, "--force", "--timeout=60s")
             cluster.wait_applied()
