@@ -127,9 +127,9 @@ END_TEST
 START_TEST(configurations_are_shown_with_pending_changes)
 {
     struct configuration c = { .members = { .n = 3, .joint = true, .version = 1 } };
-    const struct raft_member members[] = { { 1, true, true, false, 11 },
-                                           { 2, false, true, true, 12 },
-                                           { 3, false, false, false, 0 } };
+    const struct raft_member members[] = { { 1, true, true, false, false, 11 },
+                                           { 2, false, true, true, false, 12 },
+                                           { 3, false, false, false, false, 0 } };
     memcpy(c.members.at, members, sizeof members);
     for (unsigned i = 0; i < 3; i++)
         snprintf(c.raft_addr[i], sizeof c.raft_addr[i], "n%u:9001", i + 1);
