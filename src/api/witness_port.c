@@ -48,6 +48,12 @@ bool witness_port_refuses(struct call *call)
     if (!call->worker->api->identity.witness || call->from_node)
         return false;
     enum credential_kind kind = call->op.credential.kind;
+    if (call->route->handle == reload_post && kind == CREDENTIAL_UNCHECKED) {
+        call_reject(call, ERR_BAD_REQUEST,
+                    "send it SIGHUP, or start it with --auth and use a root token",
+                    "a witness cannot know whether the cluster requires authentication");
+        return true;
+    }
     bool is_unverified = kind == CREDENTIAL_TOKEN || kind == CREDENTIAL_CERTIFICATE;
     if (is_unverified && call->route->needs == NEEDS_OPTIONAL)
         call->is_anonymous = true;

@@ -517,9 +517,10 @@ static void warn_of_insecure_settings(const struct process *process)
                  "advice=\"holdfast keygen > root.token, and add --root-token-file=root.token\"");
     if (!options->auth && has_roots)
         log_warn("--root-token-file has no effect without --auth or etcdctl auth enable", "");
-    if (!options->auth && !options->insecure && !options->witness &&
-        !address_is_loopback(options->http_listen, true))
-        log_warn("anyone who can reach the client port can read and change all data",
+    if (!options->auth && !options->insecure && !address_is_loopback(options->http_listen, true))
+        log_warn(options->witness
+                     ? "anyone who can reach the client port can read the members and metrics"
+                     : "anyone who can reach the client port can read and change all data",
                  "listen=%s advice=\"see docs/SECURITY.md: --tls-cert, --tls-key, --auth\"",
                  options->http_listen);
     if (process->client_tls != NULL && address_parse(options->http_addr, true, host, &port, why) &&

@@ -13,16 +13,25 @@ static void set_priority(uint32_t i, uint8_t priority)
     node_reconfigure(cluster_node(cluster, i), &config);
 }
 
-static void set_up(uint8_t of_a, uint8_t of_b, uint8_t of_c)
+static void set_up_nodes(uint32_t n, uint8_t of_a, uint8_t of_b, uint8_t of_c)
 {
-    cluster = cluster_new(&(struct cluster_options){ .n = 3, .seed = 1, .delay_min_ms = 1, .delay_max_ms = 2,
-                                                     .disk_min_ms = 1, .disk_max_ms = 3 });
+    cluster = cluster_new(&(struct cluster_options){ .n = n,
+                                                     .seed = 1,
+                                                     .delay_min_ms = 1,
+                                                     .delay_max_ms = 2,
+                                                     .disk_min_ms = 1,
+                                                     .disk_max_ms = 3 });
     a = (uint32_t)cluster_await_leader(cluster);
-    b = (a + 1) % 3;
-    c = (a + 2) % 3;
+    b = (a + 1) % n;
+    c = (a + 2) % n;
     set_priority(a, of_a);
     set_priority(b, of_b);
     set_priority(c, of_c);
+}
+
+static void set_up(uint8_t of_a, uint8_t of_b, uint8_t of_c)
+{
+    set_up_nodes(3, of_a, of_b, of_c);
 }
 
 static uint32_t leader_after(uint64_t ms)
@@ -101,6 +110,38 @@ START_TEST(a_transfer_overrides_the_priorities_until_that_node_loses_the_leaders
 }
 END_TEST
 
+static void link_b_to_followers(bool up)
+{
+    for (uint32_t i = 2; i < 5; i++) {
+        cluster_link(cluster, b, (a + i) % 5, up);
+        cluster_link(cluster, (a + i) % 5, b, up);
+    }
+}
+
+START_TEST(a_node_takes_over_only_when_it_reaches_a_majority)
+{
+    set_up_nodes(5, 2, 5, 1);
+    raft_term term = cluster_node(cluster, a)->term;
+    link_b_to_followers(false);
+    ck_assert_uint_eq(leader_after(30000), a);
+    ck_assert_uint_eq(cluster_node(cluster, a)->term, term);
+    link_b_to_followers(true);
+    ck_assert_uint_eq(leader_after(5000), b);
+    cluster_free(cluster);
+}
+END_TEST
+
+START_TEST(a_stopping_leader_prefers_a_node_that_reaches_a_majority)
+{
+    set_up_nodes(5, 9, 5, 2);
+    link_b_to_followers(false);
+    cluster_run(cluster, 6000);
+    node_stop(cluster_node(cluster, a), 5000);
+    ck_assert_uint_eq(leader_after(100), c);
+    cluster_free(cluster);
+}
+END_TEST
+
 int main(void)
 {
     const struct TTest *const tests[] = {
@@ -108,6 +149,8 @@ int main(void)
         a_node_that_keeps_failing_does_not_take_over,
         with_priority_0_a_node_leads_only_until_another_can,
         a_stopping_leader_chooses_the_highest_priority,
+        a_node_takes_over_only_when_it_reaches_a_majority,
+        a_stopping_leader_prefers_a_node_that_reaches_a_majority,
         a_transfer_overrides_the_priorities_until_that_node_loses_the_leadership,
     };
     log_set_level(LOG_LEVEL_ERROR);

@@ -180,13 +180,27 @@ static uint32_t measure_disk(struct probes *probes, const struct histogram *log_
     return best_sample(&probes->disk);
 }
 
+static void measure_links(struct node *node, uint64_t now_ms)
+{
+    const struct raft_members *members = &configs_current(node)->members;
+    struct measurements *own = &node->probes->own;
+    *own = (struct measurements){ 0 };
+    for (uint32_t i = 0; i < members->n; i++) {
+        const struct peer *peer = peers_find(node, members->at[i].id);
+        if (peer == NULL || now_ms >= peer->probe.valid_until_ms)
+            continue;
+        own->peer[own->n] = peer->id;
+        own->round_trip_us[own->n++] = peer->probe.round_trip_us;
+    }
+}
+
 static void collect_samples(struct node *node, uint32_t self, uint64_t now_ms)
 {
     const struct raft_members *members = &configs_current(node)->members;
     struct probes *probes = node->probes;
     struct cluster_sample *all = &probes->all;
     struct measurements *own = &probes->own;
-    *own = (struct measurements){ .log_write_us = measure_disk(probes, &node->stats.log_us) };
+    own->log_write_us = measure_disk(probes, &node->stats.log_us);
     *all = (struct cluster_sample){ .n = members->n,
                                     .self = self,
                                     .election_min_ms = node->config.election_min_ms };
@@ -198,8 +212,6 @@ static void collect_samples(struct node *node, uint32_t self, uint64_t now_ms)
             continue;
         all->at[i].measured = peer->report.measured;
         all->at[i].clock_ahead_ms = peer->probe.clock_ahead_ms;
-        own->peer[own->n] = peer->id;
-        own->round_trip_us[own->n++] = peer->probe.round_trip_us;
     }
     all->at[self].measured = *own;
 }
@@ -274,7 +286,10 @@ void probes_run(struct node *node)
     bool campaigns = node->role == RAFT_PRECANDIDATE || node->role == RAFT_CANDIDATE;
     if (self < 0 && !campaigns && !node->stateless && !node_is_witness(node))
         return;
-    if (diagnoses && self >= 0 && !configs_bootstrapping(node)) {
+    bool measures = self >= 0 && !configs_bootstrapping(node) && !node_is_witness(node);
+    if (measures) /* the leader needs them to choose a successor */
+        measure_links(node, now_ms);
+    if (measures && diagnoses) {
         collect_samples(node, (uint32_t)self, now_ms);
         diagnose(node, (uint32_t)max_u64(degraded_after_ms / every_ms, ONSET_CHECKS));
     }

@@ -24,15 +24,16 @@ static const struct {
     const char *name;
     enum health worst; /* of the successor */
     bool is_fault;     /* the successor may have it too, so its health must be stable */
+    bool is_optional;  /* this leader still serves, so it risks no attempt that may fail */
 } REASONS[] = {
     [YIELD_REQUESTED] = { "requested", HEALTH_FULL, false },
     [YIELD_REMOVED] = { "removed", HEALTH_FULL, false },
-    [YIELD_PRIORITY] = { "priority", HEALTH_OK, true },
+    [YIELD_PRIORITY] = { "priority", HEALTH_OK, true, true },
     [YIELD_STOPPING] = { "stopping", HEALTH_BEHIND, false },
     [YIELD_DISK] = { "disk", HEALTH_BEHIND, true },
     [YIELD_SPACE] = { "space", HEALTH_FULL, false },
     [YIELD_DEFRAGMENTING] = { "defragmenting", HEALTH_SLOW, false },
-    [YIELD_DEGRADED] = { "degraded", HEALTH_OK, true },
+    [YIELD_DEGRADED] = { "degraded", HEALTH_OK, true, true },
 };
 
 struct leadership {
@@ -69,6 +70,20 @@ static bool has_preferred(const struct node *node)
     return false;
 }
 
+/* Judged by the links that the peer reports, which may differ from this node's. */
+static bool reaches_majority(const struct node *node, raft_id id)
+{
+    const struct measurements *links = &peers_find(node, id)->report.measured;
+    struct raft_progress members[RAFT_MEMBERS_MAX];
+    uint64_t health[RAFT_MEMBERS_MAX];
+    uint32_t n = raft_progress(node->raft, members);
+    for (uint32_t i = 0; i < n; i++) {
+        bool is_reached = members[i].id == id || measured_round_trip_us(links, members[i].id) > 0;
+        health[i] = is_reached ? health_of(node, members[i].id) : HEALTH_DOWN;
+    }
+    return raft_majority_bound(node->raft, health) < HEALTH_HUNG;
+}
+
 static bool is_eligible(const struct node *node, const struct yield *yield, raft_id id)
 {
     const struct configuration *among = yield->voter_in;
@@ -81,13 +96,15 @@ static bool is_eligible(const struct node *node, const struct yield *yield, raft
         return false;
     if (REASONS[yield->reason].is_fault && health_age_ms(node, id) < node->config.election_max_ms)
         return false;
+    if (REASONS[yield->reason].is_optional && !reaches_majority(node, id))
+        return false;
     return health_of(node, id) <= REASONS[yield->reason].worst &&
            peer->report.space.free_bytes >= yield->free_bytes;
 }
 
 /* Compared from the first element on; lower is better. */
 struct rank {
-    uint64_t by[6];
+    uint64_t by[7];
 };
 
 static struct rank rank_of(const struct node *node, const struct raft_progress *member)
@@ -95,6 +112,7 @@ static struct rank rank_of(const struct node *node, const struct raft_progress *
     const struct leadership *l = node->leadership;
     bool has_failed = l->last.term == node->term && l->last.to == member->id;
     return (struct rank){ { has_failed, health_of(node, member->id),
+                            !reaches_majority(node, member->id),
                             ~(uint64_t)peers_find(node, member->id)->report.priority,
                             probes_majority_us(node, member->id) / DISTANCE_STEP_US, ~member->match,
                             ~member->last_contact } };

@@ -75,11 +75,17 @@ class Healthy(SharedCluster):
         for path in "kv/range", "watch", "lease/keepalive", "cluster/member/remove":
             self.assertEqual(self.witness.request("POST", f"/v3/{path}", "{}").json()["code"], 14, "Unavailable")
 
+    def test_it_refuses_an_anonymous_reload(self):
+        self.assertEqual(self.witness.request("POST", "/admin/reload").status, 400)
+        result = run("reload", self.endpoint)
+        self.assertEqual(result.stdout.count("nothing has changed"), 2)
+        self.assertIn("SIGHUP", result.stderr)
+
     def test_clients_find_the_nodes_with_data(self):
         with self.cluster.client([self.witness]) as db:
             db.put("found", "it")
         self.assertEqual(output_of("get", "found", self.endpoint).strip(), "it")
-        for command in "put a b", "role list", "lock name true", "reload", f"backup {self.cluster.directory}/backup":
+        for command in "put a b", "role list", "lock name true", f"backup {self.cluster.directory}/backup":
             name, *words = command.split()
             output_of(name, self.endpoint, *words)
 

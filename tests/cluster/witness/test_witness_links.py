@@ -105,6 +105,7 @@ class Guide(unittest.TestCase):
             self.assertEqual(cluster.witness.request("GET", path, None, {"Authorization": f"Bearer {token}"}).code(), "witness")
         self.assertEqual(cluster.paste("curl --no-fail-with-body --cacert ca.crt -o /dev/null -w %{http_code} "
                                        "https://10.0.0.3:8001/status"), "401")
+        self.assertIn("10.0.0.3:8001: ", cluster.paste(export + "holdfast reload"))
         as_app = export + "export HOLDFAST_TOKEN_FILE=app.token HOLDFAST_ENDPOINTS=https://10.0.0.3\n"
         self.assertRegex(cluster.paste(as_app + "holdfast get greeting; holdfast status; holdfast doctor"),
                          r"(?s)^hello.*:8001 +witness .*nothing is wrong")
