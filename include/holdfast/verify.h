@@ -49,6 +49,8 @@ void verifier_init(struct verifier *verifier, const struct state_checks *checks)
  * ERR_NOT_FOUND, ERR_CORRUPT, ERR_IO.  For a running node's state, see readonly_verify. */
 MUST_CHECK enum err snapshot_file_open(const char *path, struct verifier *verifier,
                                        struct snapshot_file *file);
+/* The file is read in place, so what was read is valid only if this is false afterwards. */
+bool snapshot_file_has_changed(const struct snapshot_file *file);
 void snapshot_file_close(struct snapshot_file *file); /* also after an error */
 MUST_CHECK enum err verify_snapshot(struct verifier *verifier, const char *path); /* both */
 /* After a successful verification.  ERR_CORRUPT: it is not the snapshot that was announced;

@@ -100,7 +100,8 @@ int checksums_write(const char *file, const char *sha256)
         code = sum_name(part, file, ".part");
     if (code != 0)
         return code;
-    FILE *out = fopen(part, "we");
+    (void)unlink(part); /* it may be a link, or another user's file */
+    FILE *out = fopen(part, "wxe");
     if (out == NULL)
         return errno;
     fprintf(out, "%s  %s\n", sha256, slash != NULL ? slash + 1 : file);

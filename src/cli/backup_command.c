@@ -97,6 +97,19 @@ static int refuse_file(const char *what, const char *file, int code)
     return COMMAND_NOT_FOUND;
 }
 
+/* Waits for the backup that writes an existing part, and removes what is left.  The file is never
+ * reused, because another user may own it or have it open.  Returns 0 or an errno. */
+static int clear_part(struct target *target)
+{
+    target->fd = open(target->part, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    if (target->fd < 0)
+        return errno == ENOENT ? 0 : errno;
+    backup_folder_lock(target->fd, target->file);
+    int code = is_part(target) && unlink(target->part) != 0 ? errno : 0;
+    close(target->fd);
+    return code;
+}
+
 static int open_target(struct target *target, const char *file, bool force)
 {
     struct stat found;
@@ -111,9 +124,13 @@ static int open_target(struct target *target, const char *file, bool force)
     target->file = file;
     snprintf(target->part, sizeof target->part, "%s.part", file);
     while (force || lstat(file, &found) != 0) {
-        target->fd = open(target->part, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-        if (target->fd < 0)
-            return refuse_file("write", target->part, errno);
+        target->fd = open(target->part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+        if (target->fd < 0) {
+            int code = errno == EEXIST ? clear_part(target) : errno;
+            if (code != 0)
+                return refuse_file("write", target->part, code);
+            continue;
+        }
         backup_folder_lock(target->fd, file);
         if (is_part(target))
             return COMMAND_OK;

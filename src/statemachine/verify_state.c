@@ -9,6 +9,8 @@ struct check {
     enum state_table table;
     uint64_t sum, keys, data_bytes, prepaid;
     uint64_t offset; /* that the next change must have */
+    uint64_t leased_keys;
+    uint64_t bindings; /* checksums of the expected rows of TABLE_LEASE_KEYS, minus those found */
 };
 
 bool statemachine_row_decodes(enum state_table table, struct slice key, struct slice row)
@@ -25,6 +27,19 @@ bool statemachine_row_decodes(enum state_table table, struct slice key, struct s
     }
 }
 
+/* A key and its binding change together, and a lease is dropped only after its last key.
+ * False: the lease does not exist. */
+static bool expect_binding(struct check *check, uint64_t lease, struct slice key)
+{
+    unsigned char buf[LEASE_ID_SIZE + KEY_SIZE_MAX];
+    big_endian_put(buf, lease, LEASE_ID_SIZE);
+    slice_copy(buf + LEASE_ID_SIZE, key);
+    check->bindings +=
+        row_checksum(TABLE_LEASE_KEYS, slice_of(buf, LEASE_ID_SIZE + key.size), slice_text(""));
+    check->leased_keys++;
+    return lease == check->sm->mvcc.doomed_lease || statemachine_lease(check->sm, lease) != NULL;
+}
+
 static enum err check_key(struct check *check, struct slice key, struct slice bytes)
 {
     struct index_row row;
@@ -33,6 +48,8 @@ static enum err check_key(struct check *check, struct slice key, struct slice by
     check->keys++;
     if (key.size > KEY_SIZE_MAX || !index_row_decode(bytes, &row) ||
         !kv_position_before(row.at, mvcc_end(&check->sm->mvcc)))
+        return ERR_CORRUPT;
+    if (row.lease != 0 && !expect_binding(check, row.lease, key))
         return ERR_CORRUPT;
     check->data_bytes += key_data_bytes(key.size, &row);
     check->prepaid += delete_charge(key.size);
@@ -48,7 +65,10 @@ static enum err check_key(struct check *check, struct slice key, struct slice by
 static enum err check_replicated(void *arg, struct slice key, struct slice row)
 {
     struct check *check = arg;
-    check->sum += row_checksum(check->table, key, row);
+    uint64_t sum = row_checksum(check->table, key, row);
+    check->sum += sum;
+    if (check->table == TABLE_LEASE_KEYS)
+        check->bindings -= sum;
     return check->table == TABLE_KEYS ? check_key(check, key, row) : OK;
 }
 
@@ -92,8 +112,11 @@ enum err statemachine_verify(struct statemachine *sm)
     if (err == OK)
         err = tables_for_each(&mvcc->tables, TABLE_REVISIONS, check_change, &check);
     tables_end_read(&mvcc->tables);
+    uint64_t leased_keys;
+    statemachine_count_leases(sm, &leased_keys);
     bool agree = check.sum == mvcc->tables.sum && check.keys == mvcc->keys &&
                  check.data_bytes == mvcc->data_bytes && check.prepaid == mvcc->prepaid &&
-                 check.offset == mvcc->offset;
+                 check.offset == mvcc->offset && check.bindings == 0 &&
+                 check.leased_keys == leased_keys;
     return err != OK || agree ? err : ERR_CORRUPT;
 }

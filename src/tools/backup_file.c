@@ -27,6 +27,9 @@ __attribute__((format(printf, 3, 4))) static enum err fail(struct backup_file *b
 
 /* ---- verifying */
 
+/* Raft counts to 2^62, and the restored cluster must be able to continue. */
+#define INDEX_OR_TERM_MAX (UINT64_C(1) << 61)
+
 /* By gzip, zstd, xz or bzip2. */
 static bool is_compressed(const unsigned char *head)
 {
@@ -106,6 +109,10 @@ static enum err check_contents(struct backup_file *backup)
         return fail(backup, ERR_CORRUPT,
                     "%s is from a node that had not received any data yet; use another backup",
                     backup->path);
+    if (backup->info.term == 0 || backup->info.term > INDEX_OR_TERM_MAX ||
+        backup->info.index > INDEX_OR_TERM_MAX)
+        return fail(backup, ERR_CORRUPT,
+                    "%s has an impossible log index or term; use another backup", backup->path);
     return OK;
 }
 

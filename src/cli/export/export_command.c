@@ -6,6 +6,7 @@
 #include <holdfast/backup_file.h>
 #include <holdfast/progress.h>
 #include <holdfast/text.h>
+#include <holdfast/verify.h>
 
 #include <unistd.h>
 
@@ -103,6 +104,9 @@ static int export_backup(const struct client_flags *flags, struct slice prefix,
         status = backup_file_fail(&backup, err);
     else if ((err = write_state(backup.sm, revision, prefix, writer)) != OK)
         status = usage_error("cannot read %s: %s", flags->backup, err_text(err));
+    else if (snapshot_file_has_changed(&backup.file))
+        status = usage_error("%s changed while it was read; discard the output and try again",
+                             flags->backup);
     else if (!ferror(stdout))
         export_write_end(writer, revision);
     backup_file_close(&backup);

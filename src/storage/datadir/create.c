@@ -14,6 +14,8 @@
 #include "../snapshot/state_stream.h"
 
 #include <holdfast/progress.h>
+#include <holdfast/text.h>
+#include <holdfast/verify.h>
 
 #include <errno.h>
 #include <inttypes.h>
@@ -121,8 +123,16 @@ static enum err copy_snapshot(const char *state, const struct creation *creation
     int code = copy.load.txn.code != 0 ? copy.load.txn.code : EIO;
     bulk_load_close(&copy.load);
     progress_line_clear();
-    if (checksum(0, slice_of(file->map, file->info.size)) != file->info.checksum)
+    if (snapshot_file_has_changed(file))
         return storage_fail(message, ERR_IO, "the backup changed while it was read; try again");
+    if (err != OK && code == ENOSPC) {
+        char size[TEXT_SIZE_MAX];
+        text_size(file->info.space, size);
+        return storage_fail(message, ERR_NO_SPACE,
+                            "cannot write %.300s: %s; the backup says that its data needs %s; "
+                            "free some space, or choose another --data-dir",
+                            state, strerror(code), size);
+    }
     return err == OK ? OK : storage_fail_code(message, code, "write", state);
 }
 
@@ -168,12 +178,21 @@ static enum err build(const char *path, const struct creation *creation, char *m
     return err;
 }
 
+static void remove_creating(int *code, const char *path)
+{
+    files_remove_environment(code, path, CREATING_DIRECTORY "/log");
+    files_remove_environment(code, path, CREATING_DIRECTORY "/state");
+    files_remove_directory(code, path, CREATING_DIRECTORY);
+}
+
 enum err create_environments(const char *path, const struct creation *creation, char *message)
 {
     enum err err = build(path, creation, message);
-    if (err != OK)
-        return err;
     int code = 0;
+    if (err != OK) {
+        remove_creating(&code, path); /* if this fails too, the next attempt removes it */
+        return err;
+    }
     files_sync(&code, path, CREATING_DIRECTORY);
     files_sync(&code, path, "."); /* `creating/` must be durable before the moves */
     move_into_place(&code, path, "state");
@@ -216,9 +235,7 @@ enum err create_clean_up(const char *path, bool committed, char *message)
     int code = 0;
     if (!committed)
         files_remove_environment(&code, path, "state");
-    files_remove_environment(&code, path, CREATING_DIRECTORY "/log");
-    files_remove_environment(&code, path, CREATING_DIRECTORY "/state");
-    files_remove_directory(&code, path, CREATING_DIRECTORY);
+    remove_creating(&code, path);
     if (code == ENOTEMPTY || code == EEXIST)
         return storage_fail(message, ERR_FOREIGN,
                             "the folder " CREATING_DIRECTORY " in %.300s holds files that are not "

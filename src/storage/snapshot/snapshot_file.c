@@ -77,6 +77,11 @@ enum err snapshot_file_open(const char *path, struct verifier *verifier, struct 
     return err == OK ? verifier_load(verifier, file->store) : err;
 }
 
+bool snapshot_file_has_changed(const struct snapshot_file *file)
+{
+    return checksum(0, slice_of(file->map, file->info.size)) != file->info.checksum;
+}
+
 void snapshot_file_close(struct snapshot_file *file)
 {
     if (file->store != NULL)

@@ -192,5 +192,7 @@ enum err verify_pages(struct verifier *verifier, int fd)
 enum err verifier_load(struct verifier *verifier, struct state_store *store)
 {
     enum err err = verifier->checks != NULL ? verifier->checks->load(store) : OK;
+    if (err == ERR_CORRUPT) /* the checksums have matched */
+        return FAULT(verifier, err, "cannot be loaded: its rows are malformed or inconsistent");
     return err == OK ? OK : FAULT(verifier, err, "cannot be loaded: %s", err_text(err));
 }

@@ -7,17 +7,20 @@ import contextlib
 import filecmp
 import gzip
 import hashlib
+import io
 import json
 import lzma
 import os
 import pty
 import random
 import re
+import runpy
+import struct
 import subprocess
 import time
 import unittest
 
-from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, env_int, holdfast, main
+from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, TOP, Cluster, SharedCluster, ask, env_int, holdfast, main
 from support.commands import backup, run
 
 KEYS = env_int("HOLDFAST_EXPORT_KEYS", 20_000)
@@ -30,6 +33,25 @@ def lines_of(*items):
     """An export with its last line."""
     text = "".join(json.dumps(item) + "\n" for item in items)
     return text + json.dumps({"count": len(items), "sha256": hashlib.sha256(text.encode()).hexdigest()}) + "\n"
+
+
+def forge(whole, changes, space=1 << 20):
+    """A backup with changed rows (None: removed), and with a digest and checksums that match."""
+    reader = runpy.run_path(f"{TOP}/examples/python/read_backup.py")
+    xxh3 = lambda data, seed: reader["xxh3"](data, len(data), seed)
+    rows = {(table, key): value for table, key, value in reader["rows"](io.BytesIO(whole))}
+    total = lambda: sum(xxh3(value, xxh3(key, table)) for (table, key), value in rows.items() if 1 <= table <= 6)
+    digest = int(rows[0, b"digest"], 16) - total()
+    rows = {name: value for name, value in (rows | changes).items() if value is not None}
+    digest = (digest + total()) % 2**64
+    rows[0, b"digest"] = b"%016x" % digest
+    pieces = [whole[:16] + struct.pack("<Q", space)]
+    pieces += [struct.pack("<IIHI", 6 + len(key + value), table, len(key), len(value)) + key + value
+               for (table, key), value in sorted(rows.items())]
+    padding = -(sum(len(piece) + 8 for piece in pieces) + 32) % 512
+    pieces.append(struct.pack("<IIQQ", 16 + padding, 255, len(rows), digest) + bytes(padding))
+    seed = 0
+    return b"".join(piece + struct.pack("<Q", seed := xxh3(piece, seed)) for piece in pieces)
 
 
 def endpoints(cluster):
@@ -208,6 +230,46 @@ class Commands(SharedCluster):
         self.assertEqual(backup(self.node, path, "--force", "--timeout=60s").returncode, 0)
         with open(path, "rb") as file, open(path + ".sha256", "rb") as checksum:
             return file.read(), checksum.read()
+
+    def test_a_backup_with_valid_checksums_and_impossible_rows_is_refused(self):
+        name = ask(self.node, "POST", "/leases", {"ttl": "1h"}).json()["lease"]
+        self.db.put("bound", "", lease=name)
+        whole, lease = self.good_backup()[0], bytes.fromhex(name)
+        self.assertEqual(run("export", "--backup=" + self.write("forged", forge(whole, {}))).returncode, 0)
+        unbound, ghost, huge = {(5, lease + b"bound"): None}, {(5, lease + b"saved/1"): b""}, b"%d" % 2**62
+        for message, *cases in (
+                ("index or term", {(0, b"applied_term"): b"0"}, {(0, b"applied_term"): huge}, {(0, b"applied_index"): huge}),
+                ("malformed or inconsistent", unbound, ghost, unbound | ghost, {(4, lease): None}, {(3, b"x"): b""})):
+            for changes in cases:
+                refused = run("export", "--backup=" + self.write("forged", forge(whole, changes)))
+                self.assertEqual(refused.returncode, 65, changes)
+                self.assertIn(message, refused.stderr)
+
+    def test_a_backup_that_does_not_fit_names_its_size_and_leaves_no_data(self):
+        data = os.path.join(self.cluster.directory, "small")
+        refused = run("restore", self.write("vast", forge(self.good_backup()[0], {}, 1 << 62)), f"--data-dir={data}")
+        self.assertRegex(refused.stderr, r"its data needs \d")
+        self.assertEqual(os.listdir(f"{data}/node1"), ["LOCK"])
+
+    def test_a_backup_that_changes_during_the_export_fails_it(self):
+        self.db.put("changing", "c" * VALUE_MAX) # more than a pipe holds
+        whole = self.good_backup()[0]
+        path = self.write("changing", whole)
+        with subprocess.Popen([PROGRAM, "export", f"--backup={path}"], stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+            process.stdout.read(1)
+            with open(path, "r+b") as file:
+                os.pwrite(file.fileno(), b"X", whole.rindex(b"value123value"))
+            output, errors = process.communicate()
+        self.assertEqual((process.returncode, b'{"count"' in output), (2, False))
+        self.assertIn(b"changed while it was read", errors)
+
+    def test_a_backup_never_writes_into_planted_files(self):
+        planted, path = self.write("planted", ""), os.path.join(self.cluster.directory, "good")
+        os.chmod(planted, 0o666)
+        os.link(planted, path + ".part")
+        os.symlink(planted, path + ".sha256.part")
+        self.good_backup()
+        self.assertEqual((os.path.getsize(planted), os.stat(path).st_mode & 0o777), (0, 0o600))
 
     def test_a_bad_export_is_refused_and_changes_nothing(self):
         good = {"key": "bad/first", "value": "1"}
