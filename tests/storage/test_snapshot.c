@@ -295,7 +295,7 @@ START_TEST(snapshot_chunks_must_be_contiguous)
     write = (struct snapshot_job){ .type = SNAPSHOT_WRITE, .offset = 1, .bytes = blob_new(10) };
     ck_assert_int_eq(snapshot_do(&b, &write), ERR_OUT_OF_RANGE);
     write = (struct snapshot_job){ .type = SNAPSHOT_WRITE, .offset = 0, .bytes = blob_new(10) };
-    memset(write.bytes->data, 0, 10);
+    memcpy(write.bytes->data, "HOLDFAST\1", 10); /* the start of a header */
     ck_assert_int_eq(snapshot_do(&b, &write), OK);
     write = (struct snapshot_job){ .type = SNAPSHOT_WRITE, .offset = 10, .bytes = blob_new(6) };
     ck_assert_int_eq(snapshot_do(&b, &write), ERR_OUT_OF_RANGE); /* longer than announced */
