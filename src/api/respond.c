@@ -263,7 +263,8 @@ static const char *const hints[ERR_COUNT] = {
     [ERR_SHUTTING_DOWN] = "ask another node",
     [ERR_IMPORTING] =
         "holdfast etcd-import without --follow finishes it; with --abort it is undone",
-    [ERR_STATE_DIFFERS] = "ask another node; this one must be replaced: see its log and /status",
+    [ERR_STATE_DIFFERS] = "ask another node; run holdfast doctor before you replace this one: it "
+                          "may have writes that only holdfast recover can keep",
     [ERR_TIMEOUT] = "try again, or allow more time with ?timeout=",
     [ERR_INTERNAL] = "see the node's log",
 };
@@ -521,7 +522,7 @@ void call_fail_op(struct call *call)
         call_explain_no_space(call, &problem);
     if (op->err == ERR_NO_LEADER && call->node.refused_by_mark != 0)
         problem_set(&problem, op->err,
-                    "start or reconnect that node; if its disk is lost, see holdfast doctor",
+                    "start or reconnect that node; if it is lost or damaged, see holdfast doctor",
                     "there is no leader: this node waits for %s, which has writes that it lacks",
                     call->node.waits_for);
     if (op->err == ERR_NO_LEADER && call->parameters.consistency == CONSISTENCY_STALE &&

@@ -74,6 +74,22 @@ int client_show_members(struct session *session, const struct client_flags *flag
     return client_show(session, flags, result, NULL);
 }
 
+/* The response to a change lists the new members. */
+static bool leaves_one_copy(const struct holdfast_result *result)
+{
+    cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size), *member;
+    cJSON *members = cJSON_GetObjectItemCaseSensitive(json, "members");
+    unsigned copies = 0;
+    cJSON_ArrayForEach(member, members)
+    {
+        char role[TABLE_CELL_MAX];
+        client_cell(member, "role", role);
+        copies += strcmp(role, "witness") != 0;
+    }
+    cJSON_Delete(json);
+    return copies == 1;
+}
+
 /* Sends a request, and prints `done`, if any, when it succeeds. */
 static int request(struct session *session, const struct client_flags *flags, const char *method,
                    const char *path, cJSON *body, const char *done)
@@ -82,9 +98,13 @@ static int request(struct session *session, const struct client_flags *flags, co
     if (result->error != HOLDFAST_OK && result->outcome == HOLDFAST_UNKNOWN)
         return client_fail_with(session, flags, result,
                                 "the change may have been made: see holdfast member list");
+    bool warns =
+        result->error == HOLDFAST_OK && strcmp(method, "DELETE") == 0 && leaves_one_copy(result);
     int status = client_show(session, flags, result, NULL);
     if (status == COMMAND_OK && !flags->json && done != NULL)
         puts(done);
+    if (warns && !flags->json)
+        puts("One copy of the data remains, and no member may fail; add a node with --join.");
     return status;
 }
 

@@ -38,13 +38,14 @@ static void leader_http(const struct node *node, char out[ADDRESS_MAX + 1])
             copy_text(out, ADDRESS_MAX + 1, members[i].http_addr);
 }
 
-/* If all voters with data are up, one of them has the marked entry and is about to be elected. */
+/* If all voters with data can lead, one has the marked entry and is about to be elected. */
 static void note_refusal(const struct node *node, raft_index mark, struct node_status *out)
 {
     struct node_member members[MEMBERS_MAX];
     uint32_t n = node_members(node, members);
     for (const struct node_member *at = members; at < members + n; at++) {
-        if (!at->voter || at->witness || health_of(node, at->id) != HEALTH_DOWN)
+        if (!at->voter || at->witness || at->id == out->id ||
+            health_of(node, at->id) <= HEALTH_STOPPING)
             continue;
         out->refused_by_mark = mark;
         text_append(out->waits_for, sizeof out->waits_for, ",",

@@ -219,11 +219,11 @@ static void log_witness(struct process *process, const struct node_status *statu
         return;
     count_voters(process, &count);
     if (status->refused_by_mark != 0)
-        log_error(
-            "the witness refuses this node, which lacks writes that another node has",
-            "waits_for=%s last_index=%" PRIu64 " mark=%" PRIu64
-            " advice=\"start or reconnect that node; if its disk is lost, see holdfast doctor\"",
-            status->waits_for, status->last, status->refused_by_mark);
+        log_error("the witness refuses this node, which lacks writes that another node has",
+                  "waits_for=%s last_index=%" PRIu64 " mark=%" PRIu64
+                  " advice=\"start or reconnect that node; if it is lost or damaged, see holdfast "
+                  "doctor\"",
+                  status->waits_for, status->last, status->refused_by_mark);
     else if (status->bootstrapping && count.witnesses > 1)
         log_error("a cluster has at most one witness",
                   "witnesses=%u advice=\"on all witnesses but "

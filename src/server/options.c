@@ -86,6 +86,8 @@ static bool check_bootstrap(const struct options *out, char *why)
         snprintf(why, WHY_MAX, "rejoin requires join or discover, and a data directory");
     else if (out->expect > 0 && special)
         snprintf(why, WHY_MAX, "a node with %s cannot create a cluster: remove expect", word);
+    else if (out->witness && out->leader_priority > 1)
+        snprintf(why, WHY_MAX, "a witness never leads: remove leader-priority");
     else if (out->witness && out->learner)
         snprintf(why, WHY_MAX,
                  "a witness only votes, and a learner does not: use only one of them");

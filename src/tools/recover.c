@@ -100,10 +100,10 @@ static bool confirm(void *arg, const struct recovery *found)
         return false;
     describe(dialogue->path, found);
     if (dialogue->has_witness)
-        puts("This cluster has a witness, so it accepted writes while this node was away.  If the\n"
-             "witness refuses this node, ACKNOWLEDGED WRITES ARE MISSING here: only the node that "
-             "it\n"
-             "waits for has them.  Start that node instead, if its disk can still be read.\n");
+        puts(
+            "This cluster has a witness, so it may have accepted writes while this node was away.\n"
+            "If the witness refuses this node, ACKNOWLEDGED WRITES ARE MISSING here: only the\n"
+            "node that it waits for has them.  Start that node instead, if its data is intact.\n");
     explain(found);
     dialogue->confirmed = ask_confirmation(dialogue->flags->yes);
     return dialogue->confirmed;

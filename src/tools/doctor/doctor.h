@@ -167,7 +167,15 @@ bool doctor_views_agree(const struct observed_cluster *cluster);
  * node that has left that cluster, or NULL. */
 bool doctor_check_split(struct report *report, const struct observed_cluster *cluster,
                         const struct observed_node *foreign, const struct observed_node *recovered);
+/* The node's data differs from that of a leader that still serves. */
+bool doctor_rejects_leader(const struct observed_cluster *cluster,
+                           const struct observed_node *node);
+void doctor_report_rejection(struct report *report, const struct observed_node *node);
 bool doctor_is_witness(const struct observed_member *member);
+/* One voter with data, and a witness. */
+bool doctor_lacks_second_node(const struct observed_cluster *cluster);
+/* Reports the nodes that the witness refuses to elect; false if there are none. */
+bool doctor_check_refusals(struct report *report, const struct observed_cluster *cluster);
 void doctor_check_witness(struct report *report, const struct observed_cluster *cluster);
 void doctor_diagnose(struct report *report, const struct observed_cluster *cluster);
 

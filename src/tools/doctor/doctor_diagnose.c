@@ -274,6 +274,10 @@ static void check_member(struct report *report, const struct observed_cluster *c
     const char *name = member_label(member);
     char todo[2 * ADDRESS_MAX + 200];
     const char *at = member->http_addr[0] != '\0' ? member->http_addr : member->raft_addr;
+    if (node != NULL && doctor_rejects_leader(cluster, node)) {
+        doctor_report_rejection(report, node);
+        return;
+    }
     advise_recovery(cluster, member, todo, sizeof todo);
     if (check_links(report, cluster, member, node != NULL) && node != NULL)
         return;
@@ -437,7 +441,8 @@ static void check_leader(struct report *report, const struct observed_cluster *c
         passed(report, "leader", "%s leads in term %" PRIu64, node_label(leader), leader->term);
     for (uint32_t i = 0; leader != NULL && i < cluster->n_nodes; i++) {
         const struct observed_node *node = &cluster->nodes[i];
-        if (!doctor_in_cluster(cluster, node) || node == leader)
+        if (!doctor_in_cluster(cluster, node) || node == leader ||
+            doctor_rejects_leader(cluster, node))
             continue;
         if (strcmp(node->state, "leader") == 0)
             problem(report, node_label(node), "check the network between the nodes",
@@ -470,21 +475,29 @@ static struct votes count_votes(const struct observed_cluster *cluster, bool wit
     return count;
 }
 
-static void check_quorum(struct report *report, const struct observed_cluster *cluster)
+static void check_quorum(struct report *report, const struct observed_cluster *cluster,
+                         bool witness_refuses)
 {
     /* While members leave, a majority of the remaining voters is needed, too. */
     struct votes count = count_votes(cluster, true), staying = count_votes(cluster, false);
     if (staying.reachable < staying.all / 2 + 1)
         count = staying;
     unsigned voters = count.all, reachable = count.reachable, majority = voters / 2 + 1;
-    if (voters == 0 || is_bootstrapping(cluster))
+    if (voters == 0 || is_bootstrapping(cluster) || (witness_refuses && reachable >= majority))
         return;
+    char todo[ADDRESS_MAX + 100];
+    snprintf(todo, sizeof todo,
+             "add a second node: start it with an empty --data-dir and --join=%s",
+             join_address(cluster, NULL));
     if (reachable < majority)
         problem(report, "quorum",
                 "start more of them; if their disks are lost for good, see A LOST MAJORITY in "
                 "holdfast(1)",
                 "%u of %u voters are up, %u are needed: the cluster is unavailable", reachable,
                 voters, majority);
+    else if (doctor_lacks_second_node(cluster))
+        warning(report, "quorum", todo,
+                "one node and a witness: the data has one copy, and no member may fail");
     else if (voters == 1)
         warning(report, "quorum", "add two members",
                 "there is only one voter: if it fails, the cluster is unavailable, and its disk "
@@ -501,7 +514,7 @@ static void check_quorum(struct report *report, const struct observed_cluster *c
     else
         passed(report, "quorum", "%u of %u voters are up: %u may fail", reachable, voters,
                reachable - count.behind - majority);
-    if (voters > 1 && voters % 2 == 0)
+    if (voters > 1 && voters % 2 == 0 && !doctor_lacks_second_node(cluster))
         warning(report, "quorum", "add or remove one",
                 "the number of voters, %u, is even: it tolerates no more failures than %u", voters,
                 voters - 1);
@@ -525,7 +538,8 @@ static void format_measurement(const struct observed_node *node, const char *ala
                  ahead_s < 0 ? "behind" : "ahead of");
 }
 
-static void check_alarms(struct report *report, const struct observed_node *node)
+static void check_alarms(struct report *report, const struct observed_cluster *cluster,
+                         const struct observed_node *node)
 {
     static const struct {
         const char *alarm, *what, *todo;
@@ -548,7 +562,8 @@ static void check_alarms(struct report *report, const struct observed_node *node
         { "state_differs", "its data differs from the majority's: it serves no clients",
           "stop it, move its data directory aside, and start it with --join and --replace" },
         { "state_undecided", "the members hold different data and none has a majority",
-          "start all members, so that a majority can decide" },
+          "start all members, so that a majority can decide; if all are running, run holdfast "
+          "recover on the one whose data is right, which gives up the others' data" },
         { "auth_open",
           "the cluster has roles or tokens, but this node gives all clients full "
           "access",
@@ -562,6 +577,8 @@ static void check_alarms(struct report *report, const struct observed_node *node
         const char *what = "see holdfast-api(7)", *todo = "";
         if (strcmp(alarm, "no_space") == 0 && strstr(node->alarms, "quota") != NULL)
             continue; /* the quota raises both */
+        if (strcmp(alarm, "state_undecided") == 0 && doctor_rejects_leader(cluster, node))
+            continue; /* reported with the member */
         for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
             if (strcmp(alarm, known[i].alarm) == 0) {
                 what = known[i].what;
@@ -734,17 +751,19 @@ static void check_backup(struct report *report, const struct observed_cluster *c
 
 void doctor_diagnose(struct report *report, const struct observed_cluster *cluster)
 {
-    check_leader(report, cluster);
+    bool witness_refuses = doctor_check_refusals(report, cluster);
+    if (!witness_refuses)
+        check_leader(report, cluster);
     for (uint32_t i = 0; i < cluster->n_members; i++)
         check_member(report, cluster, &cluster->members[i]);
     check_non_members(report, cluster);
     check_cluster_ids(report, cluster);
-    check_quorum(report, cluster);
+    check_quorum(report, cluster, witness_refuses);
     doctor_check_witness(report, cluster);
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
         if (!cluster->nodes[i].responds)
             continue;
-        check_alarms(report, &cluster->nodes[i]);
+        check_alarms(report, cluster, &cluster->nodes[i]);
         check_events(report, &cluster->nodes[i]);
         doctor_check_space(report, &cluster->nodes[i], node_label(&cluster->nodes[i]));
     }

@@ -40,3 +40,24 @@ bool doctor_check_split(struct report *report, const struct observed_cluster *cl
             recovered != NULL ? "left it through holdfast recover for" : "is in", ours->cluster);
     return true;
 }
+
+bool doctor_rejects_leader(const struct observed_cluster *cluster, const struct observed_node *node)
+{
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        const struct observed_node *other = &cluster->nodes[i];
+        if (strcmp(other->state, "leader") == 0 && strstr(other->alarms, "state_undecided") != NULL)
+            return false;
+    }
+    return cluster->from_leader && strcmp(node->cluster, cluster->id) == 0 &&
+           strstr(node->alarms, "state_undecided") != NULL;
+}
+
+void doctor_report_rejection(struct report *report, const struct observed_node *node)
+{
+    problem(report, node->name,
+            "stop it and copy its data directory now; to keep its data, stop all members and run "
+            "holdfast recover on it; to keep the leader's, replace it with --join and --replace; "
+            "either way, the writes that only the other has are lost",
+            "alarm state_undecided: its data differs from the leader's: it may "
+            "have the only copy of acknowledged writes");
+}

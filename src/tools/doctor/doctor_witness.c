@@ -9,6 +9,24 @@ bool doctor_is_witness(const struct observed_member *member)
     return strcmp(member->role, "witness") == 0;
 }
 
+static unsigned count_role(const struct observed_cluster *cluster, const char *role)
+{
+    unsigned n = 0;
+    for (uint32_t i = 0; i < cluster->n_members; i++)
+        n += strcmp(cluster->members[i].role, role) == 0;
+    return n;
+}
+
+static unsigned count_copies(const struct observed_cluster *cluster)
+{
+    return count_role(cluster, "voter") + count_role(cluster, "leader");
+}
+
+bool doctor_lacks_second_node(const struct observed_cluster *cluster)
+{
+    return count_copies(cluster) == 1 && count_role(cluster, "witness") == 1;
+}
+
 static void check_copies(struct report *report, const struct observed_node *leader)
 {
     if (leader->fewer_copies_ms == 0 || leader->fewer_copies_ms == UINT64_MAX)
@@ -23,25 +41,33 @@ static void check_copies(struct report *report, const struct observed_node *lead
                 leader->fewer_copies_ms / 1000, leader->can_lead);
 }
 
-static void report_refusal(struct report *report, const struct observed_node *node)
+bool doctor_check_refusals(struct report *report, const struct observed_cluster *cluster)
 {
-    problem(
-        report, node->name,
-        "start or reconnect that node; only if its disk is lost for good, stop this one and run "
-        "holdfast "
-        "recover with its flags, which gives those writes up",
-        "waits for %s, which has writes that it lacks: the witness refuses it until it has them",
-        node->waits_for);
+    bool found = false;
+    for (uint32_t i = 0; i < cluster->n_nodes && !cluster->from_leader; i++) {
+        const struct observed_node *node = &cluster->nodes[i];
+        if (!node->responds || strcmp(node->cluster, cluster->id) != 0 ||
+            node->waits_for[0] == '\0')
+            continue;
+        char todo[sizeof node->waits_for + sizeof node->name + 200];
+        snprintf(todo, sizeof todo,
+                 "bring %s back; only if its data is lost or stays damaged, stop %s and run "
+                 "holdfast recover with its flags, which gives those writes up",
+                 node->waits_for, node->name);
+        problem(report, node->name, todo,
+                "waits for %s, which has writes that it lacks: the witness refuses it, so there is "
+                "no leader",
+                node->waits_for);
+        found = true;
+    }
+    return found;
 }
 
 void doctor_check_witness(struct report *report, const struct observed_cluster *cluster)
 {
-    unsigned witnesses = 0, copies = 0;
-    for (uint32_t i = 0; i < cluster->n_members; i++) {
-        const struct observed_member *member = &cluster->members[i];
-        witnesses += doctor_is_witness(member);
-        copies += strcmp(member->role, "voter") == 0 || strcmp(member->role, "leader") == 0;
-    }
+    unsigned witnesses = count_role(cluster, "witness"), copies = count_copies(cluster);
+    if (doctor_lacks_second_node(cluster))
+        return; /* reported with the quorum */
     if (witnesses > 1 && !cluster->from_leader)
         problem(report, "witness",
                 "on all but one, move the data directory aside and start without --witness",
@@ -55,7 +81,5 @@ void doctor_check_witness(struct report *report, const struct observed_cluster *
             continue;
         if (strcmp(node->state, "leader") == 0)
             check_copies(report, node);
-        else if (node->waits_for[0] != '\0' && !cluster->from_leader)
-            report_refusal(report, node);
     }
 }

@@ -92,7 +92,9 @@ class Processes(unittest.TestCase):
         for response in b.get("key", "?timeout=200ms"), b.put("key", b"x", "?timeout=200ms"):
             self.assertEqual((response.code(), response.outcome()), ("no_leader", "not_applied"))
             self.assertIn(f"waits for {a.name}", response.json()["error"]["message"])
-        self.assertIn(f"{b.name}: waits for {a.name}", doctor_problems(b))
+        findings = run("doctor", f"--endpoints={b.url}").stdout
+        self.assertRegex(findings, f"^problem +{b.name}: waits for {a.name}")
+        self.assertNotRegex(findings, "start a majority|one more failure")
         wait_for("the command line says so", lambda: f"waits for {a.name}" in
                  run("get", "key", f"--endpoints={witness.url},{b.url}", "--timeout=2s").stderr)
         b.stop()
@@ -100,6 +102,48 @@ class Processes(unittest.TestCase):
         b.start()
         a.start()
         self.assertEqual(self.db.get("key").value, b"new")
+
+    def test_a_node_waits_for_a_damaged_one(self):
+        a, b = self.leader, self.follower
+        b.stop()
+        last = a.status()["log_last_index"]
+        wait_for("the log is compacted", lambda: self.db.put("key", "new") and a.status()["log_first_index"] > last + 20, 60)
+        a.stop()
+        os.truncate(os.path.join(a.data, "state", "data.mdb"), 8192)
+        a.start()
+        wait_for("it runs", a.status)
+        b.start()
+        wait_for("it logs the refusal", lambda: f"waits_for={a.name}" in b.log())
+        self.assertRegex(doctor_problems(b), f"waits for {a.name}.*stop {b.name} and run holdfast recover")
+
+    def test_writes_that_the_others_have_lost_are_reported_and_recovered(self):
+        a, b, witness = self.leader, self.follower, self.cluster.witness
+        witness.stop()
+        shutil.copytree(witness.data, witness.data + ".copy")
+        witness.start()
+        b.stop()
+        for _ in range(7): # more than the other will write, and too few to compact the log
+            self.db.put("key", "only copy")
+        witness.kill()
+        term = a.status()["term"]
+        a.stop()
+        shutil.rmtree(witness.data)
+        os.rename(witness.data + ".copy", witness.data)
+        witness.start()
+        b.start()
+        while self.db.put("key", "other") and b.status()["term"] <= term:
+            b.kill()
+            b.start()
+        a.start()
+        wait_for("it stops serving", lambda: "state_undecided" in (a.status() or {}).get("alarms", ()))
+        self.assertIn("holdfast recover", a.get("key").json()["error"]["hint"])
+        wait_for("doctor names the loss", lambda: "only copy of acknowledged writes" in doctor_problems(b))
+        self.assertNotRegex(run("doctor", f"--endpoints={b.url}").stdout, "the network|start all members")
+        for node in self.cluster.nodes:
+            node.kill()
+        self.assertIn("may have accepted", run("recover", "--yes", *a.flags()).stdout)
+        with a.start().client() as db:
+            self.assertEqual(db.get("key").value, b"only copy")
 
     def test_an_old_copy_of_a_node_is_not_elected(self):
         a, b, witness = self.leader, self.follower, self.cluster.witness

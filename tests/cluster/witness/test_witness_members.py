@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """How a witness enters and leaves a cluster: first starts, replacements, lost disks and restores."""
 import os
+import re
 import shutil
 import unittest
 
@@ -23,6 +24,11 @@ class FirstStart(unittest.TestCase):
         self.assertEqual(status, 2)
         self.assertIn("cannot be a cluster by itself", errors)
         self.assertFalse(os.path.exists(cluster.witness.data))
+
+    def test_a_witness_has_no_priority(self):
+        cluster = Cluster(2, witness=True)
+        self.addCleanup(cluster.close)
+        self.assertIn("never leads", failed_start(*cluster.witness.flags(), "--leader-priority=50")[1])
 
     def test_two_witnesses_are_reported_and_the_advice_works(self):
         cluster = Cluster(2, witness=True)
@@ -105,6 +111,17 @@ class Changes(unittest.TestCase):
             self.assertIn("adds no safety", run("doctor", endpoints).stdout)
             wait_for("it is removed", lambda: run("member", "remove", "useless", endpoints).returncode == 0)
             self.assertEqual(cluster.witness.process.wait(60 * PATIENCE), 0)
+
+    def test_one_node_and_a_witness_get_one_warning_and_the_advice_works(self):
+        with Cluster(2, witness=True) as cluster:
+            leader, follower = wait_redundant(cluster)
+            endpoints = f"--endpoints={leader.url}"
+            self.assertIn("no member may fail", wait_for("it is removed", lambda: run("member", "remove", follower.name, endpoints).stdout))
+            follower.process.wait(60 * PATIENCE)
+            (warning,) = re.findall("warning +(?:quorum|copies|witness):.*", run("doctor", endpoints).stdout)
+            self.assertIn("add a second node", warning)
+            cluster.nodes.append(Joiner(cluster, "second").start(warning.split()[-1]))
+            wait_members(cluster, [leader.name, cluster.witness.name, "second"])
 
     def test_a_wiped_or_damaged_member_is_replaced_by_the_command_that_it_logs(self):
         with Cluster(2, witness=True) as cluster, cluster.client() as db:
