@@ -5,6 +5,7 @@ Follows docs/BACKUP_FORMAT.md, and needs only libxxhash."""
 import ctypes
 import struct
 import sys
+from typing import BinaryIO, Iterator
 
 META, REVISIONS, TRAILER = 0, 9, 255
 PUT, LEASE, PREVIOUS = 1, 2, 4
@@ -13,15 +14,15 @@ xxh3 = ctypes.CDLL("libxxhash.so.0").XXH3_64bits_withSeed
 xxh3.argtypes, xxh3.restype = (ctypes.c_char_p, ctypes.c_size_t, ctypes.c_uint64), ctypes.c_uint64
 
 
-def verify(file, piece, seed):
+def verify(file: BinaryIO, piece: bytes, seed: int) -> int:
     """Reads the checksum that follows a piece, and returns it."""
-    checksum = xxh3(piece, len(piece), seed)
+    checksum: int = xxh3(piece, len(piece), seed)
     if file.read(8) != struct.pack("<Q", checksum):
         raise ValueError(f"damaged or cut off before byte {file.tell()}")
     return checksum
 
 
-def rows(file):
+def rows(file: BinaryIO) -> Iterator[tuple[int, bytes, bytes]]:
     """Yields table, key and value."""
     header = file.read(24)
     seed = verify(file, header, 0)
@@ -36,11 +37,12 @@ def rows(file):
             return
         while at < size:
             key_size, value_size = struct.unpack_from("<HI", body, at)
-            yield table, *struct.unpack_from(f"{key_size}s{value_size}s", body, at + 6)
+            key, value = struct.unpack_from(f"{key_size}s{value_size}s", body, at + 6)
+            yield table, key, value
             at += 6 + key_size + value_size
 
 
-def contents(file):
+def contents(file: BinaryIO) -> dict[bytes, bytes]:
     """Replays the changes; returns the value of each live key."""
     meta, values = {}, {}
     for table, key, value in rows(file):

@@ -31,7 +31,8 @@ enum readonly_env { READONLY_LOG, READONLY_STATE };
 struct readonly;
 
 /* ERR_FOREIGN, with advice: the library, or the file, is of an LMDB version that this program does
- * not know.  Comes before any check for damage.  A file that cannot be read passes. */
+ * not know.  Comes before any check for damage.  A file that cannot be opened passes;
+ * a failed read is ERR_IO. */
 MUST_CHECK enum err lmdb_version_check_file(const char *file, char *message);
 MUST_CHECK enum err lmdb_version_check_directory(const char *path, char *message);
 

@@ -58,6 +58,8 @@ void election_tick(struct raft *r)
 {
     if (!election_due(r))
         return;
+    if (r->config.witness)
+        witness_save_if_due(r);
     if (!may_campaign(r)) {
         r->leader = 0;
         election_timer_reset(r, WAIT_FOR_NETWORK);
@@ -126,6 +128,8 @@ static void on_pre_vote(struct raft *r, const struct raft_msg *msg)
  * matter: the candidate may know a later configuration, and need this vote (thesis 4.1; B12). */
 void on_vote(struct raft *r, const struct raft_msg *msg)
 {
+    if (r->config.witness)
+        witness_on_vote(r, msg);
     if (msg->vote.pre) {
         on_pre_vote(r, msg);
         return;

@@ -120,8 +120,9 @@ struct raft {
         bool is_needed;
         raft_index marked; /* the highest mark sent */
         raft_index stored; /* by a majority without the witnesses */
-        raft_index round_index;
-        raft_msec round_since;
+        raft_index round_index, round_size;
+        raft_msec round_since, progress_at;
+        bool is_steady; /* in this round, `stored` has never paused for a timeout */
     } witness;
     raft_msec heartbeat_deadline;
     raft_id transfer_to; /* 0: no transfer under way */
@@ -279,6 +280,8 @@ void on_timeout_now(struct raft *r, const struct raft_msg *msg);
 /* ---- witness.c */
 void on_mark(struct raft *r, const struct raft_msg *msg);
 void witness_on_heartbeat(struct raft *r, const struct raft_msg *msg);
+void witness_save_if_due(struct raft *r);
+void witness_on_vote(struct raft *r, const struct raft_msg *msg);
 void witness_advance(struct raft *r);                  /* after each step of a leader */
 void witness_send_mark(struct raft *r, uint32_t slot); /* the last one, again */
 /* Entries are committed by marks, without this voter. */

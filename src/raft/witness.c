@@ -38,7 +38,20 @@ void on_mark(struct raft *r, const struct raft_msg *msg)
 void witness_on_heartbeat(struct raft *r, const struct raft_msg *msg)
 {
     raise_mark(r, (struct raft_position){ msg->heartbeat.commit, msg->heartbeat.commit_term });
+    witness_save_if_due(r);
+}
+
+void witness_save_if_due(struct raft *r)
+{
     if (r->now >= r->mark_due && raft_is_before(r->saved_mark, r->mark))
+        save_mark(r);
+}
+
+/* Rule 5.  A restart must not undo a refusal. */
+void witness_on_vote(struct raft *r, const struct raft_msg *msg)
+{
+    struct raft_position candidate = { msg->vote.last, msg->vote.last_term };
+    if (raft_is_before(candidate, r->mark) && !raft_is_before(candidate, r->saved_mark))
         save_mark(r);
 }
 
@@ -62,19 +75,28 @@ static raft_index stored_with(const struct raft *r, raft_index witnessed)
 
 /* Rule 4.  A round ends when the voters with data have stored all that a mark could have committed
  * at its start.  While commits wait for them, any progress is enough; to catch up, they must finish
- * a round in time (thesis 4.2.1). */
+ * a round in time (thesis 4.2.1).  If they make steady progress but the rounds do not shrink, only
+ * waiting for them restores the copies. */
 static void check_need(struct raft *r, raft_index stored, raft_index markable)
 {
     struct witness_use *use = &r->witness;
     uint64_t present[RAFT_MEMBERS_MAX];
     for (uint32_t i = 0; i < r->members.n; i++)
         present[i] = !slot_is_witness(r, i) && is_present(r, i);
-    bool is_late = r->now >= use->round_since + raft_commit_timeout(r) + r->latency.pause_ms;
+    raft_msec timeout = raft_commit_timeout(r) + r->latency.pause_ms;
+    bool is_late = r->now >= use->round_since + timeout;
+    use->is_steady = use->is_steady && r->now < use->progress_at + timeout;
+    if (stored > use->stored)
+        use->progress_at = r->now;
     bool progresses = stored > use->stored && !use->is_needed && read_knows_commit(r);
     if (stored >= use->round_index || progresses) {
+        if (use->is_steady && markable - stored >= use->round_size)
+            use->is_needed = false;
         use->is_needed = use->is_needed && is_late;
+        use->is_steady = true;
+        use->round_size = markable - stored;
         use->round_index = markable;
-        use->round_since = r->now;
+        use->round_since = use->progress_at = r->now;
     } else if (is_late) {
         use->is_needed = true;
     }

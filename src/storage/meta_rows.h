@@ -2,6 +2,7 @@
 #ifndef STORAGE_META_ROWS_H
 #define STORAGE_META_ROWS_H
 
+#include <holdfast/mark_row.h>
 #include <holdfast/storage.h>
 
 /* The first word identifies our files; the number is the format version. */

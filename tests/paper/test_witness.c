@@ -195,6 +195,48 @@ START_TEST(rule_4_marks_stop_when_the_node_has_caught_up)
 }
 END_TEST
 
+/* In each period, server 2 stores ten entries and the leader `added` more. */
+START_TEST(rule_4_marks_stop_for_a_steady_node_that_does_not_catch_up)
+{
+    const struct {
+        uint32_t period_ms, added;
+        bool marks;
+    } cases[] = { { TIMEOUT_MS / 2, 10, false },
+                  { TIMEOUT_MS / 2, 8, true },
+                  { TIMEOUT_MS, 10, true } };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        lead_with_marks();
+        store(100);
+        fixture_tick(&f, TIMEOUT_MS);
+        for (raft_index match = 10; match <= 200; match += 10) {
+            fixture_tick(&f, cases[i].period_ms);
+            fixture_accept(&f, 2, match);
+            store(cases[i].added);
+        }
+        ck_assert_msg((mark_to(3) != 0) == cases[i].marks, "case %zu", i);
+        fixture_fini(&f);
+    }
+}
+END_TEST
+
+START_TEST(rule_5_without_a_leader_it_stores_its_mark_when_due_or_when_it_refuses)
+{
+    start_witness((struct raft_position){ 0 });
+    fixture_heartbeat(&f, 2, 2, 1, 2, 1);
+    fixture_heartbeat(&f, 2, 2, 6, 2, 2);
+    fixture_tick(&f, RAFT_MARK_SAVE_MS);
+    ck_assert(f.u.what & RAFT_SAVE_MARK);
+    fixture_heartbeat(&f, 2, 2, 9, 2, 3);
+    fixture_tick(&f, TIMEOUT_MS);
+    ck_assert_uint_eq(f.u.ticket, 0);
+    fixture_pre_vote(&f, 3, 3, 9, 2);
+    ck_assert_uint_eq(f.u.ticket, 0);
+    fixture_pre_vote(&f, 3, 3, 8, 2);
+    ck_assert(f.u.what & RAFT_SAVE_MARK);
+    fixture_fini(&f);
+}
+END_TEST
+
 START_TEST(rule_5_it_refuses_an_old_copy_and_writes_once_a_minute)
 {
     uint32_t writes = 0;
@@ -259,6 +301,8 @@ int main(void)
         rule_4_nothing_is_marked_while_the_other_node_makes_progress,
         rule_4_a_node_that_answers_but_stores_nothing_is_bypassed,
         rule_4_marks_stop_when_the_node_has_caught_up,
+        rule_4_marks_stop_for_a_steady_node_that_does_not_catch_up,
+        rule_5_without_a_leader_it_stores_its_mark_when_due_or_when_it_refuses,
         rule_5_it_refuses_an_old_copy_and_writes_once_a_minute,
         a_lost_mark_is_repeated,
         a_witness_never_campaigns_and_takes_no_data,

@@ -8,6 +8,8 @@
 #include "tests/support/hostile_peer.h"
 #include "tests/support/memory_faults.h"
 
+#include <holdfast/mark_row.h>
+
 enum { W = 2, SETTLE_MS = 5000 };
 
 static struct cluster *cluster;
@@ -199,7 +201,9 @@ START_TEST(an_old_copy_of_a_witness_is_refused_even_if_a_heartbeat_comes_first)
     ck_assert_int_eq(put(a), OK);
     restart(b);
     cluster_run(cluster, SETTLE_MS);
-    log_writer_save_row(cluster_node(cluster, W), "mark", "1 1");
+    struct meta_put row;
+    meta_of_mark((struct raft_position){ 1, 1 }, &row);
+    log_writer_save_row(cluster_node(cluster, W), row.key, row.text);
     cluster_run(cluster, 100);
     restart(W);
     struct node_status leader = status_of(a);

@@ -4,11 +4,13 @@
 
 #include "../membership/configs.h"
 #include "../peers.h"
+#include "entry_timestamp.h"
 #include "follower_pacing.h"
 #include "log_writer.h"
 #include "outbox.h"
 
-#include "entry_timestamp.h"
+#include <holdfast/mark_row.h>
+
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -17,16 +19,12 @@ struct core {
     bool stepping;
 };
 
-static const char MARK_ROW[] = "mark";
-
 static struct raft_position load_mark(const struct node *node)
 {
     struct raft_position mark = { 0 };
     char text[META_TEXT_MAX];
-    enum err err = node->log->ops->meta_get(node->log, MARK_ROW, text);
-    if (err != ERR_NOT_FOUND &&
-        (err != OK || sscanf(text, "%" SCNu64 " %" SCNu64, &mark.index, &mark.term) != 2))
-        panic(EXIT_STATUS_CORRUPT, "the witness's mark cannot be read; " DAMAGE_ADVICE);
+    if (node->log->ops->meta_get(node->log, META_MARK, text) != OK || !meta_parse_mark(text, &mark))
+        panic(EXIT_STATUS_CORRUPT, "the witness's mark is damaged; " DAMAGE_ADVICE);
     return mark;
 }
 
@@ -120,20 +118,14 @@ static void add_entries(struct node *node, struct log_job *job, const struct sou
     }
 }
 
-static void add_row(struct log_job *job, const char *key, struct raft_position position)
-{
-    snprintf(job->meta[0].key, META_KEY_MAX, "%s", key);
-    snprintf(job->meta[0].text, META_TEXT_MAX, "%" PRIu64 " %" PRIu64, position.index,
-             position.term);
-}
-
 /* A snapshot replaces the log up to `base`.  The row makes a restart finish the installation. */
 static void add_base(struct node *node, struct log_job *job, const struct source *source)
 {
     const struct raft_update *u = &node->core->update;
     job->base = u->save.base;
     job->base_term = u->save.base_term;
-    add_row(job, "install", (struct raft_position){ u->save.base, u->save.base_term });
+    snprintf(job->meta[0].key, META_KEY_MAX, "install");
+    snprintf(job->meta[0].text, META_TEXT_MAX, "%" PRIu64 " %" PRIu64, job->base, job->base_term);
     if (!u->save.keep)
         job->first = u->save.base + 1;
     if (source->configuration != NULL)
@@ -158,7 +150,7 @@ static struct log_job *prepare_write(struct node *node, const struct source *sou
     if (base)
         add_base(node, job, source);
     if (u->what & RAFT_SAVE_MARK)
-        add_row(job, MARK_ROW, raft_last_position(node->raft));
+        meta_of_mark(raft_last_position(node->raft), &job->meta[0]);
     log_writer_accept(node, job);
     return job;
 }

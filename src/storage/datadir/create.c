@@ -45,8 +45,11 @@ static void write_log(struct lmdb_txn *txn, const struct creation *creation)
     put_rows(txn, meta, rows, IDENTITY_ROWS + VOTE_ROWS);
     if (creation->info.index > 0)
         put_rows(txn, meta, base, BASE_ROWS);
-    if (creation->identity->witness)
-        lmdb_txn_put_meta(txn, meta, &(struct meta_put){ .key = META_WITNESS, .text = "yes" });
+    if (creation->identity->witness) {
+        meta_put_text(&rows[0], META_WITNESS, "yes");
+        meta_of_mark((struct raft_position){ 0 }, &rows[1]);
+        put_rows(txn, meta, rows, 2);
+    }
     if (creation->adopt != NULL) {
         struct meta_put origin;
         char text[META_TEXT_MAX];

@@ -136,8 +136,9 @@ static enum err check_contents(const char *path, const struct contents *found, c
 
 static enum err read_contents(const char *path, struct contents *found, char *message)
 {
-    if (lmdb_version_check_directory(path, message) != OK)
-        return ERR_FOREIGN;
+    enum err err = lmdb_version_check_directory(path, message);
+    if (err != OK)
+        return err;
     int code = list_contents(path, found);
     return code == 0 ? check_contents(path, found, message)
                      : storage_fail_code(message, code, "read", path);

@@ -53,8 +53,9 @@ enum err directory_scan(const char *path, struct directory_scan *out, char *mess
     struct disk_size disk = files_disk_at(path);
     struct dirent *entry;
     memset(out, 0, sizeof *out);
-    if (lmdb_version_check_directory(path, message) != OK)
-        return ERR_FOREIGN;
+    enum err err = lmdb_version_check_directory(path, message);
+    if (err != OK)
+        return err;
     DIR *dir = opendir(path);
     if (dir == NULL) {
         int code = errno;

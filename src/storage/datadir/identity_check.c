@@ -83,15 +83,16 @@ enum err data_directory_identity(const char *path, struct identity *out, char *m
 {
     struct meta_put rows[ALL_ROWS];
     memset(out, 0, sizeof *out);
-    if (lmdb_version_check_directory(path, message) != OK)
-        return ERR_FOREIGN;
+    enum err err = lmdb_version_check_directory(path, message);
+    if (err != OK)
+        return err;
     if (is_absent(path, "log/data.mdb") && files_has_environment(path, "state") &&
         is_absent(path, CREATING_DIRECTORY))
         return storage_fail(message, ERR_CORRUPT, "%.300s/log/data.mdb is missing; " DAMAGE_ADVICE,
                             path);
     if (!files_has_environment(path, "log"))
         return ERR_NOT_FOUND;
-    enum err err = read_identity(path, rows, message);
+    err = read_identity(path, rows, message);
     if (err != OK)
         return err;
     if (!text_read_id(slice_text(rows[CLUSTER].text), &out->cluster) ||

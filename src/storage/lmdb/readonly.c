@@ -81,15 +81,16 @@ enum err readonly_open(const char *path, enum readonly_env which, struct readonl
                        char *message)
 {
     *out = NULL;
-    if (lmdb_version_check_directory(path, message) != OK)
-        return ERR_FOREIGN;
+    enum err err = lmdb_version_check_directory(path, message);
+    if (err != OK)
+        return err;
     struct readonly *readonly = memory_new(sizeof *readonly);
     readonly->which = which;
     int size = snprintf(readonly->path, sizeof readonly->path, "%s/%s", path,
                         which == READONLY_LOG ? "log" : "state");
-    enum err err = size < (int)sizeof readonly->path
-                       ? open_env(readonly, message)
-                       : storage_fail_code(message, ENAMETOOLONG, "read", path);
+    err = size < (int)sizeof readonly->path
+              ? open_env(readonly, message)
+              : storage_fail_code(message, ENAMETOOLONG, "read", path);
     if (err == OK)
         err = check_format(readonly, message);
     if (err != OK) {

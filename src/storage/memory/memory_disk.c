@@ -261,6 +261,10 @@ struct memory_disk *memory_disk_new(const struct identity *identity)
     meta_of_vote(0, 0, rows + IDENTITY_ROWS);
     for (unsigned i = 0; i < IDENTITY_ROWS + VOTE_ROWS; i++)
         memory_meta_put(disk, &rows[i]);
+    if (identity->witness) {
+        meta_of_mark((struct raft_position){ 0 }, rows);
+        memory_meta_put(disk, rows);
+    }
     memory_adopt_state(disk);
     return disk;
 }

@@ -6,6 +6,7 @@
 
 #include <holdfast/readonly.h>
 
+#include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
 
@@ -37,9 +38,14 @@ enum err lmdb_version_check_file(const char *file, char *message)
                             "nothing; run it with a release of LMDB 0.9 (Debian: liblmdb0)",
                             storage_version());
     int fd = open(file, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    bool is_foreign = fd >= 0 && is_of_another_version(fd);
-    if (fd >= 0)
-        close(fd);
+    if (fd < 0)
+        return OK;
+    errno = 0;
+    bool is_foreign = is_of_another_version(fd);
+    bool has_failed = errno == EIO;
+    close(fd);
+    if (has_failed)
+        return storage_fail_code(message, EIO, "read", file);
     if (!is_foreign)
         return OK;
     return storage_fail(message, ERR_FOREIGN,

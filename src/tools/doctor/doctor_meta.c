@@ -2,6 +2,8 @@
  * earlier faults, free space, and processes that hold read transactions. */
 #include "doctor.h"
 
+#include <holdfast/mark_row.h>
+
 #include <inttypes.h>
 #include <poll.h>
 #include <string.h>
@@ -53,18 +55,18 @@ static void check_identity(struct directory_check *check)
 
 static void check_mark(struct directory_check *check)
 {
-    char mark[META_TEXT_MAX];
-    uint64_t index = 0, term = 0;
+    char text[META_TEXT_MAX];
+    struct raft_position mark;
     if (!check->is_witness || check->log == NULL)
         return;
-    get_text(check->log, "mark", mark);
-    if (mark[0] != '\0' && sscanf(mark, "%" SCNu64 " %" SCNu64, &index, &term) != 2)
-        problem(check->report, "witness", doctor_advice(check), "its mark cannot be read");
+    get_text(check->log, META_MARK, text);
+    if (!meta_parse_mark(text, &mark))
+        problem(check->report, "witness", doctor_advice(check), "its mark is damaged");
     else
         passed(check->report, "witness",
                "it has no data, and votes only for a log that reaches entry %" PRIu64
                " of term %" PRIu64,
-               index, term);
+               mark.index, mark.term);
 }
 
 /* ---- recorded faults */

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """How a witness enters and leaves a cluster: first starts, replacements, lost disks and restores."""
 import os
+import pathlib
 import re
 import shutil
 import unittest
@@ -151,6 +152,20 @@ class Changes(unittest.TestCase):
             shutil.rmtree(witness.data)
             os.rename(witness.data + ".copy", witness.data)
             self.follow_advice(cluster, witness.start())
+
+    def test_a_witness_with_a_damaged_mark_does_not_vote(self):
+        with Cluster(2, witness=True) as cluster:
+            wait_redundant(cluster)
+            witness = cluster.witness
+            for part in rb"mar(k)\d", rb"mark(\d)", rb"mark\d+ (\d)":
+                witness.stop()
+                log = pathlib.Path(witness.data, "log/data.mdb")
+                content = bytearray(log.read_bytes())
+                for found in re.finditer(part, bytes(content)):
+                    content[found.start(1)] ^= 1
+                log.write_bytes(content)
+                self.assertIn("its mark is damaged", run("doctor", f"--data-dir={witness.data}").stdout)
+                self.follow_advice(cluster, witness.start())
 
     def test_a_member_changes_its_kind_only_by_replacement(self):
         with Cluster(2, witness=True) as cluster:
