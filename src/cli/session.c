@@ -57,7 +57,7 @@ const char *client_command_meant(const char *word, const char *next)
         { "roles", "role list" },
         { "tokens", "token list" },
         { "login", "whoami" },
-        { "user", "token create NAME --role=ROLE" },
+        { "user", "token create NAME --role=ROLE; to change a user, use the console or etcdctl" },
         { "auth", "token, and role; the nodes require tokens with --auth" },
         { "snapshot", "backup FILE, restore FILE, or doctor --backup=FILE" },
         { "dump", "export" },

@@ -73,10 +73,17 @@ int client_usage(struct session *session, const struct client_flags *flags, int 
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
     if (!client_range(flags, argc, argv, &range))
         return COMMAND_USAGE;
+    /* The long timeout is for counting, not for finding a cluster. */
+    range.keys_only = true;
+    range.limit = 1;
+    struct holdfast_result *result = holdfast_list(session->db, &range, &session->call);
+    if (client_status_of(result) == COMMAND_NO_CLUSTER)
+        return client_fail(session, flags, result);
+    holdfast_result_free(result);
     struct holdfast_call call = session->call;
     if (call.timeout_ms == 0)
         call.timeout_ms = USAGE_TIMEOUT_MS;
-    struct holdfast_result *result = holdfast_usage(session->db, range.prefix, range.start, &call);
+    result = holdfast_usage(session->db, range.prefix, range.start, &call);
     if (result->error == HOLDFAST_BAD_REQUEST) { /* the node may have a lower --max-timeout */
         holdfast_result_free(result);
         result = holdfast_usage(session->db, range.prefix, range.start, &session->call);

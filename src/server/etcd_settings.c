@@ -16,7 +16,8 @@ static const struct {
     const char *names, *advice;
 } settings[] = {
     { "name", "use --id" },
-    { "data-dir", "use --data-dir with a new directory; holdfast etcd-import copies etcd's data" },
+    { "data-dir",
+      "use --data-dir, but not with etcd's directory; holdfast etcd-import copies etcd's data" },
     { "config-file", "use --config, a file of name = value lines" },
     { "listen-client-urls listen-client-http-urls", "use --http-listen=HOST:PORT,..." },
     { "advertise-client-urls", "use --http-addr=HOST:PORT" },

@@ -46,6 +46,10 @@ static enum err check_kind(struct backup_file *backup)
     static const char export_start[] = "{\"key";
     unsigned char head[MAGIC_AT + MAGIC_SIZE] = { 0 };
     struct stat status;
+    if (strcmp(backup->path, "-") == 0 ||
+        (stat(backup->path, &status) == 0 && S_ISFIFO(status.st_mode)))
+        return fail(backup, ERR_IO,
+                    "a pipe is not a regular file; save the backup to a file first");
     int fd = open(backup->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (fd < 0)
         return fail(backup, ERR_IO, "cannot read %s: %s; give the path of a backup", backup->path,

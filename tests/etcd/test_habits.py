@@ -70,6 +70,8 @@ class Client(unittest.TestCase):
                 "lease keep-alive 1": "lease keepalive", "role get r": "role show", "get a --prefix": "holdfast list",
                 "get a --from-key": "list --start", "get a --user=u:p": "--token-file", "watch a --rev=1": "--from-revision?",
                 "watch a --prev-kv": "--previous?", "list --prefix --keys-only": "--prefix=PREFIX",
+                "list --prefix -count": "--prefix=PREFIX", "list --order=ASCEND": "ascending", "user passwd u": "the console",
+                "export --backup=-": "to a file first",
                 "member add n --peer-urls=u": "member add HOST:RAFTPORT", "defrag --cluster": "all members",
                 "member replace a b --learner": "member add", "token delete t --role=r": "token create"}.items():
             with self.subTest(line):

@@ -3,6 +3,7 @@
 
 const hex = byte => byte.charCodeAt(0).toString(16).padStart(2, "0");
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+const lenient = new TextDecoder("utf-8", { ignoreBOM: true }); // an exception for each byte of a key is slow
 
 export function fromArray(array) {
   let bytes = "";
@@ -40,9 +41,10 @@ const escaped = bytes => Array.from(bytes, byte => `\\x${hex(byte)}`).join("");
 const SEQUENCE = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[^ -~]/g;
 
 export const display = key => key.replace(/\\(?=x[0-9a-f]{2})/gi, escaped).replace(SEQUENCE, bytes => {
-  const text = toText(bytes);
-  return text === null || /[\p{C}\p{Z}]/u.test(text) ? escaped(bytes) : text;
+  const text = bytes.length > 1 && lenient.decode(toArray(bytes));
+  return !text || /[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}\ufffd]/u.test(text) ? escaped(bytes) : text;
 });
+export const displayName = name => display(fromText(name)).replace(/^ | $| (?= )/g, escaped);
 
 const byteOf = (_, digits) => String.fromCharCode(parseInt(digits, 16));
 export const parseKey = text => fromText(text).replace(/\\x([0-9a-f]{2})/gi, byteOf);
@@ -51,6 +53,12 @@ export const parseKey = text => fromText(text).replace(/\\x([0-9a-f]{2})/gi, byt
 
 export const encode = bytes => String(bytes).replace(/[^\w.~/-]/g, byte => `%${hex(byte)}`);
 const decode = text => fromText(text).replace(/%([0-9a-f]{2})/gi, byteOf);
+
+// The path of a token or a role.  A browser would resolve "." and "..", even if they are encoded.
+export function authPath(kind, name) {
+  if (name === "." || name === "..") throw new Error(`A browser cannot address this name. To delete it, run: holdfast ${kind} delete ${name}`);
+  return `auth/${kind}s/${encodeURIComponent(name)}`;
+}
 
 // Leaves out null, undefined and false.
 export function toQuery(parameters) {
@@ -65,7 +73,7 @@ export const parseQuery = query => Object.fromEntries(
 // ---- ranges: from `start` up to `end`, excluded; an end of null is no bound
 
 export function prefixRange(prefix) {
-  const kept = prefix.replace(/\xff+$/, "");
+  const kept = prefix.replace(/(?<!\xff)\xff+$/, "");
   const next = String.fromCharCode(kept.charCodeAt(kept.length - 1) + 1);
   return { start: prefix, end: kept === "" ? null : kept.slice(0, -1) + next };
 }

@@ -79,9 +79,11 @@ export const badge = (kind, ...children) => h(`span.badge.${kind}`, {}, children
 export const unseen = text => h("span.unseen", {}, text);
 export const failureNote = failure => h("p.note.faint", { role: "alert" }, failure.message);
 
-// Links to the folders of a prefix.  A folder without a name, as in "/config", is shown as its slash.
+const FOLDER_LINKS_MAX = 32;
+
+// Links to the last folders of a prefix.  A folder without a name, as in "/config", is shown as its slash.
 export const folderPath = (view, top, prefix) => [h("a", { href: address(view) }, top),
-  Array.from(prefix.matchAll(/([^/]*)\//g), ({ 1: name, index }) =>
+  Array.from(folderOf(prefix).matchAll(/([^/]*)\//g)).slice(-FOLDER_LINKS_MAX).map(({ 1: name, index }) =>
     [icon("chevron"), h("a", { href: address(view, { prefix: prefix.slice(0, index + name.length + 1) }) }, display(name) || "/")])];
 
 export const empty = (symbol, title, ...text) =>

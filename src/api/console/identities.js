@@ -1,12 +1,13 @@
 // The view of tokens, users and roles.  Only etcd's API sets passwords and changes an identity's roles.
 import { mayAdminister } from "./access.js";
 import { callEtcd, get, live, post, send } from "./api.js";
+import { authPath, displayName } from "./bytes.js";
 import { $, ask, badge, button, empty, failureNote, h, render, table, time, toast } from "./dom.js";
 import { checkboxes, field, openForm } from "./form.js";
 import { editRole, roleTable } from "./roles.js";
 
 const roleChoices = (roles, held = []) =>
-  checkboxes("Roles", "roles", [...roles.map(({ name }) => [name, name]), ["root", "root"]], name => held.includes(name));
+  checkboxes("Roles", "roles", [...roles.map(({ name }) => [name, displayName(name)]), ["root", "root"]], name => held.includes(name));
 const passwordField = (label, required) => field(label, "password", { type: "password", autocomplete: "new-password", required });
 
 const newToken = (roles, reload) => openForm("New token", [
@@ -23,7 +24,7 @@ const newToken = (roles, reload) => openForm("New token", [
 function editIdentity(identity, roles, reload) {
   const held = new Set(identity?.roles);
   let name = identity?.name;
-  openForm(identity ? `Edit ${name}` : "New user", [
+  openForm(identity ? `Edit ${displayName(name)}` : "New user", [
     field("Name", "name", { required: true, autocomplete: "username", value: name, readonly: Boolean(identity) }),
     identity ? identity.password && passwordField("New password (optional; signs the user out)", false) : passwordField("Password", true),
     roleChoices(roles, identity?.roles),
@@ -44,15 +45,15 @@ function editIdentity(identity, roles, reload) {
 }
 
 async function remove({ name }, reload) {
-  if (!await ask(`Delete ${name}?`, "Its clients lose their access at once. This cannot be undone.", { yes: "Delete", danger: true })) return;
-  await send("DELETE", `auth/tokens/${encodeURIComponent(name)}`);
+  if (!await ask(`Delete ${displayName(name)}?`, "Its clients lose their access at once. This cannot be undone.", { yes: "Delete", danger: true })) return;
+  await send("DELETE", authPath("token", name));
   toast(`${name} was deleted.`);
   reload();
 }
 
-const identityRow = (identity, roles, reload) => h("tr", { "data-id": identity.name }, h("th", { scope: "row" }, identity.name),
+const identityRow = (identity, roles, reload) => h("tr", { "data-id": identity.name }, h("th", { scope: "row" }, displayName(identity.name)),
   h("td", { "data-label": "Signs in with" }, identity.password ? "password" : identity.certificate ? "certificate" : "token"),
-  h("td", { "data-label": "Roles" }, h("div.links", {}, identity.roles.map(role => badge("accent", role)), identity.roles.length === 0 && "–")),
+  h("td", { "data-label": "Roles" }, h("div.links", {}, identity.roles.map(role => badge("accent", displayName(role))), identity.roles.length === 0 && "–")),
   h("td", { "data-label": "Expires" }, identity.expires ? time(identity.expires) : "never"),
   h("td.actions", {}, button("", "Edit", () => editIdentity(identity, roles, reload), identity.name),
     button(".danger", "Delete", () => remove(identity, reload), identity.name)));

@@ -1,13 +1,12 @@
 // The table of roles, and the dialog that edits one.
 import { ACCESS_NAMES, parsePermission } from "./access.js";
 import { absent, get, send } from "./api.js";
-import { display, parseKey } from "./bytes.js";
+import { authPath, display, displayName, parseKey } from "./bytes.js";
 import { ask, badge, button, counted, h, icon, table, toast } from "./dom.js";
 import { checkboxes, field, openForm, select } from "./form.js";
 
 const SCOPES = [["prefix", "Prefix"], ["key", "Key"], ["start", "Range"]];
 const AREAS = [["members", "members"], ["backup", "backups"], ["auth", "roles, tokens and users"], ["operate", "operations"]];
-const pathOf = name => `auth/roles/${encodeURIComponent(name)}`;
 const onKeys = role => role.permissions.filter(permission => permission.access).map(parsePermission);
 const areasOf = role => role.permissions.flatMap(permission => permission.admin ?? []);
 
@@ -35,12 +34,12 @@ export function editRole(role, reload) {
     add.before(permissionFields(parsePermission({ prefix: "", access: "read" })));
     add.previousSibling.querySelector("input").focus();
   });
-  openForm(role ? `Edit ${role.name}` : "New role", [
+  openForm(role ? `Edit ${displayName(role.name)}` : "New role", [
     !role && field("Name", "name", { required: true }),
     h("fieldset", {}, h("legend", {}, "Keys ", h("span.faint", {}, "(an empty prefix means all keys)")), role && onKeys(role).map(permissionFields), add),
     checkboxes("May administer", "admin", AREAS, area => areas.includes(area) || areas.includes("all")),
   ], async data => {
-    const path = pathOf(role?.name ?? data.get("name"));
+    const path = authPath("role", role?.name ?? data.get("name"));
     if (JSON.stringify((await get(path).catch(absent))?.permissions) !== JSON.stringify(role?.permissions))
       throw new Error(role ? "The role was changed meanwhile. Cancel, and edit the new version." : "This role exists already: edit it instead.");
     await send("PUT", path, {}, { body: JSON.stringify({ permissions: readPermissions(data) }) });
@@ -50,15 +49,15 @@ export function editRole(role, reload) {
 }
 
 async function remove({ name }, holders, reload) {
-  if (!await ask(`Delete the role ${name}?`, `It has ${counted(holders, "holder")}. Its permissions end at once.`, { yes: "Delete", danger: true })) return;
-  await send("DELETE", pathOf(name));
+  if (!await ask(`Delete the role ${displayName(name)}?`, `It has ${counted(holders, "holder")}. Its permissions end at once.`, { yes: "Delete", danger: true })) return;
+  await send("DELETE", authPath("role", name));
   toast("The role was deleted.");
   reload();
 }
 
 export function roleTable(roles, identities, reload) {
   const holders = name => identities.filter(identity => identity.roles.includes(name)).length;
-  const row = (name, permissions, ...actions) => h("tr", { "data-id": name }, h("th", { scope: "row" }, name),
+  const row = (name, permissions, ...actions) => h("tr", { "data-id": name }, h("th", { scope: "row" }, displayName(name)),
     h("td", { "data-label": "Permissions" }, h("div.links", {}, permissions)), h("td", { "data-label": "Holders" }, holders(name)), h("td.actions", {}, actions));
   return table(["Role", "Permissions", "Holders", "Actions.actions"], [
     row("root", h("span.faint", {}, "everything; built in")),

@@ -105,7 +105,6 @@ static const char *translate(const char *name, size_t size)
         { "count-only", "count" },
         { "from-key", "start" },
         { "hex", "percent" },
-        { "order", "reverse" },
         { "prev-kv", "previous" },
     };
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
@@ -129,6 +128,7 @@ static const char *advice_for(const char *command, const char *name)
         { "status defrag", "cluster", "leave it out: all members are included" },
         { "health", "cluster", "for each member's health, use: holdfast member list" },
         { "compact", "physical", "to shrink the files afterwards, use: holdfast defrag" },
+        { "list", "order", "keys are in ascending order, or descending with --reverse" },
         { "restore", "bump-revision mark-compacted", "leave it out: the revision always jumps" },
         { NULL, "user password",
           "clients give a token with --token-file; to get one for a password, see "
@@ -207,6 +207,13 @@ static bool is_argument(const char *word)
     return word[0] != '-' || word[1] == '\0' || (*digit >= '0' && *digit <= '9');
 }
 
+static bool is_flag(const struct flag *flags, unsigned groups, const char *word)
+{
+    const char *value;
+    return !is_argument(word) &&
+           (word[1] == '-' || flags_find(flags, groups, word, &value) != NULL);
+}
+
 static bool asks_for_help(const char *word)
 {
     return strcmp(word, "-h") == 0 || strcmp(word + strspn(word, "-"), "help") == 0;
@@ -232,7 +239,7 @@ enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, 
         if (value == NULL && flag->argument == NULL)
             value = "true";
         /* etcdctl's --prefix takes no value, so the next flag must not become one. */
-        if (value == NULL && ++i < *argc && strncmp(argv[i], "--", 2) != 0)
+        if (value == NULL && ++i < *argc && !is_flag(flags, groups, argv[i]))
             value = argv[i];
         if (value == NULL) {
             snprintf(why, WHY_MAX, "--%s needs a value, as in --%s=%s", flag->name, flag->name,

@@ -127,6 +127,9 @@ int client_export(struct session *session, const struct client_flags *flags, int
                      ? export_backup(flags, slice_of(prefix.data, prefix.size), &writer)
                      : export_cluster(session, flags, prefix, &writer);
     progress_line_clear();
+    if (status == COMMAND_OK && writer.count == 0 && argc > 0)
+        fputs("holdfast: no key has this prefix; to write a file, run: holdfast export > FILE\n",
+              stderr);
     export_writer_fini(&writer);
     return status;
 }

@@ -45,10 +45,10 @@ LOST_KEYS = r"""
 return import("./ui/bytes.js").then(({ display, parseKey, parseQuery, toQuery }) => {
     let state = 1;
     const parts = ["\\", "x", "41", "\\x41", "%41", "&", "=", "+", " ", "#", "\0", "\n", "\xff", "\xc3", "\xbc", "\xef\xbb\xbf",
-                   "\xe2\x80\xae", "\xf0\x9f\x98\x80", "\xed\xa0\x80"];
+                   "\xe2\x80\xae", "\xf0\x9f\x98\x80", "\xed\xa0\x80", "\xcd\x8f", "\xe3\x85\xa4", "\xef\xbf\xbd"];
     const part = () => parts[(state = state * 48271 % 2147483647) % parts.length];
     return Array.from({ length: 2000 }, () => part() + part() + part() + part()).filter(key =>
-        parseKey(display(key)) !== key || /\p{C}/u.test(display(key)) || parseQuery(toQuery({ key }).slice(1)).key !== key);
+        parseKey(display(key)) !== key || /[\p{C}\p{DI}]/u.test(display(key)) || parseQuery(toQuery({ key }).slice(1)).key !== key);
 });
 """
 # Asks a question at the moment when another is closed.  Returns the answer that it gets from "Yes".
