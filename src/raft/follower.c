@@ -32,10 +32,12 @@ static uint32_t first_new(const struct raft *r, const struct raft_msg *msg,
     return i;
 }
 
-/* The entry at `index` is committed here with another term than the leader's. */
+/* The entry at `index` is committed here with another term than the leader's.  Of a compacted
+ * entry it is only known that its term is at most the base's. */
 static bool differs(const struct raft *r, raft_index index, raft_term term)
 {
-    return index <= r->commit && index >= r->log.base && terms_at(&r->log, index) != term;
+    return index <= r->commit &&
+           (index < r->log.base ? term > r->log.base_term : terms_at(&r->log, index) != term);
 }
 
 raft_index contradiction(const struct raft *r, const struct raft_msg *msg,

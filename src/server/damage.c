@@ -17,12 +17,14 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/auxv.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 
-/* If damage recurs this soon after a clean check, exit instead of restarting. */
+/* If damage recurs this soon after a restart whose check was clean, exit instead. */
 enum { FALSE_ALARM_MS = 10 * 1000 };
 
+static const char OWN_PROGRAM[] = "/proc/self/exe";
 static const int crash_signals[] = { SIGSEGV, SIGABRT, SIGFPE };
 
 /* For signal handlers and any thread. */
@@ -54,7 +56,7 @@ void server_restart(void)
     log_flush();
     sigemptyset(&none);
     pthread_sigmask(SIG_SETMASK, &none, NULL);
-    execv("/proc/self/exe", watch.argv);
+    execv(OWN_PROGRAM, watch.argv);
     log_error("cannot restart; start this node again", "why=\"%s\"", strerror(errno));
 }
 
@@ -100,7 +102,9 @@ void server_damage_at_start(void)
 
 void server_allow_restart(const struct process *process)
 {
-    bool false_alarm = process->check == CHECK_REQUESTED && !process->state->damaged;
+    bool has_restarted = strcmp((const char *)getauxval(AT_EXECFN), OWN_PROGRAM) == 0;
+    bool false_alarm =
+        has_restarted && process->check == CHECK_REQUESTED && !process->state->damaged;
     watch.restart_from_ms = false_alarm ? clock_monotonic_ms() + FALSE_ALARM_MS : 0;
 }
 

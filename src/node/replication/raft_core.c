@@ -201,7 +201,7 @@ static void note_copies(struct node *node, const struct raft_update *u)
         return;
     node->fewer_copies_ms = u->fewer_copies ? node_now(node) : 0;
     if (u->fewer_copies)
-        log_warn("the witness stands in for a node: new writes have fewer copies",
+        log_warn("a node is missing: new writes need the witness, and have fewer copies",
                  "see=\"holdfast doctor\"");
     else
         log_info("writes have all their copies again", "");

@@ -158,6 +158,8 @@ void fetch_wanted(struct node *node)
     uint64_t now = node_now(node);
     if (node->snapshots == NULL || node->leader == 0 || node->leader == node->config.identity.id)
         return;
+    if (node_is_diverged(node) && configs_copies(configs_current(node)) == 2)
+        return; /* no majority shows that this state is the wrong one */
     fetch->wanted_ms = now;
     if (fetch->phase != IDLE || fetch->job_in_flight || now < fetch->next_ms || node->rewriting)
         return;

@@ -49,9 +49,9 @@ struct receiver {
     struct snapshot *snapshot; /* NULL: a backup waiting for a flush or a snapshot slot */
     bool opening;              /* waits for its snapshot */
     bool wait_logged;
-    raft_index applied;        /* by the follower; or that must be in the backup */
-    uint64_t compacted;        /* the compaction revision when the backup was asked for */
-    uint64_t max_size;         /* that the follower can store; 0: any */
+    raft_index applied; /* by the follower; or that must be in the backup */
+    uint64_t compacted; /* the compaction revision when the backup was asked for */
+    uint64_t max_size;  /* that the follower can store; 0: any */
     uint64_t request, last_contact_ms, begun_ms;
     bool has_entries; /* that the snapshot covers, from the start: it is repairing its state */
     bool complete;    /* the last chunk was sent */

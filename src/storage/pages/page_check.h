@@ -24,7 +24,7 @@ MUST_CHECK enum err pages_check(int fd, const struct page_visitor *visitor);
 /* One part of that check, on the meta pages: a transaction number is damaged, so LMDB may use the
  * older page without noticing. */
 bool pages_may_hide_a_commit(int fd);
-uint64_t pages_map_bytes(int fd); /* of the file's writer; 0: unknown */
+uint64_t pages_map_bytes(int fd);                     /* of the file's writer; 0: unknown */
 bool pages_have_magic(const void *file, size_t size); /* it begins like a file of LMDB */
 
 #endif

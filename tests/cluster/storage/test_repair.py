@@ -180,6 +180,16 @@ class Repair(unittest.TestCase):
             others[0].start()
             self.expect_repaired(node, 1)
 
+    def test_damage_just_after_the_check_that_follows_a_crash_is_repaired(self):
+        with Cluster(3, *FLAGS) as cluster:
+            node = fill(cluster)
+            node.stop()
+            open(os.path.join(node.data, "CHECK"), "wb").close()
+            wait_for("it has started", node.start().status)
+            flip(state_file(node), b"value-0011")
+            wait_for("a read meets the damage", lambda: (got := try_get(node, "key-0011")) is None or got.status == 500)
+            self.expect_repaired(node, 1)
+
     def test_the_scrub_finds_damage_that_nothing_reads(self):
         with Cluster(3, *FLAGS, "--scrub-interval=200ms") as cluster:
             fill(cluster)

@@ -122,7 +122,7 @@ class Processes(unittest.TestCase):
         shutil.copytree(witness.data, witness.data + ".copy")
         witness.start()
         b.stop()
-        for _ in range(7): # more than the other will write, and too few to compact the log
+        for _ in range(30): # so that the entries which differ are compacted
             self.db.put("key", "only copy")
         witness.kill()
         term = a.status()["term"]
@@ -139,6 +139,10 @@ class Processes(unittest.TestCase):
         self.assertIn("holdfast recover", a.get("key").json()["error"]["hint"])
         wait_for("doctor names the loss", lambda: "only copy of acknowledged writes" in doctor_problems(b))
         self.assertNotRegex(run("doctor", f"--endpoints={b.url}").stdout, "the network|start all members")
+        for _ in range(100): # now only a snapshot would bring the first node up to date
+            b.put("key", b"other")
+        wait_for("the leader has compacted", lambda: b.status()["log_first_index"] > a.status()["log_last_index"] + 1)
+        wait_for("it follows", lambda: a.status()["leader"])
         for node in self.cluster.nodes:
             node.kill()
         self.assertIn("may have accepted", run("recover", "--yes", *a.flags()).stdout)

@@ -70,7 +70,7 @@ void real_snapshot_fault(struct real_world *w, void (*crash)(struct real_world *
         return;
     uint32_t i = (uint32_t)fetcher;
     raft_id from = fetch_sender(w->node[i].node);
-    uint32_t sender = from != 0 ? real_slot(w, from) : i;
+    uint32_t sender = real_exists(w, from) ? real_slot(w, from) : i;
     switch (sim_below(&w->random, 3)) {
     case 0:
         w->coverage[REAL_CRASHES_OF_FETCHER]++;
