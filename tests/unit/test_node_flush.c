@@ -262,7 +262,7 @@ START_TEST(a_flood_of_expensive_deletes_does_not_starve_other_writes)
     uint32_t next = 0, answers = 0;
     set_keys(cluster, &next, 2000);
     memset(outcomes, 0, sizeof outcomes);
-    for (uint32_t i = 0; i < EXPENSIVE_WRITES_MAX / 4 * 3 + 10; i++) /* the rest is for others */
+    for (uint32_t i = 0; i < EXPENSIVE_WRITES_MAX * 2 / 3 + 10; i++) /* the rest is for others */
         submit(cluster, failing_delete, 2, count_outcome, NULL);
     while (outcomes[ERR_CONDITION_FAILED] == 0)
         ck_assert(cluster_step(cluster, cluster_now(cluster) + 1000));
