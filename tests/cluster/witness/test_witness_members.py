@@ -164,8 +164,14 @@ class Changes(unittest.TestCase):
                 for found in re.finditer(part, bytes(content)):
                     content[found.start(1)] ^= 1
                 log.write_bytes(content)
-                self.assertIn("its mark is damaged", run("doctor", f"--data-dir={witness.data}").stdout)
-                self.follow_advice(cluster, witness.start())
+                self.assertEqual(witness.start().process.wait(60 * PATIENCE), 65)
+                report = advice.paste(advice.logged(witness)[-1]).stdout
+                self.assertIn("its mark is damaged", report)
+                move, flags = advice.quoted(report)
+                advice.paste(move).check_returncode()
+                advice.start_with(witness, flags)
+                wait_for("it votes again", witness.votes, 60)
+                wait_redundant(cluster)
 
     def test_a_member_changes_its_kind_only_by_replacement(self):
         with Cluster(2, witness=True) as cluster:
