@@ -90,9 +90,8 @@ static void check_need(struct raft *r, raft_index stored, raft_index markable)
         use->progress_at = r->now;
     bool progresses = stored > use->stored && !use->is_needed && read_knows_commit(r);
     if (stored >= use->round_index || progresses) {
-        if (use->is_steady && markable - stored >= use->round_size)
-            use->is_needed = false;
-        use->is_needed = use->is_needed && is_late;
+        bool is_outpaced = use->is_steady && markable - stored >= use->round_size;
+        use->is_needed = use->is_needed && is_late && !is_outpaced;
         use->is_steady = true;
         use->round_size = markable - stored;
         use->round_index = markable;
