@@ -102,9 +102,7 @@ class Backups(unittest.TestCase):
             self.assertEqual(found, data)
             self.assertGreater(found_revision, revision)
             other.wait_announced() # which changes the state
-            other.wait_applied()
-            digests = {node.status()["digest"] for node in other.nodes}
-            self.assertEqual(len(digests), 1)
+            self.assertEqual(len(other.digests()), 1)
             other.nodes[0].kill()
             again = run("restore", file, *other.nodes[0].flags())
             self.assertEqual(again.returncode, 2)

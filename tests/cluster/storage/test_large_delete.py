@@ -120,8 +120,7 @@ class LargeDelete(unittest.TestCase):
             self.assertEqual(count(node, f"&revision={self.before}")[0], KEYS)
             self.assertEqual(count(node, f"&revision={self.before + 1}")[0], 0)
             self.assertEqual(node.get(f"many/{KEYS - 1:07}", f"?raw&revision={self.before}").body, b"v")
-        cluster.wait_applied(SECONDS)
-        self.assertEqual(len({node.status()["digest"] for node in cluster.nodes}), 1)
+        self.assertEqual(len(cluster.digests(SECONDS)), 1)
 
     def reads_continue(self, begin):
         with self.cluster(PATIENT if KEYS < 1_000_000 else STABLE_LEADER) as (cluster, leader, *followers):

@@ -400,6 +400,14 @@ class Cluster:
             return all(status["applied_index"] >= newest and not status.get("catching_up") for status in statuses)
         wait_for("every node has applied what is committed", applied, seconds)
 
+    def digests(self, seconds=30.0):
+        """The set of the nodes' digests after one entry.  A leader's own entries change them at any time."""
+        def at_one_index():
+            statuses = [node.status() for node in self.data_nodes()]
+            return all(statuses) and len({status["applied_index"] for status in statuses}) == 1 and statuses
+        self.wait_applied(seconds)
+        return {status["digest"] for status in wait_for("all nodes have applied the same entries", at_one_index, seconds)}
+
 
 class SharedCluster(unittest.TestCase):
     """Tests that share one running cluster; its files are kept if one of them failed."""
