@@ -782,7 +782,8 @@ void core_run_seed(uint64_t seed, uint64_t *coverage)
     must_stay_led(w);
     must_serve_without_a_link(w);
     return_minority(w);
-    must_fail_over(w);
+    if (core_do_without_wiped(w)) /* a bootstrap that ended after the healing may have recorded the lost disk */
+        must_fail_over(w);
     core_check_end(w);
     must_keep_terms(w);
 }
