@@ -87,7 +87,7 @@ bool core_do_without_wiped(struct core_world *w)
         const struct raft_members *of[] = { core_config(w, n), core_config_at(w, n, &n->disk, n->disk.last),
                                             core_config_at(w, n, &n->log, n->update.commit) };
         /* Entries that only a learner has never spread: the cluster bootstraps again. */
-        if (i == w->wiped || n->config.witness || !((core_all_voters(of[0]) | core_all_voters(of[2])) >> i & 1))
+        if (n->config.witness || !((core_all_voters(of[0]) | core_all_voters(of[2])) >> i & 1))
             continue;
         for (int k = 0; k < 3; k++) {
             if (of[k]->n == 0 || of[k]->bootstrapping || !lost_disk_is_recorded(w, of[k]))

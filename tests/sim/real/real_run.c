@@ -673,7 +673,11 @@ static void must_refill(struct real_world *w)
     must_fill_up(w, 500);
     must_fill_up(w, 1);
     must_empty(w);
-    for (uint32_t i = 1; i < n; i++)
+    /* A preferred leader with a smaller disk returns, and does not yield again for the last 8 KiB (window.c). */
+    bool has_preference = false;
+    for (uint32_t i = 1; i < w->options.n; i++)
+        has_preference |= w->node[i].priority != w->node[0].priority;
+    for (uint32_t i = has_preference ? 3 : 1; i < n; i++)
         must_fill(w, REAL_FILL_BYTES, OK);
     w->coverage[REAL_REFILLS] += n > 1;
 }
