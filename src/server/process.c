@@ -34,6 +34,7 @@ enum {
 
 static int refuse_start(const char *sentence)
 {
+    log_flush(); /* or the reason would precede earlier lines */
     return usage_error("%s", sentence);
 }
 
@@ -230,6 +231,7 @@ static int check_removed(struct process *process)
         return EXIT_STATUS_REFUSED;
     }
     char *command = server_rejoin_command(process, NULL, NULL);
+    log_flush();
     fprintf(stderr,
             "holdfast: this node was removed from its cluster; to become a member again: %s\n",
             command);
