@@ -217,13 +217,13 @@ class Rounds(chaos.Run):
         self.terms()
         outcomes = self.pool.shared.outcomes
         self.log(f"{sum(outcomes.values())} operations: {outcomes}")
-        self.log(f"{dict(self.counts)}; {self.logged('installed a snapshot')} snapshots installed")
+        self.log(f"{dict(self.counts)}; {self.snapshots_installed()} snapshots installed")
         for good, what in ((self.counts["rounds"] >= ROUNDS, "all rounds"),
                            (self.counts["replacements"] == REPLACEMENTS, "all replacements"),
                            (self.serves(), "requests answered after healing"),
                            (self.enough_requests(), "enough requests"),
                            (self.enough_faults(), "faults"),
-                           (self.logged('installed a snapshot') > 0, "a snapshot")):
+                           (self.snapshots_installed() > 0, "a snapshot")):
             if not good:
                 self.problem(f"this run proves nothing, it lacks: {what}")
 
