@@ -110,6 +110,16 @@ static int clear_part(struct target *target)
     return code;
 }
 
+/* An interrupt waits until the descriptor is stored, or it would leave the file behind. */
+static void create_part(struct target *target)
+{
+    sigset_t all, before;
+    sigfillset(&all);
+    pthread_sigmask(SIG_BLOCK, &all, &before);
+    target->fd = open(target->part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+}
+
 static int open_target(struct target *target, const char *file, bool force)
 {
     struct stat found;
@@ -124,7 +134,7 @@ static int open_target(struct target *target, const char *file, bool force)
     target->file = file;
     snprintf(target->part, sizeof target->part, "%s.part", file);
     while (force || lstat(file, &found) != 0) {
-        target->fd = open(target->part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+        create_part(target);
         if (target->fd < 0) {
             int code = errno == EEXIST ? clear_part(target) : errno;
             if (code != 0)
