@@ -26,13 +26,13 @@ static const struct {
     bool is_fault;     /* the successor may have it too, so its health must be stable */
     bool is_optional;  /* this leader still serves, so it risks no attempt that may fail */
 } REASONS[] = {
-    [YIELD_REQUESTED] = { "requested", HEALTH_FULL, false },
-    [YIELD_REMOVED] = { "removed", HEALTH_FULL, false },
+    [YIELD_REQUESTED] = { "requested", HEALTH_FULL, false, false },
+    [YIELD_REMOVED] = { "removed", HEALTH_FULL, false, false },
     [YIELD_PRIORITY] = { "priority", HEALTH_OK, true, true },
-    [YIELD_STOPPING] = { "stopping", HEALTH_BEHIND, false },
-    [YIELD_DISK] = { "disk", HEALTH_BEHIND, true },
-    [YIELD_SPACE] = { "space", HEALTH_FULL, false },
-    [YIELD_DEFRAGMENTING] = { "defragmenting", HEALTH_SLOW, false },
+    [YIELD_STOPPING] = { "stopping", HEALTH_BEHIND, false, false },
+    [YIELD_DISK] = { "disk", HEALTH_BEHIND, true, false },
+    [YIELD_SPACE] = { "space", HEALTH_FULL, false, false },
+    [YIELD_DEFRAGMENTING] = { "defragmenting", HEALTH_SLOW, false, false },
     [YIELD_DEGRADED] = { "degraded", HEALTH_OK, true, true },
 };
 

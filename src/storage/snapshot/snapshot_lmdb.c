@@ -79,7 +79,7 @@ static enum err rewrite_state(struct incoming *in, struct task *task)
         job->total_bytes = copy.info.size;
         err = incoming_begin(in, job);
     }
-    while (err == OK && (job->done_bytes = in->size) < job->info.size)
+    for (; err == OK && in->size < job->info.size; job->done_bytes = in->size)
         if ((err = outgoing_peek(out, in->size, &part)) == OK)
             err = incoming_write(in, in->size, part);
     outgoing_free(out);
