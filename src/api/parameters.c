@@ -90,10 +90,9 @@ static bool read_timeout(const struct reading *r)
     uint64_t ms;
     if (!parameters_parse_duration(r->value, &ms) || ms == 0)
         return fail_invalid(r, "a duration such as 500ms or 30s");
-    if (ms > r->defaults->timeout_max_ms)
-        return problem_invalid(r->problem, "parameter \"timeout\" is %s; at most %ums are allowed",
-                               problem_quote(r->value).text, r->defaults->timeout_max_ms);
-    r->out->timeout_ms = (uint32_t)ms;
+    /* Not an error, because a client cannot know each node's maximum. */
+    uint32_t max_ms = r->defaults->timeout_max_ms;
+    r->out->timeout_ms = ms < max_ms ? (uint32_t)ms : max_ms;
     return true;
 }
 

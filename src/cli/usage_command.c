@@ -84,9 +84,5 @@ int client_usage(struct session *session, const struct client_flags *flags, int 
     if (call.timeout_ms == 0)
         call.timeout_ms = USAGE_TIMEOUT_MS;
     result = holdfast_usage(session->db, range.prefix, range.start, &call);
-    if (result->error == HOLDFAST_BAD_REQUEST) { /* the node may have a lower --max-timeout */
-        holdfast_result_free(result);
-        result = holdfast_usage(session->db, range.prefix, range.start, &session->call);
-    }
     return client_show(session, flags, result, print_usage);
 }

@@ -299,7 +299,7 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
     uint32_t node_ms = timeout_ms - timeout_ms / 10;
     if (request->takes_timeout)
         buffer_format(&url, "%ctimeout=%ums", strchr(request->target, '?') == NULL ? '?' : '&',
-                      node_ms < NODE_TIMEOUT_MAX_MS ? node_ms : NODE_TIMEOUT_MAX_MS);
+                      node_ms);
     if (request->key != NULL) /* every write takes a timeout */
         buffer_format(&url, "&idempotency_window=%us", request->key->window_s);
     if (headers != NULL && !url.failed && set_options(curl, request, url.data, headers, &sending)) {

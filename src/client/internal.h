@@ -21,9 +21,8 @@ enum {
     BACKOFF_MIN_MS = 20,
     BACKOFF_MAX_MS = 400,
     REDIRECTS_MAX = 4,
-    NODE_TIMEOUT_MAX_MS = 60 * 1000, /* the maximum that a node allows */
-    WRITE_AGAIN_MIN_MS = 50,         /* with less time left a write is not tried again */
-    LEARN_MS = 500,                  /* timeout for fetching the members */
+    WRITE_AGAIN_MIN_MS = 50, /* with less time left a write is not tried again */
+    LEARN_MS = 500,          /* timeout for fetching the members */
     LEARN_EVERY_MS = 30 * 1000,
     SILENCE_MAX_S = 60, /* of a slow response */
     TOKEN_MAX = 1024,

@@ -348,7 +348,6 @@ START_TEST(invalid_parameters_are_refused)
     } rows[] = {
         { "/kv/a?timeout=soon", "a duration" },
         { "/kv/a?timeout=0s", "a duration" },
-        { "/kv/a?timeout=2h", "at most 60000ms" },
         { "/kv/a?consistency=strong", "linearizable, lease or stale" },
         { "/kv/a?consistency=%ff", "\"\\xff\"" },
         { "/kv/a?consistency=stale%00", "\"stale\\x00\"" },

@@ -184,7 +184,7 @@ START_TEST(every_request_has_a_deadline)
     } rows[] = {
         { "/kv/a", 5000 },         { "/kv/a?timeout=200ms", 200 }, { "/kv?timeout=60s", 60000 },
         { "/health", 1000 },       { "/health?timeout=10ms", 10 }, { "/health?timeout=30s", 1000 },
-        { "/cluster/info", 1000 },
+        { "/cluster/info", 1000 }, { "/kv?timeout=61s", 60000 },   { "/kv?timeout=50d", 60000 },
     };
     node->keep = true;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {

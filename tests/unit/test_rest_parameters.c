@@ -140,7 +140,6 @@ START_TEST(invalid_values_are_named_in_the_error)
     } rows[] = {
         { "timeout", "soon", "parameter \"timeout\" is \"soon\"; it must be a duration" },
         { "timeout", "0s", "must be a duration" },
-        { "timeout", "61s", "at most 60000ms" },
         { "redirect", "yes", "must be 1 or 0" },
         { "consistency", "strong", "linearizable, lease or stale" },
         { "consistency", "", "linearizable, lease or stale" },

@@ -6,19 +6,18 @@ import { display, keyRange, member, prefixRange } from "./bytes.js";
 import { $, address, ask, button, counted, empty, failureNote, folderPath, h, icon, keyAddress, number, render, size, table, toast } from "./dom.js";
 
 const NESTED_SHARE_MIN = 0.01; // smaller rows appear once their prefix is opened
+const timeout = "60s"; // millions of keys take longer than the default
 
-// Millions of keys take longer than the default timeout.  A node with a low --max-timeout refuses this one.
-const patiently = attempt => attempt("60s").catch(failure => failure.status === 400 ? attempt() : Promise.reject(failure));
 const percent = (part, whole) => `${Math.round(100 * part / whole)}%`;
 
 async function remove({ key, prefix }, reload) {
-  const { count } = key ? { count: 1 } : await patiently(timeout => get("kv", { prefix, count_only: true, timeout }));
+  const { count } = key ? { count: 1 } : await get("kv", { prefix, count_only: true, timeout });
   const text = [
     h("p", {}, key ? "This deletes " : "This deletes every key that begins with ", h("span.mono", {}, display(key ?? prefix))),
     h("p", {}, "The quota is freed at once. Keys without a lease can be restored under Keys › Deleted, until the history is compacted."),
   ];
   if (!await ask(`Delete ${counted(count, "key")}?`, text, { yes: "Delete", danger: true })) return;
-  const { deleted } = await patiently(timeout => send("DELETE", "kv", { key, prefix, timeout }));
+  const { deleted } = await send("DELETE", "kv", { key, prefix, timeout });
   toast(`${counted(deleted, "key")} deleted.`);
   await reload();
 }
@@ -58,7 +57,7 @@ export function showUsage(_, { prefix = "", start, by: asked }, signal) {
     for (const id of ["usage-total", "usage-pages"]) render($(id));
     render($("usage"), h("p.note.faint", {}, "Counting …"));
     try {
-      const usage = await patiently(timeout => get("usage", { prefix, start, timeout }, signal));
+      const usage = await get("usage", { prefix, start, timeout }, signal);
       const { space } = await (await request("GET", "status", {}, { signal })).json();
       const rows = asTree(usage[`by_${by}`]).filter(row => row.depth === 0 || row[by] >= usage[by] * NESTED_SHARE_MIN);
       const next = member(usage, "next");

@@ -184,6 +184,15 @@ class Client(SharedCluster):
         self.assertIn("1", out)
 
 
+class Timeouts(unittest.TestCase):
+    def test_commands_work_with_a_timeout_above_the_maximum_of_the_node(self):
+        with Cluster(1, "--max-timeout=40s") as cluster:
+            environment = {"HOLDFAST_ENDPOINTS": cluster.wait_ready().url}
+            for line in "put k v --timeout=1h", "usage", "revert k --to=1 --yes":
+                code, _, err = run(*line.split(), environment=environment)
+                self.assertEqual(code, 0, err)
+
+
 class Outage(unittest.TestCase):
     def test_commands_report_a_lost_quorum_and_a_lost_cluster(self):
         with Cluster(2) as cluster:

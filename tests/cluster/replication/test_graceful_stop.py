@@ -110,7 +110,7 @@ class Stop(unittest.TestCase):
             self.assertEqual(node.request("POST", "/admin/reload").json(),
                              {"changed": ["quota", "timeout", "max-timeout"], "needs_restart": ["max-connections"], "files": [], "refused": None})
             wait_for("the quota is logged", lambda: node.request("GET", "/stats").json()["state"]["quota_bytes"] == 1 << 30)
-            self.assertEqual(node.request("GET", "/kv/a?timeout=7s").status, 400)
+            self.assertEqual(node.request("GET", "/kv/a?min_revision=1000&timeout=1h", timeout=30).status, 504)
             self.assertEqual(node.request("POST", "/admin/reload").json(),
                              {"changed": [], "needs_restart": ["max-connections"], "files": [], "refused": None})
             configure("log-level = info\nquota = 2GiB\n")
