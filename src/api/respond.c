@@ -449,11 +449,16 @@ static void fail_result(struct call *call)
     call_fail_with(call, &failure);
 }
 
-/* Only a refusal by the quota has a result. */
+/* For ERR_NO_SPACE: only a refusal by the quota has a result. */
+static bool exceeds_quota(const struct op *op)
+{
+    return op_write_result(op) != NULL;
+}
+
 void call_explain_no_space(const struct call *call, struct problem *problem)
 {
     const struct node_status *status = &call->node;
-    if (op_write_result(&call->op) != NULL)
+    if (exceeds_quota(&call->op))
         problem_set(problem, ERR_NO_SPACE,
                     "delete keys, or raise --quota on all nodes; reads and deletes still work; "
                     "to see what takes the space: holdfast usage",
@@ -518,8 +523,10 @@ void call_fail_op(struct call *call)
         problem_set(&problem, op->err, "", "the stored data could not be read");
     if (op->err == ERR_SHUTTING_DOWN && call->node.repairing)
         problem_set(&problem, op->err, "", "this node is repairing its damaged state");
-    if (op->err == ERR_NO_SPACE)
+    if (op->err == ERR_NO_SPACE) {
         call_explain_no_space(call, &problem);
+        failure.is_final = exceeds_quota(op);
+    }
     if (op->err == ERR_NO_LEADER && call->node.refused_by_mark != 0)
         problem_set(&problem, op->err,
                     "start or reconnect that node; if it is lost or damaged, see holdfast doctor",

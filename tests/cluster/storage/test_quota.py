@@ -87,6 +87,7 @@ class Quota(Configured):
         error = expect_status(response, 503)["error"]
         self.assertEqual((response.code(), response.outcome()), ("no_space", "not_applied"))
         self.assertIn(f"quota of {quota} bytes", error["message"])
+        self.assertFalse(error["retryable"])
         self.assertIn("--quota", error["hint"])
         self.assertIn("holdfast usage", error["hint"])
         return error
