@@ -30,21 +30,28 @@ struct run {
 };
 
 /* With JSON output there is one document for all nodes. */
-static void begin_failure(struct run *run, const char *url, const char *message)
+static void record_failure(struct run *run, const char *url, const char *message)
 {
     json_open(&run->report, NULL, '{');
     json_text(&run->report, "node", url);
     json_text(&run->report, "error", message);
     json_close(&run->report, '}');
-    fprintf(stderr, "%s: ", url);
 }
 
 static void fail(struct run *run, const char *url, struct holdfast_result *result)
 {
     struct client_flags as_text = *run->flags;
     as_text.json = false;
-    begin_failure(run, url, result->message);
+    record_failure(run, url, result->message);
+    fprintf(stderr, "%s: failed\n", url);
     run->status = client_fail(run->session, &as_text, result);
+}
+
+static void skip(struct run *run, const char *url, const char *why)
+{
+    record_failure(run, url, why);
+    fprintf(stderr, "%s: skipped, because %s; see: holdfast doctor\n", url, why);
+    run->status = COMMAND_NO_CLUSTER;
 }
 
 static bool is_hung(const struct holdfast_result *info, const char *id)
@@ -65,6 +72,11 @@ static void add_target(struct run *run, const struct holdfast_result *info, cons
     struct holdfast_call call = client_call(run->flags);
     call.node = url;
     struct holdfast_result *result = holdfast_status(run->session->db, &call);
+    if (result->error == HOLDFAST_UNREACHABLE || result->error == HOLDFAST_TIMEOUT) {
+        skip(run, url, "it does not answer");
+        holdfast_result_free(result);
+        return;
+    }
     if (result->error != HOLDFAST_OK) {
         fail(run, url, result);
         return;
@@ -73,9 +85,7 @@ static void add_target(struct run *run, const struct holdfast_result *info, cons
     for (size_t i = 0; i < run->n; i++)
         is_new = is_new && strcmp(run->targets[i].id, result->status->id) != 0;
     if (is_hung(info, result->status->id)) {
-        begin_failure(run, url, "its disk does not answer");
-        fputs("skipped, because its disk does not answer; see: holdfast doctor\n", stderr);
-        run->status = COMMAND_NO_CLUSTER;
+        skip(run, url, "its disk does not answer");
     } else if (is_new) {
         struct target *target = &run->targets[run->n++];
         snprintf(target->url, sizeof target->url, "%.*s", HOLDFAST_URL_MAX - 1, url);

@@ -141,6 +141,15 @@ static void print_count(const struct client_flags *flags, const struct holdfast_
     printf("%" PRIu64 "\n", result->count);
 }
 
+struct holdfast_result *client_first_key(struct session *session, struct holdfast_bytes prefix)
+{
+    struct holdfast_range range = HOLDFAST_RANGE_INIT;
+    range.prefix = prefix;
+    range.keys_only = true;
+    range.limit = 1;
+    return holdfast_list(session->db, &range, &session->call);
+}
+
 int client_list(struct session *session, const struct client_flags *flags, int argc, char **argv)
 {
     struct holdfast_range range = HOLDFAST_RANGE_INIT;

@@ -2,6 +2,7 @@
 #include "commands.h"
 
 #include <holdfast/command_line.h>
+#include <holdfast/etcd_settings.h>
 #include <holdfast/mapped_files.h>
 #include <holdfast/server.h>
 #include <holdfast/tools.h>
@@ -133,6 +134,8 @@ static int run_command_after_flags(int argc, char **argv)
         if (word[0] != '-' && !may_take_value(argv[i - 1]))
             return unknown_command(word, argv[i + 1]);
     }
+    etcd_settings_explain_flags(argc,
+                                argv); /* a unit file in which only the program was replaced */
     return usage_error(
         "a command is required: holdfast server, holdfast demo, ...; see: holdfast help");
 }

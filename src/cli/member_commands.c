@@ -90,21 +90,16 @@ static bool leaves_one_copy(const struct holdfast_result *result)
     return copies == 1;
 }
 
-/* Sends a request, and prints `done`, if any, when it succeeds. */
-static int request(struct session *session, const struct client_flags *flags, const char *method,
-                   const char *path, cJSON *body, const char *done)
+/* Prints `done`, if any, when the change has succeeded.  Frees the result. */
+static int show_change(struct session *session, const struct client_flags *flags,
+                       struct holdfast_result *result, const char *done)
 {
-    struct holdfast_result *result = client_request(session, method, path, body);
     if (result->error != HOLDFAST_OK && result->outcome == HOLDFAST_UNKNOWN)
         return client_fail_with(session, flags, result,
                                 "the change may have been made: see holdfast member list");
-    bool warns =
-        result->error == HOLDFAST_OK && strcmp(method, "DELETE") == 0 && leaves_one_copy(result);
     int status = client_show(session, flags, result, NULL);
     if (status == COMMAND_OK && !flags->json && done != NULL)
         puts(done);
-    if (warns && !flags->json)
-        puts("One copy of the data remains, and no member may fail; add a node with --join.");
     return status;
 }
 
@@ -152,7 +147,8 @@ static int add(struct session *session, const struct client_flags *flags, const 
              "A member is expected at %.270s; start it within ten minutes, with an empty "
              "--data-dir:\n%s",
              raft_addr, start);
-    return request(session, flags, "POST", "/cluster/members", body, done);
+    return show_change(session, flags, client_request(session, "POST", "/cluster/members", body),
+                       done);
 }
 
 static int replace(struct session *session, const struct client_flags *flags, const char *old,
@@ -170,17 +166,28 @@ static int replace(struct session *session, const struct client_flags *flags, co
     } else {
         snprintf(done, sizeof done, "%.270s has replaced %.270s", new, old);
     }
-    return request(session, flags, "POST", path, body, done);
+    return show_change(session, flags, client_request(session, "POST", path, body), done);
 }
 
-static int promote_or_remove(struct session *session, const struct client_flags *flags,
-                             const char *member, bool promote)
+static int promote(struct session *session, const struct client_flags *flags, const char *member)
 {
     char path[PATH_TEXT_MAX], done[300];
-    const char *rest = flags->force ? "/promote?force" : "/promote";
-    client_path(path, "/cluster/members/", member, promote ? rest : flags->force ? "?force" : "");
-    snprintf(done, sizeof done, promote ? "%.200s is a voter" : "%.200s was removed", member);
-    return request(session, flags, promote ? "POST" : "DELETE", path, NULL, done);
+    client_path(path, "/cluster/members/", member, flags->force ? "/promote?force" : "/promote");
+    snprintf(done, sizeof done, "%.200s is a voter", member);
+    return show_change(session, flags, client_request(session, "POST", path, NULL), done);
+}
+
+static int remove_member(struct session *session, const struct client_flags *flags,
+                         const char *member)
+{
+    char path[PATH_TEXT_MAX], done[320];
+    client_path(path, "/cluster/members/", member, flags->force ? "?force" : "");
+    struct holdfast_result *result = client_request(session, "DELETE", path, NULL);
+    snprintf(done, sizeof done, "%.200s was removed%s", member,
+             leaves_one_copy(result)
+                 ? "\nOne copy of the data remains, and no member may fail; add a node with --join."
+                 : "");
+    return show_change(session, flags, result, done);
 }
 
 int client_member(struct session *session, const struct client_flags *flags, int argc, char **argv)
@@ -195,9 +202,9 @@ int client_member(struct session *session, const struct client_flags *flags, int
     if (strcmp(what, "add") == 0 && argc == 2)
         return add(session, flags, argv[1]);
     if (strcmp(what, "remove") == 0 && argc == 2)
-        return promote_or_remove(session, flags, argv[1], false);
+        return remove_member(session, flags, argv[1]);
     if (strcmp(what, "promote") == 0 && argc == 2)
-        return promote_or_remove(session, flags, argv[1], true);
+        return promote(session, flags, argv[1]);
     if (strcmp(what, "replace") == 0 && argc == 3)
         return replace(session, flags, argv[1], argv[2]);
     return usage_error("member takes: list | add HOST:RAFTPORT | remove MEMBER | promote MEMBER | "
@@ -209,7 +216,8 @@ int client_leader(struct session *session, const struct client_flags *flags, int
     if (strcmp(argv[0], "transfer") != 0)
         return usage_error("leader takes: transfer [MEMBER]");
     cJSON *body = argc == 2 ? body_of("to", argv[1], false) : NULL;
-    int status = request(session, flags, "POST", "/cluster/leader", body, NULL);
+    int status =
+        show_change(session, flags, client_request(session, "POST", "/cluster/leader", body), NULL);
     if (status != COMMAND_OK || flags->json)
         return status;
     struct holdfast_result *info = holdfast_info(session->db, &session->call);

@@ -252,6 +252,10 @@ int client_confirm(struct session *session, const struct client_flags *flags,
 bool client_range(const struct client_flags *flags, int argc, char **argv,
                   struct holdfast_range *range);
 
+/* Reads the first key with this prefix, without its value.  Before a long wait, this shows within
+ * the usual timeout whether there is a cluster. */
+struct holdfast_result *client_first_key(struct session *session, struct holdfast_bytes prefix);
+
 /* ---- member_commands.c */
 
 /* client_show_parsed for a response with `members`.  Each has a health even without a leader. */

@@ -25,6 +25,7 @@ struct status_table {
     size_t n_seen;
     cJSON *waiting_for;   /* of a node whose new cluster has not started; or NULL */
     bool witness_refused; /* it runs, but cannot verify the credential */
+    bool knows_leader;
     unsigned answered, written;
 };
 
@@ -137,6 +138,7 @@ static void query_node(struct session *session, const char *url, struct status_t
             status_table->waiting_for = cJSON_DetachItemFromObject(json, "waiting_for");
         cJSON_Delete(json);
         status_table->answered++;
+        status_table->knows_leader |= result->status->leader[0] != '\0';
         client_note(session, result);
         if (status_table->flags->json)
             write_json(status_table, result->json);
@@ -205,9 +207,14 @@ int client_status(struct session *session, const struct client_flags *flags, int
     cJSON_Delete(status_table.rows);
     cJSON_Delete(status_table.waiting_for);
     holdfast_result_free(info);
-    if (status_table.answered > 0)
-        return COMMAND_OK;
     fflush(stdout);
+    if (status_table.answered > 0) {
+        if (!status_table.knows_leader && !flags->json)
+            fputs("holdfast: these nodes have no leader, so they cannot take writes; see: holdfast "
+                  "doctor\n",
+                  stderr);
+        return COMMAND_OK;
+    }
     fprintf(stderr, "holdfast: no node answered; start the nodes, or name others with --endpoints "
                     "or HOLDFAST_ENDPOINTS\n");
     return COMMAND_NO_CLUSTER;

@@ -74,9 +74,7 @@ int client_usage(struct session *session, const struct client_flags *flags, int 
     if (!client_range(flags, argc, argv, &range))
         return COMMAND_USAGE;
     /* The long timeout is for counting, not for finding a cluster. */
-    range.keys_only = true;
-    range.limit = 1;
-    struct holdfast_result *result = holdfast_list(session->db, &range, &session->call);
+    struct holdfast_result *result = client_first_key(session, range.prefix);
     if (client_status_of(result) == COMMAND_NO_CLUSTER)
         return client_fail(session, flags, result);
     holdfast_result_free(result);

@@ -544,7 +544,8 @@ static struct holdfast_result *get_document(struct holdfast *db, const char *pat
                                .is_document = is_document,
                                .any_node = strncmp(path, "/cluster/", 9) != 0 };
     /* These read the replicated state, so the node waits for a leader. */
-    request.takes_timeout = strncmp(path, "/auth/", 6) == 0 || strncmp(path, "/leases", 7) == 0;
+    request.takes_timeout = strncmp(path, "/auth/", 6) == 0 || strncmp(path, "/leases", 7) == 0 ||
+                            strcmp(path, "/health") == 0;
     buffer_text(&target, path);
     return finish(db, &request, &target, NULL, &c, kind);
 }

@@ -2,8 +2,7 @@
  *
  * Only the names in the table count, because other programs set ETCD_ variables too: Kubernetes
  * gives each pod ETCD_PORT and ETCD_SERVICE_HOST if a service is named etcd. */
-#include "etcd_settings.h"
-
+#include <holdfast/etcd_settings.h>
 #include <holdfast/log.h>
 #include <holdfast/options.h>
 
@@ -80,7 +79,7 @@ static const struct {
     { "metrics", "not needed: /metrics always has all series" },
     { "enable-pprof", "not available: holdfast stats shows where requests spend their time" },
     { "enable-distributed-tracing distributed-tracing-address", "use --trace-collector=URL" },
-    { "log-level debug log-package-levels", "use --log-level" },
+    { "log-level debug log-package-levels", "use --log-level=debug, info, warn or error" },
     { "logger log-format log-outputs log-output",
       "use --log-format=text or json; the log goes to standard error" },
 };

@@ -1,10 +1,9 @@
 /* options.c - loads and validates the server's options.  Precedence, highest first: flags,
  * environment, configuration file, defaults. */
-#include "etcd_settings.h"
-
 #include <holdfast/address.h>
 #include <holdfast/blob.h>
 #include <holdfast/cgroup.h>
+#include <holdfast/etcd_settings.h>
 #include <holdfast/options.h>
 #include <holdfast/settings.h>
 

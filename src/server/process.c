@@ -1,12 +1,12 @@
 /* process.c - `holdfast server`: opens a node's modules, runs it until a signal, and closes them in
  * reverse order. */
 #include "process.h"
-#include "etcd_settings.h"
 #include "systemd_notify.h"
 
 #include <holdfast/address.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
+#include <holdfast/etcd_settings.h>
 #include <holdfast/memory_limit.h>
 #include <holdfast/panic.h>
 #include <holdfast/text.h>

@@ -93,6 +93,17 @@ static uint64_t new_cluster(uint64_t of_members, uint64_t of_file,
     return cluster != 0 ? cluster : 1;
 }
 
+static void print_steps_for_members(const struct restore_point *point)
+{
+    fputs("Restore the same file for each of these nodes", stdout);
+    if (point->revision < point->latest.revision)
+        printf(", with --at=%" PRIu64, point->revision);
+    if (point->min_revision != 0)
+        printf(", with --min-revision=%" PRIu64, point->min_revision);
+    puts(", then start each with its flags.\n"
+         "A witness needs no file, only an empty data directory.");
+}
+
 static void print_restored(const struct backup_file *backup, const struct restore *restore,
                            const struct node_config *config, const char *path)
 {
@@ -103,16 +114,13 @@ static void print_restored(const struct backup_file *backup, const struct restor
            restore->keys, point->revision);
     if (point->revision == point->latest.revision)
         printf(", %s, digest %016" PRIx64, size, backup->info.digest);
-    printf("\n  new cluster %016" PRIx64 " of %u: %s\n"
-           "Restore the same file for each of these nodes",
-           config->identity.cluster, config->n_members, config->identity.members);
-    if (point->revision < point->latest.revision)
-        printf(", with --at=%" PRIu64, point->revision);
-    if (point->min_revision != 0)
-        printf(", with --min-revision=%" PRIu64, point->min_revision);
-    puts(", then start each with its flags.\n"
-         "A witness needs no file, only an empty data directory.\n"
-         "The revision then jumps ahead and the history ends, so that watchers list their keys "
+    printf("\n  new cluster %016" PRIx64 " of %u: %s\n", config->identity.cluster,
+           config->n_members, config->identity.members);
+    if (config->n_members > 1)
+        print_steps_for_members(point);
+    else
+        puts("Start the node with its flags.");
+    puts("The revision then jumps ahead and the history ends, so that watchers list their keys "
          "again.");
 }
 

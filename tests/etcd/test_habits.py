@@ -54,6 +54,13 @@ class Server(unittest.TestCase):
                 print(line, file=file, flush=True)
                 self.assertIn("use --tls-cert", run("server", f"--config={file.name}").stderr)
 
+    def test_a_yaml_file_is_recognised(self):
+        for line in "name: a", "initial-cluster: a=http://a:2380":
+            self.assertIn("YAML is not supported", run("server", "--config=/dev/stdin", input=line).stderr)
+
+    def test_flags_are_explained_without_a_command(self):
+        self.assertRegex(run("--name", "a").stderr, "--name: use --id\n.*holdfast server")
+
     def test_only_variables_that_are_settings_get_a_warning(self):
         with Cluster(1, environment={f"ETCD_{name}": "private" for name in DEBIAN + PATRONI + INJECTED}) as cluster:
             log = cluster.wait_leader().log()

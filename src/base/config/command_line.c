@@ -40,8 +40,9 @@ int command_check(const struct usage *usage, const char *name, enum flags_end en
         break;
     }
     if (argc > usage->arguments_max && usage->arguments_max == 0)
-        return usage_error("unexpected argument \"%s\": %s takes only flags; see: holdfast help %s",
-                           argv[0], name, name);
+        return usage_error("unexpected argument \"%s\": %s takes %s; see: holdfast help %s",
+                           argv[0], name,
+                           usage->arguments[0] == '-' ? usage->arguments : "only flags", name);
     if (argc > usage->arguments_max)
         return usage_error("%s takes %s; an argument with spaces needs quotes", name,
                            usage->arguments);

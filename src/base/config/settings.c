@@ -30,6 +30,9 @@ static bool read_line(char *line, const char *where, settings_set_fn *set, void 
     char *text = trim(line);
     if (text[0] == '\0')
         return true;
+    if (text[strcspn(text, ":=")] == ':')
+        return reject(why, "%s: YAML is not supported: write name = value; see holdfast.conf(5)",
+                      where);
     char *equals = strchr(text, '=');
     if (equals == NULL)
         return reject(why, "%s: \"%.100s\" has no '=': write name = value", where, text);

@@ -88,12 +88,8 @@ static int check_cluster(struct session *session, const struct client_flags *fla
                          const char *name)
 {
     char prefix[LOCK_NAME_MAX + 2];
-    struct holdfast_range range = HOLDFAST_RANGE_INIT;
     snprintf(prefix, sizeof prefix, "%s/", name);
-    range.prefix = holdfast_text(prefix);
-    range.keys_only = true;
-    range.limit = 1;
-    struct holdfast_result *result = holdfast_list(session->db, &range, &session->call);
+    struct holdfast_result *result = client_first_key(session, holdfast_text(prefix));
     if (client_status_of(result) == COMMAND_NO_CLUSTER)
         return client_fail(session, flags, result);
     if (result->n_kvs > 0 && result->kvs[0].lease != NULL && isatty(STDERR_FILENO))

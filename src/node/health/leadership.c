@@ -196,8 +196,9 @@ raft_id leadership_yield(struct node *node, struct yield yield)
  * wrong leases. */
 static void check_fitness(struct node *node)
 {
-    bool is_unfit = statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED ||
-                    (node->disk_stalled && node->role != RAFT_LEADER && !configs_single(node));
+    bool is_unfit =
+        statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED ||
+        (node->disk_stalled && node->role != RAFT_LEADER && !configs_is_sole_voter(node));
     if (is_unfit != node->leadership->is_unfit)
         core_step(node, &(struct raft_event){ .type = RAFT_DISK, .disk.stalled = is_unfit }, NULL);
     node->leadership->is_unfit = is_unfit;

@@ -139,8 +139,8 @@ enum err repair_boot(struct node *node, char *message)
     }
     repair->saved_auth = get_row(node, AUTH_ROW, text) && strcmp(text, ENABLED) == 0;
     /* After `holdfast recover` the log knows better than the rows. */
-    bool alone =
-        load_peers(node) == 0 || (configs_current(node)->members.n == 1 && configs_single(node));
+    bool alone = load_peers(node) == 0 ||
+                 (configs_current(node)->members.n == 1 && configs_is_sole_voter(node));
     if (!node->stateless || !alone)
         return OK;
     snprintf(message, STORAGE_MESSAGE_MAX,

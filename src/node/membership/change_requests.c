@@ -105,7 +105,7 @@ static void begin_transfer(struct node *node, struct op *op, uint64_t now_ms)
         refuse(node, op, ERR_BAD_REQUEST, "a witness cannot lead: it has no data");
     else if (to != 0 && !configs_is_voter(node, to))
         refuse(node, op, ERR_BAD_REQUEST, "a learner cannot lead: promote it first");
-    else if (configs_single(node))
+    else if (configs_is_sole_voter(node))
         refuse(node, op, ERR_BAD_REQUEST, "there is no other voter with data");
     else if (raft_transfer_target(node->raft) != 0)
         refuse(node, op, ERR_CHANGE_UNDER_WAY, "a leadership transfer is in progress");
@@ -137,7 +137,7 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
      * even a rollback. */
     if (err == OK)
         err = plan_check_quorum(node, &plan, op->change.index);
-    bool removes_last_voter = change->type == MEMBER_REMOVE && configs_single(node) &&
+    bool removes_last_voter = change->type == MEMBER_REMOVE && configs_is_sole_voter(node) &&
                               change->id == node->config.identity.id;
     /* A node that lost its disk a moment ago still counts as alive at its own address. */
     bool may_pass = (err == ERR_QUORUM_AT_RISK && !removes_last_voter) ||

@@ -68,7 +68,7 @@ bool configs_is_recent_member(const struct node *node, raft_id id)
     return false;
 }
 
-bool configs_single(const struct node *node)
+bool configs_is_sole_voter(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;
     uint32_t voters = 0;

@@ -41,7 +41,7 @@ bool configs_is_leaving(const struct node *node);
 /* One of the configurations since the applied index lists it. */
 bool configs_is_recent_member(const struct node *node, raft_id id);
 bool configs_is_voter(const struct node *node, raft_id id);
-bool configs_single(const struct node *node); /* this node is the only voter with data */
+bool configs_is_sole_voter(const struct node *node); /* this node is the only voter with data */
 /* The data directory that the log records for this member; 0: none. */
 raft_incarnation configs_incarnation(const struct node *node, raft_id id);
 

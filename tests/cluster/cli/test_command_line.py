@@ -69,6 +69,7 @@ class Commands(unittest.TestCase):
                                 (["put", "k", "a", "b"], "needs quotes"),
                                 (["-mode=servr"], "server, client or demo"),
                                 (["-id=node1"], "a command is required"),
+                                (["compact", "3"], "compact takes --to=WHEN"),
                                 (["--output", "json", "gte", "k"], 'did you mean "get"?'),
                                 (["put", "k", "-x"], "put -- before"),
                                 (["demo", "--tuor"], "did you mean --tour?"),
@@ -150,7 +151,7 @@ class Client(SharedCluster):
 
     def test_an_unreachable_cluster_exits_with_status_3(self):
         port = self.cluster.ports.take()
-        for command in "get", "watch", "lock":
+        for command in "get", "watch", "lock", "usage":
             code, _, err = run(command, "k", "--timeout=300ms", f"--endpoints=http://127.0.0.1:{port}")
             self.assertEqual(code, 3, err)
 
@@ -210,6 +211,8 @@ class Outage(unittest.TestCase):
                 self.assertRegex(out, rf"(?m)^{lost.name} .* down ")
                 self.assertRegex(out, rf"(?m)^{left.name} .* unknown ")
                 self.assertIn("no leader", err)
+            self.assertIn("have no leader", run("status", environment=environment)[2])
+            self.assertIn(f"{lost.http_addr}: skipped, because it does not answer", run("defrag", "--timeout=3s", environment=environment)[2])
             code, out, err = run("health", environment=environment)
             self.assertEqual(code, 3, err)
             self.assertRegex(out, r"is unhealthy: .*holdfast doctor\n\Z", err)

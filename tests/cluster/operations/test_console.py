@@ -214,6 +214,12 @@ class Keys(Page, SharedCluster):
         browser.press("#key button", "Format JSON")
         self.see_all("#value", [value])
 
+    def test_a_deep_path_shows_its_last_32_folders(self):
+        for depth in 32, 33:
+            names = [f"f{i}" for i in range(depth)]
+            self.open(f"keys?prefix={'/'.join(names)}/")
+            self.see_all("#path a", ["All keys", *names[-32:]])
+
     def test_saving_changes_only_what_was_edited(self):
         self.open("keys?prefix=text/")
         for i, value in enumerate(("one\r\ntwo\r\n", "one\rtwo", "\n\na\r\ntwo\r\n\r\nb\rc\n\n", "\ufefftwo ü😀\t",
@@ -571,6 +577,13 @@ class Tokens(Page):
             browser.press(f"{row} button", "Delete")
             self.confirm("at once")
             self.gone(row)
+        self.as_root("POST", "/v3/auth/role/add", {"name": "root\u200b "})
+        self.see("#roles", r"root\xe2\x80\x8b\x20")
+        self.as_root("POST", "/v3/auth/role/add", {"name": ".."})
+        browser.press("#roles [data-id='..'] button", "Delete")
+        self.confirm("at once")
+        self.see("#question", "holdfast role delete ..")
+        browser.press("#question-no")
 
     def use_with_a_password(self):
         browser.fill("#user", "alice")

@@ -270,7 +270,7 @@ static void corrupt(struct real_world *w, uint32_t i, bool state)
 
 static void corrupt_founder(struct real_world *w)
 {
-    if (!real_is_up(w, 0) || configs_single(w->node[0].node))
+    if (!real_is_up(w, 0) || configs_is_sole_voter(w->node[0].node))
         return;
     corrupt(w, 0, true);
     if (w->node[0].corrupted)

@@ -2,7 +2,11 @@
 import { $, h, render } from "./ui/dom.js";
 import { demo, followersOf, isUp, leader, leads, majority, names, nodes, reachedBy } from "./nodes.js";
 
-const BLOCKING_ALARMS = ["no_space", "quota", "disk_stalled"];
+const BLOCKING_ALARMS = {
+  quota: "the data has used up its quota",
+  no_space: "there is no disk space for more data",
+  disk_stalled: "its disk does not answer",
+};
 
 function withLeader(node) {
   const group = followersOf(node), copies = group.filter(member => !member.witness && !member.status.bypassed).length;
@@ -31,8 +35,8 @@ function withoutLeader() {
 
 function verdict() {
   if (!demo.answers) return ["The demo does not answer", "bad", "start it again with holdfast demo."];
-  const alarm = leader()?.status.alarms.find(name => BLOCKING_ALARMS.includes(name));
-  if (alarm) return ["The cluster may refuse writes", "bad", `${leader().name} leads, but reports the alarm ${alarm}.`];
+  const alarm = Object.keys(BLOCKING_ALARMS).find(name => leader()?.status.alarms.includes(name));
+  if (alarm) return ["The cluster may refuse writes", "bad", `${leader().name} leads, but ${BLOCKING_ALARMS[alarm]}.`];
   return leader() ? ["The cluster takes writes", ...withLeader(leader())] : ["The cluster cannot take writes", ...withoutLeader()];
 }
 

@@ -1,6 +1,6 @@
 /* etcd_settings.h - advice on the settings of etcd's server.  None of them is ever applied. */
-#ifndef SERVER_ETCD_SETTINGS_H
-#define SERVER_ETCD_SETTINGS_H
+#ifndef HOLDFAST_ETCD_SETTINGS_H
+#define HOLDFAST_ETCD_SETTINGS_H
 
 #include <stdbool.h>
 
