@@ -265,7 +265,7 @@ static const char *const hints[ERR_COUNT] = {
         "holdfast etcd-import without --follow finishes it; with --abort it is undone",
     [ERR_STATE_DIFFERS] = "ask another node; run holdfast doctor before you replace this one: it "
                           "may have writes that only holdfast recover can keep",
-    [ERR_TIMEOUT] = "try again, or allow more time with ?timeout=",
+    [ERR_TIMEOUT] = "try again, or allow more time with ?timeout=, up to the node's --max-timeout",
     [ERR_INTERNAL] = "see the node's log",
 };
 

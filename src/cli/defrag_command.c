@@ -66,14 +66,16 @@ static bool is_hung(const struct holdfast_result *info, const char *id)
     return strcmp(cell, "hung") == 0;
 }
 
-/* A node that does not respond fails here, within the usual timeout. */
+/* A node that does not respond is skipped here, within the usual timeout. */
 static void add_target(struct run *run, const struct holdfast_result *info, const char *url)
 {
     struct holdfast_call call = client_call(run->flags);
     call.node = url;
     struct holdfast_result *result = holdfast_status(run->session->db, &call);
     if (result->error == HOLDFAST_UNREACHABLE || result->error == HOLDFAST_TIMEOUT) {
-        skip(run, url, "it does not answer");
+        char why[HOLDFAST_MESSAGE_MAX + 32];
+        snprintf(why, sizeof why, "it does not answer (%s)", result->message);
+        skip(run, url, why);
         holdfast_result_free(result);
         return;
     }

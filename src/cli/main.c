@@ -134,8 +134,8 @@ static int run_command_after_flags(int argc, char **argv)
         if (word[0] != '-' && !may_take_value(argv[i - 1]))
             return unknown_command(word, argv[i + 1]);
     }
-    etcd_settings_explain_flags(argc,
-                                argv); /* a unit file in which only the program was replaced */
+    /* For etcd's unit file in which only the program was replaced. */
+    etcd_settings_explain_flags(argc, argv);
     return usage_error(
         "a command is required: holdfast server, holdfast demo, ...; see: holdfast help");
 }

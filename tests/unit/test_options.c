@@ -290,7 +290,7 @@ START_TEST(an_invalid_line_of_the_file_is_reported)
     snprintf(sentence, sizeof sentence, "%s:2: there is no option heartbeat-intervall; did you mean "
              "heartbeat-interval?", config_path);
     ck_refused(sentence, flag, NULL);
-    write_file(config_path, "id n1\n");
+    write_file(config_path, "http-addr localhost:8001\n");
     ck_refused("has no '='", flag, NULL);
     write_file(config_path, "config = other\n");
     ck_refused("cannot load another", flag, NULL);

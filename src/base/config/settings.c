@@ -30,7 +30,8 @@ static bool read_line(char *line, const char *where, settings_set_fn *set, void 
     char *text = trim(line);
     if (text[0] == '\0')
         return true;
-    if (text[strcspn(text, ":=")] == ':')
+    const char *after_name = text + strcspn(text, ":= \t");
+    if (after_name[0] == ':' && (after_name[1] == ' ' || after_name[1] == '\0'))
         return reject(why, "%s: YAML is not supported: write name = value; see holdfast.conf(5)",
                       where);
     char *equals = strchr(text, '=');

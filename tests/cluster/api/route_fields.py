@@ -123,7 +123,7 @@ FIELDS = {
     "addMember.name": ANY_NAME, "http_addr": ANY_KEY, "raft_addr": address(), "id": choice(refused=["", "0" * 16, "f" * 17], others=["f" * 16]),
     "format_version": VERSION, "cluster_version": VERSION,
     "path.lease": ID, "query.lease": ID, "Operation.lease": ID,
-    "timeout": choice(["60s"], ["", "0s", "60001ms"]), "max_stale": ANY_DURATION,
+    "timeout": choice(["60s", "60001ms"], ["", "0s"]), "max_stale": ANY_DURATION,
     "ttl": TTL, "idempotency_window": TTL, "NewToken.ttl": ANY_DURATION, "wait": WAIT, "heartbeat": WAIT,
     "query.revision": REVISION, "min_revision": REVISION, "from_revision": REVISION,
     "at": WHEN, "compact.to": WHEN, "revert.to": WHEN,
