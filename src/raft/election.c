@@ -141,13 +141,16 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return;
     }
+    bool deposed = r->role == RAFT_LEADER && msg->term > r->term;
     if (msg->term > r->term && !follow_term(r, msg, 0))
         return;
     bool granted = msg->term == r->term && may_vote(r, msg->from) && up_to_date(r, msg);
-    if (granted) {
+    if (granted)
         r->vote = msg->from;
+    /* A deposed leader's new timer must outlast the election (§5.6), even if it refuses.  With slow
+     * disks it would otherwise depose the winner, which would then do the same. */
+    if (granted || deposed)
         election_timer_reset(r, WAIT_FOR_VOTES);
-    }
     raft_emit(r, RAFT_TRACE_VOTE, msg->from, msg->term, granted, 0);
     struct raft_msg *reply = raft_message(r, RAFT_VOTE_REPLY, msg->from);
     reply->vote_reply.granted = granted;

@@ -298,6 +298,19 @@ static void must_wait(raft_msec min_ms, raft_msec max_ms)
     ck_assert_uint_le(f.u.deadline, f.now + max_ms);
 }
 
+START_TEST(a_deposed_leader_waits_for_the_election_even_if_it_refuses_its_vote)
+{
+    fixture_init(&f, 3, 0);
+    fixture_boot(&f, 1, 0, 0, TERMS(1));
+    fixture_become_leader(&f);
+    measure(0, 2000);
+    fixture_vote(&f, 2, 3, 1, 1);
+    ck_assert(!SENT(RAFT_VOTE_REPLY, 2)->vote_reply.granted);
+    must_wait(4000, 8000);
+    fixture_fini(&f);
+}
+END_TEST
+
 START_TEST(latencies_stretch_the_timers_but_not_the_promise)
 {
     setup(3, 1, 0, TERMS(1));
@@ -629,6 +642,7 @@ int main(void)
         a_leadership_transfer_overrides_leader_stickiness,
         a_leader_without_a_majority_steps_down,
         a_leader_with_a_stalled_disk_steps_down,
+        a_deposed_leader_waits_for_the_election_even_if_it_refuses_its_vote,
         latencies_stretch_the_timers_but_not_the_promise,
         of_crossing_pre_votes_the_lower_id_wins_for_one_round_trip,
         a_candidate_does_not_queue_elections_behind_a_slow_disk,
