@@ -82,15 +82,22 @@ static int choose_name(struct backup_folder *folder)
     return size < (int)sizeof folder->file ? 0 : ENAMETOOLONG;
 }
 
-/* Some network file systems cannot lock. */
+/* Some network file systems cannot lock; that counts as success. */
+static bool try_lock(int fd)
+{
+    return flock(fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK;
+}
+
+/* Polls, because ThreadSanitizer runs no signal handler while flock blocks. */
 void backup_folder_lock(int fd, const char *path)
 {
-    if (flock(fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK)
+    enum { POLL_US = 100 * 1000 };
+    if (try_lock(fd))
         return;
     fprintf(stderr, "holdfast: waiting for another backup to %s\n", path);
     fflush(stderr);
-    while (flock(fd, LOCK_EX) != 0 && errno == EINTR)
-        continue;
+    while (!try_lock(fd))
+        usleep(POLL_US);
 }
 
 int backup_folder_open(struct backup_folder *folder, const char *path)
