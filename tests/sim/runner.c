@@ -71,11 +71,12 @@ static bool run_workers(const struct runner_options *options, struct board *boar
         good = good && child[job] > 0;
     }
     for (uint32_t job = 0; job < options->jobs; job++) {
+        struct worker *worker = &board->worker[job];
         int status = 0;
         if (child[job] > 0 && waitpid(child[job], &status, 0) == child[job] && status != 0) {
-            printf("worker %u ended with status %d after %" PRIu64 " seeds\n", job, status,
-                   board->worker[job].seeds);
-            good = false;
+            worker->failed = true;
+            worker->failed_seed = options->from + job + worker->seeds * options->jobs;
+            snprintf(worker->why, sizeof worker->why, "the simulator ended with status %d", status);
         }
     }
     return good;

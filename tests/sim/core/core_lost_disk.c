@@ -36,7 +36,7 @@ void core_wipe(struct core_world *w, uint32_t node)
     w->coverage[CORE_WIPES_BOOTSTRAPPING] += w->committed == 0;
     n->config.incarnation = second_incarnation(n->id);
     n->base_members = w->members;
-    n->commit_seen = n->state = 0;
+    n->update.commit = n->commit_seen = n->state = 0;
     n->disk_term = 0;
     n->disk_vote = 0;
     n->disk_mark = (struct raft_position){ 0 };
