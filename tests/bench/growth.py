@@ -20,7 +20,7 @@ from memory import PeakHeap
 from report import render
 
 MIB = 1 << 20
-DISK_PER_BYTE = 15 # a value of 4 KiB takes two pages; four nodes, a snapshot, and the logs, which grow during a transfer
+DISK_PER_BYTE = 15 # generous: four nodes, a snapshot, and the logs, which grow during a transfer
 COLUMNS = (("put_rate", "Put per s", 0), ("put_p99_ms", "Put p99 ms", 1), ("get_rate", "Get per s", 0),
            ("get_p99_ms", "Get p99 ms", 1), ("heap_mib", "heap MiB", 0), ("start_ms", "start ms", 0),
            ("state_mib", "state MiB", 0), ("elections", "elections", 0))
