@@ -83,6 +83,9 @@ enum { HTTP_MESSAGE_MAX = 512 };
 MUST_CHECK enum err http_server_new(struct event_base *base, const struct http_config *config,
                                     http_handler_fn *handler, http_error_body_fn *error_body,
                                     void *arg, struct http_server **out, char *message);
+/* Returns what http_server_new would for this address, but does not listen: a client that connected
+ * in the meantime would be reset. */
+MUST_CHECK enum err http_check_address(const char *address, char *message);
 /* The actual port if the configured one was 0. */
 uint16_t http_server_port(const struct http_server *server);
 /* Pauses accepting; clients wait in the listen backlog. */

@@ -42,19 +42,48 @@ static void set_port(struct sockaddr_storage *address, uint16_t port)
         ((struct sockaddr_in6 *)(void *)address)->sin6_port = htons(port);
 }
 
-static uint16_t bound_port(int fd)
+/* The local address of a socket.  A wildcard's `ip` is all zeros. */
+struct binding {
+    sa_family_t family;
+    uint16_t port;
+    struct in6_addr ip; /* IPv4 uses the first four bytes */
+    uint32_t scope;
+};
+
+static struct binding binding_of(int fd)
 {
-    struct sockaddr_storage address;
+    union {
+        struct sockaddr any;
+        struct sockaddr_in v4;
+        struct sockaddr_in6 v6;
+    } address = { .v6 = { 0 } };
     socklen_t size = sizeof address;
-    if (getsockname(fd, (struct sockaddr *)&address, &size) != 0)
+    if (getsockname(fd, &address.any, &size) != 0)
         panic(EXIT_STATUS_IO, "getsockname failed: %s", strerror(errno));
-    return ntohs(address.ss_family == AF_INET
-                     ? ((struct sockaddr_in *)(void *)&address)->sin_port
-                     : ((struct sockaddr_in6 *)(void *)&address)->sin6_port);
+    if (address.any.sa_family == AF_INET6)
+        return (struct binding){ AF_INET6, ntohs(address.v6.sin6_port), address.v6.sin6_addr,
+                                 address.v6.sin6_scope_id };
+    struct binding binding = { .family = AF_INET, .port = ntohs(address.v4.sin_port) };
+    memcpy(&binding.ip, &address.v4.sin_addr, sizeof address.v4.sin_addr);
+    return binding;
+}
+
+/* With SO_REUSEADDR, the kernel reports such a conflict only once a socket listens. */
+static bool overlaps(int fd, const struct listeners *others)
+{
+    struct binding a = binding_of(fd);
+    for (unsigned i = 0; i < others->n; i++) {
+        struct binding b = binding_of(others->fds[i]);
+        if (a.family == b.family && a.port == b.port &&
+            (IN6_IS_ADDR_UNSPECIFIED(&a.ip) || IN6_IS_ADDR_UNSPECIFIED(&b.ip) ||
+             (IN6_ARE_ADDR_EQUAL(&a.ip, &b.ip) && a.scope == b.scope)))
+            return true;
+    }
+    return false;
 }
 
 /* The socket, or -1 with errno. */
-static int listen_on(const struct sockaddr_storage *address, socklen_t size, bool shared)
+static int bind_one(const struct sockaddr_storage *address, socklen_t size, bool shared)
 {
     int on = 1;
     int fd = socket(address->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -65,7 +94,7 @@ static int listen_on(const struct sockaddr_storage *address, socklen_t size, boo
         (shared && setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof on) != 0) ||
         (address->ss_family == AF_INET6 &&
          setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on) != 0) ||
-        bind(fd, (const struct sockaddr *)address, size) != 0 || listen(fd, BACKLOG) != 0) {
+        bind(fd, (const struct sockaddr *)address, size) != 0) {
         int error = errno;
         close(fd);
         errno = error;
@@ -83,7 +112,7 @@ static void close_all(struct listeners *listeners)
 
 /* 0 or an errno.  An address that this machine does not have (often ::1) is skipped as long as
  * another one works. */
-static int listen_on_all(const struct addrinfo *infos, uint16_t port, struct listeners *out)
+static int bind_all(const struct addrinfo *infos, uint16_t port, struct listeners *out)
 {
     int error = EADDRNOTAVAIL;
     out->n = 0;
@@ -95,10 +124,13 @@ static int listen_on_all(const struct addrinfo *infos, uint16_t port, struct lis
         struct sockaddr_storage address = { 0 };
         memcpy(&address, i->ai_addr, i->ai_addrlen);
         set_port(&address, out->port);
-        int fd = listen_on(&address, i->ai_addrlen, false);
+        int fd = bind_one(&address, i->ai_addrlen, false);
         if (fd >= 0) {
-            out->fds[out->n++] = fd;
-            out->port = bound_port(fd);
+            out->port = binding_of(fd).port;
+            if (overlaps(fd, out)) /* /etc/hosts may repeat a line */
+                close(fd);
+            else
+                out->fds[out->n++] = fd;
             continue;
         }
         error = errno;
@@ -110,7 +142,7 @@ static int listen_on_all(const struct addrinfo *infos, uint16_t port, struct lis
     return out->n > 0 ? 0 : error;
 }
 
-static enum err listen_on_host(const char *address, struct listeners *out, char *message)
+static enum err bind_host(const char *address, struct listeners *out, char *message)
 {
     char host[256];
     uint16_t port;
@@ -122,10 +154,10 @@ static enum err listen_on_host(const char *address, struct listeners *out, char 
     struct addrinfo *infos = resolve(both_families ? NULL : host, message);
     if (infos == NULL)
         return ERR_IO;
-    int error = listen_on_all(infos, port, out);
+    int error = bind_all(infos, port, out);
     /* The kernel's choice for the first address may be taken on the second: ask again. */
     for (int i = 0; i < PORT_TRIES && port == 0 && error == EADDRINUSE; i++)
-        error = listen_on_all(infos, port, out);
+        error = bind_all(infos, port, out);
     freeaddrinfo(infos);
     if (error == 0)
         return OK;
@@ -138,28 +170,28 @@ static enum err listen_on_host(const char *address, struct listeners *out, char 
     return error == EADDRNOTAVAIL ? ERR_NOT_FOUND : ERR_IO;
 }
 
-enum err address_listen(const char *list, struct listeners *out, char *message)
+static enum err bind_list(const char *list, struct listeners *out, char *message)
 {
     char address[ADDRESS_ENTRY_MAX];
     out->n = 0;
     while (address_next(&list, address)) {
-        struct listeners more;
-        enum err err = listen_on_host(address, &more, message);
-        if (err != OK && out->n > 0) {
-            close_all(out);
-            if (listen_on_host(address, out, message) == OK)
+        struct listeners more = { 0 };
+        enum err err = bind_host(address, &more, message);
+        for (unsigned i = 0; i < more.n; i++)
+            if (overlaps(more.fds[i], out)) {
                 snprintf(message, HTTP_MESSAGE_MAX,
                          "%.200s overlaps an earlier address of the list; remove one of them",
                          address);
-        }
+                err = ERR_IO;
+            }
         if (err == OK && out->n + more.n > ADDRESS_SOCKETS_MAX) {
             snprintf(message, HTTP_MESSAGE_MAX,
                      "cannot listen on more than %d IP addresses; [::]:%u stands for all",
                      ADDRESS_SOCKETS_MAX, more.port);
-            close_all(&more);
             err = ERR_IO;
         }
         if (err != OK) {
+            close_all(&more);
             close_all(out);
             return err;
         }
@@ -168,6 +200,34 @@ enum err address_listen(const char *list, struct listeners *out, char *message)
         out->port = more.port;
     }
     return OK;
+}
+
+/* Fails if another process has started to listen since the sockets were bound. */
+static enum err listen_all(struct listeners *listeners, char *message)
+{
+    for (unsigned i = 0; i < listeners->n; i++)
+        if (listen(listeners->fds[i], BACKLOG) != 0) {
+            int error = errno;
+            snprintf(message, HTTP_MESSAGE_MAX, "cannot listen on port %u: %s",
+                     binding_of(listeners->fds[i]).port, strerror(error));
+            close_all(listeners);
+            return ERR_IO;
+        }
+    return OK;
+}
+
+enum err http_check_address(const char *address, char *message)
+{
+    struct listeners bound;
+    enum err err = bind_list(address, &bound, message);
+    close_all(&bound);
+    return err;
+}
+
+enum err address_listen(const char *list, struct listeners *out, char *message)
+{
+    enum err err = bind_list(list, out, message);
+    return err == OK ? listen_all(out, message) : err;
 }
 
 /* The first socket was bound exclusively and made shareable only afterwards, so a second process
@@ -182,7 +242,7 @@ enum err address_listen_shared(const struct listeners *others, struct listeners 
         int on = 1, fd = -1;
         if (getsockname(others->fds[i], (struct sockaddr *)&address, &size) == 0 &&
             setsockopt(others->fds[i], SOL_SOCKET, SO_REUSEPORT, &on, sizeof on) == 0)
-            fd = listen_on(&address, size, true);
+            fd = bind_one(&address, size, true);
         if (fd < 0) {
             snprintf(message, HTTP_MESSAGE_MAX, "cannot add a listener on port %u: %s",
                      others->port, strerror(errno));
@@ -191,5 +251,5 @@ enum err address_listen_shared(const struct listeners *others, struct listeners 
         }
         out->fds[out->n++] = fd;
     }
-    return OK;
+    return listen_all(out, message);
 }

@@ -6,39 +6,17 @@
 
 #include <string.h>
 
-static void reject_probe(void *arg, struct http_request *request)
+static bool can_listen(const char *kind, const char *address, const char *listen, char *why)
 {
-    (void)arg;
-    http_reply(request, 503, "text/plain", NULL, 0, slice_text(""));
-}
-
-static bool try_listen(struct process *process, const char *kind, const char *address,
-                       const char *listen, char *why)
-{
-    struct http_config config = {
-        .address = listen,
-        .headers_max = 1024,
-        .body_max = 1,
-        .connections_max = 1,
-        .buffered_max = 1,
-        .headers_timeout_ms = 1000,
-        .body_timeout_ms = 1000,
-        .idle_timeout_ms = 1000,
-        .write_timeout_ms = 1000,
-    };
     char message[HTTP_MESSAGE_MAX];
-    struct http_server *probe;
     bool same = strcmp(address, listen) == 0;
-    enum err err =
-        http_server_new(process->loop.base, &config, reject_probe, NULL, NULL, &probe, message);
-    if (err == OK)
-        http_server_free(probe);
-    else if (err == ERR_NOT_FOUND && same)
+    enum err err = http_check_address(listen, message);
+    if (err == ERR_NOT_FOUND && same)
         snprintf(why, WHY_MAX,
                  "--%s-addr: %.400s; if others reach this machine by that address, as in a "
                  "container or behind NAT, add --%s-listen=0.0.0.0%s",
                  kind, message, kind, strrchr(address, ':'));
-    else
+    else if (err != OK)
         snprintf(why, WHY_MAX, "--%s-%s: %.500s", kind, same ? "addr" : "listen", message);
     return err == OK;
 }
@@ -76,8 +54,8 @@ static void warn_of_loopback(const char *users, const char *kind, const char *ad
 bool server_check_addresses(struct process *process, char *why)
 {
     const struct options *options = &process->options;
-    if (!try_listen(process, "raft", options->raft_addr, options->raft_listen, why) ||
-        !try_listen(process, "http", options->http_addr, options->http_listen, why))
+    if (!can_listen("raft", options->raft_addr, options->raft_listen, why) ||
+        !can_listen("http", options->http_addr, options->http_listen, why))
         return false;
     if (!address_is_loopback(options->raft_addr, false) || has_others_elsewhere(options))
         warn_of_loopback("nodes", "raft", options->raft_addr, options->raft_listen);

@@ -1,6 +1,4 @@
-"""A REST request takes at most three system calls, counted by strace in all threads.
-
-The node is paused while each round of requests is sent, so they share polls and commits on a machine of any speed."""
+"""Tests that count or delay a node's system calls with strace."""
 import collections
 import contextlib
 import http.client
@@ -10,13 +8,17 @@ import ssl
 import subprocess
 import unittest
 
-from support.cluster import PATIENCE, PATIENT, main, wait_for
+from support.cluster import PATIENCE, PATIENT, Cluster, Connection, main, wait_for
 from support.secure_cluster import SecureCluster
 
 CLIENTS, ROUNDS = 200, 3
 
 
 class SystemCalls(unittest.TestCase):
+    """A REST request takes at most three system calls, in all threads.
+
+    The node is paused while each round of requests is sent, so they share polls and commits on a machine of any speed."""
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(SecureCluster(1, lambda _: ["--slow-request=0s"], environment=PATIENT))
@@ -69,6 +71,20 @@ class SystemCalls(unittest.TestCase):
         path = self.cluster.path
         self.check(4, [f"--tls-cert={path('server.crt')}", f"--tls-key={path('server.key')}"],
                    http.client.HTTPSConnection, context=ssl.create_default_context(cafile=path("ca.crt")))
+
+
+class Startup(unittest.TestCase):
+    def test_the_first_client_that_can_connect_is_served(self):
+        def status():
+            with contextlib.suppress(ConnectionRefusedError), contextlib.closing(Connection(cluster.nodes[0].http_port)) as client:
+                return client.request("GET", "/status").status
+        for threads in 0, 2:
+            cluster = Cluster(1, environment=PATIENT)
+            cluster.extra = (f"--http-threads={threads}",)
+            # Leaves time to connect to a socket that is closed again at once.
+            cluster.wrapper = ["strace", "-D", "-o", "/dev/null", "-e", "trace=listen", "-e", "inject=listen:delay_exit=200ms"]
+            with cluster:
+                self.assertEqual(wait_for("it accepts a connection", status), 200)
 
 
 if __name__ == "__main__":

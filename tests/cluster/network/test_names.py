@@ -163,6 +163,21 @@ class Names(unittest.TestCase):
                                         (",".join(f"127.0.0.{i}:{port}" for i in range(1, 10)), "more than 8")):
                 self.assertIn(expected, failed_start(*node.flags(), "--auth", f"--http-listen={addresses}")[1])
 
+    def test_a_wildcard_overlaps_in_either_order_and_nothing_is_created(self):
+        cluster = Cluster(1)
+        self.addCleanup(cluster.close)
+        node = cluster.nodes[0]
+        for hosts in [("127.0.0.2", "0.0.0.0"), ("[::]", "127.0.0.2")] + [("[::1]", "[::]")] * has_ipv6():
+            first, second = (f"{host}:{node.http_port}" for host in hosts)
+            self.assertIn(f"{second} overlaps", failed_start(*node.flags(), "--insecure", f"--http-listen={first},{second}")[1])
+            self.assertFalse(os.path.exists(os.path.join(cluster.directory, "data")))
+
+    def test_the_hosts_file_may_repeat_a_line(self):
+        cluster = named_cluster(1, [])
+        write(cluster.nodes[0].log_path + ".hosts", "127.0.8.1 node1.test\n" * 2)
+        with cluster:
+            cluster.wait_ready()
+
     def test_the_ipv6_wildcard_serves_both_families(self):
         for threads in 0, 2:
             cluster = Cluster(1)
