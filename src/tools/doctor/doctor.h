@@ -120,6 +120,11 @@ struct observed_node {
     int64_t clock_error_ms; /* possible error */
 };
 
+static inline const char *node_label(const struct observed_node *node)
+{
+    return node->name[0] != '\0' ? node->name : node->url;
+}
+
 /* doctor_space.c */
 #define QUOTA_ADVICE                                                                               \
     "delete keys (holdfast usage shows what takes the space), or raise quota in each "             \
@@ -177,6 +182,10 @@ bool doctor_lacks_second_node(const struct observed_cluster *cluster);
 /* Reports the nodes that the witness refuses to elect; false if there are none. */
 bool doctor_check_refusals(struct report *report, const struct observed_cluster *cluster);
 void doctor_check_witness(struct report *report, const struct observed_cluster *cluster);
+/* Each node's alarms, space and limits. */
+void doctor_check_nodes(struct report *report, const struct observed_cluster *cluster);
+/* Their disks, clocks and versions. */
+void doctor_compare_nodes(struct report *report, const struct observed_cluster *cluster);
 void doctor_diagnose(struct report *report, const struct observed_cluster *cluster);
 
 #endif

@@ -1,0 +1,176 @@
+/* doctor_nodes.c - findings from each node's own status: alarms, space and limits, and how the
+ * nodes' disks, clocks and versions compare. */
+#include "doctor.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+enum {
+    CLOCKS_APART_MS = 1000,
+    SLOW_DISK_US = 20 * 1000, /* a log write that takes longer, */
+    SLOWER_TIMES = 5,         /* and this many times as long as on any other node */
+};
+
+/* The measurement behind an alarm, or "". */
+static void format_measurement(const struct observed_node *node, const char *alarm, char *out,
+                               size_t size)
+{
+    double ahead_s = node->clock_ahead_ms / 1000;
+    out[0] = '\0';
+    if (strcmp(alarm, "disk_slow") == 0)
+        snprintf(out, size, ": a log write takes %" PRIu64 " ms", node->log_write_us / 1000);
+    else if (strcmp(alarm, "network_slow") == 0)
+        snprintf(out, size, ": a round trip to a majority takes %.0f ms",
+                 node->round_trip_us / 1000);
+    else if (strcmp(alarm, "clock_wrong") == 0)
+        snprintf(out, size, ": %.1f s %s the majority", ahead_s < 0 ? -ahead_s : ahead_s,
+                 ahead_s < 0 ? "behind" : "ahead of");
+}
+
+static void check_alarms(struct report *report, const struct observed_cluster *cluster,
+                         const struct observed_node *node)
+{
+    static const struct {
+        const char *alarm, *what, *todo;
+    } known[] = {
+        { "disk_stalled", "its disk does not answer in time", "check the disk" },
+        { "disk_slow", "its disk is slow", "see what else uses the disk, or replace it" },
+        { "network_slow", "its network is much slower than the other nodes'",
+          "check its link and its load; if it is that far away, raise --election-timeout" },
+        { "clock_wrong", "its clock is wrong", "on its machine: timedatectl set-ntp true" },
+        { "certificate_expires", "a certificate expires within 14 days, or has expired",
+          "replace the file (holdfast cert issue), then: holdfast reload" },
+        { "no_space",
+          "its storage or a majority's is full; writes are refused only if a majority's is",
+          DISK_ADVICE "; if its /status has pinned_by, stop that process" },
+        { "quota", "its data is at the quota: writes are refused, deletes still work",
+          QUOTA_ADVICE },
+        { "state_damaged", "its state is damaged: it serves no clients until it has repaired it",
+          "keep the other members running, and check its disk; if all members are damaged, "
+          "run holdfast recover on one, or restore a backup" },
+        { "state_differs", "its data differs from the majority's: it serves no clients",
+          "stop it, move its data directory aside, and start it with --join and --replace" },
+        { "state_undecided", "the members hold different data and none has a majority",
+          "start all members, so that a majority can decide; if all are running, run holdfast "
+          "recover on the one whose data is right, which gives up the others' data" },
+        { "auth_open",
+          "the cluster has roles or tokens, but this node gives all clients full "
+          "access",
+          "start it with --auth, or protect all nodes with: etcdctl auth enable" },
+        { "importing", "an import from etcd is not finished: it serves no keys",
+          "cut over with holdfast etcd-import URL, or undo it with holdfast etcd-import --abort" },
+    };
+    char alarms[sizeof node->alarms], *save, *alarm;
+    memcpy(alarms, node->alarms, sizeof alarms);
+    for (alarm = strtok_r(alarms, ",", &save); alarm != NULL; alarm = strtok_r(NULL, ",", &save)) {
+        const char *what = "see holdfast-api(7)", *todo = "";
+        if (strcmp(alarm, "no_space") == 0 && strstr(node->alarms, "quota") != NULL)
+            continue; /* the quota raises both */
+        if (strcmp(alarm, "state_undecided") == 0 && doctor_rejects_leader(cluster, node))
+            continue; /* reported with the member */
+        for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
+            if (strcmp(alarm, known[i].alarm) == 0) {
+                what = known[i].what;
+                todo = known[i].todo;
+            }
+        char measurement[400];
+        format_measurement(node, alarm, measurement, sizeof measurement);
+        problem(report, node_label(node), todo, "alarm %s: %s%s", alarm, what, measurement);
+    }
+}
+
+static void check_events(struct report *report, const struct observed_node *node)
+{
+    if (node->repaired)
+        warning(report, node_label(node), "check its disk and memory; a restart ends this warning",
+                "has repaired its damaged state since it was started");
+    if (node->stopping)
+        warning(report, node_label(node), "", "is stopping");
+}
+
+/* Reports a disk much slower than the others.  If all are slow, the nodes' alarms cover it. */
+static void check_disks(struct report *report, const struct observed_cluster *cluster)
+{
+    const struct observed_node *slowest = NULL, *next = NULL;
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        const struct observed_node *node = &cluster->nodes[i];
+        if (!node->responds || node->log_write_us == 0 || node->log_write_us == UINT64_MAX)
+            continue;
+        if (slowest == NULL || node->log_write_us > slowest->log_write_us) {
+            next = slowest;
+            slowest = node;
+        } else if (next == NULL || node->log_write_us > next->log_write_us) {
+            next = node;
+        }
+    }
+    if (next != NULL && slowest->log_write_us > SLOW_DISK_US &&
+        slowest->log_write_us / SLOWER_TIMES > next->log_write_us)
+        warning(report, node_label(slowest), "see what else uses its disk, or replace it",
+                "its disk is slow: a log write takes %" PRIu64 " ms, on %s %.1f ms",
+                slowest->log_write_us / 1000, node_label(next), (double)next->log_write_us / 1000);
+}
+
+static void check_clocks(struct report *report, const struct observed_cluster *cluster)
+{
+    const struct observed_node *slow = NULL, *fast = NULL;
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        const struct observed_node *node = &cluster->nodes[i];
+        if (!node->responds || !node->clock_known)
+            continue;
+        if (slow == NULL || node->clock_ms < slow->clock_ms)
+            slow = node;
+        if (fast == NULL || node->clock_ms > fast->clock_ms)
+            fast = node;
+    }
+    if (slow == NULL || slow == fast)
+        return;
+    int64_t apart = fast->clock_ms - slow->clock_ms;
+    if (apart - fast->clock_error_ms - slow->clock_error_ms > CLOCKS_APART_MS)
+        warning(report, "clocks", "synchronize the clocks of all nodes (NTP)",
+                "%s is %.1f s ahead of %s: timestamps in logs are misleading", node_label(fast),
+                (double)apart / 1000, node_label(slow));
+}
+
+static void check_versions(struct report *report, const struct observed_cluster *cluster)
+{
+    const struct observed_node *first = NULL;
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        const struct observed_node *node = &cluster->nodes[i];
+        if (!node->responds)
+            continue;
+        if (first == NULL)
+            first = node;
+        if (strcmp(node->version, first->version) != 0)
+            warning(report, node_label(node), "finish the upgrade", "runs version %s, %s runs %s",
+                    node->version, node_label(first), first->version);
+    }
+}
+
+static void check_limits(struct report *report, const struct observed_node *node)
+{
+    for (enum overload limit = 0; limit < OVERLOADS; limit++)
+        if (node->turned_away[limit] > 0)
+            warning(report, node_label(node), overload_report(limit).advice,
+                    "its limit on %s has turned clients away within the last ten minutes (%" PRIu64
+                    " times since its start)",
+                    overload_report(limit).what, node->turned_away[limit]);
+}
+
+void doctor_check_nodes(struct report *report, const struct observed_cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        if (!cluster->nodes[i].responds)
+            continue;
+        check_alarms(report, cluster, &cluster->nodes[i]);
+        check_events(report, &cluster->nodes[i]);
+        doctor_check_space(report, &cluster->nodes[i], node_label(&cluster->nodes[i]));
+        check_limits(report, &cluster->nodes[i]);
+    }
+}
+
+void doctor_compare_nodes(struct report *report, const struct observed_cluster *cluster)
+{
+    check_disks(report, cluster);
+    check_clocks(report, cluster);
+    check_versions(report, cluster);
+}
