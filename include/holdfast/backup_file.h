@@ -9,6 +9,7 @@ enum { BACKUP_MESSAGE_MAX = 2 * STORAGE_MESSAGE_MAX };
 struct backup_file {
     const char *path;
     struct snapshot_info info;
+    uint64_t origin;              /* of its cluster's lineage */
     bool has_sha256;              /* and it matches: in FILE.sha256, or at the end of the file */
     struct statemachine *sm;      /* only to be read */
     struct moment oldest, latest; /* of its history */

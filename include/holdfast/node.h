@@ -76,6 +76,9 @@ struct node_host {
     bool (*is_root)(void *arg, const struct credential *credential);
     /* A traced write that a follower forwarded has completed.  May be NULL. */
     void (*traced)(void *arg, const struct op *op, uint64_t took_us);
+    /* A cluster that has superseded this one runs at `raft_addr`, and this node has recorded that
+     * (SUPERSEDED_ROW): end the process.  Also called by node_new. */
+    void (*superseded)(void *arg, const char *raft_addr);
     void *arg;
 };
 
@@ -153,6 +156,7 @@ struct node_status {
     uint64_t last_backup_ms;           /* statemachine_last_backup_ms */
     uint64_t file_bytes, unused_bytes; /* of log and state: on the disk, and in free pages */
     bool importing;                    /* statemachine_is_importing */
+    bool split;                        /* see node_cluster.other */
     bool has_identities;               /* roles or tokens */
     bool auth_enabled;
     uint64_t wall_ms;           /* this node's wall clock */
@@ -262,12 +266,19 @@ uint32_t node_members(const struct node *node, struct node_member *out /* MEMBER
 
 enum { NODE_LOG_TERMS_MAX = 16 };
 
+/* A second cluster that claims a member of this one, after `holdfast recover` or `restore`. */
+struct other_cluster {
+    char raft_addr[ADDRESS_MAX + 1]; /* of one of its nodes; "": there is none */
+    bool is_newer;                   /* it has superseded this cluster */
+};
+
 /* The cluster, as an op returns it. */
 struct node_cluster {
     uint32_t n;
     struct node_member at[MEMBERS_MAX];
     bool knows_first; /* `first` holds the initial configuration */
     struct configuration first;
+    struct other_cluster other;
     uint32_t n_transfers;
     struct node_transfer transfers[NODE_TRANSFERS_MAX];
     uint32_t n_log_terms;

@@ -22,6 +22,8 @@ enum { PEER_LIST_MAX = VOTERS_MAX * (ADDRESS_MAX + 1) };
 /* A value for --join, from files that may be damaged.  "": the node has no other members;
  * "ADDRESS": the files do not say. */
 void server_stored_peers(const char *path, char out[PEER_LIST_MAX]);
+/* The same with the witness, and with members that only one of the files lists. */
+void server_stored_members(const char *path, char out[PEER_LIST_MAX]);
 /* A shell command that makes way for a new node, and keeps the data. */
 char *server_aside_command(const char *path);
 /* `holdfast TOOL`, with the flags that name the directory. */

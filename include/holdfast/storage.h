@@ -349,7 +349,18 @@ struct identity {
     uint64_t recovered_from; /* the cluster that `holdfast recover` took this node out of; 0:
                               * none */
     raft_index recovered_at; /* the last entry that it wrote */
+    struct lineage lineage;  /* all 0 in a cluster that began empty; see identity_lineage */
 };
+
+static inline struct lineage identity_lineage(const struct identity *identity)
+{
+    return identity->lineage.founded_ms != 0 ? identity->lineage
+                                             : (struct lineage){ .origin = identity->cluster };
+}
+
+/* A row of the log's `meta`: the raft address of the cluster that this node has stopped for.  Empty
+ * after `holdfast resume`. */
+#define SUPERSEDED_ROW "superseded"
 
 enum { STORAGE_MESSAGE_MAX = 512 };
 

@@ -9,6 +9,7 @@ int etcd_import_command(int argc, char **argv);
 int inspect_command(int argc, char **argv);
 int keygen_command(int argc, char **argv);
 int recover_command(int argc, char **argv);
+int resume_command(int argc, char **argv);
 int restore_command(int argc, char **argv);
 
 #endif

@@ -26,7 +26,7 @@ struct verifier {
 
     /* What the state records about itself.  Size, checksum and space: only of a snapshot. */
     struct snapshot_info info;
-    uint64_t cluster;
+    uint64_t cluster, origin; /* `origin`: see struct lineage; 0: unknown */
     bool has_digest, has_cluster;
     char format[META_TEXT_MAX], cluster_version[META_TEXT_MAX];
 

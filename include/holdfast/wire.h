@@ -732,6 +732,21 @@ raft_id id_of_address(const char *raft_addr);
 /* The cluster id of a first configuration: a hash of its ids, in any order; never 0. */
 uint64_t cluster_id_of(const raft_id *ids, uint32_t n);
 
+/* Where a cluster comes from.  `holdfast recover` and `restore` found a cluster with the origin of
+ * the old one, and a later time. */
+struct lineage {
+    uint64_t origin;     /* the id of the first cluster, which began empty */
+    uint64_t founded_ms; /* wall clock; 0: this is that first cluster */
+};
+enum { LINEAGE_TEXT_MAX = 40 };
+
+/* The lineage of a cluster that is founded now, on data that was last written at `written_ms`. */
+struct lineage lineage_next(struct lineage old, uint64_t written_ms, uint64_t now_ms);
+bool lineage_supersedes(struct lineage newer, struct lineage older);
+/* As in files, refusals and JSON: "57d3a6d5f0c0a1b2/1798430400000". */
+void lineage_text(struct lineage lineage, char out[LINEAGE_TEXT_MAX]);
+bool lineage_parse(const char *text, struct lineage *out);
+
 /* A valid node name is 1..NODE_NAME_MAX bytes of UTF-8 without control characters. */
 bool node_name_valid(struct slice name);
 

@@ -12,6 +12,7 @@
 #include "membership/ack_receipt.h"
 #include "membership/configs.h"
 #include "membership/membership.h"
+#include "membership/split_guard.h"
 #include "peers.h"
 #include "replication/apply_log.h"
 #include "replication/entry_timestamp.h"
@@ -115,6 +116,7 @@ static void on_installed(void *arg)
 static void on_refused(void *arg, raft_id peer, const char *why)
 {
     struct node *node = arg;
+    split_on_refused(node, peer, why);
     enum identity_of_self self = identity_refused(node, peer, &why);
     if (self == IDENTITY_REPLACED)
         node->host.refused(node->host.arg, why);
@@ -466,6 +468,7 @@ static const struct node_task {
     { .start = receipt_start, STATE(receipts) },
     { latency_run, NULL, latency_start, STATE(latency), .witness = true },
     { core_run, core_deadline, STATE(core), .witness = true },
+    { split_run, NULL, split_start, STATE(split), .witness = true },
     { leadership_run, NULL, leadership_start, STATE(leadership) },
     { apply, NULL, apply_start, STATE(applying), .share = 2 },
     { watches_run, watches_deadline, watches_start, watches_fini, STATE(watches), .share = 2 },
@@ -538,6 +541,7 @@ static void log_done(void *arg, struct log_job *job)
     log_writer_done(node, job);
     writes_logged(node);
     lost_saved(node, job);
+    split_saved(node, job);
     promise_saved(node, job);
     receipt_saved(node, job);
     repair_saved(node, job);

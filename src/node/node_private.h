@@ -84,6 +84,7 @@ struct node {
     bool snapshot_too_large; /* it needs one, and has no space for it */
     bool stateless;          /* the state is damaged, and `sm` is empty; implies `installing` */
     bool lost;               /* it has lost acknowledged writes, and will stop */
+    bool abstains;           /* it takes no part in elections (split_guard.h) */
     uint64_t next_request;   /* next request id; unique within this process */
 
     /* A snapshot or a defragmentation waits until the state store has these (node_demand_flush). */
@@ -133,6 +134,7 @@ struct node {
     struct promise *promise;
     struct receipts *receipts;
     struct promotion *promotion;
+    struct split *split;
     struct timers *timers;
 
     struct node_stats stats;
@@ -163,6 +165,12 @@ static inline uint64_t node_ms_ago(const struct node *node, uint64_t ms)
 static inline uint64_t node_retry_ms(const struct node *node)
 {
     return max_u64(1000, raft_commit_timeout(node->raft));
+}
+
+/* How long an ordinary election may take. */
+static inline uint64_t node_election_ms(const struct node *node)
+{
+    return 2 * node_retry_ms(node);
 }
 
 /* Another loop iteration is needed (node_run). */

@@ -82,6 +82,9 @@ struct peer {
     } health;
 };
 
+/* A peer repeats a refusal at least this often while its reason lasts. */
+enum { REFUSAL_VALID_MS = 10 * 1000 };
+
 /* Members, recent former members and unknown nodes. */
 enum { PEERS_MAX = 2 * MEMBERS_MAX };
 

@@ -8,6 +8,7 @@
 #include "health/scrub_schedule.h"
 #include "health/space.h"
 #include "membership/configs.h"
+#include "membership/split_guard.h"
 #include "peers.h"
 #include "replication/log_writer.h"
 #include "requests/history_retention.h"
@@ -88,6 +89,7 @@ void node_status(const struct node *node, struct node_status *out)
         .auth_enabled = node->auth_enabled,
         .has_identities = statemachine_has_identities(node->sm),
         .importing = statemachine_is_importing(node->sm),
+        .split = split_other_cluster(node) != NULL,
         .heartbeat_ms = node->config.heartbeat_ms,
         .wall_ms = node->host.wall_ms(node->host.arg),
         .clock_ms = statemachine_clock(node->sm),
@@ -106,7 +108,7 @@ void node_status(const struct node *node, struct node_status *out)
     if (node->role != RAFT_LEADER)
         out->leader_silence_ms =
             node->leader_contact_ms == 0 ? UINT64_MAX : now_ms - node->leader_contact_ms;
-    uint64_t elected_by_ms = node->leader_lost_ms + 2 * node_retry_ms(node);
+    uint64_t elected_by_ms = node->leader_lost_ms + node_election_ms(node);
     if (node->leader == 0 && node->leader_lost_ms != 0 && elected_by_ms > now_ms)
         out->election_due_ms = elected_by_ms - now_ms;
     out->leader_commit = node->role == RAFT_LEADER ? node->commit : node->leader_commit;
@@ -229,6 +231,8 @@ void status_complete(struct node *node, struct op *op)
     if (op->status != NULL)
         node_status(node, op->status);
     if (op->cluster != NULL) {
+        const struct other_cluster *other = split_other_cluster(node);
+        op->cluster->other = other != NULL ? *other : (struct other_cluster){ 0 };
         op->cluster->n = node_members(node, op->cluster->at);
         op->cluster->knows_first = statemachine_first_configuration(node->sm, &op->cluster->first);
         op->cluster->n_transfers = list_transfers(node, op->cluster->transfers);

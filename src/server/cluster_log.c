@@ -16,7 +16,7 @@ enum {
     WAITING_FIRST_MS = 1000, /* nothing is logged for elections that are shorter */
     WAITING_AGAIN_MS = 10000,
     LEARNER_AGAIN_MS = 2000,
-    FORMER_AGAIN_MS = 60 * 1000,
+    ADVICE_AGAIN_MS = 60 * 1000,
 };
 
 /* Between loop_stop and transport_free the transport may still deliver, and the node is freed. */
@@ -48,33 +48,23 @@ static void on_unsent(void *arg, raft_id peer, struct slice frame)
         process->events.on_unsent(process->events.arg, peer, frame);
 }
 
-/* For a peer that has gone on in another cluster.  Not while this cluster has a leader: then the
- * peer was recovered by mistake. */
-static void log_former(struct process *process, raft_id peer, const char *why)
+/* For a node that still waits for its first members, although they have begun without it. */
+static void log_late_start(struct process *process, raft_id peer, const char *why)
 {
-    struct node_member members[MEMBERS_MAX];
     struct node_status status;
-    uint32_t n = node_members(process->node, members);
+    const char *raft_addr = node_address(process->node, peer);
     uint64_t now = clock_monotonic_ms();
     node_status(process->node, &status);
-    bool is_late = status.bootstrapping && strstr(why, "--join=") != NULL;
-    if (status.leader != 0 || (!is_late && strncmp(why, "recovered:", 10) != 0) ||
-        (process->former_logged_ms != 0 && now - process->former_logged_ms < FORMER_AGAIN_MS))
+    if (!status.bootstrapping || raft_addr == NULL ||
+        (strstr(why, "--join=") == NULL && strncmp(why, "recovered:", 10) != 0) ||
+        (process->late_logged_ms != 0 && now - process->late_logged_ms < ADVICE_AGAIN_MS))
         return;
-    for (uint32_t i = 0; i < n; i++) {
-        if (members[i].id != peer)
-            continue;
-        char *command = server_rejoin_command(process, members[i].raft_addr, NULL);
-        log_error(status.bootstrapping
-                      ? "another member has begun a cluster without this node; to join it, stop "
-                        "this node and run this"
-                      : "this node still belongs to the old cluster, which another member left "
-                        "with holdfast recover; if the old majority is lost for good, stop this "
-                        "node and run this",
-                  "command=\"%s\"", command);
-        free(command);
-        process->former_logged_ms = now;
-    }
+    char *command = server_rejoin_command(process, raft_addr, NULL);
+    log_error("another member has begun a cluster without this node; to join it, stop this node "
+              "and run this",
+              "command=\"%s\"", command);
+    free(command);
+    process->late_logged_ms = now;
 }
 
 static void on_refused(void *arg, raft_id peer, const char *why)
@@ -82,7 +72,7 @@ static void on_refused(void *arg, raft_id peer, const char *why)
     struct process *process = arg;
     process->refused_by = peer;
     if (node_exists(process))
-        log_former(process, peer, why);
+        log_late_start(process, peer, why);
     if (node_exists(process))
         process->events.on_refused(process->events.arg, peer, why);
 }
@@ -215,7 +205,7 @@ static void log_witness(struct process *process, const struct node_status *statu
 {
     struct voter_count count;
     if (now - process->waiting_since_ms < heard_window_ms(process) ||
-        (process->witness_logged_ms != 0 && now - process->witness_logged_ms < FORMER_AGAIN_MS))
+        (process->witness_logged_ms != 0 && now - process->witness_logged_ms < ADVICE_AGAIN_MS))
         return;
     count_voters(process, &count);
     if (status->refused_by_mark != 0)

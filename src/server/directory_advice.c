@@ -147,11 +147,11 @@ static bool on_row(void *arg, struct slice key, struct slice text)
 }
 
 /* Without the log, the node's own address stays in the list; --join skips it. */
-void server_stored_peers(const char *path, char out[PEER_LIST_MAX])
+static void list_stored(const char *path, bool from_both, char out[PEER_LIST_MAX])
 {
     struct stored_members members = { 0 };
     directory_scan_rows(path, READONLY_LOG, on_row, &members);
-    if (members.list.n == 0)
+    if (members.list.n == 0 || from_both)
         directory_scan_rows(path, READONLY_STATE, on_row, &members);
     strcpy(out, members.is_known || members.list.n > 0 ? "" : "ADDRESS");
     if (members.own[0] == '\0' && members.list.n == 1)
@@ -159,4 +159,14 @@ void server_stored_peers(const char *path, char out[PEER_LIST_MAX])
     for (uint32_t i = 0; i < members.list.n; i++)
         if (strcmp(members.list.at[i], members.own) != 0)
             text_append(out, PEER_LIST_MAX, ",", members.list.at[i]);
+}
+
+void server_stored_peers(const char *path, char out[PEER_LIST_MAX])
+{
+    list_stored(path, false, out);
+}
+
+void server_stored_members(const char *path, char out[PEER_LIST_MAX])
+{
+    list_stored(path, true, out);
 }

@@ -324,6 +324,11 @@ static void refused(void *arg, const char *why)
     server_refused(process_of(arg), why);
 }
 
+static void superseded(void *arg, const char *raft_addr)
+{
+    server_superseded(process_of(arg), raft_addr);
+}
+
 /* An orderly stop, as after a signal. */
 static void removed(void *arg, const char *why)
 {
@@ -375,6 +380,7 @@ static int open_node(struct process *process)
     struct node_host host = loop_host(&process->loop);
     host.refused = refused;
     host.removed = removed;
+    host.superseded = superseded;
     host.damaged = damaged;
     host.is_root = is_root;
     host.traced = traced;

@@ -64,7 +64,7 @@ struct process {
     bool quorum_lost;                             /* and the warning was logged */
     uint64_t witness_logged_ms;                   /* that a witness prevents an election */
     raft_id refused_by;                           /* the last peer that did; 0: none */
-    uint64_t former_logged_ms;                    /* that a peer was recovered into a new cluster */
+    uint64_t late_logged_ms;                      /* that the others have begun without this node */
     char advised_first[ADDRESS_MAX + 1];          /* see server_advise_on_first_start */
 };
 
@@ -99,6 +99,8 @@ bool server_check_addresses(struct process *process, char *why);
 /* The cluster refuses this node permanently: logs the command to join again, and ends the process.
  */
 _Noreturn void server_refused(const struct process *process, const char *why);
+/* A newer cluster runs at `raft_addr`: logs the commands for both choices, and ends the process. */
+_Noreturn void server_superseded(const struct process *process, const char *raft_addr);
 /* A shell command that makes this node a new member with an empty directory.  `join`: a member of
  * the cluster, NULL: those that this node knows; `replace`: the member to replace, or NULL.  The
  * caller frees it. */

@@ -139,20 +139,42 @@ void server_warn_if_alone(const struct process *process)
     free(command);
 }
 
-void server_refused(const struct process *process, const char *why)
+/* Even with --rejoin, the node keeps its volume: this may be the only good copy of the data. */
+static void advise_new_volume(const struct process *process)
 {
-    const char *by =
-        process->node != NULL ? node_address(process->node, process->refused_by) : NULL;
-    if (process->options.rejoin) /* not by itself: this may be the only good copy of the data */
+    if (process->options.rejoin)
         log_error("to rejoin the cluster, restart this node on a new volume, and keep the old one",
                   "in_kubernetes=\"kubectl patch pv $(kubectl get pvc/data-%s -o "
                   "jsonpath={.spec.volumeName}) -p 'spec: {persistentVolumeReclaimPolicy: Retain}' "
                   "&& kubectl delete pvc/data-%s pod/%s\"",
                   process->options.id, process->options.id, process->options.id);
+}
+
+void server_refused(const struct process *process, const char *why)
+{
+    const char *by =
+        process->node != NULL ? node_address(process->node, process->refused_by) : NULL;
+    advise_new_volume(process);
     char *command = server_rejoin_command(process, by, process->options.id);
     log_error(process->options.witness
                   ? "run this to replace the witness"
                   : "to rejoin the cluster and fetch all data from the other members, run this",
               "command=\"%s\"", command);
     panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", why);
+}
+
+void server_superseded(const struct process *process, const char *raft_addr)
+{
+    char path[DATA_PATH_MAX];
+    server_data_path(&process->options, path, sizeof path);
+    advise_new_volume(process);
+    log_error("to set this node's data aside and join the newer cluster, run this",
+              "command=\"%s\"", server_rejoin_command(process, raft_addr, NULL));
+    log_error("to continue with the old cluster instead, stop all nodes of the newer one, run "
+              "this, and start this node again",
+              "command=\"%s\"", server_tool_command("resume", path));
+    panic(EXIT_STATUS_REFUSED,
+          "this node stops and keeps its data: it had no leader, and found a cluster at %s that "
+          "was recovered or restored from its own",
+          raft_addr);
 }

@@ -34,6 +34,11 @@ void meta_of_cluster(uint64_t cluster, struct meta_put *row)
     put_id(row, "cluster", cluster);
 }
 
+void meta_of_origin(struct lineage lineage, struct meta_put *row)
+{
+    put_id(row, META_LINEAGE, lineage.origin);
+}
+
 void meta_of_identity(const struct identity *identity, struct meta_put rows[IDENTITY_ROWS])
 {
     char incarnation[INCARNATION_TEXT];

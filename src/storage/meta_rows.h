@@ -13,6 +13,10 @@
 #define META_RECOVERED_AT "recovered at " /* and an index */
 #define META_RECOVERED_FROM " from cluster " /* and its id */
 
+/* Present after a restore or recovery: in the log as lineage_text, in the state as its origin, so
+ * that backups have it. */
+#define META_LINEAGE "lineage"
+
 /* Present only on a witness. */
 #define META_WITNESS "witness"
 
@@ -29,6 +33,8 @@ void meta_put_text(struct meta_put *row, const char *key, const char *text);
 void meta_of_identity(const struct identity *identity, struct meta_put rows[IDENTITY_ROWS]);
 /* cluster: 16 hexadecimal digits. */
 void meta_of_cluster(uint64_t cluster, struct meta_put *row);
+/* lineage, for the state: 16 hexadecimal digits. */
+void meta_of_origin(struct lineage lineage, struct meta_put *row);
 /* term (decimal), vote (16 hexadecimal digits; all 0: no vote). */
 void meta_of_vote(raft_term term, raft_id vote, struct meta_put rows[VOTE_ROWS]);
 

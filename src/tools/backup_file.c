@@ -109,6 +109,7 @@ static enum err check_contents(struct backup_file *backup)
                     "with: holdfast backup FILE",
                     backup->path, verifier.fault);
     backup->info = verifier.info;
+    backup->origin = verifier.origin;
     if (backup->info.index == 0)
         return fail(backup, ERR_CORRUPT,
                     "%s is from a node that had not received any data yet; use another backup",

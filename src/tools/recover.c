@@ -20,6 +20,20 @@ struct dialogue {
     bool has_witness, confirmed;
 };
 
+static void name_members_to_stop(const char *path)
+{
+    char members[PEER_LIST_MAX];
+    server_stored_members(path, members);
+    if (members[0] == '\0')
+        return;
+    printf("First STOP ALL OTHER MEMBERS, also a witness, and keep those that are down from\n"
+           "starting again.  Otherwise the old cluster can continue next to the new one.\n"
+           "Skip this if you recover a copy for a test, on another address.\n");
+    if (strcmp(members, "ADDRESS") != 0)
+        printf("  the other members: %s\n", members);
+    putchar('\n');
+}
+
 static void describe(const char *path, const struct recovery *r)
 {
     char time[TEXT_TIME_MAX];
@@ -60,7 +74,8 @@ static void explain(const struct recovery *r)
            "those at the highest entry.  If a backup is newer, restore that instead.\n\n"
            "This node will be the only member of a new cluster, which refuses the members of the\n"
            "old one.  Move their data directories aside, and keep them until you have checked the\n"
-           "result.  A majority of them would continue as the old cluster, alongside this one.\n\n"
+           "result.  An old member without a leader stops when it finds this node at its old\n"
+           "address.\n\n"
            "The revision jumps ahead and the history ends, so that watchers list their keys "
            "again.\n",
            r->last);
@@ -98,6 +113,7 @@ static bool confirm(void *arg, const struct recovery *found)
                                     found->last_ms };
     if (!new_cluster_check_jump(at_most, dialogue->flags->min_revision))
         return false;
+    name_members_to_stop(dialogue->path);
     describe(dialogue->path, found);
     if (dialogue->has_witness)
         puts(

@@ -6,6 +6,7 @@
 #include "new_cluster.h"
 
 #include <holdfast/backup_file.h>
+#include <holdfast/clock.h>
 #include <holdfast/server.h>
 #include <holdfast/text.h>
 #include <holdfast/tools.h>
@@ -116,6 +117,7 @@ static void print_restored(const struct backup_file *backup, const struct restor
         printf(", %s, digest %016" PRIx64, size, backup->info.digest);
     printf("\n  new cluster %016" PRIx64 " of %u: %s\n", config->identity.cluster,
            config->n_members, config->identity.members);
+    puts("Unless this is a test copy, first stop all members of the old cluster.");
     if (config->n_members > 1)
         print_steps_for_members(point);
     else
@@ -132,7 +134,12 @@ static int make(const struct options *options, struct node_config *config,
                                     .state_map_bytes = options->state_map_bytes };
     struct identity *identity = &config->identity;
     server_data_path(options, path, sizeof path);
-    identity->cluster = new_cluster(identity->cluster, backup->info.checksum, &restore->point);
+    identity->lineage = lineage_next((struct lineage){ .origin = backup->origin },
+                                     backup->latest.time_ms, clock_wall_ms());
+    /* A single node need not agree with others, so it can differ from its earlier restores. */
+    uint64_t unique = config->n_members == 1 ? identity->lineage.founded_ms : 0;
+    identity->cluster =
+        new_cluster(identity->cluster ^ unique, backup->info.checksum, &restore->point);
     enum err err = data_directory_restore(path, identity, &backup->file, &adopt, message);
     statemachine_free(restore->sm);
     if (err != OK) {

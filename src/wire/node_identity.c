@@ -1,11 +1,15 @@
-/* node_identity.c - derives ids from addresses, and validates names and addresses.
+/* node_identity.c - derives ids from addresses, orders clusters, and validates names and addresses.
  *
  * The rules for text are part of the replicated state's behaviour (a command that breaks them is
  * refused when applied), so they use no table that differs between library versions. */
 #include "cursor.h"
 
+#include <holdfast/arithmetic.h>
+#include <holdfast/text.h>
 #include <holdfast/wire.h>
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <unistr.h>
 
 raft_id id_of_address(const char *raft_addr)
@@ -38,6 +42,29 @@ uint64_t cluster_id_of(const raft_id *ids, uint32_t n)
         write_u64(&writer, sorted[i]);
     uint64_t cluster = checksum(0, slice_of(bytes, (size_t)n * 8));
     return cluster != 0 ? cluster : 1;
+}
+
+struct lineage lineage_next(struct lineage old, uint64_t written_ms, uint64_t now_ms)
+{
+    uint64_t after_ms = max_u64(old.founded_ms, written_ms); /* even if the clock is behind */
+    return (struct lineage){ old.origin, max_u64(now_ms, after_ms + 1) };
+}
+
+bool lineage_supersedes(struct lineage newer, struct lineage older)
+{
+    return newer.origin == older.origin && newer.founded_ms > older.founded_ms;
+}
+
+void lineage_text(struct lineage lineage, char out[LINEAGE_TEXT_MAX])
+{
+    snprintf(out, LINEAGE_TEXT_MAX, "%016" PRIx64 "/%" PRIu64, lineage.origin, lineage.founded_ms);
+}
+
+bool lineage_parse(const char *text, struct lineage *out)
+{
+    const char *slash = strchr(text, '/');
+    return slash != NULL && text_read_id(slice_of(text, (size_t)(slash - text)), &out->origin) &&
+           text_read_number(slice_text(slash + 1), &out->founded_ms);
 }
 
 bool node_name_valid(struct slice name)

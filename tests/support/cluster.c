@@ -338,7 +338,7 @@ static void start(struct cluster *cluster, uint32_t i)
     memcpy(config.members, member->joined ? member->initial : cluster->peers,
            config.n_members * sizeof config.members[0]);
     memcpy(config.secret, config.identity.incarnation, sizeof config.secret);
-    struct node_host host = { now_ms, now_us, wall_ms, wake, on_refused, on_removed, NULL, NULL,
+    struct node_host host = { now_ms, now_us, wall_ms, wake, on_refused, on_removed, NULL, NULL, NULL,
                               NULL, member };
     char message[STORAGE_MESSAGE_MAX];
     member->refused[0] = '\0';

@@ -94,6 +94,7 @@ const ADVICE = {
   certificate_expires: "Replace the certificate, then: holdfast reload",
   auth_open: "Restart it with --auth.",
   importing: "Cut over with holdfast etcd-import, or undo it with --abort.",
+  split: "A second cluster may be serving. Run: holdfast doctor",
 };
 const DEGRADED_ALARMS = { disk: "disk_slow", network: "network_slow", clock: "clock_wrong" };
 const alarmLine = (name, alarm) =>

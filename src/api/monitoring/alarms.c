@@ -24,6 +24,7 @@ const char *alarm_name(enum alarm alarm)
         [ALARM_CERTIFICATE_EXPIRES] = "certificate_expires",
         [ALARM_AUTH_OPEN] = "auth_open",
         [ALARM_IMPORTING] = "importing",
+        [ALARM_SPLIT] = "split",
     };
     return names[alarm];
 }
@@ -46,4 +47,5 @@ void alarms_of(const struct api *api, const struct node_status *status, bool rai
     raised[ALARM_AUTH_OPEN] = status->has_identities && !status->auth_enabled &&
                               (admission == NULL || !admission_requires_auth(admission));
     raised[ALARM_IMPORTING] = status->importing;
+    raised[ALARM_SPLIT] = status->split;
 }

@@ -32,6 +32,15 @@ void info_member_text(struct json *out, const char *name, const char *text)
         json_null(out, name);
 }
 
+void info_write_cluster(struct json *out, const struct identity *identity)
+{
+    char lineage[LINEAGE_TEXT_MAX];
+    json_id(out, "cluster_id", identity->cluster);
+    lineage_text(identity->lineage, lineage);
+    if (identity->lineage.founded_ms != 0)
+        json_text(out, "lineage", lineage);
+}
+
 void info_write_leader(struct json *out, const struct api *api, const struct node_status *status,
                        const struct node_cluster *cluster)
 {
@@ -86,7 +95,8 @@ static void write_waiting(struct json *out, const struct node_cluster *cluster)
     json_close(out, ']');
 }
 
-/* Whether a large message is arriving, and the members that this node cannot connect to. */
+/* Whether a large message is arriving, the members that this node cannot connect to, and a second
+ * cluster. */
 static void write_links(struct json *out, const struct node_cluster *cluster)
 {
     bool receiving = false;
@@ -106,6 +116,9 @@ static void write_links(struct json *out, const struct node_cluster *cluster)
         json_close(out, '}');
     }
     json_close(out, ']');
+    if (cluster->other.raft_addr[0] != '\0')
+        json_text(out, cluster->other.is_newer ? "newer_cluster_at" : "other_cluster_at",
+                  cluster->other.raft_addr);
 }
 
 static void write_log(struct json *out, const struct node_status *status,
@@ -224,7 +237,7 @@ static void status_done(struct call *call)
     json_init_object(&out);
     json_id(&out, "id", status->id);
     json_text(&out, "name", identity->name);
-    json_id(&out, "cluster_id", identity->cluster);
+    info_write_cluster(&out, identity);
     if (identity->recovered_from != 0)
         json_id(&out, "recovered_from", identity->recovered_from);
     json_text(&out, "state", info_state_name(status->role));

@@ -8,11 +8,10 @@
 
 #include "../peers.h"
 #include "configs.h"
+#include "split_guard.h"
 
 #include <inttypes.h>
 #include <stdio.h>
-
-enum { REFUSED_FOR_MS = 10 * 1000 };
 
 /* Refusals begin with a word that the refused node understands.  Both nodes log them, so they say
  * which node they mean. */
@@ -20,7 +19,7 @@ static const char REPLACED[] = "replaced", REMOVED[] = "removed", RECOVERED[] = 
                   KNOWN[] = "known";
 
 /* A member of the cluster that this node was taken out of by `holdfast recover`. */
-static enum verdict refuse_former(struct node *node, const struct envelope *envelope, char *why)
+static void refuse_former(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct identity *own = &node->config.identity;
     snprintf(why, REFUSAL_MAX,
@@ -33,7 +32,6 @@ static enum verdict refuse_former(struct node *node, const struct envelope *enve
                  "move that member's data directory aside and start it with --join=%s\"",
                  envelope->from, envelope->raft_addr != NULL ? envelope->raft_addr : "",
                  own->raft_addr);
-    return VERDICT_REFUSED;
 }
 
 static void list_members(const struct node *node, char *out, size_t size)
@@ -96,7 +94,7 @@ static struct peer *add_unknown_peer(struct node *node, const struct envelope *e
     return peer;
 }
 
-static enum verdict refuse_cluster(struct node *node, const struct envelope *envelope, char *why)
+static void refuse_cluster(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct identity *own = &node->config.identity;
     /* A member of another cluster takes this node for one of its own.  This node may have lost its
@@ -112,10 +110,12 @@ static enum verdict refuse_cluster(struct node *node, const struct envelope *env
                  "%s: the cluster %016" PRIx64 " still lists this node as a member; that is "
                  "expected only after holdfast recover or restore",
                  KNOWN, own->cluster);
-        return VERDICT_REFUSED;
+        return;
     }
-    if (own->recovered_from != 0 && envelope->cluster == own->recovered_from)
-        return refuse_former(node, envelope, why);
+    if (own->recovered_from != 0 && envelope->cluster == own->recovered_from) {
+        refuse_former(node, envelope, why);
+        return;
+    }
     char members[REFUSAL_MAX / 2];
     list_members(node, members, sizeof members);
     int used = snprintf(why, REFUSAL_MAX,
@@ -139,7 +139,6 @@ static enum verdict refuse_cluster(struct node *node, const struct envelope *env
                   "from=%016" PRIx64 " its_cluster=%016" PRIx64 " own_cluster=%016" PRIx64
                   " own_members=%s",
                   envelope->from, envelope->cluster, own->cluster, members);
-    return VERDICT_REFUSED;
 }
 
 /* Applies regardless of the addressee: all the peers that the sender knew may have been
@@ -194,8 +193,11 @@ static bool is_predecessor(const struct node *node, raft_id id)
 enum verdict identity_check(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct identity *own = &node->config.identity;
-    if (envelope->cluster != own->cluster)
-        return refuse_cluster(node, envelope, why);
+    if (envelope->cluster != own->cluster) {
+        refuse_cluster(node, envelope, why);
+        split_refuse(node, envelope, why);
+        return VERDICT_REFUSED;
+    }
     if (refuse_removed(node, envelope, why))
         return VERDICT_REFUSED;
     if (envelope->to != own->id) {
@@ -245,7 +247,7 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
 static bool refuses(const struct node *node, const struct peer *peer)
 {
     return peer->member && peer->refused_ms != 0 &&
-           node_now(node) < peer->refused_ms + REFUSED_FOR_MS;
+           node_now(node) < peer->refused_ms + REFUSAL_VALID_MS;
 }
 
 /* Only members can report that this node was removed or replaced.  One may be faulty, so two must

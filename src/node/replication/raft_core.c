@@ -207,6 +207,14 @@ static void note_copies(struct node *node, const struct raft_update *u)
         log_info("writes have all their copies again", "");
 }
 
+/* Without these messages a node neither votes nor wins, not even with its own vote. */
+static bool is_part_of_election(const struct raft_event *event)
+{
+    return event->type == RAFT_RECV &&
+           (event->recv.msg->type == RAFT_VOTE || event->recv.msg->type == RAFT_VOTE_REPLY ||
+            event->recv.msg->type == RAFT_TIMEOUT_NOW);
+}
+
 enum raft_status core_step(struct node *node, struct raft_event *event, const struct source *source)
 {
     static const struct source nothing;
@@ -216,6 +224,8 @@ enum raft_status core_step(struct node *node, struct raft_event *event, const st
     raft_id leader = node->leader;
     raft_term term = node->term;
     ASSERT(!core->stepping);
+    if (node->abstains && is_part_of_election(event))
+        return RAFT_INVALID;
     core->stepping = true;
     event->now = node_now(node);
     enum raft_status status = raft_step(node->raft, event, &core->update);

@@ -63,6 +63,14 @@ bool server_read_id(const cJSON *object, const char *name, uint64_t *out)
     return text != NULL && text_read_id(slice_text(text), out);
 }
 
+/* The cluster's id and lineage. */
+static bool read_cluster(const cJSON *json, struct identity *identity)
+{
+    const char *lineage = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "lineage"));
+    return server_read_id(json, "cluster_id", &identity->cluster) &&
+           (lineage == NULL || lineage_parse(lineage, &identity->lineage));
+}
+
 static bool read_member(const cJSON *json, struct node_peer *out)
 {
     const char *raft_addr =
@@ -81,7 +89,7 @@ static bool read_response(struct process *process, struct slice text)
     struct node_config *config = &process->config;
     cJSON *json = cJSON_ParseWithLength(text.data, text.size);
     const cJSON *member;
-    bool good = server_read_id(json, "cluster_id", &config->identity.cluster);
+    bool good = read_cluster(json, &config->identity);
     if (config->identity.incarnation_chosen)
         good = good && server_read_id(json, "id", &config->identity.id) && config->identity.id != 0;
     config->n_members = 0;
@@ -316,7 +324,7 @@ void server_ask_cluster_id(struct process *process)
         cJSON *json = cJSON_ParseWithLength((const char *)response.body->data, response.body->size);
         if (server_read_id(json, "cluster_id", &cluster) && cluster != 0 &&
             awaits_same_members(json, identity))
-            identity->cluster = cluster;
+            read_cluster(json, identity);
         read_refusal(&response, &refusal);
         cJSON_Delete(json);
         blob_unref(response.body);

@@ -50,6 +50,11 @@ static void write_log(struct lmdb_txn *txn, const struct creation *creation)
         meta_of_mark((struct raft_position){ 0 }, &rows[1]);
         put_rows(txn, meta, rows, 2);
     }
+    if (creation->identity->lineage.founded_ms != 0) {
+        meta_put_text(&rows[0], META_LINEAGE, "");
+        lineage_text(creation->identity->lineage, rows[0].text);
+        put_rows(txn, meta, rows, 1);
+    }
     if (creation->adopt != NULL) {
         struct meta_put origin;
         char text[META_TEXT_MAX];
@@ -67,11 +72,14 @@ static const char *const membership_rows[] = { "configuration", "initial_configu
 
 static void write_state(struct lmdb_txn *txn, const struct creation *creation)
 {
-    struct meta_put cluster;
+    struct meta_put cluster, origin;
     MDB_dbi dbis[STATE_DATABASES];
     state_env_create(txn, creation->identity, dbis);
     meta_of_cluster(creation->identity->cluster, &cluster);
     lmdb_txn_put_state_meta(txn, dbis[TABLE_META], &cluster);
+    meta_of_origin(creation->identity->lineage, &origin);
+    if (creation->identity->lineage.founded_ms != 0)
+        lmdb_txn_put_state_meta(txn, dbis[TABLE_META], &origin);
     for (unsigned i = 0; creation->adopt && i < sizeof membership_rows / sizeof *membership_rows;
          i++)
         table_delete(txn, dbis, TABLE_META, slice_text(membership_rows[i]));

@@ -40,6 +40,7 @@ struct plan {
     struct recovery *found;
     struct identity identity; /* in the new cluster */
     struct readonly *log;     /* the old one, in a read; or NULL */
+    uint64_t state_origin;    /* of the lineage, as a sound state has it; or 0 */
     bool unsupported;         /* an entry needs a newer program */
 
     struct lmdb_txn *txn; /* of the new log, like the next two */
@@ -126,6 +127,7 @@ static enum err read_state(struct plan *plan, const struct verifier *verifier, c
     found->applied_term = found->last_term = verifier->info.term;
     found->revision = verifier->info.revision;
     found->keys = verifier->info.keys;
+    plan->state_origin = verifier->origin;
     if (!has_fault(found->log_fault)) {
         enum err err = identity_check_state(plan->path, &found->identity, message);
         if (err == ERR_CORRUPT)
@@ -264,6 +266,10 @@ static void choose_identity(struct plan *plan)
         random_bytes(&identity->cluster, sizeof identity->cluster);
         random_bytes(&identity->id, sizeof identity->id);
     }
+    struct lineage lineage = identity_lineage(old);
+    if (plan->state_origin != 0) /* the log may be lost */
+        lineage.origin = plan->state_origin;
+    identity->lineage = lineage_next(lineage, plan->found->last_ms, clock_wall_ms());
     memcpy(identity->incarnation, old->incarnation, INCARNATION_SIZE);
     snprintf(identity->name, sizeof identity->name, "%s", plan->request->name);
     snprintf(identity->members, sizeof identity->members, "%s",
@@ -409,17 +415,22 @@ static enum err replace_state(const struct plan *plan, char *message)
     return code == 0 ? OK : storage_fail_code(message, code, "replace the state in", plan->path);
 }
 
-static enum err delete_state_row(const char *path, const char *row, char *message)
+/* Also stores the origin, which is the same in the old cluster and the new one. */
+static enum err delete_state_row(const struct plan *plan, const char *row, char *message)
 {
     char full[ENV_PATH_MAX];
+    struct meta_put origin;
     struct lmdb_txn txn;
     MDB_env *env;
-    files_join(full, path, STATE_DIRECTORY);
+    files_join(full, plan->path, STATE_DIRECTORY);
+    meta_of_origin(plan->identity.lineage, &origin);
     enum err err = lmdb_env_open(full, 0, false, &env, message);
     if (err != OK)
         return err;
     lmdb_txn_begin(&txn, env);
-    lmdb_txn_delete(&txn, lmdb_txn_database(&txn, "meta", 0), slice_text(row));
+    MDB_dbi meta = lmdb_txn_database(&txn, "meta", 0);
+    lmdb_txn_delete(&txn, meta, slice_text(row));
+    lmdb_txn_put_state_meta(&txn, meta, &origin);
     int code = lmdb_txn_commit(&txn);
     lmdb_env_close(env);
     crash_point("recover: a row of the state deleted");
@@ -440,13 +451,13 @@ static enum err carry_out(struct plan *plan, char *message)
     if (err == OK)
         err = create_log(plan->path, NEW_LOG_DIRECTORY, &creation, message);
     if (err == OK && !has_fault(found->state_fault))
-        err = delete_state_row(plan->path, "cluster", message);
+        err = delete_state_row(plan, "cluster", message);
     if (err == OK)
         err = replace_log(plan, message);
     if (err == OK && has_fault(found->state_fault))
         err = replace_state(plan, message);
     if (err == OK && found->diverged) /* only now: the old cluster must not see it unmarked */
-        err = delete_state_row(plan->path, "divergence", message);
+        err = delete_state_row(plan, "divergence", message);
     return err;
 }
 

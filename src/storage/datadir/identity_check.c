@@ -28,7 +28,7 @@ static enum err fail_mismatch(const char *path, const char *found, const char *o
 }
 
 enum { FORMAT, CLUSTER, ID, NAME, RAFT_ADDR, MEMBERS, INCARNATION }; /* as meta_of_identity */
-enum { ORIGIN = IDENTITY_ROWS, WITNESS, ALL_ROWS };                  /* these may be absent */
+enum { ORIGIN = IDENTITY_ROWS, WITNESS, LINEAGE, ALL_ROWS };         /* these may be absent */
 
 static enum err compare(const char *path, const struct meta_put *found, const struct meta_put *ours,
                         char *message)
@@ -62,6 +62,7 @@ static enum err read_identity(const char *path, struct meta_put rows[ALL_ROWS], 
         rows[i].text[0] = '\0';
     meta_put_text(&rows[ORIGIN], META_ORIGIN, "");
     meta_put_text(&rows[WITNESS], META_WITNESS, "");
+    meta_put_text(&rows[LINEAGE], META_LINEAGE, "");
     enum err err = meta_read(path, "log", rows, ALL_ROWS, message);
     if (err == OK && rows[FORMAT].text[0] == '\0')
         return meta_fail_foreign(path, message);
@@ -97,7 +98,8 @@ enum err data_directory_identity(const char *path, struct identity *out, char *m
         return err;
     if (!text_read_id(slice_text(rows[CLUSTER].text), &out->cluster) ||
         !text_read_id(slice_text(rows[ID].text), &out->id) ||
-        !meta_parse_incarnation(rows[INCARNATION].text, out->incarnation))
+        !meta_parse_incarnation(rows[INCARNATION].text, out->incarnation) ||
+        (rows[LINEAGE].text[0] != '\0' && !lineage_parse(rows[LINEAGE].text, &out->lineage)))
         return storage_fail(message, ERR_CORRUPT, "the identity in %.300s/log is damaged", path);
     copy_row(out->name, sizeof out->name, &rows[NAME]);
     copy_row(out->raft_addr, sizeof out->raft_addr, &rows[RAFT_ADDR]);

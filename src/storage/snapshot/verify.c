@@ -8,6 +8,7 @@
 #include "../format_version.h"
 #include "../lmdb/long_keys.h"
 #include "../lmdb/state_env.h"
+#include "../meta_rows.h"
 #include "../pages/page_check.h"
 #include "../value_checksum.h"
 #include "snapshot_info.h"
@@ -49,8 +50,13 @@ static bool read_meta(struct verifier *verifier, struct slice key, struct slice 
         return verifier->is_unfinished = text_read_number(text, &verifier->unfinished_keys);
     if (is(key, META_UNFINISHED_DIGEST))
         return text_read_id(text, &verifier->unfinished_digest);
-    if (is(key, "cluster"))
-        return verifier->has_cluster = text_read_id(text, &verifier->cluster);
+    if (is(key, META_LINEAGE))
+        return text_read_id(text, &verifier->origin);
+    if (is(key, "cluster")) {
+        verifier->has_cluster = text_read_id(text, &verifier->cluster);
+        verifier->origin = verifier->origin != 0 ? verifier->origin : verifier->cluster;
+        return verifier->has_cluster;
+    }
     char *copy = is(key, "format")               ? verifier->format
                  : is(key, META_CLUSTER_VERSION) ? verifier->cluster_version
                                                  : NULL;

@@ -98,6 +98,8 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     copy_text(json, "name", out->name, sizeof out->name);
     copy_text(json, "cluster_id", out->cluster, sizeof out->cluster);
     copy_text(json, "recovered_from", out->recovered_from, sizeof out->recovered_from);
+    copy_text(json, "newer_cluster_at", out->newer_cluster_at, sizeof out->newer_cluster_at);
+    copy_text(json, "other_cluster_at", out->other_cluster_at, sizeof out->other_cluster_at);
     copy_text(json, "state", out->state, sizeof out->state);
     copy_text(json, "leader", out->leader, sizeof out->leader);
     copy_text(json, "digest", out->digest, sizeof out->digest);

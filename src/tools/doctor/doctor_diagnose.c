@@ -602,6 +602,7 @@ void doctor_diagnose(struct report *report, const struct observed_cluster *clust
         check_member(report, cluster, &cluster->members[i]);
     check_non_members(report, cluster);
     check_cluster_ids(report, cluster);
+    doctor_check_split_alarms(report, cluster);
     check_quorum(report, cluster, witness_refuses);
     doctor_check_witness(report, cluster);
     doctor_check_nodes(report, cluster);

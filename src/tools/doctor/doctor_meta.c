@@ -81,6 +81,14 @@ static void check_fault_flags(struct directory_check *check)
                     "to rejoin, start it and run the command that it prints; if its cluster is "
                     "lost, run holdfast recover with its flags",
                     "this node was removed from the cluster: %s", text);
+        get_text(check->log, SUPERSEDED_ROW, text);
+        if (text[0] != '\0')
+            problem(check->report, "membership",
+                    "start it: it prints the command that joins the newer cluster, and the one "
+                    "that resumes the old",
+                    "this node has stopped, because a cluster that was recovered or restored from "
+                    "its own ran at %s",
+                    text);
         get_text(check->log, "lost_writes", text);
         if (text[0] != '\0')
             problem(check->report, "log", doctor_advice(check),

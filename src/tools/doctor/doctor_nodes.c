@@ -66,6 +66,8 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
         const char *what = "see holdfast-api(7)", *todo = "";
         if (strcmp(alarm, "no_space") == 0 && strstr(node->alarms, "quota") != NULL)
             continue; /* the quota raises both */
+        if (strcmp(alarm, "split") == 0)
+            continue; /* doctor_check_split_alarms */
         if (strcmp(alarm, "state_undecided") == 0 && doctor_rejects_leader(cluster, node))
             continue; /* reported with the member */
         for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)

@@ -41,6 +41,48 @@ bool doctor_check_split(struct report *report, const struct observed_cluster *cl
     return true;
 }
 
+static void report_newer(struct report *report, const struct observed_node *node)
+{
+    char todo[2 * ADDRESS_MAX + HOLDFAST_URL_MAX + 400];
+    snprintf(todo, sizeof todo,
+             "send all clients to one of them; to keep the old one, stop the node at %s, and run "
+             "`holdfast member remove %s --endpoints=%s`; to keep the newer "
+             "one, stop all members of the old one, and join them to it",
+             node->newer_cluster_at, node->newer_cluster_at, node->url);
+    problem(report, node->name, todo,
+            "alarm split: a cluster that was recovered or restored from its own runs at %s, and "
+            "may accept other writes; old members stop if they lose their majority",
+            node->newer_cluster_at);
+}
+
+static void report_other(struct report *report, const struct observed_node *node)
+{
+    problem(report, node->name,
+            "run holdfast doctor with that node's HTTP address among the --endpoints; send all "
+            "clients to one cluster, and stop all members of the other",
+            "alarm split: the node at %s belongs to another cluster, such as the one before a "
+            "recovery or restore, and counts this node as its member; if it has a leader, two "
+            "clusters accept writes",
+            node->other_cluster_at);
+}
+
+/* The old side has the more exact report. */
+void doctor_check_split_alarms(struct report *report, const struct observed_cluster *cluster)
+{
+    const struct observed_node *old = NULL, *new = NULL;
+    bool sees_both = false;
+    for (uint32_t i = cluster->n_nodes; i-- > 0;) {
+        const struct observed_node *node = &cluster->nodes[i];
+        old = node->newer_cluster_at[0] != '\0' ? node : old;
+        new = node->other_cluster_at[0] != '\0' ? node : new;
+        sees_both |= node->responds && !doctor_in_cluster(cluster, node);
+    }
+    if (old != NULL)
+        report_newer(report, old);
+    else if (new != NULL && !sees_both)
+        report_other(report, new);
+}
+
 bool doctor_rejects_leader(const struct observed_cluster *cluster, const struct observed_node *node)
 {
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {

@@ -9,7 +9,7 @@ watch (chaos_watchers.py) and compete for a lock (chaos_locks.py), and no node's
 (chaos_revisions.py).  The seed also chooses
 the nodes' options (chaos_options.py) and their machine (support/machine.py); the longer the run, the slower that may
 be.  After healing, writes must commit, leases must end and the term must stop growing.  A run in which too
-little happened fails: see `Run.check_coverage`.
+little happened fails: see `Run.check_coverage`.  A run with drills ends with a real recovery or restore (chaos_split.py).
 The seed is printed; after a failure all logs and the history are kept."""
 import argparse
 import bisect
@@ -29,6 +29,7 @@ import chaos_damage
 import chaos_faults
 import chaos_members
 import chaos_options
+import chaos_split
 import chaos_wipes
 import chaos_witness
 from chaos_clients import ClientPool
@@ -47,7 +48,8 @@ HEAL_S, HEAL_SAMPLES = 4.0, 5
 SLOW_FLUSH_MS = 30 # with queueing and hiccups, a write may take the 250 ms that raise an alarm
 FULL_RATE = 400 # about the requests a second without --rate, for which the other figures are chosen
 LEASED = "leased/"
-ALL = chaos_faults.ALL + chaos_members.MEMBERS + chaos_wipes.WIPES + chaos_members.SNAPSHOTS + chaos_damage.DAMAGE
+ALL = chaos_faults.ALL + chaos_members.MEMBERS + chaos_wipes.WIPES + chaos_members.SNAPSHOTS + chaos_damage.DAMAGE + \
+    (chaos_split.Drill,)
 
 
 def slowdown(rate):
@@ -89,11 +91,11 @@ class Run:
 
     def initial_order(self):
         """The shuffled faults, arranged so that even a short run has a membership change, a lost disk, a
-        snapshot, a freeze and a lost site."""
+        snapshot, a freeze, a lost site and a drill."""
         upcoming = list(self.kinds)
         self.rng.shuffle(upcoming)
         for early in ((chaos_faults.Freeze,), chaos_members.FINISHED, chaos_wipes.WIPES, chaos_members.SNAPSHOTS,
-                      (chaos_witness.SiteLost,)):
+                      (chaos_witness.SiteLost,), (chaos_split.Drill,)):
             kinds = [kind for kind in upcoming if kind in early]
             if kinds:
                 upcoming.remove(kinds[0])
@@ -419,6 +421,7 @@ class Run:
              "a membership change completes"),
             (not self.wipes_disks() or self.counts["disks wiped"] > 1, "a disk is lost while clients write"),
             (chaos_faults.Freeze not in self.kinds or self.counts["freeze"] > 0, "a file system is frozen"),
+            (chaos_split.Drill not in self.kinds or self.counts["drill"] > 0, "a drill is run"),
             (not self.membership.has_witness or self.counts[chaos_witness.MARKED] > 0, "marks commit writes"),
         ]
         if self.rounds > 3 * len(self.kinds): # long enough for all
@@ -434,6 +437,8 @@ class Run:
         self.linearizable()
         self.revisions()
         self.check_coverage()
+        if chaos_split.Drill in self.kinds and not self.problems:
+            chaos_split.supersede(self)
 
 
 def choose_log_keep(kinds, seed):

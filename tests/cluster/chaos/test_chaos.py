@@ -11,6 +11,7 @@ import unittest
 
 import chaos
 import chaos_faults
+import chaos_split
 import chaos_wipes
 from support import ram_disk
 from support.cluster import SEED, env_int, main
@@ -33,7 +34,8 @@ class Chaos(unittest.TestCase):
         self.assertEqual(chaos.execute(5, seconds, SEED), [])
 
     def test_two_nodes_and_a_witness_survive_lost_sites_and_disks(self):
-        self.assertEqual(chaos.execute(2, 10, SEED, (chaos_wipes.DiskWiped,), witness=True, rate=100), [])
+        self.assertEqual(chaos.execute(2, 10, SEED, (chaos_wipes.DiskWiped, chaos_split.Drill), witness=True,
+                                       rate=100), [])
 
     def test_clusters_with_a_witness_stay_linearizable_and_converge(self):
         seconds = env_int("HOLDFAST_CHAOS_SECONDS_WITNESS", 0)

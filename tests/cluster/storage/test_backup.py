@@ -275,7 +275,7 @@ class Backups(unittest.TestCase):
 
 class LostMajority(unittest.TestCase):
     def test_one_survivor_of_three_recovers_the_cluster(self):
-        """The survivor keeps its data, a new node joins, and a returning old member is refused."""
+        """The survivor keeps its data, a new node joins, and a returning old member stops."""
         with Cluster(3, environment=PATIENT) as cluster:
             leader = cluster.wait_ready()
             fill(leader, 300)
@@ -302,17 +302,20 @@ class LostMajority(unittest.TestCase):
             cluster.nodes = [survivor, joined]
             wait_for("it is a voter", lambda: (members(cluster) or {}).get(joined.name) == "voter", 60)
             self.assertEqual(all_data(joined)[0]["new"][0], "1")
-            old_member = others[0].launch([PROGRAM, "server", *old_flags])
+            old_member = others[0].launch([PROGRAM, "server", *old_flags, "--election-timeout=50000-60000ms"])
             cluster.nodes.append(old_member)
-            report = wait_for("it logs how to join", lambda: re.search('command="(.*)"', old_member.log()))
-            self.assertIsNone(old_member.status()["leader"])
-            self.assertEqual(survivor.put("still", b"1").status, 200)
+            wait_for("it answers", old_member.status) # it waits for a leader before it stops
             endpoints = ",".join(node.http_addr for node in (old_member, survivor, joined))
             found = run("doctor", f"--endpoints={endpoints}").stdout
             self.assertIn(f"problem  {old_member.name}: still belongs to the old cluster", found)
             self.assertIn("2 of 2 voters", found)
+            self.assertIsNone(old_member.status()["leader"])
             old_member.stop()
-            old_member.launch(["sh", "-c", report[1].replace("&& holdfast", f"&& exec '{PROGRAM}'")])
+            old_member.launch([PROGRAM, "server", *old_flags, "--election-timeout=600-1000ms"])
+            self.assertEqual(old_member.process.wait(40 * PATIENCE), 77)
+            report = re.search('command="(.*)"', old_member.log())
+            self.assertEqual(survivor.put("still", b"1").status, 200)
+            old_member.launch(["sh", "-c", report[1].replace("--election-timeout=600-1000ms", "").replace("&& holdfast", f"&& exec '{PROGRAM}'")])
             wait_for("it is a voter", lambda: (members(cluster) or {}).get(old_member.name) == "voter", 60)
 
 

@@ -6,7 +6,7 @@
  * checks the invariants against the oracle (global state that only the simulator knows);
  * real_auth.c checks permissions against a model; real_leases.c keeps leases; real_watches.c
  * watches; real_retries.c repeats writes; real_programs.c and real_store.c compare the store with a
- * model; real_space.c fills the disks; real_run.c injects faults. */
+ * model; real_space.c fills the disks; real_split.c founds a second cluster; real_run.c injects faults. */
 #ifndef SIM_REAL_REAL_H
 #define SIM_REAL_REAL_H
 
@@ -239,6 +239,10 @@ enum real_counter {
     REAL_RESENT,
     REAL_LOCKS_TAKEN,
     REAL_SLOW_MACHINES,
+    REAL_RECOVERIES,
+    REAL_RESTORES,
+    REAL_SUPERSEDED,
+    REAL_DRILLS,
     REAL_MARKS,
     REAL_TWO_WITNESSES,
     REAL_FAILOVERS,
@@ -347,6 +351,7 @@ uint64_t real_local_ms(const struct real_node *m);
 /* Runs the node until it has nothing to do at this moment; then sends its messages. */
 void real_turn(struct real_world *w, uint32_t i);
 void real_body(struct real_world *w, uint32_t i, const struct envelope *envelope, struct blob *body);
+void real_refusal(struct real_world *w, uint32_t i, raft_id by, const char *why);
 void real_unreachable(struct real_world *w, uint32_t i, raft_id peer, enum lane lane,
                       const struct blob *unsent);
 void real_submit(struct real_world *w, struct real_op *op);
@@ -425,6 +430,13 @@ void real_witness_check_frame(struct real_world *w, const struct node *sender, c
 /* Only nodes that are down or damaged have the entry of the highest mark. */
 bool real_waits_for_marked_entry(const struct real_world *w);
 void real_must_fail_over(struct real_world *w, uint64_t patience_us, void (*must_write)(struct real_world *));
+
+/* ---- real_split.c */
+void real_split_begin(void);
+void real_split_play(struct real_world *w, void (*must_write)(struct real_world *));
+/* True: the second cluster runs at the packet's destination, and has refused the sender. */
+bool real_split_answers(struct real_world *w, const struct real_packet *packet);
+void real_split_stopped(struct real_node *m, const char *raft_addr);
 
 /* ---- real_auth.c */
 void real_auth_begin(struct real_world *w);

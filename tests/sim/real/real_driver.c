@@ -64,6 +64,11 @@ static void on_removed(void *arg, const char *why)
     m->refused = m->removed = true;
 }
 
+static void on_superseded(void *arg, const char *raft_addr)
+{
+    real_split_stopped(arg, raft_addr);
+}
+
 static void on_damaged(void *arg, enum err err)
 {
     (void)arg;
@@ -200,6 +205,12 @@ static void take_refusal(struct real_world *w, struct real_node *m, void *arg)
     m->events.on_refused(m->events.arg, refusal->by, refusal->why);
 }
 
+void real_refusal(struct real_world *w, uint32_t i, raft_id by, const char *why)
+{
+    guarded(w, i, &(struct call){ take_refusal, &(struct refusal){ by, why } });
+    real_turn(w, i);
+}
+
 void real_body(struct real_world *w, uint32_t i, const struct envelope *envelope, struct blob *bytes)
 {
     struct body body = { envelope, bytes, VERDICT_LATER, "" };
@@ -210,9 +221,7 @@ void real_body(struct real_world *w, uint32_t i, const struct envelope *envelope
     bool gone = memcmp(envelope->incarnation, w->node[from].identity.incarnation, INCARNATION_SIZE) != 0;
     if (body.verdict != VERDICT_REFUSED || gone || !real_is_up(w, from) || w->node[from].paused)
         return;
-    struct refusal refusal = { w->peers[i].id, body.why };
-    guarded(w, from, &(struct call){ take_refusal, &refusal });
-    real_turn(w, from);
+    real_refusal(w, from, w->peers[i].id, body.why);
 }
 
 struct loss {
@@ -331,7 +340,7 @@ static void create_node(struct real_world *w, struct real_node *m, void *arg)
     struct startup *startup = arg;
     (void)w;
     struct node_host host = { now_ms, now_us, wall_ms, wake, on_refused, on_removed, on_damaged, NULL,
-                              NULL, m };
+                              NULL, on_superseded, m };
     startup->err = node_new(&startup->config, &host, m->log, m->state, m->snapshots, &m->network, &m->node,
                           startup->message);
 }
@@ -517,6 +526,7 @@ void real_begin(struct real_world *w, uint64_t seed, uint64_t *coverage)
     w->free_packet = UINT32_MAX;
     w->history = linear_new();
     TAILQ_INIT(&w->ops);
+    real_split_begin();
 }
 
 void real_nodes_start(struct real_world *w)

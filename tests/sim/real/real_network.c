@@ -237,7 +237,7 @@ static void remember_forward(struct real_node *m, const struct real_packet *pack
 void real_arrive(struct real_world *w, uint32_t number)
 {
     struct real_packet packet = w->packets[number];
-    if (w->cut[packet.from][packet.to] || !real_is_up(w, packet.to) ||
+    if (real_split_answers(w, &packet) || w->cut[packet.from][packet.to] || !real_is_up(w, packet.to) ||
         (!w->healed && sim_chance(&w->random, w->options.loss))) {
         lose(w, number);
         return;

@@ -167,7 +167,7 @@ static void whois_done(struct call *call)
     struct json out;
 
     json_init_object(&out);
-    json_id(&out, "cluster_id", identity->cluster);
+    info_write_cluster(&out, identity);
     json_id(&out, "id", identity->id);
     json_text(&out, "raft_addr", identity->raft_addr);
     json_bool(&out, "bootstrapping", call->node.bootstrapping);

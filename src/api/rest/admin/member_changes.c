@@ -142,7 +142,7 @@ static void on_changed(struct call *call)
     if (change_of(call)->type == MEMBER_LEAD) {
         info_member_id(&out, "leader", call->node.leader);
     } else {
-        json_id(&out, "cluster_id", call->worker->api->identity.cluster);
+        info_write_cluster(&out, &call->worker->api->identity);
         json_id(&out, "id", subject_of(change_of(call), now));
         write_configuration(&out, "members", now);
         write_configuration(&out, "first_members", cluster->knows_first ? &cluster->first : now);

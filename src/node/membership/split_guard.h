@@ -1,0 +1,31 @@
+/* split_guard.h - keeps an old cluster from serving next to the one that has superseded it.
+ *
+ * `holdfast recover` and `restore` make a new cluster, and cannot reach the members of the old one.
+ * If a majority of those returns, both clusters accept writes and grant the same locks.  So a node
+ * that refuses another cluster's member names its own lineage (wire.h), and that member decides:
+ *
+ *   what answers at a voter's configured address    this member
+ *   an older or unrelated cluster                   ignores it
+ *   a newer cluster, and this one has a leader      raises an alarm; it may be a drill
+ *   a newer cluster, and no leader since the start  does not vote, and waits for a leader
+ *   a newer cluster, and an election is overdue     records that, and stops until `holdfast resume`
+ *
+ * Only answers on this node's own connections count, so a copy at another address has no effect. */
+#ifndef NODE_MEMBERSHIP_SPLIT_GUARD_H
+#define NODE_MEMBERSHIP_SPLIT_GUARD_H
+
+#include "../node_private.h"
+
+void split_start(struct node *node); /* stops the node if an earlier run has recorded a stop */
+void split_run(struct node *node);
+void split_saved(struct node *node, const struct log_job *job);
+
+/* This node refuses a member of another cluster: adds the lineage to `why` (REFUSAL_MAX bytes). */
+void split_refuse(struct node *node, const struct envelope *envelope, char *why);
+/* The node at the address of the peer `by` has refused this node. */
+void split_on_refused(struct node *node, raft_id by, const char *why);
+
+/* The other cluster, while one keeps refusing this node or being refused; else NULL. */
+const struct other_cluster *split_other_cluster(const struct node *node);
+
+#endif

@@ -1,0 +1,80 @@
+/* resume.c - holdfast resume: lets a node start again that has stopped because it met a cluster
+ * which was recovered or restored from its own (src/node/membership/split_guard.h). */
+#include <holdfast/command_line.h>
+#include <holdfast/server.h>
+#include <holdfast/tools.h>
+
+#include <stdio.h>
+#include <stdlib.h>
+
+static void clear_row(struct log_store *log)
+{
+    struct log_job *job = log_job_new(0, 1);
+    job->meta[0] = (struct meta_put){ .key = SUPERSEDED_ROW };
+    log->ops->submit(log, job);
+}
+
+/* `raft_addr` (META_TEXT_MAX bytes) gets the other cluster's; it stays "" if there is none. */
+static enum err resume(const struct options *options, const char *path, char *raft_addr,
+                       char *message)
+{
+    const struct storage_options storage = { .log_map_bytes = options->log_map_bytes };
+    struct data_directory *directory = NULL;
+    struct identity identity;
+    struct log_store *log;
+    enum err err = data_directory_act_as_owner(path, message);
+    if (err == OK)
+        err = data_directory_identity(path, &identity, message);
+    if (err == OK)
+        err = data_directory_open_checked(path, &identity, data_directory_check_due(path),
+                                          &directory, message);
+    if (err == OK)
+        err = log_lmdb_open(directory, &storage, &log, message);
+    if (err == OK) {
+        if (log->ops->meta_get(log, SUPERSEDED_ROW, raft_addr) == OK)
+            clear_row(log);
+        log->ops->close(log);
+    }
+    data_directory_close(directory);
+    return err;
+}
+
+static int run(const struct options *options)
+{
+    char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], message[STORAGE_MESSAGE_MAX];
+    char raft_addr[META_TEXT_MAX] = "";
+    server_data_path(options, path, sizeof path);
+    enum err err = resume(options, path, raft_addr, message);
+    if (err == ERR_NOT_FOUND)
+        return usage_error(
+            "there is no node in %s; use the --data-dir and --id that it was started with", path);
+    if (err != OK) {
+        usage_error("%s", message);
+        return err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE;
+    }
+    if (raft_addr[0] == '\0')
+        puts("nothing to do: this node has not stopped for a newer cluster");
+    else
+        printf("resumed: first stop all nodes of the newer cluster, including the one at %s.\n"
+               "Then start this node with its previous flags.  It lacks that cluster's writes.\n",
+               raft_addr);
+    return EXIT_STATUS_OK;
+}
+
+int resume_command(int argc, char **argv)
+{
+    static const struct usage usage = {
+        .arguments = "",
+        .summary = "lets a node start again that has stopped because it met a cluster which was\n"
+                   "recovered or restored from its own\n\n"
+                   "Use the flags of the node; --data-dir and --id identify it.  See holdfast(1).",
+        .flags = options_table,
+        .groups = OPTION_RECOVER,
+    };
+    struct options *options = memory_new(sizeof *options);
+    int status = options_read(&usage, &argc, argv, options);
+    if (status == COMMAND_CONTINUE)
+        status = run(options);
+    free(options);
+    return status;
+}

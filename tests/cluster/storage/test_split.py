@@ -1,0 +1,162 @@
+"""Old members that return after `recover` or `restore` do not form a second cluster, and copies stop nothing."""
+import os
+import re
+import shutil
+import unittest
+
+from support import advice
+from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, ask, main, wait_for
+from support.commands import backup, doctor_problems, output_of, run
+from support.members import Joiner, lead, settle, wait_members
+from support.witness import wait_redundant
+
+STOPPED = 77
+
+
+def alarms(node):
+    return (node.status() or {}).get("alarms", ())
+
+
+def alone(node):
+    """Its flags as a cluster of one."""
+    return [flag for flag in node.flags() if not flag.startswith(("--peers=", "--join="))]
+
+
+def start_alone(node):
+    node.launch([PROGRAM, "server", *alone(node)])
+    wait_for(f"{node.name} leads", lambda: (node.status() or {}).get("state") == "leader")
+
+
+def recover(node):
+    printed = output_of("recover", "--yes", *alone(node))
+    start_alone(node)
+    return printed
+
+
+def restore(node, file):
+    shutil.rmtree(node.data, ignore_errors=True)
+    output_of("restore", file, *alone(node))
+    start_alone(node)
+
+
+def save(node):
+    file = os.path.join(node.cluster.directory, f"backup{os.urandom(4).hex()}")
+    assert backup(node, file).returncode == 0
+    return file
+
+
+class Split(unittest.TestCase):
+    def expect_stop(self, *nodes):
+        for node in nodes:
+            self.assertEqual(node.process.wait(40 * PATIENCE), STOPPED, node.name)
+            self.assertIn("stops and keeps its data", node.log().splitlines()[-1])
+
+    def test_the_witness_remembers_the_recovery_and_the_stop_can_be_undone(self):
+        with Cluster(2, witness=True, environment=STABLE_LEADER) as cluster:
+            (lost, survivor), witness = wait_redundant(cluster), cluster.witness
+            survivor.stop()
+            self.assertEqual(ask(lost, "PUT", "/kv/only", {"value": "here"}).status, 200)
+            lost.kill()
+            first = recover(survivor).split("\n\n")[0]
+            self.assertIn("STOP ALL OTHER MEMBERS", first)
+            self.assertEqual(set(re.findall(r"127[\d.:]+", first)), {lost.raft_addr, witness.raft_addr})
+            self.expect_stop(witness)
+
+            survivor.stop() # so only the witness's disk knows
+            self.expect_stop(witness.start())
+            self.assertIn("this node has stopped", run("doctor", f"--data-dir={witness.data}").stdout)
+            wait_for("it answers", lost.start().status)
+            self.assertEqual(lost.request("POST", "/locks/primary?ttl=1m&timeout=200ms").code(), "no_leader")
+            self.assertEqual(run("resume", *lost.flags()).returncode, 2, "it is running")
+
+            resume = advice.logged(witness)[-1]
+            self.assertRegex(advice.paste(resume).stdout, f"^resumed: .*{survivor.raft_addr}")
+            self.assertRegex(advice.paste(resume).stdout, "^nothing to do")
+            witness.start()
+            self.assertEqual(ask(lost, "GET", "/kv/only").json()["value"], "here")
+
+    def test_members_that_have_stopped_join_by_the_command_in_their_logs(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
+            survivor, *old = settle(cluster)
+            file = save(survivor)
+            for node in cluster.nodes:
+                node.kill()
+            restore(survivor, file)
+            self.expect_stop(*[node.start() for node in old])
+            for node in old:
+                node.launch(advice.shell(advice.logged(node)[-2]))
+            wait_members(cluster, [node.name for node in cluster.nodes], 60)
+            self.assertEqual(len({node.status()["lineage"] for node in cluster.nodes}), 1)
+            wait_for("the alarm ends", lambda: "split" not in alarms(survivor))
+
+    def test_the_latest_of_several_recoveries_and_restores_wins(self):
+        """The old member meets a node that has only joined, in a cluster that does not descend from its own."""
+        with Cluster(1, environment=STABLE_LEADER) as cluster:
+            founder = cluster.wait_ready()
+            founder.stop()
+            recover(founder)
+            file = save(founder)
+            founder.stop()
+            restore(founder, file)
+            old = Joiner(cluster, "old").start()
+            cluster.nodes.append(old)
+            settle(cluster)
+            for node in cluster.nodes:
+                node.kill()
+
+            elsewhere = Joiner(cluster, "elsewhere")
+            cluster.nodes.append(elsewhere)
+            restore(elsewhere, file)
+            shutil.rmtree(founder.data)
+            advice.start_with(founder, f"--join={elsewhere.raft_addr}")
+            wait_for("it has joined", founder.status)
+            self.expect_stop(old.start())
+
+    def test_a_cluster_with_a_leader_survives_a_recovery_in_its_midst(self):
+        with Cluster(3, environment=STABLE_LEADER) as cluster:
+            _, other, mistake = nodes = settle(cluster)
+            mistake.stop()
+            recover(mistake)
+            wait_for("all raise the alarm", lambda: all("split" in alarms(node) for node in nodes))
+            for node in nodes:
+                self.assertRegex(doctor_problems(node), "alarm split", node.name)
+            self.assertIn(mistake.status()["other_cluster_at"], (nodes[0].raft_addr, other.raft_addr))
+
+            cluster.nodes = nodes[:2]
+            lead(cluster, other)
+            self.assertEqual(ask(other, "PUT", "/kv/after", {"value": "an election"}).status, 200)
+            (remove,) = advice.quoted(next(line for line in doctor_problems(other).splitlines() if "alarm split" in line))
+            cluster.nodes = nodes
+            mistake.stop()
+            self.assertEqual(advice.paste(remove + " --timeout=60s").returncode, 0)
+            self.assertEqual(len(ask(other, "GET", "/cluster/members").json()["members"]), 2)
+
+    def test_copies_and_older_clusters_stop_no_member_even_without_a_leader(self):
+        with Cluster(1, environment=STABLE_LEADER) as cluster:
+            first = cluster.wait_ready()
+            file = save(first)
+            first.stop()
+            restore(first, file)
+            first.stop()
+            os.rename(first.data, first.data + ".older")
+            restore(first, file)
+            member = Joiner(cluster, "member").start()
+            cluster.nodes.append(member)
+            settle(cluster)
+            drill = Joiner(cluster, "drill")
+            restore(drill, save(first))
+            cluster.nodes.append(drill)
+            first.stop()
+            member.stop()
+
+            os.rename(first.data, first.data + ".current")
+            os.rename(first.data + ".older", first.data)
+            start_alone(first)
+            member.start()
+            wait_for("it has been refused, and without a leader for long", lambda: "lineage" in member.log() and
+                     (member.status() or {}).get("uptime_ms", 0) > 3500 * PATIENCE)
+            self.assertNotIn("split", alarms(member))
+
+
+if __name__ == "__main__":
+    main()

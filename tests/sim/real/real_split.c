@@ -1,0 +1,371 @@
+/* real_split.c - tier 2: at the end of a run, a second cluster is recovered or restored from one
+ * member's disk, and answers in that member's place (I28).
+ *
+ * The second cluster is one real node, outside the world's oracle, which knows only one history. */
+#include "src/node/peers.h"
+#include "src/storage/value_checksum.h"
+#include "tests/sim/real/real.h"
+#include "tests/support/memory_faults.h"
+
+#include <inttypes.h>
+
+enum scene { SCENE_LOST, SCENE_IN_PLACE, SCENE_ELSEWHERE, SCENE_OLDER, SCENE_UNRELATED, SCENES };
+
+#define FOUNDED_MS UINT64_C(1800000000000)
+
+static struct second {
+    struct network network;
+    enum scene scene;
+    uint32_t slot;
+    uint64_t now_ms;
+    struct memory_disk *disk;
+    struct node *node; /* NULL: down */
+    struct member_view {
+        bool abstains; /* it has met the second cluster, and had no leader since its start */
+        bool stopped;
+        raft_term term;
+        raft_id vote;
+    } old[SIM_NODES_MAX];
+} second;
+
+/* ---- the second cluster's node */
+
+static uint64_t now_ms(void *arg)
+{
+    (void)arg;
+    return second.now_ms;
+}
+
+static uint64_t now_us(void *arg)
+{
+    return 1000 * now_ms(arg);
+}
+
+static uint64_t wall_ms(void *arg)
+{
+    return FOUNDED_MS + now_ms(arg);
+}
+
+static void wake(void *arg)
+{
+    (void)arg;
+}
+
+static void drop(struct network *network, raft_id to, enum lane lane, bool answer, struct blob *frame)
+{
+    (void)network, (void)to, (void)lane, (void)answer;
+    blob_unref(frame);
+}
+
+static void copy_state(struct memory_disk *from, bool with_members)
+{
+    static const char *const membership[] = { "configuration", "initial_configuration", "removed" };
+    struct slice content;
+    for (enum state_table table = 0; table < STATE_TABLES; table++)
+        for (struct memory_row *row = memory_table_first(&from->tables[table]); row != NULL;
+             row = memory_table_next(row))
+            if (value_load(table, row->key, slice_of(row->stored, row->stored_size), &content) == OK)
+                memory_table_set(second.disk, table, row->key, content);
+    for (size_t i = 0; !with_members && i < sizeof membership / sizeof membership[0]; i++)
+        memory_table_delete(second.disk, TABLE_META, slice_text(membership[i]));
+    memory_adopt_state(second.disk);
+}
+
+static void append(enum raft_kind kind, struct blob *payload)
+{
+    struct memory_disk *disk = second.disk;
+    const struct record record = { .index = disk->log.last + 1, .term = disk->term, .kind = kind,
+                                   .time_ms = FOUNDED_MS, .payload = blob_slice(payload) };
+    struct blob *bytes = record_encode(&record);
+    memory_log_append(&disk->log, record.index, blob_slice(bytes));
+    blob_unref(bytes);
+    blob_unref(payload);
+}
+
+/* As data_directory_recover: the state, the log, and a configuration of only this node. */
+static void recover(struct memory_disk *from)
+{
+    struct memory_disk *disk = second.disk;
+    struct configuration alone = { .members = { .n = 1, .version = cluster_version_supported() } };
+    copy_state(from, true);
+    memory_log_move_base(&disk->log, from->log.base, from->log.base_term);
+    for (raft_index i = from->log.first; i <= from->log.last; i++)
+        memory_log_append(&disk->log, i, blob_slice(memory_log_at(&from->log, i)));
+    disk->term = from->term + 1;
+    alone.members.at[0] = (struct raft_member){
+        .id = disk->identity.id, .incarnation = raft_incarnation_of(disk->identity.incarnation), .voter = true
+    };
+    memcpy(alone.raft_addr[0], disk->identity.raft_addr, sizeof alone.raft_addr[0]);
+    append(RAFT_MEMBERS, configuration_encode(&alone));
+    disk->identity.recovered_at = disk->log.last;
+}
+
+/* As data_directory_restore: the state without its members, and an empty log. */
+static void restore(struct memory_disk *from, struct raft_position flushed)
+{
+    copy_state(from, false);
+    memory_log_move_base(&second.disk->log, flushed.index, flushed.term);
+    second.disk->term = flushed.term;
+}
+
+static void start_second(struct real_world *w)
+{
+    static const struct storage_options storage = { .wake = wake };
+    static struct node_config config;
+    static struct network_ops ops;
+    const struct node_host host = { .now_ms = now_ms, .now_us = now_us, .wall_ms = wall_ms, .wake = wake };
+    char message[STORAGE_MESSAGE_MAX];
+    ops = *w->node[0].network.ops;
+    ops.send = drop;
+    second.network.ops = &ops;
+    config = (struct node_config){ .identity = second.disk->identity, .n_members = 1, .bootstraps = true,
+                                   .election_min_ms = 100, .election_max_ms = 200, .heartbeat_ms = 20,
+                                   .batch_entries = 64, .flush_ms = 1000, .cache_bytes = 1 << 20,
+                                   .log_keep = UINT64_MAX, .history_bytes = UINT64_MAX, .seed = w->seed };
+    strcpy(config.http_addr, "second.sim:8000");
+    config.members[0].id = config.identity.id;
+    memcpy(config.members[0].raft_addr, config.identity.raft_addr, sizeof config.members[0].raft_addr);
+    MUST(node_new(&config, &host, log_memory_open(second.disk, &storage), state_memory_open(second.disk, &storage),
+                  NULL, &second.network, &second.node, message) == OK,
+         "I28: the second cluster does not start: %s", message);
+    for (int i = 0; second.node->role != RAFT_LEADER || node_is_catching_up(second.node); i++) {
+        MUST(i < 10000, "I28: the second cluster does not serve");
+        second.now_ms += 5;
+        node_on_storage(second.node);
+        node_run(second.node);
+    }
+}
+
+/* Takes the member in `second.slot` down, and runs a new cluster with its data in its place. */
+static void found_second(struct real_world *w, struct lineage lineage)
+{
+    struct real_node *m = &w->node[second.slot];
+    struct identity identity = m->identity;
+    struct raft_position flushed = { statemachine_durable(m->node->sm), 0 };
+    flushed.term = raft_term_at(m->node->raft, flushed.index);
+    bool has_backup = flushed.term != 0 && !statemachine_sealed(m->node->sm) && !real_has_unfinished_entry(m->disk);
+    bool restores = has_backup && sim_below(&w->random, 2) == 0;
+    real_crash(w, second.slot, 0, 0);
+    TRACE("%10" PRIu64 "  scene %d: n%u is %s", w->now_us, (int)second.scene, second.slot + 1,
+          restores ? "restored" : "recovered");
+    identity.cluster = sim_draw(&w->random) | 1;
+    identity.id = restores ? identity.id : sim_draw(&w->random) | 1;
+    identity.lineage = lineage;
+    second.disk = memory_disk_new(&identity);
+    if (restores)
+        restore(m->disk, flushed);
+    else
+        recover(m->disk);
+    w->coverage[restores ? REAL_RESTORES : REAL_RECOVERIES]++;
+    start_second(w);
+}
+
+static void stop_second(void)
+{
+    if (second.disk != NULL)
+        memory_disk_crash(second.disk, 0, 0);
+    node_free(second.node);
+    memory_disk_free(second.disk);
+    second.disk = NULL;
+    second.node = NULL;
+}
+
+/* ---- what the old members see and do */
+
+void real_split_begin(void)
+{
+    second = (struct second){ .scene = SCENES };
+}
+
+bool real_split_answers(struct real_world *w, const struct real_packet *packet)
+{
+    struct envelope envelope;
+    const char *error;
+    char why[REFUSAL_MAX];
+    if (second.node == NULL || packet->to != second.slot)
+        return false;
+    const struct node *sender = w->node[packet->from].node;
+    struct network_events events = node_network_events(second.node);
+    MUST(envelope_decode(blob_slice(packet->body), &envelope, &error) == OK, "a bad envelope: %s", error);
+    envelope.raft_addr = w->peers[packet->from].raft_addr;
+    MUST(events.on_body(events.arg, &envelope, packet->body, slice_of("", 0), why) == VERDICT_REFUSED,
+         "I28: the second cluster accepts n%u", packet->from + 1);
+    if (sender == NULL)
+        return true;
+    struct member_view *view = &second.old[packet->from];
+    if (second.scene == SCENE_LOST && !view->abstains)
+        *view = (struct member_view){ true, view->stopped, sender->term, sender->vote };
+    real_refusal(w, packet->from, w->peers[second.slot].id, why);
+    return true;
+}
+
+void real_split_stopped(struct real_node *m, const char *raft_addr)
+{
+    MUST(second.scene == SCENE_LOST, "I28: n%u stops for a cluster at %s that has not replaced its own",
+         m->self + 1, raft_addr);
+    m->refused = second.old[m->self].stopped = true;
+}
+
+static bool is_old_member(uint32_t members, uint32_t i)
+{
+    return (members >> i & 1) && i != second.slot;
+}
+
+/* A lost cluster elects no leader, and a member that has met the second cluster casts no vote. */
+static void pass_lost(struct real_world *w, uint64_t us)
+{
+    raft_term led = w->led;
+    sim_heap_add(&w->heap, w->now_us + us, REAL_FAULT, 0, 0, 0); /* all nodes may be down */
+    for (uint64_t end = w->now_us + us; w->now_us < end;) {
+        real_run_event(w);
+        MUST(w->led == led, "I28: the old cluster elects a leader after it has met the second one");
+        for (uint32_t i = 0; i < w->options.n; i++) {
+            const struct node *node = w->node[i].node;
+            struct member_view *view = &second.old[i];
+            view->abstains &= node != NULL;
+            MUST(!view->abstains || node->vote == 0 || (node->term == view->term && node->vote == view->vote),
+                 "I28: n%u votes after it has met the second cluster", i + 1);
+        }
+    }
+}
+
+static void pass(struct real_world *w, uint64_t us)
+{
+    sim_heap_add(&w->heap, w->now_us + us, REAL_FAULT, 0, 0, 0);
+    for (uint64_t end = w->now_us + us; w->now_us < end;)
+        real_run_event(w);
+}
+
+/* ---- the scenes */
+
+static void crash_all(struct real_world *w)
+{
+    for (uint32_t i = 0; i < w->options.n; i++)
+        real_crash(w, i, 0, 0);
+    pass(w, 2000000); /* their last messages arrive nowhere */
+}
+
+static void restart_all(struct real_world *w, uint32_t members)
+{
+    for (uint32_t i = 0; i < w->options.n; i++)
+        if (members >> i & 1)
+            real_restart(w, i);
+}
+
+/* The old members return in any order, and stop for good until they are resumed. */
+static void play_lost(struct real_world *w, uint32_t members, uint64_t stop_us)
+{
+    crash_all(w);
+    for (uint32_t round = 0; round < 2 * w->options.n; round++) {
+        uint32_t i = sim_below(&w->random, w->options.n);
+        if (is_old_member(members, i) && real_is_up(w, i))
+            real_crash(w, i, 0, 0);
+        else if (is_old_member(members, i))
+            real_restart(w, i);
+        pass_lost(w, sim_swarm(&w->random, 1000000));
+    }
+    restart_all(w, members & ~(1u << second.slot));
+    pass_lost(w, stop_us);
+    stop_second();
+    for (uint32_t i = 0; i < w->options.n; i++) {
+        if (!is_old_member(members, i))
+            continue;
+        MUST(second.old[i].stopped && !real_is_up(w, i), "I28: n%u does not stop for the second cluster", i + 1);
+        real_restart(w, i);
+        MUST(!real_is_up(w, i), "I28: n%u forgets that it has stopped", i + 1);
+        memory_meta_put(w->node[i].disk, &(struct meta_put){ .key = SUPERSEDED_ROW }); /* holdfast resume */
+    }
+}
+
+/* A follower is recovered by mistake.  The others serve through an election and a restart. */
+static void play_in_place(struct real_world *w, uint32_t members, uint64_t stop_us,
+                          void (*must_write)(struct real_world *))
+{
+    struct node_status status;
+    pass(w, stop_us);
+    must_write(w);
+    int leader = real_leader(w);
+    node_status(w->node[leader].node, &status);
+    MUST(status.split, "I28: the leader raises no alarm for the second cluster");
+    for (uint32_t i = 0; i < w->options.n; i++)
+        w->cut[leader][i] = i != second.slot;
+    while (w->node[leader].node->role == RAFT_LEADER)
+        real_run_event(w);
+    memset(w->cut, 0, sizeof w->cut);
+    must_write(w);
+    uint32_t follower = sim_below(&w->random, w->options.n);
+    if (is_old_member(members, follower) && (int)follower != real_leader(w)) {
+        real_crash(w, follower, 0, 0);
+        real_restart(w, follower);
+    }
+    pass(w, stop_us);
+}
+
+/* Even a member that is alone for a long time ignores the second cluster. */
+static void play_ignored(struct real_world *w, uint32_t members, uint64_t stop_us)
+{
+    uint32_t alone = 0;
+    while (!is_old_member(members, alone))
+        alone = sim_below(&w->random, w->options.n);
+    crash_all(w);
+    real_restart(w, alone);
+    if (second.scene == SCENE_ELSEWHERE) /* as after a copy of its directory has run there */
+        node_member_moved(w->node[alone].node, w->peers[second.slot].id, "drill.sim:9100");
+    pass(w, stop_us);
+}
+
+/* All members, as bits, if there are three or more voters and each member runs; else 0. */
+static uint32_t whole_cluster(const struct real_world *w, const struct node *leader)
+{
+    const struct raft_members *members = &configs_current(leader)->members;
+    uint32_t bits = 0;
+    for (uint32_t k = 0; k < members->n; k++) {
+        uint32_t i = real_exists(w, members->at[k].id) ? real_slot(w, members->at[k].id) : 0;
+        const struct real_node *m = &w->node[i];
+        if (m->identity.id != members->at[k].id || m->node == NULL || m->corrupted || m->replaced ||
+            configs_last_index(m->node) != configs_last_index(leader))
+            return 0;
+        bits |= 1u << i;
+    }
+    return configs_voters(configs_current(leader)) >= 3 && configs_copies(configs_current(leader)) >= 2 ? bits : 0;
+}
+
+void real_split_play(struct real_world *w, void (*must_write)(struct real_world *))
+{
+    const struct real_options *o = &w->options;
+    pass(w, 1500000); /* a witness gets the roster */
+    int leader = real_leader(w);
+    uint32_t members = leader >= 0 && real_members_settled(w) ? whole_cluster(w, w->node[leader].node) : 0;
+    /* On the other machines an election may legitimately be overdue. */
+    if (members == 0 || !o->pre_vote || !o->check_quorum || o->small_disks || o->timeouts > 1 ||
+        machine_slowness(&w->machine) > 1 || w->machine.hiccups > 0)
+        return;
+    do
+        second.slot = sim_below(&w->random, o->n);
+    while ((int)second.slot == leader || real_is_witness(w, second.slot) ||
+           !configs_is_voter(w->node[leader].node, w->peers[second.slot].id));
+    second.scene = sim_below(&w->random, 2) == 0 ? SCENE_LOST : (enum scene)sim_between(&w->random, 1, SCENES - 1);
+    struct lineage old = identity_lineage(&w->node[leader].identity);
+    if (second.scene == SCENE_OLDER || (second.scene != SCENE_IN_PLACE && sim_below(&w->random, 2) == 0))
+        old = (struct lineage){ 4711, FOUNDED_MS }; /* from its next start, it is itself a recovered one */
+    for (uint32_t i = 0; i < o->n; i++) {
+        w->node[i].disk->identity.lineage = old;
+        if (!(members >> i & 1))
+            real_crash(w, i, 0, 0);
+    }
+    struct lineage lineage = lineage_next(old, 0, sim_below(&w->random, 2) * FOUNDED_MS); /* any clock */
+    lineage.origin += second.scene == SCENE_UNRELATED;
+    lineage.founded_ms -= second.scene == SCENE_OLDER ? 2 : 0;
+    found_second(w, lineage);
+    uint64_t stop_us = 1000 * node_election_ms(w->node[leader].node) + 2500000; /* and two reports */
+    if (second.scene == SCENE_LOST)
+        play_lost(w, members, stop_us);
+    else if (second.scene == SCENE_IN_PLACE)
+        play_in_place(w, members, stop_us, must_write);
+    else
+        play_ignored(w, members, stop_us);
+    w->coverage[second.scene == SCENE_LOST ? REAL_SUPERSEDED : REAL_DRILLS]++;
+    stop_second();
+    restart_all(w, members);
+    must_write(w);
+}
