@@ -17,13 +17,12 @@
 struct dialogue {
     const char *path;
     const struct new_cluster_flags *flags;
+    char members[PEER_LIST_MAX]; /* the others */
     bool has_witness, confirmed;
 };
 
-static void name_members_to_stop(const char *path)
+static void name_members_to_stop(const char *members)
 {
-    char members[PEER_LIST_MAX];
-    server_stored_members(path, members);
     if (members[0] == '\0')
         return;
     printf("First STOP ALL OTHER MEMBERS, also a witness, and keep those that are down from\n"
@@ -113,7 +112,7 @@ static bool confirm(void *arg, const struct recovery *found)
                                     found->last_ms };
     if (!new_cluster_check_jump(at_most, dialogue->flags->min_revision))
         return false;
-    name_members_to_stop(dialogue->path);
+    name_members_to_stop(dialogue->members);
     describe(dialogue->path, found);
     if (dialogue->has_witness)
         puts(
@@ -168,6 +167,7 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
     server_data_path(options, path, sizeof path);
     struct dialogue dialogue = { .path = path, .flags = flags };
     directory_scan_rows(path, READONLY_STATE, find_witness, &dialogue.has_witness);
+    server_stored_members(path, dialogue.members);
     const struct recovery_request request = { .name = options->id,
                                               .raft_addr = options->raft_addr,
                                               .min_revision = flags->min_revision,

@@ -4,8 +4,6 @@
  * refused when applied), so they use no table that differs between library versions. */
 #include "cursor.h"
 
-#include <holdfast/arithmetic.h>
-#include <holdfast/text.h>
 #include <holdfast/wire.h>
 
 #include <inttypes.h>
@@ -46,8 +44,8 @@ uint64_t cluster_id_of(const raft_id *ids, uint32_t n)
 
 struct lineage lineage_next(struct lineage old, uint64_t written_ms, uint64_t now_ms)
 {
-    uint64_t after_ms = max_u64(old.founded_ms, written_ms); /* even if the clock is behind */
-    return (struct lineage){ old.origin, max_u64(now_ms, after_ms + 1) };
+    uint64_t latest_ms = written_ms > old.founded_ms ? written_ms : old.founded_ms;
+    return (struct lineage){ old.origin, now_ms > latest_ms ? now_ms : latest_ms + 1 };
 }
 
 bool lineage_supersedes(struct lineage newer, struct lineage older)
@@ -62,9 +60,11 @@ void lineage_text(struct lineage lineage, char out[LINEAGE_TEXT_MAX])
 
 bool lineage_parse(const char *text, struct lineage *out)
 {
-    const char *slash = strchr(text, '/');
-    return slash != NULL && text_read_id(slice_of(text, (size_t)(slash - text)), &out->origin) &&
-           text_read_number(slice_text(slash + 1), &out->founded_ms);
+    char canonical[LINEAGE_TEXT_MAX];
+    if (sscanf(text, "%16" SCNx64 "/%19" SCNu64, &out->origin, &out->founded_ms) != 2)
+        return false;
+    lineage_text(*out, canonical);
+    return strcmp(text, canonical) == 0;
 }
 
 bool node_name_valid(struct slice name)

@@ -75,7 +75,7 @@ void doctor_check_split_alarms(struct report *report, const struct observed_clus
         const struct observed_node *node = &cluster->nodes[i];
         old = node->newer_cluster_at[0] != '\0' ? node : old;
         new = node->other_cluster_at[0] != '\0' ? node : new;
-        sees_both |= node->responds && !doctor_in_cluster(cluster, node);
+        sees_both |= node->responds && strcmp(node->cluster, cluster->id) != 0;
     }
     if (old != NULL)
         report_newer(report, old);

@@ -291,7 +291,8 @@ class ThreeNodes(Copies):
         self.assertEqual(ask(other, "PUT", "/kv/newer", {"value": "1"}).status, 200)
         found = run("doctor", f"--endpoints={self.node.url},{other.url}").stdout
         self.assertEqual(found.count("two clusters are serving"), 1, found)
-        self.assertEqual(["newer" in advice.paste(command).stdout for command in advice.quoted(found)], [True, False])
+        exports = advice.quoted(next(line for line in found.splitlines() if "two clusters are serving" in line))
+        self.assertEqual(["newer" in advice.paste(command).stdout for command in exports], [True, False])
         self.assertNotRegex(found + other.log()[before:], "data directory a|refused a peer")
 
     def test_a_directory_that_is_a_link_or_a_mount_point_stays_on_its_disk(self):
