@@ -574,6 +574,7 @@ struct holdfast_change {
     bool initial;               /* with `initial`: the keys that existed at this revision */
     bool synced;                /* the initial keys are complete; changes follow */
     struct holdfast_bytes json; /* as the node wrote it, in one line */
+    uint64_t timeline;          /* of `revision`; 0 until `synced` */
 };
 
 /* All zero but `size` and `changed` watches all keys from now on. */
@@ -590,18 +591,20 @@ struct holdfast_watch {
      * watching. */
     bool (*changed)(void *arg, const struct holdfast_change *change);
     void *arg;
+    uint64_t timeline; /* with `from_revision`: that of the last change; 0: not known */
 };
 #define HOLDFAST_WATCH_INIT                                                                        \
     {                                                                                              \
         sizeof(struct holdfast_watch), { NULL, 0 }, { NULL, 0 }, { NULL, 0 }, { NULL, 0 }, 0,      \
-            false, false, 0, NULL, NULL                                                            \
+            false, false, 0, NULL, NULL, 0                                                         \
     }
 
 /* Returns OK when `changed` returns false, or an error when no node can continue the watch.  If a
  * connection breaks, the watch resumes on another node with no change lost or repeated.  (Initial
  * keys are repeated if it breaks before `synced`.)  The result's `revision` is the last one
- * delivered completely: to resume later, pass the next.  The timeout applies to each search for a
- * node. */
+ * delivered completely: to resume later, pass the next, and the `timeline`.  HOLDFAST_COMPACTED:
+ * the changes are gone, or the cluster was restored or rebuilt; begin again with `initial`.  The
+ * timeout applies to each search for a node. */
 struct holdfast_result *holdfast_watch(struct holdfast *db, const struct holdfast_watch *watch,
                                        const struct holdfast_call *call);
 

@@ -115,6 +115,8 @@ struct slice http_request_target(const struct http_request *request);
 struct slice http_request_body(struct http_request *request);
 /* A header's value or NULL.  Names are case-insensitive. */
 const char *http_request_header(const struct http_request *request, const char *name);
+/* The value of the first cookie with this name; false: there is none. */
+bool http_request_cookie(const struct http_request *request, const char *name, struct slice *value);
 /* The Host header, or else HTTP/2's :authority; or NULL. */
 const char *http_request_host(const struct http_request *request);
 /* The common name in the client's verified certificate, or NULL: it has none. */

@@ -139,6 +139,7 @@ struct node_status {
     raft_term term;
     raft_index commit, applied, first, last, durable; /* durable: applied and in the state store */
     uint64_t revision, keys;
+    uint64_t timeline;    /* statemachine_timeline */
     bool catching_up;     /* since its start.  Its state may be older than one that it has shown, so
                            * clients see it only with CONSISTENCY_STALE */
     uint64_t compacted;   /* statemachine_compacted */

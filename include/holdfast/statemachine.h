@@ -291,6 +291,10 @@ uint64_t statemachine_durable_swept(const struct statemachine *sm);
 /* The time stamp of the last COMMAND_BACKUP_VERIFIED; 0: there was none. */
 uint64_t statemachine_last_backup_ms(const struct statemachine *sm);
 
+/* Names the sequence of revisions that began with an empty store: a cluster that is rebuilt issues
+ * the same revisions again, on another timeline.  0 until the first entry is applied. */
+uint64_t statemachine_timeline(const struct statemachine *sm);
+
 /* ---- a new cluster from an old state (src/statemachine/revision_jump.c)
  *
  * Its revision jumps above all that the old cluster can have issued, and is compacted there. */

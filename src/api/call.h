@@ -92,6 +92,7 @@ struct call {
     void (*on_denied)(struct call *); /* the handler's, before that response is sent; or NULL */
     bool is_probe;                    /* arrived on the probe port, which needs no credential */
     bool is_anonymous;                /* the node requires an identity, and the client has none */
+    bool is_event_source;             /* a watch that is sent as server-sent events */
     uint64_t client_key;              /* for rate limits and budgets, if `has_client` */
     bool has_client;                  /* else it is a peer's, a probe's, or the server's own */
     uint64_t held[API_BUDGETS];       /* see client_budgets.h */
@@ -112,8 +113,11 @@ struct call {
     void (*next)(struct call *call);
 
     /* headers of this response, in addition to the common ones */
-    uint64_t etag; /* a revision; 0: none */
-    bool is_read;  /* Holdfast-Consistency */
+    uint64_t etag;      /* a revision; 0: none */
+    bool is_read;       /* Holdfast-Consistency */
+    bool is_negotiated; /* the header Accept has chosen the form of the body */
+    bool allows_cookie; /* `origin` may send and set it */
+    const char *cookie; /* Set-Cookie */
     bool nosniff;
     uint64_t retry_after_s; /* 0: the default */
     const char *allow;
@@ -200,6 +204,8 @@ void call_reply_object(struct call *call, int status, struct json *out);
 struct http_stream *call_reply_stream(struct call *call, const char *content_type,
                                       const struct http_header *more, size_t n_more, uint64_t size,
                                       const struct http_stream_events *events);
+/* call->etag as a header's value. */
+const char *call_etag(const struct call *call, char out[ETAG_TEXT_MAX]);
 /* For metrics, limits and the audit log; call_reply* do it themselves. */
 void call_record_response(struct call *call, int status, uint64_t size);
 /* Counts bytes that are sent after the headers. */

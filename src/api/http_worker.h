@@ -41,12 +41,14 @@ struct method_counts {
     struct histogram latency;
 };
 
+enum { ETAG_TEXT_MAX = 28 };
+
 /* The headers of one response, and the buffers for their values. */
 struct reply_headers {
     struct http_header at[24];
     size_t n;
     char leader[ADDRESS_MAX + sizeof "https://"];
-    char revision[21], term[21], retry_after[21], etag[24], staleness[32],
+    char revision[21], term[21], retry_after[21], etag[ETAG_TEXT_MAX], staleness[32],
         trace[TRACE_PARENT_SIZE + 1];
 };
 

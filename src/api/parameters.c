@@ -127,6 +127,12 @@ static bool read_lease(const struct reading *r)
            fail_invalid(r, "a lease id, as returned by POST /leases");
 }
 
+static bool read_timeline(const struct reading *r)
+{
+    return (text_read_id(r->value, r->to) && r->out->timeline != 0) ||
+           fail_invalid(r, "a timeline, as returned by GET /watch");
+}
+
 static bool read_consistency(const struct reading *r)
 {
     if (slice_equal(r->value, slice_text("linearizable")))
@@ -212,6 +218,7 @@ static const struct {
     { "exclude", PARAM_EXCLUDE, NULL, 0 },
     { "force", PARAM_FORCE, read_flag, TO(force) },
     { "from_revision", PARAM_FROM_REVISION, read_revision, TO(from_revision) },
+    { "timeline", PARAM_TIMELINE, read_timeline, TO(timeline) },
     { "revision", PARAM_REVISION, read_revision, TO(revision) },
     { "at", PARAM_AT, read_at, TO(at) },
     { "initial", PARAM_INITIAL, read_flag, TO(initial) },
@@ -317,7 +324,7 @@ uint64_t parameters_checksum(const struct http_request *request, uint32_t bits)
 
 /* ---- conditions */
 
-/* If-Match syntax: a revision in double quotes, or *. */
+/* If-Match syntax: an ETag, or *. */
 static bool read_if_match(struct slice text, struct kv_op *op, struct problem *problem)
 {
     const char *bytes = text.data;
@@ -326,8 +333,12 @@ static bool read_if_match(struct slice text, struct kv_op *op, struct problem *p
         op->condition = CONDITION_EXISTS;
         return true;
     }
-    if (text.size > 2 && bytes[0] == '"' && bytes[text.size - 1] == '"' &&
-        slice_number(slice_of(bytes + 1, text.size - 2), &op->revision) && op->revision > 0) {
+    size_t tail = strlen(ETAG_RAW_END);
+    if (text.size <= tail || memcmp(bytes + text.size - tail, ETAG_RAW_END, tail) != 0)
+        tail = 1;
+    if (text.size > 1 + tail && bytes[0] == '"' && bytes[text.size - 1] == '"' &&
+        slice_number(slice_of(bytes + 1, text.size - 1 - tail), &op->revision) &&
+        op->revision > 0) {
         op->condition = CONDITION_REVISION;
         return true;
     }

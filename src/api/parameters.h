@@ -42,6 +42,7 @@ enum parameter_bit {
     PARAM_AT = 1 << 27,
     PARAM_SERIALIZABLE = 1 << 28,
     PARAM_EXCLUDE = 1 << 29, /* may be repeated: see http_request_query_has */
+    PARAM_TIMELINE = 1 << 30,
 
     PARAMS_FORWARDED = PARAM_TIMEOUT | PARAM_REDIRECT,
     PARAMS_WRITE = PARAMS_FORWARDED | PARAM_IDEMPOTENCY,
@@ -51,7 +52,8 @@ enum parameter_bit {
                   PARAM_KEYS_ONLY | PARAM_ORDER | PARAM_COUNT_ONLY | PARAMS_PAST,
     PARAMS_HISTORY = PARAM_KEY | PARAM_PREFIX | PARAM_LIMIT | PARAM_CURSOR | PARAM_KEYS_ONLY,
     PARAMS_WATCH = PARAM_KEY | PARAM_PREFIX | PARAM_START | PARAM_END | PARAM_FROM_REVISION |
-                   PARAM_PREVIOUS | PARAM_HEARTBEAT | PARAM_WAIT | PARAM_INITIAL | PARAM_KEYS_ONLY,
+                   PARAM_PREVIOUS | PARAM_HEARTBEAT | PARAM_WAIT | PARAM_INITIAL | PARAM_KEYS_ONLY |
+                   PARAM_TIMELINE,
 };
 
 struct parameter_defaults {
@@ -71,7 +73,7 @@ struct parameters {
     uint64_t ttl_ms, lease;                       /* 0: not given */
     struct slice key, prefix, start, end, cursor; /* borrowed from the request */
     uint32_t limit;
-    uint64_t from_revision;
+    uint64_t from_revision, timeline;
     uint64_t revision; /* of the state that is read; 0: the latest */
     struct when at;    /* the same; call_prepare passes it on */
     bool previous, initial;
@@ -84,6 +86,9 @@ struct parameters {
 bool parameters_parse(const struct http_request *request, uint32_t accepted,
                       const struct parameter_defaults *defaults, struct parameters *out,
                       struct problem *problem);
+
+/* An ETag is a revision in double quotes.  Where one URL has two forms, the raw one's ends so. */
+#define ETAG_RAW_END "-raw\""
 
 /* The condition of a write, from If-Match, If-None-Match and ?if_revision; at most one of a kind,
  * and all that are given must agree. */

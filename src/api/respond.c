@@ -3,6 +3,7 @@
 #include "call.h"
 #include "monitoring/tls_status.h"
 #include "monitoring/trace_spans.h"
+#include "rest/watch_format.h"
 #include "security/audit_line.h"
 
 #include <holdfast/admission.h>
@@ -96,6 +97,38 @@ void reply_common_headers(const struct worker *worker, const struct node_status 
     add(h, "Holdfast-Term", digits_of(status->term, h->term));
 }
 
+const char *call_etag(const struct call *call, char out[ETAG_TEXT_MAX])
+{
+    char digits[TEXT_NUMBER_MAX];
+    stpcpy(slice_copy(stpcpy(out, "\""), text_number(call->etag, digits)),
+           call->is_negotiated && call->parameters.raw ? ETAG_RAW_END : "\"");
+    return out;
+}
+
+/* No cache may keep a response.  It depends on the credential, a time to live runs out without a
+ * new ETag, a rebuilt cluster issues the same ETags again, and browsers keep a 410 for ever. */
+static void add_browser_headers(const struct call *call, int status, struct reply_headers *h)
+{
+    if (http_request_method(call->http) & (HTTP_GET | HTTP_HEAD))
+        add(h, "Cache-Control", "no-store");
+    if (call->is_negotiated)
+        add(h, "Vary", call->origin != NULL ? "Accept, Origin" : "Accept");
+    else if (call->origin != NULL)
+        add(h, "Vary", "Origin");
+    if (call->cookie != NULL)
+        add(h, "Set-Cookie", call->cookie);
+    if (call->origin == NULL)
+        return;
+    add(h, "Access-Control-Allow-Origin", call->origin);
+    add(h, "Access-Control-Expose-Headers", "*");
+    if (call->allows_cookie)
+        add(h, "Access-Control-Allow-Credentials", "true");
+    if (status == 204) { /* "*" excludes Authorization, and with a cookie everything */
+        add(h, "Access-Control-Allow-Methods", call->allows_cookie ? "DELETE" : "*");
+        add(h, "Access-Control-Allow-Headers", "*, Authorization, Last-Event-ID");
+    }
+}
+
 static void add_call_headers(const struct call *call, int status, struct reply_headers *h)
 {
     if (call->is_read) {
@@ -110,11 +143,8 @@ static void add_call_headers(const struct call *call, int status, struct reply_h
             add(h, "Holdfast-Staleness", h->staleness);
         }
     }
-    if (call->etag > 0) {
-        char digits[TEXT_NUMBER_MAX];
-        stpcpy(slice_copy(stpcpy(h->etag, "\""), text_number(call->etag, digits)), "\"");
-        add(h, "ETag", h->etag);
-    }
+    if (call->etag > 0)
+        add(h, "ETag", call_etag(call, h->etag));
     if (call->replayed)
         add(h, "Idempotency-Replayed", "true");
     if (call->nosniff)
@@ -129,15 +159,6 @@ static void add_call_headers(const struct call *call, int status, struct reply_h
         add(h, "Allow", call->allow);
     if (call->location != NULL)
         add(h, "Location", call->location);
-    if (call->origin != NULL) {
-        add(h, "Access-Control-Allow-Origin", call->origin);
-        add(h, "Access-Control-Expose-Headers", "*");
-        add(h, "Vary", "Origin");
-    }
-    if (status == 204) {
-        add(h, "Access-Control-Allow-Methods", "*");
-        add(h, "Access-Control-Allow-Headers", "*, Authorization"); /* "*" excludes it */
-    }
     if (status == 401)
         add(h, "WWW-Authenticate", "Bearer realm=\"holdfast\"");
     if (status == 429 || status == 503)
@@ -177,6 +198,7 @@ static void make_headers(struct call *call, int status, struct reply_headers *he
     if (call->dialect == NULL || status == 200) /* etcd's errors reveal nothing */
         reply_common_headers(call->worker, call_node(call), headers);
     add_call_headers(call, status, headers);
+    add_browser_headers(call, status, headers);
 }
 
 void call_reply(struct call *call, int status, const char *content_type, struct slice body)
@@ -202,10 +224,8 @@ struct http_stream *call_reply_stream(struct call *call, const char *content_typ
     make_headers(call, 200, &headers);
     for (size_t i = 0; i < n_more; i++)
         add(&headers, more[i].name, more[i].value);
-    if (size == HTTP_STREAM_LIVE) {
-        add(&headers, "Cache-Control", "no-store");
+    if (size == HTTP_STREAM_LIVE)
         add(&headers, "X-Accel-Buffering", "no"); /* disables proxy buffering */
-    }
     call_record_response(call, 200, size);
     return http_reply_stream(call_take_request(call), content_type, headers.at, headers.n, size,
                              events);
@@ -322,6 +342,21 @@ static void write_error(struct json *out, const char *code, const char *message,
     json_close(out, '}');
 }
 
+/* A browser's EventSource never reconnects after a status other than 200.  So an error that may
+ * pass is a stream with only its last event.  Metrics and the audit log get the real status. */
+static void fail_event_source(struct call *call, enum err err, struct json *error)
+{
+    struct reply_headers headers;
+    struct blob *event = watch_format_end(true, json_slice(error), err, call->retry_after_s);
+    json_fini(error);
+    make_headers(call, err_http_status(err), &headers);
+    call_record_response(call, err_http_status(err), event->size);
+    http_reply(call_take_request(call), 200, "text/event-stream", headers.at, headers.n,
+               blob_slice(event));
+    blob_unref(event);
+    call_end(call);
+}
+
 void call_fail_with(struct call *call, const struct failure *failure)
 {
     const struct problem *problem = failure->problem;
@@ -344,7 +379,11 @@ void call_fail_with(struct call *call, const struct failure *failure)
                     (has_key || failure->outcome == OUTCOME_NOT_APPLIED),
                 failure);
     call->worker->errors[err]++;
-    call_reply_json(call, err_http_status(err), &out);
+    if (call->is_event_source &&
+        (err_retryable(err) || err == ERR_COMPACTED || err == ERR_INTERNAL))
+        fail_event_source(call, err, &out);
+    else
+        call_reply_json(call, err_http_status(err), &out);
 }
 
 void call_fail(struct call *call, const struct problem *problem)

@@ -1,6 +1,7 @@
 /* routes.c - the table of REST routes, and the dispatch of a request to its handler.  To add a
  * route, add a row here and the handler to handlers.h, and describe it in holdfast-api(7). */
 #include "handlers.h"
+#include "security/watch_cookie.h"
 
 #include <holdfast/grpc.h>
 #include <holdfast/text.h>
@@ -37,6 +38,10 @@ static const struct route table[] = {
           KEYS),
     ROUTE(HTTP_GET, "/watch", false, "GET /watch", CLASS_OTHER, PARAMS_READ | PARAMS_WATCH,
           watch_get, FOR_CLIENTS, KEYS),
+    ROUTE(HTTP_POST, "/watch/cookie", false, "POST /watch/cookie", CLASS_OTHER, PARAM_TIMEOUT,
+          watch_cookie_post, FOR_CLIENTS, IDENTITY),
+    ROUTE(HTTP_DELETE, "/watch/cookie", false, "DELETE /watch/cookie", CLASS_OTHER, PARAM_TIMEOUT,
+          watch_cookie_delete, FOR_CLIENTS, NOTHING),
     ROUTE(READ_METHODS, "/history", false, "GET /history", CLASS_LIST, PARAMS_READ | PARAMS_HISTORY,
           past_history, FOR_CLIENTS, KEYS),
     ROUTE(READ_METHODS, "/usage", false, "GET /usage", CLASS_LIST,
@@ -264,8 +269,10 @@ static bool check_origin(struct call *call, struct problem *problem)
         .needs_origin = needs_origin(call),
         .reads = (http_request_method(call->http) & (HTTP_GET | HTTP_HEAD)) != 0,
     };
-    if (headers.origin != NULL && cross_origin_is_allowed(rules, headers.origin))
+    if (headers.origin != NULL && cross_origin_is_allowed(rules, headers.origin)) {
         call->origin = headers.origin;
+        call->allows_cookie = slice_has_prefix(http_request_path(call->http), slice_text("/watch"));
+    }
     if (cross_origin_allows_request(rules, &headers, problem))
         return true;
     call_log_default_refusal(call, REFUSAL_BROWSER, problem->hint);
@@ -298,6 +305,14 @@ static bool asks_for_websocket(const struct http_request *request)
     return upgrade != NULL && strcasecmp(upgrade, "websocket") == 0;
 }
 
+static bool is_event_source(const struct call *call)
+{
+    struct slice wait;
+    return call->route != NULL && call->route->handle == watch_get &&
+           kv_accepts(call->http, "text/event-stream") &&
+           !http_request_query(call->http, "wait", &wait);
+}
+
 void route_request(struct call *call)
 {
     struct http_request *request = call->http;
@@ -305,6 +320,7 @@ void route_request(struct call *call)
     bool from_node = call->from_node, is_grpc = grpc_stream_of(request) != NULL;
 
     call->route = is_grpc ? NULL : find_route(request, from_node);
+    call->is_event_source = is_event_source(call);
     bool is_etcd = call->route == NULL && !from_node && etcd_claim(call);
     bool origin_ok = from_node || check_origin(call, &problem);
     if (call->worker->stopping)

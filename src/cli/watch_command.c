@@ -8,6 +8,7 @@
 struct printing {
     bool json, percent, previous;
     bool connected; /* something was received */
+    uint64_t timeline;
 };
 
 static void print_event(const struct printing *printing, const struct holdfast_event *event)
@@ -29,6 +30,7 @@ static bool on_change(void *arg, const struct holdfast_change *change)
 {
     struct printing *printing = arg;
     printing->connected = true;
+    printing->timeline = change->timeline;
     if (change->n_events == 0 && !change->synced)
         return true;
     if (printing->json)
@@ -57,6 +59,7 @@ static struct holdfast_result *watch_on(struct session *session, struct holdfast
         reported = true;
         if (result->revision > 0) {
             watch->from_revision = result->revision + 1;
+            watch->timeline = printing->timeline;
             watch->initial = false;
         }
         holdfast_result_free(result);

@@ -11,12 +11,13 @@ enum { PAUSE_MS = 20, HEARTBEAT_MS = 15 * 1000, HEARTBEAT_MAX_MS = SILENCE_MAX_S
 
 struct watching {
     const struct holdfast_watch *watch;
-    uint64_t next;  /* the first revision that was not fully received; 0: any */
-    bool synced;    /* the initial listing is complete, or was not requested */
-    bool received;  /* a line of this response */
-    bool stopped;   /* at the caller's request */
-    bool malformed; /* a line was malformed */
-    bool failed;    /* no memory */
+    uint64_t next;     /* the first revision that was not fully received; 0: any */
+    uint64_t timeline; /* of `next`; 0: not known */
+    bool synced;       /* the initial listing is complete, or was not requested */
+    bool received;     /* a line of this response */
+    bool stopped;      /* at the caller's request */
+    bool malformed;    /* a line was malformed */
+    bool failed;       /* no memory */
     struct buffer line;
     cJSON *events;      /* of a revision that comes in several lines, or NULL */
     struct result *end; /* why the node ended the response, or NULL */
@@ -45,7 +46,11 @@ static void merge_events(struct watching *w, cJSON *json)
 static void deliver(struct watching *w, cJSON *json, uint64_t revision)
 {
     struct result *memory = result_new();
+    const char *timeline = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "timeline"));
+    if (timeline != NULL)
+        w->timeline = strtoull(timeline, NULL, 16);
     struct holdfast_change change = { .revision = revision,
+                                      .timeline = w->timeline,
                                       .initial = is_true(json, "initial"),
                                       .synced = is_true(json, "synced") };
     char *text = NULL;
@@ -137,6 +142,8 @@ static void write_target(const struct watching *w, struct buffer *target)
         buffer_text(target, "&initial");
     else if (w->next > 0)
         buffer_format(target, "&from_revision=%llu", (unsigned long long)w->next);
+    if (w->synced && w->next > 0 && w->timeline != 0)
+        buffer_format(target, "&timeline=%016llx", (unsigned long long)w->timeline);
 }
 
 /* One answer, to its end. */
@@ -215,7 +222,10 @@ struct holdfast_result *holdfast_watch(struct holdfast *db, const struct holdfas
     if (call != NULL)
         memcpy(&c, call, call->size < sizeof(c) ? call->size : sizeof(c));
     memcpy(&copy, watch, watch->size < sizeof(copy) ? watch->size : sizeof(copy));
-    struct watching w = { .watch = &copy, .next = copy.from_revision, .synced = !copy.initial };
+    struct watching w = { .watch = &copy,
+                          .next = copy.from_revision,
+                          .timeline = copy.timeline,
+                          .synced = !copy.initial };
     struct result *result = copy.changed != NULL ? run_once(&w, db, &c) : result_new();
     if (copy.changed == NULL && result != NULL)
         result_error(result, HOLDFAST_BAD_ARGUMENT, "a watch needs a callback");

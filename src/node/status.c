@@ -83,6 +83,7 @@ void node_status(const struct node *node, struct node_status *out)
         .durable = statemachine_durable(node->sm),
         .revision = statemachine_revision(node->sm),
         .keys = statemachine_keys(node->sm),
+        .timeline = statemachine_timeline(node->sm),
         .catching_up = node_is_catching_up(node),
         .digest = statemachine_digest(node->sm),
         .divergence = statemachine_divergence(node->sm),

@@ -1,6 +1,6 @@
 /* configuration.c - the current and former members, as of the applied index.
  *
- * Kept as text in four rows of TABLE_META, so that a snapshot carries it and operators can read
+ * Kept as text in five rows of TABLE_META, so that a snapshot carries it and operators can read
  * it:
  *
  *     configuration   42 simple
@@ -9,9 +9,10 @@
  *     cluster_version 1
  *     initial_configuration   the same, for the cluster's first one
  *     removed         76543210fedcba98 ...
+ *     timeline        3f9d0c27a41be586
  *
  * The first line gives the entry that it came from, and whether it is joint (or bootstrapping:
- * no entry yet).  The cluster version has its own row because it outlasts a restore. */
+ * no entry yet).  The cluster version and the timeline outlast a restore. */
 #include "statemachine_private.h"
 
 #include <holdfast/text.h>
@@ -20,7 +21,7 @@
 #include <stdio.h>
 
 static const char ROW[] = "configuration", ROW_FIRST[] = "initial_configuration",
-                  ROW_REMOVED[] = "removed";
+                  ROW_REMOVED[] = "removed", ROW_TIMELINE[] = "timeline";
 
 enum { REMOVED_TEXT_MAX = REMOVED_MAX * 17 + 1 };
 
@@ -75,6 +76,16 @@ static void put_removed(struct statemachine *sm)
         size += snprintf(text + size, sizeof text - (size_t)size, "%s%016" PRIx64, i > 0 ? " " : "",
                          sm->removed[i]);
     tables_put_text(&sm->mvcc.tables, ROW_REMOVED, slice_of(text, (size_t)size));
+}
+
+/* The first entry has the random incarnations of the first members, so it differs even between
+ * clusters with the same addresses and the same id. */
+static void begin_timeline(struct statemachine *sm, struct slice first_entry)
+{
+    char text[17];
+    sm->timeline = checksum(0, first_entry) | 1;
+    snprintf(text, sizeof text, "%016" PRIx64, sm->timeline);
+    tables_put_text(&sm->mvcc.tables, ROW_TIMELINE, slice_text(text));
 }
 
 /* ---- from text */
@@ -165,11 +176,22 @@ static enum err load_version(struct statemachine *sm, uint16_t *out)
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
+static enum err load_timeline(struct statemachine *sm)
+{
+    struct slice text;
+    enum err err = tables_get_text(&sm->mvcc.tables, ROW_TIMELINE, &text);
+    if (err == OK && !text_read_id(text, &sm->timeline))
+        return ERR_CORRUPT;
+    return err == ERR_NOT_FOUND ? OK : err;
+}
+
 enum err configuration_load(struct statemachine *sm)
 {
     struct slice text;
     uint16_t version;
     enum err err = load_version(sm, &version);
+    if (err == OK)
+        err = load_timeline(sm);
     if (err == OK)
         err = tables_get_text(&sm->mvcc.tables, ROW, &text);
     if (err == ERR_NOT_FOUND)
@@ -224,6 +246,8 @@ enum err configuration_apply(struct statemachine *sm, raft_index index, struct s
         return ERR_BAD_REQUEST;
     }
     sm->configuration_index = index;
+    if (sm->timeline == 0)
+        begin_timeline(sm, payload);
     if (sm->configured && !sm->configuration.members.joint)
         drop_departed(sm, &before);
     sm->configured = true;
@@ -308,6 +332,11 @@ bool statemachine_first_configuration(const struct statemachine *sm, struct conf
     if (sm->first_known)
         *out = sm->first;
     return sm->first_known;
+}
+
+uint64_t statemachine_timeline(const struct statemachine *sm)
+{
+    return sm->timeline;
 }
 
 bool statemachine_was_removed(const struct statemachine *sm, raft_id id)

@@ -44,6 +44,7 @@ struct statemachine {
     struct configuration configuration;
     bool first_known;
     struct configuration first;
+    uint64_t timeline;
     uint32_t n_removed;
     raft_id removed[REMOVED_MAX]; /* the latest last */
     bool awaits_jump;

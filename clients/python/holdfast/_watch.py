@@ -20,6 +20,7 @@ class AsyncWatch:
                  heartbeat: float) -> None:
         self._caller, self._query = caller, query | {"heartbeat": duration(heartbeat)}
         self._from, self._initial = from_revision, initial
+        self._timeline: str | None = None  # of `_from`; a rebuilt cluster has another
         self._silence = _SILENT_HEARTBEATS * heartbeat + 1
         self._response: Response | None = None
         self._silent_at = 0.0
@@ -68,7 +69,8 @@ class AsyncWatch:
             response.connection.stream.close()
 
     async def _connect(self, deadline: float) -> None:
-        query = self._query | {"from_revision": self._from, "initial": self._initial}
+        query = self._query | {"from_revision": self._from, "timeline": self._timeline,
+                               "initial": self._initial}
         timeout = min(self._caller.timeout, max(deadline - now(), 1)) if self._begun else None
         try:
             self._response = await self._caller.send(
@@ -108,6 +110,7 @@ class AsyncWatch:
         self._events += [read_event(event, revision) for event in line.get("events", ())]
         if self._initial and not line.get("synced"):
             return
+        self._timeline = line.get("timeline", self._timeline)
         if line.get("more"):
             self._from = revision
             return

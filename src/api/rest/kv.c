@@ -100,7 +100,8 @@ void kv_get(struct call *call)
 {
     if (!read_key(call))
         return;
-    if ((call->parameters.given & PARAM_RAW) == 0)
+    call->is_negotiated = (call->parameters.given & PARAM_RAW) == 0;
+    if (call->is_negotiated)
         call->parameters.raw = kv_accepts(call->http, "application/octet-stream");
     call_prepare(call, OP_GET)->get.key = call->key;
     call->op.read.revision = call->parameters.revision;

@@ -2,18 +2,13 @@
  * remaining time to live, which takes a second operation at the leader. */
 #include "../handlers.h"
 
-#include <stdio.h>
-
-/* Whether If-None-Match names this revision, alone or in a list. */
-static bool etag_matches(const struct http_request *request, uint64_t revision)
+/* Whether If-None-Match names the response's ETag, alone or in a list. */
+static bool etag_matches(const struct call *call)
 {
-    const char *if_none_match = http_request_header(request, "If-None-Match");
-    char etag[24];
-
-    if (if_none_match == NULL)
-        return false;
-    snprintf(etag, sizeof etag, "\"%llu\"", (unsigned long long)revision);
-    return strcmp(if_none_match, "*") == 0 || strstr(if_none_match, etag) != NULL;
+    const char *known = http_request_header(call->http, "If-None-Match");
+    char etag[ETAG_TEXT_MAX];
+    return known != NULL &&
+           (strcmp(known, "*") == 0 || strstr(known, call_etag(call, etag)) != NULL);
 }
 
 static void write_fields(struct json *out, const struct kv_item *item, bool with_value)
@@ -49,7 +44,7 @@ static void reply_item(struct call *call, struct kv_item *item, const uint64_t *
 
     item->key = call->key;
     call->etag = item->revision;
-    if (etag_matches(call->http, item->revision)) {
+    if (etag_matches(call)) {
         call_reply(call, 304, NULL, slice_of("", 0));
         return;
     }

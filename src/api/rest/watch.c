@@ -7,14 +7,15 @@
 #include "watch_format.h"
 
 #include <holdfast/memory_limit.h>
+#include <holdfast/text.h>
 
-enum {
-    HEARTBEAT_MS = 15 * 1000,
-    POLLED_BYTES_MAX = 2 * COMMAND_SIZE_MAX, /* of one revision in a single response */
-};
+enum { HEARTBEAT_MS = 15 * 1000 };
 
-/* What to send next.  With ?initial: the existing keys by page, a "synced" line, then changes. */
-enum stage { STAGE_CHANGES, STAGE_KEYS, STAGE_SYNCED };
+static const char LIST_AGAIN[] = "list the keys again, and watch from that list's revision";
+
+/* What to send next.  With ?initial: the existing keys by page, a "synced" line, then changes.
+ * With ?wait=, only a large revision is streamed: its remaining parts, then nothing more. */
+enum stage { STAGE_CHANGES, STAGE_KEYS, STAGE_SYNCED, STAGE_POLL_PARTS, STAGE_POLL_SENT };
 
 /* Stored in call->ctx. */
 struct watching {
@@ -23,7 +24,6 @@ struct watching {
     struct watch_format text;
     struct http_stream *stream; /* NULL: not started, or finished */
     uint64_t open;              /* this revision was sent in part; 0: none */
-    struct kv_page polled;      /* with ?wait=: the changes received so far */
     unsigned char bounds[];
 };
 
@@ -57,9 +57,15 @@ static void end_with(struct call *call, const struct problem *problem)
 {
     struct watching *watching = call->ctx;
     struct json error;
+    if (call->parameters.given & PARAM_WAIT) { /* the client sees an incomplete response */
+        http_stream_abort(watching->stream);
+        end(call);
+        return;
+    }
     json_init(&error);
     call_write_problem(&error, problem, oldest_revision(call));
-    http_stream_send(watching->stream, watch_format_end(&watching->text, json_slice(&error)));
+    http_stream_send(watching->stream,
+                     watch_format_end(call->is_event_source, json_slice(&error), problem->err, 0));
     json_fini(&error);
     http_stream_end(watching->stream);
     end(call);
@@ -71,11 +77,15 @@ static void fail(struct call *call)
     struct problem problem;
     const struct watching *watching = call->ctx;
     enum err err = call->worker->stopping ? ERR_SHUTTING_DOWN : call->op.err;
+    if (watching->stream == NULL && err == call->op.err && err != ERR_COMPACTED) {
+        call_fail_op(call);
+        return;
+    }
     if (err == ERR_COMPACTED && watching->stage == STAGE_KEYS)
         problem_set(&problem, err, "restart the watch",
                     "the changes made during the initial listing exceed the history");
     else if (err == ERR_COMPACTED)
-        problem_set(&problem, err, "list the keys again, and watch from that list's revision",
+        problem_set(&problem, err, LIST_AGAIN,
                     "the changes from revision %llu are no longer retained; the oldest available "
                     "revision is %llu",
                     (unsigned long long)watching->watch.next.revision,
@@ -155,6 +165,24 @@ static void on_listed(struct call *call)
         next(call);
 }
 
+static void on_poll_part(struct call *call)
+{
+    struct watching *watching = call->ctx;
+    const struct kv_page *changes = &call->op.watch.changes;
+    bool is_last = watching->watch.next.revision > watching->open;
+    if (call->op.err != OK || call->worker->stopping) {
+        fail(call);
+    } else if (changes->size == 0 && !is_last) {
+        next(call);
+    } else {
+        struct blob *text =
+            watch_format_poll_part(&watching->text, changes, watching->open, is_last);
+        op_clear_result(&call->op);
+        watching->stage = is_last ? STAGE_POLL_SENT : STAGE_POLL_PARTS;
+        send_text(call, text);
+    }
+}
+
 static void next(void *arg)
 {
     struct call *call = arg;
@@ -169,76 +197,83 @@ static void next(void *arg)
                   watch_format_heartbeat(&watching->text, watching->watch.next.revision - 1, true));
         break;
     case STAGE_CHANGES:
+    case STAGE_POLL_PARTS:
         watching->watch.no_wait = watching->open != 0;
-        call_watch(call, &watching->watch, on_changes);
+        call_watch(call, &watching->watch,
+                   watching->stage == STAGE_CHANGES ? on_changes : on_poll_part);
+        break;
+    case STAGE_POLL_SENT:
+        http_stream_end(watching->stream);
+        end(call);
         break;
     }
+}
+
+/* False: the client is gone, and the call has ended. */
+static bool open_stream(struct call *call, const char *type)
+{
+    struct watching *watching = call->ctx;
+    const struct http_stream_events events = { next, end, call };
+    watching->stream = call_reply_stream(call, type, NULL, 0, HTTP_STREAM_LIVE, &events);
+    if (watching->stream == NULL) {
+        call_end(call);
+        return false;
+    }
+    call_on_stop(call, cancel_op);
+    call->parameters.timeout_ms =
+        call->parameters.heartbeat_ms > 0 ? call->parameters.heartbeat_ms : HEARTBEAT_MS;
+    return true;
 }
 
 static void begin(struct call *call)
 {
     struct watching *watching = call->ctx;
-    const struct http_stream_events events = { next, end, call };
-    const char *type = watching->text.server_sent ? "text/event-stream" : "application/x-ndjson";
     if (call->op.err != OK) {
         fail(call);
         return;
     }
-    watching->stream = call_reply_stream(call, type, NULL, 0, HTTP_STREAM_LIVE, &events);
-    if (watching->stream == NULL) {
-        call_end(call);
+    watching->text.timeline = call->node.timeline;
+    if (!open_stream(call, call->is_event_source ? "text/event-stream" : "application/x-ndjson"))
+        return;
+    if (watching->stage == STAGE_KEYS) {
+        on_listed(call);
         return;
     }
-    call_on_stop(call, cancel_op);
-    call->parameters.timeout_ms =
-        call->parameters.heartbeat_ms > 0 ? call->parameters.heartbeat_ms : HEARTBEAT_MS;
-    if (watching->stage == STAGE_KEYS)
-        on_listed(call);
-    else
-        on_changes(call);
+    /* The client needs a position before any change: the heartbeat that closes `open` gives one. */
+    if (call->op.watch.changes.size > 0)
+        watching->open = watch_revision_at(&call->op.watch.changes, 0) - 1;
+    on_changes(call);
 }
 
 /* ---- the long poll: one response, with the first available changes */
 
-static void clear_polled(void *watching)
-{
-    kv_page_clear(&((struct watching *)watching)->polled);
-}
-
 static void reply_polled(struct call *call)
 {
     struct watching *watching = call->ctx;
+    uint64_t next_revision = watching->watch.next.revision;
     struct json out;
-    json_init_object(&out);
-    json_u64(&out, "revision", watching->watch.next.revision - 1);
-    json_open(&out, "changes", '[');
-    watch_format_add(&out, &watching->text, &watching->polled, watching->watch.next.revision);
-    json_close(&out, ']');
-    call->started_us = call_now_us(call); /* waiting does not count as a slow request */
-    call_reply_object(call, 200, &out);
-}
-
-/* Adds the received changes to `polled`.  An incomplete revision is left for the next request,
- * unless it is the first.  False: more of it is needed. */
-static bool buffer_changes(struct watching *watching, const struct kv_page *changes)
-{
-    struct kv_position next = watching->watch.next;
-    kv_page_append(&watching->polled, kv_page_slice(changes));
-    uint64_t first = watch_revision_at(&watching->polled, 0);
-    return next.sub == 0 || (first != 0 && first < next.revision);
+    watching->text.timeline = call->node.timeline;
+    if (watch_format_poll(&out, &watching->text, &call->op.watch.changes, next_revision)) {
+        call_reply_object(call, 200, &out);
+        return;
+    }
+    watching->stage = STAGE_POLL_PARTS;
+    watching->open = next_revision;
+    op_clear_result(&call->op);
+    if (open_stream(call, "application/json"))
+        send_text(call, blob_copy(json_slice(&out)));
+    json_fini(&out);
 }
 
 static void polled(struct call *call)
 {
     struct watching *watching = call->ctx;
+    call->started_us = call_now_us(call); /* waiting does not count as a slow request */
     if (call->op.err != OK) {
         fail(call);
-    } else if (buffer_changes(watching, &call->op.watch.changes)) {
+    } else if (call->op.watch.changes.size > 0 || watching->watch.next.sub == 0) {
         reply_polled(call);
-    } else if (watching->polled.size > POLLED_BYTES_MAX) {
-        call_fail_err(call, ERR_TOO_LARGE,
-                      "a revision is too large for a single response; watch without wait");
-    } else {
+    } else { /* the next request would search this revision from its beginning */
         watching->watch.no_wait = true;
         call_watch(call, &watching->watch, polled);
     }
@@ -246,18 +281,64 @@ static void polled(struct call *call)
 
 /* ---- the request */
 
+static void start_watch(struct call *call);
+
+static bool is_on_other_timeline(const struct call *call)
+{
+    return call->parameters.timeline != 0 && call->parameters.timeline != call->node.timeline;
+}
+
+/* Whether this node has the revision that the client has seen last. */
+static bool has_position(const struct call *call)
+{
+    return !is_on_other_timeline(call) && call->parameters.from_revision - 1 <= call->node.revision;
+}
+
+static void on_caught_up(struct call *call)
+{
+    if (call_op_failed(call))
+        return;
+    if (has_position(call))
+        start_watch(call);
+    else if (is_on_other_timeline(call))
+        call_reject(call, ERR_COMPACTED, LIST_AGAIN,
+                    "the watch comes from another timeline: this cluster was rebuilt, or is "
+                    "another one");
+    else
+        call_reject(call, ERR_COMPACTED, LIST_AGAIN,
+                    "the watch continues after revision %llu, but the latest revision is %llu: "
+                    "this cluster may have been rebuilt",
+                    (unsigned long long)call->parameters.from_revision - 1,
+                    (unsigned long long)call->node.revision);
+}
+
+/* The first op has checked the permission, and has not waited for changes. */
+static void on_first_changes(struct call *call)
+{
+    struct watching *watching = call->ctx;
+    if (call->op.err != OK) {
+        fail(call);
+    } else if (!has_position(call)) { /* this node may only be behind */
+        call_prepare(call, OP_BARRIER);
+        call_submit_linearizable(call, on_caught_up);
+    } else if ((call->parameters.given & PARAM_WAIT) == 0) {
+        begin(call);
+    } else if (call->op.watch.changes.size > 0) {
+        reply_polled(call);
+    } else {
+        call->parameters.timeout_ms = call->parameters.wait_ms;
+        watching->watch.no_wait = false;
+        call_watch(call, &watching->watch, polled);
+    }
+}
+
 static void start_watch(struct call *call)
 {
     struct watching *watching = call->ctx;
-    const struct parameters *parameters = &call->parameters;
-    if (parameters->given & PARAM_WAIT) {
-        call->parameters.timeout_ms = parameters->wait_ms;
-        call->clear_ctx = clear_polled;
-        call_watch(call, &watching->watch, polled);
-        return;
-    }
+    watching->watch.next = (struct kv_position){ call->parameters.from_revision, 0 };
+    watching->watch.previous_from = 0;
     watching->watch.no_wait = true;
-    call_watch(call, &watching->watch, begin);
+    call_watch(call, &watching->watch, on_first_changes);
 }
 
 static void start_with_listing(struct call *call)
@@ -273,10 +354,9 @@ static void start_with_listing(struct call *call)
 
 static void start_from_now(struct call *call)
 {
-    struct watching *watching = call->ctx;
     if (call_op_failed(call))
         return;
-    watching->watch.next = kv_view_at(call->node.revision);
+    call->parameters.from_revision = call->node.revision + 1;
     start_watch(call);
 }
 
@@ -315,6 +395,8 @@ static bool check(const struct parameters *parameters, struct problem *problem)
         return problem_invalid(problem,
                                "parameter \"initial\" starts from the current keys; it cannot be "
                                "combined with wait or from_revision");
+    if ((given & PARAM_TIMELINE) != 0 && (given & PARAM_FROM_REVISION) == 0)
+        return problem_invalid(problem, "parameter \"timeline\" requires from_revision");
     if (parameters->keys_only && parameters->previous)
         return problem_invalid(problem,
                                "parameter \"previous\" asks for values, which keys_only omits");
@@ -324,14 +406,20 @@ static bool check(const struct parameters *parameters, struct problem *problem)
 /* A reconnecting browser repeats its request and adds the id of the last event. */
 static void resume(struct call *call)
 {
+    struct parameters *parameters = &call->parameters;
     const char *last = http_request_header(call->http, "Last-Event-ID");
-    uint64_t revision;
-    if (last == NULL || !slice_number(slice_text(last), &revision) || revision == 0 ||
-        revision >= UINT64_MAX - 1)
+    uint64_t revision, timeline = 0;
+    parameters->redirect = false; /* its cookie is for this host */
+    if (last == NULL)
         return;
-    call->parameters.given |= PARAM_FROM_REVISION;
-    call->parameters.from_revision = revision + 1;
-    call->parameters.initial = false;
+    size_t size = strcspn(last, "@");
+    if (!slice_number(slice_of(last, size), &revision) || revision >= UINT64_MAX - 1 ||
+        (last[size] == '@' && !text_read_id(slice_text(last + size + 1), &timeline)))
+        return;
+    parameters->initial = strcmp(last, WATCH_ID_LIST_AGAIN) == 0;
+    parameters->given |= PARAM_FROM_REVISION;
+    parameters->from_revision = revision + 1;
+    parameters->timeline = timeline;
 }
 
 void watch_get(struct call *call)
@@ -347,11 +435,10 @@ void watch_get(struct call *call)
     watching->watch.needs_leader = parameters->consistency != CONSISTENCY_STALE;
     watching->text.previous = watching->watch.previous = parameters->previous;
     watching->text.keys_only = watching->watch.keys_only = parameters->keys_only;
-    watching->text.server_sent =
-        kv_accepts(call->http, "text/event-stream") && (parameters->given & PARAM_WAIT) == 0;
-    if (watching->text.server_sent)
+    watching->text.server_sent = call->is_event_source;
+    call->is_negotiated = true;
+    if (call->is_event_source)
         resume(call);
-    watching->watch.next.revision = parameters->from_revision;
     if (parameters->initial)
         start_with_listing(call);
     else if (parameters->given & PARAM_FROM_REVISION)

@@ -2,6 +2,9 @@
  * server-sent events.  A large revision is split into lines marked "more". */
 #include "watch_format.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+
 /* ---- the frame of a line */
 
 /* Appends raw text, not a JSON value. */
@@ -16,9 +19,9 @@ static void add_text(struct json *out, const char *text)
 static void begin_line(struct json *out, const struct watch_format *text, uint64_t revision)
 {
     if (text->server_sent && revision > 0) {
-        add_text(out, "id: ");
-        json_u64(out, NULL, revision);
-        add_text(out, "\n");
+        char id[48];
+        snprintf(id, sizeof id, "id: %" PRIu64 "@%016" PRIx64 "\n", revision, text->timeline);
+        add_text(out, id);
     }
     if (text->server_sent)
         add_text(out, "data: ");
@@ -72,28 +75,41 @@ static void write_event(struct json *out, const struct watch_format *text,
     json_close(out, '}');
 }
 
-/* The members of the revision that begins at *at, which is advanced to the next one. */
-static void write_revision(struct json *out, const struct watch_format *text,
-                           const struct kv_page *changes, size_t *at)
+/* The events of `revision` from *at on, which is advanced past them. */
+static void write_events(struct json *out, const struct watch_format *text,
+                         const struct kv_page *changes, uint64_t revision, size_t *at)
 {
-    uint64_t revision = watch_revision_at(changes, *at);
     struct kv_change change;
-    json_u64(out, "revision", revision);
-    json_open(out, "events", '[');
     for (size_t next = *at;
          kv_page_next_change(changes, &next, &change) && change.item.revision == revision;
          *at = next)
         write_event(out, text, &change);
-    json_close(out, ']');
+}
+
+/* The members of the revision that begins at *at; its array of events stays open. */
+static void open_revision(struct json *out, const struct watch_format *text,
+                          const struct kv_page *changes, size_t *at)
+{
+    uint64_t revision = watch_revision_at(changes, *at);
+    json_u64(out, "revision", revision);
+    json_open(out, "events", '[');
+    write_events(out, text, changes, revision, at);
 }
 
 /* ---- what is sent */
+
+static void write_position(struct json *out, const struct watch_format *text, uint64_t revision)
+{
+    json_u64(out, "revision", revision);
+    if (text->timeline != 0)
+        json_id(out, "timeline", text->timeline);
+}
 
 static void write_heartbeat(struct json *out, const struct watch_format *text, uint64_t revision,
                             bool synced)
 {
     begin_line(out, text, revision);
-    json_u64(out, "revision", revision);
+    write_position(out, text, revision);
     if (synced)
         json_bool(out, "synced", true);
     end_line(out, text);
@@ -112,7 +128,8 @@ struct blob *watch_format_changes(const struct watch_format *text, const struct 
         if (revision == next_revision)
             *open = revision;
         begin_line(&out, text, *open == 0 ? revision : 0);
-        write_revision(&out, text, changes, &at);
+        open_revision(&out, text, changes, &at);
+        json_close(&out, ']');
         if (*open != 0)
             json_bool(&out, "more", true);
         end_line(&out, text);
@@ -157,25 +174,55 @@ struct blob *watch_format_heartbeat(const struct watch_format *text, uint64_t re
     return take(&out);
 }
 
-struct blob *watch_format_end(const struct watch_format *text, struct slice error)
+struct blob *watch_format_end(bool server_sent, struct slice error, enum err err,
+                              uint64_t retry_after_s)
 {
     struct json out;
+    char fields[80];
     json_init(&out);
-    if (text->server_sent)
-        add_text(&out, "event: end\ndata: ");
+    snprintf(fields, sizeof fields, "%sretry: %" PRIu64 "\nevent: end\ndata: ",
+             err == ERR_COMPACTED ? "id: " WATCH_ID_LIST_AGAIN "\n" : "",
+             (retry_after_s > 0 ? retry_after_s : 1) * 1000);
+    if (server_sent)
+        add_text(&out, fields);
     json_digits(&out, NULL, error);
     json_end(&out);
-    if (text->server_sent)
+    if (server_sent)
         add_text(&out, "\n");
     return take(&out);
 }
 
-void watch_format_add(struct json *out, const struct watch_format *text,
-                      const struct kv_page *changes, uint64_t next_revision)
+/* ---- the response to a long poll */
+
+bool watch_format_poll(struct json *out, const struct watch_format *text,
+                       const struct kv_page *changes, uint64_t next_revision)
 {
-    for (size_t at = 0; at < changes->size && watch_revision_at(changes, at) < next_revision;) {
+    bool is_whole = watch_revision_at(changes, 0) != next_revision;
+    uint64_t last = is_whole ? next_revision - 1 : next_revision;
+    json_init_object(out);
+    write_position(out, text, last);
+    json_open(out, "changes", '[');
+    for (size_t at = 0; at < changes->size && watch_revision_at(changes, at) <= last;) {
         json_open(out, NULL, '{');
-        write_revision(out, text, changes, &at);
+        open_revision(out, text, changes, &at);
+        if (!is_whole)
+            return false;
+        json_close(out, ']');
         json_close(out, '}');
     }
+    json_close(out, ']');
+    return true;
+}
+
+struct blob *watch_format_poll_part(const struct watch_format *text, const struct kv_page *changes,
+                                    uint64_t revision, bool is_last)
+{
+    struct json out;
+    size_t at = 0;
+    json_init(&out);
+    out.comma = true;
+    write_events(&out, text, changes, revision, &at);
+    if (is_last)
+        add_text(&out, "]}]}\n");
+    return take(&out);
 }

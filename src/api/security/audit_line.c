@@ -38,6 +38,8 @@ static bool is_auditable(const struct call *call, int status)
     const struct route *route = call->route;
     if (status == 401 || status == 403 || call->is_over_limit)
         return true;
+    if (call->cookie != NULL && route->needs == NEEDS_IDENTITY) /* a browser signs in */
+        return true;
     return route != NULL &&
            (route->class == CLASS_WRITE || route->class == CLASS_BATCH || is_administrative(route));
 }

@@ -8,6 +8,7 @@
  * client's request can claim that. */
 #include "../client_budgets.h"
 #include "audit_line.h"
+#include "watch_cookie.h"
 
 #include <holdfast/admission.h>
 #include <holdfast/log.h>
@@ -89,6 +90,8 @@ static bool refuse_anonymous(const struct call *call, struct problem *problem)
     } else if (route != NULL && strcmp(route->path, "/metrics") == 0) {
         advice = "send a token, or use a port without one: --http-plain=HOST:PORT";
         call_log_default_refusal(call, REFUSAL_MONITORING, advice);
+    } else if (call->is_event_source) {
+        advice = "send a token; for a browser's EventSource, send it to POST /watch/cookie first";
     }
     return problem_set(problem, ERR_UNAUTHENTICATED, advice,
                        "this node requires a token or a client certificate");
@@ -140,6 +143,9 @@ static bool read_credential(struct call *call, char *why)
                                               : http_request_header(call->http, "Authorization");
     if (call->dialect != NULL && given != NULL && strchr(given, ' ') == NULL)
         return call_parse_token(call, given, &call->op.credential, why);
+    char from_cookie[WATCH_COOKIE_CREDENTIAL_MAX + 1];
+    if (given == NULL && call->is_event_source && watch_cookie_read(call->http, from_cookie))
+        given = from_cookie;
     return parse_credential(call, given, http_request_certificate(call->http), &call->op.credential,
                             why);
 }

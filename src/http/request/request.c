@@ -135,6 +135,24 @@ const char *http_request_header(const struct http_request *request, const char *
     return header_list_find(&request->headers, name);
 }
 
+bool http_request_cookie(const struct http_request *request, const char *name, struct slice *value)
+{
+    struct http_header header;
+    size_t size = strlen(name);
+    for (size_t at = 0; header_list_next(&request->headers, &at, &header);) {
+        if (strcasecmp(header.name, "Cookie") != 0) /* HTTP/2 has one header for each cookie */
+            continue;
+        for (const char *pair = header.value; *pair != '\0'; pair += strcspn(pair, ";")) {
+            pair += strspn(pair, "; ");
+            if (strncmp(pair, name, size) == 0 && pair[size] == '=') {
+                *value = slice_of(pair + size + 1, strcspn(pair + size + 1, "; "));
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 const char *http_request_host(const struct http_request *request)
 {
     const char *host = http_request_header(request, "Host");

@@ -108,7 +108,7 @@ REST = {
     "GET /raft/whois": [lambda f: {"expect": 404}], # not for clients
     **dict.fromkeys(["getCluster", "listMembers", "whoami", "listRoles", "listTokens", "getStatus", "getStats",
                      "getMetrics", "reload", "getHealth", "livez", "readyz", "getVersion", "getOpenApi", "listRoutes",
-                     "GET /ui", "backupVerified", "defrag"], [plain]),
+                     "GET /ui", "backupVerified", "defrag", "setWatchCookie", "deleteWatchCookie"], [plain]),
 }
 
 

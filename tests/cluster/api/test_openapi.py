@@ -144,6 +144,8 @@ class OpenApi(SharedCluster):
         call("transferLeadership", {"to": "node1"})
         call("deleteToken", token="t")
         call("deleteRole", role="r")
+        call("setWatchCookie")
+        call("deleteWatchCookie")
         call("reload")
         call("backupVerified")
         call("defrag")

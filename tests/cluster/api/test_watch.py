@@ -9,7 +9,7 @@ import unittest
 import urllib.parse
 
 from support.chaos_cluster import ChaosCluster
-from support.cluster import PATIENCE, PATIENT, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, main, wait_for
+from support.cluster import PATIENCE, PATIENT, PROGRAM, STABLE_LEADER, Cluster, SharedCluster, ask, main, wait_for
 from support.watcher import Watch
 
 
@@ -82,11 +82,11 @@ class Watching(SharedCluster):
     def test_an_idle_watch_reports_progress(self):
         node = self.cluster.nodes[1]
         with Watch(node, key="quiet", heartbeat="100ms") as watch:
-            self.assertEqual(set(watch.line()), {"revision"})
+            self.assertEqual(set(watch.line()), {"revision", "timeline"})
             revision = put(node, "loud")
             def has_passed():
                 line = watch.line()
-                self.assertEqual(set(line), {"revision"})
+                self.assertEqual(set(line), {"revision", "timeline"})
                 return line["revision"] >= revision
             wait_for("a heartbeat has the new revision", has_passed)
 
@@ -145,13 +145,13 @@ class Watching(SharedCluster):
             revision = put(node, "sse/a", "line\nfeed")
             while "events" not in json.loads((got := event())["data"]):
                 pass
-            self.assertEqual(int(got["id"]), revision)
+            self.assertEqual(got["id"], f"{revision}@{json.loads(synced['data'])['timeline']}")
             self.assertEqual(json.loads(got["data"])["events"][0]["value"], "line\nfeed")
         next_revision = put(node, "sse/b")
         with Watch(self.cluster.nodes[1], {**accept, "Last-Event-ID": got["id"]}, prefix="sse/", initial="") as watch:
             while "events" not in json.loads((got := event())["data"]):
                 pass
-            self.assertEqual(int(got["id"]), next_revision)
+            self.assertEqual(int(got["id"].partition("@")[0]), next_revision)
 
     def test_old_revisions_can_be_read(self):
         nodes = self.cluster.nodes
@@ -242,7 +242,7 @@ class Watching(SharedCluster):
         node = self.cluster.nodes[0]
         for query in ["key=a&prefix=b", "from_revision=0", "from_revision=x", "heartbeat=1ms", "wait=1h", "limit=3",
                       "wait=1s&heartbeat=1s", "key=", "initial&wait=1s", "initial&from_revision=3",
-                      "keys_only&previous"]:
+                      "keys_only&previous", f"timeline={'1' * 16}", "from_revision=2&timeline=x"]:
             response = node.request("GET", f"/watch?{query}")
             self.assertEqual((response.status, response.code()), (400, "bad_request"), query)
 
@@ -256,6 +256,7 @@ class History(unittest.TestCase):
             cluster.wait_ready()
             behind = cluster.followers()[0]
             written = write(50)
+            timeline = ask(behind, "GET", "/watch?wait=100ms").json()["timeline"]
             behind.kill()
             missed = max(node.status()["log_last_index"] for node in cluster.running()) + 100
             written += write(500)
@@ -275,6 +276,7 @@ class History(unittest.TestCase):
             for node in cluster.nodes:
                 with Watch(node, prefix="past/", from_revision=written[0]) as watch:
                     self.assertEqual([revision for revision, _ in watch.take(len(written))], written, node.name)
+                self.assertEqual(poll(node, from_revision=written[-1], timeline=timeline, wait="1s").status, 200, node.name)
 
     def test_watching_from_a_compacted_revision_fails(self):
         with Cluster(1, "--history-size=20000", "--flush-interval=100ms", environment=PATIENT) as cluster:
@@ -332,7 +334,11 @@ class Failover(unittest.TestCase):
                 self.assertEqual(json.loads(moves.stdout.readline())["revision"], revision)
                 moves.terminate()
                 self.assertEqual(ends.next()["error"]["code"], "no_leader")
+                for consistency in "linearizable", "stale": # it lacks this position, but must not call it invalid
+                    self.assertEqual(poll(node, from_revision=revision + 1, wait="1s", timeout="100ms",
+                                          consistency=consistency).code(), "no_leader")
                 cluster.heal_all()
+                self.assertEqual(ask(node, "GET", f"/watch?from_revision={revision + 1}&wait=100ms").status, 200)
                 while stays.next()[0] != revision:
                     pass
 
@@ -350,6 +356,17 @@ class Termination(unittest.TestCase):
                     with watch:
                         self.assertEqual(watch.next()["error"]["code"], "shutting_down")
                         self.assertIsNone(watch.line())
+
+    def test_a_rate_limit_reaches_an_event_source_inside_the_stream(self):
+        with Cluster(1, "--request-rate=1", environment=PATIENT) as cluster:
+            node = cluster.nodes[0]
+            wait_for("the node serves", lambda: "serving clients" in node.log())
+
+            def refusal():
+                with Watch(node, {"Accept": "text/event-stream"}) as watch:
+                    self.assertEqual(watch.status, 200)
+                    return "Retry-After" in watch.headers and b"overloaded" in (body := watch.response.read()) and body
+            self.assertRegex(wait_for("a watch is refused", refusal), rb'^retry: \d+000\nevent: end\ndata: {"error":.*}\n\n$')
 
     def test_watches_do_not_block_other_clients_from_connecting(self):
         with Cluster(1, "--max-connections=64", environment=PATIENT) as cluster:

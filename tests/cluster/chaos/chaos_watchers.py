@@ -22,6 +22,9 @@ class Watcher(threading.Thread):
     def see(self, node, line):
         revision, events = line["revision"], line.get("events")
         if events is None:
+            self.pool.timelines.add(line["timeline"])
+            if len(self.pool.timelines) > 1:
+                self.pool.problem(f"{self.name}: {node.name} is on another timeline")
             if revision >= self.next:
                 self.pool.problem(f"{self.name}: {node.name} is at {revision}, and never sent {self.next}")
             return
@@ -63,6 +66,7 @@ class Watchers(Checker):
     def __init__(self, cluster, n, seed):
         super().__init__(cluster)
         self.truth, self.problems, self.compacted = {}, [], 0
+        self.timelines = set()
         self.threads = [Watcher(self, i, seed) for i in range(n)]
 
     def problem(self, what):

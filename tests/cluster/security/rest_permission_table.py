@@ -24,6 +24,8 @@ ALLOWED = {
     "PUT /kv?key=": ("PUT", "/kv?key=a", {"value": "1"}, WRITE),
     "DELETE /kv": ("DELETE", "/kv?prefix=", None, WRITE),
     "GET /watch": ("GET", "/watch?wait=100ms", None, READ),
+    "POST /watch/cookie": ("POST", "/watch/cookie", None, VALID),
+    "DELETE /watch/cookie": ("DELETE", "/watch/cookie", None, EVERYBODY),
     "GET /history": ("GET", "/history?prefix=", None, READ),
     "GET /usage": ("GET", "/usage", None, VALID),
     "POST /revert": ("POST", "/revert", {"prefix": "", "to": "now"}, WRITE),

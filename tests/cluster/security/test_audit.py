@@ -60,7 +60,8 @@ ROUTES = {
         (ADMIN, ["POST /snapshot/verified", "POST /defrag", "POST /import"]),
         (ANY_READ, ["GET /cluster/info", "GET /cluster/members", "GET /auth/whoami", "GET /status", "GET /stats",
                     "GET /metrics", "GET /version", "GET /openapi.json", "GET /"]),
-        (OPEN, ["GET /health", "GET /livez", "GET /readyz", "GET /leader", "GET /ui"])] for route in routes},
+        (ANY_WRITE, ["POST /watch/cookie"]),
+        (OPEN, ["GET /health", "GET /livez", "GET /readyz", "GET /leader", "GET /ui", "DELETE /watch/cookie"])] for route in routes},
     **{f"GET /{probe}/{{check}}": (OPEN, f"/{probe}/serializable_read", None, {}) for probe in ("livez", "readyz")},
     "GET /ui/{file}": (OPEN, "/ui/console.js", None, {}),
 }
@@ -180,7 +181,7 @@ class Audit(SharedCluster):
         self.assertEqual(sorted(expect_status(self.send(ROOT, "GET", "/"), 200)["routes"]), sorted(ROUTES),
                          "each route needs a row in ROUTES")
         for route, (kind, target, body, *named) in ROUTES.items():
-            self.assertTrue(route.startswith("GET") or kind[1], f"{route} may change something")
+            self.assertTrue(route.startswith(("GET", "DELETE /watch/cookie")) or kind[1], f"{route} may change something")
             for identity, token in self.tokens.items():
                 with self.subTest(route=route, identity=identity):
                     self.send(token, route.split()[0], target, body)

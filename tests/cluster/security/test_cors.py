@@ -37,6 +37,7 @@ class CrossOrigin(unittest.TestCase):
         self.assertEqual(response.status, 200)
         self.assertEqual(response.headers["Access-Control-Allow-Origin"], APP)
         self.assertEqual(response.headers["Vary"], "Origin")
+        self.assertNotIn("Access-Control-Allow-Credentials", response.headers)
 
     def test_preflight_succeeds_only_for_an_allowed_origin(self):
         asked = {"Access_Control_Request_Method": "PUT", "Access_Control_Request_Headers": "content-type"}

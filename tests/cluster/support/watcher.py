@@ -13,8 +13,12 @@ class Watch:
         http = self.connection.http
         http.connect()
         http.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        http.request("GET", f"/watch?{query}", headers=headers or {})
-        self.response = http.getresponse()
+        try:
+            http.request("GET", f"/watch?{query}", headers=headers or {})
+            self.response = http.getresponse()
+        except BaseException:
+            self.close()
+            raise
         self.status, self.headers = self.response.status, self.response.headers
         self.revision = None  # all revisions up to this one have arrived
         self.beats = 0

@@ -1,0 +1,66 @@
+/* watch_cookie.c - POST /watch/cookie returns the request's Authorization header as a cookie, which
+ * scripts cannot read.  Nodes store nothing, so the cookie is valid wherever the token is.
+ *
+ * A browser adds cookies to requests that other pages cause.  That is harmless here: the cookie
+ * counts only for server-sent events, which change nothing, and only after the check of the page's
+ * origin (cross_origin.c).  It has no Path, so the browser sends it only below /watch, even if a
+ * proxy adds a prefix. */
+#include "watch_cookie.h"
+
+#include <holdfast/base64.h>
+
+#include <stdio.h>
+#include <strings.h>
+
+static const char NAME[] = "holdfast_watch";
+
+enum { VALUE_MAX = BASE64_ENCODED_SIZE(WATCH_COOKIE_CREDENTIAL_MAX), ATTRIBUTES_MAX = 128 };
+
+/* An empty `authorization` deletes the cookie. */
+static void reply_cookie(struct call *call, struct slice authorization)
+{
+    const char *proto = http_request_header(call->http, "X-Forwarded-Proto");
+    bool tls =
+        proto != NULL ? strcasecmp(proto, "https") == 0 : call->worker->api->config.tls != NULL;
+    char value[VALUE_MAX], cookie[VALUE_MAX + ATTRIBUTES_MAX];
+    struct json out;
+    int size = (int)base64_encode(BASE64_URL, authorization, value);
+    /* A page on another site gets only a partitioned cookie, and that needs TLS. */
+    snprintf(cookie, sizeof cookie, "%s=%.*s; HttpOnly; %s%s", NAME, size, value,
+             tls ? "Secure; SameSite=None; Partitioned" : "SameSite=Strict",
+             size == 0 ? "; Max-Age=0" : "");
+    call->cookie = cookie;
+    json_init_object(&out);
+    json_bool(&out, "cookie", size > 0);
+    call_reply_object(call, 200, &out);
+}
+
+void watch_cookie_post(struct call *call)
+{
+    const char *header = http_request_header(call->http, "Authorization");
+    bool is_needed = header != NULL && call->op.credential.kind != CREDENTIAL_UNCHECKED;
+    if (is_needed && strlen(header) > WATCH_COOKIE_CREDENTIAL_MAX)
+        call_reject(call, ERR_TOO_LARGE, "",
+                    "a cookie holds an Authorization header of at most %d bytes",
+                    WATCH_COOKIE_CREDENTIAL_MAX);
+    else
+        reply_cookie(call, slice_text(is_needed ? header : ""));
+}
+
+void watch_cookie_delete(struct call *call)
+{
+    reply_cookie(call, slice_text(""));
+}
+
+bool watch_cookie_read(const struct http_request *request,
+                       char out[WATCH_COOKIE_CREDENTIAL_MAX + 1])
+{
+    struct slice value;
+    size_t size;
+    if (!http_request_cookie(request, NAME, &value) ||
+        BASE64_DECODED_MAX(value.size) > WATCH_COOKIE_CREDENTIAL_MAX ||
+        !base64_decode(BASE64_URL, value, (unsigned char *)out, &size))
+        return false;
+    out[size] = '\0';
+    return true;
+}
