@@ -150,10 +150,19 @@ static uint64_t silence_of(const struct node *node, raft_id id)
     return peer->last_contact_ms == 0 ? UINT64_MAX : node_now(node) - peer->last_contact_ms;
 }
 
+static bool find_announcement(const struct node *node, raft_id id, struct member_info *out)
+{
+    struct member_info applied[MEMBERS_MAX];
+    for (uint32_t i = statemachine_members(node->sm, applied); i-- > 0;)
+        if (applied[i].id == id) {
+            *out = applied[i];
+            return true;
+        }
+    return configs_find_announcement(node, id, out);
+}
+
 uint32_t node_members(const struct node *node, struct node_member *out)
 {
-    struct member_info announced[MEMBERS_MAX];
-    uint32_t n = statemachine_members(node->sm, announced);
     const struct configuration *current = configs_current(node);
     for (uint32_t i = 0; i < current->members.n; i++) {
         const struct raft_member *at = &current->members.at[i];
@@ -170,12 +179,11 @@ uint32_t node_members(const struct node *node, struct node_member *out)
         if (link.failure != NULL)
             member->link = *link.failure;
         snprintf(member->raft_addr, sizeof member->raft_addr, "%s", current->raft_addr[i]);
-        for (uint32_t j = 0; j < n; j++) {
-            if (announced[j].id != member->id)
-                continue;
-            copy_text(member->raft_addr, sizeof member->raft_addr, announced[j].raft_addr);
-            copy_text(member->name, sizeof member->name, announced[j].name);
-            copy_text(member->http_addr, sizeof member->http_addr, announced[j].http_addr);
+        struct member_info info;
+        if (find_announcement(node, at->id, &info)) {
+            copy_text(member->raft_addr, sizeof member->raft_addr, info.raft_addr);
+            copy_text(member->name, sizeof member->name, info.name);
+            copy_text(member->http_addr, sizeof member->http_addr, info.http_addr);
         }
         const struct peer *peer = peers_find(node, at->id);
         if (peer != NULL && node->role == RAFT_LEADER)

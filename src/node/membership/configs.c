@@ -89,6 +89,20 @@ raft_incarnation configs_incarnation(const struct node *node, raft_id id)
     return 0;
 }
 
+bool configs_find_announcement(const struct node *node, raft_id id, struct member_info *out)
+{
+    const struct configs *configs = node->configs;
+    for (uint32_t age = 1; age <= min_u64(configs->n_announcements, MEMBERS_MAX); age++) {
+        struct blob *bytes = configs->announcements[(configs->n_announcements - age) % MEMBERS_MAX];
+        struct command command;
+        if (command_decode(blob_slice(bytes), NULL, &command) == OK && command.member.id == id) {
+            *out = command.member;
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- peers */
 
 static void add_member_peers(struct node *node, const struct configuration *configuration)
@@ -247,7 +261,14 @@ static bool collect(void *arg, raft_index index, struct slice bytes)
     struct collection *collection = arg;
     struct record record;
     struct configuration configuration;
-    if (record_decode(index, bytes, &record) == OK && record.kind == RAFT_MEMBERS) {
+    bool is_valid = record_decode(index, bytes, &record) == OK;
+    if (is_valid && record.kind == RAFT_DATA &&
+        command_has_type(record.payload, COMMAND_ANNOUNCE)) {
+        struct configs *configs = collection->node->configs;
+        struct blob **slot = &configs->announcements[configs->n_announcements++ % MEMBERS_MAX];
+        blob_unref(*slot);
+        *slot = blob_copy(record.payload);
+    } else if (is_valid && record.kind == RAFT_MEMBERS) {
         enum err err = configuration_decode(record.payload, &configuration);
         collection->unsupported = collection->unsupported || err == ERR_FOREIGN;
         if (err == OK)
@@ -321,7 +342,10 @@ struct raft_config_at *configs_for_boot(const struct node *node, uint32_t *n)
 
 void configs_fini(struct node *node)
 {
-    if (node->configs != NULL)
-        free(node->configs->at);
+    if (node->configs == NULL)
+        return;
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        blob_unref(node->configs->announcements[i]);
+    free(node->configs->at);
     free(node->configs);
 }

@@ -19,6 +19,8 @@ struct configs {
         struct configuration configuration;
     } *at; /* [0]: as of the applied index; then those after it in the log */
     uint32_t n;
+    struct blob *announcements[MEMBERS_MAX]; /* the last ones that were unapplied at startup */
+    uint32_t n_announcements;                /* all of them; the array is a ring */
 };
 
 /* Reads them from the state and the log.  ERR_NOT_FOUND: neither they nor node->config name the
@@ -42,6 +44,9 @@ bool configs_is_leaving(const struct node *node);
 bool configs_is_recent_member(const struct node *node, raft_id id);
 bool configs_is_voter(const struct node *node, raft_id id);
 bool configs_is_sole_voter(const struct node *node); /* this node is the only voter with data */
+/* What a member has announced, if the log held that at startup and the state did not.  After a
+ * crash the state lacks its last moments, and without a leader it does not catch up. */
+bool configs_find_announcement(const struct node *node, raft_id id, struct member_info *out);
 /* The data directory that the log records for this member; 0: none. */
 raft_incarnation configs_incarnation(const struct node *node, raft_id id);
 

@@ -167,6 +167,20 @@ class Processes(unittest.TestCase):
         self.assertEqual(b.get("key", "?timeout=1s").code(), "no_leader")
 
 
+class Crash(unittest.TestCase):
+    def test_a_node_that_never_flushed_its_state_names_the_one_that_it_waits_for(self):
+        with Cluster(2, "--flush-interval=1m", witness=True) as cluster, cluster.client() as db:
+            a, b = wait_redundant(cluster)
+            b.kill()
+            db.put("key", "new")
+            a.kill()
+            b.start()
+            wait_for("it is refused", lambda: (b.status() or {}).get("waits_for"))
+            findings = run("doctor", f"--endpoints={b.url}").stdout
+            self.assertRegex(findings, f"^problem +{b.name}: waits for {a.name},")
+            self.assertEqual(findings.count("does not answer"), 1, findings)
+
+
 class Disks(unittest.TestCase):
     def setUp(self):
         self.cluster = Cluster(2, witness=True)
