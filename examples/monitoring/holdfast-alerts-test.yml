@@ -10,7 +10,16 @@ tests:
       - { series: 'holdfast_alarm{job="holdfast",instance="a",alarm="no_space"}', values: "0x4 1x24" }
       - { series: 'holdfast_space_low{job="holdfast",instance="a"}', values: "1x28" }
       - { series: 'holdfast_fewer_copies_seconds{job="holdfast",instance="a"}', values: "0+15x28" }
+      - { series: 'holdfast_voters_may_fail{job="holdfast",instance="a"}', values: "1x3 0x25" }
+      - { series: 'holdfast_members{job="holdfast",instance="a",kind="voter"}', values: "3x28" }
     alert_rule_test:
+      - { eval_time: 5m, alertname: HoldfastNoVoterMayFail, exp_alerts: [] }
+      - eval_time: 7m
+        alertname: HoldfastNoVoterMayFail
+        exp_alerts:
+          - exp_labels: { severity: warning, job: holdfast }
+            exp_annotations:
+              summary: "One more failure may stop the cluster; holdfast doctor says which and why."
       - { eval_time: 1m, alertname: HoldfastFewerCopies, exp_alerts: [] }
       - eval_time: 2m
         alertname: HoldfastFewerCopies

@@ -25,6 +25,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The witness has stood in for a node for {{ $value | humanizeDuration }}: new writes have fewer copies, and no other node may fail."
+      - alert: HoldfastNoVoterMayFail
+        expr: max by (job) (holdfast_voters_may_fail == 0 and on (instance) holdfast_members{kind="voter"} > 2)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "One more failure may stop the cluster; holdfast doctor says which and why."
       - alert: HoldfastFrequentElections
         expr: increase(holdfast_leader_changes_total[15m]) > 3
         labels: { severity: warning }

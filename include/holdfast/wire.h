@@ -562,11 +562,15 @@ struct info_member { /* the leader's view of one member */
     uint64_t silence_ms; /* since its last message; UINT64_MAX: none in this term */
     bool voter;
     enum health health;
+    bool is_needed; /* the cluster may stop if this member alone fails */
+    bool is_weak;   /* a voter that cannot be relied on, because of its health */
+    uint16_t cut;   /* the voters that it does not reach, by position; without the weak ones */
 };
 
 struct leader_view {
     raft_term term;
     raft_index commit, last;
+    uint8_t may_fail; /* any this many more voters */
     uint32_t n;
     struct info_member members[MEMBERS_MAX];
 };

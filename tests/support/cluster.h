@@ -97,6 +97,7 @@ struct client_op {
     uint32_t node;
     struct info_member info[MEMBERS_MAX];
     uint32_t n_info;
+    uint8_t may_fail;
     struct member_change change;
     char why[CHANGE_WHY_MAX + 1];
     struct configuration configuration; /* of a change that is done */

@@ -111,6 +111,7 @@ static void info_done(struct op *op)
     client->err = op->err;
     if (op->err == OK) {
         client->n_info = op->info.view->n;
+        client->may_fail = op->info.view->may_fail;
         memcpy(client->info, op->info.view->members, sizeof client->info);
     }
     op_clear(op);

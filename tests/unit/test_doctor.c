@@ -16,7 +16,7 @@ static void setup(void)
 {
     report = (struct report){ .out = open_memstream(&text, &size) };
     ck_assert_ptr_nonnull(report.out);
-    cluster = (struct observed_cluster){ .n_nodes = 3, .n_members = 3, .from_leader = true };
+    cluster = (struct observed_cluster){ .n_nodes = 3, .n_members = 3, .from_leader = true, .may_fail = 1 };
     for (unsigned i = 0; i < 3; i++) {
         struct observed_node *node = &cluster.nodes[i];
         struct observed_member *member = &cluster.members[i];
@@ -82,9 +82,12 @@ START_TEST(a_voter_that_cannot_catch_up_adds_no_fault_tolerance)
 {
     cluster.nodes[1].fetching = true;
     cluster.members[1].health = HEALTH_BEHIND;
+    cluster.may_fail = 0;
+    strcpy(cluster.must_not_fail, "n1 or n3");
+    strcpy(cluster.weaknesses, "n2 is behind");
     expect(0, 2,
-           "warning  quorum: 3 of 3 voters are up, but only 2 have caught up: one more failure may "
-           "stop");
+           "warning  quorum: 3 of 3 voters are up, but the cluster may stop if n1 or n3 fails, because "
+           "n2 is behind;");
 }
 END_TEST
 
@@ -124,6 +127,7 @@ START_TEST(a_hung_disk_is_one_problem)
 {
     cluster.members[1].lag = 1;
     cluster.members[1].health = HEALTH_HUNG;
+    cluster.may_fail = 0;
     cluster.members[1].stuck = true;
     if (_i == 1)
         strcpy(cluster.nodes[1].alarms, "disk_stalled");
@@ -135,6 +139,7 @@ START_TEST(a_follower_behind_a_thin_link_is_not_stuck)
 {
     cluster.members[1].lag = 40;
     cluster.members[1].health = HEALTH_BEHIND;
+    cluster.may_fail = 0;
     cluster.members[1].stuck = cluster.nodes[1].receiving = true;
     expect(0, 2, "warning  n2: is 40 entries behind, and is receiving them slowly");
 }

@@ -219,6 +219,12 @@ static void put_members(FILE *out, const struct collected *collected)
         voters += cluster->at[i].voter;
     fprintf(out, "holdfast_members{kind=\"voter\"} %u\nholdfast_members{kind=\"learner\"} %u\n",
             voters, cluster->n - voters);
+    begin(out, "holdfast_voters_may_fail", "gauge",
+          "How many more voters may fail, by their health and links; NaN except on the leader.");
+    if (collected->has_progress)
+        fprintf(out, "holdfast_voters_may_fail %u\n", collected->view.may_fail);
+    else
+        fputs("holdfast_voters_may_fail NaN\n", out);
     begin(out, "holdfast_member_silence_seconds", "gauge",
           "Time since this node last heard from a member; +Inf: never.");
     for (uint32_t i = 0; i < cluster->n; i++)

@@ -3,6 +3,7 @@
 #include "requests.h"
 
 #include "../health/member_health.h"
+#include "../health/tolerance.h"
 #include "../membership/configs.h"
 #include "../peers.h"
 
@@ -31,6 +32,7 @@ static void fill_view(struct node *node, struct leader_view *view)
         else
             member->silence_ms = now - members[i].last_contact;
     }
+    tolerance_judge(node, view);
 }
 
 static void info_done(struct node *node, struct op *op, enum err err)

@@ -88,6 +88,7 @@ struct observed_link { /* from a node to a member that it cannot connect to */
 struct observed_space {
     bool known;
     uint64_t data, history, reusable, free, quota; /* bytes; quota UINT64_MAX: none */
+    char cause[128], advice[128];                  /* if the disk is not simply full; else "" */
     char low[8];                                   /* "quota", "disk" or "" */
 };
 
@@ -146,7 +147,9 @@ struct observed_cluster {
     uint32_t n_nodes, n_members;
     struct observed_node nodes[HOLDFAST_NODES_MAX];
     struct observed_member members[MEMBERS_MAX];
-    bool from_leader;             /* the leader's view is available */
+    bool from_leader;  /* the leader's view is available */
+    uint64_t may_fail; /* in that view, like the next two */
+    char must_not_fail[256], weaknesses[512];
     char id[20];                  /* of the members' cluster; "": unknown */
     char refused[512], hint[512]; /* why access was denied; "": it was not */
 };

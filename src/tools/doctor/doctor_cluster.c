@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { SAMPLES_MAX = 3, RESAMPLE_MS = 700 };
+enum { SAMPLES_MAX = 3, LINK_SAMPLES_MAX = 5, RESAMPLE_MS = 700 };
 
 /* ---- parsing responses */
 
@@ -26,14 +26,14 @@ static uint64_t number(const cJSON *json, const char *name)
     return good ? (uint64_t)item->valuedouble : UINT64_MAX;
 }
 
-static void join_texts(const cJSON *list, char *out, size_t size)
+static void join_texts(const cJSON *list, const char *separator, char *out, size_t size)
 {
     const cJSON *item;
     out[0] = '\0';
     cJSON_ArrayForEach(item, list)
     {
         if (cJSON_IsString(item))
-            text_append(out, size, ",", item->valuestring);
+            text_append(out, size, separator, item->valuestring);
     }
 }
 
@@ -75,6 +75,8 @@ static void read_space(const cJSON *json, struct observed_space *out)
     out->free = number(json, "free_bytes");
     out->quota = number(json, "quota_bytes");
     copy_text(json, "low", out->low, sizeof out->low);
+    copy_text(json, "cause", out->cause, sizeof out->cause);
+    copy_text(json, "advice", out->advice, sizeof out->advice);
 }
 
 static void read_limits(const cJSON *list, uint64_t turned_away[OVERLOADS])
@@ -104,11 +106,12 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     copy_text(json, "leader", out->leader, sizeof out->leader);
     copy_text(json, "digest", out->digest, sizeof out->digest);
     copy_text(json, "version", out->version, sizeof out->version);
-    join_texts(cJSON_GetObjectItemCaseSensitive(json, "alarms"), out->alarms, sizeof out->alarms);
+    join_texts(cJSON_GetObjectItemCaseSensitive(json, "alarms"), ",", out->alarms,
+               sizeof out->alarms);
     read_unreachable(cJSON_GetObjectItemCaseSensitive(json, "unreachable"), out);
     read_limits(cJSON_GetObjectItemCaseSensitive(json, "limits_reached"), out->turned_away);
     read_space(cJSON_GetObjectItemCaseSensitive(json, "space"), &out->space);
-    join_texts(cJSON_GetObjectItemCaseSensitive(json, "can_lead"), out->can_lead,
+    join_texts(cJSON_GetObjectItemCaseSensitive(json, "can_lead"), ",", out->can_lead,
                sizeof out->can_lead);
     copy_text(json, "waits_for", out->waits_for, sizeof out->waits_for);
     out->witness = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "witness"));
@@ -148,6 +151,11 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
     out->n_members = 0;
     copy_text(json, "cluster_id", out->id, sizeof out->id);
     out->from_leader = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "from_leader"));
+    out->may_fail = number(json, "may_fail");
+    join_texts(cJSON_GetObjectItemCaseSensitive(json, "must_not_fail"), " or ", out->must_not_fail,
+               sizeof out->must_not_fail);
+    join_texts(cJSON_GetObjectItemCaseSensitive(json, "weaknesses"), ", ", out->weaknesses,
+               sizeof out->weaknesses);
     cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(json, "members"))
     {
         if (out->n_members == MEMBERS_MAX)
@@ -157,6 +165,8 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
         copy_text(item, "id", member->id, sizeof member->id);
         copy_text(item, "name", member->name, sizeof member->name);
         copy_text(item, "role", member->role, sizeof member->role);
+        if (cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(item, "leaving")))
+            strcpy(member->role, "leaving");
         copy_text(item, "http_addr", member->http_addr, sizeof member->http_addr);
         copy_text(item, "raft_addr", member->raft_addr, sizeof member->raft_addr);
         member->match = number(item, "match_index");
@@ -281,6 +291,13 @@ static bool is_stable(const struct observed_cluster *cluster)
     return leaders == 1 && cluster->from_leader && doctor_views_agree(cluster);
 }
 
+/* Members that have just started need two status reports to show that their link works. */
+static bool needs_another_sample(const struct observed_cluster *cluster, int samples)
+{
+    return (samples < SAMPLES_MAX && !is_stable(cluster)) ||
+           (samples < LINK_SAMPLES_MAX && strstr(cluster->weaknesses, "the link ") != NULL);
+}
+
 static bool any_behind(const struct observed_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->n_members; i++)
@@ -323,7 +340,7 @@ int doctor_online(struct report *report, struct connect *connect, uint32_t timeo
     struct observed_cluster *cluster = memory_new(sizeof *cluster);
     sample(&client, cluster);
     bool any = any_responds(cluster);
-    for (int samples = 1; any && !is_stable(cluster) && samples < SAMPLES_MAX; samples++) {
+    for (int samples = 1; any && needs_another_sample(cluster, samples); samples++) {
         poll(NULL, 0, RESAMPLE_MS);
         sample(&client, cluster);
     }

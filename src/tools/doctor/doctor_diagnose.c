@@ -446,7 +446,7 @@ static void check_leader(struct report *report, const struct observed_cluster *c
 }
 
 struct votes {
-    unsigned all, reachable, behind; /* behind: reachable, but not caught up */
+    unsigned all, reachable;
 };
 
 static struct votes count_votes(const struct observed_cluster *cluster, bool with_leaving)
@@ -458,10 +458,26 @@ static struct votes count_votes(const struct observed_cluster *cluster, bool wit
             continue;
         count.all++;
         count.reachable += is_reachable(cluster, member);
-        count.behind +=
-            is_reachable(cluster, member) && (member->stuck || member->health >= HEALTH_BEHIND);
     }
     return count;
+}
+
+/* Only the leader knows how many may fail. */
+static void check_tolerance(struct report *report, const struct observed_cluster *cluster,
+                            struct votes count)
+{
+    const char *why = cluster->weaknesses, *because = why[0] != '\0' ? ", because " : "";
+    if (!cluster->from_leader)
+        noted(report, "quorum", "", "%u of %u voters are up; only a leader knows which may fail",
+              count.reachable, count.all);
+    else if (cluster->may_fail > 0)
+        passed(report, "quorum", "%u of %u voters are up: %" PRIu64 " may fail%s%s",
+               count.reachable, count.all, cluster->may_fail, because, why);
+    else
+        warning(report, "quorum", "repair that before you stop a member",
+                "%u of %u voters are up, but the cluster may stop if %s fails%s%s", count.reachable,
+                count.all, cluster->must_not_fail[0] != '\0' ? cluster->must_not_fail : "one",
+                because, why);
 }
 
 static void check_quorum(struct report *report, const struct observed_cluster *cluster,
@@ -495,14 +511,8 @@ static void check_quorum(struct report *report, const struct observed_cluster *c
         warning(report, "quorum",
                 reachable < voters ? "bring the missing ones back soon" : "add a member",
                 "%u of %u voters are up: one more failure stops the cluster", reachable, voters);
-    else if (reachable - count.behind <= majority)
-        warning(report, "quorum", "see below for why the others are not catching up",
-                "%u of %u voters are up, but only %u have caught up: one more failure may stop "
-                "the cluster",
-                reachable, voters, reachable - count.behind);
     else
-        passed(report, "quorum", "%u of %u voters are up: %u may fail", reachable, voters,
-               reachable - count.behind - majority);
+        check_tolerance(report, cluster, count);
     if (voters > 1 && voters % 2 == 0 && !doctor_lacks_second_node(cluster))
         warning(report, "quorum", "add or remove one",
                 "the number of voters, %u, is even: it tolerates no more failures than %u", voters,

@@ -68,7 +68,8 @@ static void write_info_reply(struct writer *writer, const struct frame *frame)
     write_u64(writer, frame->info_reply.commit);
     write_u64(writer, frame->info_reply.last);
     write_u32(writer, frame->info_reply.n);
-    write_zeros(writer, 4);
+    write_u8(writer, frame->info_reply.may_fail);
+    write_zeros(writer, 3);
     for (uint32_t i = 0; i < frame->info_reply.n; i++) {
         const struct info_member *member = &frame->info_reply.members[i];
         write_u64(writer, member->id);
@@ -76,7 +77,10 @@ static void write_info_reply(struct writer *writer, const struct frame *frame)
         write_u64(writer, member->silence_ms);
         write_u8(writer, member->voter);
         write_u8(writer, (uint8_t)member->health);
-        write_zeros(writer, 6);
+        write_u8(writer, member->is_needed);
+        write_u8(writer, member->is_weak);
+        write_u16(writer, member->cut);
+        write_zeros(writer, 2);
     }
 }
 
@@ -224,7 +228,8 @@ static bool read_info_reply(struct reader *reader, struct frame *out)
     out->info_reply.commit = read_u64(reader);
     out->info_reply.last = read_u64(reader);
     out->info_reply.n = read_u32(reader);
-    read_zeros(reader, 4);
+    out->info_reply.may_fail = read_u8(reader);
+    read_zeros(reader, 3);
     if (out->info_reply.n > MEMBERS_MAX)
         return false;
     for (uint32_t i = 0; i < out->info_reply.n; i++) {
@@ -234,7 +239,10 @@ static bool read_info_reply(struct reader *reader, struct frame *out)
         member->silence_ms = read_u64(reader);
         member->voter = read_bool(reader);
         member->health = read_u8(reader);
-        read_zeros(reader, 6);
+        member->is_needed = read_bool(reader);
+        member->is_weak = read_bool(reader);
+        member->cut = read_u16(reader);
+        read_zeros(reader, 2);
         if (member->id == 0 || member->health >= HEALTHS)
             return false;
     }

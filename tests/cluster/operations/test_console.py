@@ -426,7 +426,7 @@ class Members(Page):
                 browser.press("#cluster-actions button", "backup")
                 self.until("a backup is saved", lambda: os.listdir(folder), lambda names: names == ["holdfast.backup"])
             leader.kill()
-            self.see("#trouble", f"{leader.name} does not answer")
+            self.see("#trouble", f"{leader.name} does not answer", "The cluster may stop if", f"{leader.name} is down")
             self.until("the page shows the new leader", lambda: browser.text("#summary"),
                        lambda text: any(f"{node.name} leads" in text for node in cluster.running()))
             self.until("nobody reaches the old one", lambda: browser.text("#links"), lambda text: text.count("no answer") == 2)

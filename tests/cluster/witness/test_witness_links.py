@@ -7,6 +7,7 @@ import unittest
 
 from support import namespaces, ram_disk
 from support.cluster import STABLE_LEADER, Cluster, Node, main, metrics, series, wait_for
+from support.commands import run
 from support.guides import ReadmeCluster, blocks
 from support.load import Load
 from support.members import wait_members
@@ -51,6 +52,17 @@ class Links(unittest.TestCase):
         leader.kill()
         with follower.client() as db:
             self.assertEqual(db.get("key").value, b"new")
+
+    def test_the_leader_may_not_fail_while_the_follower_cannot_reach_the_witness(self):
+        def may_fail():
+            return series(metrics(leader))["holdfast_voters_may_fail"]
+        leader, follower = self.start(2)
+        wait_for("one may fail", lambda: may_fail() == 1)
+        self.network.cut(follower, self.cluster.witness)
+        wait_for("none may", lambda: may_fail() == 0)
+        end = f"({follower.name}|{self.cluster.witness.name})"
+        self.assertRegex(run("doctor", f"--endpoints={follower.url}").stdout,
+                         f"warning +quorum: .* may stop if {leader.name} fails, because the link between {end} and {end} does not work;")
 
     def test_one_of_two_sites_is_lost(self):
         nodes = self.start(4)

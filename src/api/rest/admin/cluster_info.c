@@ -2,6 +2,8 @@
  * /raft/whois for nodes that are discovering their peers. */
 #include "../../handlers.h"
 
+#include <stdio.h>
+
 /* Submits the op with a buffer for the members. */
 static void submit_with_members(struct call *call, enum op_type type, void (*finish)(struct call *))
 {
@@ -80,11 +82,56 @@ static void write_info_member(struct json *out, const struct node_member *member
     json_text(out, "role", role_of(member, voter, status->leader));
     json_u64_or_null(out, "match_index", progress != NULL, progress != NULL ? progress->match : 0);
     write_progress(out, info, member);
+    json_bool(out, "leaving", member->leaving);
     json_bool(out, "can_lead", member->can_lead);
     json_u64(out, "leader_priority", member->priority);
     json_bool(out, "self", member->id == status->id);
     write_measurements(out, member);
     json_close(out, '}');
+}
+
+static const char *label_of(const struct node_cluster *cluster, raft_id id)
+{
+    for (const struct node_member *at = cluster->at; at < cluster->at + cluster->n; at++)
+        if (at->id == id)
+            return at->name[0] != '\0' ? at->name : at->raft_addr;
+    return "another member";
+}
+
+static void write_weaknesses(struct json *out, const struct node_cluster *cluster,
+                             const struct leader_view *info, uint32_t i)
+{
+    const struct info_member *member = &info->members[i];
+    const char *name = label_of(cluster, member->id);
+    char text[2 * ADDRESS_MAX + 64];
+    if (member->is_weak) {
+        snprintf(text, sizeof text, "%s %s %s", name,
+                 member->health == HEALTH_NO_SPACE ? "has" : "is",
+                 member->health == HEALTH_NO_SPACE ? "no space" : health_name(member->health));
+        json_text(out, NULL, text);
+    }
+    for (uint32_t j = i + 1; j < info->n; j++) {
+        if (!(member->cut >> j & 1))
+            continue;
+        snprintf(text, sizeof text, "the link between %s and %s does not work", name,
+                 label_of(cluster, info->members[j].id));
+        json_text(out, NULL, text);
+    }
+}
+
+static void write_tolerance(struct json *out, const struct node_cluster *cluster,
+                            const struct leader_view *info)
+{
+    json_u64_or_null(out, "may_fail", info != NULL, info != NULL ? info->may_fail : 0);
+    json_open(out, "must_not_fail", '[');
+    for (uint32_t i = 0; info != NULL && i < info->n; i++)
+        if (info->members[i].is_needed)
+            json_text(out, NULL, label_of(cluster, info->members[i].id));
+    json_close(out, ']');
+    json_open(out, "weaknesses", '[');
+    for (uint32_t i = 0; info != NULL && i < info->n; i++)
+        write_weaknesses(out, cluster, info, i);
+    json_close(out, ']');
 }
 
 static void info_done(struct call *call)
@@ -102,6 +149,7 @@ static void info_done(struct call *call)
     json_u64_or_null(&out, "log_last_index", info != NULL, info != NULL ? info->last : 0);
     json_u64_or_null(&out, "revision", node_status_has_revision(status), status->revision);
     json_bool(&out, "from_leader", info != NULL);
+    write_tolerance(&out, cluster, info);
     json_open(&out, "members", '[');
     for (uint32_t i = 0; i < cluster->n; i++)
         write_info_member(&out, &cluster->at[i], status, info);
