@@ -173,6 +173,7 @@ struct node_status {
     bool disk_stalled, stopping, no_space;
     long pinned_by;          /* the process whose pinned pages cause no_space; else 0 */
     bool space_low;          /* the disk or the quota will soon refuse writes */
+    enum shortage shortage;  /* what is short, with no_space or space_low */
     bool near_quota;         /* the quota comes first */
     uint64_t data_bytes;     /* live keys and values, as the quota counts them */
     uint64_t history_bytes;  /* of the changes after the compaction revision */

@@ -22,6 +22,7 @@
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
+#include <holdfast/shortage.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/wire.h>
 
@@ -298,6 +299,7 @@ struct backup_close_op { /* request */
 
 struct defrag_op { /* result: the sizes of log and state together */
     uint64_t bytes_before, bytes_after;
+    enum shortage shortage; /* the cause of ERR_NO_SPACE */
 };
 
 /* ---- the op */

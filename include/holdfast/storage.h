@@ -14,6 +14,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/job_queue.h>
+#include <holdfast/shortage.h>
 #include <holdfast/wire.h>
 
 /* A store's allocated and available space.  Allocated pages that are neither in use nor pinned can
@@ -21,13 +22,15 @@
 struct store_space {
     uint64_t allocated_bytes; /* blocks that its file owns, less a tail for LMDB's own records */
     uint64_t limit_bytes;     /* the most that the map allows `allocated_bytes` to become */
-    uint64_t disk_bytes;      /* free on the file system; UINT64_MAX: it has no size */
-    uint64_t snapshot_bytes;  /* the largest snapshot that could replace this store */
-    uint64_t pinned_bytes;    /* freed pages that an open reader still pins */
-    long pinned_by;           /* pid of the oldest reader; 0: none, ours, or in another container */
-    uint64_t file_bytes;      /* its length */
+    uint64_t disk_bytes;     /* free on the file system, once a replaced file is closed; UINT64_MAX:
+                              * it has no size */
+    uint64_t snapshot_bytes; /* the largest snapshot that could replace this store */
+    uint64_t pinned_bytes;   /* freed pages that an open reader still pins */
+    long pinned_by;          /* pid of the oldest reader; 0: none, ours, or in another container */
+    uint64_t file_bytes;     /* its length */
     uint32_t page_bytes;
-    bool blocked; /* a job waits for space */
+    bool blocked;           /* a job waits for space */
+    enum shortage shortage; /* why its last allocation was refused */
 };
 
 /* The state and snapshots leave this much of the disk to the log. */
@@ -97,7 +100,7 @@ typedef void log_done_fn(void *arg, struct log_job *job /* takes */);
 /* Called for consecutive entries; `record` is valid until read returns, and may take memory until
  * then.  Return false to stop. */
 typedef bool log_read_fn(void *arg, raft_index index, struct slice record);
-typedef void log_rewritten_fn(void *arg, enum err err);
+typedef void log_rewritten_fn(void *arg, enum err err, enum shortage shortage);
 
 struct log_store_ops {
     void (*submit)(struct log_store *, struct log_job *job /* takes */);
@@ -302,10 +305,11 @@ struct snapshot_job {
     size_t size;
     struct blob *bytes; /* WRITE: the job's reference; READ: the result, the submitter's */
     struct snapshot_info info;
-    enum err err; /* OK, ERR_IO, ERR_NO_SPACE, ERR_CORRUPT, ERR_NOT_FOUND (no such
-                   * file), ERR_FOREIGN (VERIFY: of another cluster; dropped),
-                   * ERR_OVERLOADED (SNAPSHOT_FILES_MAX): none of them ends the
-                   * process */
+    enum err err;           /* OK, ERR_IO, ERR_NO_SPACE, ERR_CORRUPT, ERR_NOT_FOUND (no such
+                             * file), ERR_FOREIGN (VERIFY: of another cluster; dropped),
+                             * ERR_OVERLOADED (SNAPSHOT_FILES_MAX): none of them ends the
+                             * process */
+    enum shortage shortage; /* the cause of ERR_NO_SPACE */
     /* BEGIN: if it fits only in place of the state, removes that and ends the process as if the
      * state were damaged, so that the next start repairs it. */
     bool may_discard_state;
@@ -317,6 +321,11 @@ struct snapshot_job {
     /* REWRITE: its progress, which any thread may read.  The total is 0 until it is known. */
     atomic_uint_fast64_t done_bytes, total_bytes;
 };
+
+static inline const char *snapshot_job_failure(const struct snapshot_job *job)
+{
+    return job->err == ERR_NO_SPACE ? shortage_cause(job->shortage) : err_text(job->err);
+}
 
 struct snapshot_store;
 typedef void snapshot_done_fn(void *arg, struct snapshot_job *job);

@@ -510,6 +510,9 @@ void call_explain_no_space(const struct call *call, struct problem *problem)
                     "process %ld on this node's machine is reading the data directory and "
                     "pinning its free pages: the storage is full",
                     status->pinned_by);
+    else if (status->role == RAFT_LEADER && status->shortage != SHORTAGE_BLOCKS)
+        problem_set(problem, ERR_NO_SPACE, shortage_advice(status->shortage),
+                    "the storage is full: on this node, %s", shortage_cause(status->shortage));
     else
         problem_set(problem, ERR_NO_SPACE, "",
                     "the storage is full: too few members have disk space for this write");

@@ -4,6 +4,7 @@
 #include <holdfast/file_user.h>
 #include <holdfast/log.h>
 #include <holdfast/secret_file.h>
+#include <holdfast/shortage.h>
 #include <holdfast/values.h>
 
 #include <errno.h>
@@ -159,7 +160,7 @@ bool file_write_whole(const char *path, const void *data, size_t size, unsigned 
         return reject(why, "the path %.100s... is too long", path);
     int fd = mkostemp(draft, O_CLOEXEC);
     if (fd < 0)
-        return reject(why, "cannot create %s: %s", draft, strerror(errno));
+        return reject(why, "cannot create %s: %s", draft, shortage_strerror(errno, draft));
     bool ok =
         descriptors_write_all(fd, data, size) == size && fchmod(fd, mode) == 0 && fsync(fd) == 0;
     int error = errno;

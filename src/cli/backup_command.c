@@ -11,6 +11,7 @@
 #include <holdfast/json.h>
 #include <holdfast/node.h>
 #include <holdfast/progress.h>
+#include <holdfast/shortage.h>
 #include <holdfast/text.h>
 #include <holdfast/verify.h>
 
@@ -93,7 +94,7 @@ static void on_interrupt(int number)
 
 static int refuse_file(const char *what, const char *file, int code)
 {
-    fprintf(stderr, "holdfast: cannot %s %s: %s\n", what, file, strerror(code));
+    fprintf(stderr, "holdfast: cannot %s %s: %s\n", what, file, shortage_strerror(code, file));
     return COMMAND_NOT_FOUND;
 }
 

@@ -174,6 +174,7 @@ int main(int argc, char **argv)
 {
     /* Writing to a closed peer or pipe fails with EPIPE. */
     signal(SIGPIPE, SIG_IGN);
+    signal(SIGXFSZ, SIG_IGN); /* the write fails instead, and its message names the limit */
     mapped_files_watch();
     if (argc < 2) {
         help_command(1, argv);

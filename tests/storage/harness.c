@@ -256,8 +256,9 @@ enum err rewrite_state(struct harness *h)
     return job.err;
 }
 
-static void on_rewritten(void *arg, enum err err)
+static void on_rewritten(void *arg, enum err err, enum shortage shortage)
 {
+    (void)shortage;
     *(int *)arg = (int)err;
 }
 

@@ -337,7 +337,7 @@ START_TEST(recover_fails_on_a_full_disk)
     fill_disk();
     const struct recovery_request request = { .name = "node1", .raft_addr = "127.0.0.1:1" };
     ck_assert_int_eq(data_directory_recover(h.dir, &request, &recovery, h.message), ERR_NO_SPACE);
-    ck_assert_msg(strstr(h.message, "No space left") != NULL, "%s", h.message);
+    ck_assert_msg(strstr(h.message, "the disk is full") != NULL, "%s", h.message);
 }
 END_TEST
 

@@ -322,7 +322,7 @@ static void prepare_defrag(const char *dir)
 
 static void verify_defrag(const char *dir, unsigned phase)
 {
-    static const char *const leftovers[] = { "log/copy.mdb", "snapshot.incoming", "state.old" };
+    static const char *const leftovers[] = { "log/copy.mdb", "log/copy.lock", "snapshot.incoming", "state.old" };
     struct harness h;
     struct log_boot boot;
     char path[128];

@@ -103,10 +103,14 @@ const alarmLine = (name, alarm) =>
 const lowSpaceLine = ({ name, space }) => space.low === "quota"
   ? `The data is near the quota. ${ADVICE.quota}` : `Space is running low on ${name}. ${ADVICE.no_space}`;
 
+const toleranceLine = info => (info.may_fail ? `${info.may_fail} more may fail`
+  : `The cluster may stop if ${info.must_not_fail.join(" or ") || "a voter"} fails`) + `: ${info.weaknesses.join(", ")}.`;
+
 export const troubles = (info, status) => [
-  ...status.alarms.filter(alarm => alarm !== "no_space" || !status.alarms.includes("quota")) // the quota raises both
+  ...status.space.cause ? [`${status.name} cannot store more: ${status.space.cause}; ${status.space.advice}.`] : [],
+  ...status.alarms.filter(alarm => alarm !== "no_space" || !(status.space.cause || status.alarms.includes("quota"))) // the quota raises both
     .map(alarm => alarmLine(status.name, alarm)),
-  ...status.space.low && !status.alarms.includes("no_space") ? [lowSpaceLine(status)] : [],
+  ...status.space.low && !status.space.cause && !status.alarms.includes("no_space") ? [lowSpaceLine(status)] : [],
   ...info.members.filter(member => !member.self).flatMap(member =>
     (member.degraded ?? []).map(cause => alarmLine(nameOf(member), DEGRADED_ALARMS[cause]))),
   ...info.leader ? [] : ["The cluster has no leader: writes fail until more than half of the voters reach each other."],
@@ -114,6 +118,7 @@ export const troubles = (info, status) => [
   ...status.fewer_copies_ms ? [`New writes have fewer copies: the witness has stood in for a node for ${duration(status.fewer_copies_ms)}. ` +
     `Able to lead: ${status.can_lead.join(", ") || "none"}.`] : [],
   ...info.members.filter(member => isSilent(member)).map(member => `${nameOf(member)} does not answer the leader.`),
+  ...info.weaknesses.length ? [toleranceLine(info)] : [],
 ];
 
 // Also called while another view is shown, so that the charts have a past.

@@ -207,6 +207,10 @@ static void write_space(struct json *out, const struct node_status *status)
     json_u64(out, "free_bytes", status->free_bytes);
     json_u64_or_null(out, "quota_bytes", status->quota > 0, status->quota);
     info_member_text(out, "low", !status->space_low ? "" : status->near_quota ? "quota" : "disk");
+    if (status->shortage != SHORTAGE_BLOCKS) {
+        json_text(out, "cause", shortage_cause(status->shortage));
+        json_text(out, "advice", shortage_advice(status->shortage));
+    }
     json_close(out, '}');
 }
 

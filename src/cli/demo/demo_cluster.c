@@ -3,6 +3,7 @@
 #include "demo_network.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/shortage.h>
 #include <holdfast/text.h>
 
 #include <arpa/inet.h>
@@ -29,7 +30,7 @@ enum {
 
 static bool print_error(const char *what, const char *which)
 {
-    fprintf(stderr, "holdfast: demo: %s %s: %s\n", what, which, strerror(errno));
+    fprintf(stderr, "holdfast: demo: %s %s: %s\n", what, which, shortage_strerror(errno, which));
     return false;
 }
 

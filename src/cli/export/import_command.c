@@ -5,6 +5,7 @@
 
 #include <holdfast/limits.h>
 #include <holdfast/progress.h>
+#include <holdfast/shortage.h>
 
 #include <errno.h>
 #include <fcntl.h>
@@ -37,7 +38,7 @@ static int open_spool(struct input *input)
     snprintf(path, sizeof path, "%s/holdfast-import-XXXXXX", folder);
     if ((input->spool = mkstemp(path)) < 0)
         return usage_error("cannot create a temporary file in %s: %s; set TMPDIR, or import a file",
-                           folder, strerror(errno));
+                           folder, shortage_strerror(errno, folder));
     unlink(path);
     return COMMAND_OK;
 }

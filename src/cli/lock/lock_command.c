@@ -179,6 +179,7 @@ static bool start(struct lock *lock, char **argv)
     if (lock->child == 0) {
         sigprocmask(SIG_SETMASK, &lock->mask_before, NULL);
         signal(SIGPIPE, SIG_DFL);
+        signal(SIGXFSZ, SIG_DFL);
         prctl(PR_SET_PDEATHSIG, SIGKILL); /* only this process renews the lock */
         if (getppid() != parent)
             _exit(NOT_RUN);

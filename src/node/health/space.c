@@ -428,4 +428,7 @@ void space_status(const struct node *node, struct node_status *out)
     out->near_quota = is_near_quota(&account) &&
                       excess(out->quota, out->data_bytes) <= space->sample.report.free_bytes;
     out->pinned_by = space->pinned_by;
+    if (space->alarm || is_disk_low)
+        out->shortage =
+            state->space.shortage != SHORTAGE_BLOCKS ? state->space.shortage : log->space.shortage;
 }

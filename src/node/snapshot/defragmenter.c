@@ -105,14 +105,30 @@ static void finish(struct node *node, enum err err, const char *why)
     complete(node, &defrag->running, err, why);
 }
 
-static void fail_to_copy(struct node *node, enum err err, const char *what, uint64_t bytes)
+static void fail_to_copy(struct node *node, enum err err, enum shortage shortage, const char *what,
+                         uint64_t bytes)
 {
     char size[TEXT_SIZE_MAX], why[160];
     text_size(bytes, size);
-    snprintf(why, sizeof why,
-             "this node's disk has no space for a copy of its %s, which takes %s with its reserve",
-             what, size);
+    if (shortage == SHORTAGE_BLOCKS)
+        snprintf(
+            why, sizeof why,
+            "this node's disk has no space for a copy of its %s, which takes %s with its reserve",
+            what, size);
+    else
+        snprintf(why, sizeof why, "this node cannot copy its %s: %s", what,
+                 shortage_cause(shortage));
+    node->defrag->sizes.shortage = shortage;
     finish(node, err, err == ERR_NO_SPACE ? why : NULL);
+}
+
+static void fail_to_flush(struct node *node)
+{
+    char why[160];
+    node->defrag->sizes.shortage = space_last_sample(node)->state.space.shortage;
+    snprintf(why, sizeof why, "this node cannot flush its state: %s",
+             shortage_cause(node->defrag->sizes.shortage));
+    finish(node, ERR_NO_SPACE, why);
 }
 
 /* ---- the log */
@@ -139,7 +155,7 @@ static void serve_waiting(struct node *node)
     TAILQ_CONCAT(&defrag->running, &defrag->waiting, link);
     defrag->compacted = statemachine_compacted(node->sm);
     defrag->begun_ms = defrag->progress_ms = node_now(node);
-    defrag->sizes.bytes_before = file_bytes(node);
+    defrag->sizes = (struct defrag_op){ .bytes_before = file_bytes(node) };
     defrag->round = 0;
     begin_round(node);
 }
@@ -151,11 +167,11 @@ void defrag_submit(struct node *node, struct op *op)
     serve_waiting(node);
 }
 
-static void on_log_rewritten(void *arg, enum err err)
+static void on_log_rewritten(void *arg, enum err err, enum shortage shortage)
 {
     struct node *node = arg;
     if (err != OK) {
-        fail_to_copy(node, err, "log",
+        fail_to_copy(node, err, shortage, "log",
                      space_sample_now(node)->log.used_bytes + DISK_RESERVE_BYTES / 4);
         return;
     }
@@ -185,7 +201,7 @@ void defrag_job_done(struct node *node, const struct snapshot_job *job)
 {
     char row[META_TEXT_MAX];
     if (job->err != OK) {
-        fail_to_copy(node, job->err, "data", job->info.space + job->size);
+        fail_to_copy(node, job->err, job->shortage, "data", job->info.space + job->size);
         return;
     }
     ASSERT(job->info.index == statemachine_durable(node->sm));
@@ -225,7 +241,7 @@ static bool gives_up(struct node *node, uint64_t now_ms)
     if (node->stopping || TAILQ_EMPTY(&defrag->running))
         finish(node, ERR_SHUTTING_DOWN, NULL);
     else if (now_ms >= defrag->progress_ms + STALL_MS && space_is_stalled(node))
-        finish(node, ERR_NO_SPACE, "this node's disk is too full to flush its state");
+        fail_to_flush(node);
     return defrag->phase == IDLE;
 }
 

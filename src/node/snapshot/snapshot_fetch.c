@@ -59,6 +59,7 @@ struct fetch {
     bool has_configuration;
     struct configuration configuration;
     uint64_t stored;        /* bytes of the file written so far */
+    enum shortage shortage; /* the cause of the next */
     bool lacks_space;       /* for the last one: only one that fits is requested */
     struct window_slot {    /* the chunks that follow */
         uint64_t asked_ms;  /* 0: not yet */
@@ -318,9 +319,10 @@ static void on_begun(struct node *node, const struct snapshot_job *job)
 {
     struct fetch *fetch = node->fetch;
     fetch->lacks_space = job->err == ERR_NO_SPACE;
+    fetch->shortage = job->shortage;
     if (job->err != OK || job->offset > fetch->info.size) {
-        log_warn("a snapshot cannot be stored", "err=%s bytes=%" PRIu64 " space=%" PRIu64,
-                 err_name(job->err), fetch->info.space,
+        log_warn("a snapshot cannot be stored", "why=\"%s\" bytes=%" PRIu64 " space=%" PRIu64,
+                 snapshot_job_failure(job), fetch->info.space,
                  space_last_sample(node)->state.space.snapshot_bytes);
         back_off(node);
         return;
@@ -340,7 +342,7 @@ static void on_refused(struct node *node, const struct snapshot_job *job)
 {
     struct fetch *fetch = node->fetch;
     if (job->err != ERR_CORRUPT) {
-        log_warn("a part of a snapshot cannot be stored", "err=%s", err_name(job->err));
+        log_warn("a part of a snapshot cannot be stored", "why=\"%s\"", snapshot_job_failure(job));
         back_off(node);
         return;
     }
@@ -559,6 +561,8 @@ void fetch_status(const struct node *node, struct node_status *out)
 {
     const struct fetch *fetch = node->fetch;
     out->fetching = fetch->phase != IDLE;
+    if (node->snapshot_too_large)
+        out->shortage = fetch->shortage;
     if (fetch->phase < READING)
         return;
     out->fetch_bytes = fetch->stored;

@@ -58,7 +58,7 @@ void snapshot_space_on_spooled(struct snapshot_space *space)
     else
         log_warn("cannot move a snapshot to a temporary file; its transfer ends if writes need "
                  "the space that it holds",
-                 "err=%s bytes=%" PRIu64, err_name(space->spool.err), space->size);
+                 "why=\"%s\" bytes=%" PRIu64, snapshot_job_failure(&space->spool), space->size);
 }
 
 bool snapshot_space_pins(const struct snapshot_space *space)

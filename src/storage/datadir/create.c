@@ -136,7 +136,7 @@ static enum err copy_snapshot(const char *state, const struct creation *creation
     progress_line_clear();
     if (snapshot_file_has_changed(file))
         return storage_fail(message, ERR_IO, "the backup changed while it was read; try again");
-    if (err != OK && code == ENOSPC) {
+    if (err != OK && code == ENOSPC && shortage_of(code, state) == SHORTAGE_BLOCKS) {
         char size[TEXT_SIZE_MAX];
         text_size(file->info.space, size);
         return storage_fail(message, ERR_NO_SPACE,
@@ -154,16 +154,20 @@ static enum err edit_state(const char *path, const struct creation *creation, ch
     char creating[ENV_PATH_MAX];
     struct data_directory dir = { .path = creating, .identity = *creation->identity };
     struct state_store *state;
+    struct state_stats stats;
     int code = files_join(creating, path, CREATING_DIRECTORY);
     enum err err = code == 0 ? state_lmdb_open(&dir, &options, &state, message)
                              : storage_fail_code(message, code, "create a node in", path);
     if (err != OK)
         return err;
     err = adopt->edit(adopt->arg, state);
+    state->ops->stats(state, &stats);
     state->ops->close(state);
+    enum shortage shortage = stats.space.shortage;
     return err == OK ? OK
                      : storage_fail(message, err, "cannot prepare the state in %.300s: %s", path,
-                                    err_text(err));
+                                    shortage != SHORTAGE_BLOCKS ? shortage_cause(shortage)
+                                                                : err_text(err));
 }
 
 static enum err build(const char *path, const struct creation *creation, char *message)

@@ -48,7 +48,11 @@ uint64_t allocation_tail_bytes(const struct allocation *allocation, MDB_env *env
 static bool allocate(struct allocation *allocation, int fd, uint64_t from, uint64_t to)
 {
     int result = fallocate(fd, FALLOC_FL_KEEP_SIZE, (off_t)from, (off_t)(to - from));
-    if (result != 0 && (lmdb_is_disk_full(errno) || errno == EFBIG || errno == EINTR))
+    allocation->refusal = result == 0                ? 0
+                          : errno == EINTR           ? ENOSPC
+                          : lmdb_is_disk_full(errno) ? errno
+                                                     : 0;
+    if (allocation->refusal != 0)
         return false;
     allocation->pretends = result != 0; /* the next commit reports a broken disk */
     return true;
@@ -90,20 +94,24 @@ uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t b
         bytes = howmany(MAX(bytes, file.length), step) * step;
         uint64_t missing = excess(bytes, allocation->pretends ? file.length : file.block_bytes);
         /* Asks first, because ext4 keeps the blocks of a failed attempt. */
-        if (missing + reserve_bytes <= files_disk(file.fd).free_bytes &&
-            allocate(allocation, file.fd, allocation->owned_bytes, bytes))
+        if (missing + reserve_bytes > files_disk(file.fd).free_bytes)
+            allocation->refusal = ENOSPC;
+        else if (allocate(allocation, file.fd, allocation->owned_bytes, bytes))
             allocation->owned_bytes = bytes;
     }
     return owned_bytes(allocation, env);
 }
 
-bool allocation_prepare(int fd, uint64_t bytes)
+int allocation_prepare(int fd, uint64_t bytes)
 {
     bytes = howmany(bytes + TAIL_BYTES, STEP_BYTES) * STEP_BYTES;
+    struct allocation allocation = { 0 };
     struct stat file;
-    return fstat(fd, &file) == 0 &&
-           excess(bytes, (uint64_t)file.st_blocks * S_BLKSIZE) <= files_disk(fd).free_bytes &&
-           allocate(&(struct allocation){ 0 }, fd, 0, bytes);
+    if (fstat(fd, &file) != 0)
+        return errno;
+    if (excess(bytes, (uint64_t)file.st_blocks * S_BLKSIZE) > files_disk(fd).free_bytes)
+        return ENOSPC;
+    return allocate(&allocation, fd, 0, bytes) ? 0 : allocation.refusal;
 }
 
 void allocation_request(struct allocation *allocation, uint64_t bytes)
@@ -146,6 +154,12 @@ uint64_t allocation_for_snapshot(const char *path, uint64_t map_bytes, uint64_t 
     return largest_snapshot(files_disk_at(path).free_bytes, map_bytes, removed_bytes);
 }
 
+uint64_t allocation_disk_without(MDB_env *env)
+{
+    struct data_file file = file_of(env);
+    return MIN(files_disk(file.fd).free_bytes, INT64_MAX) + file.block_bytes;
+}
+
 void allocation_measure(const struct allocation *allocation, MDB_env *env, struct store_space *out)
 {
     uint64_t owned = owned_bytes(allocation, env), map = lmdb_map_bytes(env);
@@ -158,6 +172,7 @@ void allocation_measure(const struct allocation *allocation, MDB_env *env, struc
         .snapshot_bytes = largest_snapshot(disk, map, file.block_bytes),
         .file_bytes = file.length,
         .page_bytes = lmdb_page_bytes(env),
+        .shortage = shortage_of(allocation->refusal, NULL),
     };
     if (clock_monotonic_ms() < allocation->refused_until_ms)
         out->disk_bytes = 0;

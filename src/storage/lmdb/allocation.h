@@ -16,6 +16,7 @@ struct allocation {
     atomic_uint_fast64_t owned_bytes;
     atomic_uint_fast64_t requested_bytes; /* by the loop, without the tail; 0: no request */
     atomic_uint_fast64_t refused_until_ms;
+    atomic_int refusal;   /* the errno of the last attempt, or 0 */
     atomic_bool pretends; /* the file system cannot allocate ahead */
     bool is_small;        /* a witness's file: its steps and its tail are a few pages */
 };
@@ -36,9 +37,11 @@ void allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint
 void allocation_request(struct allocation *allocation, uint64_t bytes);
 /* Fills in *out; the fields for readers and jobs are 0. */
 void allocation_measure(const struct allocation *allocation, MDB_env *env, struct store_space *out);
+/* What will be free on the disk once this removed file is closed. */
+uint64_t allocation_disk_without(MDB_env *env);
 
-/* Allocates `bytes` plus the tail for a replacement file.  False: no space. */
-bool allocation_prepare(int fd, uint64_t bytes);
+/* Allocates `bytes` plus the tail for a replacement file.  0 or errno. */
+int allocation_prepare(int fd, uint64_t bytes);
 
 /* The largest snapshot that can be received on the file system of `path`, if a file with
  * `removed_bytes` of blocks may be removed for it. */

@@ -22,8 +22,8 @@ void bulk_load_open(struct bulk_load *load, const char *path, const char *name, 
     int code = files_join(file, path, name);
     if (code == 0 && (code = lmdb_open_with(file, flags, map_bytes, &load->env)) == 0)
         code = mdb_env_get_fd(load->env, &load->fd);
-    if (code == 0 && !allocation_prepare(load->fd, space))
-        code = ENOSPC;
+    if (code == 0)
+        code = allocation_prepare(load->fd, space);
     if ((load->txn.code = code) == 0)
         lmdb_txn_begin(&load->txn, load->env);
 }
@@ -57,8 +57,9 @@ enum err bulk_load_finish(struct bulk_load *load, uint64_t spare_bytes)
     if (ftruncate(load->fd, length) != 0 || fsync(load->fd) != 0)
         return lmdb_err(errno);
     crash_point("load: flushed");
-    bool fits = spare_bytes == 0 || allocation_prepare(load->fd, (uint64_t)length + spare_bytes);
-    return fits ? OK : ERR_NO_SPACE;
+    if (spare_bytes == 0)
+        return OK;
+    return lmdb_err(allocation_prepare(load->fd, (uint64_t)length + spare_bytes));
 }
 
 void bulk_load_close(struct bulk_load *load)

@@ -56,6 +56,8 @@ enum err storage_check_maps(const struct storage_options *options, char *message
     return OK;
 }
 
+static _Thread_local int no_space_code;
+
 enum err lmdb_err(int code)
 {
     switch (code) {
@@ -65,8 +67,10 @@ enum err lmdb_err(int code)
         return ERR_NOT_FOUND;
     case ENOSPC:
     case EDQUOT:
+    case EFBIG:
     case MDB_MAP_FULL:
     case MDB_TXN_FULL:
+        no_space_code = code;
         return ERR_NO_SPACE;
     case LMDB_TRUNCATED:
     case LMDB_BAD_CHECKSUM:
@@ -83,7 +87,12 @@ enum err lmdb_err(int code)
 
 bool lmdb_is_disk_full(int code)
 {
-    return code == ENOSPC || code == EDQUOT;
+    return code == ENOSPC || code == EDQUOT || code == EFBIG;
+}
+
+enum shortage lmdb_shortage(const char *path)
+{
+    return no_space_code == MDB_MAP_FULL ? SHORTAGE_MAP : shortage_of(no_space_code, path);
 }
 
 enum err storage_fail(char *message, enum err err, const char *format, ...)
@@ -103,9 +112,6 @@ static const char *advice(int code)
         return "; run as the user who owns it, or choose another --data-dir";
     case EROFS:
         return "; choose a --data-dir on a disk that is not read-only";
-    case ENOSPC:
-    case EDQUOT:
-        return "; free some space and start again";
     case ENOTDIR:
         return "; a part of the path is a file, choose another --data-dir";
     case LMDB_TRUNCATED:
@@ -126,6 +132,11 @@ enum err storage_fail_code(char *message, int code, const char *what, const char
     enum err err = lmdb_err(code);
     if (err == ERR_NOT_FOUND)
         err = ERR_CORRUPT; /* a required item is missing */
+    if (err == ERR_NO_SPACE) {
+        enum shortage shortage = lmdb_shortage(path);
+        return storage_fail(message, err, "cannot %s %.300s: %s; %s and start again", what, path,
+                            shortage_cause(shortage), shortage_advice(shortage));
+    }
     return storage_fail(message, err, "cannot %s %.300s: %s%s", what, path,
                         code == LMDB_TRUNCATED      ? "data.mdb is truncated"
                         : code == LMDB_BAD_CHECKSUM ? "a row does not match its checksum"
@@ -175,20 +186,26 @@ static int close_on_exec(MDB_env *env)
 
 /* LMDB maps a sparse lock.mdb, which on a full disk ends in SIGBUS.  An existing one is left alone:
  * closing it would drop this process's locks. */
-static int allocate_lock_file(const char *path)
+int lmdb_allocate_lock_file(const char *path, const char *name)
 {
     char file[ENV_PATH_MAX];
-    if (files_join(file, path, "lock.mdb") != 0)
+    if (files_join(file, path, name) != 0)
         return ENAMETOOLONG;
     int fd = open(file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, files_mode(0600));
     if (fd < 0)
-        return 0; /* LMDB reports any real error */
-    bool is_full =
-        fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOCK_FILE_BYTES) != 0 && lmdb_is_disk_full(errno);
+        return errno == EEXIST ? 0 : errno;
+    int code = fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOCK_FILE_BYTES) != 0 ? errno : 0;
     close(fd);
-    if (is_full)
-        unlink(file);
-    return is_full ? ENOSPC : 0;
+    if (!lmdb_is_disk_full(code))
+        return 0;
+    unlink(file);
+    return code;
+}
+
+static int allocate_lock_file(const char *path)
+{
+    int code = lmdb_allocate_lock_file(path, "lock.mdb");
+    return lmdb_is_disk_full(code) ? code : 0; /* LMDB reports any other error */
 }
 
 /* LMDB asserts that its pages make sense, and would abort. */

@@ -21,12 +21,18 @@ enum { LMDB_TRUNCATED = -30700, LMDB_BAD_CHECKSUM = -30701 };
 /* The only place where LMDB's codes (and errno's, which LMDB returns too) become ours. */
 enum err lmdb_err(int code);
 bool lmdb_is_disk_full(int code);
+/* Why lmdb_err last returned ERR_NO_SPACE on this thread, for a file under `path`.  Must be called
+ * before files are removed. */
+enum shortage lmdb_shortage(const char *path);
 
 /* Formats `message` (STORAGE_MESSAGE_MAX bytes) and returns `err`. */
 enum err storage_fail(char *message, enum err err, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* The same for a code of LMDB or errno: "cannot <what> <path>: <why>; <what to do>". */
 enum err storage_fail_code(char *message, int code, const char *what, const char *path);
+
+/* Creates a file that can serve as lock.mdb, unless it exists.  0 or errno. */
+int lmdb_allocate_lock_file(const char *path, const char *name);
 
 /* The size of a map that the operator has not chosen. */
 uint64_t lmdb_map_default(void);

@@ -168,11 +168,12 @@ _Noreturn void lmdb_txn_panic(MDB_env *env, int code, const char *what)
 {
     const char *path = "?";
     mdb_env_get_path(env, &path);
+    enum shortage shortage = shortage_of(code, NULL);
     if (lmdb_is_disk_full(code))
         panic(EXIT_STATUS_IO,
-              "cannot write the %s in %s: the disk is full; nothing of this write was "
-              "acknowledged; free some space and start again",
-              what, path);
+              "cannot write the %s in %s: %s; nothing of this write was acknowledged; %s and "
+              "start again",
+              what, path, shortage_cause(shortage), shortage_advice(shortage));
     panic(lmdb_err(code) == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_IO,
           "cannot write the %s in %s: %s; nothing of this write was acknowledged", what, path,
           mdb_strerror(code));

@@ -36,6 +36,7 @@ struct rewrite {
     struct job_link link; /* in the writer's queue */
     bool pending;
     enum err err;
+    enum shortage shortage;
     log_rewritten_fn *done;
     void *arg;
 };
@@ -208,7 +209,8 @@ static enum err replace_file(struct log_lmdb *log)
 {
     char message[STORAGE_MESSAGE_MAX];
     MDB_dbi entries, meta;
-    enum err err = log_rewrite(log->env, log->path, commit_stats_get(&log->stats.used_bytes));
+    enum err err = log_rewrite(log->env, log->path, commit_stats_get(&log->stats.used_bytes),
+                               &log->rewrite.shortage);
     if (err != OK)
         return err;
     if (lmdb_env_open(log->path, lmdb_map_bytes(log->env), false, &log->env, message) != OK)
@@ -293,7 +295,7 @@ static void deliver(void *arg, struct job_link *link)
         writer_submit(log->writer, &log->retire);
     } else {
         log->rewrite.pending = false;
-        log->rewrite.done(log->rewrite.arg, log->rewrite.err);
+        log->rewrite.done(log->rewrite.arg, log->rewrite.err, log->rewrite.shortage);
     }
 }
 

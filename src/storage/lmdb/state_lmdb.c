@@ -48,7 +48,8 @@ struct state_lmdb {
     struct state_env *env;      /* the loop's, like all below */
     struct install install;
     bool installing;
-    struct job_link retire; /* the job that closes the replaced environment */
+    uint64_t disk_after_retiring; /* free bytes, while the replaced file is being closed; else 0 */
+    struct job_link retire;       /* the job that closes the replaced environment */
     struct state_env *retired;
 
     MDB_txn *txn; /* while `reading` */
@@ -186,7 +187,7 @@ static void on_idle(void *arg)
 static void state_allocate(struct state_store *store, uint64_t bytes)
 {
     struct state_lmdb *state = self(store);
-    if (state->installing)
+    if (state->installing || state->disk_after_retiring > 0)
         return;
     allocation_request(&state->committer.allocation, bytes);
     writer_request_idle(state->writer);
@@ -214,6 +215,7 @@ static void finish_install(struct state_lmdb *state)
 {
     ASSERT(!state->reading);
     state->retired = state->env;
+    state->disk_after_retiring = allocation_disk_without(state->retired->env);
     state->env = state->writing;
     state->pinned = (struct pinned_pages){ 0 };
     state->installing = false;
@@ -232,7 +234,9 @@ static void deliver(void *arg, struct job_link *link)
     struct done_call *call = arg;
     if (link == &call->state->install.link)
         finish_install(call->state);
-    else if (link != &call->state->retire)
+    else if (link == &call->state->retire)
+        call->state->disk_after_retiring = 0;
+    else
         call->done(call->arg, (struct state_job *)link);
 }
 
@@ -501,6 +505,7 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
     out->used_bytes = commit_stats_get(&state->stats.used_bytes);
     out->revisions_bytes = atomic_load(&state->revisions_bytes);
     allocation_measure(&state->committer.allocation, state->env->env, &out->space);
+    out->space.disk_bytes = MAX(out->space.disk_bytes, state->disk_after_retiring);
     pinned_pages_measure(&state->pinned, state->env->env, out->used_bytes, &out->space);
     out->space.blocked = state->committer.blocked;
 }

@@ -16,6 +16,7 @@
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <sys/param.h>
@@ -52,6 +53,7 @@ enum err incoming_abort(struct incoming *in)
 
 static enum err discard(struct incoming *in, enum err err, const char *why)
 {
+    in->shortage = lmdb_shortage(in->directory->path);
     log_warn("an incoming snapshot was dropped", "path=%s index=%" PRIu64 " why=\"it %s\" err=%s",
              in->directory->path, in->progress.info.index, why, err_name(err));
     enum err removed = incoming_abort(in);
@@ -113,7 +115,8 @@ static enum err check_space(const struct incoming *in, const struct snapshot_inf
         stat(file, &state) != 0 ||
         needed > allocation_for_snapshot(path, map, (uint64_t)state.st_blocks * S_BLKSIZE) ||
         unlink(file) != 0)
-        return ERR_NO_SPACE;
+        return lmdb_err(needed > allocation_for_snapshot(path, map, INT64_MAX) ? MDB_MAP_FULL
+                                                                               : ENOSPC);
     if (files_join(file, path, DISCARDED_FILE) == 0) /* without it, the start reports damage */
         mknod(file, S_IFREG | files_mode(0600), 0);
     panic(EXIT_STATUS_CORRUPT,
@@ -145,8 +148,10 @@ enum err incoming_begin(struct incoming *in, struct snapshot_job *job)
     incoming_close(in);
     if (!resume(in, job)) {
         err = is_cancelled() ? ERR_SHUTTING_DOWN : incoming_abort(in);
-        if (err != OK || (err = check_space(in, &job->info, job->may_discard_state)) != OK)
+        if (err != OK || (err = check_space(in, &job->info, job->may_discard_state)) != OK) {
+            in->shortage = lmdb_shortage(in->directory->path);
             return err;
+        }
         err = start(in, job);
     }
     if (err == OK) {

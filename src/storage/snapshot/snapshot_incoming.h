@@ -10,6 +10,7 @@
 struct incoming {
     const struct data_directory *directory; /* borrowed */
     uint64_t map_bytes;                     /* of the state that it may become; 0: the default */
+    enum shortage shortage;                 /* the cause of the last ERR_NO_SPACE */
     struct bulk_load load;                  /* closed: no transfer */
     struct stream_reader reader;
     struct verifier verifier;

@@ -126,6 +126,10 @@ static void work_jobs(void *arg, struct job_list *jobs, struct job_list *done)
     atomic_fetch_sub(&store->waiting, 1);
     enum err err = work(store, task);
     task->job->err = err != OK && is_cancelled() ? ERR_SHUTTING_DOWN : err;
+    if (err == ERR_NO_SPACE)
+        task->job->shortage = task->job->type == SNAPSHOT_SPOOL
+                                  ? lmdb_shortage(store->incoming.directory->path)
+                                  : store->incoming.shortage;
     state_env_unref(task->state);
     task->state = NULL;
     STAILQ_INSERT_TAIL(done, link, next);

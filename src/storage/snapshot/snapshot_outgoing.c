@@ -176,10 +176,10 @@ enum err outgoing_spool(struct outgoing *out, const char *path)
     char file[ENV_PATH_MAX];
     struct slice part = { 0 };
     if (out->size * SPOOL_SPACE_PART + DISK_RESERVE_BYTES > files_disk_at(path).free_bytes)
-        return ERR_NO_SPACE;
+        return lmdb_err(ENOSPC);
     int code = files_join(file, path, SPOOL_FILE), flags = O_RDWR | O_CREAT | O_CLOEXEC;
     if (code != 0 || (out->fd = open(file, flags | O_NOFOLLOW, files_mode(0600))) < 0)
-        return ERR_IO;
+        return lmdb_err(code != 0 ? code : errno);
     files_remove(&code, path, SPOOL_FILE);
     enum err err = lmdb_err(code);
     for (uint64_t at = 0; err == OK && at < out->size; at += part.size)

@@ -94,7 +94,7 @@ static enum err check_incoming(const char *path, raft_index install, const char 
         return OK;
     if (err == ERR_IO || err == ERR_NO_SPACE)
         return storage_fail(message, err, "cannot read %.300s/" INCOMING_DIRECTORY ": %s", path,
-                            err_text(err));
+                            err == ERR_IO ? err_text(err) : shortage_cause(lmdb_shortage(path)));
     return storage_fail(message, ERR_CORRUPT,
                         "the log in %.200s continues after a snapshot at entry %" PRIu64 ", "
                         "which is not in %.60s (%s); " DAMAGE_ADVICE,

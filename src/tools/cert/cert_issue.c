@@ -7,6 +7,7 @@
 
 #include <holdfast/clock.h>
 #include <holdfast/secret_file.h>
+#include <holdfast/shortage.h>
 
 #include <errno.h>
 #include <openssl/err.h>
@@ -208,7 +209,8 @@ int cert_init(const struct cert_options *options, const char *dir)
 {
     char crt[CERT_PATH_MAX], key[CERT_PATH_MAX], why[WHY_MAX], where[CERT_PATH_MAX + 16] = "";
     if (mkdir(dir, 0700) != 0 && errno != EEXIST)
-        return usage_error("cannot create the directory %s: %s", dir, strerror(errno));
+        return usage_error("cannot create the directory %s: %s", dir,
+                           shortage_strerror(errno, dir));
     cert_path(crt, dir, "ca", "crt");
     cert_path(key, dir, "ca", "key");
     if (!options->renew && (access(crt, F_OK) == 0 || access(key, F_OK) == 0))

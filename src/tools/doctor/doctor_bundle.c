@@ -3,6 +3,7 @@
 #include "doctor.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/shortage.h>
 
 #include <cjson/cJSON.h>
 #include <errno.h>
@@ -11,7 +12,8 @@
 
 static bool print_error(const struct bundle *bundle)
 {
-    fprintf(stderr, "holdfast: cannot write the bundle %s: %s\n", bundle->path, strerror(errno));
+    fprintf(stderr, "holdfast: cannot write the bundle %s: %s\n", bundle->path,
+            shortage_strerror(errno, bundle->path));
     return false;
 }
 

@@ -3,6 +3,7 @@
 
 #include <holdfast/server.h>
 
+#include <errno.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
@@ -63,6 +64,10 @@ static void check_disk(struct directory_check *check)
     text_size(found->disk_bytes, all);
     if (found->disk_bytes == 0)
         passed(check->report, "disk", "the file system has no size: only the maps limit the files");
+    else if (shortage_of(ENOSPC, check->path) == SHORTAGE_INODES)
+        problem(check->report, "disk", shortage_advice(SHORTAGE_INODES),
+                "%s: the node cannot receive a snapshot or defragment",
+                shortage_cause(SHORTAGE_INODES));
     else if (found->disk_free_bytes < critical)
         problem(check->report, "disk", "free some disk space",
                 "%s of %s are free: writes are refused once the files must grow", available, all);

@@ -75,6 +75,10 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
                 what = known[i].what;
                 todo = known[i].todo;
             }
+        if (strcmp(alarm, "no_space") == 0 && node->space.cause[0] != '\0') {
+            what = node->space.cause;
+            todo = node->space.advice;
+        }
         char measurement[400];
         format_measurement(node, alarm, measurement, sizeof measurement);
         problem(report, node_label(node), todo, "alarm %s: %s%s", alarm, what, measurement);

@@ -25,6 +25,8 @@ static void report_figures(struct report *report, const struct observed_node *no
              history, reusable, left, quota);
     if (strcmp(low, "quota") == 0)
         warning(report, label, QUOTA_ADVICE, "the data is near the quota: %s", figures);
+    else if (low[0] != '\0' && space->cause[0] != '\0')
+        warning(report, label, space->advice, "%s: %s", space->cause, figures);
     else if (low[0] != '\0')
         warning(report, label, DISK_ADVICE, "space is running low: %s", figures);
     else

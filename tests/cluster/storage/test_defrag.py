@@ -8,10 +8,10 @@ import json
 import os
 import pathlib
 import random
-import subprocess
 import time
 import unittest
 
+from support import volume
 from support.cluster import PATIENCE, STABLE_LEADER, Cluster, ask, env_int, main, wait_for
 from support.commands import backup, run
 from support.load import Load
@@ -173,12 +173,7 @@ class Defrag(unittest.TestCase):
     def small_disk(self, mb, *flags):
         with contextlib.ExitStack() as stack:
             cluster = stack.push(Cluster(1, *flags))
-            node = cluster.nodes[0]
-            os.makedirs(node.data)
-            if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={mb}m,mode=700", "none", node.data],
-                              stderr=subprocess.DEVNULL, check=False).returncode != 0:
-                self.skipTest("a small disk cannot be mounted: needs root")
-            stack.callback(subprocess.run, ["umount", "-l", node.data], check=True)
+            stack.enter_context(volume.small_disk(cluster.nodes[0].data, f"{mb}m"))
             yield cluster.start().wait_ready()
 
     def test_a_full_disk_allows_a_backup_and_refuses_a_defragmentation(self):

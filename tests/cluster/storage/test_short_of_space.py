@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from support.cluster import PATIENT, PROGRAM, Cluster, main, wait_for
 from support.members import Joiner, lead
 from support.overload import fill
+from support.volume import small_disk
 
 MIB = 1 << 20
 VALUE = b"v" * 500_000
@@ -30,17 +31,6 @@ def is_settled(node):
 
 class SpaceTest(unittest.TestCase):
     @contextlib.contextmanager
-    def small_disk(self, path, size):
-        os.makedirs(path)
-        if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size},mode=700", "none", path],
-                          stderr=subprocess.DEVNULL, check=False).returncode != 0:
-            self.skipTest("a small disk cannot be mounted: needs root")
-        try:
-            yield
-        finally:
-            subprocess.run(["umount", "-l", path], check=True)
-
-    @contextlib.contextmanager
     def cluster(self, n, *flags, small=0, disk="48m"):
         """The last `small` nodes have a small disk, or the smallest map if `disk` is None.  The first node leads."""
         with contextlib.ExitStack() as stack:
@@ -48,7 +38,7 @@ class SpaceTest(unittest.TestCase):
             stack.push(cluster)
             for i, node in enumerate(cluster.nodes):
                 if i >= n - small and disk is not None:
-                    stack.enter_context(self.small_disk(node.data, disk))
+                    stack.enter_context(small_disk(node.data, disk))
                 node.start(*(["--state-map-size=64MiB"] if i >= n - small and disk is None else []))
             cluster.wait_ready()
             lead(cluster, cluster.nodes[0])
@@ -108,7 +98,7 @@ class NewNodes(SpaceTest):
             for i in range(values):
                 self.put(leader, f"big/{i}")
             wait_for("the log is dropped", lambda: leader.status()["log_first_index"] > values - 4)
-            with self.small_disk(new.data, "44m"):
+            with small_disk(new.data, "44m"):
                 cluster.nodes.append(new)
                 new.start()
                 wait_for("it says so", lambda: "no_space" in (new.status() or {}).get("alarms", []), 40)
@@ -132,7 +122,7 @@ class NewNodes(SpaceTest):
             backup = os.path.join(cluster.directory, "backup")
             subprocess.run([PROGRAM, "backup", backup, f"--endpoints={cluster.nodes[0].url}"], check=True)
             for size, status in ("36m", 2), ("44m", 0):
-                with self.small_disk(backup + size, size):
+                with small_disk(backup + size, size):
                     ran = subprocess.run([PROGRAM, "restore", backup, f"--data-dir={backup}{size}"],
                                          capture_output=True, text=True, check=False)
                     self.assertEqual((ran.returncode, "with its reserves" in ran.stderr), (status, status != 0), ran)

@@ -1,11 +1,25 @@
-"""An ext4 file system in a file, which a test can freeze as backups of virtual machines do.  Needs root."""
+"""A small disk in memory, and an ext4 file system in a file, which a test can freeze as backups of virtual machines do.
+Needs root."""
 import contextlib
 import os
 import shutil
 import subprocess
+import unittest
 
 # The shell thaws the file system even if the test is killed: a process that waits for it cannot be killed.
 FREEZE = 'fsfreeze --freeze "$0" || exit; echo frozen; timeout "$1" cat; fsfreeze --unfreeze "$0"'
+
+
+@contextlib.contextmanager
+def small_disk(path, size):
+    os.makedirs(path)
+    if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size},mode=700", "none", path],
+                      stderr=subprocess.DEVNULL, check=False).returncode != 0:
+        raise unittest.SkipTest("a small disk cannot be mounted: needs root")
+    try:
+        yield path
+    finally:
+        subprocess.run(["umount", "-l", path], check=True)
 
 
 class Volume:

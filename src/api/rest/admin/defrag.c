@@ -9,10 +9,13 @@ static void reply(struct call *call)
     const struct op *op = &call->op;
     struct json out;
     if (op->err == ERR_NO_SPACE) {
-        call_reject(call, op->err,
-                    "free space on that disk, or delete keys and compact; or replace this member "
-                    "with a new one",
-                    "%s", op->why);
+        call_reject(
+            call, op->err,
+            op->defrag.shortage != SHORTAGE_BLOCKS
+                ? shortage_advice(op->defrag.shortage)
+                : "free space on that disk, or delete keys and compact; or replace this member "
+                  "with a new one",
+            "%s", op->why);
     } else if (!call_op_failed(call)) {
         json_init_object(&out);
         json_text(&out, "name", call->worker->api->identity.name);
