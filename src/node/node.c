@@ -163,6 +163,8 @@ static void dispatch(struct node *node, struct op *op)
         status_complete(node, op);
         break;
     case OP_STATUS:
+        if (op->cluster != NULL) /* /status and /metrics, but not the probes */
+            space_refresh(node);
         status_complete(node, op);
         break;
     case OP_INFO:

@@ -194,6 +194,13 @@ const struct space_sample *space_sample_now(struct node *node)
     return sample;
 }
 
+/* After a refusal, only the next allocation can show that the free blocks are usable. */
+void space_refresh(struct node *node)
+{
+    if (node->space->sample.state.space.disk_bytes > 0)
+        space_sample_now(node);
+}
+
 const struct space_sample *space_last_sample(const struct node *node)
 {
     return &node->space->sample;

@@ -26,6 +26,8 @@ uint64_t space_deadline(const struct node *node);
 void space_on_storage(struct node *node); /* after the stores' completions */
 void space_on_applied(struct node *node, const struct command_result *result);
 
+/* For an operator who asks: some file systems free a removed file only a moment later. */
+void space_refresh(struct node *node);
 const struct space_sample *space_last_sample(const struct node *node);
 const struct space_sample *space_sample_now(struct node *node);
 

@@ -64,6 +64,9 @@ class Advice(unittest.TestCase):
         wait_for("it installs a snapshot", lambda: node.status() and
                  node.request("GET", "/stats").json()["snapshots"]["installed"], 60, 0.002)
         check("after a snapshot", node.status()["space"])
+        os.remove(node.data + "/filler")
+        disk = os.statvfs(node.data)
+        self.assertGreater(node.status()["space"]["free_bytes"], disk.f_bavail * disk.f_frsize - 24 * MIB)
 
     def test_a_defragmentation_names_the_inodes_whichever_file_lacks_one(self):
         node = self.start(1)
