@@ -169,9 +169,17 @@ class Processes(unittest.TestCase):
 
 class Crash(unittest.TestCase):
     def test_a_node_that_never_flushed_its_state_names_the_one_that_it_waits_for(self):
-        with Cluster(2, "--flush-interval=1m", witness=True) as cluster, cluster.client() as db:
-            a, b = wait_redundant(cluster)
+        cluster = Cluster(2, witness=True)
+        self.addCleanup(cluster.close)
+        a, b = cluster.data_nodes()
+        wait_for("it has created its files", b.start().status)
+        b.stop()
+        state, empty = b.data + "/state/data.mdb", cluster.directory + "/empty"
+        shutil.copy(state, empty)
+        with cluster.start().client() as db:
+            wait_redundant(cluster)
             b.kill()
+            shutil.copy(empty, state)
             db.put("key", "new")
             a.kill()
             b.start()
