@@ -28,6 +28,16 @@ void text_size(uint64_t bytes, char out[TEXT_SIZE_MAX]);
 enum { TEXT_DURATION_MAX = 32 };
 void text_duration(uint64_t us, char out[TEXT_DURATION_MAX]);
 
+/* A duration as Go writes it, without a sign, and with days: "150ms", "1.5s", "1m30s", "7d", "0".
+ * Rounded up to milliseconds.  False: it is something else, or more than INT64_MAX ms. */
+bool text_read_duration(struct slice text, uint64_t *ms);
+
+/* "1 key", "2 keys", "0 old entries", "3 addresses".  COUNTED's text lives to the end of the
+ * enclosing block. */
+enum { TEXT_COUNTED_MAX = 64 };
+const char *text_counted(uint64_t n, const char *noun, char out[TEXT_COUNTED_MAX]);
+#define COUNTED(n, noun) text_counted(n, noun, (char[TEXT_COUNTED_MAX]){ 0 })
+
 /* Decimal digits, at the end of `out` and followed by a NUL. */
 enum { TEXT_NUMBER_MAX = 21 };
 static inline struct slice text_number(uint64_t number, char out[TEXT_NUMBER_MAX])

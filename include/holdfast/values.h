@@ -16,7 +16,7 @@ enum { WHY_MAX = 768 };
 /* Writes the message to `why` and returns false. */
 bool reject(char *why, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* "150ms", "1s", "2m", "1h"; a number without a unit is refused, except 0. */
+/* See text_read_duration. */
 bool value_duration(const char *text, uint64_t min_ms, uint64_t max_ms, uint64_t *ms, char *why);
 
 /* "150-300ms", "150ms-300ms", "1s-1500ms"; the first not above the second. */

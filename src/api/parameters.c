@@ -8,35 +8,6 @@
 #include <stddef.h>
 #include <stdio.h>
 
-bool parameters_parse_duration(struct slice text, uint64_t *ms)
-{
-    static const struct {
-        const char *name;
-        uint64_t ms;
-    } units[] = { { "ms", 1 },
-                  { "s", 1000 },
-                  { "m", 60 * 1000 },
-                  { "h", 3600 * 1000 },
-                  { "d", 24 * 3600 * 1000 } };
-    const unsigned char *bytes = text.data;
-    size_t digits = 0;
-    uint64_t number;
-
-    while (digits < text.size && bytes[digits] >= '0' && bytes[digits] <= '9')
-        digits++;
-    if (!slice_number(slice_of(bytes, digits), &number))
-        return false;
-    for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
-        if (slice_equal(slice_of(bytes + digits, text.size - digits), slice_text(units[i].name))) {
-            if (number > UINT64_MAX / 2 / units[i].ms)
-                return false;
-            *ms = number * units[i].ms;
-            return true;
-        }
-    }
-    return false;
-}
-
 /* One parameter that is being read. */
 struct reading {
     const char *name;
@@ -88,7 +59,7 @@ static bool read_cursor(const struct reading *r)
 static bool read_timeout(const struct reading *r)
 {
     uint64_t ms;
-    if (!parameters_parse_duration(r->value, &ms) || ms == 0)
+    if (!text_read_duration(r->value, &ms) || ms == 0)
         return fail_invalid(r, "a duration such as 500ms or 30s");
     /* Not an error, because a client cannot know each node's maximum. */
     uint32_t max_ms = r->defaults->timeout_max_ms;
@@ -98,7 +69,7 @@ static bool read_timeout(const struct reading *r)
 
 static bool read_duration(const struct reading *r)
 {
-    return parameters_parse_duration(r->value, r->to) ||
+    return text_read_duration(r->value, r->to) ||
            fail_invalid(r, "a duration such as 500ms or 30s");
 }
 
@@ -106,8 +77,7 @@ static bool read_duration(const struct reading *r)
 static bool read_wait(const struct reading *r)
 {
     uint64_t ms;
-    if (!parameters_parse_duration(r->value, &ms) || ms < WATCH_HEARTBEAT_MIN_MS ||
-        ms > WATCH_WAIT_MAX_MS)
+    if (!text_read_duration(r->value, &ms) || ms < WATCH_HEARTBEAT_MIN_MS || ms > WATCH_WAIT_MAX_MS)
         return fail_invalid(r, "a duration from 100ms to 10m, such as 30s");
     *(uint32_t *)r->to = (uint32_t)ms;
     return true;
@@ -116,7 +86,7 @@ static bool read_wait(const struct reading *r)
 static bool read_ttl(const struct reading *r)
 {
     uint64_t *ms = r->to;
-    return (parameters_parse_duration(r->value, ms) && *ms >= LEASE_TTL_MIN_MS &&
+    return (text_read_duration(r->value, ms) && *ms >= LEASE_TTL_MIN_MS &&
             *ms <= LEASE_TTL_MAX_MS) ||
            fail_invalid(r, "a duration from 1s to 9000000000s, such as 30s");
 }

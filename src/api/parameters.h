@@ -98,9 +98,6 @@ bool parameters_condition(const struct http_request *request, const struct param
 /* A checksum of the values of the parameters in `bits`, independent of their order. */
 uint64_t parameters_checksum(const struct http_request *request, uint32_t bits);
 
-/* "500ms", "30s", "5m", "1h". */
-bool parameters_parse_duration(struct slice text, uint64_t *ms);
-
 /* The name of one parameter bit; NULL if unknown. */
 const char *parameters_name(uint32_t bit);
 

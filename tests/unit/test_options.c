@@ -124,7 +124,7 @@ START_TEST(errors_for_invalid_values_name_the_valid_ones)
     ck_refused("--election-timeout: \"150\" is not a range", "--election-timeout=150", NULL);
     ck_refused("not a range", "--election-timeout=150-300", NULL);
     ck_refused("ends before it begins", "--election-timeout=300-150ms", NULL);
-    ck_refused("write a whole number and a unit", "--heartbeat-interval=50", NULL);
+    ck_refused("write numbers with units", "--heartbeat-interval=50", NULL);
     ck_refused("at most half the timeout", "--heartbeat-interval=100ms", NULL);
     ck_refused("out of range", "--max-entries-per-message=0", NULL);
     ck_refused("from 1 to 1024", "--max-entries-per-message=many", NULL);
@@ -199,6 +199,13 @@ START_TEST(durations_and_sizes_are_parsed)
     ck_assert_uint_eq(options.flush_ms, 60000);
     ck_assert_uint_eq(options.log_map_bytes, 1ULL << 30);
     ck_assert(options.redirect);
+    ck_assert_msg(load("--election-timeout=0.5-1.5s", "--history-age=1h30m", NULL), "%s", why);
+    ck_assert_uint_eq(options.election.min_ms, 500);
+    ck_assert_uint_eq(options.election.max_ms, 1500);
+    ck_assert_uint_eq(options.history_age_ms, 90 * 60 * 1000);
+    ck_refused("not a range", "--election-timeout=1-1s500ms", NULL);
+    ck_refused("not a range", "--election-timeout=-300ms", NULL);
+    ck_refused("not a range", "--election-timeout=300ms", NULL);
     ck_refused("not a size", "--log-map-size=99999999999999999999", NULL);
     ck_refused("out of range", "--log-map-size=1MiB", NULL);
     ck_refused("not a size", "--log-map-size=99999999TiB", NULL);

@@ -3,6 +3,7 @@
 #include "src/api/rest/cursor.h"
 #include "src/api/parameters.h"
 
+#include <holdfast/text.h>
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -109,27 +110,35 @@ START_TEST(durations_have_a_unit)
         uint64_t ms;
     } right[] = {
         { "500ms", 500 }, { "30s", 30000 }, { "2m", 120000 }, { "1h", 3600000 }, { "0ms", 0 },
-        { "30d", 2592000000 }
+        { "30d", 2592000000 }, { "0", 0 }, { "1m30s", 90000 }, { "1.5s", 1500 }, { ".5h", 1800000 },
+        { "2.s", 2000 }, { "1s1s", 2000 }, { "1h0m0.001s", 3600001 }, { "1.1s", 1100 },
+        /* The sum is rounded up, however small the rest is. */
+        { "1ns", 1 }, { "1000us", 1 }, { "1001\xc2\xb5s", 2 }, { "500\xce\xbcs0.5ms", 1 },
+        { "4.999873s", 5000 }, { "1.00000000000000000000000001d", 86400001 },
+        { "0.99999999999999999999999999d", 86400000 }, { "1.50000000000000000000000000s", 1500 },
+        { "9223372036854775807ms", INT64_MAX }, { "9223372036854775.807s", INT64_MAX },
+        { "18446744073709551615ns", 18446744073710 }, { "18446744073709551615us", 18446744073709552 },
     };
     static const char *const wrong[] = { "",
                                          "ms",
                                          "s",
                                          "30",
                                          "-1s",
-                                         "1.5s",
+                                         ".s", "1..5s", "1.5.5s", "1m30", "1m-1s", "1e3s", "+1s", "00",
+                                         "9223372036854775807ms1ns", "9223372036854775.8071s",
+                                         "106751991168d", "1ms18446744073709551615ms",
                                          "1 s",
                                          "s1",
                                          "1S",
                                          "1sec",
-                                         "1s1s",
                                          "18446744073709551615s",
                                          "99999999999999999999ms" };
     uint64_t ms;
     for (size_t i = 0; i < sizeof right / sizeof right[0]; i++)
-        ck_assert_msg(parameters_parse_duration(slice_text(right[i].text), &ms) && ms == right[i].ms,
+        ck_assert_msg(text_read_duration(slice_text(right[i].text), &ms) && ms == right[i].ms,
                       "%s", right[i].text);
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++)
-        ck_assert_msg(!parameters_parse_duration(slice_text(wrong[i]), &ms), "%s", wrong[i]);
+        ck_assert_msg(!text_read_duration(slice_text(wrong[i]), &ms), "%s", wrong[i]);
 }
 END_TEST
 

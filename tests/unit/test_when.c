@@ -19,6 +19,7 @@ START_TEST(each_form_is_read)
     expect_when("9223372036854775807", WHEN_REVISION, INT64_MAX);
     expect_when("0s", WHEN_AGE, 0);
     expect_when("15m", WHEN_AGE, 15 * 60 * 1000);
+    expect_when("1h0.5m", WHEN_AGE, 3630 * 1000);
     expect_when("7d", WHEN_AGE, 7 * 24 * 3600 * 1000);
     expect_when("2026-12-25T09:30:00Z", WHEN_TIME, christmas);
     expect_when("2026-12-25 09:30:00.25z", WHEN_TIME, christmas + 250);
@@ -48,7 +49,7 @@ END_TEST
 START_TEST(anything_else_is_refused_with_examples)
 {
     static const char *const texts[] = {
-        "", "0", "00", "-1", "9223372036854775808", "18446744073709551616", "1.5h", "15 m", "m",
+        "", "0", "00", "-1", "9223372036854775808", "18446744073709551616", "1h30", "15 m", "m",
         "99999999999999999d", "yesterday", "now ", "2026-12-25", "2026-12-25T09:30:00",
         "2026-12-25T09:30Z", "2026-02-29T00:00:00Z", "2100-02-29T00:00:00Z", "2026-13-01T00:00:00Z",
         "2026-12-25T24:00:00Z", "2026-12-25T09:30:00.Z", "2026-12-25T09:30:00Zz",

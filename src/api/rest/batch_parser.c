@@ -138,7 +138,7 @@ static bool read_expiry(struct reading *r, struct kv_op *op)
     if (!ttl->present)
         return true;
     op->lease = random_id();
-    return (parameters_parse_duration(ttl->text, &op->ttl_ms) && op->ttl_ms >= LEASE_TTL_MIN_MS &&
+    return (text_read_duration(ttl->text, &op->ttl_ms) && op->ttl_ms >= LEASE_TTL_MIN_MS &&
             op->ttl_ms <= LEASE_TTL_MAX_MS) ||
            problem_invalid(r->problem, "%smember \"ttl\" must be a duration from 1s to 9000000000s",
                            r->where);

@@ -27,13 +27,6 @@ struct unit {
     uint64_t factor;
 };
 
-static const struct unit duration_units[] = { { "ms", 1 },
-                                              { "s", 1000 },
-                                              { "m", 60 * 1000 },
-                                              { "h", 60 * 60 * 1000 },
-                                              { "d", 24 * 60 * 60 * 1000 },
-                                              { NULL, 0 } };
-
 /* Powers of 1024, however they are written. */
 static const struct unit size_units[] = { { "", 1 },
                                           { "B", 1 },
@@ -67,18 +60,13 @@ static bool take_number(const char **text, uint64_t *number)
     return errno == 0;
 }
 
-/* Multiplies *number by the unit's factor. False: no such unit, or too large a product. */
-static bool apply_unit(uint64_t *number, const char *name, size_t size, const struct unit *units)
+/* 0: there is no such unit. */
+static uint64_t size_factor(const char *name)
 {
-    for (; units->name != NULL; units++) {
-        if (strlen(units->name) != size || strncasecmp(units->name, name, size) != 0)
-            continue;
-        if (*number > UINT64_MAX / units->factor)
-            return false;
-        *number *= units->factor;
-        return true;
-    }
-    return false;
+    const struct unit *unit = size_units;
+    while (unit->name != NULL && strcasecmp(unit->name, name) != 0)
+        unit++;
+    return unit->factor;
 }
 
 static void print_duration(uint64_t ms, char out[32])
@@ -102,32 +90,26 @@ static bool duration_within(const char *text, uint64_t ms, uint64_t min_ms, uint
 
 bool value_duration(const char *text, uint64_t min_ms, uint64_t max_ms, uint64_t *ms, char *why)
 {
-    const char *at = text;
-    if (!take_number(&at, ms) ||
-        !((*ms == 0 && *at == '\0') || apply_unit(ms, at, strlen(at), duration_units))) {
+    if (!text_read_duration(slice_text(text), ms))
         return reject(why,
-                      "\"%.100s\" is not a duration: write a whole number and a unit, such as "
-                      "150ms, 5s or 2m",
+                      "\"%.100s\" is not a duration: write numbers with units, such as 150ms, "
+                      "1.5s or 1m30s",
                       text);
-    }
     return duration_within(text, *ms, min_ms, max_ms, why);
 }
 
 bool value_duration_range(const char *text, uint64_t min_ms, uint64_t max_ms, uint64_t *low_ms,
                           uint64_t *high_ms, char *why)
 {
-    const char *at = text, *unit;
-    bool ok = take_number(&at, low_ms);
-    unit = at;
-    size_t unit_size = strcspn(at, "-");
-    at += unit_size;
-    ok = ok && *at++ == '-' && take_number(&at, high_ms);
-    if (ok && unit_size == 0) { /* "150-300ms": one unit for both */
-        unit = at;
-        unit_size = strlen(at);
-    }
-    if (!ok || !apply_unit(low_ms, unit, unit_size, duration_units) ||
-        !apply_unit(high_ms, at, strlen(at), duration_units)) {
+    static const char number[] = "0123456789.";
+    char low[128];
+    size_t size = strcspn(text, "-");
+    const char *high = text + size + (text[size] == '-'), *unit = high + strspn(high, number);
+    if (strspn(text, number) < size || strpbrk(unit, number) != NULL)
+        unit = ""; /* only "150-300ms" has one unit for both */
+    if (snprintf(low, sizeof low, "%.*s%s", (int)size, text, unit) >= (int)sizeof low ||
+        !text_read_duration(slice_text(low), low_ms) ||
+        !text_read_duration(slice_text(high), high_ms)) {
         return reject(why,
                       "\"%.100s\" is not a range of durations: write minimum and maximum, "
                       "such as 150-300ms",
@@ -172,9 +154,8 @@ bool value_size(const char *text, uint64_t min, uint64_t max, uint64_t *bytes, c
 {
     const char *at = text;
     bool has_number = take_number(&at, bytes);
-    uint64_t millionths = take_millionths(&at), unit = 1;
-    if (!has_number || !apply_unit(&unit, at, strlen(at), size_units) ||
-        *bytes > UINT64_MAX / unit || (millionths > 0 && unit == 1))
+    uint64_t millionths = take_millionths(&at), unit = size_factor(at);
+    if (!has_number || unit == 0 || *bytes > UINT64_MAX / unit || (millionths > 0 && unit == 1))
         return reject(why,
                       "\"%.100s\" is not a size: write a whole number of bytes, or with a "
                       "unit such as 64MiB or 1.5GiB",

@@ -128,11 +128,11 @@ bool when_parse(struct slice text, struct when *out, char *why)
         out->kind = WHEN_TIME;
     } else if (strcmp(word, "now") != 0) {
         out->kind = WHEN_AGE;
-        ok = ok && value_duration(word, 0, UINT64_MAX, &out->value, why);
+        ok = ok && text_read_duration(text, &out->value);
     }
     return ok || reject(why,
                         "\"%s\" is not a point in the history: write a revision (4711), a time "
-                        "with its zone (2026-12-25T09:30:00Z), an age (15m, 2h) or now",
+                        "with its zone (2026-12-25T09:30:00Z), an age (15m, 1h30m) or now",
                         word);
 }
 

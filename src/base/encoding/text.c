@@ -72,6 +72,83 @@ void text_duration(uint64_t us, char out[TEXT_DURATION_MAX])
         snprintf(out, TEXT_DURATION_MAX, "%.3g%s", span, units[unit]);
 }
 
+enum { NS_PER_MS = 1000 * 1000 };
+
+/* Takes a run of digits, or of everything but digits and points, off the front of *text. */
+static struct slice take_run(struct slice *text, bool digits)
+{
+    const char *p = text->data;
+    size_t n = 0;
+    while (n < text->size && p[n] != '.' && (p[n] >= '0' && p[n] <= '9') == digits)
+        n++;
+    *text = slice_of(p + n, text->size - n);
+    return slice_of(p, n);
+}
+
+/* 0: there is no such unit. */
+static uint64_t unit_ns(struct slice name)
+{
+    static const struct {
+        const char *name;
+        uint64_t ns;
+    } units[] = { { "ms", NS_PER_MS },
+                  { "s", 1000ULL * NS_PER_MS },
+                  { "m", 60 * 1000ULL * NS_PER_MS },
+                  { "h", 3600 * 1000ULL * NS_PER_MS },
+                  { "d", 24 * 3600 * 1000ULL * NS_PER_MS },
+                  { "us", 1000 },
+                  { "µs", 1000 }, /* the micro sign */
+                  { "μs", 1000 }, /* the Greek letter */
+                  { "ns", 1 } };
+    for (size_t i = 0; i < sizeof units / sizeof units[0]; i++)
+        if (slice_equal(name, slice_text(units[i].name)))
+            return units[i].ns;
+    return 0;
+}
+
+/* Takes a term such as "1.5s" off the front of *text, and adds it to *ms and *ns, the remainder. */
+static bool take_term(struct slice *text, uint64_t *ms, uint64_t *ns)
+{
+    struct slice whole = take_run(text, true), fraction = slice_of("", 0);
+    if (text->size > 0 && *(const char *)text->data == '.') {
+        *text = slice_of((const char *)text->data + 1, text->size - 1);
+        fraction = take_run(text, true);
+    }
+    uint64_t unit = unit_ns(take_run(text, false)), number = 0, part = 0, whole_ms;
+    if (unit == 0 || (whole.size > 0 ? !slice_number(whole, &number) : fraction.size == 0))
+        return false;
+    for (size_t i = fraction.size; i-- > 0;) /* from the right, so any number of digits is exact */
+        part = (part + unit * (uint64_t)(((const char *)fraction.data)[i] - '0') + 9) / 10;
+    /* number * unit may not fit in 64 bits. */
+    part += *ns + number % NS_PER_MS * (unit % NS_PER_MS);
+    *ns = part % NS_PER_MS;
+    part = part / NS_PER_MS + number / NS_PER_MS * (unit % NS_PER_MS);
+    return !__builtin_mul_overflow(number, unit / NS_PER_MS, &whole_ms) &&
+           !__builtin_add_overflow(*ms, whole_ms, ms) && !__builtin_add_overflow(*ms, part, ms);
+}
+
+bool text_read_duration(struct slice text, uint64_t *ms)
+{
+    uint64_t ns = 0;
+    *ms = 0;
+    if (text.size == 0 || slice_equal(text, slice_text("0")))
+        return text.size > 0;
+    while (text.size > 0)
+        if (!take_term(&text, ms, &ns) || *ms > (uint64_t)INT64_MAX - (ns > 0))
+            return false;
+    *ms += ns > 0;
+    return true;
+}
+
+const char *text_counted(uint64_t n, const char *noun, char out[TEXT_COUNTED_MAX])
+{
+    int size = (int)strlen(noun);
+    bool ies = n != 1 && noun[size - 1] == 'y' && strchr("aeou", noun[size - 2]) == NULL;
+    const char *ending = n == 1 ? "" : ies ? "ies" : noun[size - 1] == 's' ? "es" : "s";
+    snprintf(out, TEXT_COUNTED_MAX, "%" PRIu64 " %.*s%s", n, size - ies, noun, ending);
+    return out;
+}
+
 bool text_read_number(struct slice text, uint64_t *out)
 {
     bool leading_zero = text.size > 1 && *(const char *)text.data == '0';

@@ -109,8 +109,8 @@ BODY_SIZE = choice([MAX["REQUEST_BODY_MAX"]], [MAX["REQUEST_BODY_MAX"] + 1], [0]
 HEADER = choice(others=["", "x" * 8000])
 VERSION = choice(refused=["", -1, 0, 2**53], others=[2**53 - 1]) # must match the cluster
 REVISION = choice([2**64 - 2], ["", 2**64], [0, 1, 2**64 - 1], query={"timeout": "10ms"})
-WHEN = choice(["now", "1", str(2**63 - 1), "0s", f"{2**64 - 1}ms", "9999-12-31T23:59:59." + "9" * 43 + "Z"],
-              ["", "0", str(2**63), f"{2**64}ms", "9999-12-31T23:59:59." + "9" * 44 + "Z", "\0"])
+WHEN = choice(["now", "1", str(2**63 - 1), "0s", f"{2**63 - 1}ms", "9999-12-31T23:59:59." + "9" * 43 + "Z"],
+              ["", "0", str(2**63), f"{2**63}ms", "9999-12-31T23:59:59." + "9" * 44 + "Z", "\0"])
 OPERATIONS = count(MAX["BATCH_OPS_MAX"])
 IDEMPOTENCY_KEY = "k" * MAX["IDEMPOTENCY_KEY_MAX"]
 

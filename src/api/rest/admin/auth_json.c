@@ -198,8 +198,7 @@ bool token_read(struct slice body, struct cJSON **tree, struct auth_token *out, 
                            "member \"%s\" is missing", values[NAME].present ? "roles" : "name");
     out->name = values[NAME].text;
     out->certificate = values[CERTIFICATE].count != 0;
-    if (values[TTL].present &&
-        (!parameters_parse_duration(values[TTL].text, ttl_ms) || *ttl_ms == 0))
+    if (values[TTL].present && (!text_read_duration(values[TTL].text, ttl_ms) || *ttl_ms == 0))
         return problem_set(problem, ERR_BAD_REQUEST, "omit it for a token that never expires",
                            "member \"ttl\" must be a duration such as \"30m\" or \"720h\"");
     return read_roles(values[ROLES].first, out, problem);
