@@ -216,7 +216,9 @@ struct holdfast_kv {
     uint64_t revision;           /* of the last change */
     uint64_t create_revision;
     uint64_t version; /* changes since it was created, from 1 */
-    /* holdfast_list only: */
+    bool expires;     /* it has a time to live or a lease */
+    uint64_t left_ms; /* holdfast_get, unless stale: the time until it expires; 0: not known */
+    /* holdfast_get and holdfast_list only: */
     uint64_t lease_ttl_ms; /* the time to live that it was given; 0: it does not expire */
     const char *lease;     /* NULL: none, or its time to live is its own */
 };

@@ -150,9 +150,10 @@ struct read_point {
 };
 
 struct get_op {
-    struct slice key;    /* request */
-    struct kv_item item; /* result; without the key */
-    struct blob *buffer; /* private */
+    struct slice key;       /* request */
+    struct kv_item item;    /* result; without the key */
+    struct key_lease lease; /* result: the item's */
+    struct blob *buffer;    /* private */
 };
 
 /* The page is full unless the range ends; the node takes as many loop iterations as that needs. */

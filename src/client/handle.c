@@ -98,13 +98,6 @@ enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_o
     return HOLDFAST_OK;
 }
 
-static void connection_free(struct connection *connection)
-{
-    if (connection != NULL)
-        curl_easy_cleanup(connection->curl);
-    free(connection);
-}
-
 void holdfast_close(struct holdfast *db)
 {
     if (db == NULL)
@@ -112,7 +105,7 @@ void holdfast_close(struct holdfast *db)
     while (db->idle != NULL) {
         struct connection *connection = db->idle;
         db->idle = connection->next;
-        connection_free(connection);
+        curl_handles_free(connection);
     }
     handle_free(db);
 }
@@ -155,16 +148,7 @@ struct connection *connection_take(struct holdfast *db)
         db->n_idle--;
     }
     pthread_mutex_unlock(&db->lock);
-    if (connection != NULL)
-        return connection;
-    connection = calloc(1, sizeof(*connection));
-    if (connection != NULL)
-        connection->curl = curl_easy_init();
-    if (connection != NULL && connection->curl == NULL) {
-        free(connection);
-        return NULL;
-    }
-    return connection;
+    return connection != NULL ? connection : curl_handles_new();
 }
 
 void connection_return(struct holdfast *db, struct connection *connection)
@@ -177,5 +161,5 @@ void connection_return(struct holdfast *db, struct connection *connection)
         connection = NULL;
     }
     pthread_mutex_unlock(&db->lock);
-    connection_free(connection);
+    curl_handles_free(connection);
 }

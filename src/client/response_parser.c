@@ -187,6 +187,8 @@ static bool read_kv(struct result *result, const cJSON *json, struct holdfast_kv
     read_number(json, "revision", &kv->revision);
     read_number(json, "create_revision", &kv->create_revision);
     read_number(json, "version", &kv->version);
+    kv->expires = member(json, "lease") != NULL;
+    read_number(json, "ttl_ms", &kv->left_ms);
     if (read_number(json, "lease_ttl_ms", &kv->lease_ttl_ms) && !read_bool(json, "own_lease"))
         kv->lease = read_text(result, json, "lease");
     return true;

@@ -187,6 +187,26 @@ START_TEST(a_failed_condition_reports_the_revision)
 }
 END_TEST
 
+START_TEST(reads_show_whether_a_key_expires)
+{
+    const struct holdfast_op ops[] = {
+        { .type = HOLDFAST_OP_SET, .key = holdfast_text("a"), .ttl_ms = 3600000 },
+        { .type = HOLDFAST_OP_SET, .key = holdfast_text("b") },
+        { .type = HOLDFAST_OP_GET, .key = holdfast_text("a") },
+        { .type = HOLDFAST_OP_GET, .key = holdfast_text("b") },
+    };
+    struct holdfast_result *r = holdfast_batch(db, ops, 4, NULL);
+    expect(r, HOLDFAST_OK);
+    ck_assert(r->ops[2].kv.expires && !r->ops[3].kv.expires);
+    holdfast_result_free(r);
+    r = holdfast_get(db, holdfast_text("a"), NULL);
+    expect(r, HOLDFAST_OK);
+    ck_assert(r->kvs->expires && r->kvs->left_ms > 0 && r->kvs->left_ms <= 3600000);
+    ck_assert_uint_eq(r->kvs->lease_ttl_ms, 3600000);
+    holdfast_result_free(r);
+}
+END_TEST
+
 START_TEST(batches_are_all_or_nothing)
 {
     put("b", "old");
@@ -414,6 +434,7 @@ int main(void)
     tcase_add_test(all, values_round_trip_byte_for_byte);
     tcase_add_test(all, binary_keys_stay_distinct);
     tcase_add_test(all, a_failed_condition_reports_the_revision);
+    tcase_add_test(all, reads_show_whether_a_key_expires);
     tcase_add_test(all, batches_are_all_or_nothing);
     tcase_add_test(all, transactions_compare_and_increment);
     tcase_add_test(all, lists_page_in_both_directions);

@@ -57,13 +57,18 @@ def read_key(json: Json) -> str:
 
 @dataclass(frozen=True)
 class Item:
-    """A key and its value. `ttl` is the time left in seconds, if the node reported it."""
+    """A key and its value. `ttl` and `lease` are None if, and only if, the key does not expire.
+
+    `ttl` is the time left from `get`, the whole time to live from `list` and a stale `get`, and
+    NaN in a transaction, whose results have only the lease.
+    """
     key: str
     value: bytes
     revision: int
     create_revision: int
     version: int
     ttl: float | None = None
+    lease: str | None = None
 
     @property
     def text(self) -> str:
@@ -88,6 +93,7 @@ class Event:
     create_revision: int
     version: int
     previous: bytes | None
+    lease: str | None = None  # of a key that expires
 
     @property
     def text(self) -> str:
@@ -102,6 +108,7 @@ class PastChange:
     value: bytes
     revision: int
     time: datetime | None  # None if it predates an import from etcd
+    lease: str | None = None  # of a key that expires
 
     @property
     def text(self) -> str:
@@ -137,6 +144,7 @@ class Result:
     version: int
     deleted: int
     items: Listing
+    lease: str | None = None  # get: of a key that expires
 
 
 @dataclass(frozen=True)
@@ -151,20 +159,21 @@ class TxnResult:
 
 
 def read_item(json: Json) -> Item:
+    ttl_ms = json.get("ttl_ms", json.get("lease_ttl_ms", math.nan))
     return Item(read_key(json), _bytes(json, "value") or b"", json["revision"], json["create_revision"],
-                json["version"], json["ttl_ms"] / 1000 if "ttl_ms" in json else None)
+                json["version"], ttl_ms / 1000 if "lease" in json else None, json.get("lease"))
 
 
 def read_event(json: Json, revision: int) -> Event:
     return Event(json["type"], read_key(json), _bytes(json, "value") or b"",
                  json.get("revision", revision), json.get("create_revision", 0),
-                 json.get("version", 0), _bytes(json, "previous"))
+                 json.get("version", 0), _bytes(json, "previous"), json.get("lease"))
 
 
 def read_past_change(json: Json) -> PastChange:
     time = datetime.fromisoformat(json["time"].replace("Z", "+00:00")) if "time" in json else None
     return PastChange(json["type"], read_key(json), _bytes(json, "value") or b"", json["revision"],
-                      time)
+                      time, json.get("lease"))
 
 
 def read_reverted(json: Json) -> Reverted:
@@ -175,7 +184,7 @@ def read_reverted(json: Json) -> Reverted:
 def _read_result(json: Json, revision: int) -> Result:
     items = Listing(map(read_item, json.get("kvs", ())), revision, json.get("more", False))
     return Result(json["type"], read_key(json), _bytes(json, "value"), json.get("revision", 0),
-                  json.get("version", 0), json.get("deleted", 0), items)
+                  json.get("version", 0), json.get("deleted", 0), items, json.get("lease"))
 
 
 def read_txn(json: Json) -> TxnResult:

@@ -38,6 +38,8 @@ static void write_found(struct json *out, const struct kv_result *result)
     json_u64(out, "revision", item.revision);
     json_u64(out, "create_revision", item.create_revision);
     json_u64(out, "version", item.version);
+    if (item.lease != 0)
+        json_id(out, "lease", item.lease);
 }
 
 static void write_result(struct json *out, const struct kv_op *op, const struct kv_result *result,

@@ -11,7 +11,8 @@ static bool etag_matches(const struct call *call)
            (strcmp(known, "*") == 0 || strstr(known, call_etag(call, etag)) != NULL);
 }
 
-static void write_fields(struct json *out, const struct kv_item *item, bool with_value)
+static void write_fields(struct json *out, const struct kv_item *item, bool with_value,
+                         const struct key_lease *lease)
 {
     json_bytes(out, "key", item->key);
     if (with_value)
@@ -23,22 +24,23 @@ static void write_fields(struct json *out, const struct kv_item *item, bool with
     json_u64(out, "version", item->version);
     if (item->lease != 0)
         json_id(out, "lease", item->lease);
+    if (item->lease != 0 && lease != NULL) {
+        json_u64(out, "lease_ttl_ms", lease->ttl_ms);
+        json_bool(out, "own_lease", lease->single);
+    }
 }
 
 void kv_write_item(struct json *out, const struct kv_item *item, bool with_value,
                    const struct key_lease *lease)
 {
     json_open(out, NULL, '{');
-    write_fields(out, item, with_value);
-    if (lease != NULL) {
-        json_u64(out, "lease_ttl_ms", lease->ttl_ms);
-        json_bool(out, "own_lease", lease->single);
-    }
+    write_fields(out, item, with_value, lease);
     json_close(out, '}');
 }
 
 /* `ttl_ms`: the remaining time to live, or NULL. */
-static void reply_item(struct call *call, struct kv_item *item, const uint64_t *ttl_ms)
+static void reply_item(struct call *call, struct kv_item *item, const struct key_lease *lease,
+                       const uint64_t *ttl_ms)
 {
     struct json out;
 
@@ -54,7 +56,7 @@ static void reply_item(struct call *call, struct kv_item *item, const uint64_t *
         return;
     }
     json_init_object(&out);
-    write_fields(&out, item, true);
+    write_fields(&out, item, true, lease);
     if (ttl_ms != NULL)
         json_u64(&out, "ttl_ms", *ttl_ms);
     call_reply_object(call, 200, &out);
@@ -64,6 +66,7 @@ static void reply_item(struct call *call, struct kv_item *item, const uint64_t *
 
 struct saved {
     struct kv_item item;
+    struct key_lease lease;
     struct credential credential;
     const char *identity;
     unsigned char value[];
@@ -75,7 +78,7 @@ static void on_ttl_read(struct call *call)
     bool known = call->op.err == OK || call->op.err == ERR_NO_LEASE; /* it just expired */
     call->op.credential = saved->credential;
     call->op.identity = saved->identity;
-    reply_item(call, &saved->item, known ? &call->op.keepalive.remaining_ms : NULL);
+    reply_item(call, &saved->item, &saved->lease, known ? &call->op.keepalive.remaining_ms : NULL);
 }
 
 static void query_ttl(struct call *call)
@@ -83,7 +86,7 @@ static void query_ttl(struct call *call)
     struct op *op = &call->op;
     struct saved *saved;
     call->ctx = saved = memory_new(sizeof *saved + op->get.item.value.size);
-    *saved = (struct saved){ op->get.item, op->credential, op->identity };
+    *saved = (struct saved){ op->get.item, op->get.lease, op->credential, op->identity };
     saved->item.value = slice_of(saved->value, op->get.item.value.size);
     slice_copy(saved->value, op->get.item.value);
     op->credential =
@@ -100,5 +103,5 @@ void kv_reply_item(struct call *call)
     if (call->op.get.item.lease != 0 && !call->parameters.raw && !stale)
         query_ttl(call);
     else
-        reply_item(call, &call->op.get.item, NULL);
+        reply_item(call, &call->op.get.item, &call->op.get.lease, NULL);
 }

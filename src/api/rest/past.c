@@ -71,8 +71,6 @@ static void write_change(struct json *out, const struct kv_change *change, uint6
     json_u64(out, "revision", change->item.revision);
     reply_write_time(out, "time", time_ms);
     watch_write_change(out, change, with_value);
-    if (!change->deleted && change->item.lease != 0)
-        json_id(out, "lease", change->item.lease);
     json_close(out, '}');
 }
 

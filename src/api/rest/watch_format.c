@@ -60,6 +60,8 @@ void watch_write_change(struct json *out, const struct kv_change *change, bool w
             json_bytes(out, "value", change->item.value);
         json_u64(out, "create_revision", change->item.create_revision);
         json_u64(out, "version", change->item.version);
+        if (change->item.lease != 0)
+            json_id(out, "lease", change->item.lease);
     }
 }
 
@@ -152,13 +154,8 @@ struct blob *watch_format_initial(const struct watch_format *text, const struct 
     json_open(&out, "events", '[');
     while (kv_page_next(page, &at, &item)) {
         json_open(&out, NULL, '{');
-        json_text(&out, "type", "put");
-        json_bytes(&out, "key", item.key);
-        if (!text->keys_only)
-            json_bytes(&out, "value", item.value);
+        watch_write_change(&out, &(struct kv_change){ .item = item }, !text->keys_only);
         json_u64(&out, "revision", item.revision);
-        json_u64(&out, "create_revision", item.create_revision);
-        json_u64(&out, "version", item.version);
         json_close(&out, '}');
     }
     json_close(&out, ']');

@@ -48,6 +48,7 @@ static bool get(struct node *node, struct op *op, uint64_t *work, enum err *err)
     *err = statemachine_get(node->sm, op->read.view, get->key,
                             work != NULL ? SIZE_MAX : LARGE_VALUE, &get->item, &get->buffer);
     get->item.key = slice_of(NULL, 0);
+    get->lease = statemachine_key_lease(node->sm, *err == OK ? get->item.lease : 0);
     if (work != NULL)
         *work = 0;
     return *err != OK || get->buffer != NULL;

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import glob
+import math
 import os
 import re
 import shutil
@@ -52,6 +53,26 @@ class Requests(SharedCluster):
         self.assertRaisesRegex(holdfast.Error, "^not_an_integer", db.add, "t/a")
         self.assertEqual(db.delete_prefix("t/"), 2)
         self.assertEqual(db.get("t/a", revision=first).text, "x")
+
+    def test_every_read_shows_whether_a_key_expires(self):
+        db = self.db
+        first = db.batch([op.put("e/a", "", ttl=3600), op.put("e/b", "")]).revision
+        item = db.get("e/a")
+        self.assertTrue(item.lease and 0 < item.ttl <= 3600, item)
+        stale = [db.get(key, consistency="stale", min_revision=first) for key in ("e/a", "e/b")]
+        for items in db.list("e/"), db.list("e/", keys_only=True), stale:
+            self.assertEqual([(each.ttl, each.lease) for each in items], [(3600, item.lease), (None, None)])
+        *gets, listed = db.batch([op.get("e/a"), op.get("e/b"), op.list("e/")]).results
+        self.assertTrue(math.isnan(listed.items[0].ttl) and listed.items[1].ttl is None, listed)
+        with db.watch("e/", from_revision=first) as changes, db.watch("e/", initial=True) as initial:
+            for found in (gets, listed.items, changes.next(LONG).events, initial.next(LONG).events,
+                          db.history(prefix="e/")[::-1]):
+                self.assertEqual([each.lease for each in found], [item.lease, None])
+
+    def test_durations_are_written_as_in_go(self):
+        self.assertEqual(self.db.request("POST", "/leases", {"ttl": "1h1m1.5s"})["ttl_ms"], 3_661_500)
+        self.db.request("PUT", "/kv/go", {"value": ""}, ttl="1.5h", timeout="1m30s")
+        self.assertEqual(self.db.list("go", at="0m0.0s")[0].ttl, 5400)
 
     def test_reads_in_a_batch_or_transaction_need_no_log_entry(self):
         db, entries = self.db, lambda: self.cluster.wait_leader().status()["log_last_index"]
