@@ -7,7 +7,7 @@
 #define PROGRESS_BYTES ((const char *)0) /* as a unit */
 
 struct task_progress {
-    const char *unit;           /* such as "keys" */
+    const char *unit;           /* such as "key" */
     uint64_t done, total;       /* total 0: not known */
     uint64_t timed, elapsed_ms; /* the rate; a resumed task has timed less than it has done */
 };

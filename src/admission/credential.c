@@ -124,9 +124,8 @@ static bool read_secret(const char *text, size_t size, struct authorization *out
                           "the token in the Authorization header contains an invalid character");
     if (size < CREDENTIAL_SECRET_MIN || size > CREDENTIAL_SECRET_MAX)
         return reject(why,
-                      "the token in the Authorization header has %zu characters; a token must "
-                      "have %d to %d",
-                      size, CREDENTIAL_SECRET_MIN, CREDENTIAL_SECRET_MAX);
+                      "the token in the Authorization header has %s; a token must have %d to %d",
+                      COUNTED(size, "character"), CREDENTIAL_SECRET_MIN, CREDENTIAL_SECRET_MAX);
     memcpy(out->secret, text, size);
     out->secret[size] = '\0';
     out->size = size;

@@ -17,18 +17,19 @@ uint64_t progress_remaining_ms(const struct task_progress *progress)
     return ms < (double)UINT32_MAX ? (uint64_t)ms : UINT64_MAX;
 }
 
-static void amount_text(uint64_t amount, const char *unit, char out[TEXT_SIZE_MAX])
+static void amount_text(uint64_t amount, const char *unit, char out[TEXT_COUNTED_MAX])
 {
     if (unit == PROGRESS_BYTES)
         text_size(amount, out);
     else
-        snprintf(out, TEXT_SIZE_MAX, "%" PRIu64 " %s", amount, unit);
+        text_counted(amount, unit, out);
 }
 
 void progress_text(const char *what, const struct task_progress *progress,
                    char out[PROGRESS_TEXT_MAX])
 {
-    char done[TEXT_SIZE_MAX] = "preparing", total[TEXT_SIZE_MAX], left[TEXT_DURATION_MAX] = "";
+    char done[TEXT_COUNTED_MAX] = "preparing", total[TEXT_COUNTED_MAX];
+    char left[TEXT_DURATION_MAX] = "";
     uint64_t ms = progress_remaining_ms(progress);
     unsigned seconds = ms != UINT64_MAX ? (unsigned)howmany(ms, 1000) : 0;
     if (seconds >= 60)

@@ -228,9 +228,8 @@ static void report(const struct target *target, const struct client_flags *flags
     }
     char size[TEXT_SIZE_MAX];
     text_size(snapshot->size, size);
-    fprintf(out,
-            "%s: %s, %" PRIu64 " keys at revision %" PRIu64 ", digest %016" PRIx64 ", from %s\n",
-            target->file != NULL ? target->file : "written", size, snapshot->keys,
+    fprintf(out, "%s: %s, %s at revision %" PRIu64 ", digest %016" PRIx64 ", from %s\n",
+            target->file != NULL ? target->file : "written", size, COUNTED(snapshot->keys, "key"),
             snapshot->revision, snapshot->digest, target->node);
 }
 
@@ -315,7 +314,7 @@ static int back_up_to_folder(struct session *session, const struct client_flags 
         (code = backup_folder_prune(&folder, flags->backups_kept, &removed)) != 0)
         status = refuse_file("delete an old backup in", path, code);
     if (removed > 0 && !flags->json)
-        printf("deleted %u old backup%s\n", removed, removed > 1 ? "s" : "");
+        printf("deleted %s\n", COUNTED(removed, "old backup"));
     backup_folder_close(&folder);
     return status;
 }

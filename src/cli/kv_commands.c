@@ -2,6 +2,8 @@
  * each as it arrives. */
 #include "session.h"
 
+#include <holdfast/text.h>
+
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -72,7 +74,7 @@ static int preview_delete(struct session *session, const struct client_flags *fl
     if (flags->json)
         printf("{\"deleted\":%" PRIu64 ",\"revision\":%" PRIu64 "}\n", count, result->revision);
     else
-        printf("would delete %" PRIu64 " %s\n", count, count == 1 ? "key" : "keys");
+        printf("would delete %s\n", COUNTED(count, "key"));
     holdfast_result_free(result);
     return COMMAND_OK;
 }

@@ -6,6 +6,7 @@
 
 #include <cjson/cJSON.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 static void print_id(cJSON *json)
@@ -26,7 +27,7 @@ static void print_revoked(cJSON *json)
 {
     char deleted[TABLE_CELL_MAX];
     client_cell(json, "deleted", deleted);
-    printf("revoked, with %s %s\n", deleted, strcmp(deleted, "1") == 0 ? "key" : "keys");
+    printf("revoked, with %s\n", COUNTED(strtoull(deleted, NULL, 10), "key"));
 }
 
 static void print_leases(cJSON *json)

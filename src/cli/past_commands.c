@@ -117,9 +117,9 @@ int client_compact(struct session *session, const struct client_flags *flags, in
     if (preview->error != HOLDFAST_OK || preview->count == 0)
         return client_show(session, flags, preview, print_compacted);
     describe_oldest(preview, oldest);
-    snprintf(text, sizeof text, "%s %" PRIu64 " %s before revision %s; this cannot be undone",
-             client_is_confirmed(flags) ? "forgetting" : "would forget", preview->count,
-             preview->count == 1 ? "revision" : "revisions", oldest);
+    snprintf(text, sizeof text, "%s %s before revision %s; this cannot be undone",
+             client_is_confirmed(flags) ? "forgetting" : "would forget",
+             COUNTED(preview->count, "revision"), oldest);
     snprintf(to, sizeof to, "%" PRIu64, preview->oldest_revision); /* an age would have moved on */
     int status = client_confirm(session, flags, preview, text);
     holdfast_result_free(preview);

@@ -2,6 +2,8 @@
  * condition that the keys have not changed meanwhile. */
 #include "session.h"
 
+#include <holdfast/text.h>
+
 #include <inttypes.h>
 
 enum {
@@ -35,8 +37,7 @@ static void describe_preview(const struct client_flags *flags,
     if (reverted->time[0] != '\0')
         snprintf(time, sizeof time, " (%.40s)", reverted->time);
     if (reverted->skipped > 0)
-        snprintf(skipped, sizeof skipped, ", skip %" PRIu64 " leased key%s", reverted->skipped,
-                 reverted->skipped == 1 ? "" : "s");
+        snprintf(skipped, sizeof skipped, ", skip %s", COUNTED(reverted->skipped, "leased key"));
     snprintf(out, size, "%s to revision %" PRIu64 "%s: put %" PRIu64 ", delete %" PRIu64 "%s",
              client_is_confirmed(flags) ? "reverting" : "would revert", reverted->to, time,
              reverted->put, reverted->deleted, skipped);
@@ -51,8 +52,7 @@ static void print_reverted(const struct client_flags *flags, const struct holdfa
     else
         printf("put %" PRIu64 ", deleted %" PRIu64, reverted->put, reverted->deleted);
     if (reverted->skipped > 0)
-        printf(", skipped %" PRIu64 " leased key%s", reverted->skipped,
-               reverted->skipped == 1 ? "" : "s");
+        printf(", skipped %s", COUNTED(reverted->skipped, "leased key"));
     printf(", revision %" PRIu64 "\n", result->revision);
     if (reverted->skipped == 0)
         return;

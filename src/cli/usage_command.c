@@ -56,7 +56,7 @@ static void print_usage(const struct client_flags *flags, const struct holdfast_
     double keys = number_of(usage, "keys");
     char size[TEXT_SIZE_MAX];
     text_size((uint64_t)number_of(usage, "bytes"), size);
-    printf("%s in %.0f key%s%s\n", size, keys, (uint64_t)keys == 1 ? "" : "s",
+    printf("%s in %s%s\n", size, COUNTED((uint64_t)keys, "key"),
            restricted ? " that you may read" : "");
     print_ranking(usage, "by_bytes", "bytes", flags->percent);
     print_ranking(usage, "by_keys", "keys", flags->percent);

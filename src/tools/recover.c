@@ -42,8 +42,8 @@ static void describe(const char *path, const struct recovery *r)
                "    it is rebuilt from the log; an old one is kept as state.damaged-*\n",
                r->state_fault);
     else
-        printf("  its state: %" PRIu64 " keys at revision %" PRIu64 ", entry %" PRIu64 " applied\n",
-               r->keys, r->revision, r->applied);
+        printf("  its state: %s at revision %" PRIu64 ", entry %" PRIu64 " applied\n",
+               COUNTED(r->keys, "key"), r->revision, r->applied);
     if (r->diverged)
         puts("    it DIFFERS from the data of other members, and becomes authoritative");
     if (r->log_fault[0] != '\0')

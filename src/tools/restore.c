@@ -111,8 +111,8 @@ static void print_restored(const struct backup_file *backup, const struct restor
     const struct restore_point *point = &restore->point;
     char size[TEXT_SIZE_MAX];
     text_size(backup->info.size, size);
-    printf("restored %s into %s\n  %" PRIu64 " keys at revision %" PRIu64, backup->path, path,
-           restore->keys, point->revision);
+    printf("restored %s into %s\n  %s at revision %" PRIu64, backup->path, path,
+           COUNTED(restore->keys, "key"), point->revision);
     if (point->revision == point->latest.revision)
         printf(", %s, digest %016" PRIx64, size, backup->info.digest);
     printf("\n  new cluster %016" PRIx64 " of %u: %s\n", config->identity.cluster,

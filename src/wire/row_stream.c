@@ -6,6 +6,7 @@
  *     trailer   a block of table 255, with the body: rows (8), digest (8), zeros */
 #include <holdfast/panic.h>
 #include <holdfast/row_stream.h>
+#include <holdfast/text.h>
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -168,9 +169,8 @@ enum err row_encoder_end(struct row_encoder *encoder, uint64_t digest)
 static enum err refuse(struct row_decoder *decoder, const char *why)
 {
     const struct row_stream *stream = &decoder->stream;
-    snprintf(decoder->fault, sizeof decoder->fault,
-             "is damaged at byte %" PRIu64 ", after %" PRIu64 " rows: %s", stream->offset,
-             stream->rows, why);
+    snprintf(decoder->fault, sizeof decoder->fault, "is damaged at byte %" PRIu64 ", after %s: %s",
+             stream->offset, COUNTED(stream->rows, "row"), why);
     return ERR_CORRUPT;
 }
 

@@ -97,7 +97,7 @@ START_TEST(without_a_majority_there_is_no_leader)
     take_down(1);
     cluster.from_leader = false;
     strcpy(cluster.nodes[2].leader, "");
-    expect(4, 0, "problem  quorum: 1 of 3 voters are up, 2 are needed: the cluster is unavailable");
+    expect(4, 0, "problem  quorum: 1 of 3 voters is up, and a majority is 2: the cluster is unavailable");
     ck_assert_ptr_nonnull(strstr(text, "problem  leader: no leader"));
 }
 END_TEST
@@ -299,7 +299,7 @@ START_TEST(a_joint_configuration_needs_a_majority_of_the_new_voters)
 {
     strcpy(cluster.members[1].role, "leaving");
     take_down(2);
-    expect(2, 1, "problem  quorum: 1 of 2 voters are up, 2 are needed");
+    expect(2, 1, "problem  quorum: 1 of 2 voters is up, and a majority is 2");
 }
 END_TEST
 

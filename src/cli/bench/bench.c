@@ -164,8 +164,8 @@ static int run(struct bench *bench, struct session *session, const struct client
     if (measured && flags->json)
         bench_print_json(bench, &result);
     else if (measured)
-        printf(bench->plan.keep ? "the keys are kept\n" : "deleted %" PRIu64 " keys\n",
-               bench->deleted);
+        printf(bench->plan.keep ? "the keys are kept\n" : "deleted %s\n",
+               COUNTED(bench->deleted, "key"));
     for (size_t i = 0; i < result.n_failures; i++)
         holdfast_result_free(result.failures[i].first);
     return left != COMMAND_OK ? left : status;

@@ -8,6 +8,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/descriptors.h>
+#include <holdfast/text.h>
 
 #include <pthread.h>
 #include <signal.h>
@@ -272,8 +273,8 @@ static uint64_t start_clients(struct load *load, struct client *clients, struct 
         n += code == 0;
     }
     if (code != 0)
-        usage_error("no more than %llu threads can be started: %s; use fewer --clients",
-                    (unsigned long long)n, strerror(code));
+        usage_error("no more than %s can be started: %s; use fewer --clients", COUNTED(n, "thread"),
+                    strerror(code));
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return n;
 }
@@ -315,11 +316,10 @@ bool bench_run(struct bench *bench, struct session *session, bench_progress_fn *
 {
     uint64_t n = bench->plan.clients, needed = n * CLIENT_DESCRIPTORS + DESCRIPTORS_OWN;
     if (descriptors_limit() < needed) {
-        usage_error(
-            "%llu clients need %llu file descriptors, but this process is limited to %llu; use "
-            "fewer --clients, or raise ulimit -n",
-            (unsigned long long)n, (unsigned long long)needed,
-            (unsigned long long)descriptors_limit());
+        usage_error("%s would need %llu file descriptors, but this process is limited to %llu; use "
+                    "fewer --clients, or raise ulimit -n",
+                    COUNTED(n, "client"), (unsigned long long)needed,
+                    (unsigned long long)descriptors_limit());
         return false;
     }
     struct load load = { .bench = bench, .running = n, .end_us = UINT64_MAX };

@@ -75,17 +75,17 @@ static void print_summary(const struct bench *bench, const struct bench_result *
     double seconds = (double)result->elapsed_us / 1e6;
     char size[TEXT_SIZE_MAX], duration[TEXT_DURATION_MAX];
     text_size(plan->value_size, size);
-    printf("%s, %" PRIu64 " clients, %" PRIu64 " keys, values of %s, seed %" PRIu64 "\n",
-           kinds[plan->kind], plan->clients, plan->keys, size, plan->seed);
+    printf("%s, %s, %s, values of %s, seed %" PRIu64 "\n", kinds[plan->kind],
+           COUNTED(plan->clients, "client"), COUNTED(plan->keys, "key"), size, plan->seed);
     text_duration(bench->preload_us, duration);
     if (bench->keys_created > 0)
-        printf("created %" PRIu64 " keys in %s\n", bench->keys_created, duration);
+        printf("created %s in %s\n", COUNTED(bench->keys_created, "key"), duration);
     text_duration(result->elapsed_us, duration);
-    printf("\n%" PRIu64 " requests succeeded in %s%s, %.1f/s", succeeded, duration,
+    printf("\n%s succeeded in %s%s, %.1f/s", COUNTED(succeeded, "request"), duration,
            bench->interrupted ? ", until it was interrupted" : "", (double)succeeded / seconds);
     if (plan->kind == BENCH_BATCH)
         printf(", %.1f sets/s", (double)result->sets / seconds);
-    printf("\n%" PRIu64 " failed, %" PRIu64 " retries\n", result->failed, result->retries);
+    printf("\n%" PRIu64 " failed, %s\n", result->failed, COUNTED(result->retries, "retry"));
     for (size_t i = 0; i < result->n_failures; i++) {
         const struct holdfast_result *first = result->failures[i].first;
         printf("  %" PRIu64 " %s, %s; the first: %s\n", result->failures[i].requests,
@@ -93,7 +93,7 @@ static void print_summary(const struct bench *bench, const struct bench_result *
                first->message);
     }
     if (result->unsent > 0)
-        printf("%" PRIu64 " more were due at %" PRIu64 "/s, but no client was free to send them\n",
+        printf("%" PRIu64 " more came due at %" PRIu64 "/s, but no client was free to send them\n",
                result->unsent, plan->rate);
 }
 

@@ -2,6 +2,8 @@
 #include "demo.h"
 #include "../interrupt.h"
 
+#include <holdfast/text.h>
+
 #include "../commands.h"
 #include "playground.h"
 
@@ -156,7 +158,7 @@ static bool supervise(struct demo *demo, struct event_base *base, const sigset_t
 
 static bool start(struct demo *demo, const struct demo_flags *flags, int *leader)
 {
-    printf("Starting %u nodes; their data is in %s\n", demo->n_nodes, demo->dir);
+    printf("Starting %s; the data is in %s\n", COUNTED(demo->n_nodes, "node"), demo->dir);
     for (unsigned i = 0; i < demo->n_nodes; i++)
         if (!demo_start_node(demo, i))
             return false;

@@ -122,9 +122,9 @@ static bool load_saved_ports(struct demo *demo, FILE *file, const char *path)
     if (n == demo->n_nodes)
         return true;
     fprintf(stderr,
-            "holdfast: demo: %s belongs to a cluster of a different size (%u nodes, not %u): use "
+            "holdfast: demo: %s belongs to a cluster of a different size (%s, not %u): use "
             "its size or another directory\n",
-            path, n, demo->n_nodes);
+            path, COUNTED(n, "node"), demo->n_nodes);
     return false;
 }
 

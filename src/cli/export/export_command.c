@@ -17,7 +17,7 @@ static const char OVERTAKEN[] = "the export is incomplete: run it again; if this
 static bool end_page(const struct export_writer *writer)
 {
     if (!isatty(STDOUT_FILENO))
-        progress_line_show("exporting", writer->count, 0, "keys");
+        progress_line_show("exporting", writer->count, 0, "key");
     return !ferror(stdout);
 }
 

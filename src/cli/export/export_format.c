@@ -236,8 +236,8 @@ static bool read_end(struct export_reader *reader, cJSON *const *members)
     if (wanted == NULL || !read_number(members[COUNT], 0, 1ULL << 53, &count))
         return reject(reader->why, "must have both \"count\" and \"sha256\"" IF_EDITED);
     if (count != reader->count)
-        return reject(reader->why, "counts %" PRIu64 " keys, but the file has %" PRIu64 IF_EDITED,
-                      count, reader->count);
+        return reject(reader->why, "counts %s, but the file has %" PRIu64 IF_EDITED,
+                      COUNTED(count, "key"), reader->count);
     if (reader->sums != NULL)
         checksums_sha256(reader->sums, found);
     reader->has_end = reader->sums == NULL || strcmp(wanted, found) == 0;

@@ -276,7 +276,7 @@ static void *write_batches(void *arg)
     pthread_mutex_lock(&importer->mutex);
     while (importer->outcome.failure == NULL && fill(importer, batch)) {
         write_batch(importer, batch, 0, batch->n);
-        progress_line_show("importing", importer->outcome.keys, importer->count, "keys");
+        progress_line_show("importing", importer->outcome.keys, importer->count, "key");
     }
     pthread_mutex_unlock(&importer->mutex);
     free(batch->bytes);

@@ -6,6 +6,7 @@
 #include <holdfast/limits.h>
 #include <holdfast/progress.h>
 #include <holdfast/shortage.h>
+#include <holdfast/text.h>
 
 #include <errno.h>
 #include <fcntl.h>
@@ -84,7 +85,7 @@ static enum export_next read_all(struct export_reader *reader, struct verified *
             out->largest_key = blob_copy(item.key);
         }
         if (reader->count % KEYS_PER_PROGRESS == 0)
-            progress_line_show("verifying", reader->count, 0, "keys");
+            progress_line_show("verifying", reader->count, 0, "key");
     }
     progress_line_clear();
     out->plan.count = reader->count;
@@ -123,11 +124,10 @@ static void print_outcome(const struct client_flags *flags, const struct import_
     else if (outcome->keys == 0)
         puts("imported 0 keys");
     else
-        printf("imported %" PRIu64 " key%s, revision %" PRIu64 "\n", outcome->keys,
-               outcome->keys == 1 ? "" : "s", outcome->revision);
+        printf("imported %s, revision %" PRIu64 "\n", COUNTED(outcome->keys, "key"),
+               outcome->revision);
     if (!flags->json && outcome->skipped > 0)
-        printf("skipped %" PRIu64 " leased key%s\n", outcome->skipped,
-               outcome->skipped == 1 ? "" : "s");
+        printf("skipped %s\n", COUNTED(outcome->skipped, "leased key"));
 }
 
 static int write_all(struct session *session, const struct client_flags *flags,
@@ -155,8 +155,8 @@ static int write_all(struct session *session, const struct client_flags *flags,
     if (status == COMMAND_OK)
         print_outcome(flags, &outcome);
     else
-        usage_error("%" PRIu64 " of %" PRIu64 " keys were imported; it is safe to import again",
-                    outcome.keys, plan->count);
+        usage_error("imported %" PRIu64 " of %s; it is safe to import again", outcome.keys,
+                    COUNTED(plan->count, "key"));
     return status;
 }
 

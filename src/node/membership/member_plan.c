@@ -4,6 +4,8 @@
  * learner_promotion.c makes the automatic changes. */
 #include "membership.h"
 
+#include <holdfast/text.h>
+
 #include "../health/leadership.h"
 #include "../health/member_health.h"
 #include "../peers.h"
@@ -58,12 +60,12 @@ static enum err check_majority(const struct node *node, struct plan *plan,
     }
     if (counted > voters / 2)
         return OK;
-    return refuse(plan, ERR_QUORUM_AT_RISK,
-                  "of the %u voters %s only %u can store writes and %u are needed; the voter at "
-                  "%s is %s",
-                  voters, c == &plan->to ? "after the change" : "at present", counted,
-                  voters / 2 + 1, c->raft_addr[named],
-                  health_name(named_health > HEALTH_DEFRAGMENTING ? named_health : HEALTH_BEHIND));
+    return refuse(
+        plan, ERR_QUORUM_AT_RISK,
+        "of the %s %s only %u can store writes and a majority is %u; the voter at %s is %s",
+        COUNTED(voters, "voter"), c == &plan->to ? "after the change" : "at present", counted,
+        voters / 2 + 1, c->raft_addr[named],
+        health_name(named_health > HEALTH_DEFRAGMENTING ? named_health : HEALTH_BEHIND));
 }
 
 /* An answer to a heartbeat proves nothing about a disk, so the leader appends a no-op, which a

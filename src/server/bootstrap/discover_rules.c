@@ -173,22 +173,22 @@ static bool all_wait(const struct discovery *discovery, const struct round *roun
         const char *contact = round->seen.at[i];
         const struct whois_reply *reply = reply_at(round, contact);
         if (reply == NULL || reply->kind != WHOIS_WAITING)
-            return reject(why, "found %u addresses, as expected; %s does not answer yet",
-                          round->seen.n, contact);
+            return reject(why, "found %s, as expected; %s does not answer yet",
+                          COUNTED(round->seen.n, "address"), contact);
         if (has(out, reply->raft_addr))
             return reject(why,
                           "two of the addresses found belong to nodes with raft-addr %s; each "
                           "node needs its own, reachable by the others",
                           reply->raft_addr);
         if (!is_self(discovery, reply) && reply->expect != discovery->expect)
-            return reject(why, "%s expects %u nodes, this one %u: start all with the same --expect",
-                          reply->raft_addr, reply->expect, discovery->expect);
+            return reject(why, "%s expects %s, this one %u: start all with the same --expect",
+                          reply->raft_addr, COUNTED(reply->expect, "node"), discovery->expect);
         self = self || is_self(discovery, reply);
         memcpy(out->at[out->n++], reply->raft_addr, sizeof out->at[0]);
     }
     if (!self)
-        snprintf(why, WHY_MAX, "found %u addresses, but none belongs to this node (raft-addr %s)",
-                 round->seen.n, discovery->raft_addr);
+        snprintf(why, WHY_MAX, "found %s, but none belongs to this node (raft-addr %s)",
+                 COUNTED(round->seen.n, "address"), discovery->raft_addr);
     qsort(out->at, out->n, sizeof out->at[0], text_compare);
     return self;
 }
@@ -201,24 +201,24 @@ static void wanted_set(const struct discovery *discovery, const struct round *ro
     out->n = 0;
     if (expect == 0) {
         snprintf(why, WHY_MAX,
-                 "no cluster member is among the %u addresses found; to create a new cluster, "
+                 "no cluster member is among the %s found; to create a new cluster, "
                  "start its first nodes with --expect=N",
-                 round->seen.total);
+                 COUNTED(round->seen.total, "address"));
     } else if (round->seen.total > expect) {
         snprintf(why, WHY_MAX,
-                 "found %u addresses, more than the %u expected: cannot decide which of them "
+                 "found %s, more than the %u expected: cannot decide which of them "
                  "should form the cluster",
-                 round->seen.total, expect);
+                 COUNTED(round->seen.total, "address"), expect);
     } else if (round->seen.total < expect) {
         snprintf(why, WHY_MAX,
-                 "%u of %u expected addresses found; a cluster that has never run can begin with "
+                 "%u of %s found; a cluster that has never run can begin with "
                  "fewer: give each node their number as --expect",
-                 round->seen.total, expect);
+                 round->seen.total, COUNTED(expect, "expected address"));
     } else if (!all_wait(discovery, round, out, why)) {
         out->n = 0;
     } else if (!twice) {
-        snprintf(why, WHY_MAX, "found %u addresses, as expected; repeating the lookup to confirm",
-                 expect);
+        snprintf(why, WHY_MAX, "found %s, as expected; repeating the lookup to confirm",
+                 COUNTED(expect, "address"));
         out->n = 0;
     }
 }

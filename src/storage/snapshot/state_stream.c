@@ -2,6 +2,8 @@
 #include "state_stream.h"
 #include "verify_lmdb.h"
 
+#include <holdfast/text.h>
+
 #include <inttypes.h>
 
 _Static_assert((int)ROW_STREAM_TABLES == STATE_TABLES && (int)ROW_STREAM_KEY_MAX == STATE_KEY_MAX,
@@ -64,7 +66,7 @@ enum err state_stream_write(struct state_store *store, uint64_t space, struct ve
     if (err == OK && (err = state_stream_scan(store, NULL, write_row, &writer)) == OK)
         err = row_encoder_end(encoder, verifier->info.digest);
     if (err != OK)
-        FAULT(verifier, err, "cannot be read after %" PRIu64 " rows", encoder->stream.rows);
+        FAULT(verifier, err, "cannot be read after %s", COUNTED(encoder->stream.rows, "row"));
     describe(&verifier->info, &encoder->stream, space);
     row_stream_fini(&encoder->stream);
     return err;

@@ -102,12 +102,11 @@ enum err verifier_compare(struct verifier *verifier)
     verifier->digest =
         state_digest(verifier->sum, info->revision, verifier->compacted, verifier->keys);
     if (verifier->damaged_rows > 0)
-        return FAULT(verifier, ERR_CORRUPT, "has %" PRIu64 " damaged row%s", verifier->damaged_rows,
-                     verifier->damaged_rows > 1 ? "s" : "");
+        return FAULT(verifier, ERR_CORRUPT, "has %s",
+                     COUNTED(verifier->damaged_rows, "damaged row"));
     if (verifier->keys != keys)
-        return FAULT(verifier, ERR_CORRUPT,
-                     "holds %" PRIu64 " keys, but the recorded count is %" PRIu64, verifier->keys,
-                     keys);
+        return FAULT(verifier, ERR_CORRUPT, "holds %s, but the recorded count is %" PRIu64,
+                     COUNTED(verifier->keys, "key"), keys);
     if (verifier->has_digest && verifier->digest != digest)
         return FAULT(verifier, ERR_CORRUPT,
                      "has the digest %016" PRIx64 ", but %016" PRIx64 " was recorded: data has "
@@ -177,8 +176,8 @@ enum err verify_pages(struct verifier *verifier, int fd)
     enum err err = pages_check(fd, &visitor);
     bool is_linked = long_keys_check_finish(&scan.long_keys);
     if (err != OK)
-        return FAULT(verifier, err, "cannot be read after its first %" PRIu64 " keys: %s",
-                     verifier->keys,
+        return FAULT(verifier, err, "cannot be read after its first %s: %s",
+                     COUNTED(verifier->keys, "key"),
                      err == ERR_CORRUPT ? "a page is damaged or missing" : err_text(err));
     if (verifier->format[0] == '\0' && verifier->damaged_rows > 0 &&
         scan.n_tables == STATE_DATABASES)

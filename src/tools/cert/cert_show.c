@@ -64,9 +64,9 @@ static bool print_validity(const X509 *certificate)
     if (over)
         puts(": EXPIRED; holdfast cert issue --renew NAME replaces it");
     else if (days > 0)
-        printf(", %d day%s left\n", days, days == 1 ? "" : "s");
+        printf(", %s left\n", COUNTED((uint64_t)days, "day"));
     else
-        printf(", %d minutes left\n", seconds / 60);
+        printf(", %s left\n", COUNTED((uint64_t)seconds / 60, "minute"));
     return begun && !over;
 }
 

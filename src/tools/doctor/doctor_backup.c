@@ -2,6 +2,7 @@
 #include "doctor.h"
 
 #include <holdfast/backup_file.h>
+#include <holdfast/text.h>
 
 #include <inttypes.h>
 
@@ -19,8 +20,8 @@ static void describe(struct report *report, const struct backup_file *backup)
         warning(report, "backup", "keep that file next to the backup",
                 "%s is complete and its own checksums match, but there is no %s.sha256",
                 backup->path, backup->path);
-    passed(report, "keys", "%" PRIu64 " keys, %" PRIu64 " of them expiring; digest %016" PRIx64,
-           backup->info.keys, expiring, backup->info.digest);
+    passed(report, "keys", "%s, %" PRIu64 " of them expiring; digest %016" PRIx64,
+           COUNTED(backup->info.keys, "key"), expiring, backup->info.digest);
     passed(report, "history", "from revision %s to revision %s", oldest, latest);
 }
 

@@ -3,6 +3,7 @@
 #include "doctor.h"
 
 #include <holdfast/address.h>
+#include <holdfast/text.h>
 #include <holdfast/wire.h>
 
 #include <inttypes.h>
@@ -498,8 +499,8 @@ static void check_quorum(struct report *report, const struct observed_cluster *c
         problem(report, "quorum",
                 "start more of them; if their disks are lost for good, see A LOST MAJORITY in "
                 "holdfast(1)",
-                "%u of %u voters are up, %u are needed: the cluster is unavailable", reachable,
-                voters, majority);
+                "%u of %s %s up, and a majority is %u: the cluster is unavailable", reachable,
+                COUNTED(voters, "voter"), reachable == 1 ? "is" : "are", majority);
     else if (doctor_lacks_second_node(cluster))
         warning(report, "quorum", todo,
                 "one node and a witness: the data has one copy, and no member may fail");
@@ -530,19 +531,18 @@ static void check_lag(struct report *report, const struct observed_cluster *clus
         return;
     if (node != NULL && strstr(node->alarms, "disk_stalled") != NULL)
         return; /* the cause is reported */
-    const char *entries = member->lag == 1 ? "entry" : "entries";
+    const char *entries = COUNTED(member->lag, "entry");
     if (node != NULL && node->fetching)
         warning(report, name, "", "is fetching a snapshot from the leader");
     else if (member->stuck && node != NULL && node->receiving)
         warning(report, name, "if this persists, check the bandwidth between it and the leader",
-                "is %" PRIu64 " %s behind, and is receiving them slowly", member->lag, entries);
+                "is %s behind, and is receiving them slowly", entries);
     else if (member->stuck)
-        problem(report, name, "check its log and its disk",
-                "%s %" PRIu64 " %s behind, and is not catching up",
-                is_voter(member) ? "is" : "is a learner", member->lag, entries);
+        problem(report, name, "check its log and its disk", "%s %s behind, and is not catching up",
+                is_voter(member) ? "is" : "is a learner", entries);
     else if (member->health == HEALTH_BEHIND)
         warning(report, name, "if this persists, check its disk and the network",
-                "is %" PRIu64 " %s behind the leader", member->lag, entries);
+                "is %s behind the leader", entries);
 }
 
 static void check_digests(struct report *report, const struct observed_cluster *cluster)

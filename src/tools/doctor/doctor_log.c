@@ -2,6 +2,7 @@
 #include "doctor.h"
 
 #include <holdfast/progress.h>
+#include <holdfast/text.h>
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -57,7 +58,7 @@ static bool on_entry(void *arg, const struct readonly_entry *entry, raft_index e
     }
     check->first = check->first == 0 ? entry->index : check->first;
     check->last = entry->index;
-    progress_line_show("log", ++check->checked, check->all, "entries");
+    progress_line_show("log", ++check->checked, check->all, "entry");
     return true;
 }
 
@@ -75,8 +76,8 @@ static void conclude(struct log_check *check)
     struct directory_check *directory = check->directory;
     raft_index last = check->last > 0 ? check->last : directory->base;
     if (check->damaged > DAMAGE_SHOWN_MAX)
-        problem(directory->report, "log", "", "%" PRIu64 " more are damaged",
-                check->damaged - DAMAGE_SHOWN_MAX);
+        problem(directory->report, "log", "", "has %s",
+                COUNTED(check->damaged - DAMAGE_SHOWN_MAX, "more damaged entry"));
     if (directory->applied_known && directory->applied > last)
         problem(directory->report, "log", doctor_advice(directory),
                 "ends at entry %" PRIu64 ", but the state has reached %" PRIu64
@@ -87,9 +88,8 @@ static void conclude(struct log_check *check)
     if (check->checked == 0)
         passed(directory->report, "log", "holds no entries after %" PRIu64, directory->base);
     else
-        passed(directory->report, "log",
-               "%" PRIu64 " entries, %" PRIu64 " to %" PRIu64 ", all match their checksums",
-               check->checked, check->first, last);
+        passed(directory->report, "log", "%s, %" PRIu64 " to %" PRIu64 ", all checksums match",
+               COUNTED(check->checked, "entry"), check->first, last);
 }
 
 void doctor_check_log(struct directory_check *directory)

@@ -2,6 +2,8 @@
  * nodes' disks, clocks and versions compare. */
 #include "doctor.h"
 
+#include <holdfast/text.h>
+
 #include <inttypes.h>
 #include <string.h>
 
@@ -157,9 +159,9 @@ static void check_limits(struct report *report, const struct observed_node *node
     for (enum overload limit = 0; limit < OVERLOADS; limit++)
         if (node->turned_away[limit] > 0)
             warning(report, node_label(node), overload_report(limit).advice,
-                    "its limit on %s has turned clients away within the last ten minutes (%" PRIu64
-                    " times since its start)",
-                    overload_report(limit).what, node->turned_away[limit]);
+                    "its limit on %s has turned clients away within the last ten minutes (%s since "
+                    "its start)",
+                    overload_report(limit).what, COUNTED(node->turned_away[limit], "time"));
 }
 
 void doctor_check_nodes(struct report *report, const struct observed_cluster *cluster)

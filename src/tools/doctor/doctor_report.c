@@ -3,6 +3,7 @@
 #include "doctor.h"
 
 #include <holdfast/progress.h>
+#include <holdfast/text.h>
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -79,7 +80,7 @@ int report_end(struct report *report)
     if (!report->json && problems == 0 && warnings == 0)
         fputs("nothing is wrong\n", report->out);
     else if (!report->json)
-        fprintf(report->out, "%u problem%s, %u warning%s\n", problems, problems == 1 ? "" : "s",
-                warnings, warnings == 1 ? "" : "s");
+        fprintf(report->out, "%s, %s\n", COUNTED(problems, "problem"),
+                COUNTED(warnings, "warning"));
     return problems > 0 ? COMMAND_NOT_FOUND : COMMAND_OK;
 }

@@ -6,6 +6,7 @@
 
 #include <holdfast/node.h>
 #include <holdfast/progress.h>
+#include <holdfast/text.h>
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -49,7 +50,7 @@ static void on_row(void *arg, enum state_table table, struct slice key, const ch
     };
     struct state_check *check = arg;
     if (table == TABLE_KEYS)
-        progress_line_show("state", check->verifier.keys, check->expected_keys, "keys");
+        progress_line_show("state", check->verifier.keys, check->expected_keys, "key");
     if (damage != NULL && table == TABLE_REVISIONS)
         check->damaged_changes++;
     else if (damage != NULL && check->verifier.damaged_rows <= DAMAGE_SHOWN_MAX)
@@ -104,8 +105,8 @@ void doctor_check_state(struct directory_check *directory)
                 verifier->fault);
     else
         passed(check.report, "state",
-               "%" PRIu64 " keys at entry %" PRIu64 ", all match their checksums; %s %016" PRIx64,
-               verifier->keys, verifier->info.index,
+               "%s at entry %" PRIu64 ", all checksums match; %s %016" PRIx64,
+               COUNTED(verifier->keys, "key"), verifier->info.index,
                verifier->has_digest ? "the digest matches:" : "no digest is recorded; it would be",
                verifier->digest);
 }

@@ -50,7 +50,6 @@ int target_clear(struct target *target);
 
 /* ---- import_survey.c */
 
-const char *import_plural(uint64_t n);
 bool import_is_progress_due(void);
 void import_show_progress(const char *verb, const struct etcd_scan *scan);
 int import_fail_etcd(const struct etcd *etcd);

@@ -174,8 +174,8 @@ int import_copy_access(struct move *move)
     status = accounts_add(move->to, source);
     if (status != COMMAND_OK)
         return status;
-    printf("copied %zu user%s and %zu role%s\n", source->n_users, import_plural(source->n_users),
-           source->n_roles, import_plural(source->n_roles));
+    printf("copied %s and %s\n", COUNTED(source->n_users, "user"),
+           COUNTED(source->n_roles, "role"));
     list_existing_users(move, true, "users that existed already, and keep their credentials: ");
     list_existing_users(move, false, "other users that exist, and keep their roles: ");
     return COMMAND_OK;

@@ -5,6 +5,8 @@
  * looks modified to a client that remembers a revision, and none is ignored as old. */
 #include "import.h"
 
+#include <holdfast/text.h>
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -137,8 +139,7 @@ int import_back(struct move *move)
         fputs("holdfast: the copy is incomplete; delete etcd's keys and try again\n", stderr);
         return IMPORT_INCOMPLETE;
     }
-    printf("put %" PRIu64 " key%s of revision %" PRIu64 " into etcd\n", back.keys,
-           import_plural(back.keys), revision);
+    printf("put %s of revision %" PRIu64 " into etcd\n", COUNTED(back.keys, "key"), revision);
     puts("not copied: the history, the revisions and versions of the keys, passwords, the secrets "
          "and expiry of tokens, and the admin areas of roles");
     if (etcd_revision(cluster, &after) && after > revision)

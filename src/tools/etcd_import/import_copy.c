@@ -217,8 +217,8 @@ static int load_all(struct copy *copy)
     etcd_scan_clear(&scan);
     text_size(scan.bytes, size);
     if (status == COMMAND_OK)
-        printf("copied %" PRIu64 " key%s (%s) at revision %" PRIu64 "\n", scan.keys,
-               import_plural(scan.keys), size, copy->exact_at);
+        printf("copied %s (%s) at revision %" PRIu64 "\n", COUNTED(scan.keys, "key"), size,
+               copy->exact_at);
     return status;
 }
 
@@ -311,11 +311,10 @@ static int cut_over(struct copy *copy)
     if (status == COMMAND_OK)
         status = send_batch(copy, IMPORT_FINISH);
     if (status == COMMAND_OK)
-        printf("imported %" PRIu64 " key%s and %" PRIu64
-               " lease%s, equal to etcd at revision %" PRIu64
+        printf("imported %s and %s, equal to etcd at revision %" PRIu64
                "\nthe cluster serves clients, at revision %" PRIu64 "\n",
-               survey.scan.keys, import_plural(survey.scan.keys), leases, import_plural(leases),
-               compared, copy->position);
+               COUNTED(survey.scan.keys, "key"), COUNTED(leases, "lease"), compared,
+               copy->position);
     return status;
 }
 

@@ -234,10 +234,9 @@ static int summarize(const struct accounts *accounts, const struct survey *surve
 {
     char size[TEXT_SIZE_MAX];
     text_size(survey->scan.bytes, size);
-    printf("etcd has %" PRIu64 " key%s (%s), %zu lease%s, %zu user%s and %zu role%s to copy\n",
-           survey->scan.keys, import_plural(survey->scan.keys), size, survey->leases.n,
-           import_plural(survey->leases.n), accounts->n_users, import_plural(accounts->n_users),
-           accounts->n_roles, import_plural(accounts->n_roles));
+    printf("etcd has %s (%s), %s, %s and %s to copy\n", COUNTED(survey->scan.keys, "key"), size,
+           COUNTED(survey->leases.n, "lease"), COUNTED(accounts->n_users, "user"),
+           COUNTED(accounts->n_roles, "role"));
     bool fits = accounts_fit(accounts);
     fits &= import_is_within("etcd", slice_text(""), survey->leases.n, "leases", LEASES_MAX);
     if (!fits || survey->exceeds_limit)

@@ -9,11 +9,6 @@
 
 enum { PROGRESS_MS = 5000 };
 
-const char *import_plural(uint64_t n)
-{
-    return n == 1 ? "" : "s";
-}
-
 bool import_is_progress_due(void)
 {
     static uint64_t last_ms;
@@ -27,8 +22,8 @@ bool import_is_progress_due(void)
 void import_show_progress(const char *verb, const struct etcd_scan *scan)
 {
     if (import_is_progress_due())
-        fprintf(stderr, "%s %" PRIu64 " of %" PRIu64 " keys\n", verb, scan->keys,
-                scan->keys + scan->keys_left);
+        fprintf(stderr, "%s %" PRIu64 " of %s\n", verb, scan->keys,
+                COUNTED(scan->keys + scan->keys_left, "key"));
 }
 
 int import_fail_etcd(const struct etcd *etcd)

@@ -1,6 +1,8 @@
 /* inspect_log.c - `holdfast inspect log`: a line for each entry. */
 #include "inspect.h"
 
+#include <holdfast/text.h>
+
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -256,7 +258,7 @@ static void write_auth(FILE *out, const struct command *command)
         fprintf(out, "revision jumps, to at least %" PRIu64, command->revision);
         break;
     case COMMAND_IMPORT:
-        fprintf(out, "step of an import, %zu bytes", command->import.items.size);
+        fprintf(out, "step of an import, %s", COUNTED(command->import.items.size, "byte"));
         break;
     case COMMAND_COMPACT:
         fprintf(out, "compact at revision %" PRIu64, command->revision);

@@ -1,6 +1,8 @@
 /* inspect_meta.c - `holdfast inspect meta`: metadata of both environments. */
 #include "inspect.h"
 
+#include <holdfast/text.h>
+
 #include <inttypes.h>
 
 struct meta_print {
@@ -60,8 +62,8 @@ static enum err write_text(struct readonly *readonly, enum readonly_env which,
     fprintf(out, "%s: %s/%s\n", name_of(which), print->inspect->path, name_of(which));
     enum err err = readonly_rows(readonly, on_row, print);
     if (which == READONLY_STATE)
-        fprintf(out, "  %-22s %" PRIu64 " keys, %" PRIu64 " members\n", "(entries)", facts->keys,
-                stats->entries[TABLE_MEMBERS]);
+        fprintf(out, "  %-22s %s, %s\n", "(entries)", COUNTED(facts->keys, "key"),
+                COUNTED(stats->entries[TABLE_MEMBERS], "member"));
     else if (facts->count > 0)
         fprintf(out, "  %-22s %" PRIu64 " to %" PRIu64 " (%" PRIu64 ")\n", "(entries)",
                 facts->first, facts->last, facts->count);

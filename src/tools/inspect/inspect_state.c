@@ -2,6 +2,8 @@
  * has the tables whose rows wire.h can decode; the others are in inspect_keys.c. */
 #include "inspect.h"
 
+#include <holdfast/text.h>
+
 #include <inttypes.h>
 
 enum { KEY_SHOWN_MAX = 128 };
@@ -50,8 +52,8 @@ static void write_damaged(FILE *out, struct json *json, const struct readonly_it
         return;
     }
     text_quote(out, item->key, KEY_SHOWN_MAX);
-    fprintf(out, "  damaged: the %zu bytes stored for it do not match their checksum",
-            item->content.size);
+    fprintf(out, "  damaged: the checksum does not match the %s stored for it",
+            COUNTED(item->content.size, "byte"));
 }
 
 static bool decode(const struct readonly_item *item, struct command *command)

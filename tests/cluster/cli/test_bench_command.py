@@ -192,7 +192,7 @@ class Loads(SharedCluster, ResultChecks):
         self.assertTrue(ran.stdout.startswith('mixed, 8 clients, 500 keys, values of 256 B, seed 3\n'
                                               'created 500 keys in '), ran.stdout)
         self.assertRegex(ran.stdout, r"(?m)^1000 requests succeeded in [\d.]+m?s, [\d.]+/s$")
-        self.assertRegex(ran.stdout, r"(?m)^0 failed, \d+ retries$")
+        self.assertRegex(ran.stdout, r"(?m)^0 failed, (1 retry|\d+ retries)$")
         self.assertRegex(ran.stdout, r"(?m)^LATENCY +REQUESTS +MEAN +P50 +P90 +P99 +P99.9 +MAX$")
         for name in ("reads", "writes", "all"):
             self.assertRegex(ran.stdout, rf"(?m)^{name} +\d+( +[\d.]+(µs|ms|s)){{6}}$")

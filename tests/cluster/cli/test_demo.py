@@ -40,7 +40,7 @@ class DemoTest(unittest.TestCase):
                              timeout=120 * PATIENCE, check=False, env={**os.environ, **STABLE_LEADER})
         self.assertEqual(ran.returncode, 0, ran.stdout + ran.stderr)
         self.assertIn("nothing lost", ran.stdout)
-        directory = re.search(r"their data is in (\S+)", ran.stdout).group(1)
+        directory = re.search(r"the data is in (\S+)", ran.stdout).group(1)
         self.assertFalse(os.path.exists(directory), "a directory of its own is removed")
 
     def test_the_tour_works_with_a_witness(self):

@@ -262,7 +262,7 @@ class Online(unittest.TestCase):
             cluster.wait_leader().kill()
             found = self.ask(1)
             self.assertIn(("problem", "leader"), [f[:2] for f in found])
-            self.assertIn("1 of 3 voters are up, 2 are needed",
+            self.assertIn("1 of 3 voters is up, and a majority is 2",
                           "".join(f[2] for f in found if f[1] == "quorum"))
             for node in cluster.running():
                 node.kill()

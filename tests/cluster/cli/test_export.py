@@ -205,7 +205,7 @@ class Commands(SharedCluster):
 
     def test_progress_is_shown_only_on_a_terminal(self):
         file = self.write("one", lines_of({"key": "shown", "value": ""}))
-        for words, text in (["import", file], b"importing: 1 keys of 1"), (["export", "--prefix=shown"], b"exporting: 1 keys"):
+        for words, text in (["import", file], b"importing: 1 key of 1"), (["export", "--prefix=shown"], b"exporting: 1 key"):
             self.assertEqual(self.command(*words).stderr, "")
             ours, theirs = pty.openpty()
             subprocess.run([PROGRAM, *words, *endpoints(self.cluster)], stdout=subprocess.DEVNULL, stderr=theirs, check=True)

@@ -47,7 +47,7 @@ class Demo:
                 re.findall(r"(node\d)  (http://\S+)   process (\d+)", self.output)}
 
     def directory(self):
-        return re.search(r"their data is in (\S+)", self.output).group(1)
+        return re.search(r"the data is in (\S+)", self.output).group(1)
 
     def leader(self):
         return re.search(r"running; (\w+) leads", self.output).group(1)

@@ -1,5 +1,5 @@
 // One sentence: whether the cluster takes writes, and why.
-import { $, h, render } from "./ui/dom.js";
+import { $, counted, h, render } from "./ui/dom.js";
 import { demo, followersOf, isUp, leader, leads, majority, names, nodes, reachedBy } from "./nodes.js";
 
 const BLOCKING_ALARMS = {
@@ -23,7 +23,7 @@ function withoutLeader() {
   const connected = up.filter(node => !node.witness && reachedBy(node).length >= majority());
   const stranded = up.find(node => leads(node) && !connected.includes(node));
   if (up.length < majority())
-    return ["bad", `the quorum is lost, because ${up.length} of ${nodes.length} nodes ${up.length === 1 ? "is" : "are"} up and ${needed}.`];
+    return ["bad", `the quorum is lost, because ${up.length} of ${counted(nodes.length, "node")} ${up.length === 1 ? "is" : "are"} up and ${needed}.`];
   if (connected.length === 0)
     return ["bad", `the quorum is lost, because ${needed} connected nodes and too many links are cut.`];
   if (connected.every(node => node.status.refused_by_mark))
