@@ -15,7 +15,12 @@
  *
  * THREADS.  A handle may be used by any number of threads; calls run concurrently, each on
  * a connection of its own.  Call holdfast_close after all other calls have returned.  A result
- * belongs to the caller that got it.  After fork(2) the child opens a handle of its own.
+ * belongs to the caller that got it.
+ *
+ * FORK.  The child of fork(2) may use and close an inherited handle; it makes its own connections.
+ * Leases, locks, watches and calls in progress stay with the parent, and nothing that the child
+ * does affects them.  In the child a lease has no time left and `lost` is not called; closing it
+ * only frees it.  That, and a call whose callback has forked, returns HOLDFAST_FORKED.
  *
  * OWNERSHIP.  Arguments are borrowed for the call.  Every call returns a result, never NULL, even
  * when out of memory; the caller frees it with holdfast_result_free, which also frees everything it
@@ -100,6 +105,7 @@ enum holdfast_error {
     HOLDFAST_COMPACTED, /* 410: the changes of that revision are no longer retained */
     /* the caller */
     HOLDFAST_CANCELLED, /* by `holdfast_lease_options.cancelled` */
+    HOLDFAST_FORKED,    /* the lease, watch or call belongs to the parent of this process */
 };
 
 /* How a call ended.  For reads: applied when answered, else not applied. */

@@ -12,7 +12,9 @@
 
 struct sending {
     struct exchange *exchange;
+    const struct connection *connection;
     CURL *curl;
+    const struct cancel *cancel;
     const struct holdfast_sink *sink;
     size_t answer_max;
     unsigned times; /* requests that curl began to send */
@@ -34,10 +36,9 @@ static int on_lookup(void *resolver, void *reserved, void *arg)
     return 1; /* ends the transfer */
 }
 
-static int on_progress(void *request, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
+static bool is_inherited(const struct sending *sending)
 {
-    (void)a, (void)b, (void)c, (void)d;
-    return request_is_cancelled(request);
+    return fork_is_inherited(sending->connection->generation);
 }
 
 /* Only a 200 goes to the sink; errors are read as usual. */
@@ -54,12 +55,14 @@ static size_t write_to_sink(struct sending *sending, const char *data, size_t si
 {
     const struct holdfast_sink *sink = sending->sink;
     struct exchange *exchange = sending->exchange;
-    if (!exchange->sink_begun && !sink->begin(sink->arg, &exchange->snapshot))
-        exchange->sink_ended = true;
+    fork_allow();
+    bool more = (exchange->sink_begun || sink->begin(sink->arg, &exchange->snapshot)) &&
+                !is_inherited(sending) && sink->data(sink->arg, data, size) &&
+                !is_inherited(sending);
+    fork_block();
     exchange->sink_begun = true;
-    if (!exchange->sink_ended && !sink->data(sink->arg, data, size))
-        exchange->sink_ended = true;
-    return exchange->sink_ended ? 0 : size;
+    exchange->sink_ended = !more;
+    return more ? size : 0;
 }
 
 static size_t on_body(char *data, size_t size, size_t n, void *arg)
@@ -207,11 +210,6 @@ static bool set_options(CURL *curl, const struct request *request, const char *u
     curl_easy_setopt(curl, CURLOPT_HEADERDATA, sending);
     curl_easy_setopt(curl, CURLOPT_PREREQFUNCTION, on_send);
     curl_easy_setopt(curl, CURLOPT_PREREQDATA, sending);
-    if (request->cancel != NULL) {
-        curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, on_progress);
-        curl_easy_setopt(curl, CURLOPT_XFERINFODATA, request);
-        curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
-    }
     if (request->has_body) {
         curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)request->body.size);
         curl_easy_setopt(curl, CURLOPT_POSTFIELDS,
@@ -250,18 +248,23 @@ static void record_outcome(const struct holdfast *db, const char *node, CURLcode
     }
 }
 
+static CURLcode transfer(struct sending *sending)
+{
+    return fork_perform(sending->connection->multi, sending->curl, sending->cancel);
+}
+
 /* A name is looked up only for a new connection, and anew each time. */
 static CURLcode perform(const char *node, struct sending *sending)
 {
     struct exchange *out = sending->exchange;
     CURL *curl = sending->curl;
     if (!resolve_is_needed(node))
-        return curl_easy_perform(curl);
+        return transfer(sending);
     struct curl_slist *forget = resolve_forget(node), *addresses = NULL;
     curl_easy_setopt(curl, CURLOPT_RESOLVE, forget);
     curl_easy_setopt(curl, CURLOPT_RESOLVER_START_FUNCTION, on_lookup);
     curl_easy_setopt(curl, CURLOPT_RESOLVER_START_DATA, sending);
-    CURLcode code = forget != NULL ? curl_easy_perform(curl) : CURLE_OUT_OF_MEMORY;
+    CURLcode code = forget != NULL ? transfer(sending) : CURLE_OUT_OF_MEMORY;
     if (sending->needs_lookup && sending->times > 0) { /* curl wanted to send it again */
         snprintf(out->error, sizeof(out->error), "connection closed");
     } else if (sending->needs_lookup) {
@@ -271,7 +274,7 @@ static CURLcode perform(const char *node, struct sending *sending)
             out->lookup_ms = monotonic_ms() - began_ms;
             curl_easy_setopt(curl, CURLOPT_RESOLVE, addresses);
             curl_easy_setopt(curl, CURLOPT_RESOLVER_START_FUNCTION, NULL);
-            code = curl_easy_perform(curl);
+            code = transfer(sending);
         }
     }
     curl_slist_free_all(forget);
@@ -283,7 +286,9 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
                   const char *node, uint32_t timeout_ms, uint32_t connect_ms, struct exchange *out)
 {
     struct sending sending = { .exchange = out,
+                               .connection = connection,
                                .curl = connection->curl,
+                               .cancel = request->cancel,
                                .sink = request->sink,
                                .answer_max = db->answer_max };
     struct curl_slist *headers = make_headers(db, request);

@@ -4,13 +4,16 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/random.h>
 
 static pthread_once_t curl_once = PTHREAD_ONCE_INIT;
+static bool handles_forks;
 
 static void init_curl(void)
 {
+    handles_forks = handles_forks || fork_init(); /* a fork meanwhile makes the child start again */
+    fork_block();
     curl_global_init(CURL_GLOBAL_DEFAULT);
+    fork_allow();
 }
 
 static void handle_free(struct holdfast *db)
@@ -85,15 +88,13 @@ enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_o
     }
     buffer_text(&agent, "libholdfast/" PACKAGE_VERSION);
     db->user_agent = agent.data;
-    if (agent.failed)
-        return open_fail(db, HOLDFAST_NO_MEMORY, "out of memory", message);
     pthread_once(&curl_once, init_curl);
+    if (agent.failed || !handles_forks)
+        return open_fail(db, HOLDFAST_NO_MEMORY, "out of memory", message);
     db->timeout_ms = o.timeout_ms == 0 ? DEFAULT_TIMEOUT_MS : o.timeout_ms;
     db->keyless = (o.flags & HOLDFAST_NO_IDEMPOTENCY_KEYS) != 0;
     db->answer_max = o.answer_max == 0 ? (size_t)128 << 20 : o.answer_max;
-    if (getrandom(&db->random, sizeof(db->random), GRND_NONBLOCK) != sizeof(db->random))
-        db->random = monotonic_ms() ^ (uint64_t)(uintptr_t)db;
-    db->random |= 1;
+    fork_add_handle(db);
     *out = db;
     return HOLDFAST_OK;
 }
@@ -102,6 +103,7 @@ void holdfast_close(struct holdfast *db)
 {
     if (db == NULL)
         return;
+    fork_remove_handle(db);
     while (db->idle != NULL) {
         struct connection *connection = db->idle;
         db->idle = connection->next;

@@ -7,11 +7,13 @@
 
 #include <curl/curl.h>
 #include <pthread.h>
+#include <sys/queue.h>
 
 enum {
     DEFAULT_TIMEOUT_MS = 5000,
     DEFAULT_PORT = 8001,
     CONNECTIONS_IDLE_MAX = 16, /* pooled idle connections */
+    SOCKETS_IDLE_MAX = 5,      /* of each, to different nodes */
     CONNECTION_AGE_MAX_S = 20, /* maximum idle time; shorter than the nodes' */
     AVOID_MS = 10 * 1000,      /* a failed or unready node is tried last for this long */
     READY_MS = 2000,           /* a node that served is not checked again for this long */
@@ -135,6 +137,8 @@ bool nodes_is_ready(const struct nodes *nodes, const char *url, uint64_t now_ms)
 
 struct connection {
     CURL *curl;
+    CURLM *multi;        /* holds the open sockets */
+    unsigned generation; /* see fork_is_inherited */
     struct connection *next;
 };
 
@@ -216,11 +220,12 @@ struct holdfast {
     struct nodes nodes;
     struct connection *idle;
     uint32_t n_idle;
-    uint64_t random;
     uint64_t learn_at_ms;      /* when to ask for the members next; 0: after the first response */
     char token[TOKEN_MAX + 1]; /* "": none */
     char done[DONE_MAX][OWN_KEY_SIZE + 1];
     uint32_t n_done;
+
+    LIST_ENTRY(holdfast) link; /* fork.c's */
 
     /* constant */
     uint32_t timeout_ms;
@@ -232,6 +237,30 @@ struct holdfast {
 
 struct connection *connection_take(struct holdfast *db); /* NULL: no memory */
 void connection_return(struct holdfast *db, struct connection *connection);
+
+/* ---- fork.c */
+
+bool fork_init(void); /* once; false: out of memory */
+void fork_add_handle(struct holdfast *db);
+void fork_remove_handle(struct holdfast *db);
+/* Around each use of libcurl that may reach TLS or a socket.  They do not nest, and the thread must
+ * not wait, or call the application, between them. */
+void fork_block(void);
+void fork_allow(void);
+/* curl_easy_perform, except that it allows a fork while it waits.  `cancel` may be NULL. */
+CURLcode fork_perform(CURLM *multi, CURL *curl, const struct cancel *cancel);
+/* Larger in a child than in its parent.  An object notes it when it is created. */
+unsigned fork_generation(void);
+
+static inline bool fork_is_inherited(unsigned generation)
+{
+    return generation != fork_generation();
+}
+
+/* ---- curl_handles.c */
+
+struct connection *curl_handles_new(void);             /* NULL: no memory */
+void curl_handles_free(struct connection *connection); /* NULL is allowed */
 
 /* ---- tls_errors.c: certificates, and messages for verification errors */
 

@@ -30,7 +30,8 @@ struct holdfast_lease {
     struct holdfast_lease_options options;
     char id[ID_SIZE + 1];
     uint64_t token;
-    struct buffer key; /* a lock's */
+    struct buffer key;   /* a lock's */
+    unsigned generation; /* in a child the threads are gone, and `lock` may be held for ever */
     pthread_t renewer, watchdog;
     pthread_mutex_t lock; /* for the rest */
     pthread_cond_t changed;
@@ -155,6 +156,7 @@ static struct holdfast_lease *lease_new(struct holdfast *db,
     if (lease == NULL)
         return NULL;
     lease->db = db;
+    lease->generation = fork_generation();
     if (options != NULL)
         memcpy(&lease->options, options, (size_t)min_u64(options->size, sizeof(*options)));
     if (lease->options.ttl_ms == 0)
@@ -169,10 +171,19 @@ static struct holdfast_lease *lease_new(struct holdfast *db,
 
 static void lease_free(struct holdfast_lease *lease)
 {
-    pthread_cond_destroy(&lease->changed);
-    pthread_mutex_destroy(&lease->lock);
+    if (!fork_is_inherited(lease->generation)) {
+        pthread_cond_destroy(&lease->changed);
+        pthread_mutex_destroy(&lease->lock);
+    }
     buffer_free(&lease->key);
     free(lease);
+}
+
+/* Frees a lease in the child of a fork. */
+static struct holdfast_result *leave_to_parent(struct holdfast_lease *lease)
+{
+    lease_free(lease);
+    return result_failure(HOLDFAST_FORKED, "the lease belongs to the parent process");
 }
 
 static bool read_grant(struct holdfast_lease *lease, struct holdfast_result *r)
@@ -330,7 +341,13 @@ struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes
     uint64_t begun_ms = monotonic_ms(), wait_ms = lease->options.wait_ms, left_ms = wait_ms;
     for (;;) {
         struct holdfast_result *r = request_lock(lease, name, min_u64(left_ms, WAIT_MAX_MS));
-        if (lease->options.cancelled != NULL && lease->options.cancelled(lease->options.arg))
+        bool cancelled = r->error != HOLDFAST_FORKED && lease->options.cancelled != NULL &&
+                         lease->options.cancelled(lease->options.arg);
+        if (fork_is_inherited(lease->generation)) {
+            holdfast_result_free(r);
+            return leave_to_parent(lease);
+        }
+        if (cancelled)
             return cancel_lock(lease, r);
         left_ms = wait_ms - min_u64(wait_ms, monotonic_ms() - begun_ms);
         bool later = r->error == HOLDFAST_CONDITION_FAILED || r->error == HOLDFAST_TIMEOUT;
@@ -344,6 +361,8 @@ struct holdfast_result *holdfast_lease_close(struct holdfast_lease *lease)
 {
     if (lease == NULL)
         return result_failure(HOLDFAST_BAD_ARGUMENT, "there is no lease to close");
+    if (fork_is_inherited(lease->generation))
+        return leave_to_parent(lease);
     if (pthread_equal(pthread_self(), lease->watchdog))
         return result_failure(HOLDFAST_BAD_ARGUMENT,
                               "a lease cannot be closed by its own callback");
@@ -370,6 +389,8 @@ uint64_t holdfast_lease_token(const struct holdfast_lease *lease)
 
 uint64_t holdfast_lease_left_ms(struct holdfast_lease *lease)
 {
+    if (fork_is_inherited(lease->generation))
+        return 0;
     pthread_mutex_lock(&lease->lock);
     uint64_t until_ms = lease->until_ms;
     pthread_mutex_unlock(&lease->lock);

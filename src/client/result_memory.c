@@ -191,6 +191,8 @@ const char *holdfast_error_name(enum holdfast_error error)
         return "compacted";
     case HOLDFAST_CANCELLED:
         return "cancelled";
+    case HOLDFAST_FORKED:
+        return "forked";
     }
     return "unheard_of";
 }

@@ -9,6 +9,7 @@
 #include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/random.h>
 
 struct call {
     struct holdfast *db;
@@ -305,15 +306,12 @@ static enum verdict try_node(struct call *call, const char *node, uint64_t now)
     return next == KEY_UNDECIDED ? verdict : CALL_TRY_NEXT;
 }
 
-static uint32_t random_below(struct holdfast *db, uint32_t n)
+static uint32_t random_below(uint32_t n)
 {
-    pthread_mutex_lock(&db->lock);
-    db->random ^= db->random << 13;
-    db->random ^= db->random >> 7;
-    db->random ^= db->random << 17;
-    uint64_t x = db->random;
-    pthread_mutex_unlock(&db->lock);
-    return (uint32_t)((x >> 32) * n >> 32);
+    uint32_t x;
+    if (getrandom(&x, sizeof(x), GRND_NONBLOCK) != sizeof(x))
+        x = (uint32_t)monotonic_ms();
+    return x % n;
 }
 
 /* Exponential backoff between rounds, half of it jitter.  False if the deadline comes first. */
@@ -322,7 +320,7 @@ static bool back_off(struct call *call)
     uint32_t max_ms = call->rounds < 5 ? (uint32_t)BACKOFF_MIN_MS << call->rounds : BACKOFF_MAX_MS;
     if (max_ms > BACKOFF_MAX_MS)
         max_ms = BACKOFF_MAX_MS;
-    uint32_t pause_ms = max_ms / 2 + random_below(call->db, max_ms / 2 + 1);
+    uint32_t pause_ms = max_ms / 2 + random_below(max_ms / 2 + 1);
     if (pause_ms < call->wait_ms)
         pause_ms = call->wait_ms;
     call->wait_ms = 0;
@@ -386,10 +384,16 @@ static bool in_time(const struct call *call, uint64_t now)
     return now + (again ? WRITE_AGAIN_MIN_MS : 0) < call->deadline_ms;
 }
 
+/* One of the call's callbacks has forked, and this is the child. */
+static bool is_inherited(const struct call *call)
+{
+    return fork_is_inherited(call->connection->generation);
+}
+
 static void run(struct call *call)
 {
     char node[HOLDFAST_URL_MAX];
-    while (!request_is_cancelled(call->request) && choose(call, node)) {
+    while (!request_is_cancelled(call->request) && choose(call, node) && !is_inherited(call)) {
         uint64_t now = monotonic_ms();
         if (!in_time(call, now))
             break;
@@ -398,7 +402,7 @@ static void run(struct call *call)
         now = monotonic_ms();
         if (ready && in_time(call, now) && try_node(call, node, now) == CALL_DONE)
             return;
-        if (call->result->failed)
+        if (call->result->failed || is_inherited(call))
             return;
     }
     if (call->result->public.attempts == 0)
@@ -515,9 +519,15 @@ void call_run(struct holdfast *db, const struct request *request, const struct h
     if (call.only == NULL)
         exclude_lookup(&call, refresh_members(db, call.connection, call.deadline_ms));
     run(&call);
-    if (call.key.outcome_unknown && result->public.error != HOLDFAST_OK &&
+    if (call.key.outcome_unknown && result->public.error != HOLDFAST_OK && !is_inherited(&call) &&
         request_is_cancelled(request))
         withdraw(&call);
+    if (is_inherited(&call)) { /* abandons the connection, and leaves the key to the parent */
+        result_error(result, HOLDFAST_FORKED, "the call continues in the parent process only");
+        result->public.outcome = request->is_write ? HOLDFAST_UNKNOWN : HOLDFAST_NOT_APPLIED;
+        explicit_bzero(call.key.token, sizeof(call.key.token));
+        return;
+    }
     idempotency_end(db, &call.key, &result->public);
     connection_return(db, call.connection);
     if (result->public.error == HOLDFAST_OK) {

@@ -115,9 +115,10 @@ static bool explain_certificate(const struct holdfast *db, const char *node, str
 static bool speaks_tls(const char *node)
 {
     char url[HOLDFAST_URL_MAX + 16], error[CURL_ERROR_SIZE] = "";
-    CURL *curl = curl_easy_init();
-    if (curl == NULL)
+    struct connection *probe = curl_handles_new();
+    if (probe == NULL)
         return false;
+    CURL *curl = probe->curl;
     snprintf(url, sizeof(url), "https%s", node + 4);
     curl_easy_setopt(curl, CURLOPT_URL, url);
     curl_easy_setopt(curl, CURLOPT_CONNECT_ONLY, 1L);
@@ -127,8 +128,8 @@ static bool speaks_tls(const char *node)
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)PROBE_MS);
     curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, error);
-    CURLcode code = curl_easy_perform(curl);
-    curl_easy_cleanup(curl);
+    CURLcode code = fork_perform(probe->multi, curl, NULL);
+    curl_handles_free(probe);
     return code == CURLE_OK || (code == CURLE_SSL_CONNECT_ERROR && strstr(error, "alert") != NULL);
 }
 

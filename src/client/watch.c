@@ -104,7 +104,7 @@ static bool on_data(void *arg, const void *data, size_t size)
 {
     struct watching *w = arg;
     const char *at = data, *end = at + size;
-    while (at < end) {
+    for (unsigned generation = fork_generation(); at < end && !fork_is_inherited(generation);) {
         const char *feed = memchr(at, '\n', (size_t)(end - at));
         buffer_add(&w->line, at, (size_t)((feed != NULL ? feed : end) - at));
         if (w->line.failed)

@@ -116,7 +116,7 @@ def _blocking(method: Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, 
 
 
 class Client(BaseClient):
-    """The blocking client. Threads can share it; a forked process needs its own."""
+    """The blocking client. Threads and forked processes can share it."""
     _io = BlockingIo
 
     def __enter__(self) -> Client:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import copy
 import json
 import random
 import secrets
@@ -17,6 +18,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 from ._errors import Error, Unavailable, error_from
+from ._fork import in_tls, this_process
 from ._http import Connection
 from ._io import Io, now
 from ._nodes import Endpoint, Nodes
@@ -81,6 +83,8 @@ def _is_stored(error: Error) -> bool:
 
 
 class Caller:
+    """Serves one process. Leases, watches and requests keep the caller that they began with."""
+
     def __init__(self, io: Io, nodes: Nodes, tls: ssl.SSLContext | None, token: str | None,
                  timeout: float, follow_leader: bool) -> None:
         self.io, self.nodes, self.timeout = io, nodes, timeout
@@ -88,6 +92,25 @@ class Caller:
         self._tls, self._follow_leader = tls, follow_leader
         self._headers = {"Authorization": "Bearer " + _visible("token", token)} if token else {}
         self._done: collections.deque[str] = collections.deque(maxlen=_DONE_MAX)
+        self._process = this_process()
+
+    def for_child(self) -> Caller:
+        caller = copy.copy(self)
+        caller._process, caller._done = this_process(), collections.deque(maxlen=_DONE_MAX)
+        caller.nodes, caller.closed = self.nodes.for_child(), self.io.flag()
+        if self.closed.is_set():
+            caller.closed.set()
+        return caller
+
+    @property
+    def inherited(self) -> bool:
+        return self._process != this_process()
+
+    def check_process(self, outcome: str = "not_applied") -> None:
+        if self.inherited:
+            raise Error({"code": "forked", "outcome": outcome,
+                         "message": "this lease, lock, watch or request belongs to the parent process",
+                         "hint": "make a new one after the fork"})
 
     def close(self) -> None:
         self.closed.set()
@@ -97,6 +120,7 @@ class Caller:
         return (await self.send(request)).json
 
     async def send(self, request: Request) -> Response:
+        self.check_process()
         headers = self._headers | (self._key_headers(request) if request.keyed else {})
         request.sent_key = headers.get("Idempotency-Key")
         timeout = self.timeout if request.timeout is None else request.timeout
@@ -111,6 +135,7 @@ class Caller:
             try:
                 response = await self._attempt(node, request, headers, attempt_s, deadline)
             except Error as error:
+                self.check_process(_doubtful_outcome(request))
                 maybe_applied = maybe_applied or error.outcome == "unknown"
                 if request.keyed and not request.key and not maybe_applied and _refuses_keys(error):
                     del request.query["idempotency_window"]
@@ -146,7 +171,8 @@ class Caller:
 
     async def _connect(self, node: Endpoint, deadline: float) -> Connection:
         if node.scheme == "https" and self._tls is None:
-            self._tls = ssl.create_default_context()
+            with in_tls:
+                self._tls = ssl.create_default_context()
         tls = self._tls if node.scheme == "https" else None
         try:
             return Connection(await self.io.connect(node.host, node.port, tls, deadline))
@@ -156,6 +182,7 @@ class Caller:
 
     async def _attempt(self, node: Endpoint, request: Request, headers: dict[str, str],
                        attempt_s: float, deadline: float) -> Response:
+        self.check_process()
         if self.closed.is_set():
             raise Error({"code": "closed", "message": "the client is closed"})
         data = request.encode({"Host": node.authority} | headers)
@@ -210,6 +237,9 @@ class Caller:
         await connection.read_head(now())
 
 
+def _doubtful_outcome(request: Request) -> str:
+    return "not_applied" if request.method == "GET" else "unknown"
+
+
 def _unanswered(request: Request, message: str) -> Json:
-    outcome = "not_applied" if request.method == "GET" else "unknown"
-    return {"code": "unreachable", "message": message, "outcome": outcome}
+    return {"code": "unreachable", "message": message, "outcome": _doubtful_outcome(request)}

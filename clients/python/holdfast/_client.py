@@ -9,6 +9,7 @@ from typing import Any, Callable, Iterable, Sequence
 from . import op
 from ._caller import Caller, Request
 from ._errors import Error
+from ._fork import in_tls, this_process
 from ._io import AsyncIo, Io
 from ._lease import AsyncLease, AsyncLock
 from ._nodes import Nodes
@@ -44,13 +45,22 @@ class BaseClient:
             token = pathlib.Path(path).read_text("ascii")
         token = token and token.strip()
         cacert, cert = cacert or _setting("CACERT"), cert or _setting("CERT")
-        tls = ssl.create_default_context(cafile=cacert) if cacert or cert else None
-        if tls and cert:
-            tls.load_cert_chain(cert, key or _setting("KEY"))
+        with in_tls:
+            tls = ssl.create_default_context(cafile=cacert) if cacert or cert else None
+            if tls and cert:
+                tls.load_cert_chain(cert, key or _setting("KEY"))
         if endpoints is None:
             endpoints = _setting("ENDPOINTS") or "localhost:8001,8002,8003"
         nodes = Nodes(endpoints, "https" if tls else "http", bool(token) and not insecure_token)
-        self._caller = Caller(self._io(), nodes, tls, token, timeout, follow_leader)
+        self._callers = {
+            this_process(): Caller(self._io(), nodes, tls, token, timeout, follow_leader)}
+
+    @property
+    def _caller(self) -> Caller:
+        """This process's. Of two threads that make it at once, `setdefault` chooses one."""
+        process = this_process()
+        return self._callers.get(process) or self._callers.setdefault(
+            process, [*self._callers.values()][-1].for_child())
 
     def close(self) -> None:
         """Closes the connections. Watches end, and leases are no longer renewed."""

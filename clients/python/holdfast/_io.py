@@ -7,14 +7,18 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import selectors
 import socket
 import ssl
 import threading
 import time
-from typing import Any, Coroutine, Protocol, TypeVar
+from typing import Any, Callable, Coroutine, Protocol, TypeVar
+
+from . import _fork
 
 T = TypeVar("T")
 _READ_SIZE = 65536
+_Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)
 
 
 def now() -> float:
@@ -43,7 +47,10 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
 
 
 class Stream(Protocol):
-    """Failures are OSError. A `receive` that ends with TimeoutError loses no bytes."""
+    """Failures are OSError. A `receive` that ends with TimeoutError loses no bytes.
+
+    In a forked child, `close` leaves the parent's connection alone.
+    """
     async def send(self, data: bytes, deadline: float) -> None: ...
     async def receive(self, deadline: float) -> bytes: ...
     def close(self) -> None: ...
@@ -64,7 +71,11 @@ class Io(Protocol):
 
 class _BlockingStream:
     def __init__(self, sock: socket.socket) -> None:
-        self._socket = sock
+        self._socket, self._process = sock, _fork.this_process()
+        _fork.streams.add(self)
+
+    def fileno(self) -> int:
+        return self._socket.fileno()
 
     async def send(self, data: bytes, deadline: float) -> None:
         self._socket.settimeout(_socket_timeout(deadline))
@@ -75,9 +86,51 @@ class _BlockingStream:
         return self._socket.recv(_READ_SIZE)
 
     def close(self) -> None:
+        if self._process != _fork.this_process():
+            return
         with contextlib.suppress(OSError):
             self._socket.shutdown(socket.SHUT_RDWR)  # wakes a thread that is receiving
         self._socket.close()
+
+
+class _BlockingTlsStream(_BlockingStream):
+    """Waits outside of OpenSSL, because a fork waits for each call of it."""
+
+    def __init__(self, sock: socket.socket, tls: ssl.SSLContext, host: str) -> None:
+        sock.setblocking(False)
+        with _fork.in_tls:
+            self._tls = tls.wrap_socket(sock, server_hostname=host, do_handshake_on_connect=False)
+        super().__init__(self._tls)
+
+    def _complete(self, step: Callable[[], T], deadline: float) -> T:
+        while True:
+            try:
+                with _fork.in_tls:
+                    return step()
+            except ssl.SSLWantReadError:
+                event = selectors.EVENT_READ
+            except ssl.SSLWantWriteError:
+                event = selectors.EVENT_WRITE
+            with _Selector() as selector:
+                selector.register(self._tls, event)
+                if not selector.select(_socket_timeout(deadline)):
+                    raise TimeoutError("timed out")
+
+    def handshake(self, deadline: float) -> Stream:
+        try:
+            self._complete(self._tls.do_handshake, deadline)
+        except BaseException:
+            self.close()
+            raise
+        return self
+
+    async def send(self, data: bytes, deadline: float) -> None:
+        rest = memoryview(data)
+        while rest:
+            rest = rest[self._complete(lambda: self._tls.send(rest), deadline):]
+
+    async def receive(self, deadline: float) -> bytes:
+        return self._complete(lambda: self._tls.recv(_READ_SIZE), deadline)
 
 
 class _BlockingFlag(threading.Event):
@@ -90,7 +143,9 @@ class BlockingIo:
                       deadline: float) -> Stream:
         sock = socket.create_connection((host, port), _socket_timeout(deadline))
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        return _BlockingStream(tls.wrap_socket(sock, server_hostname=host) if tls else sock)
+        if tls is None:
+            return _BlockingStream(sock)
+        return _BlockingTlsStream(sock, tls, host).handshake(deadline)
 
     def flag(self) -> Flag:
         return _BlockingFlag()
@@ -114,7 +169,12 @@ async def _until(deadline: float, work: Coroutine[Any, Any, T]) -> T:
 
 class _AsyncStream:
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._reader, self._writer = reader, writer
+        self._reader, self._writer, self._process = reader, writer, _fork.this_process()
+        self._socket = writer.get_extra_info("socket")
+        _fork.streams.add(self)
+
+    def fileno(self) -> int:
+        return int(self._socket.fileno()) if self._socket else -1
 
     async def send(self, data: bytes, deadline: float) -> None:
         if self._writer.is_closing():
@@ -125,7 +185,8 @@ class _AsyncStream:
         return await _until(deadline, self._reader.read(_READ_SIZE))
 
     def close(self) -> None:
-        self._writer.transport.abort()
+        if self._process == _fork.this_process():
+            self._writer.transport.abort()
 
 
 class _AsyncFlag(asyncio.Event):

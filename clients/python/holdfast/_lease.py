@@ -44,6 +44,8 @@ class AsyncLease:
     @property
     def held(self) -> bool:
         """Whether the promised time is still running. Once lost, it stays lost."""
+        if self._caller.inherited:
+            return False
         if self.id and now() >= self._renewed + self.ttl:
             self._ended.set()
         return bool(self.id) and not self._ended.is_set()
@@ -53,7 +55,7 @@ class AsyncLease:
         if not self.held:
             raise LeaseLost({"code": "no_such_lease",
                              "message": "the lease has ended, was not renewed in time, "
-                                        "or has lost the key of its lock"})
+                                        "has lost the key of its lock, or belongs to the parent process"})
 
     async def wait_lost(self, timeout: float | None = None) -> bool:
         """Waits until it is no longer held. False: it still is after `timeout` seconds."""
@@ -83,7 +85,7 @@ class AsyncLease:
 
     async def release(self) -> None:
         """Ends it and deletes its keys. If no node can be reached, it expires instead."""
-        if not self.id or self._released:
+        if not self.id or self._released or self._caller.inherited:
             return
         self._released = True
         self._ended.set()

@@ -1,6 +1,7 @@
 """The nodes that a client knows: which one to ask next, and idle connections to them."""
 from __future__ import annotations
 
+import copy
 import ipaddress
 import re
 import threading
@@ -64,6 +65,13 @@ class Nodes:
         self._avoided: dict[Endpoint, float] = {}
         self._idle: dict[Endpoint, list[tuple[float, Connection]]] = {}
         self._mutex = threading.Lock()
+
+    def for_child(self) -> Nodes:
+        """The same nodes, without the connections, and with a mutex that no thread holds."""
+        nodes = copy.copy(self)
+        nodes._all, nodes._avoided = self._all.copy(), self._avoided.copy()
+        nodes._idle, nodes._mutex = {}, threading.Lock()
+        return nodes
 
     def learn_leader(self, url: str, source: Endpoint) -> None:
         leader = _parse(url, source)

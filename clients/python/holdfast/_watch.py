@@ -47,6 +47,7 @@ class AsyncWatch:
 
     async def next(self, timeout: float | None = None) -> Change | None:
         """The next change; None after `timeout` seconds, or if the watch or client is closed."""
+        self._caller.check_process()
         deadline = math.inf if timeout is None else now() + timeout
         while self._ready is None:
             if self._closed or self._caller.closed.is_set():

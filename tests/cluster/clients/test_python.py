@@ -248,6 +248,9 @@ class Security(unittest.TestCase):
             db.request("POST", "/auth/tokens",
                        {"name": "billing", "roles": ["root"], "certificate": True})
             self.assertEqual(asyncio.run(read()), "1")
+            self.assertIsNone(watch.next(0.01))
+            db.put("large", bytes(1 << 20))
+            self.assertEqual(watch.next(LONG).events[0].value, bytes(1 << 20))
             self.assertEqual(refusal(**trust), "unauthenticated")
             wait_for("it is not trusted", lambda: refusal(token=root, timeout=0.5) == "tls", 60)
 

@@ -1,0 +1,33 @@
+/* curl_handles.c - creates and frees the libcurl handles of a connection. */
+#include "internal.h"
+
+#include <stdlib.h>
+
+void curl_handles_free(struct connection *connection)
+{
+    if (connection == NULL)
+        return;
+    fork_block();
+    curl_easy_cleanup(connection->curl);
+    curl_multi_cleanup(connection->multi);
+    fork_allow();
+    free(connection);
+}
+
+struct connection *curl_handles_new(void)
+{
+    struct connection *connection = calloc(1, sizeof(*connection));
+    if (connection == NULL)
+        return NULL;
+    fork_block();
+    connection->curl = curl_easy_init();
+    connection->multi = curl_multi_init();
+    connection->generation = fork_generation();
+    fork_allow();
+    if (connection->curl == NULL || connection->multi == NULL) {
+        curl_handles_free(connection);
+        return NULL;
+    }
+    curl_multi_setopt(connection->multi, CURLMOPT_MAXCONNECTS, (long)SOCKETS_IDLE_MAX);
+    return connection;
+}

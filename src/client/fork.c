@@ -1,0 +1,166 @@
+/* fork.c - keeps the library usable in the child of a fork, and harmless to the parent.
+ *
+ * fork(2) copies only the calling thread, so a lock that another thread holds would stay locked in
+ * the child.  A fork therefore waits until no thread holds a handle's lock or runs in libcurl,
+ * whose TLS library has locks of its own.  Threads wait for the network outside libcurl.
+ *
+ * The child abandons the parent's connections: libcurl would end their TLS sessions if it freed
+ * them.  Their descriptors are pointed at unconnected sockets, so the child can neither use a
+ * connection nor keep it open, and a call in progress cannot hit a reused number. */
+#include "internal.h"
+
+#include <fcntl.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+enum { POLL_MS = 1000 }; /* the longest wait before `cancel` is asked again */
+
+static pthread_rwlock_t in_curl = PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
+static unsigned generation;          /* written only in a child that still has one thread */
+static struct connection *abandoned; /* keeps them reachable for leak checkers */
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* for the next two */
+static LIST_HEAD(, holdfast) handles;
+static struct buffer sockets; /* a byte for each descriptor: whether it is one of our sockets */
+
+static void before_fork(void)
+{
+    struct holdfast *db;
+    pthread_rwlock_wrlock(&in_curl);
+    pthread_mutex_lock(&lock);
+    LIST_FOREACH (db, &handles, link)
+        pthread_mutex_lock(&db->lock);
+}
+
+static void unlock_handles(void)
+{
+    struct holdfast *db;
+    LIST_FOREACH (db, &handles, link)
+        pthread_mutex_unlock(&db->lock);
+    pthread_mutex_unlock(&lock);
+}
+
+static void in_parent(void)
+{
+    unlock_handles();
+    pthread_rwlock_unlock(&in_curl);
+}
+
+static void disconnect(int fd)
+{
+    close(fd); /* first, in case the process has no descriptor to spare */
+    int dead = socket(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (dead >= 0 && dead != fd) {
+        dup3(dead, fd, O_CLOEXEC);
+        close(dead);
+    }
+}
+
+static void in_child(void)
+{
+    struct holdfast *db;
+    generation++;
+    for (size_t fd = 0; fd < sockets.size; fd++)
+        if (sockets.data[fd])
+            disconnect((int)fd);
+    sockets.size = 0;
+    LIST_FOREACH (db, &handles, link) {
+        for (struct connection *idle; (idle = db->idle) != NULL; abandoned = idle) {
+            db->idle = idle->next;
+            idle->next = abandoned;
+        }
+        db->n_idle = db->n_done = 0; /* the parent acknowledges its own idempotency keys */
+    }
+    unlock_handles();
+    /* Unlocking would need the thread id that locked it. */
+    in_curl = (pthread_rwlock_t)PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
+}
+
+bool fork_init(void)
+{
+    return pthread_atfork(before_fork, in_parent, in_child) == 0;
+}
+
+unsigned fork_generation(void)
+{
+    return generation;
+}
+
+void fork_block(void)
+{
+    pthread_rwlock_rdlock(&in_curl);
+}
+
+void fork_allow(void)
+{
+    pthread_rwlock_unlock(&in_curl);
+}
+
+void fork_add_handle(struct holdfast *db)
+{
+    pthread_mutex_lock(&lock);
+    LIST_INSERT_HEAD(&handles, db, link);
+    pthread_mutex_unlock(&lock);
+}
+
+void fork_remove_handle(struct holdfast *db)
+{
+    pthread_mutex_lock(&lock);
+    LIST_REMOVE(db, link);
+    pthread_mutex_unlock(&lock);
+}
+
+/* False: out of memory. */
+static bool mark_socket(int fd, bool ours)
+{
+    pthread_mutex_lock(&lock);
+    for (sockets.failed = false; ours && sockets.size <= (size_t)fd && !sockets.failed;)
+        buffer_add(&sockets, "", 1);
+    bool fits = (size_t)fd < sockets.size;
+    if (fits)
+        sockets.data[fd] = ours;
+    pthread_mutex_unlock(&lock);
+    return fits;
+}
+
+static curl_socket_t open_socket(void *arg, curlsocktype purpose, struct curl_sockaddr *address)
+{
+    (void)arg, (void)purpose;
+    int fd = socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+    if (fd < 0 || mark_socket(fd, true))
+        return fd;
+    close(fd);
+    return CURL_SOCKET_BAD;
+}
+
+static int close_socket(void *arg, curl_socket_t fd)
+{
+    (void)arg;
+    mark_socket(fd, false);
+    return close(fd);
+}
+
+CURLcode fork_perform(CURLM *multi, CURL *curl, const struct cancel *cancel)
+{
+    unsigned began = generation;
+    int running = 0, queued;
+    bool stopped = false;
+    curl_easy_setopt(curl, CURLOPT_OPENSOCKETFUNCTION, open_socket);
+    curl_easy_setopt(curl, CURLOPT_CLOSESOCKETFUNCTION, close_socket);
+    fork_block();
+    CURLMcode code = curl_multi_add_handle(multi, curl);
+    while (code == CURLM_OK && !stopped &&
+           (code = curl_multi_perform(multi, &running)) == CURLM_OK && running > 0) {
+        fork_allow();
+        code = curl_multi_poll(multi, NULL, 0, POLL_MS, NULL);
+        stopped = (cancel != NULL && cancel->wanted(cancel->arg)) || fork_is_inherited(began);
+        fork_block();
+    }
+    const CURLMsg *done = curl_multi_info_read(multi, &queued);
+    CURLcode result = done != NULL ? done->data.result
+                      : stopped    ? CURLE_ABORTED_BY_CALLBACK
+                                   : CURLE_OUT_OF_MEMORY;
+    curl_multi_remove_handle(multi, curl);
+    fork_allow();
+    return result;
+}
