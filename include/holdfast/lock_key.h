@@ -1,4 +1,7 @@
-/* lock_key.h - as in etcd, a candidate for a lock has the key NAME/LEASE, bound to that lease. */
+/* lock_key.h - as in etcd, a candidate for a lock has the key NAME/LEASE.
+ *
+ * Its client binds the key to that lease, but a later put may bind it to another, or to none.  So
+ * only the key itself says whose it is. */
 #ifndef HOLDFAST_LOCK_KEY_H
 #define HOLDFAST_LOCK_KEY_H
 
@@ -7,7 +10,7 @@
 enum { LOCK_KEY_SUFFIX_MAX = sizeof "/-0123456789abcdef" - 1 };
 
 size_t lock_key_suffix(uint64_t lease, char out[LOCK_KEY_SUFFIX_MAX + 1]); /* "/LEASE" */
-/* Whether a key with this lease is a candidate for a lock.  *name borrows from the key. */
-bool lock_key_parse(struct slice key, uint64_t lease, struct slice *name);
+/* The lease that a key names; 0: it does not have the form NAME/LEASE. */
+uint64_t lock_key_lease(struct slice key);
 
 #endif

@@ -161,6 +161,7 @@ struct list_query {
     bool count_only;    /* no items, just the count of all; the limits below do not apply */
     bool changed_only;  /* with `keys_only`: instead of the view's keys, those that have been
                          * put or deleted after it.  Only `key` is set in the items */
+    bool locks_only;    /* only keys NAME/LEASE whose lease exists (lock_key.h); replaces `hides` */
     uint32_t limit;     /* of items; 0: none */
     uint32_t bytes_max; /* of the encoded items, but there is at least one; 0: PAGE_BYTES_MAX */
     uint64_t value_max; /* ERR_TOO_LARGE instead of reading a larger value; 0: no limit */

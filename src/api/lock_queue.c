@@ -10,6 +10,7 @@
 
 enum {
     RENEWALS_PER_TTL = 3,
+    UNBOUND_POLL_MS = 1000,     /* no watch reports the end of an unbound predecessor's lease */
     CLEANUP_MS = 60 * 1000,     /* cleanup runs in the background, and may outlast an election */
     STOPPING_CLEANUP_MS = 1000, /* it delays the shutdown */
 };
@@ -55,15 +56,19 @@ static bool is_interrupted(struct call *call)
 
 /* ---- reading the queue */
 
+static bool is_nested(const struct lock_waiter *waiter, struct slice key)
+{
+    size_t skip = waiter->prefix.size;
+    return memchr((const char *)key.data + skip, '/', key.size - skip) != NULL;
+}
+
 static void on_listed(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
     const struct list_result *page = &call->op.list.page;
     struct kv_item item;
-    struct slice name;
     for (size_t at = 0; call->op.err == OK && kv_page_next(&page->items, &at, &item);)
-        if (waiter->counts_all_keys ||
-            (lock_key_parse(item.key, item.lease, &name) && slice_equal(name, waiter->name)))
+        if (waiter->counts_all_keys || !is_nested(waiter, item.key))
             waiter->visit(waiter, &item);
     if (call->op.err == OK && page->more) {
         op_next_page(&call->op);
@@ -78,6 +83,7 @@ void lock_queue_scan(struct call *call, void (*visit)(struct lock_waiter *, cons
 {
     struct lock_waiter *waiter = call->ctx;
     struct list_query all = { .prefix = waiter->prefix, .limit = PAGE_KEYS_MAX, .keys_only = true };
+    all.locks_only = !waiter->counts_all_keys;
     waiter->visit = visit;
     waiter->scanned = finish;
     call_list(call, &all, 0, on_listed);
@@ -117,7 +123,7 @@ static struct blob *encode_if_waiting(const struct lock_waiter *waiter, struct k
 void lock_queue_remove(struct call *call, uint64_t lease, void (*finish)(struct call *))
 {
     struct slice key = lock_queue_key(call->ctx, lease);
-    const struct kv_op ops[] = { guard(key, ASPECT_LEASE, RELATION_EQ, lease),
+    const struct kv_op ops[] = { guard(key, ASPECT_EXISTS, RELATION_EQ, 1),
                                  { KV_DELETE, .key = key } };
     call_write(call, command_encode_txn(ops, 1, 1, 0), finish);
 }
@@ -151,7 +157,7 @@ void lock_queue_abandon(struct call *call)
         lock_queue_clean_up(call, command_encode_program(&dequeue, 1));
     else if (waiter->counts_all_keys)
         lock_queue_clean_up(call, command_encode_txn(unless_first, 1, 0, 1));
-    else if (waiter->predecessor != NULL) /* if that has left too, the lease expires instead */
+    else if (waiter->predecessor != NULL && !waiter->polls) /* or the lease expires instead */
         lock_queue_clean_up(call, encode_if_waiting(waiter, dequeue));
 }
 
@@ -161,7 +167,7 @@ static void on_watched(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
     call->started_us = call_now_us(call); /* waiting does not count as a slow request */
-    if (call->op.watch.changes.size > 0 || call->op.err == ERR_COMPACTED)
+    if (call->op.watch.changes.size > 0 || call->op.err == ERR_COMPACTED || waiter->polls)
         waiter->needs_scan = true;
     if (waiter->ttl_ms == 0) {
         continue_waiting(call);
@@ -191,9 +197,10 @@ static void continue_waiting(struct call *call)
         const struct kv_op dequeue = { KV_DELETE, .key = waiter->key };
         call_write(call, encode_if_waiting(waiter, dequeue), on_left);
     } else {
+        uint64_t pause_ms =
+            MIN(waiter->ttl_ms / RENEWALS_PER_TTL, waiter->polls ? UNBOUND_POLL_MS : UINT32_MAX);
         if (waiter->ttl_ms != 0)
-            call->parameters.timeout_ms =
-                (uint32_t)MIN(waiter->ttl_ms / RENEWALS_PER_TTL, waiter->deadline_ms - now_ms);
+            call->parameters.timeout_ms = (uint32_t)MIN(pause_ms, waiter->deadline_ms - now_ms);
         call_watch(call, &waiter->watch, on_watched);
     }
 }
@@ -202,7 +209,7 @@ static void examine_key(struct lock_waiter *waiter, const struct kv_item *item)
 {
     uint64_t position = item->create_revision;
     if (position == waiter->position && slice_equal(item->key, waiter->key)) {
-        waiter->found_own = item->lease == waiter->lease;
+        waiter->found_own = item->lease == waiter->lease || !waiter->counts_all_keys;
     } else if (position < waiter->position &&
                (!waiter->found_predecessor || position > waiter->predecessor_position)) {
         blob_unref(waiter->predecessor);
@@ -211,6 +218,7 @@ static void examine_key(struct lock_waiter *waiter, const struct kv_item *item)
         waiter->found_predecessor = true;
         waiter->predecessor_position = position;
         waiter->predecessor_lease = item->lease;
+        waiter->polls = !waiter->counts_all_keys && item->lease != lock_key_lease(item->key);
         waiter->watch.lower = slice_of(waiter->predecessor->data, item->key.size);
         waiter->watch.upper = blob_slice(waiter->predecessor);
     }
@@ -241,29 +249,29 @@ static void find_predecessor(struct call *call)
 
 /* ---- entering */
 
-enum { ENTER_SET_AT = 2, ENTER_OPS };
-
 static void on_entered(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
     const struct command_result *result = call->op.write.result;
-    if (call->op.err == OK && result->n == ENTER_OPS) {
-        waiter->position = result->results[ENTER_SET_AT].create_revision;
-        waiter->written = result->results[ENTER_SET_AT].revision;
+    if (call->op.err == OK && result->n > 0 && result->results[result->n - 1].type == KV_SET) {
+        waiter->position = result->results[result->n - 1].create_revision;
+        waiter->written = result->results[result->n - 1].revision;
     }
     if (!is_interrupted(call))
         find_predecessor(call);
 }
 
+/* REST's leases are new, so a key that exists has always counted, and keeps its position.  etcd's
+ * clients choose their leases.  Their key, if unbound, may hold the lock, or may be older than the
+ * lease and have been passed.  It is left alone, and the wait ends with LOCK_REMOVED. */
 void lock_queue_enter(struct call *call, struct slice value)
 {
     struct lock_waiter *waiter = call->ctx;
     struct slice key = waiter->key = lock_queue_key(waiter, waiter->lease);
-    /* Others may have passed a key that has lost its lease, so it cannot keep its position. */
-    struct kv_op ops[ENTER_OPS] = { guard(key, ASPECT_LEASE, RELATION_NE, waiter->lease),
-                                    { KV_DELETE, .key = key },
-                                    { KV_SET, .key = key, .lease = waiter->lease,
-                                      .value = value } };
-    ops[0].skip = 1;
-    call_write(call, command_encode_program(ops, ENTER_OPS), on_entered);
+    struct kv_op ops[] = { guard(key, ASPECT_EXISTS, RELATION_EQ, 1),
+                           guard(key, ASPECT_LEASE, RELATION_EQ, waiter->lease),
+                           { KV_SET, .key = key, .lease = waiter->lease, .value = value } };
+    uint32_t first = waiter->counts_all_keys ? 0 : 2;
+    ops[0].skip = ops[1].skip = 1;
+    call_write(call, command_encode_program(ops + first, 3 - first), on_entered);
 }

@@ -14,6 +14,9 @@
  * etcd's clients also wait for any other key under jobs/, such as data or a candidate for the lock
  * jobs/x.  REST does not.  Both count all candidates for `jobs`, so they exclude each other.
  *
+ * A put can *unbind* jobs/c from the lease c, and its client still believes that it holds the lock.
+ * So for REST the key counts as long as that lease exists, whichever lease it is bound to.
+ *
  * The copies of a retried request share one key, and any of them may have answered that it holds
  * the lock.  So a copy that gives up deletes the key only while a predecessor exists, or if no
  * other copy has ever written the key. */
@@ -53,6 +56,7 @@ struct lock_waiter {
     void (*scanned)(struct call *call);
     bool found_own, found_predecessor; /* in the latest scan */
     bool needs_scan;                   /* the predecessor has changed since */
+    bool polls;                        /* the predecessor is unbound */
     struct blob *predecessor;          /* its key and a NUL; NULL: none is known */
     uint64_t predecessor_position, predecessor_lease;
 };
@@ -66,7 +70,7 @@ void lock_queue_scan(struct call *call, void (*visit)(struct lock_waiter *, cons
                      void (*finish)(struct call *));
 /* Writes the waiter's key, waits for its turn, and calls `done`, once. */
 void lock_queue_enter(struct call *call, struct slice value);
-/* Deletes a candidate's key.  The result has `otherwise` if the key is not bound to `lease`. */
+/* Deletes a candidate's key.  The result has `otherwise` if the key does not exist. */
 void lock_queue_remove(struct call *call, uint64_t lease, void (*finish)(struct call *));
 
 /* Cleanup for a call that is ending.  Runs in the background, even while the node stops. */

@@ -46,11 +46,22 @@ enum err statemachine_get(struct statemachine *sm, struct kv_position view, stru
     return end_read(sm, err);
 }
 
+static bool is_no_candidate(const void *sm, struct slice key, uint64_t revision)
+{
+    (void)revision;
+    return !leases_is_lock_key(sm, key);
+}
+
 enum err statemachine_list(struct statemachine *sm, struct kv_position view,
                            const struct list_query *query, struct list_result *result,
                            uint64_t *work)
 {
-    return end_read(sm, mvcc_list(&sm->mvcc, view, query, result, work));
+    struct list_query filtered = *query;
+    if (query->locks_only) {
+        filtered.hides = is_no_candidate;
+        filtered.arg = sm;
+    }
+    return end_read(sm, mvcc_list(&sm->mvcc, view, &filtered, result, work));
 }
 
 enum err statemachine_changes(struct statemachine *sm, const struct changes_query *query,

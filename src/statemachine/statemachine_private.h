@@ -130,6 +130,7 @@ enum err leases_renew(struct statemachine *sm, uint64_t id); /* ERR_NO_LEASE */
 void leases_advance_clock(struct statemachine *sm, uint64_t elapsed_ms);
 /* May this COMMAND_END_LEASE go ahead?  ERR_NO_LEASE, ERR_CONDITION_FAILED. */
 enum err leases_check_end(const struct statemachine *sm, const struct command *command);
+bool leases_is_lock_key(const struct statemachine *sm, struct slice key); /* see locks_only */
 void leases_drop(struct statemachine *sm, uint64_t id); /* after its keys; fine if it is gone */
 
 /* Before a KV_SET binds its key: checks the lease, or creates the one for its time to live.

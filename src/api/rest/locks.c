@@ -52,7 +52,7 @@ static void keep_oldest(struct lock_waiter *waiter, const struct kv_item *item)
     size_t i = lock->n_oldest - 1;
     for (; i > 0 && lock->oldest[i - 1].position > item->create_revision; i--)
         lock->oldest[i] = lock->oldest[i - 1];
-    lock->oldest[i] = (struct candidate){ item->create_revision, item->lease };
+    lock->oldest[i] = (struct candidate){ item->create_revision, lock_key_lease(item->key) };
 }
 
 /* At `revision`; 0: the latest. */
@@ -274,7 +274,7 @@ static void reply_state(struct call *call)
         json_bytes(&out, "value", item.value);
         json_bytes(&out, "key", item.key);
         json_u64(&out, "token", item.create_revision);
-        json_id(&out, "lease", item.lease);
+        json_id(&out, "lease", lock->oldest[0].lease);
     }
     json_open(&out, "waiters", '[');
     while (kv_page_next(&lock->waiter.items, &at, &item)) {

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 size_t lock_key_suffix(uint64_t lease, char out[LOCK_KEY_SUFFIX_MAX + 1])
 {
@@ -11,12 +12,16 @@ size_t lock_key_suffix(uint64_t lease, char out[LOCK_KEY_SUFFIX_MAX + 1])
                            is_negative ? -lease : lease);
 }
 
-bool lock_key_parse(struct slice key, uint64_t lease, struct slice *name)
+uint64_t lock_key_lease(struct slice key)
 {
-    char suffix[LOCK_KEY_SUFFIX_MAX + 1];
-    size_t size;
-    if (lease == 0 || (size = lock_key_suffix(lease, suffix)) > key.size)
-        return false;
-    *name = slice_of(key.data, key.size - size);
-    return memcmp((const char *)key.data + name->size, suffix, size) == 0;
+    char given[LOCK_KEY_SUFFIX_MAX + 1] = "", canonical[LOCK_KEY_SUFFIX_MAX + 1];
+    const char *slash = key.size > 0 ? memrchr(key.data, '/', key.size) : NULL;
+    size_t size = slash != NULL ? key.size - (size_t)(slash - (const char *)key.data) : SIZE_MAX;
+    if (size > LOCK_KEY_SUFFIX_MAX)
+        return 0;
+    memcpy(given, slash, size);
+    uint64_t lease = strtoull(given + 1, NULL, 16);
+    return lease != 0 && lock_key_suffix(lease, canonical) == size && strcmp(given, canonical) == 0
+               ? lease
+               : 0;
 }

@@ -156,7 +156,7 @@ static bool add_item(struct importer *importer, struct batch *batch, const struc
 {
     size_t size = item->key.size + item->value.size;
     struct holdfast_op op = { .type = HOLDFAST_OP_SET };
-    if (lock_key_parse(item->key, item->lease, &(struct slice){ 0 })) {
+    if (item->lease != 0 && lock_key_lease(item->key) == item->lease) {
         importer->outcome.skipped++;
         return true;
     }

@@ -12,6 +12,7 @@
 #include "../statemachine_private.h"
 
 #include <holdfast/budget.h>
+#include <holdfast/lock_key.h>
 
 #include <stdlib.h>
 
@@ -493,6 +494,12 @@ struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id)
 {
     struct entry *entry = find(sm, id);
     return entry != NULL && id != sm->mvcc.doomed_lease ? &entry->lease : NULL;
+}
+
+bool leases_is_lock_key(const struct statemachine *sm, struct slice key)
+{
+    uint64_t id = lock_key_lease(key);
+    return id != 0 && statemachine_lease(sm, id) != NULL;
 }
 
 struct key_lease statemachine_key_lease(const struct statemachine *sm, uint64_t id)

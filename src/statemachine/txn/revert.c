@@ -109,7 +109,8 @@ static enum err revert_key(const struct step *step, struct slice key)
         err = compare(step, key, &then, &now, &differs);
     if (err != OK || !differs)
         return err;
-    if (is_left_alone(&then, &now)) {
+    bool breaks_lock = !exists(&then) && now.row.version > 1 && leases_is_lock_key(step->sm, key);
+    if (is_left_alone(&then, &now) || breaks_lock) {
         report(step, key, REVERT_SKIP);
         return OK;
     }

@@ -2,6 +2,7 @@
 """Locks: one holder at a time, tokens that only grow, waiters in order; and `holdfast lock`, which runs a command with one."""
 import base64
 import contextlib
+import itertools
 import json
 import os
 import pathlib
@@ -95,18 +96,52 @@ class Locks(SharedCluster):
     def test_data_and_nested_locks_do_not_block_a_lock(self):
         node = self.cluster.nodes[0]
         inner = take(node, "nest/x", "inner").json()
-        for key, query in ("0", ""), ("1", "?ttl=5m"), ("2", "?lease=" + inner["lease"]), (inner["lease"], ""):
+        for key, query in ("0", ""), ("1", "?ttl=5m"), ("2", "?lease=" + inner["lease"]), ("0" + inner["lease"], ""):
             self.assertEqual(node.put("nest/" + key, b"data", query).status, 200)
         self.assertFalse(self.held("nest"))
         self.assertEqual([take(node, name, name).status for name in ("nest", "nest/", "nest/y", "nest")], [200, 200, 200, 409])
         self.assertEqual(take(node, "nest", "", wait="100ms").json()["error"]["holder"], "nest")
         self.assertEqual(self.waiters("nest"), [])
 
-    def test_a_retry_does_not_get_back_a_lock_whose_key_was_replaced(self):
+    def test_an_overwritten_key_holds_the_lock_until_its_lease_ends(self):
+        node = self.cluster.nodes[0]
+        other = ask(node, "POST", "/leases", {"ttl": "5m"}).json()["lease"]
+        holders = {
+            "rest": lambda name, _: take(node, name, "first").json()["key"],
+            "lock": lambda name, lease: etcd(node, "lock/lock", name=b64(name), lease=lease) and f"{name}/{lease:x}",
+            "election": lambda name, lease: etcd(node, "election/campaign", name=b64(name), lease=lease) and f"{name}/{lease:x}"}
+        writes = {
+            "put": lambda key: node.put(key, b"x"),
+            "lease": lambda key: node.put(key, b"x", "?lease=" + other),
+            "ttl": lambda key: node.put(key, b"x", "?ttl=5m"),
+            "txn": lambda key: etcd(node, "kv/txn", success=[{"request_put": {"key": b64(key), "value": b64("x")}}])}
+        waiters = []
+        for (api, hold), (how, write) in itertools.product(holders.items(), writes.items()):
+            name = f"both/{api}-{how}"
+            key = hold(name, int(etcd(node, "lease/grant", TTL=600)["ID"]))
+            before = node.request("GET", f"/locks/{name}").json()
+            waiter = self.send(node, f"/locks/{name}?ttl=5m&wait=5m", {"value": "next"})
+            write(key)
+            with self.cluster.client() as db:
+                db.revert(prefix=name + "/", to=before["token"] - 1)
+            self.assertEqual(take(node, name, "second").json()["error"]["holder"], "x", name)
+            after = node.request("GET", f"/locks/{name}").json()
+            self.assertEqual([after[field] for field in ("key", "token", "lease")], [key, before["token"], before["lease"]])
+            self.assertEqual(self.waiters(name), ["next"])
+            waiters.append((name, before["lease"], waiter))
+        for i, (name, lease, waiter) in enumerate(waiters):
+            self.assertEqual(select.select([waiter.sock], [], [], 0)[0], [], name)
+            self.assertEqual(node.request("DELETE", f"/leases/{lease}" if i % 3 else f"/locks/{name}?lease={lease}").status, 200)
+        self.assertEqual({waiter.getresponse().status for _, _, waiter in waiters}, {200})
+
+    def test_a_repeated_request_does_not_pass_on_a_lock_whose_key_was_overwritten(self):
         node, request = self.cluster.nodes[0], ("POST", "/locks/replaced?ttl=5m", None, "replaced")
-        node.put(ask(node, *request).json()["key"], b"without a lease")
-        self.assertEqual(take(node, "replaced", "next").status, 200)
-        self.assertEqual(ask(node, *request).code(), "locked")
+        first = ask(node, *request).json()
+        node.put(first["key"], b"without a lease")
+        self.assertEqual(ask(node, *request).json(), first)
+        node.put(first["key"], b"without a lease")
+        self.assertIn("expired", etcd(node, "lock/lock", name=b64("replaced"), lease=int(first["lease"], 16))["message"])
+        self.assertEqual(node.request("GET", "/locks/replaced").json()["token"], first["token"])
 
     def test_a_copy_that_gives_up_leaves_the_lock_to_the_copy_that_got_it(self):
         """The later copy's node is paused, so it gives up before it sees the release."""
