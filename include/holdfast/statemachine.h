@@ -69,11 +69,11 @@ uint64_t statemachine_applied_revision(const struct statemachine *sm);
 uint64_t statemachine_keys(const struct statemachine *sm);
 uint64_t statemachine_idempotency_keys(const struct statemachine *sm); /* stored idempotency keys */
 
-/* Equal on all nodes at the same applied index: a sum of the checksums of all replicated rows, with
- * the revision and the compaction revision (docs/internals/DIGESTS.md). */
+/* Equal on all nodes at the same applied index: a sum of the checksums of all replicated rows and
+ * numbers (docs/internals/STORAGE.md, "The digest"). */
 uint64_t statemachine_digest(const struct statemachine *sm);
 /* Reads the whole state, in one call.  ERR_CORRUPT unless the rows add up to the digest, each key
- * has its value, and no change since the compaction is missing. */
+ * has its value, no change since the compaction is missing, and all links are right. */
 MUST_CHECK enum err statemachine_verify(struct statemachine *sm);
 /* Whether a row of the keys or their history is well-formed; loading checks the other tables. */
 bool statemachine_row_decodes(enum state_table table, struct slice key, struct slice row);

@@ -273,6 +273,8 @@ enum {
 /* Rows of a state's `meta`.  In `format` the word identifies our files, the number the layout. */
 #define STATE_FORMAT "holdfast-state " FORMAT_VERSION_TEXT
 #define META_CLUSTER_VERSION "cluster_version"
+/* The part of `digest` that covers other rows of `meta`, not the tables.  Absent: 0. */
+#define META_DIGEST "meta_digest"
 /* The tables' key count and digest, if they include a partly applied entry. */
 #define META_UNFINISHED_KEYS "unfinished_keys"
 #define META_UNFINISHED_DIGEST "unfinished_digest"

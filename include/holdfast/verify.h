@@ -37,7 +37,7 @@ struct verifier {
     bool unsupported; /* the fault is a version that this program cannot read */
 
     const struct state_checks *checks; /* private, like the rest */
-    uint64_t sum, compacted;
+    uint64_t sum, compacted, meta_digest;
     bool is_unfinished; /* the tables include part of an entry, and these totals apply: */
     uint64_t unfinished_keys, unfinished_digest;
 };

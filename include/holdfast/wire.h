@@ -125,6 +125,7 @@ enum command_type {
     COMMAND_JUMP = 17,            /* the revision jumps ahead, after `holdfast recover` */
     COMMAND_IMPORT = 18,          /* a struct import_step */
     COMMAND_WINDOW = 19,          /* the leader sets the window and the quota */
+    COMMAND_TYPES
 };
 
 /* A program is a flat list of operations, some of which skip those that follow.  Every write of

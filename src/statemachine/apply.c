@@ -159,6 +159,7 @@ enum err statemachine_apply_part(struct statemachine *sm, const struct record *e
     if (!result->replayed)
         result->revision = sm->mvcc.revision;
     idempotency_applied(sm, entry, result);
+    sm->meta_digest = meta_digest_of(sm);
     return OK;
 }
 

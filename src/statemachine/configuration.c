@@ -45,8 +45,9 @@ static int write_member(const struct configuration *configuration, uint32_t i, c
                     configuration->raft_addr[i]);
 }
 
-static void put_row(struct statemachine *sm, const char *row, raft_index index,
-                    const struct configuration *configuration)
+/* The text is valid until the next call. */
+static struct slice put_row(struct statemachine *sm, const char *row, raft_index index,
+                            const struct configuration *configuration)
 {
     static char text[CONFIGURATION_TEXT_MAX];
     const struct raft_members *members = &configuration->members;
@@ -58,6 +59,14 @@ static void put_row(struct statemachine *sm, const char *row, raft_index index,
         size += write_member(configuration, i, text + size, sizeof text - (size_t)size);
     ASSERT(size > 0 && (size_t)size < sizeof text);
     tables_put_text(&sm->mvcc.tables, row, slice_of(text, (size_t)size));
+    return slice_of(text, (size_t)size);
+}
+
+/* Before the first entry, a node has the configuration that it was started with. */
+static void update_checksum(struct statemachine *sm, struct slice row)
+{
+    uint16_t version = sm->configuration.members.version;
+    sm->configuration_checksum = sm->configuration_index != 0 ? checksum(version, row) : 0;
 }
 
 static void put_configuration(struct statemachine *sm)
@@ -65,7 +74,7 @@ static void put_configuration(struct statemachine *sm)
     char text[8];
     size_t size = (size_t)snprintf(text, sizeof text, "%u", sm->configuration.members.version);
     tables_put_text(&sm->mvcc.tables, META_CLUSTER_VERSION, slice_of(text, size));
-    put_row(sm, ROW, sm->configuration_index, &sm->configuration);
+    update_checksum(sm, put_row(sm, ROW, sm->configuration_index, &sm->configuration));
 }
 
 static void put_removed(struct statemachine *sm)
@@ -202,6 +211,7 @@ enum err configuration_load(struct statemachine *sm)
     if (err != OK)
         return err;
     sm->configured = true;
+    update_checksum(sm, text);
     raft_index index;
     err = tables_get_text(&sm->mvcc.tables, ROW_FIRST, &text);
     sm->first_known = err == OK && parse_configuration(text, version, &index, &sm->first);

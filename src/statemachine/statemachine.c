@@ -23,11 +23,12 @@ static const char *const divergence_names[] = {
     [DIVERGENCE_UNDECIDED] = "undecided ", [DIVERGENCE_CONFIRMED] = "differs "
 };
 
-/* "keys" and "digest" describe the applied index.  During an unfinished entry, three more rows
- * describe the tables' actual contents. */
+/* "keys", "digest" and "meta_digest" describe the applied index.  During an unfinished entry, three
+ * more rows describe the tables' actual contents. */
 static const char KEYS_ROW[] = "keys", DIGEST_ROW[] = "digest";
 static const char CHANGES_ROW[] = "unfinished_changes";
 static const char BACKUP_ROW[] = "last_backup_ms"; /* absent before the first */
+static const char PUTS_ROW[] = "puts_digest";
 
 static void list_numbers(struct statemachine *sm, struct meta_number out[META_NUMBERS])
 {
@@ -58,6 +59,16 @@ static enum err get_number(struct statemachine *sm, const char *name, uint64_t *
     struct slice text;
     enum err err = tables_get_text(&sm->mvcc.tables, name, &text);
     return err != OK || text_read_number(text, number) ? err : ERR_CORRUPT;
+}
+
+/* Absent: 0. */
+static enum err get_digest(struct statemachine *sm, const char *name, uint64_t *digest)
+{
+    struct slice text;
+    enum err err = tables_get_text(&sm->mvcc.tables, name, &text);
+    if (err != OK)
+        return err == ERR_NOT_FOUND ? OK : err;
+    return text_read_id(text, digest) ? OK : ERR_CORRUPT;
 }
 
 /* Derives the sum of the rows from a digest. */
@@ -132,6 +143,11 @@ static enum err load_meta(struct statemachine *sm)
         return ERR_CORRUPT;
     enum err err = get_sum(sm, DIGEST_ROW, sm->applied_keys, &sm->applied_sum);
     if (err == OK)
+        err = get_digest(sm, PUTS_ROW, &mvcc->puts_sum);
+    if (err == OK)
+        err = get_digest(sm, META_DIGEST, &sm->meta_digest);
+    sm->applied_sum -= sm->meta_digest;
+    if (err == OK)
         err = load_unfinished(sm);
     sm->durable = sm->applied;
     sm->durable_swept = mvcc->swept;
@@ -184,6 +200,8 @@ static void put_meta(struct statemachine *sm)
     for (unsigned i = 0; i < META_NUMBERS; i++)
         put_number(sm, rows[i].name, *rows[i].number, false);
     put_number(sm, DIGEST_ROW, statemachine_digest(sm), true);
+    put_number(sm, META_DIGEST, sm->meta_digest, true);
+    put_number(sm, PUTS_ROW, sm->mvcc.puts_sum, true);
     if (sm->last_backup_ms != 0)
         put_number(sm, BACKUP_ROW, sm->last_backup_ms, false);
     put_unfinished(sm);
@@ -211,6 +229,10 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
     for (size_t i = 0; err == OK && i < sizeof loaders / sizeof loaders[0]; i++)
         err = loaders[i](sm);
     tables_end_read(&sm->mvcc.tables);
+    /* The stored one stays during an unfinished entry, and after a restore, which has removed the
+     * configuration. */
+    if (sm->mvcc.sub == 0 && (sm->configuration_index != 0 || sm->applied == 0))
+        sm->meta_digest = meta_digest_of(sm);
     if (err != OK) {
         statemachine_free(sm);
         sm = NULL;
@@ -265,7 +287,8 @@ uint64_t statemachine_digest(const struct statemachine *sm)
 {
     const struct mvcc *mvcc = &sm->mvcc;
     return state_digest(mvcc->sub > 0 ? sm->applied_sum : mvcc->tables.sum, mvcc->revision,
-                        mvcc->compacted, statemachine_keys(sm));
+                        mvcc->compacted, statemachine_keys(sm)) +
+           sm->meta_digest;
 }
 
 void statemachine_buffer_usage(const struct statemachine *sm, struct buffer_usage *open,

@@ -14,6 +14,8 @@
 #include <holdfast/panic.h>
 #include <holdfast/statemachine.h>
 
+#include <endian.h>
+
 struct member {
     raft_id id;
     struct blob *announcement;
@@ -42,6 +44,7 @@ struct statemachine {
     bool configured;
     raft_index configuration_index;
     struct configuration configuration;
+    uint64_t configuration_checksum; /* of its row; 0 until an entry has set it */
     bool first_known;
     struct configuration first;
     uint64_t timeline;
@@ -52,6 +55,7 @@ struct statemachine {
     uint64_t last_backup_ms;
     struct import_state import;
     uint64_t window, quota;
+    uint64_t meta_digest; /* meta_digest_of the state at the applied index */
 
     /* local to this node: no result may depend on it */
     bool sealed_out;           /* the sealed buffer's batch is in flight */
@@ -82,6 +86,27 @@ struct statemachine {
 static inline bool is_store_error(enum err err)
 {
     return err == ERR_CORRUPT || err == ERR_IO;
+}
+
+/* What the replicated values outside the tables add to the digest.  A new one belongs here. */
+static inline uint64_t meta_digest_of(const struct statemachine *sm)
+{
+    const struct mvcc *mvcc = &sm->mvcc;
+    const struct import_state *import = &sm->import;
+    uint64_t values[] = {
+        mvcc->data_bytes,   mvcc->charged,
+        mvcc->prepaid,      mvcc->offset,
+        mvcc->puts_sum,     mvcc->compacted_offset,
+        mvcc->revision_ms,  mvcc->compacted_ms,
+        sm->window,         sm->quota,
+        sm->last_backup_ms, sm->configuration_checksum,
+        import->session,    import->source,
+        import->digest,     import->loaded_revision,
+        import->subs_used,  import->is_exact,
+    };
+    for (size_t i = 0; i < sizeof values / sizeof values[0]; i++)
+        values[i] = htole64(values[i]);
+    return checksum(0, slice_of(values, sizeof values));
 }
 
 /* ---- charges.c.  Each check returns OK or ERR_NO_SPACE. */

@@ -139,12 +139,46 @@ START_TEST(only_the_latest_session_changes_keys_and_only_in_order)
 }
 END_TEST
 
+/* A backup may catch the links of an import at any point of a sweep. */
+START_TEST(each_state_of_an_import_passes_verification)
+{
+    static const char *const keys[] = { "a", "b", "c" };
+    for (uint64_t seed = 0; seed < 20; seed++) {
+        struct machine m;
+        uint64_t random = seed;
+        machine_init(&m);
+        ck_assert_int_eq(step(&m, 1, IMPORT_BEGIN, 10), OK);
+        for (int i = 0; i < 200; i++) {
+            uint64_t dice = next_random(&random) % 16, now = statemachine_revision(m.sm);
+            uint64_t at = dice < 3 ? now + 1 : 1 + next_random(&random) % now;
+            for (int n = 0; n < 2 && dice < 6; n++) {
+                uint64_t version = next_random(&random) % 3;
+                add(keys[next_random(&random) % 3], version > 0, at, version, 0);
+            }
+            if (dice < 6)
+                ck_assert_int_eq(step(&m, 1, dice < 3 ? IMPORT_APPEND : IMPORT_LOAD, now + (dice == 3)), OK);
+            else if (dice == 6)
+                machine_apply(&m, command_encode_compact(at));
+            else if (dice == 7 && machine_apply(&m, NULL) != NULL)
+                machine_flush(&m), machine_crash(&m, 0);
+            else if (statemachine_is_sweeping(m.sm))
+                ck_assert_int_eq(statemachine_sweep(m.sm, &(uint64_t){ 1 + dice % 2 * 100 }), OK);
+            else
+                statemachine_begin_sweep(m.sm, at);
+            ck_assert_msg(statemachine_verify(m.sm) == OK, "seed %u, step %d", (unsigned)seed, i);
+        }
+        machine_fini(&m);
+    }
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
         an_import_keeps_its_numbers_and_leaves_no_rows_whenever_a_node_sweeps,
         clearing_frees_the_values_without_a_later_compaction,
         only_the_latest_session_changes_keys_and_only_in_order,
+        each_state_of_an_import_passes_verification,
     };
     return run_tests("imports", tests, sizeof tests / sizeof tests[0], 300);
 }

@@ -30,6 +30,7 @@ struct mvcc {
     uint64_t keys, data_bytes;            /* live keys, and their key_data_bytes */
     uint64_t charged, prepaid;            /* see struct charges */
     uint64_t offset;                      /* change_row_weight of all changes ever made */
+    uint64_t puts_sum;                    /* put_checksum of all puts ever made, for the digest */
     uint64_t time_ms;                     /* that its changes get: see mvcc_set_time */
     uint64_t revision;                    /* the last finished one */
     uint64_t compacted, compacted_offset; /* `offset` at the end of that revision */

@@ -57,6 +57,12 @@ static struct index_row index_row_of(const struct change_row *change)
 
 /* ---- changes */
 
+/* Lets the digest cover a version that has been replaced, but can still be read. */
+static uint64_t put_checksum(struct slice key, const struct index_row *row)
+{
+    return checksum(row->value_checksum + row->at.revision + row->lease, key);
+}
+
 static void append(struct mvcc *mvcc, struct change_row *change, uint64_t *work)
 {
     unsigned char buf[VERSION_KEY_MAX];
@@ -94,6 +100,7 @@ enum err mvcc_put(struct mvcc *mvcc, struct slice key, const struct index_row *b
     append(mvcc, &change, work);
     *after = index_row_of(&change);
     set_live(mvcc, key, before, after);
+    mvcc->puts_sum += put_checksum(key, after);
     return OK;
 }
 
@@ -192,6 +199,8 @@ enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, uint64_t *wo
              change.replaces ? &restored : NULL);
     if (change.version == 0)
         buffer_delete(open, TABLE_DELETED, change.key);
+    else
+        mvcc->puts_sum -= put_checksum(change.key, &undone);
     if (change_row_is_indexed(&change))
         buffer_delete(open, TABLE_VERSIONS, version_key(change.key, change.at, buf));
     fn(arg, change.key, change.lease, previous.lease);

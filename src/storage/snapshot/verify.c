@@ -44,6 +44,8 @@ static bool read_meta(struct verifier *verifier, struct slice key, struct slice 
         return text_read_number(text, &info->keys);
     if (is(key, "digest"))
         return verifier->has_digest = text_read_id(text, &info->digest);
+    if (is(key, META_DIGEST))
+        return text_read_id(text, &verifier->meta_digest);
     if (is(key, "compacted"))
         return text_read_number(text, &verifier->compacted);
     if (is(key, META_UNFINISHED_KEYS))
@@ -100,7 +102,8 @@ enum err verifier_compare(struct verifier *verifier)
     uint64_t keys = verifier->is_unfinished ? verifier->unfinished_keys : info->keys;
     uint64_t digest = verifier->is_unfinished ? verifier->unfinished_digest : info->digest;
     verifier->digest =
-        state_digest(verifier->sum, info->revision, verifier->compacted, verifier->keys);
+        state_digest(verifier->sum, info->revision, verifier->compacted, verifier->keys) +
+        (verifier->is_unfinished ? 0 : verifier->meta_digest);
     if (verifier->damaged_rows > 0)
         return FAULT(verifier, ERR_CORRUPT, "has %s",
                      COUNTED(verifier->damaged_rows, "damaged row"));
