@@ -183,6 +183,7 @@ struct node_status {
     uint64_t quota;          /* 0: no quota */
     bool fetching;           /* a snapshot; progress is in the next two */
     uint64_t fetch_bytes, fetch_size;
+    raft_index unknown_entry;   /* the leader has sent this, and it needs a newer program; or 0 */
     uint16_t cluster_version;   /* of the current configuration (wire.h) */
     bool bootstrapping;         /* waits for all initial members to start */
     bool voter, learner;        /* in the active configuration; neither: not a member (yet) */

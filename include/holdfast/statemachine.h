@@ -45,14 +45,14 @@ void statemachine_free(struct statemachine *sm);
 /* Applies the entry after the last applied one (ASSERT), including RAFT_NOOP entries.  Call again
  * with the same entry until *done.  `result` and its data live until the next call.
  *
- * An invalid command changes nothing and has the result ERR_BAD_REQUEST on every node.  So does an
- * announcement from a non-member, once a configuration is known.  An announcement beyond
- * MEMBERS_MAX has the result ERR_TOO_LARGE.
+ * An announcement from a non-member has the result ERR_BAD_REQUEST, once a configuration is known.
+ * An announcement beyond MEMBERS_MAX has the result ERR_TOO_LARGE.
  *
  * An unfinished entry may be flushed, but reads do not see it.  If the state is loaded with such an
  * entry, the next call first rolls it back.
  *
- * After ERR_CORRUPT or ERR_IO the node must stop, and no further batch is sealed. */
+ * ERR_FOREIGN: this program does not know the entry (record_unknown_part), and has not applied it.
+ * After that, ERR_CORRUPT or ERR_IO the node must stop, and no further batch is sealed. */
 MUST_CHECK enum err statemachine_apply_part(struct statemachine *sm, const struct record *entry,
                                             uint64_t *work, struct command_result *result,
                                             bool *done);

@@ -63,10 +63,15 @@ void record_encode_header(const struct record *record, unsigned char out[RECORD_
 /* A new blob that holds header and payload; the caller owns it. */
 struct blob *record_encode(const struct record *record);
 
-/* ERR_CORRUPT if the checksum, the kind or a size is wrong. */
+/* ERR_CORRUPT if the checksum or a size is wrong.  An intact record may be unknown: see below. */
 MUST_CHECK enum err record_decode(raft_index index, struct slice bytes, struct record *out);
 /* For bytes that record_decode has accepted, or that this process has encoded. */
 struct record record_parse(raft_index index, struct slice bytes);
+
+/* NULL if this program can apply the entry.  Otherwise what it does not know, for a message:
+ * "an unknown command".  No such entry may enter the log.  For one thread only. */
+const char *record_unknown_part(const struct record *record);
+bool record_type_is_known(const struct record *record); /* without decoding the payload */
 
 /* ---- configurations: the payload of a RAFT_MEMBERS entry */
 
@@ -393,6 +398,8 @@ struct command {
 /* Decodes into `ops`, an array of PROGRAM_OPS_MAX elements.  ERR_CORRUPT if invalid; a program is
  * invalid if `ops` is NULL. */
 MUST_CHECK enum err command_decode(struct slice bytes, struct kv_op *ops, struct command *out);
+/* The same for the payload of an entry.  False also for a command that is never logged. */
+bool command_decode_entry(struct slice bytes, struct kv_op *ops, struct command *out);
 /* A program that cannot write in any branch, and has no idempotency key or acknowledgement.  Reads
  * only the first bytes of the command. */
 bool command_is_readonly(struct slice command);

@@ -565,6 +565,8 @@ void call_fail_op(struct call *call)
         problem_set(&problem, op->err, "", "the stored data could not be read");
     if (op->err == ERR_SHUTTING_DOWN && call->node.repairing)
         problem_set(&problem, op->err, "", "this node is repairing its damaged state");
+    if (op->err == ERR_SHUTTING_DOWN && call->node.unknown_entry != 0)
+        problem_set(&problem, op->err, "", "this node needs the version that the leader runs");
     if (op->err == ERR_NO_SPACE) {
         call_explain_no_space(call, &problem);
         failure.is_final = exceeds_quota(op);

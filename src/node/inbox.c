@@ -12,6 +12,7 @@
 #include "replication/log_writer.h"
 #include "replication/raft_core.h"
 #include "requests/requests.h"
+#include "requests/watches.h"
 #include "snapshot/snapshots.h"
 
 #include <inttypes.h>
@@ -22,23 +23,50 @@ enum { RESERVED_FROM_APPENDS = 64, RESERVED_FROM_MESSAGES = 8 };
 
 static struct frame_scratch scratch;
 
+/* An entry that this program does not know is not stored, so it cannot be committed with this
+ * node's help.  Its leader is newer, or faulty.  The node ignores that leader for the rest of its
+ * term, so that a majority of such nodes elects another.  The entry may be committed without this
+ * node, so it serves no clients until it has another leader. */
+static void refuse_entry(struct node *node, const struct raft_msg *msg, raft_index index,
+                         const char *unknown)
+{
+    struct peer *peer = peers_find(node, msg->from);
+    if (msg->from != node->leader || msg->term != node->term)
+        return; /* a real leader sends a heartbeat, and then the entry again */
+    node->unknown.index = index;
+    node->unknown.leader = msg->from;
+    node->unknown.term = msg->term;
+    if (peers_may_log(node, peer))
+        log_error("the leader sent an entry that this program does not know; this node keeps its "
+                  "data and serves no clients: install the version that the leader runs",
+                  "index=%" PRIu64 " has=\"%s\" leader=%s leader_supports=%u supported=%u", index,
+                  unknown, peer->raft_addr, peer->cluster_version, cluster_version_supported());
+    reads_refuse_all(node, ERR_SHUTTING_DOWN);
+    writes_refuse_all(node, ERR_SHUTTING_DOWN);
+    watches_refuse_all(node, ERR_SHUTTING_DOWN);
+}
+
 /* Converts records to Raft core entries, which have no payload except for configurations.  Returns
- * their number, stopping when the configuration buffer is full; -1 if a configuration is
- * invalid. */
-static int take_entries(const struct frame *frame, struct raft_entry *entries)
+ * their number, stopping when the configuration buffer is full; -1 if one is refused. */
+static int take_entries(struct node *node, const struct frame *frame, struct raft_entry *entries)
 {
     static struct raft_members members[RAFT_CONFIGS_MAX];
     static struct configuration configuration;
     uint32_t n_configs = 0, i = 0;
     for (; i < frame->raft.msg.append.n; i++) {
         const struct record *record = &frame->raft.records[i];
+        const char *unknown = record_unknown_part(record);
+        if (unknown != NULL) {
+            refuse_entry(node, &frame->raft.msg, record->index, unknown);
+            return -1;
+        }
         entries[i] = (struct raft_entry){ record->term, record->kind, NULL };
         if (record->kind != RAFT_MEMBERS)
             continue;
         if (n_configs == RAFT_CONFIGS_MAX)
             break;
-        if (configuration_decode(record->payload, &configuration) != OK)
-            return -1;
+        enum err err = configuration_decode(record->payload, &configuration);
+        ASSERT(err == OK);
         members[n_configs] = configuration.members;
         entries[i].members = &members[n_configs++];
     }
@@ -74,7 +102,8 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     struct raft_msg message = frame->raft.msg;
     const struct raft_msg *msg = &message;
     raft_id from = envelope->from;
-    if (msg->from != from || msg->to != node->config.identity.id)
+    if (msg->from != from || msg->to != node->config.identity.id ||
+        (from == node->unknown.leader && msg->term == node->unknown.term))
         return;
     static struct raft_entry entries[RAFT_BATCH_MAX];
     struct raft_event event = { .type = RAFT_RECV, .recv.msg = msg };
@@ -85,11 +114,9 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
         LOG_WRITES_MAX)
         return; /* the disk is far behind; the leader will send it again */
     if (msg->type == RAFT_APPEND) {
-        int n = take_entries(frame, entries);
-        if (n < 0) {
-            log_warn("a peer sent an invalid configuration", "peer=%016" PRIx64, from);
+        int n = take_entries(node, frame, entries);
+        if (n < 0)
             return;
-        }
         message.append.n = (uint32_t)n;
         if (!space_accepts_entries(node, frame->raft.records, frame->raft.record_bytes,
                                    msg->append.n)) {

@@ -78,6 +78,8 @@ static void on_step(struct node *node, const struct raft_update *update, bool ne
         reads_on_index(node, update->reads[i].tag, update->reads[i].ok, update->reads[i].index);
     if (!new_leader)
         return;
+    if (node->leader != 0)
+        node->unknown.index = 0;
     for (uint32_t i = 0; i < node->n_peers; i++)
         pacing_reset(node, &node->peers[i]);
     writes_new_leader(node);
@@ -196,6 +198,11 @@ static void on_admission(struct node *node, struct op *op)
 
 /* ---- submitting */
 
+static bool needs_state(const struct op *op)
+{
+    return op->type != OP_STATUS && op->type != OP_INFO && op->type != OP_SWEEP_WATCHES;
+}
+
 void node_submit(struct node *node, struct op *op)
 {
     bool catching_up = node_is_catching_up(node);
@@ -216,7 +223,7 @@ void node_submit(struct node *node, struct op *op)
         status_complete(node, op);
         return;
     }
-    if (repair_refuses(node, op)) {
+    if (needs_state(op) && (repair_is_in_progress(node) || node->unknown.index != 0)) {
         op->err = ERR_SHUTTING_DOWN;
         status_complete(node, op);
         return;

@@ -87,6 +87,13 @@ struct node {
     bool abstains;           /* it takes no part in elections (split_guard.h) */
     uint64_t next_request;   /* next request id; unique within this process */
 
+    /* An entry that this program does not know, and its sender (inbox.c); index 0: none. */
+    struct {
+        raft_index index;
+        raft_id leader;
+        raft_term term;
+    } unknown;
+
     /* A snapshot or a defragmentation waits until the state store has these (node_demand_flush). */
     raft_index demanded_index;
     uint64_t demanded_sweep;

@@ -97,6 +97,7 @@ void node_status(const struct node *node, struct node_status *out)
         .log_write_us = log_writer_us(node),
         .disk_stalled = node->disk_stalled,
         .stopping = node->stopping,
+        .unknown_entry = node->unknown.index,
         .defragmenting = defrag_is_running(node),
         .last_backup_ms = statemachine_last_backup_ms(node->sm),
     };

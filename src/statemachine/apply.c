@@ -96,11 +96,8 @@ static enum err apply_command(struct statemachine *sm, const struct record *entr
                               struct command_result *result)
 {
     struct command command;
-    if (command_decode(entry->payload, sm->ops, &command) != OK ||
-        command.type == COMMAND_KEEP_LEASE) {
-        result->err = ERR_BAD_REQUEST;
-        return OK;
-    }
+    if (!command_decode_entry(entry->payload, sm->ops, &command))
+        return ERR_FOREIGN;
     if (is_running(sm)) /* the entry's bytes may have moved since the last call */
         sm->idempotency = command.idempotency;
     uint64_t revision = sm->mvcc.revision;
@@ -128,10 +125,12 @@ static enum err apply_entry(struct statemachine *sm, const struct record *entry,
         sm->applied_data_bytes = sm->mvcc.data_bytes;
         sm->needed_bytes = 0;
     }
-    if (entry->kind == RAFT_DATA)
+    if (!record_type_is_known(entry))
+        err = ERR_FOREIGN;
+    else if (entry->kind == RAFT_DATA)
         err = apply_command(sm, entry, work, result);
     else if (entry->kind == RAFT_MEMBERS)
-        result->err = configuration_apply(sm, entry->index, entry->payload);
+        err = configuration_apply(sm, entry->index, entry->payload);
     mvcc_spend(&sm->mvcc, work, WORK_LOOKUP);
     *done = err == OK && !is_running(sm);
     return err;

@@ -253,7 +253,7 @@ enum err configuration_apply(struct statemachine *sm, raft_index index, struct s
     struct configuration before = sm->configuration;
     if (configuration_decode(payload, &sm->configuration) != OK) {
         sm->configuration = before;
-        return ERR_BAD_REQUEST;
+        return ERR_FOREIGN;
     }
     sm->configuration_index = index;
     if (sm->timeline == 0)

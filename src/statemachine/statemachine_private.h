@@ -213,7 +213,7 @@ MUST_CHECK enum err import_apply(struct statemachine *sm, const struct import_st
 /* ---- configuration.c */
 
 MUST_CHECK enum err configuration_load(struct statemachine *sm);
-/* ERR_BAD_REQUEST: the payload is invalid. */
+/* ERR_FOREIGN: this program cannot decode the payload. */
 enum err configuration_apply(struct statemachine *sm, raft_index index, struct slice payload);
 /* Updates a member's address.  ERR_BAD_REQUEST: not a member. */
 enum err configuration_move(struct statemachine *sm, raft_id id, struct slice raft_addr);

@@ -17,8 +17,7 @@ static uint64_t record_checksum(raft_index index, const unsigned char *header, s
 void record_encode_header(const struct record *record, unsigned char out[RECORD_HEADER_SIZE])
 {
     ASSERT(record->index > 0 && record->term > 0);
-    ASSERT(record->kind == RAFT_NOOP || record->kind == RAFT_DATA || record->kind == RAFT_MEMBERS);
-    ASSERT(record->payload.size <= (record->kind == RAFT_NOOP ? 0 : COMMAND_SIZE_MAX));
+    ASSERT(record->payload.size <= COMMAND_SIZE_MAX);
 
     struct writer writer = writer_of(out, RECORD_HEADER_SIZE);
     write_u64(&writer, record->term);
@@ -42,7 +41,6 @@ static struct record read_record(raft_index index, struct reader *reader, uint64
     struct record record = { .index = index, .term = read_u64(reader) };
     record.kind = (enum raft_kind)read_u8(reader);
     record.cost = (enum write_cost)read_u8(reader);
-    reader->bad |= record.cost > NOT_EXPENSIVE;
     read_zeros(reader, 6);
     record.time_ms = read_u64(reader);
     *sum = read_u64(reader);
@@ -65,10 +63,31 @@ enum err record_decode(raft_index index, struct slice bytes, struct record *out)
     uint64_t sum;
     struct reader reader = reader_of(bytes);
     struct record record = read_record(index, &reader, &sum);
-    bool is_empty = record.kind == RAFT_NOOP && record.payload.size == 0;
-    if (reader.bad || sum != record_checksum(index, bytes.data, record.payload) ||
-        record.term == 0 || !(is_empty || record.kind == RAFT_DATA || record.kind == RAFT_MEMBERS))
+    if (reader.bad || sum != record_checksum(index, bytes.data, record.payload) || record.term == 0)
         return ERR_CORRUPT;
     *out = record;
     return OK;
+}
+
+bool record_type_is_known(const struct record *record)
+{
+    bool is_noop = record->kind == RAFT_NOOP && record->payload.size == 0;
+    return (is_noop || record->kind == RAFT_DATA || record->kind == RAFT_MEMBERS) &&
+           record->cost <= NOT_EXPENSIVE;
+}
+
+const char *record_unknown_part(const struct record *record)
+{
+    static struct kv_op ops[PROGRAM_OPS_MAX];
+    static struct configuration configuration;
+    struct command command;
+    if (!record_type_is_known(record))
+        return "an unknown type";
+    if (record->kind == RAFT_DATA && !command_decode_entry(record->payload, ops, &command))
+        return "an unknown command";
+    enum err err =
+        record->kind == RAFT_MEMBERS ? configuration_decode(record->payload, &configuration) : OK;
+    return err == OK            ? NULL
+           : err == ERR_FOREIGN ? "a higher cluster version"
+                                : "an unknown kind of configuration";
 }

@@ -6,7 +6,7 @@
 #include "tests/support/memory_faults.h"
 #include "tests/unit/test_statemachine_support.h"
 
-enum { ENTRIES_MAX = 400 };
+enum { ENTRIES_MAX = 400, RAW_MAX = 32 };
 
 /* The assertions of the support code end here: there is no runner. */
 void _ck_assert_failed(const char *file, int line, const char *expr, const char *msg, ...)
@@ -70,14 +70,12 @@ static void apply_to_model(void)
     blob_unref(wanted);
 }
 
-/* Any bytes at all. */
-static void apply_bytes(struct fuzz_input *in)
+/* Whatever a leader would propose for a peer must not stop a node.  The model knows only some
+ * commands, so these come last. */
+static void apply_bytes(struct slice bytes)
 {
-    static struct kv_op ops[PROGRAM_OPS_MAX];
-    struct command command;
-    struct slice bytes = fuzz_bytes(in, fuzz_u8(in));
-    if (command_decode(bytes, ops, &command) != OK) /* fuzz_command covers the others */
-        FUZZ_MUST(apply_to_both(blob_copy(bytes))->err == ERR_BAD_REQUEST);
+    if (record_unknown_part(&(struct record){ .kind = RAFT_DATA, .payload = bytes }) == NULL)
+        apply_to_both(blob_copy(bytes));
 }
 
 /* ---- roles and tokens */
@@ -207,6 +205,8 @@ static void flush_in_entry(struct machine *m)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct fuzz_input in = { data, size };
+    struct slice raw[RAW_MAX];
+    size_t n_raw = 0;
     kv_random_init(&choices, fuzz_u8(&in));
     model_init(&model);
     machine_init(&busy);
@@ -228,7 +228,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         else if (what == 14)
             apply_to_both(take_announce(&in));
         else if ((what = fuzz_u8(&in)) < 64)
-            apply_bytes(&in);
+            raw[n_raw++ % RAW_MAX] = fuzz_bytes(&in, fuzz_u8(&in));
         else if (what >= 192)
             apply_idempotent(&in, what);
         else
@@ -238,6 +238,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     check_everything(&model, busy.sm);
     check_everything(&model, calm.sm);
+    for (size_t i = 0; i < n_raw && i < RAW_MAX; i++)
+        apply_bytes(raw[i]);
+    FUZZ_MUST(statemachine_verify(busy.sm) == OK);
     memory_disk_hold(busy.disk, false);
     while (memory_disk_write(busy.disk, true))
         ;

@@ -15,7 +15,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (record_decode(index, bytes, &record) != OK)
         return 0;
     FUZZ_MUST(record.index == index && index != 0 && record.term != 0);
-    FUZZ_MUST(record.payload.size <= (record.kind == RAFT_NOOP ? 0 : COMMAND_SIZE_MAX));
+    FUZZ_MUST(record.payload.size <= COMMAND_SIZE_MAX);
+    FUZZ_MUST(record_unknown_part(&record) != NULL || record.kind == RAFT_DATA ||
+              record.kind == RAFT_MEMBERS || (record.kind == RAFT_NOOP && record.payload.size == 0));
     struct blob *again = record_encode(&record);
     FUZZ_MUST(slice_equal(blob_slice(again), bytes));
     blob_unref(again);

@@ -345,6 +345,11 @@ static void start(struct cluster *cluster, uint32_t i)
     enum err err = node_new(&config, &host, member->log, member->state, member->snapshots,
                             &member->network,
                             &member->node, message);
+    if (err == ERR_FOREIGN) {
+        on_refused(member, message);
+        memory_disk_crash(member->disk, 0, 0);
+        return;
+    }
     ASSERT(err == OK);
     member->events = node_network_events(member->node);
     member->woken = true;

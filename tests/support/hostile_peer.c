@@ -332,7 +332,7 @@ static struct blob *a_raft_message(struct hostile *h, raft_id to)
 
 static struct blob *a_forward(struct hostile *h, struct frame *frame)
 {
-    struct blob *command = h->lies ? a_command(h) : an_announcement(h);
+    struct blob *command = h->lies ? a_command(h) : one_in(h, 2) ? noise(h, 200) : an_announcement(h);
     frame->forward.timeout_ms = (uint32_t)about(h, 1000);
     frame->forward.term = a_term(h);
     frame->forward.command = blob_slice(command);

@@ -7,6 +7,7 @@
 #include "tests/support/cluster.h"
 #include "tests/support/hostile_peer.h"
 #include "tests/support/memory_faults.h"
+#include "tests/support/unknown_entries.h"
 
 #include <holdfast/log.h>
 
@@ -45,11 +46,16 @@ static struct raft_msg leaders(enum raft_msg_type type, raft_term term, uint32_t
                               .to = cluster_id(cluster, to), .term = term };
 }
 
-static raft_term term_of(uint32_t node)
+static struct node_status status_of(uint32_t node)
 {
     struct node_status status;
     node_status(cluster_node(cluster, node), &status);
-    return status.term;
+    return status;
+}
+
+static raft_term term_of(uint32_t node)
+{
+    return status_of(node).term;
 }
 
 static void must_serve(void)
@@ -190,6 +196,129 @@ START_TEST(configurations_of_unknown_nodes_do_not_evict_the_sender)
 }
 END_TEST
 
+/* ---- entries that this program does not know */
+
+static void set_up_idle(void)
+{
+    set_up(1);
+    ck_assert_int_eq(put(leader, 10000), OK);
+    cluster_run(cluster, 2000);
+}
+
+START_TEST(a_leader_does_not_propose_a_forwarded_command_that_it_does_not_know)
+{
+    set_up_idle();
+    raft_index last = status_of(leader).last;
+    for (int i = 0; i <= UNKNOWN_COMMANDS; i++) {
+        struct blob *command = i < UNKNOWN_COMMANDS ? unknown_payload(i) : command_encode_time();
+        struct frame frame = { .type = FRAME_FORWARD, .request = 1 + (uint64_t)i };
+        frame.forward.term = term_of(leader);
+        frame.forward.timeout_ms = 1000;
+        frame.forward.command = blob_slice(command);
+        cluster_inject_frame(cluster, evil, leader, frame_encode(&frame));
+        cluster_run(cluster, 50);
+        ck_assert_msg(status_of(leader).last == last + (i == UNKNOWN_COMMANDS), "command %d", i);
+        blob_unref(command);
+    }
+    must_serve();
+    cluster_free(cluster);
+}
+END_TEST
+
+/* The entry after a node's last one, in its term. */
+static struct blob *next_unknown_record(int i, uint32_t node)
+{
+    struct blob *payload;
+    const struct record record = unknown_entry(i, status_of(node).last + 1, term_of(node), &payload);
+    struct blob *bytes = record_encode(&record);
+    blob_unref(payload);
+    return bytes;
+}
+
+/* It claims that the entry is committed. */
+static void append_unknown_entry(int i, uint32_t from, uint32_t to)
+{
+    struct blob *record = next_unknown_record(i, to);
+    struct slice bytes = blob_slice(record);
+    struct frame frame = { .type = FRAME_RAFT, .raft.msg = leaders(RAFT_APPEND, term_of(to), to) };
+    frame.raft.msg.from = cluster_id(cluster, from);
+    frame.raft.msg.append.prev = status_of(to).last;
+    frame.raft.msg.append.prev_term = term_of(to);
+    frame.raft.msg.append.commit = status_of(to).last + 1;
+    frame.raft.msg.append.n = 1;
+    frame.raft.record_bytes = &bytes;
+    ck_assert_int_eq(cluster_inject_frame(cluster, from, to, frame_encode(&frame)), VERDICT_ACCEPTED);
+    blob_unref(record);
+}
+
+static enum err stale_get(uint32_t node)
+{
+    static struct client_op op;
+    client_get(cluster, node, &op, "key", CONSISTENCY_STALE, 1000);
+    client_wait(&op);
+    return op.err;
+}
+
+START_TEST(a_follower_stops_at_an_unknown_entry_until_it_has_another_leader)
+{
+    for (int i = 0; i < UNKNOWN_ENTRIES; i++) {
+        static struct client_op transfer;
+        set_up_idle();
+        uint32_t victim = (leader + 2) % N;
+        raft_index last = status_of(victim).last;
+        append_unknown_entry(i, evil, victim); /* not its leader */
+        ck_assert_int_eq(stale_get(victim), OK);
+        append_unknown_entry(i, leader, victim);
+        ck_assert_int_eq(put(leader, 10000), OK);
+        cluster_run(cluster, 2000);
+        struct node_status status = status_of(victim);
+        ck_assert_msg(status.last == last && status.applied == last, "entry %d was stored", i);
+        ck_assert_uint_eq(status.unknown_entry, last + 1);
+        ck_assert_int_eq(stale_get(victim), ERR_SHUTTING_DOWN);
+        ck_assert_int_eq(put(victim, 1000), ERR_SHUTTING_DOWN);
+        client_transfer(cluster, leader, &transfer, cluster_id(cluster, evil), 5000);
+        client_wait(&transfer);
+        cluster_run(cluster, 1000);
+        must_serve();
+        cluster_free(cluster);
+    }
+}
+END_TEST
+
+START_TEST(a_leader_whose_entry_no_follower_knows_is_replaced)
+{
+    set_up_idle();
+    raft_term term = term_of(leader);
+    for (uint32_t i = 1; i < N; i++)
+        append_unknown_entry(0, leader, (leader + i) % N);
+    cluster_run(cluster, 5000);
+    ck_assert_uint_gt(term_of(leader), term);
+    must_serve();
+    cluster_free(cluster);
+}
+END_TEST
+
+/* As after a newer program has run on its directory. */
+START_TEST(a_node_does_not_start_with_an_unknown_entry_in_its_log)
+{
+    for (int i = 0; i < UNKNOWN_ENTRIES; i++) {
+        char advice[80];
+        set_up_idle();
+        struct log_job *job = log_job_new(1, 0);
+        job->first = status_of(evil).last + 1;
+        job->entries[0].owner = next_unknown_record(i, evil);
+        job->entries[0].record = blob_slice(job->entries[0].owner);
+        snprintf(advice, sizeof advice, "log entry %llu has", (unsigned long long)job->first);
+        cluster_log(cluster, evil)->ops->submit(cluster_log(cluster, evil), job);
+        cluster_crash(cluster, evil, 1);
+        cluster_restart(cluster, evil);
+        ck_assert_msg(cluster_node(cluster, evil) == NULL, "it started with entry %d", i);
+        ck_assert_ptr_nonnull(strstr(cluster_refused(cluster, evil), advice));
+        cluster_free(cluster);
+    }
+}
+END_TEST
+
 /* ---- floods */
 
 static void observe(void *arg, struct slice frames)
@@ -203,7 +332,7 @@ static void restart_all(void)
         if (i == evil)
             continue;
         cluster_crash(cluster, i, 0);
-        cluster_restart(cluster, i); /* asserts that it starts */
+        cluster_restart(cluster, i);
         ck_assert_msg(cluster_refused(cluster, i) == NULL, "%s", cluster_refused(cluster, i));
     }
 }
@@ -304,6 +433,10 @@ int main(void)
     tcase_add_test(tcase, one_member_cannot_convince_a_node_that_it_was_removed);
     tcase_add_test(tcase, one_leader_cannot_mark_all_nodes_as_diverged);
     tcase_add_test(tcase, configurations_of_unknown_nodes_do_not_evict_the_sender);
+    tcase_add_test(tcase, a_leader_does_not_propose_a_forwarded_command_that_it_does_not_know);
+    tcase_add_test(tcase, a_follower_stops_at_an_unknown_entry_until_it_has_another_leader);
+    tcase_add_test(tcase, a_leader_whose_entry_no_follower_knows_is_replaced);
+    tcase_add_test(tcase, a_node_does_not_start_with_an_unknown_entry_in_its_log);
     tcase_add_test(tcase, the_cluster_recovers_after_a_flood_of_hostile_frames);
     tcase_add_test(tcase, hostile_frames_from_a_false_leader_crash_no_node);
     tcase_add_test(tcase, a_late_request_of_a_dead_process_does_not_block_its_successor);

@@ -1,5 +1,6 @@
 /* test_statemachine.c - what applying an entry promises, sentence by sentence. */
 #include "test_statemachine_support.h"
+#include "tests/support/unknown_entries.h"
 
 /* ---- revisions and versions */
 
@@ -44,7 +45,7 @@ START_TEST(an_entry_without_changes_keeps_the_revision)
     ck_assert_uint_eq(apply_one(&m, op_get("a"))->revision, 2);
     ck_assert_uint_eq(apply_one(&m, if_revision(op_set("a", "2"), 1))->revision, 2);
     ck_assert_uint_eq(machine_apply(&m, command_encode_announce(&member))->revision, 2);
-    ck_assert_uint_eq(machine_apply(&m, blob_copy(slice_text("no command")))->revision, 2);
+    ck_assert_uint_eq(machine_apply(&m, command_encode_time())->revision, 2);
     ck_assert_uint_eq(statemachine_applied(m.sm), 8);
     ck_assert_uint_eq(statemachine_revision(m.sm), 2);
     machine_fini(&m);
@@ -331,18 +332,22 @@ START_TEST(keys_and_values_may_contain_any_bytes)
 }
 END_TEST
 
-START_TEST(an_invalid_command_is_refused_but_advances_the_applied_index)
+START_TEST(an_unknown_entry_is_not_skipped)
 {
-    struct machine m;
-    machine_init(&m);
-    set(&m, "a", "1");
-    ck_assert_int_eq(machine_apply(&m, blob_copy(slice_text("rubbish")))->err, ERR_BAD_REQUEST);
-    ck_assert_uint_eq(m.result.index, 2);
-    ck_assert_uint_eq(m.result.n, 0);
-    ck_assert_int_eq(machine_apply(&m, blob_copy(slice_of(NULL, 0)))->err, ERR_BAD_REQUEST);
-    ck_assert_uint_eq(statemachine_applied(m.sm), 3);
-    ck_assert_str_eq(value_of(&m, "a"), "1");
-    machine_fini(&m);
+    for (int i = 0; i < UNKNOWN_ENTRIES; i++) {
+        struct machine m;
+        struct blob *payload;
+        const struct record entry = unknown_entry(i, 2, 1, &payload);
+        machine_init(&m);
+        set(&m, "a", "1");
+        uint64_t digest = statemachine_digest(m.sm);
+        ck_assert_ptr_nonnull(record_unknown_part(&entry));
+        ck_assert_msg(statemachine_apply(m.sm, &entry, &m.result) == ERR_FOREIGN, "entry %d", i);
+        ck_assert_uint_eq(statemachine_applied(m.sm), 1);
+        ck_assert_uint_eq(statemachine_digest(m.sm), digest);
+        blob_unref(payload);
+        machine_fini(&m);
+    }
 }
 END_TEST
 
@@ -417,7 +422,7 @@ int main(void)
         a_prefix_of_0xff_bytes_has_no_upper_bound,
         prefix_deletes_per_batch_are_limited,
         keys_and_values_may_contain_any_bytes,
-        an_invalid_command_is_refused_but_advances_the_applied_index,
+        an_unknown_entry_is_not_skipped,
         published_member_attributes_are_stored,
         published_member_attributes_are_bounded,
     };

@@ -186,8 +186,7 @@ START_TEST(an_invalid_configuration_entry_changes_nothing)
     machine_init(&m);
     statemachine_bootstrap(m.sm, &one);
     struct record entry = { 1, 1, RAFT_MEMBERS, 0, .payload = slice_text("nonsense") };
-    ck_assert_int_eq(statemachine_apply(m.sm, &entry, &m.result), OK);
-    ck_assert_int_eq(m.result.err, ERR_BAD_REQUEST);
+    ck_assert_int_eq(statemachine_apply(m.sm, &entry, &m.result), ERR_FOREIGN);
     expect_configuration(&m, &one, 0);
     machine_fini(&m);
 }

@@ -151,7 +151,7 @@ static struct blob *next_command(struct world *world)
     if (earlier != NULL && command_is_idempotent(blob_slice(earlier)) && one_in(world, 2))
         return blob_ref(earlier);
     if (one_in(world, 100))
-        return one_in(world, 2) ? NULL : blob_copy(slice_text("no command"));
+        return NULL;
     if ((has_windows(world) || world->seed % 10 == 0) && one_in(world, 30))
         return random_window(world);
     struct blob *command = random_command(&world->random, &world->model);

@@ -90,6 +90,7 @@ const ADVICE = {
   clock_wrong: "On its machine: timedatectl set-ntp true",
   no_space: "Delete keys, or free space on its disk: df -h",
   quota: "Delete keys, or raise quota in the configuration, then: holdfast reload",
+  unknown_entry: "Install the version that the leader runs.",
   state_damaged: "It repairs itself from another member. Check its disk and memory.",
   certificate_expires: "Replace the certificate, then: holdfast reload",
   auth_open: "Restart it with --auth.",

@@ -25,6 +25,7 @@ const char *alarm_name(enum alarm alarm)
         [ALARM_AUTH_OPEN] = "auth_open",
         [ALARM_IMPORTING] = "importing",
         [ALARM_SPLIT] = "split",
+        [ALARM_UNKNOWN_ENTRY] = "unknown_entry",
     };
     return names[alarm];
 }
@@ -48,4 +49,5 @@ void alarms_of(const struct api *api, const struct node_status *status, bool rai
                               (admission == NULL || !admission_requires_auth(admission));
     raised[ALARM_IMPORTING] = status->importing;
     raised[ALARM_SPLIT] = status->split;
+    raised[ALARM_UNKNOWN_ENTRY] = status->unknown_entry != 0;
 }

@@ -21,6 +21,7 @@ enum alarm {
     ALARM_AUTH_OPEN,
     ALARM_IMPORTING,
     ALARM_SPLIT,
+    ALARM_UNKNOWN_ENTRY,
     ALARMS
 };
 

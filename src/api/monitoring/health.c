@@ -22,6 +22,9 @@ static struct fault find_fault(const struct call *call)
     bool checks_data = !is_excluded(call, "CORRUPT"), checks_space = !is_excluded(call, "NOSPACE");
     bool repairing = status->repairing && checks_data;
     enum err err = repairing ? OK : call->op.err; /* the repair explains the read's error */
+    if (status->unknown_entry != 0)
+        return (struct fault){ "unknown_entry",
+                               "this node needs the version that the leader runs" };
     if (err == ERR_TIMEOUT)
         return (struct fault){ err_name(err), "a linearizable read did not finish in time" };
     if (err != OK)

@@ -205,10 +205,9 @@ void repair_saved(struct node *node, const struct log_job *job)
              node->repair->completed);
 }
 
-bool repair_refuses(const struct node *node, const struct op *op)
+bool repair_is_in_progress(const struct node *node)
 {
-    return node->repair->in_progress && op->type != OP_STATUS && op->type != OP_INFO &&
-           op->type != OP_SWEEP_WATCHES;
+    return node->repair->in_progress;
 }
 
 void repair_status(const struct node *node, struct node_status *out)

@@ -18,8 +18,7 @@ void repair_sweep(struct node *node);
 void repair_run(struct node *node);
 uint64_t repair_deadline(const struct node *node);
 void repair_saved(struct node *node, const struct log_job *job); /* any finished write of the log */
-/* True: the op must fail, because a repair is in progress. */
-bool repair_refuses(const struct node *node, const struct op *op);
+bool repair_is_in_progress(const struct node *node);
 void repair_status(const struct node *node, struct node_status *out);
 
 #endif

@@ -252,28 +252,25 @@ void configs_log(const struct node *node)
 struct collection {
     struct node *node;
     raft_index next;
-    size_t bytes;     /* of the current read */
-    bool unsupported; /* an entry raises the cluster version beyond this program */
+    size_t bytes;        /* of the current read */
+    const char *unknown; /* part of the entry `next` */
 };
 
 static bool collect(void *arg, raft_index index, struct slice bytes)
 {
     struct collection *collection = arg;
-    struct record record;
+    struct record record = record_parse(index, bytes);
     struct configuration configuration;
-    bool is_valid = record_decode(index, bytes, &record) == OK;
-    if (is_valid && record.kind == RAFT_DATA &&
-        command_has_type(record.payload, COMMAND_ANNOUNCE)) {
+    if ((collection->unknown = record_unknown_part(&record)) != NULL)
+        return false;
+    if (record.kind == RAFT_DATA && command_has_type(record.payload, COMMAND_ANNOUNCE)) {
         struct configs *configs = collection->node->configs;
         struct blob **slot = &configs->announcements[configs->n_announcements++ % MEMBERS_MAX];
         blob_unref(*slot);
         *slot = blob_copy(record.payload);
-    } else if (is_valid && record.kind == RAFT_MEMBERS) {
-        enum err err = configuration_decode(record.payload, &configuration);
-        collection->unsupported = collection->unsupported || err == ERR_FOREIGN;
-        if (err == OK)
-            append(collection->node, index, &configuration);
     }
+    if (record.kind == RAFT_MEMBERS && configuration_decode(record.payload, &configuration) == OK)
+        append(collection->node, index, &configuration);
     collection->next = index + 1;
     collection->bytes += bytes.size;
     return collection->bytes < RECORD_SIZE_MAX; /* a read may hold its records in memory */
@@ -311,15 +308,15 @@ enum err configs_boot(struct node *node, raft_index first, raft_index last, char
         statemachine_bootstrap(node->sm, &base.configuration);
     }
     append(node, base.index, &base.configuration);
-    struct collection collection = { node, applied + 1 > first ? applied + 1 : first, 0, false };
+    struct collection collection = { node, applied + 1 > first ? applied + 1 : first, 0, NULL };
     enum err err = OK;
-    for (; err == OK && collection.next <= last; collection.bytes = 0)
+    for (; err == OK && collection.unknown == NULL && collection.next <= last; collection.bytes = 0)
         err = node->log->ops->read(node->log, collection.next, collect, &collection);
-    if (collection.unsupported) {
+    if (collection.unknown != NULL) {
         snprintf(message, STORAGE_MESSAGE_MAX,
-                 "the log needs a higher cluster version than this program supports (%u); install "
-                 "the version that the other nodes run",
-                 cluster_version_supported());
+                 "log entry %" PRIu64 " has %s, and this program supports only cluster version %u; "
+                 "keep the data, and install the version that the other nodes run",
+                 collection.next, collection.unknown, cluster_version_supported());
         return ERR_FOREIGN;
     }
     if (err == OK)

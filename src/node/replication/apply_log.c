@@ -6,6 +6,8 @@
 #include "flush_policy.h"
 #include "log_writer.h"
 
+#include <inttypes.h>
+
 enum {
     IDLE_FLUSH_PART = 10, /* nothing applied for a tenth of the flush interval, */
     IDLE_FLUSH_MS = 500,  /* or for this long: flush what there is */
@@ -66,6 +68,10 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
     struct command_result result = { 0 };
     enum err err = statemachine_apply_part(node->sm, &record, &work, &result, &done);
     node->work = log_writer_should_yield(node, index) ? 0 : node->work - (granted - work);
+    if (err == ERR_FOREIGN) /* it was checked before it was stored, and the next start checks it */
+        panic(EXIT_STATUS_CORRUPT,
+              "log entry %" PRIu64 " has %s; stopping and leaving the data untouched", index,
+              record_unknown_part(&record));
     if (err != OK)
         panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
               "the state cannot be read: %s; stopping and leaving the data untouched",

@@ -76,6 +76,7 @@ static void encode_members(struct node *node, struct log_job *job,
     configs_push(node, record.index, &configuration);
     struct blob *payload = configuration_encode(&configuration);
     record.payload = blob_slice(payload);
+    ASSERT(record_unknown_part(&record) == NULL);
     job->entries[0].owner = record_encode(&record);
     job->entries[0].record = blob_slice(job->entries[0].owner);
     blob_unref(payload);

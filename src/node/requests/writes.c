@@ -155,13 +155,16 @@ static void admit(struct node *node, struct op *op, bool has_waited)
     static struct kv_op steps[PROGRAM_OPS_MAX];
     struct writes *w = node->writes;
     struct command command;
-    bool known = command_decode(blob_slice(op->write.command), steps, &command) == OK;
-    bool permitted = known && statemachine_permits(node->sm, &command);
-    if (known && command.as != 0) /* an identity is one client, through whichever node it writes */
+    if (!command_decode_entry(blob_slice(op->write.command), steps, &command)) {
+        done(node, op, ERR_BAD_REQUEST, OUTCOME_NOT_APPLIED); /* no node could apply it */
+        return;
+    }
+    bool permitted = statemachine_permits(node->sm, &command);
+    if (command.as != 0) /* an identity is one client, through whichever node it writes */
         op->client = command.as;
     if (permitted && op->write.charge == 0)
         op->write.charge = statemachine_expected_charge(node->sm, &command);
-    op->write.is_revert = known && command.n > 0 && command.ops[0].type == KV_REVERT;
+    op->write.is_revert = command.n > 0 && command.ops[0].type == KV_REVERT;
     if (op->write.is_revert) /* its reads are not counted */
         op->write.cost = EXPENSIVE_READS;
     bool is_next = has_waited || op->write.charge == 0 || TAILQ_EMPTY(&w->queues[NO_SPACE]);
@@ -219,11 +222,14 @@ void writes_submit_own(struct node *node, struct blob *command, uint64_t deadlin
                        void (*on_done)(struct op *op), void *user)
 {
     struct op *op = memory_new(sizeof *op);
+    bool takes_header = !command_has_type(blob_slice(command), COMMAND_TIME);
     *op = (struct op){ .type = OP_WRITE,
                        .deadline_ms = deadline_ms,
                        .write.local_only = true,
                        .write.only_term = node->term,
-                       .write.command = command_encode_as_user(0, 0, blob_slice(command)),
+                       .write.command = takes_header
+                                            ? command_encode_as_user(0, 0, blob_slice(command))
+                                            : blob_ref(command),
                        .done = on_done != NULL ? on_done : internal_write_done,
                        .user = user };
     blob_unref(command);

@@ -11,7 +11,6 @@ enum { DAMAGE_SHOWN_MAX = 10 };
 
 struct log_check {
     struct directory_check *directory;
-    struct kv_op *ops;
     raft_index first, last;
     raft_term term_max; /* from `meta`; 0: not recorded */
     uint64_t checked, all, damaged;
@@ -26,15 +25,10 @@ static void report_damage(struct log_check *check, raft_index index, const char 
 
 static void check_payload(struct log_check *check, const struct readonly_entry *entry)
 {
-    struct command command;
-    struct configuration configuration;
-    const struct record *record = &entry->record;
-    if (record->kind == RAFT_DATA && command_decode(record->payload, check->ops, &command) != OK)
-        warning(check->directory->report, "log", "",
-                "entry %" PRIu64 " has a command unknown to this version; it changes nothing",
-                entry->index);
-    if (record->kind == RAFT_MEMBERS && configuration_decode(record->payload, &configuration) != OK)
-        report_damage(check, entry->index, "contains an invalid member list");
+    const char *unknown = record_unknown_part(&entry->record);
+    if (unknown != NULL)
+        problem(check->directory->report, "log", "use the version of the program that wrote it",
+                "entry %" PRIu64 " has %s", entry->index, unknown);
 }
 
 static bool on_entry(void *arg, const struct readonly_entry *entry, raft_index expected,
@@ -99,7 +93,6 @@ void doctor_check_log(struct directory_check *directory)
     if (directory->log == NULL)
         return;
     doctor_guard(directory, READONLY_LOG);
-    check.ops = memory_new_array(BATCH_OPS_MAX, sizeof *check.ops);
     enum err err = walk_log(&walk, 0, on_entry);
     if (err != OK)
         problem(directory->report, "log", doctor_advice(directory),
@@ -109,5 +102,4 @@ void doctor_check_log(struct directory_check *directory)
                 err == ERR_CORRUPT ? "a page is damaged or missing" : err_text(err));
     else
         conclude(&check);
-    free(check.ops);
 }

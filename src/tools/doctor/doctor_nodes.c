@@ -55,6 +55,8 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
         { "state_undecided", "the members hold different data and none has a majority",
           "start all members, so that a majority can decide; if all are running, run holdfast "
           "recover on the one whose data is right, which gives up the others' data" },
+        { "unknown_entry", "its program does not know an entry of the leader: it serves no clients",
+          "keep its data, and install the version that the leader runs" },
         { "auth_open",
           "the cluster has roles or tokens, but this node gives all clients full "
           "access",

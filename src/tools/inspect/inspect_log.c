@@ -223,6 +223,8 @@ static void decode(const struct readonly_entry *entry, struct kv_op *ops, struct
     const struct record *record = &entry->record;
     if (entry->err != OK) {
         out->kind = DAMAGED;
+    } else if (!record_type_is_known(record)) {
+        out->kind = NO_COMMAND;
     } else if (record->kind == RAFT_NOOP) {
         out->kind = NOOP;
     } else if (record->kind == RAFT_MEMBERS) {

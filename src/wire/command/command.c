@@ -1,7 +1,7 @@
 /* command.c - encodes and decodes commands, the form that a client's write has in the log.
  *
- * Every node decodes the same bytes to the same command or refuses them alike, so the rules here
- * are part of the replicated behaviour: changing one needs a new command type. */
+ * A node stores no entry that it cannot decode, so the rules here are part of the replicated
+ * behaviour: changing one needs a new cluster version. */
 #include "../cursor.h"
 #include "command_auth.h"
 #include "command_header.h"
@@ -184,6 +184,11 @@ enum err command_decode(struct slice bytes, struct kv_op *ops, struct command *o
     out->vouched = header.has_identity && header.token == 0;
     out->idempotency = header.idempotency;
     return OK;
+}
+
+bool command_decode_entry(struct slice bytes, struct kv_op *ops, struct command *out)
+{
+    return command_decode(bytes, ops, out) == OK && out->type != COMMAND_KEEP_LEASE;
 }
 
 bool command_is_readonly(struct slice command)
