@@ -103,6 +103,7 @@ static inline uint64_t meta_digest_of(const struct statemachine *sm)
         import->session,    import->source,
         import->digest,     import->loaded_revision,
         import->subs_used,  import->is_exact,
+        sm->timeline,
     };
     for (size_t i = 0; i < sizeof values / sizeof values[0]; i++)
         values[i] = htole64(values[i]);
