@@ -9,6 +9,7 @@ import circles
 import doc_paths
 import file_names
 import includes
+import libc_names
 import listed
 import lmdb_layout
 import names
@@ -231,6 +232,14 @@ class FileNames(unittest.TestCase):
     def test_a_file_name_may_repeat_only_in_its_listed_layers(self):
         self.assertEqual(self.complaints("api/rest/leases.c", "statemachine/leases.c"), [])
         self.assertEqual(len(self.complaints("raft/leases.c", "statemachine/leases.c")), 1)
+
+
+class LibcNames(unittest.TestCase):
+    def test_a_name_of_c23_is_reported(self):
+        tree = Tree(**{"src/a.c": "/* call_once() */ bool unreachable;\nstatic void *call_once(void);\nops->unreachable(1);\n"})
+        found = libc_names.check(tree.top, ["src/a.c"])
+        self.assertEqual(len(found), 1, found)
+        self.assertRegex(found[0], "src/a.c:2: .* `call_once`")
 
 
 class DocPaths(unittest.TestCase):

@@ -122,8 +122,8 @@ static void *receive(struct etcd *etcd, struct channel *channel,
     return response;
 }
 
-static void *call_once(struct etcd *etcd, const char *method, const void *request,
-                       const ProtobufCMessageDescriptor *type, size_t size_max)
+static void *try_call(struct etcd *etcd, const char *method, const void *request,
+                      const ProtobufCMessageDescriptor *type, size_t size_max)
 {
     void *response = send_request(etcd, etcd->calls, method, request)
                          ? receive(etcd, etcd->calls, type, size_max)
@@ -141,8 +141,8 @@ static bool log_in(struct etcd *etcd)
         return true;
     request.name = (char *)(uintptr_t)etcd->user;
     request.password = (char *)(uintptr_t)etcd->password;
-    Etcd__LoginResponse *response = call_once(etcd, "Auth/Authenticate", &request,
-                                              &etcd__login_response__descriptor, MESSAGE_MAX);
+    Etcd__LoginResponse *response = try_call(etcd, "Auth/Authenticate", &request,
+                                             &etcd__login_response__descriptor, MESSAGE_MAX);
     etcd->config.token = response != NULL ? memory_strdup(response->token) : NULL;
     etcd_free(response);
     return etcd->config.token != NULL;
@@ -177,7 +177,7 @@ static void *call(struct etcd *etcd, const char *method, const void *request,
                   const ProtobufCMessageDescriptor *type, size_t size_max)
 {
     for (uint64_t since_ms = 0;;) {
-        void *response = log_in(etcd) ? call_once(etcd, method, request, type, size_max) : NULL;
+        void *response = log_in(etcd) ? try_call(etcd, method, request, type, size_max) : NULL;
         if (response != NULL || !etcd_should_retry(etcd, &since_ms))
             return response;
     }
@@ -212,8 +212,8 @@ static void try_login(struct etcd *etcd, char *name)
     Etcd__NameRequest request = ETCD__NAME_REQUEST__INIT;
     request.name = name;
     etcd->error = (struct channel_error){ .code = GRPC_OK };
-    etcd_free(call_once(etcd, "Auth/Authenticate", &request, &etcd__login_response__descriptor,
-                        MESSAGE_MAX));
+    etcd_free(try_call(etcd, "Auth/Authenticate", &request, &etcd__login_response__descriptor,
+                       MESSAGE_MAX));
 }
 
 static void try_as_stranger(struct etcd *etcd, const char *url, const char *cert)
