@@ -52,9 +52,11 @@ void readonly_end(struct readonly *readonly);
 typedef bool readonly_row_fn(void *arg, struct slice key, struct slice text);
 /* The rows of `meta`, in the order of their keys. */
 MUST_CHECK enum err readonly_rows(struct readonly *readonly, readonly_row_fn *fn, void *arg);
-/* The same without LMDB, for a file that may be damaged: the rows that can still be reached.  They
+/* The same without LMDB, for a file that may be damaged: the sound rows that can be reached.  They
  * live only during the call. */
 void directory_scan_rows(const char *path, enum readonly_env which, readonly_row_fn *fn, void *arg);
+/* ERR_CORRUPT, with details in `message`: such a row is damaged or missing. */
+MUST_CHECK enum err readonly_verify_meta(struct readonly *readonly, char *message);
 /* One such row; false if absent, or not text shorter than `size` bytes. */
 bool readonly_row(struct readonly *readonly, const char *key, char *out, size_t size);
 bool readonly_number(struct readonly *readonly, const char *key, uint64_t *out); /* decimal */

@@ -110,7 +110,8 @@ struct log_store_ops {
      * `first` is not there, ERR_CORRUPT if a record's checksum does not match. */
     enum err (*read)(struct log_store *, raft_index first, log_read_fn *fn, void *arg);
     enum err (*boot)(struct log_store *, struct log_boot *out);
-    /* Durable text; `out` has META_TEXT_MAX bytes. ERR_NOT_FOUND if there is no such key. */
+    /* Durable text; `out` has META_TEXT_MAX bytes. ERR_NOT_FOUND if there is no such key.  A
+     * damaged row ends the process. */
     enum err (*meta_get)(struct log_store *, const char *key, char *out);
     /* Replaces the log's file by a compacted copy, crash-safe, in order with the jobs; `done` is
      * called through drain.  One at a time.  After ERR_NO_SPACE, ERR_IO or ERR_CORRUPT the old file

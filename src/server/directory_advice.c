@@ -108,8 +108,7 @@ struct stored_members {
     bool peers_ended;
 };
 
-/* The address is the last word.  It ends up in a shell command, and the log's rows have no
- * checksums. */
+/* The address is the last word.  It ends up in a shell command. */
 static void add_address(struct stored_members *members, struct slice line)
 {
     struct address_list *list = &members->list;
@@ -151,10 +150,11 @@ static void list_stored(const char *path, bool from_both, char out[PEER_LIST_MAX
 {
     struct stored_members members = { 0 };
     directory_scan_rows(path, READONLY_LOG, on_row, &members);
-    if (members.list.n == 0 || from_both)
+    bool includes_own = members.list.n == 0 || from_both;
+    if (includes_own)
         directory_scan_rows(path, READONLY_STATE, on_row, &members);
     strcpy(out, members.is_known || members.list.n > 0 ? "" : "ADDRESS");
-    if (members.own[0] == '\0' && members.list.n == 1)
+    if (includes_own && members.own[0] == '\0' && members.list.n == 1)
         return;
     for (uint32_t i = 0; i < members.list.n; i++)
         if (strcmp(members.list.at[i], members.own) != 0)

@@ -74,18 +74,13 @@ void meta_of_base(raft_index base, raft_term base_term, struct meta_put rows[BAS
 void meta_of_mark(struct raft_position mark, struct meta_put *row)
 {
     char text[64];
-    size_t n = (size_t)snprintf(text, sizeof text, "%" PRIu64 " %" PRIu64, mark.index, mark.term);
-    snprintf(text + n, sizeof text - n, " %016" PRIx64, checksum(0, slice_of(text, n)));
+    snprintf(text, sizeof text, "%" PRIu64 " %" PRIu64, mark.index, mark.term);
     meta_put_text(row, META_MARK, text);
 }
 
 bool meta_parse_mark(const char *text, struct raft_position *out)
 {
-    struct meta_put expected;
-    if (sscanf(text, "%" SCNu64 " %" SCNu64, &out->index, &out->term) != 2)
-        return false;
-    meta_of_mark(*out, &expected);
-    return strcmp(text, expected.text) == 0;
+    return sscanf(text, "%" SCNu64 " %" SCNu64, &out->index, &out->term) == 2;
 }
 
 bool meta_parse_incarnation(const char *text, unsigned char out[INCARNATION_SIZE])

@@ -406,20 +406,106 @@ START_TEST(a_truncated_file_is_corruption)
 }
 END_TEST
 
-static void corrupt_term(MDB_txn *txn, MDB_dbi dbi)
+/* ---- the rows of `meta` */
+
+/* Both files have optional rows, whose absence looks harmless. */
+static const char *open_with_rows(int environment)
 {
-    MDB_val key = { 4, "term" }, value = { 3, "ten" };
-    ck_assert_int_eq(mdb_put(txn, dbi, &key, &value, 0), 0);
+    struct state_change change = set_text(TABLE_META, "divergence", "differs 7");
+    struct log_job *job = job_meta("removed", "by a test");
+    job_vote(job, 7, 0xa1);
+    harness_init(&h, KIND_LMDB);
+    submit(&h, job);
+    flush(&h, &change, 1);
+    wait_log(&h, 1);
+    harness_close(&h);
+    return environment == 0 ? "log" : "state";
 }
 
-START_TEST(a_non_numeric_term_is_corruption)
+static enum err try_opening(void)
 {
-    harness_init(&h, KIND_LMDB);
-    harness_close(&h);
-    edit("log", "meta", corrupt_term);
-    harness_open(&h);
-    struct log_boot boot;
-    ck_assert_int_eq(h.log->ops->boot(h.log, &boot), ERR_CORRUPT);
+    struct data_directory *dir = NULL;
+    enum err err = data_directory_open(h.dir, &h.identity, &dir, h.message);
+    data_directory_close(dir);
+    return err;
+}
+
+/* In the file, the key of each row is followed by its value. */
+static struct { off_t at; size_t size; } rows[16];
+static size_t n_rows;
+
+static void locate_rows(MDB_txn *txn, MDB_dbi dbi)
+{
+    MDB_cursor *cursor;
+    MDB_val key, value;
+    MDB_stat stat;
+    ck_assert_int_eq(mdb_stat(txn, dbi, &stat), 0);
+    ck_assert_int_eq(mdb_cursor_open(txn, dbi, &cursor), 0);
+    for (n_rows = 0; mdb_cursor_get(cursor, &key, &value, MDB_NEXT) == 0; n_rows++) {
+        size_t offset = (uintptr_t)key.mv_data % stat.ms_psize, page; /* which begins with its number */
+        memcpy(&page, (char *)key.mv_data - offset, sizeof page);
+        ck_assert(n_rows < 16 && value.mv_data == (char *)key.mv_data + key.mv_size);
+        rows[n_rows].at = (off_t)(page * stat.ms_psize + offset);
+        rows[n_rows].size = key.mv_size + value.mv_size;
+    }
+    mdb_cursor_close(cursor);
+}
+
+static void add_to_byte(const char *environment, off_t at, int difference)
+{
+    char path[128];
+    unsigned char byte;
+    snprintf(path, sizeof path, "%s/%s/data.mdb", h.dir, environment);
+    int fd = open(path, O_RDWR | O_CLOEXEC);
+    ck_assert_int_eq(pread(fd, &byte, 1, at), 1);
+    byte = (unsigned char)(byte + difference);
+    ck_assert_int_eq(pwrite(fd, &byte, 1, at), 1);
+    close(fd);
+}
+
+START_TEST(each_changed_byte_of_a_meta_row_is_corruption)
+{
+    const char *environment = open_with_rows(_i);
+    edit(environment, "meta", locate_rows);
+    ck_assert_uint_ge(n_rows, 4);
+    for (size_t i = 0; i < n_rows; i++) {
+        for (size_t byte = 0; byte < rows[i].size; byte++) {
+            add_to_byte(environment, rows[i].at + (off_t)byte, 1);
+            ck_assert_msg(try_opening() == ERR_CORRUPT, "row %zu, byte %zu: %s", i, byte, h.message);
+            add_to_byte(environment, rows[i].at + (off_t)byte, -1);
+        }
+    }
+    ck_assert_int_eq(try_opening(), OK);
+    harness_fini(&h);
+}
+END_TEST
+
+START_TEST(a_meta_row_that_its_page_has_lost_is_corruption)
+{
+    enum { END_OF_POINTERS = 12 }; /* in the header of a page; each row has one of two bytes */
+    const char *environment = open_with_rows(_i);
+    edit(environment, "meta", locate_rows);
+    add_to_byte(environment, rows[0].at - rows[0].at % getpagesize() + END_OF_POINTERS, -2);
+    ck_assert_int_eq(try_opening(), ERR_CORRUPT);
+    ck_assert_msg(strstr(h.message, "is missing") != NULL, "%s", h.message);
+    harness_fini(&h);
+}
+END_TEST
+
+static void copy_cluster_to_vote(MDB_txn *txn, MDB_dbi dbi)
+{
+    char copy[64];
+    MDB_val from = val_of(slice_text("cluster")), to = val_of(slice_text("vote")), value;
+    ck_assert_int_eq(mdb_get(txn, dbi, &from, &value), 0);
+    value.mv_data = memcpy(copy, value.mv_data, value.mv_size);
+    ck_assert_int_eq(mdb_put(txn, dbi, &to, &value, 0), 0);
+}
+
+START_TEST(the_value_of_another_meta_row_is_corruption)
+{
+    edit(open_with_rows(0), "meta", copy_cluster_to_vote);
+    ck_assert_int_eq(try_opening(), ERR_CORRUPT);
+    ck_assert_msg(strstr(h.message, "\"vote\"") != NULL, "%s", h.message);
     harness_fini(&h);
 }
 END_TEST
@@ -440,7 +526,9 @@ int main(void)
     tcase_add_loop_test(tcase, a_count_that_leaps_over_pages_is_exact, 0, 50);
     tcase_add_test(tcase, a_hole_in_the_log_is_corruption);
     tcase_add_test(tcase, a_truncated_file_is_corruption);
-    tcase_add_test(tcase, a_non_numeric_term_is_corruption);
+    tcase_add_loop_test(tcase, each_changed_byte_of_a_meta_row_is_corruption, 0, 2);
+    tcase_add_loop_test(tcase, a_meta_row_that_its_page_has_lost_is_corruption, 0, 2);
+    tcase_add_test(tcase, the_value_of_another_meta_row_is_corruption);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

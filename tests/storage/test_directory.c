@@ -595,8 +595,8 @@ START_TEST(mdb_dump_shows_term_and_vote_of_a_running_node)
     while (fgets(line, sizeof line, out) != NULL)
         strncat(text, line, sizeof text - strlen(text) - 1);
     ck_assert_int_eq(pclose(out), 0);
-    ck_assert_msg(strstr(text, " term\n 7\n") != NULL, "%s", text);
-    ck_assert_msg(strstr(text, " vote\n 00000000000000a1\n") != NULL, "%s", text);
+    ck_assert_msg(strstr(text, " term\n 7 #") != NULL, "%s", text);
+    ck_assert_msg(strstr(text, " vote\n 00000000000000a1 #") != NULL, "%s", text);
     harness_fini(&h);
 }
 END_TEST

@@ -2,6 +2,7 @@
  * reused.  Most tests run on both the LMDB store and the in-memory store. */
 #include "harness.h"
 #include "src/storage/lmdb/log_row.h"
+#include "src/storage/value_checksum.h"
 
 #include <lmdb.h>
 #include <stdio.h>
@@ -217,7 +218,9 @@ static void edit_log(const char *key, const char *text, raft_index erased)
     MDB_env *env;
     MDB_txn *txn;
     MDB_dbi log, meta;
-    MDB_val k = { strlen(key), (void *)(uintptr_t)key }, v = { strlen(text), (void *)(uintptr_t)text };
+    unsigned char stored[64];
+    value_store(TABLE_META, slice_text(key), slice_text(text), stored);
+    MDB_val k = val_of(slice_text(key)), v = { strlen(text) + META_CHECKSUM_SIZE, stored };
     unsigned char buf[LOG_KEY_SIZE];
     MDB_val number = val_of(log_key(erased, LOG_PART_LAST, buf));
     snprintf(path, sizeof path, "%s/log", h.dir);

@@ -76,10 +76,10 @@ static void write_state(struct lmdb_txn *txn, const struct creation *creation)
     MDB_dbi dbis[STATE_DATABASES];
     state_env_create(txn, creation->identity, dbis);
     meta_of_cluster(creation->identity->cluster, &cluster);
-    lmdb_txn_put_state_meta(txn, dbis[TABLE_META], &cluster);
+    lmdb_txn_put_meta(txn, dbis[TABLE_META], &cluster);
     meta_of_origin(creation->identity->lineage, &origin);
     if (creation->identity->lineage.founded_ms != 0)
-        lmdb_txn_put_state_meta(txn, dbis[TABLE_META], &origin);
+        lmdb_txn_put_meta(txn, dbis[TABLE_META], &origin);
     for (unsigned i = 0; creation->adopt && i < sizeof membership_rows / sizeof *membership_rows;
          i++)
         table_delete(txn, dbis, TABLE_META, slice_text(membership_rows[i]));

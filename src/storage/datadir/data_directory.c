@@ -262,7 +262,7 @@ enum err data_directory_clear_unused(const char *path, char *message)
     struct meta_put term;
     int fd = -1;
     enum err err = directory_lock(path, &fd, message);
-    meta_put_text(&term, "term", "0");
+    meta_put_text(&term, "term", "");
     if (err == OK)
         err = meta_read(path, "log", &term, 1, message);
     if (err == OK)

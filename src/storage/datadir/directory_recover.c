@@ -41,6 +41,7 @@ struct plan {
     struct identity identity; /* in the new cluster */
     struct readonly *log;     /* the old one, in a read; or NULL */
     uint64_t state_origin;    /* of the lineage, as a sound state has it; or 0 */
+    bool has_damaged_meta;    /* but its entries, which have their own checksums, can be read */
     bool unsupported;         /* an entry needs a newer program */
 
     struct lmdb_txn *txn; /* of the new log, like the next two */
@@ -74,7 +75,7 @@ static enum err open_part(const char *file, int *fd, char *fault, char *message)
     return OK;
 }
 
-/* After check_state.  The log's rows have no checksums, but a sound state proves the format. */
+/* After check_state: a sound state proves the format, and replaces a damaged identity. */
 static enum err check_log(struct plan *plan, char *message)
 {
     struct recovery *found = plan->found;
@@ -88,14 +89,17 @@ static enum err check_log(struct plan *plan, char *message)
     close(fd);
     if (err != OK && err != ERR_CORRUPT)
         return fail_to_read(plan, "log", message);
-    if (err == OK)
+    if (err == OK) {
         err = data_directory_identity(plan->path, &found->identity, message);
+        plan->has_damaged_meta = err == ERR_CORRUPT;
+    }
     if (err == ERR_FOREIGN && !has_fault(found->state_fault)) {
         SET_FAULT(found->log_fault, "does not name the format that the state has");
         return OK;
     }
     if (err == ERR_CORRUPT)
-        SET_FAULT(found->log_fault, "has a damaged or missing page");
+        SET_FAULT(found->log_fault, "has a damaged or missing %s",
+                  plan->has_damaged_meta ? "row in meta" : "page");
     return err == ERR_CORRUPT ? OK : err;
 }
 
@@ -218,7 +222,7 @@ static enum err examine(struct plan *plan, bool has_incoming, char *message)
     }
     if (err == OK && !has_fault(found->state_fault))
         err = read_state(plan, &verifier, message);
-    if (err == OK && !has_fault(found->log_fault))
+    if (err == OK && (!has_fault(found->log_fault) || plan->has_damaged_meta))
         err = read_entries(plan, message);
     bool is_sound = !has_fault(found->log_fault) && !has_fault(found->state_fault);
     found->done = is_sound && !found->diverged && found->identity.raft_addr[0] == '\0' &&
@@ -271,6 +275,8 @@ static void choose_identity(struct plan *plan)
         lineage.origin = plan->state_origin;
     identity->lineage = lineage_next(lineage, plan->found->last_ms, clock_wall_ms());
     memcpy(identity->incarnation, old->incarnation, INCARNATION_SIZE);
+    if (plan->has_damaged_meta && has_fault(plan->found->state_fault)) /* neither has named it */
+        random_bytes(identity->incarnation, INCARNATION_SIZE);
     snprintf(identity->name, sizeof identity->name, "%s", plan->request->name);
     snprintf(identity->members, sizeof identity->members, "%s",
              address_valid(slice_text(old->raft_addr)) ? old->raft_addr : plan->request->raft_addr);
@@ -430,7 +436,7 @@ static enum err delete_state_row(const struct plan *plan, const char *row, char 
     lmdb_txn_begin(&txn, env);
     MDB_dbi meta = lmdb_txn_database(&txn, "meta", 0);
     lmdb_txn_delete(&txn, meta, slice_text(row));
-    lmdb_txn_put_state_meta(&txn, meta, &origin);
+    lmdb_txn_put_meta(&txn, meta, &origin);
     int code = lmdb_txn_commit(&txn);
     lmdb_env_close(env);
     crash_point("recover: a row of the state deleted");

@@ -76,7 +76,7 @@ enum err directory_scan(const char *path, struct directory_scan *out, char *mess
 /* ---- the rows of `meta` */
 
 struct row_scan {
-    bool is_log, in_meta, done;
+    bool in_meta, done;
     readonly_row_fn *fn;
     void *arg;
 };
@@ -91,8 +91,7 @@ static void on_database(void *arg, struct slice name)
 static void on_row(void *arg, struct slice key, struct slice text)
 {
     struct row_scan *scan = arg;
-    if (scan->in_meta && !scan->done &&
-        (scan->is_log || value_load(TABLE_META, key, text, &text) == OK))
+    if (scan->in_meta && !scan->done && value_load(TABLE_META, key, text, &text) == OK)
         scan->done = !scan->fn(scan->arg, key, text);
 }
 
@@ -104,11 +103,11 @@ static bool proceed(void *scan)
 void directory_scan_rows(const char *path, enum readonly_env which, readonly_row_fn *fn, void *arg)
 {
     char file[ENV_PATH_MAX];
-    struct row_scan scan = { .is_log = which == READONLY_LOG, .fn = fn, .arg = arg };
+    struct row_scan scan = { .fn = fn, .arg = arg };
     const struct page_visitor visitor = {
         .database = on_database, .row = on_row, .proceed = proceed, .arg = &scan
     };
-    int code = files_join(file, path, scan.is_log ? "log/data.mdb" : "state/data.mdb");
+    int code = files_join(file, path, which == READONLY_LOG ? "log/data.mdb" : "state/data.mdb");
     int fd = code == 0 ? open(file, O_RDONLY | O_CLOEXEC) : -1;
     if (fd < 0)
         return;

@@ -73,7 +73,6 @@ enum err lmdb_err(int code)
         no_space_code = code;
         return ERR_NO_SPACE;
     case LMDB_TRUNCATED:
-    case LMDB_BAD_CHECKSUM:
     case MDB_CORRUPTED:
     case MDB_PAGE_NOTFOUND:
     case MDB_INVALID:
@@ -115,7 +114,6 @@ static const char *advice(int code)
     case ENOTDIR:
         return "; a part of the path is a file, choose another --data-dir";
     case LMDB_TRUNCATED:
-    case LMDB_BAD_CHECKSUM:
     case MDB_INVALID:
     case MDB_CORRUPTED:
     case MDB_PAGE_NOTFOUND:
@@ -138,9 +136,7 @@ enum err storage_fail_code(char *message, int code, const char *what, const char
                             shortage_cause(shortage), shortage_advice(shortage));
     }
     return storage_fail(message, err, "cannot %s %.300s: %s%s", what, path,
-                        code == LMDB_TRUNCATED      ? "data.mdb is truncated"
-                        : code == LMDB_BAD_CHECKSUM ? "a row does not match its checksum"
-                                                    : mdb_strerror(code),
+                        code == LMDB_TRUNCATED ? "data.mdb is truncated" : mdb_strerror(code),
                         advice(code));
 }
 

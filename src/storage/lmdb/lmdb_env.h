@@ -16,7 +16,7 @@ enum { DATABASE_LONG_KEYS = STATE_TABLES, DATABASE_PARTS, STATE_DATABASES };
 enum { ENV_DBS_MAX = STATE_DATABASES, ENV_READERS_MAX = 64, ENV_PATH_MAX = 4096 };
 
 /* In addition to LMDB's own codes and errno. */
-enum { LMDB_TRUNCATED = -30700, LMDB_BAD_CHECKSUM = -30701 };
+enum { LMDB_TRUNCATED = -30700 };
 
 /* The only place where LMDB's codes (and errno's, which LMDB returns too) become ours. */
 enum err lmdb_err(int code);

@@ -135,11 +135,6 @@ void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi)
 
 void lmdb_txn_put_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row)
 {
-    lmdb_txn_put(txn, dbi, slice_text(row->key), slice_text(row->text));
-}
-
-void lmdb_txn_put_state_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row)
-{
     struct slice key = slice_text(row->key), text = slice_text(row->text);
     unsigned char *buf = lmdb_txn_reserve(txn, dbi, key, text.size + META_CHECKSUM_SIZE, false);
     if (buf != NULL)

@@ -49,9 +49,8 @@ void lmdb_txn_replace_current(struct lmdb_txn *txn, MDB_dbi dbi, struct slice ke
 void lmdb_txn_delete_current(struct lmdb_txn *txn, MDB_dbi dbi);
 void lmdb_txn_fail(struct lmdb_txn *txn, int code);     /* unless it has failed before */
 void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi); /* deletes all its keys */
+/* A row of `meta`, of the log or the state, with its checksum. */
 void lmdb_txn_put_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row);
-/* The same for the state, whose rows have a checksum. */
-void lmdb_txn_put_state_meta(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *row);
 uint64_t lmdb_txn_used_bytes(struct lmdb_txn *txn, const MDB_dbi *dbis, size_t n);
 /* 0: the transaction is durable.  Otherwise the code of the first failure. */
 MUST_CHECK int lmdb_txn_commit(struct lmdb_txn *txn);

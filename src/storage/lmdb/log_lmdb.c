@@ -11,6 +11,7 @@
 #include "committer.h"
 #include "log_rewrite.h"
 #include "log_row.h"
+#include "meta_read.h"
 #include "page_waits.h"
 #include "pinned_pages.h"
 
@@ -381,30 +382,17 @@ static enum err term_at(void *log, raft_index index, raft_term *term)
     return err == ERR_NOT_FOUND ? ERR_CORRUPT : err; /* a hole */
 }
 
-static enum err get_text(struct log_lmdb *log, const char *key, char out[META_TEXT_MAX])
-{
-    MDB_val k = val_of(slice_text(key)), v;
-    int code = mdb_get(log->txn, log->meta, &k, &v);
-    if (code != 0)
-        return lmdb_err(code);
-    if (v.mv_size >= META_TEXT_MAX)
-        return ERR_CORRUPT;
-    memset(out, 0, META_TEXT_MAX);
-    memcpy(out, v.mv_data, v.mv_size);
-    return OK;
-}
-
 static enum err get_base(struct log_lmdb *log, raft_index *base, raft_term *base_term)
 {
     char text[META_TEXT_MAX];
     *base = *base_term = 0;
-    enum err err = get_text(log, "base_index", text);
+    enum err err = meta_get_row(log->txn, log->meta, "base_index", text);
     if (err == ERR_NOT_FOUND)
         return OK; /* nothing was ever compacted */
     if (err == OK && !text_read_number(slice_text(text), base))
         err = ERR_CORRUPT;
     if (err == OK)
-        err = get_text(log, "base_term", text);
+        err = meta_get_row(log->txn, log->meta, "base_term", text);
     if (err == OK && !text_read_number(slice_text(text), base_term))
         err = ERR_CORRUPT;
     return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
@@ -425,11 +413,11 @@ static enum err find_bounds(struct log_lmdb *log, raft_index base, raft_index *f
 static enum err boot_within(struct log_lmdb *log, struct log_boot *out)
 {
     char text[META_TEXT_MAX];
-    enum err err = get_text(log, "term", text);
+    enum err err = meta_get_row(log->txn, log->meta, "term", text);
     if (err == OK && !text_read_number(slice_text(text), &out->term))
         err = ERR_CORRUPT;
     if (err == OK)
-        err = get_text(log, "vote", text);
+        err = meta_get_row(log->txn, log->meta, "vote", text);
     if (err == OK && !text_read_id(slice_text(text), &out->vote))
         err = ERR_CORRUPT;
     if (err == OK)
@@ -457,8 +445,12 @@ static enum err log_meta_get(struct log_store *store, const char *key, char *out
 {
     struct log_lmdb *log = self(store);
     log->txn = loop_reader_begin(log->reading);
-    enum err err = get_text(log, key, out);
+    enum err err = meta_get_row(log->txn, log->meta, key, out);
     loop_reader_end(log->reading);
+    if (err != OK && err != ERR_NOT_FOUND) /* no caller may take it for absent */
+        panic(err == ERR_IO ? EXIT_STATUS_IO : EXIT_STATUS_CORRUPT,
+              "cannot read the row \"%s\" of meta in %s: %s; " DAMAGE_ADVICE, key, log->path,
+              err_text(err));
     return err;
 }
 

@@ -1,9 +1,17 @@
-/* meta_read.c - opens an environment briefly to read rows of its `meta`.  The checks at startup use
- * this before the stores are open. */
+/* meta_read.c - reads and verifies rows of `meta`.
+ *
+ * A row's checksum covers its key, so it detects a changed, renamed or swapped row.  A reader that
+ * asks for a renamed row finds none, though, and many rows are optional.  So each start verifies
+ * all rows, and that there are as many as LMDB has counted. */
 #include "meta_read.h"
+#include "../meta_rows.h"
+#include "../pages/parts.h"
 #include "../value_checksum.h"
-#include "lmdb_env.h"
 
+#include <holdfast/panic.h>
+#include <holdfast/text.h>
+
+#include <ctype.h>
 #include <stdio.h>
 
 enum err meta_fail_foreign(const char *path, char *message)
@@ -12,6 +20,81 @@ enum err meta_fail_foreign(const char *path, char *message)
                         "%.300s is an LMDB environment, but not Holdfast's; choose another "
                         "--data-dir",
                         path);
+}
+
+enum err meta_get_row(MDB_txn *txn, MDB_dbi meta, const char *key, char out[META_TEXT_MAX])
+{
+    MDB_val k = val_of(slice_text(key)), v;
+    struct slice text;
+    int code = mdb_get(txn, meta, &k, &v);
+    if (code != 0)
+        return lmdb_err(code);
+    if (value_load(TABLE_META, slice_text(key), slice_of_val(v), &text) != OK ||
+        text.size >= META_TEXT_MAX)
+        return ERR_CORRUPT;
+    memset(out, 0, META_TEXT_MAX);
+    slice_copy(out, text);
+    return OK;
+}
+
+struct meta_scan {
+    size_t rows, sound;
+    char damaged[META_KEY_MAX]; /* the key of the first such row, printable; "": none */
+};
+
+static void note_damaged(struct meta_scan *scan, struct slice key)
+{
+    const unsigned char *bytes = key.data;
+    if (scan->damaged[0] != '\0')
+        return;
+    scan->damaged[0] = '?';
+    for (size_t i = 0; i < key.size && i < META_KEY_MAX - 1; i++)
+        scan->damaged[i] = isprint(bytes[i]) ? (char)bytes[i] : '?';
+}
+
+/* False: a row is missing or out of place.  Rows in parts are verified when they are joined. */
+static bool scan_rows(MDB_txn *txn, MDB_dbi meta, bool has_parts, struct meta_scan *scan)
+{
+    MDB_cursor *cursor;
+    MDB_val key, value, before = { 0 };
+    MDB_stat stat;
+    struct slice text;
+    int code;
+    if (mdb_stat(txn, meta, &stat) != 0 || mdb_cursor_open(txn, meta, &cursor) != 0)
+        return false;
+    for (; (code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) == 0; before = key) {
+        if (slice_compare(slice_of_val(before), slice_of_val(key)) >= 0)
+            break;
+        scan->rows++;
+        if (value_load(TABLE_META, slice_of_val(key), slice_of_val(value), &text) == OK)
+            scan->sound++;
+        else if (!has_parts || !parts_is_id(slice_of_val(value)))
+            note_damaged(scan, slice_of_val(key));
+    }
+    mdb_cursor_close(cursor);
+    return code == MDB_NOTFOUND && scan->rows == stat.ms_entries;
+}
+
+enum err meta_verify(MDB_txn *txn, MDB_dbi meta, const char *format, char *message)
+{
+    char found[META_TEXT_MAX] = "";
+    const char *path = "?";
+    struct meta_scan scan = { 0 };
+    if (meta_get_row(txn, meta, "format", found) == OK && found[0] != '\0' &&
+        strcmp(found, format) != 0)
+        return OK;
+    bool is_complete = scan_rows(txn, meta, strcmp(format, STATE_FORMAT) == 0, &scan);
+    if (is_complete && scan.sound == 0)
+        return OK;
+    mdb_env_get_path(mdb_txn_env(txn), &path);
+    if (scan.damaged[0] != '\0')
+        return storage_fail(message, ERR_CORRUPT,
+                            "the row \"%s\" of meta in %.300s does not match its checksum",
+                            scan.damaged, path);
+    if (!is_complete || found[0] == '\0')
+        return storage_fail(message, ERR_CORRUPT,
+                            "a row of meta in %.300s is missing or out of place", path);
+    return OK;
 }
 
 enum err meta_read(const char *path, const char *name, struct meta_put *rows, size_t n,
@@ -28,28 +111,19 @@ enum err meta_read(const char *path, const char *name, struct meta_put *rows, si
     int code = mdb_txn_begin(env, NULL, MDB_RDONLY, &txn);
     if (code == 0)
         code = mdb_dbi_open(txn, "meta", 0, &meta);
-    for (size_t i = 0; code == 0 && i < n; i++) {
-        MDB_val key = val_of(slice_text(rows[i].key)), value;
-        code = mdb_get(txn, meta, &key, &value);
-        if (code == MDB_NOTFOUND) {
-            code = 0;
-            continue;
-        }
-        struct slice text = code == 0 ? slice_of_val(value) : slice_of(NULL, 0);
-        if (code == 0 && strcmp(name, "log") != 0 &&
-            value_load(TABLE_META, slice_of_val(key), text, &text) != OK)
-            code = LMDB_BAD_CHECKSUM;
-        if (code == 0 && text.size >= META_TEXT_MAX)
-            code = MDB_CORRUPTED;
-        if (code == 0) {
-            memset(rows[i].text, 0, META_TEXT_MAX);
-            slice_copy(rows[i].text, text);
-        }
+    if (code == MDB_NOTFOUND) /* a valid file, but not one of ours */
+        err = meta_fail_foreign(full, message);
+    else if (code != 0)
+        err = storage_fail_code(message, code, "read", full);
+    else if ((err = meta_verify(txn, meta, strcmp(name, "log") == 0 ? LOG_FORMAT : STATE_FORMAT,
+                                message)) != OK)
+        text_append(message, STORAGE_MESSAGE_MAX, "; ", DAMAGE_ADVICE);
+    for (size_t i = 0; err == OK && i < n; i++) {
+        enum err ignored = meta_get_row(txn, meta, rows[i].key, rows[i].text);
+        (void)ignored; /* it is absent, or of another format */
     }
     if (txn != NULL)
         mdb_txn_abort(txn);
     lmdb_env_close(env);
-    if (code == MDB_NOTFOUND) /* a valid file, but not one of ours */
-        return meta_fail_foreign(full, message);
-    return code == 0 ? OK : storage_fail_code(message, code, "read", full);
+    return err;
 }

@@ -9,6 +9,7 @@
 #include "../value_checksum.h"
 #include "log_row.h"
 #include "long_keys.h"
+#include "meta_read.h"
 #include "state_env.h"
 
 #include <holdfast/readonly.h>
@@ -54,9 +55,19 @@ static enum err open_env(struct readonly *readonly, char *message)
     return code == 0 ? OK : storage_fail_code(message, code, "read", readonly->path);
 }
 
+static const char *known_format(const struct readonly *readonly)
+{
+    return readonly->which == READONLY_LOG ? LOG_FORMAT : STATE_FORMAT;
+}
+
+enum err readonly_verify_meta(struct readonly *readonly, char *message)
+{
+    return meta_verify(readonly->txn, readonly->dbis[TABLE_META], known_format(readonly), message);
+}
+
+/* A damaged row says nothing of the format. */
 static enum err check_format(struct readonly *readonly, char *message)
 {
-    const char *known = readonly->which == READONLY_LOG ? LOG_FORMAT : STATE_FORMAT;
     char format[META_TEXT_MAX], version[META_TEXT_MAX];
     readonly->n = 1;
     enum err err = readonly_begin(readonly);
@@ -67,11 +78,13 @@ static enum err check_format(struct readonly *readonly, char *message)
         return storage_fail(message, err, "cannot read %.300s: %s", readonly->path, err_text(err));
     if (!readonly_row(readonly, META_CLUSTER_VERSION, version, sizeof version))
         version[0] = '\0';
-    if (!readonly_row(readonly, "format", format, sizeof format))
+    if (readonly_verify_meta(readonly, message) != OK)
+        message[0] = '\0';
+    else if (!readonly_row(readonly, "format", format, sizeof format))
         err = storage_fail(message, ERR_FOREIGN,
                            "%.300s is an LMDB environment, but not Holdfast's", readonly->path);
     else
-        err = format_check(readonly->path, known, format, version, message);
+        err = format_check(readonly->path, known_format(readonly), format, version, message);
     readonly_end(readonly);
     readonly->n = readonly->which == READONLY_LOG ? 2 : STATE_DATABASES;
     return err;
@@ -176,18 +189,14 @@ static enum err visit_all(struct readonly *readonly, MDB_dbi dbi, struct slice f
 
 /* ---- meta */
 
-/* Without its checksum.  A damaged row is shown as stored; the verifier reports it. */
-static struct slice text_of(const struct readonly *readonly, MDB_val key, MDB_val value)
+/* Without its checksum.  A damaged row is shown as stored; readonly_verify_meta reports it. */
+static struct slice text_of(MDB_val key, MDB_val value)
 {
     struct slice stored = slice_of_val(value), text;
-    return readonly->which == READONLY_STATE &&
-                   value_load(TABLE_META, slice_of_val(key), stored, &text) == OK
-               ? text
-               : stored;
+    return value_load(TABLE_META, slice_of_val(key), stored, &text) == OK ? text : stored;
 }
 
 struct rows_visit {
-    const struct readonly *readonly;
     readonly_row_fn *fn;
     void *arg;
 };
@@ -195,12 +204,12 @@ struct rows_visit {
 static bool visit_row(void *arg, MDB_val key, MDB_val value)
 {
     struct rows_visit *visit = arg;
-    return visit->fn(visit->arg, slice_of_val(key), text_of(visit->readonly, key, value));
+    return visit->fn(visit->arg, slice_of_val(key), text_of(key, value));
 }
 
 enum err readonly_rows(struct readonly *readonly, readonly_row_fn *fn, void *arg)
 {
-    struct rows_visit visit = { readonly, fn, arg };
+    struct rows_visit visit = { fn, arg };
     return visit_all(readonly, readonly->dbis[TABLE_META], slice_of(NULL, 0), visit_row, &visit);
 }
 
@@ -209,7 +218,7 @@ bool readonly_row(struct readonly *readonly, const char *key, char *out, size_t 
     MDB_val k = val_of(slice_text(key)), v;
     if (mdb_get(readonly->txn, readonly->dbis[TABLE_META], &k, &v) != 0)
         return false;
-    struct slice text = text_of(readonly, k, v);
+    struct slice text = text_of(k, v);
     if (text.size >= size)
         return false;
     slice_copy(out, text);

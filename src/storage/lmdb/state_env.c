@@ -26,7 +26,7 @@ static void put_cluster(struct lmdb_txn *txn, MDB_dbi meta, uint64_t cluster)
     MDB_val key = val_of(slice_text("cluster")), value;
     meta_of_cluster(cluster, &row);
     if (txn->code == 0 && mdb_get(txn->txn, meta, &key, &value) == MDB_NOTFOUND)
-        lmdb_txn_put_state_meta(txn, meta, &row);
+        lmdb_txn_put_meta(txn, meta, &row);
 }
 
 void state_env_create(struct lmdb_txn *txn, const struct identity *identity, MDB_dbi *dbis)
@@ -35,8 +35,8 @@ void state_env_create(struct lmdb_txn *txn, const struct identity *identity, MDB
     meta_incarnation_text(identity->incarnation, incarnation.text);
     for (unsigned i = 0; i < STATE_DATABASES; i++)
         dbis[i] = lmdb_txn_database(txn, state_table_names[i], MDB_CREATE);
-    lmdb_txn_put_state_meta(txn, dbis[TABLE_META], &format);
-    lmdb_txn_put_state_meta(txn, dbis[TABLE_META], &incarnation);
+    lmdb_txn_put_meta(txn, dbis[TABLE_META], &format);
+    lmdb_txn_put_meta(txn, dbis[TABLE_META], &incarnation);
 }
 
 enum err state_env_open(const char *path, uint64_t map_bytes, uint64_t cluster,

@@ -107,9 +107,11 @@ static bool begin(struct directory_check *check, struct readonly *readonly, cons
 
 static void read_log_rows(struct directory_check *check)
 {
-    char install[META_TEXT_MAX];
+    char install[META_TEXT_MAX], message[STORAGE_MESSAGE_MAX];
     if (!begin(check, check->log, "log"))
         return;
+    if (readonly_verify_meta(check->log, message) != OK)
+        problem(check->report, "log", doctor_advice(check), "%s", message);
     readonly_number(check->log, "base_index", &check->base);
     readonly_number(check->log, "base_term", &check->base_term);
     if (readonly_row(check->log, "install", install, sizeof install))
@@ -172,7 +174,8 @@ static void set_path(struct directory_check *check, const char *path)
 static bool note_witness(void *arg, struct slice key, struct slice text)
 {
     (void)text;
-    *(bool *)arg |= slice_equal(key, slice_text("witness"));
+    *(bool *)arg |= slice_equal(key, slice_text("witness")) ||
+                    slice_equal(key, slice_text("mark")); /* one of them may be damaged */
     return true;
 }
 

@@ -123,9 +123,14 @@ static int show(struct inspect *inspect, enum readonly_env which)
         readonly_number(readonly, "keys", &facts.keys);
     if (err == OK)
         err = (inspect->json ? write_json : write_text)(readonly, which, &print, &facts);
-    if (err == OK)
-        err = damage;
-    return inspect_close(inspect, readonly, name_of(which), err, status);
+    char message[STORAGE_MESSAGE_MAX];
+    bool is_damaged = err == OK && readonly_verify_meta(readonly, message) != OK;
+    status = inspect_close(inspect, readonly, name_of(which), err == OK ? damage : err, status);
+    if (!is_damaged)
+        return status;
+    fflush(stdout);
+    fprintf(stderr, "holdfast: %s\n", message);
+    return COMMAND_NOT_FOUND;
 }
 
 int inspect_meta(struct inspect *inspect)

@@ -66,9 +66,8 @@ class Directory(unittest.TestCase):
         return found
 
     def set_row(self, environment, key, value):
-        if environment == "state": # with its checksum
-            seed = xxhash.XXH3_64bits_withSeed(key.encode(), len(key), 0)
-            value += f" #{xxhash.XXH3_64bits_withSeed(value.encode(), len(value), seed):016x}"
+        seed = xxhash.XXH3_64bits_withSeed(key.encode(), len(key), 0)
+        value += f" #{xxhash.XXH3_64bits_withSeed(value.encode(), len(value), seed):016x}"
         subprocess.run(["mdb_load", "-f", "/dev/stdin", "-s", "meta", os.path.join(self.path, environment)],
                        input=ROWS.format(key, value), text=True, check=True, timeout=30)
 
@@ -102,6 +101,11 @@ class Directory(unittest.TestCase):
             self.assertNotIn("CHECK", str(self.expect_problem("state", "restart the node")))
 
     def test_a_corrupt_metadata_row_is_reported(self):
+        flip(os.path.join(self.path, "log", "data.mdb"), b"vote")
+        self.expect_problem("log", 'row "wote" of meta', "does not match its checksum")
+        shown = subprocess.run([PROGRAM, "inspect", "meta", f"--data-dir={self.path}"], capture_output=True, text=True, timeout=30)
+        self.assertEqual(shown.returncode, 1)
+        self.assertIn('row "wote" of meta', shown.stderr)
         flip(os.path.join(self.path, "state", "data.mdb"), b" voter,incarnation=")
         self.expect_problem("state", 'row "configuration" does not match its checksum')
 

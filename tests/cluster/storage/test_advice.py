@@ -80,6 +80,7 @@ DAMAGES = {
     "the log is not an LMDB file": Damage(garble(LOG, 0)),
     "the log's pages are garbage": Damage(garble(LOG, 8192)),
     "the log is from another cluster": Damage(log="foreign"),
+    "the vote is damaged": Damage(lambda data: flip(f"{data}/{LOG}", b"vote"), state="early"),
     "an applied entry is damaged": Damage(flip_value(LOG, 2), state="early"),
     "a later entry is damaged": Damage(flip_value(LOG, 8), state="early", keys=8),
     "the state is older than the log's start": Damage(log="compacted", state="early", keys=EARLY),

@@ -24,7 +24,7 @@ class LmdbTools(SharedCluster):
     def test_term_and_vote_are_readable_text(self):
         node = self.cluster.nodes[0]
         lines = self.tool("mdb_dump", "-p", "-s", "meta", node.data + "/log").splitlines()
-        words = [line.strip() for line in lines[lines.index("HEADER=END") + 1:-1]]
+        words = [line.rsplit(" #", 1)[0].strip() for line in lines[lines.index("HEADER=END") + 1:-1]]
         meta = dict(zip(words[::2], words[1::2]))
         status = node.status()
         self.assertEqual(meta["term"], str(status["term"]))
