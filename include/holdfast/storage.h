@@ -50,6 +50,20 @@ struct meta_put {
     char text[META_TEXT_MAX];
 };
 
+/* What a node keeps of its own data when a snapshot is not known to include it. */
+struct set_aside {
+    enum {
+        SET_ASIDE_NOTHING,
+        SET_ASIDE_ENTRIES, /* replaces the entries that were set aside before */
+        SET_ASIDE_STATE,   /* the entries, and the state that the installation replaces */
+    } what;
+    struct raft_position after; /* the entries are those after this one */
+};
+
+/* Folders of a data directory, each with the layout of one. */
+#define SET_ASIDE_ENTRIES_DIRECTORY "set-aside.log"
+#define SET_ASIDE_STATE_DIRECTORY "set-aside"
+
 /* One durable write: everything in it is one transaction.  For example, on a log with entries 1..7:
  *
  *     first = 8, n = 2    appends 8 and 9
@@ -69,8 +83,9 @@ struct log_job {
     uint32_t n;                /* then stores n entries at first, first + 1, ... */
     struct log_entry *entries; /* array owned by the job */
     uint32_t n_meta;
-    struct meta_put *meta; /* array owned by the job */
-    uint64_t submitted_us; /* the submitter's clock, for its own statistics */
+    struct meta_put *meta;      /* array owned by the job */
+    struct set_aside set_aside; /* with the row `install`; durable before the job begins */
+    uint64_t submitted_us;      /* the submitter's clock, for its own statistics */
 };
 
 struct log_job *log_job_new(uint32_t n_entries, uint32_t n_meta);
@@ -316,6 +331,8 @@ struct snapshot_job {
     /* BEGIN: if it fits only in place of the state, removes that and ends the process as if the
      * state were damaged, so that the next start repairs it. */
     bool may_discard_state;
+    /* BEGIN: the state will be set aside.  ERR_LOCKED if an earlier one is still there. */
+    bool sets_state_aside;
     /* COPY: the snapshot is read from the state, and so pins all pages that the state frees until
      * it is spooled or dropped. */
     bool streamed;

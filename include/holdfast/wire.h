@@ -680,6 +680,7 @@ struct frame {
             uint64_t file;    /* the sender's number for it; 0: retry later, see wait_ms */
             uint32_t wait_ms; /* file 0: retry after this delay */
             struct snapshot_info info;
+            struct slice terms;         /* the sender's term history, as text; may be empty */
             struct slice configuration; /* as of info.index, encoded, not decoded yet; may be
                                          * empty */
         } snapshot_open_reply;

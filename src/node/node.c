@@ -22,6 +22,7 @@
 #include "replication/log_writer.h"
 #include "replication/outbox.h"
 #include "replication/raft_core.h"
+#include "replication/term_history.h"
 #include "requests/access.h"
 #include "requests/history_retention.h"
 #include "requests/requests.h"
@@ -489,6 +490,7 @@ static const struct node_task {
     { .start = lease_clock_start, STATE(lease_clock) },
     { leases_run, leases_deadline, lease_expiry_start, STATE(expiry), .share = 8 },
     { retention_run, every_second, retention_start, STATE(retention), .share = 8 },
+    { .start = term_history_start, STATE(term_history) },
     { compact_run, STATE(compaction) },
     { fetch, fetch_deadline, fetch_start, fetch_fini, STATE(fetch) },
     { sender_run, sender_deadline, sender_start, sender_fini, STATE(sender) },

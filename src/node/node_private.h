@@ -121,6 +121,7 @@ struct node {
     struct space *space;
     struct window *window;
     struct compaction *compaction;
+    struct term_history *term_history;
     struct applying *applying;
     struct digests *digests;
     struct probes *probes;

@@ -21,6 +21,7 @@ enum phase {
 
 static struct snapshot_info info;
 static struct blob *bytes; /* of the snapshot, made once */
+static bool sets_aside;    /* the installation must keep the old state and its entries */
 
 /* The state at `index`: each key holds it. */
 static void put_state(struct harness *h, unsigned index)
@@ -47,7 +48,7 @@ static void open_at(struct harness *h, const char *dir)
     h->kind = KIND_LMDB;
     h->identity = identity_example();
     h->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    snprintf(h->dir, sizeof h->dir, "%s", dir);
+    ck_assert_int_lt(snprintf(h->dir, sizeof h->dir, "%s", dir), (int)sizeof h->dir);
     harness_open(h);
 }
 
@@ -88,6 +89,8 @@ static void install(struct harness *h)
     job->base = NEW;
     job->base_term = 2;
     job->first = NEW + 1;
+    if (sets_aside)
+        job->set_aside = (struct set_aside){ SET_ASIDE_STATE, { OLD, 2 } };
     submit(h, job);
     wait_log(h, h->n_done + 1);
     report_phase(ROW_DURABLE);
@@ -188,6 +191,27 @@ static void finish_install(struct harness *h, unsigned applied)
     EXPECT(applied_in(h) == NEW + 2);
 }
 
+/* Exactly if the log has given up its entries, they are set aside with their state. */
+static void check_set_aside(struct harness *h, unsigned applied)
+{
+    char path[96];
+    struct harness aside;
+    snprintf(path, sizeof path, "%s/set-aside.new", h->dir);
+    EXPECT(access(path, F_OK) != 0);
+    snprintf(path, sizeof path, "%s/" SET_ASIDE_STATE_DIRECTORY, h->dir);
+    bool is_there = access(path, F_OK) == 0;
+    EXPECT(is_there == (sets_aside && applied >= NEW));
+    if (!is_there)
+        return;
+    struct snapshot_job second = { .type = SNAPSHOT_BEGIN, .info = info, .sets_state_aside = true };
+    EXPECT(snapshot_do(h, &second) == ERR_LOCKED);
+    open_at(&aside, path);
+    EXPECT(applied_in(&aside) == OLD);
+    expect_log(&aside, OLD + 1, "2*15");
+    harness_close(&aside);
+    close(aside.wake_fd);
+}
+
 static void verify(const char *dir, const struct crash_shared *shared)
 {
     struct harness h;
@@ -196,6 +220,7 @@ static void verify(const char *dir, const struct crash_shared *shared)
     unsigned applied = applied_in(&h);
     check_log(&h, applied, atomic_load(&shared->phase));
     finish_install(&h, applied);
+    check_set_aside(&h, applied);
     harness_close(&h);
     close(h.wake_fd);
 }
@@ -277,6 +302,7 @@ static void make_snapshot(void)
 START_TEST(a_killed_snapshot_install_leaves_the_old_or_the_new_state)
 {
     unsigned step = 1;
+    sets_aside = _i == 1;
     make_snapshot();
     while (!crash_once(step, _i > 0, (uint64_t)_i))
         step++;
@@ -369,6 +395,25 @@ END_TEST
 
 /* ---- a disk that is full */
 
+static void set_aside_without_space(struct harness *h)
+{
+    struct log_stats stats = { 0 };
+    struct log_job *job = job_base(2, NEW, 2);
+    char path[128];
+    submit(h, job_entries(1, 1, ENTRIES, 2, 600));
+    wait_log(h, h->n_done + 1);
+    job->set_aside = (struct set_aside){ SET_ASIDE_ENTRIES, { OLD, 2 } };
+    crash_shared->fail_write = ENOSPC;
+    submit(h, job);
+    for (; !stats.space.blocked; usleep(1000))
+        h->log->ops->stats(h->log, &stats);
+    expect_log(h, 1, "2*20");
+    crash_shared->fail_write = 0;
+    wait_log(h, h->n_done + 1);
+    snprintf(path, sizeof path, "%s/" SET_ASIDE_ENTRIES_DIRECTORY "/log/data.mdb", h->dir);
+    crash_require(access(path, F_OK) == 0, "entries are set aside once there is space");
+}
+
 static void run_full(void *arg)
 {
     struct harness h;
@@ -410,6 +455,7 @@ static void run_full(void *arg)
     begin.info.space = UINT64_MAX / 4;
     crash_require(snapshot_do(&h, &begin) == ERR_NO_SPACE, "more than any disk has");
     put_state(&h, OLD + 1); /* the others go on */
+    set_aside_without_space(&h);
     harness_close(&h);
 }
 

@@ -3,6 +3,7 @@
 #include "src/node/membership/configs.h"
 #include "src/node/membership/roster.h"
 #include "src/node/replication/log_writer.h"
+#include "src/node/replication/term_history.h"
 #include "tests/paper/raft_fixture.h"
 #include "tests/support/cluster.h"
 #include "tests/support/hostile_peer.h"
@@ -225,7 +226,19 @@ static void watch_submit(struct snapshot_store *store, struct snapshot_job *job)
     real_ops->submit(store, job);
 }
 
-static bool may_discard_after_absence(uint32_t witnesses)
+/* As if the leader's history were another one, in which the same term had another leader. */
+static void forge_term_history(struct node *leader)
+{
+    char text[META_TEXT_MAX];
+    raft_index base = raft_first_index(leader->raft) - 1;
+    const struct log_job job = { .base = base, .base_term = raft_term_at(leader->raft, base) };
+    term_history_text(leader, base, text);
+    char *digit = text + strlen(text) - 1;
+    *digit = *digit == '1' ? '2' : '1';
+    term_history_adopt(leader, text, &job, &(struct meta_put){ 0 });
+}
+
+static bool may_discard_after_absence(uint32_t witnesses, bool has_other_history)
 {
     struct node_stats stats;
     set_up(witnesses);
@@ -233,6 +246,8 @@ static bool may_discard_after_absence(uint32_t witnesses)
     ck_assert_int_eq(join(a, cluster_id(cluster, 3 - a - b)), OK);
     for (int i = 0; i < 10; i++, cluster_run(cluster, 1000))
         ck_assert_int_eq(put(a), OK);
+    if (has_other_history)
+        forge_term_history(cluster_node(cluster, a));
     restart(b);
     real_ops = cluster_node(cluster, b)->snapshots->ops;
     struct snapshot_store_ops watched = { watch_submit, real_ops->drain, real_ops->close };
@@ -248,9 +263,15 @@ static bool may_discard_after_absence(uint32_t witnesses)
 /* The third member is replaced while the node is away, so its own configuration is outdated. */
 START_TEST(one_of_two_copies_is_not_discarded_for_a_snapshot)
 {
-    ck_assert(!may_discard_after_absence(1 << W | 1 << 3));
-    ck_assert(!may_discard_after_absence(1 << 3));
-    ck_assert(may_discard_after_absence(1 << W));
+    ck_assert(!may_discard_after_absence(1 << W | 1 << 3, false));
+    ck_assert(!may_discard_after_absence(1 << 3, false));
+    ck_assert(may_discard_after_absence(1 << W, false));
+}
+END_TEST
+
+START_TEST(a_state_that_the_snapshot_may_lack_is_not_discarded)
+{
+    ck_assert(!may_discard_after_absence(1 << W, true));
 }
 END_TEST
 
@@ -266,6 +287,7 @@ int main(void)
         a_wiped_witness_is_refused,
         an_old_copy_of_a_witness_is_refused_even_if_a_heartbeat_comes_first,
         one_of_two_copies_is_not_discarded_for_a_snapshot,
+        a_state_that_the_snapshot_may_lack_is_not_discarded,
     };
     log_set_level(LOG_LEVEL_ERROR);
     return fixture_main("node: witness", tests, sizeof tests / sizeof tests[0]);

@@ -25,6 +25,7 @@ static void fill(struct frame frames[FRAMES])
     frames[1].snapshot_open_reply.info.size = 40960;
     frames[1].snapshot_open_reply.info.checksum = 0x8877665544332211;
     frames[1].snapshot_open_reply.info.space = 50000;
+    frames[1].snapshot_open_reply.terms = slice_text("7 90 a0f3");
     frames[1].snapshot_open_reply.configuration = slice_text("members");
     frames[2].type = FRAME_SNAPSHOT_OPEN_REPLY;
     frames[2].snapshot_open_reply.wait_ms = 1000;
@@ -81,6 +82,7 @@ START_TEST(the_frames_of_snapshots_keep_their_fields)
     ck_assert_uint_eq(back[1].snapshot_open_reply.info.size, 40960);
     ck_assert_uint_eq(back[1].snapshot_open_reply.info.checksum, 0x8877665544332211);
     ck_assert_uint_eq(back[1].snapshot_open_reply.info.space, 50000);
+    expect_slice(back[1].snapshot_open_reply.terms, slice_text("7 90 a0f3"));
     expect_slice(back[1].snapshot_open_reply.configuration, slice_text("members"));
     ck_assert_uint_eq(back[2].snapshot_open_reply.file, 0);
     ck_assert_uint_eq(back[2].snapshot_open_reply.wait_ms, 1000);
@@ -207,9 +209,9 @@ START_TEST(snapshot_frames_match_the_golden_bytes)
     static const char *const wanted[FRAMES] = {
         "380e59291d4f79cc30000000090000004d0000000000000029000000000000002a00000000000000"
         "2b00000000000000",
-        "345723bffc3cf5da6f0000000a0000004e0000000000000003000000000000000000000000000000"
+        "041ddcd5a86a1263780000000a0000004e0000000000000003000000000000000000000009000000"
         "640000000000000007000000000000003f000000000000000c000000000000008877665544332211"
-        "00a0000000000000112233445566778850c30000000000006d656d62657273",
+        "00a0000000000000112233445566778850c30000000000003720393020613066336d656d62657273",
         "b1d24219825a7ccf680000000a0000004f000000000000000000000000000000e803000000000000"
         "00000000000000000000000000000000000000000000000000000000000000000000000000000000"
         "000000000000000000000000000000000000000000000000",

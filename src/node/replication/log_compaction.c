@@ -10,6 +10,7 @@
 #include "../snapshot/snapshots.h"
 #include "log_writer.h"
 #include "raft_core.h"
+#include "term_history.h"
 
 enum {
     STEP_ENTRIES = 512,    /* dropped in one write of the log */
@@ -124,7 +125,10 @@ void compact_run(struct node *node)
         last = known;
     raft_term term = raft_term_at(node->raft, last);
     struct raft_event event = { .type = RAFT_COMPACTED, .compacted.last = last };
-    if (term == 0 || core_step(node, &event, NULL) != RAFT_OK)
+    if (term == 0)
+        return;
+    term_history_save(node, last);
+    if (core_step(node, &event, NULL) != RAFT_OK)
         return;
     c->base = last;
     log_writer_drop(node, last, term);

@@ -11,6 +11,8 @@ struct source {
     struct blob *owner;                        /* and the buffer that holds them */
     const struct op_list *ops;                 /* of a proposal */
     const struct configuration *configuration; /* of a change of the members, or of a snapshot */
+    struct set_aside set_aside;                /* before a snapshot erases entries */
+    const char *terms;                         /* the term history of its sender */
 };
 
 void core_start(struct node *node, const struct raft_config *config, struct raft_boot *boot);

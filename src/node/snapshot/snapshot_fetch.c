@@ -9,7 +9,7 @@
  * erases what the snapshot covers and says that it is to be installed; when that is durable the
  * state store swaps; then the state machine is reopened.  From the first of these on nothing is
  * applied or flushed (node->installing): what would be applied next is inside the snapshot.  The
- * old state is read until the swap.
+ * old state is read until the swap.  What the snapshot is not known to include is set aside.
  *
  * A stateless node (health/repair.h) follows no leader.  It asks its peers in turn. */
 #include "snapshots.h"
@@ -19,6 +19,7 @@
 #include "../peers.h"
 #include "../replication/log_writer.h"
 #include "../replication/raft_core.h"
+#include "../replication/term_history.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -56,6 +57,8 @@ struct fetch {
     uint64_t backoff_ms, next_ms; /* after a failure: how long, until when */
     uint64_t begun_ms, logged_ms;
     uint64_t reading_ms, resumed_at; /* the time and the offset at which READING began */
+    char terms[META_TEXT_MAX];       /* the sender's term history */
+    bool sets_state_aside;           /* the store has agreed to that */
     bool has_configuration;
     struct configuration configuration;
     uint64_t stored;        /* bytes of the file written so far */
@@ -240,7 +243,7 @@ static void request_chunks(struct node *node)
     }
 }
 
-/* A majority without this node has committed more than it holds.  With a witness, that may be a
+/* A majority without this node has committed all that it holds.  With a witness, that may be a
  * single copy.  The witness may have joined since this node's last entry, so the snapshot's
  * configuration decides. */
 static bool is_state_dispensable(const struct node *node)
@@ -249,7 +252,8 @@ static bool is_state_dispensable(const struct node *node)
     const struct configuration *c =
         fetch->has_configuration ? &fetch->configuration : configs_current(node);
     int self = configuration_slot(c, node->config.identity.id);
-    return !node->stateless && fetch->info.index > raft_last_index(node->raft) &&
+    return !node->stateless && !fetch->sets_state_aside &&
+           fetch->info.index > raft_last_index(node->raft) &&
            (configs_copies(c) > 2 || self < 0 || !c->members.at[self].voter);
 }
 
@@ -282,11 +286,18 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
     }
     fetch->file = frame->snapshot_open_reply.file;
     fetch->info = frame->snapshot_open_reply.info;
+    struct slice terms = frame->snapshot_open_reply.terms;
+    fetch->terms[terms.size < META_TEXT_MAX ? terms.size : 0] = '\0';
+    if (terms.size < META_TEXT_MAX)
+        slice_copy(fetch->terms, terms);
+    fetch->sets_state_aside =
+        term_history_compare(node, fetch->terms, &fetch->info).what == SET_ASIDE_STATE;
     fetch->phase = BEGINNING;
     fetch->progress_ms = now;
     submit(node, (struct snapshot_job){ .type = SNAPSHOT_BEGIN,
                                         .info = fetch->info,
                                         .checks = &node_state_checks,
+                                        .sets_state_aside = fetch->sets_state_aside,
                                         .may_discard_state = is_state_dispensable(node) });
 }
 
@@ -407,10 +418,15 @@ static void offer_to_core(struct node *node)
     event.installed.last = fetch->info.index;
     event.installed.last_term = fetch->info.term;
     event.installed.members = &members;
-    if (fetch->info.index > statemachine_applied(node->sm) &&
+    const struct source source = {
+        .configuration = configuration,
+        .terms = fetch->terms,
+        .set_aside = term_history_compare(node, fetch->terms, &fetch->info),
+    };
+    if ((source.set_aside.what != SET_ASIDE_STATE || fetch->sets_state_aside) &&
+        fetch->info.index > statemachine_applied(node->sm) &&
         fetch->info.revision >= statemachine_revision(node->sm) &&
-        core_step(node, &event, &(struct source){ .configuration = configuration }) == RAFT_OK &&
-        core_last_ticket(node) != 0) {
+        core_step(node, &event, &source) == RAFT_OK && core_last_ticket(node) != 0) {
         fetch->ticket = core_last_ticket(node);
         fetch->phase = SAVING;
         fetch->asked_ms = node_now(node);

@@ -11,6 +11,7 @@
 #include "../membership/configs.h"
 #include "../peers.h"
 #include "../replication/raft_core.h"
+#include "../replication/term_history.h"
 #include "snapshot_space.h"
 #include "transfer_pace.h"
 
@@ -106,6 +107,9 @@ static void reply_opened(struct node *node, const struct receiver *receiver)
     struct frame frame = { .type = FRAME_SNAPSHOT_OPEN_REPLY, .request = receiver->request };
     frame.snapshot_open_reply.file = snapshot->file;
     frame.snapshot_open_reply.info = snapshot->info;
+    char terms[META_TEXT_MAX];
+    term_history_text(node, snapshot->info.index, terms);
+    frame.snapshot_open_reply.terms = slice_text(terms);
     if (snapshot->configuration != NULL)
         frame.snapshot_open_reply.configuration = blob_slice(snapshot->configuration);
     peers_send(node, receiver->follower, LANE_CONTROL, true, &frame);

@@ -32,6 +32,9 @@ bool directory_uses_name(const char *name)
                                          EMPTY_STATE_DIRECTORY,
                                          CREATING_DIRECTORY,
                                          INCOMING_DIRECTORY,
+                                         SETTING_ASIDE_DIRECTORY,
+                                         SET_ASIDE_STATE_DIRECTORY,
+                                         SET_ASIDE_ENTRIES_DIRECTORY,
                                          SPOOL_FILE,
                                          CHECK_FILE };
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)

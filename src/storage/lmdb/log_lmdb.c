@@ -4,6 +4,7 @@
  * completes only after its commit is on the disk.  The loop thread reads durable data, in the
  * transaction that the writer has begun for it (loop_reader.h). */
 #include "../crash_point.h"
+#include "../datadir/set_aside.h"
 #include "../meta_rows.h"
 #include "../term_runs.h"
 #include "../writer_thread.h"
@@ -44,6 +45,7 @@ struct rewrite {
 
 struct log_lmdb {
     struct log_store base;
+    const struct data_directory *directory;
     char path[ENV_PATH_MAX];
     MDB_env *env;      /* the writer's; differs from `reading` during a rewrite */
     MDB_dbi log, meta; /* the same in both */
@@ -145,6 +147,26 @@ static bool is_log_job(const struct log_lmdb *log, const struct job_link *link)
     return link != NULL && link != &log->rewrite.link && link != &log->retire;
 }
 
+static bool sets_aside(const struct job_link *link)
+{
+    return ((const struct log_job *)link)->set_aside.what != SET_ASIDE_NOTHING;
+}
+
+/* False: the job must wait for space. */
+static bool set_aside(struct log_lmdb *log, struct log_job *job)
+{
+    char message[STORAGE_MESSAGE_MAX];
+    enum err err = set_aside_entries(log->directory, log->env, log->log, &job->set_aside, message);
+    if (err == OK)
+        job->set_aside.what = SET_ASIDE_NOTHING; /* the job may still have to wait */
+    else if (err != ERR_NO_SPACE)
+        panic(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_IO, "%s", message);
+    else if (!log->committer.blocked)
+        log_error("no space; a write is blocked until space is freed", "why=\"%s\"", message);
+    log->committer.blocked = err != OK;
+    return err == OK;
+}
+
 /* The jobs of one transaction (group commit). */
 struct group {
     struct log_lmdb *log;
@@ -167,7 +189,7 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
         write_job(log, txn, job, &group->bytes);
         group->entries += job->n;
         group->end = STAILQ_NEXT(group->end, next);
-    } while (is_log_job(log, group->end) && !alone &&
+    } while (is_log_job(log, group->end) && !alone && !sets_aside(group->end) &&
              group->bytes < memory_budget(TRANSACTION_BYTES_MAX));
     group->used = lmdb_txn_used_bytes(txn, (MDB_dbi[]){ log->log, log->meta }, 2);
     crash_point("log: before commit");
@@ -177,6 +199,8 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
 static void write_jobs(struct log_lmdb *log, struct job_list *jobs, struct job_list *done)
 {
     struct group group = { .log = log, .before = log->bounds, .first = STAILQ_FIRST(jobs) };
+    if (sets_aside(group.first) && !set_aside(log, (struct log_job *)STAILQ_FIRST(jobs)))
+        return;
     if (!committer_write(&log->committer, ATTEMPT_FIRST, build_group, &group)) {
         log->bounds = group.before;
         return;
@@ -536,6 +560,7 @@ enum err log_lmdb_open(struct data_directory *dir, const struct storage_options 
 {
     struct log_lmdb *log = memory_new(sizeof *log);
     log->base.ops = &ops;
+    log->directory = dir;
     log->committer.allocation.is_small = dir->identity.witness;
     snprintf(log->path, sizeof log->path, "%s/log", dir->path);
     enum err err = lmdb_env_open(log->path, options->log_map_bytes, false, &log->env, message);

@@ -54,6 +54,10 @@ struct memory_disk {
     raft_id vote;
     struct meta_put *meta;
     uint32_t n_meta;
+    struct { /* for tests: what the last installation has erased, and was to set aside */
+        struct raft_position last;
+        struct set_aside aside;
+    } erased;
 
     struct memory_table tables[STATE_TABLES];
     size_t state_bytes;

@@ -24,6 +24,40 @@ static bool exists(const char *path, const char *name)
     return files_join(full, path, name) == 0 && access(full, F_OK) == 0;
 }
 
+bool swap_has_set_aside(const char *path)
+{
+    return exists(path, SET_ASIDE_STATE_DIRECTORY);
+}
+
+static void log_set_aside(const char *path)
+{
+    log_error("a state that a snapshot replaced is set aside; it may hold the only copy of "
+              "acknowledged writes",
+              "path=%s/" SET_ASIDE_STATE_DIRECTORY " see=\"holdfast doctor --data-dir='%s'\"", path,
+              path);
+}
+
+/* Moves the replaced state next to its entries.  If there is none, a crash came before the row
+ * `install`, and the log still has those entries.  True: it has set a state aside. */
+static bool finish_setting_aside(int *code, const char *path)
+{
+    static const char state[] = SETTING_ASIDE_DIRECTORY "/" STATE_DIRECTORY;
+    if (!exists(path, SETTING_ASIDE_DIRECTORY))
+        return false;
+    if (exists(path, OLD_STATE_DIRECTORY))
+        files_move(code, path, OLD_STATE_DIRECTORY, state);
+    bool has_state = exists(path, state);
+    if (has_state) {
+        files_sync(code, path, SETTING_ASIDE_DIRECTORY);
+        files_move(code, path, SETTING_ASIDE_DIRECTORY, SET_ASIDE_STATE_DIRECTORY);
+    } else {
+        files_remove_environment(code, path, SETTING_ASIDE_DIRECTORY "/log");
+        files_remove_directory(code, path, SETTING_ASIDE_DIRECTORY);
+    }
+    files_sync(code, path, ".");
+    return has_state && *code == 0;
+}
+
 int swap_in(const char *path)
 {
     int code = 0;
@@ -36,6 +70,8 @@ int swap_in(const char *path)
     files_move(&code, path, INCOMING_DIRECTORY, STATE_DIRECTORY);
     files_sync(&code, path, ".");
     crash_point("swap: done");
+    if (finish_setting_aside(&code, path))
+        log_set_aside(path);
     return code;
 }
 
@@ -157,7 +193,12 @@ enum err swap_recover(const char *path, bool has_state, const struct identity *i
     }
     if (err != OK)
         return err;
-    int code = swap_clear(path);
+    int code = 0;
+    finish_setting_aside(&code, path);
+    if (swap_has_set_aside(path))
+        log_set_aside(path);
+    if (code == 0)
+        code = swap_clear(path);
     remove_outdated(&code, path, applied);
     if (code != 0)
         return storage_fail_code(message, code, "clear an installed snapshot in", path);

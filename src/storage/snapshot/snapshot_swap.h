@@ -8,12 +8,16 @@
 #define DISCARDED_FILE "state/discarded" /* data.mdb was removed to make space for a snapshot */
 #define OLD_STATE_DIRECTORY "state.old"
 #define EMPTY_STATE_DIRECTORY "state.empty" /* stands in for a damaged state */
+#define SETTING_ASIDE_DIRECTORY "set-aside.new" /* has its log, and waits for the old state */
 #define CHECK_FILE "CHECK"                  /* requests a check at the next start */
 #define SPOOL_FILE "snapshot.spool"
 
 /* In the data directory `path`: `state` becomes `state.old`, then the incoming one `state`; both
- * flushed.  Resumes an interrupted swap.  0 or errno. */
+ * flushed.  The old state is set aside if its entries were.  Resumes an interrupted swap.  0 or
+ * errno. */
 int swap_in(const char *path);
+/* A state that was set aside is in the data directory.  There is no place for a second. */
+bool swap_has_set_aside(const char *path);
 /* Removes what the swap has left, and the traces of a repair.  The state must be sound. */
 int swap_clear(const char *path);
 

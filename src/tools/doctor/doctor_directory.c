@@ -39,12 +39,44 @@ static void check_leftovers(struct directory_check *check)
               found->other);
 }
 
+static void check_set_aside(struct directory_check *check)
+{
+    char path[sizeof check->path + 32], *todo;
+    if (check->directory.state_set_aside) {
+        snprintf(path, sizeof path, "%s/" SET_ASIDE_STATE_DIRECTORY, check->path);
+        char *recover = server_tool_command("recover", path);
+        require_memory(asprintf(&todo,
+                                "to read it, run `%s`, and start a node with those two flags and "
+                                "free ports; then move the folder away, because this node does "
+                                "not catch up if it must set aside another",
+                                recover) >= 0);
+        warning(check->report, "set aside", todo,
+                "%s has a state that a snapshot replaced: it may hold the only copy of "
+                "acknowledged writes",
+                path);
+        free(recover);
+        free(todo);
+    }
+    if (check->directory.entries_set_aside) {
+        snprintf(path, sizeof path, "%s/" SET_ASIDE_ENTRIES_DIRECTORY, check->path);
+        char *inspect = server_tool_command("inspect log --output=json", path);
+        require_memory(asprintf(&todo, "to read them, run `%s`", inspect) >= 0);
+        noted(check->report, "set aside", todo,
+              "%s has log entries that a snapshot did not include; they were never acknowledged, "
+              "unless a member has lost data",
+              path);
+        free(inspect);
+        free(todo);
+    }
+}
+
 static void check_layout(struct directory_check *check)
 {
     struct report *report = check->report;
     const struct directory_scan *found = &check->directory;
     bool swapping = found->old_state && found->incoming;
     check_leftovers(check);
+    check_set_aside(check);
     if (!found->log)
         problem(report, "directory", doctor_advice(check),
                 "log/data.mdb is missing: the node's votes and entries are gone");

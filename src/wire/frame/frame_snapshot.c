@@ -10,7 +10,8 @@ size_t frame_snapshot_size(const struct frame *frame)
         return OPEN_SIZE;
     case FRAME_SNAPSHOT_OPEN_REPLY:
         return OPEN_REPLY_SIZE + (frame->snapshot_open_reply.file != 0
-                                      ? frame->snapshot_open_reply.configuration.size
+                                      ? frame->snapshot_open_reply.terms.size +
+                                            frame->snapshot_open_reply.configuration.size
                                       : 0);
     case FRAME_SNAPSHOT_READ:
         return READ_SIZE;
@@ -26,14 +27,16 @@ static void write_open_reply(struct writer *writer, const struct frame *frame)
     bool retry_later = frame->snapshot_open_reply.file == 0;
     write_u64(writer, frame->snapshot_open_reply.file);
     write_u32(writer, retry_later ? frame->snapshot_open_reply.wait_ms : 0);
-    write_zeros(writer, 4);
+    write_u32(writer, retry_later ? 0 : (uint32_t)frame->snapshot_open_reply.terms.size);
     const struct snapshot_info *info = &frame->snapshot_open_reply.info;
     const uint64_t numbers[] = { info->index,  info->term, info->revision, info->keys,
                                  info->digest, info->size, info->checksum, info->space };
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
         write_u64(writer, retry_later ? 0 : numbers[i]);
-    if (!retry_later)
-        write_slice(writer, frame->snapshot_open_reply.configuration);
+    if (retry_later)
+        return;
+    write_slice(writer, frame->snapshot_open_reply.terms);
+    write_slice(writer, frame->snapshot_open_reply.configuration);
 }
 
 void frame_snapshot_write(struct writer *writer, const struct frame *frame)
@@ -68,12 +71,13 @@ static bool decode_open_reply(struct reader *reader, struct frame *out)
 {
     out->snapshot_open_reply.file = read_u64(reader);
     out->snapshot_open_reply.wait_ms = read_u32(reader);
-    read_zeros(reader, 4);
-    uint64_t n[8], any = 0;
+    uint32_t terms_size = read_u32(reader);
+    uint64_t n[8], any = terms_size;
     for (size_t i = 0; i < 8; i++)
         any |= n[i] = read_u64(reader);
     out->snapshot_open_reply.info =
         (struct snapshot_info){ n[0], n[1], n[2], n[3], n[4], n[5], n[6], n[7] };
+    out->snapshot_open_reply.terms = read_slice(reader, terms_size);
     out->snapshot_open_reply.configuration = read_slice(reader, reader->left);
     size_t size = out->snapshot_open_reply.configuration.size;
     if (out->snapshot_open_reply.file == 0)

@@ -1,0 +1,195 @@
+/* term_history.c - remembers the first entry of each term beyond compaction, in the log's row
+ * `terms`, and compares two such histories.
+ *
+ * A leader has all committed entries, unless a member has lost data: with an old copy of its
+ * directory, it can help elect a leader that lacks them.  It can even vote twice in a term, so the
+ * checksum of the first entry tells two leaders of one term apart. */
+#include "term_history.h"
+
+#include "log_writer.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+static const char ROW[] = "terms";
+
+enum { TERMS_MAX = 32 }; /* fewer if their text does not fit into the row */
+
+struct term_start {
+    raft_term term;
+    raft_index first;
+    uint16_t checksum; /* 0: unknown, and the term may begin before `first` */
+};
+
+struct term_history {
+    struct term_start at[TERMS_MAX]; /* oldest first */
+    uint32_t n;
+    raft_index last; /* the entry up to which it is complete */
+    bool is_dirty;   /* the row lacks a term */
+};
+
+static void add(struct term_history *h, struct term_start start)
+{
+    if (h->n == TERMS_MAX)
+        memmove(h->at, h->at + 1, --h->n * sizeof *h->at);
+    h->at[h->n++] = start;
+    h->is_dirty = true;
+}
+
+static raft_term last_term(const struct term_history *h)
+{
+    return h->n > 0 ? h->at[h->n - 1].term : 0;
+}
+
+/* Makes `end` the last entry.  A history that does not lead there is forgotten. */
+static void end_at(struct term_history *h, struct raft_position end)
+{
+    h->last = end.index;
+    if (last_term(h) == end.term)
+        return;
+    h->n = 0;
+    add(h, (struct term_start){ end.term, end.index, 0 });
+}
+
+/* ---- text */
+
+static struct term_history parse(const char *text, struct raft_position end)
+{
+    struct term_history h = { 0 };
+    struct term_start start;
+    int size;
+    while (sscanf(text, "%" SCNu64 " %" SCNu64 " %" SCNx16 "%n", &start.term, &start.first,
+                  &start.checksum, &size) == 3 &&
+           start.term > last_term(&h) && start.first > h.last && start.first <= end.index) {
+        add(&h, start);
+        h.last = start.first;
+        text += size + (text[size] == ',');
+    }
+    h.is_dirty = false;
+    end_at(&h, end);
+    return h;
+}
+
+static void format(const struct term_history *h, char out[META_TEXT_MAX])
+{
+    for (uint32_t oldest = 0;; oldest++) {
+        int size = 0;
+        out[0] = '\0';
+        for (uint32_t i = oldest; i < h->n && size < META_TEXT_MAX; i++)
+            size += snprintf(out + size, (size_t)(META_TEXT_MAX - size),
+                             "%s%" PRIu64 " %" PRIu64 " %04x", i > oldest ? ", " : "",
+                             h->at[i].term, h->at[i].first, h->at[i].checksum);
+        if (size < META_TEXT_MAX)
+            return;
+    }
+}
+
+/* ---- this node's */
+
+static struct raft_position position_at(const struct node *node, raft_index index)
+{
+    return (struct raft_position){ index, raft_term_at(node->raft, index) };
+}
+
+static raft_index log_base(const struct node *node)
+{
+    return raft_first_index(node->raft) - 1;
+}
+
+void term_history_start(struct node *node)
+{
+    char text[META_TEXT_MAX];
+    if (node->log->ops->meta_get(node->log, ROW, text) != OK)
+        text[0] = '\0';
+    node->term_history = memory_new(sizeof *node->term_history);
+    *node->term_history = parse(text, position_at(node, log_base(node)));
+}
+
+static bool take_checksum(void *arg, raft_index index, struct slice record)
+{
+    struct term_start *start = arg;
+    start->checksum = (uint16_t)(checksum(index, record) % UINT16_MAX + 1);
+    return false;
+}
+
+static void extend(struct node *node, struct term_history *h, raft_index last)
+{
+    if (h->last < log_base(node)) /* the Raft core has forgotten terms */
+        end_at(h, position_at(node, log_base(node)));
+    while (h->last < last) {
+        if (raft_term_at(node->raft, last) == last_term(h)) {
+            h->last = last;
+        } else if (raft_term_at(node->raft, ++h->last) != last_term(h)) {
+            struct term_start start = { raft_term_at(node->raft, h->last), h->last, 0 };
+            log_writer_read(node, start.first, take_checksum, &start);
+            add(h, start);
+        }
+    }
+}
+
+void term_history_text(struct node *node, raft_index last, char out[META_TEXT_MAX])
+{
+    extend(node, node->term_history, min_u64(last, node->commit));
+    format(node->term_history, out);
+}
+
+void term_history_save(struct node *node, raft_index last)
+{
+    char text[META_TEXT_MAX];
+    extend(node, node->term_history, last);
+    if (!node->term_history->is_dirty)
+        return;
+    format(node->term_history, text);
+    log_writer_save_row(node, ROW, text);
+    node->term_history->is_dirty = false;
+}
+
+/* ---- another node's */
+
+void term_history_adopt(struct node *node, const char *text, const struct log_job *install,
+                        struct meta_put *row)
+{
+    *node->term_history = parse(text, (struct raft_position){ install->base, install->base_term });
+    snprintf(row->key, sizeof row->key, "%s", ROW);
+    format(node->term_history, row->text);
+}
+
+static bool is_same_term(struct term_start a, struct term_start b)
+{
+    return a.term == b.term &&
+           (a.checksum == 0 || b.checksum == 0 || (a.first == b.first && a.checksum == b.checksum));
+}
+
+static raft_index term_end(const struct term_history *h, uint32_t i)
+{
+    return i + 1 < h->n ? h->at[i + 1].first - 1 : h->last;
+}
+
+/* The last entry that both are known to have; index 0: none. */
+static struct raft_position last_shared(const struct term_history *a, const struct term_history *b)
+{
+    for (uint32_t i = a->n; i-- > 0;)
+        for (uint32_t k = 0; k < b->n; k++)
+            if (is_same_term(a->at[i], b->at[k]))
+                return (struct raft_position){ min_u64(term_end(a, i), term_end(b, k)),
+                                               a->at[i].term };
+    return (struct raft_position){ 0 };
+}
+
+/* The state has only committed entries.  Later ones may have been committed, too, because a crash
+ * loses the commit index.  Entries after a snapshot that the log continues stay in the log. */
+struct set_aside term_history_compare(struct node *node, const char *text,
+                                      const struct snapshot_info *snapshot)
+{
+    struct term_history own = *node->term_history;
+    const struct term_history theirs =
+        parse(text, (struct raft_position){ snapshot->index, snapshot->term });
+    extend(node, &own, raft_last_index(node->raft));
+    struct raft_position shared = last_shared(&own, &theirs);
+    if (shared.index >= min_u64(own.last, snapshot->index))
+        return (struct set_aside){ .what = SET_ASIDE_NOTHING };
+    if (shared.index >= max_u64(node->commit, log_base(node)))
+        return (struct set_aside){ SET_ASIDE_ENTRIES, shared };
+    raft_index flushed = max_u64(statemachine_durable(node->sm), log_base(node));
+    return (struct set_aside){ SET_ASIDE_STATE, position_at(node, flushed) };
+}

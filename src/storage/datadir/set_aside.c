@@ -1,0 +1,100 @@
+/* set_aside.c - copies the entries that a snapshot is about to erase to a log of their own.
+ *
+ * The new log lies in a folder with the layout of a data directory, so that `inspect` and `recover`
+ * work on it.  It has this node's identity but not its vote, so the row `removed` keeps a node from
+ * starting on it. */
+#include "set_aside.h"
+#include "../files.h"
+#include "../lmdb/log_row.h"
+#include "../meta_rows.h"
+#include "../snapshot/snapshot_swap.h"
+#include "create.h"
+
+#include <holdfast/log.h>
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+struct entry_copy {
+    MDB_cursor *from;
+    struct raft_position last; /* that is copied so far */
+    uint32_t n_rows;
+};
+
+static void copy_entries(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_dbi meta)
+{
+    struct entry_copy *copy = arg;
+    struct log_joiner joiner = { 0 };
+    struct log_row row;
+    int code;
+    while ((code = log_joiner_read(&joiner, copy->from, copy->last.index + 1, &row)) == 0) {
+        if (row.first > copy->last.index + 1 || row.last <= copy->last.index)
+            break;
+        while (row.first <= copy->last.index)
+            log_row_take(&row);
+        while (row.first <= row.last) {
+            struct log_entry entry = { .record = log_row_take(&row) };
+            const struct log_job job = { .first = ++copy->last.index, .n = 1, .entries = &entry };
+            struct record record;
+            log_rows_append(txn, entries, &copy->n_rows, &job, false);
+            if (record_decode(job.first, entry.record, &record) == OK)
+                copy->last.term = record.term;
+        }
+        log_joiner_clear(&joiner);
+    }
+    log_joiner_clear(&joiner);
+    if (code != MDB_NOTFOUND)
+        lmdb_txn_fail(txn, code != 0 ? code : MDB_CORRUPTED);
+
+    struct meta_put rows[VOTE_ROWS + 1];
+    meta_of_vote(copy->last.term, 0, rows);
+    meta_put_text(&rows[VOTE_ROWS], "removed", "this data was set aside for a snapshot");
+    for (unsigned i = 0; i < VOTE_ROWS + 1; i++)
+        lmdb_txn_put_meta(txn, meta, &rows[i]);
+}
+
+static enum err write_folder(const char *path, const char *folder, const struct creation *creation,
+                             char *message)
+{
+    char log[32];
+    int code = 0;
+    snprintf(log, sizeof log, "%s/log", folder);
+    files_make_directory(&code, path, folder);
+    if (code == EEXIST)
+        code = 0;
+    enum err err = code == 0 ? create_log(path, log, creation, message) : OK;
+    if (err != OK)
+        return err;
+    files_sync(&code, path, folder);
+    files_sync(&code, path, ".");
+    return code == 0 ? OK : storage_fail_code(message, code, "set entries aside in", path);
+}
+
+enum err set_aside_entries(const struct data_directory *dir, MDB_env *env, MDB_dbi entries,
+                           const struct set_aside *aside, char *message)
+{
+    bool with_state = aside->what == SET_ASIDE_STATE;
+    struct entry_copy copy = { .last = aside->after };
+    const struct creation creation = {
+        .identity = &dir->identity,
+        .info = { .index = aside->after.index, .term = aside->after.term },
+        .extend_log = copy_entries,
+        .arg = &copy,
+    };
+    struct lmdb_txn source;
+    lmdb_txn_begin(&source, env);
+    copy.from = lmdb_txn_cursor(&source, entries);
+    if (copy.from == NULL)
+        return storage_fail_code(message, source.code, "read the log in", dir->path);
+    enum err err =
+        write_folder(dir->path, with_state ? SETTING_ASIDE_DIRECTORY : SET_ASIDE_ENTRIES_DIRECTORY,
+                     &creation, message);
+    lmdb_txn_fail(&source, ECANCELED); /* it has changed nothing */
+    if (err == OK && !with_state)
+        log_warn("set aside log entries that the snapshot does not include; they were never "
+                 "acknowledged, unless a member has lost data",
+                 "first=%" PRIu64 " last=%" PRIu64 " see=\"holdfast doctor --data-dir='%s'\"",
+                 aside->after.index + 1, copy.last.index, dir->path);
+    return err;
+}
