@@ -23,8 +23,8 @@
  * configuration, and the leader raises it once every member has announced that it supports a
  * higher one.  An addition is used only from then on, and older programs are refused. */
 
-#define FORMAT_VERSION 8
-#define FORMAT_VERSION_TEXT "8"
+#define FORMAT_VERSION 9
+#define FORMAT_VERSION_TEXT "9"
 /* How data gets from one format to another. */
 #define FORMAT_ADVICE \
     "to move the data, keep the old nodes running, start a new cluster on empty data " \
