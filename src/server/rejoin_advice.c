@@ -174,7 +174,8 @@ void server_superseded(const struct process *process, const char *raft_addr)
               "this, and start this node again",
               "command=\"%s\"", server_tool_command("resume", path));
     panic(EXIT_STATUS_REFUSED,
-          "this node stops and keeps its data: it had no leader, and found a cluster at %s that "
+          "this node stops and keeps its data: it had no lasting leader, and found a cluster at %s "
+          "that "
           "was recovered or restored from its own",
           raft_addr);
 }

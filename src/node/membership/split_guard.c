@@ -8,13 +8,15 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static const char LINEAGE_WORD[] = "; lineage ";
+static const char LINEAGE_WORD[] = "; lineage ", DRILL_ROW[] = "drill";
 
 struct split {
     uint64_t started_ms;
+    uint64_t serving_ms;  /* since when it has had leaders, with only ordinary elections; or 0 */
+    struct lineage drill; /* a newer cluster that does not stop this node */
     struct other_cluster other; /* the latest */
     uint64_t other_ms;          /* when it was last heard of; 0: never */
-    /* A newer cluster has answered here since this node last had a leader; "": none has. */
+    /* A newer cluster has answered here since this node last had a lasting leader; "": none has. */
     char superseded_at[ADDRESS_MAX + 1];
     bool stopping;
 };
@@ -70,50 +72,76 @@ static bool is_voter_at_configured_address(const struct node *node, const struct
     return strcmp(current->raft_addr[configuration_slot(current, peer->id)], peer->raft_addr) == 0;
 }
 
-static bool names_newer_cluster(const struct identity *own, const char *why)
+static bool read_lineage(const char *why, struct lineage *out)
 {
     const char *last = strrchr(why, ';');
-    struct lineage theirs;
     return last != NULL && slice_has_prefix(slice_text(last), slice_text(LINEAGE_WORD)) &&
-           lineage_parse(last + strlen(LINEAGE_WORD), &theirs) &&
-           lineage_supersedes(theirs, identity_lineage(own));
+           lineage_parse(last + strlen(LINEAGE_WORD), out);
+}
+
+/* A cluster that has served since before the newer one was founded had not lost its majority.  A
+ * wrong clock can mislead only a member that has a leader, and that member raises the alarm. */
+static bool is_drill(struct node *node, struct lineage theirs)
+{
+    struct split *split = node->split;
+    char text[LINEAGE_TEXT_MAX];
+    if (theirs.founded_ms == split->drill.founded_ms)
+        return true;
+    if (node->leader == 0 || split->serving_ms == 0 ||
+        node->host.wall_ms(node->host.arg) - node_ms_ago(node, split->serving_ms) >=
+            theirs.founded_ms)
+        return false;
+    split->drill = theirs;
+    lineage_text(theirs, text);
+    log_writer_save_row(node, DRILL_ROW, text);
+    return true;
 }
 
 void split_on_refused(struct node *node, raft_id by, const char *why)
 {
     struct split *split = node->split;
     const struct peer *peer = peers_find(node, by);
+    struct lineage theirs;
     if (peer == NULL || configs_bootstrapping(node) ||
-        !is_voter_at_configured_address(node, peer) ||
-        !names_newer_cluster(&node->config.identity, why))
+        !is_voter_at_configured_address(node, peer) || !read_lineage(why, &theirs) ||
+        !lineage_supersedes(theirs, identity_lineage(&node->config.identity)))
         return;
     const struct other_cluster *known = split_other_cluster(node);
     if (known == NULL || !known->is_newer)
-        log_error("a cluster that was recovered or restored from this one runs at a voter's "
-                  "address; without a leader this node stops",
-                  "raft_addr=%s see=\"holdfast doctor\"", peer->raft_addr);
+        log_error(
+            "a cluster that was recovered or restored from this one runs at a voter's address",
+            "raft_addr=%s see=\"holdfast doctor\"", peer->raft_addr);
     note_other(node, peer->raft_addr, true);
+    if (split->stopping || is_drill(node, theirs))
+        return;
     memcpy(split->superseded_at, peer->raft_addr, sizeof split->superseded_at);
     split_run(node);
 }
 
-/* A node that has just lost its leader votes as usual, so that production survives a failover
- * during a drill.  Reports to the peers make this run once a second. */
+/* A leader counts once it has lasted as long as an election may take: when a partition heals, the
+ * election can finish just before the newer cluster answers.  Reports to the peers make this run
+ * once a second. */
 void split_run(struct node *node)
 {
     struct split *split = node->split;
+    if (node->leader != 0 && split->serving_ms != 0 && split->superseded_at[0] == '\0')
+        return;
+    uint64_t now_ms = node_now(node), election_ms = node_election_ms(node);
+    uint64_t led_ms = node->leader != 0 ? now_ms : max_u64(node->leader_lost_ms, split->started_ms);
+    bool is_overdue = now_ms >= led_ms + election_ms;
+    if (is_overdue)
+        split->serving_ms = 0;
+    else if (node->leader != 0 && split->serving_ms == 0)
+        split->serving_ms = now_ms;
     if (split->superseded_at[0] == '\0' || split->stopping)
         return;
-    if (node->leader != 0) {
-        split->superseded_at[0] = '\0';
-        node->abstains = false;
-        return;
-    }
-    uint64_t leaderless_ms = max_u64(node->leader_lost_ms, split->started_ms);
-    split->stopping = node_now(node) >= leaderless_ms + node_election_ms(node);
-    node->abstains = split->stopping || node->leader_lost_ms == 0;
+    bool has_lasted = split->serving_ms != 0 && led_ms >= split->serving_ms + election_ms;
+    node->abstains = !has_lasted;
+    split->stopping = is_overdue || (node->role == RAFT_LEADER && !has_lasted);
     if (split->stopping)
         log_writer_save_row(node, SUPERSEDED_ROW, split->superseded_at);
+    else if (has_lasted && node->leader != 0)
+        split->superseded_at[0] = '\0';
 }
 
 void split_saved(struct node *node, const struct log_job *job)
@@ -125,12 +153,13 @@ void split_saved(struct node *node, const struct log_job *job)
 
 void split_start(struct node *node)
 {
-    char raft_addr[META_TEXT_MAX];
-    node->split = memory_new(sizeof *node->split);
-    node->split->started_ms = node_now(node);
-    if (node->log->ops->meta_get(node->log, SUPERSEDED_ROW, raft_addr) != OK ||
-        raft_addr[0] == '\0')
+    struct split *split = node->split = memory_new(sizeof *split);
+    char text[META_TEXT_MAX];
+    split->started_ms = node_now(node);
+    if (node->log->ops->meta_get(node->log, DRILL_ROW, text) == OK)
+        (void)lineage_parse(text, &split->drill);
+    if (node->log->ops->meta_get(node->log, SUPERSEDED_ROW, text) != OK || text[0] == '\0')
         return;
-    node->abstains = node->split->stopping = true;
-    node->host.superseded(node->host.arg, raft_addr);
+    node->abstains = split->stopping = true;
+    node->host.superseded(node->host.arg, text);
 }

@@ -4,12 +4,14 @@
  * If a majority of those returns, both clusters accept writes and grant the same locks.  So a node
  * that refuses another cluster's member names its own lineage (wire.h), and that member decides:
  *
- *   what answers at a voter's configured address    this member
- *   an older or unrelated cluster                   ignores it
- *   a newer cluster, and this one has a leader      raises an alarm; it may be a drill
- *   a newer cluster, and no leader since the start  does not vote, and waits for a leader
- *   a newer cluster, and an election is overdue     records that, and stops until `holdfast resume`
+ *   what answers at a voter's configured address     this member
+ *   an older or unrelated cluster                    ignores it
+ *   a newer one, founded while this one has served   raises an alarm, and never stops: a drill
+ *   a newer one, and this one's leader has lasted    raises an alarm, and votes as usual
+ *   a newer one, and the leader is new or unknown    does not vote; if it is that leader, it stops
+ *   a newer one, and an election is overdue          stops
  *
+ * A stop is recorded, and lasts until `holdfast resume`.
  * Only answers on this node's own connections count, so a copy at another address has no effect. */
 #ifndef NODE_MEMBERSHIP_SPLIT_GUARD_H
 #define NODE_MEMBERSHIP_SPLIT_GUARD_H

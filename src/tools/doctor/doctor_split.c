@@ -51,7 +51,7 @@ static void report_newer(struct report *report, const struct observed_node *node
              node->newer_cluster_at, node->newer_cluster_at, node->url);
     problem(report, node->name, todo,
             "alarm split: a cluster that was recovered or restored from its own runs at %s, and "
-            "may accept other writes; old members stop if they lose their majority",
+            "may accept other writes",
             node->newer_cluster_at);
 }
 

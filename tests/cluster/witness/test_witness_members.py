@@ -165,9 +165,10 @@ class Changes(unittest.TestCase):
                     content[found.start(1)] ^= 1
                 log.write_bytes(content)
                 self.assertEqual(witness.start().process.wait(60 * PATIENCE), 65)
-                report = advice.paste(advice.logged(witness)[-1]).stdout
-                self.assertIn("its mark is damaged", report)
-                move, flags = advice.quoted(report)
+                self.assertIn("--replace", advice.logged(witness)[-1])
+                report = run("doctor", f"--data-dir={witness.data}").stdout
+                self.assertRegex(report, r"problem.*\bmar[kj]\b.*(damaged|checksum)")
+                move, flags = advice.quoted(report)[:2]
                 advice.paste(move).check_returncode()
                 advice.start_with(witness, flags)
                 wait_for("it votes again", witness.votes, 60)

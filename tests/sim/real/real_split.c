@@ -9,7 +9,7 @@
 
 #include <inttypes.h>
 
-enum scene { SCENE_LOST, SCENE_IN_PLACE, SCENE_ELSEWHERE, SCENE_OLDER, SCENE_UNRELATED, SCENES };
+enum scene { SCENE_LOST, SCENE_PARTITION, SCENE_IN_PLACE, SCENE_ELSEWHERE, SCENE_OLDER, SCENE_UNRELATED, SCENES };
 
 #define FOUNDED_MS UINT64_C(1800000000000)
 
@@ -182,7 +182,7 @@ bool real_split_answers(struct real_world *w, const struct real_packet *packet)
     struct envelope envelope;
     const char *error;
     char why[REFUSAL_MAX];
-    if (second.node == NULL || packet->to != second.slot)
+    if (second.node == NULL || packet->to != second.slot || w->cut[packet->from][packet->to])
         return false;
     const struct node *sender = w->node[packet->from].node;
     struct network_events events = node_network_events(second.node);
@@ -201,7 +201,7 @@ bool real_split_answers(struct real_world *w, const struct real_packet *packet)
 
 void real_split_stopped(struct real_node *m, const char *raft_addr)
 {
-    MUST(second.scene == SCENE_LOST, "I28: n%u stops for a cluster at %s that has not replaced its own",
+    MUST(second.scene <= SCENE_PARTITION, "I28: n%u stops for a cluster at %s that has not replaced its own",
          m->self + 1, raft_addr);
     m->refused = second.old[m->self].stopped = true;
 }
@@ -252,7 +252,7 @@ static void restart_all(struct real_world *w, uint32_t members)
             real_restart(w, i);
 }
 
-/* The old members return in any order, and stop for good until they are resumed. */
+/* The old members return in any order. */
 static void play_lost(struct real_world *w, uint32_t members, uint64_t stop_us)
 {
     crash_all(w);
@@ -266,14 +266,30 @@ static void play_lost(struct real_world *w, uint32_t members, uint64_t stop_us)
     }
     restart_all(w, members & ~(1u << second.slot));
     pass_lost(w, stop_us);
-    stop_second();
+}
+
+/* All links are cut, and the one to the second cluster heals last. */
+static void play_partition(struct real_world *w, uint64_t stop_us)
+{
+    memset(w->cut, true, sizeof w->cut);
+    pass(w, stop_us);
+    for (uint32_t i = 0; i < w->options.n; i++)
+        for (uint32_t k = 0; k < w->options.n; k++)
+            w->cut[i][k] = k == second.slot;
+    pass(w, sim_below(&w->random, 500000));
+    memset(w->cut, 0, sizeof w->cut);
+    pass(w, 2 * stop_us);
+}
+
+static void resume_all(struct real_world *w, uint32_t members)
+{
     for (uint32_t i = 0; i < w->options.n; i++) {
         if (!is_old_member(members, i))
             continue;
         MUST(second.old[i].stopped && !real_is_up(w, i), "I28: n%u does not stop for the second cluster", i + 1);
         real_restart(w, i);
         MUST(!real_is_up(w, i), "I28: n%u forgets that it has stopped", i + 1);
-        memory_meta_put(w->node[i].disk, &(struct meta_put){ .key = SUPERSEDED_ROW }); /* holdfast resume */
+        memory_meta_put(w->node[i].disk, &(struct meta_put){ .key = SUPERSEDED_ROW });
     }
 }
 
@@ -333,7 +349,7 @@ static uint32_t whole_cluster(const struct real_world *w, const struct node *lea
 void real_split_play(struct real_world *w, void (*must_write)(struct real_world *))
 {
     const struct real_options *o = &w->options;
-    pass(w, 1500000); /* a witness gets the roster */
+    pass(w, 2500000); /* a witness gets the roster, and the leader has lasted */
     int leader = real_leader(w);
     uint32_t members = leader >= 0 && real_members_settled(w) ? whole_cluster(w, w->node[leader].node) : 0;
     /* On the other machines an election may legitimately be overdue. */
@@ -344,28 +360,35 @@ void real_split_play(struct real_world *w, void (*must_write)(struct real_world 
         second.slot = sim_below(&w->random, o->n);
     while ((int)second.slot == leader || real_is_witness(w, second.slot) ||
            !configs_is_voter(w->node[leader].node, w->peers[second.slot].id));
-    second.scene = sim_below(&w->random, 2) == 0 ? SCENE_LOST : (enum scene)sim_between(&w->random, 1, SCENES - 1);
+    second.scene = (enum scene)sim_below(&w->random, sim_below(&w->random, 2) == 0 ? SCENE_ELSEWHERE : SCENES);
+    bool has_right_clock = second.scene != SCENE_PARTITION && sim_below(&w->random, 2) == 0;
     struct lineage old = identity_lineage(&w->node[leader].identity);
-    if (second.scene == SCENE_OLDER || (second.scene != SCENE_IN_PLACE && sim_below(&w->random, 2) == 0))
-        old = (struct lineage){ 4711, FOUNDED_MS }; /* from its next start, it is itself a recovered one */
+    bool restarts = second.scene != SCENE_IN_PLACE && second.scene != SCENE_PARTITION;
+    if (second.scene == SCENE_OLDER || (restarts && sim_below(&w->random, 2) == 0))
+        old = (struct lineage){ 4711, 1000 }; /* from its next start, it is itself a recovered one */
     for (uint32_t i = 0; i < o->n; i++) {
         w->node[i].disk->identity.lineage = old;
         if (!(members >> i & 1))
             real_crash(w, i, 0, 0);
     }
-    struct lineage lineage = lineage_next(old, 0, sim_below(&w->random, 2) * FOUNDED_MS); /* any clock */
+    struct lineage lineage = lineage_next(old, 0, has_right_clock ? FOUNDED_MS : 0);
     lineage.origin += second.scene == SCENE_UNRELATED;
-    lineage.founded_ms -= second.scene == SCENE_OLDER ? 2 : 0;
+    if (second.scene == SCENE_OLDER)
+        lineage.founded_ms = old.founded_ms - 1;
     found_second(w, lineage);
     uint64_t stop_us = 1000 * node_election_ms(w->node[leader].node) + 2500000; /* and two reports */
     if (second.scene == SCENE_LOST)
         play_lost(w, members, stop_us);
+    else if (second.scene == SCENE_PARTITION)
+        play_partition(w, stop_us);
     else if (second.scene == SCENE_IN_PLACE)
         play_in_place(w, members, stop_us, must_write);
-    else
+    if (second.scene > SCENE_IN_PLACE || (second.scene == SCENE_IN_PLACE && has_right_clock))
         play_ignored(w, members, stop_us);
-    w->coverage[second.scene == SCENE_LOST ? REAL_SUPERSEDED : REAL_DRILLS]++;
+    w->coverage[second.scene <= SCENE_PARTITION ? REAL_SUPERSEDED : REAL_DRILLS]++;
     stop_second();
+    if (second.scene <= SCENE_PARTITION)
+        resume_all(w, members);
     restart_all(w, members);
     must_write(w);
 }
