@@ -10,13 +10,13 @@
 /* ---- the directory */
 
 struct directory_scan {
-    bool exists, lock, log, state;           /* the last two: with a data file in it */
-    bool creating, old_state, incoming;      /* temporary files and directories */
-    bool state_set_aside, entries_set_aside; /* see struct set_aside */
-    char other[256];                         /* one unexpected file name, or "" */
-    bool running;                            /* a process holds the lock */
-    long holder;                             /* its pid; 0: it runs in another pid namespace */
-    bool incoming_known;                     /* the incoming snapshot's info could be read */
+    bool exists, lock, log, state;      /* the last two: with a data file in it */
+    bool creating, old_state, incoming; /* temporary files and directories */
+    bool entries_set_aside;             /* see struct set_aside */
+    char other[256];                    /* one unexpected file name, or "" */
+    bool running;                       /* a process holds the lock */
+    long holder;                        /* its pid; 0: it runs in another pid namespace */
+    bool incoming_known;                /* the incoming snapshot's info could be read */
     bool incoming_verified;
     struct snapshot_info incoming_info;
     uint64_t disk_free_bytes, disk_bytes; /* of the file system; disk_bytes 0: it has no size */

@@ -62,7 +62,9 @@ struct set_aside {
 
 /* Folders of a data directory, each with the layout of one. */
 #define SET_ASIDE_ENTRIES_DIRECTORY "set-aside.log"
-#define SET_ASIDE_STATE_DIRECTORY "set-aside"
+enum { SET_ASIDE_STATES_MAX = 8 };
+/* "set-aside", "set-aside.2" and so on, for slots below SET_ASIDE_STATES_MAX. */
+const char *set_aside_folder(unsigned slot);
 
 /* One durable write: everything in it is one transaction.  For example, on a log with entries 1..7:
  *
@@ -331,7 +333,7 @@ struct snapshot_job {
     /* BEGIN: if it fits only in place of the state, removes that and ends the process as if the
      * state were damaged, so that the next start repairs it. */
     bool may_discard_state;
-    /* BEGIN: the state will be set aside.  ERR_LOCKED if an earlier one is still there. */
+    /* BEGIN: the state will be set aside.  ERR_LOCKED if all folders for that are taken. */
     bool sets_state_aside;
     /* COPY: the snapshot is read from the state, and so pins all pages that the state frees until
      * it is spooled or dropped. */

@@ -56,10 +56,12 @@ static bool is_interrupted(struct call *call)
 
 /* ---- reading the queue */
 
-static bool is_nested(const struct lock_waiter *waiter, struct slice key)
+/* The lease that the key names exists (locks_only). */
+static bool is_candidate(const struct lock_waiter *waiter, const struct kv_item *item)
 {
     size_t skip = waiter->prefix.size;
-    return memchr((const char *)key.data + skip, '/', key.size - skip) != NULL;
+    return memchr((const char *)item->key.data + skip, '/', item->key.size - skip) == NULL &&
+           (item->lease == lock_key_lease(item->key) || lock_key_is_unambiguous(item->key));
 }
 
 static void on_listed(struct call *call)
@@ -68,7 +70,7 @@ static void on_listed(struct call *call)
     const struct list_result *page = &call->op.list.page;
     struct kv_item item;
     for (size_t at = 0; call->op.err == OK && kv_page_next(&page->items, &at, &item);)
-        if (waiter->counts_all_keys || !is_nested(waiter, item.key))
+        if (waiter->counts_all_keys || is_candidate(waiter, &item))
             waiter->visit(waiter, &item);
     if (call->op.err == OK && page->more) {
         op_next_page(&call->op);

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 /* The keys take two blocks of a snapshot.  The second is so small that only VERIFY commits it. */
@@ -198,11 +199,16 @@ static void check_set_aside(struct harness *h, unsigned applied)
     struct harness aside;
     snprintf(path, sizeof path, "%s/set-aside.new", h->dir);
     EXPECT(access(path, F_OK) != 0);
-    snprintf(path, sizeof path, "%s/" SET_ASIDE_STATE_DIRECTORY, h->dir);
+    snprintf(path, sizeof path, "%s/%s", h->dir, set_aside_folder(0));
     bool is_there = access(path, F_OK) == 0;
     EXPECT(is_there == (sets_aside && applied >= NEW));
     if (!is_there)
         return;
+    for (unsigned slot = 1; slot < SET_ASIDE_STATES_MAX; slot++) {
+        char taken[96];
+        snprintf(taken, sizeof taken, "%s/%s", h->dir, set_aside_folder(slot));
+        EXPECT(mkdir(taken, 0700) == 0);
+    }
     struct snapshot_job second = { .type = SNAPSHOT_BEGIN, .info = info, .sets_state_aside = true };
     EXPECT(snapshot_do(h, &second) == ERR_LOCKED);
     open_at(&aside, path);

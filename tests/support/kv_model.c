@@ -385,7 +385,8 @@ static enum err revert_key(struct run *run, const struct kv_op *op, size_t i,
     if (then == now ||
         (then != NULL && now != NULL && then->lease == now->lease && slice_equal(then->value, now->value)))
         return OK;
-    bool breaks_lock = then == NULL && now->version > 1 && find_lease(run->model, lock_key_lease(key)) != NULL;
+    bool breaks_lock = then == NULL && now->version > 1 && lock_key_is_unambiguous(key) &&
+                       find_lease(run->model, lock_key_lease(key)) != NULL;
     enum revert_action action = breaks_lock || is_left_alone(then, now) ? REVERT_SKIP : then != NULL ? REVERT_PUT : REVERT_DELETE;
     uint64_t *counts[] = { [REVERT_PUT] = &result->put, [REVERT_DELETE] = &result->deleted,
                            [REVERT_SKIP] = &result->skipped };

@@ -25,3 +25,8 @@ uint64_t lock_key_lease(struct slice key)
                ? lease
                : 0;
 }
+
+bool lock_key_is_unambiguous(struct slice key)
+{
+    return lock_key_lease(key) > UINT32_MAX;
+}

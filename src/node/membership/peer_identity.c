@@ -125,7 +125,8 @@ static void refuse_cluster(struct node *node, const struct envelope *envelope, c
     if (configs_bootstrapping(node) && is_fresh_cluster_id(node, envelope->cluster))
         snprintf(why + used, REFUSAL_MAX - (size_t)used,
                  "this cluster started from a backup: the refused node must restore the same file "
-                 "too, into an empty data directory (holdfast restore FILE, then its flags)");
+                 "too, into an empty data directory (holdfast restore FILE, then its flags); a "
+                 "witness needs only an empty data directory");
     else if (node->leader != 0) /* else there may be nothing to join */
         snprintf(why + used, REFUSAL_MAX - (size_t)used,
                  "it can join with an empty data directory and --join=%s instead of --peers",

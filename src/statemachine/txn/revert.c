@@ -8,6 +8,8 @@
  * compaction revision. */
 #include "revert.h"
 
+#include <holdfast/lock_key.h>
+
 enum {
     /* Old versions may have to come from the disk.  With this, an iteration of the loop reads no
      * more of them than it does for a list. */
@@ -109,7 +111,8 @@ static enum err revert_key(const struct step *step, struct slice key)
         err = compare(step, key, &then, &now, &differs);
     if (err != OK || !differs)
         return err;
-    bool breaks_lock = !exists(&then) && now.row.version > 1 && leases_is_lock_key(step->sm, key);
+    bool breaks_lock = !exists(&then) && now.row.version > 1 && lock_key_is_unambiguous(key) &&
+                       leases_is_lock_key(step->sm, key);
     if (is_left_alone(&then, &now) || breaks_lock) {
         report(step, key, REVERT_SKIP);
         return OK;

@@ -33,12 +33,14 @@ bool directory_uses_name(const char *name)
                                          CREATING_DIRECTORY,
                                          INCOMING_DIRECTORY,
                                          SETTING_ASIDE_DIRECTORY,
-                                         SET_ASIDE_STATE_DIRECTORY,
                                          SET_ASIDE_ENTRIES_DIRECTORY,
                                          SPOOL_FILE,
                                          CHECK_FILE };
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         if (strcmp(name, names[i]) == 0)
+            return true;
+    for (unsigned slot = 0; slot < SET_ASIDE_STATES_MAX; slot++)
+        if (strcmp(name, set_aside_folder(slot)) == 0)
             return true;
     return false;
 }

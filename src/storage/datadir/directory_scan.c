@@ -33,8 +33,6 @@ static void classify_entry(struct directory_scan *out, const char *path, const c
         out->old_state = true;
     else if (strcmp(name, INCOMING_DIRECTORY) == 0)
         out->incoming = true;
-    else if (strcmp(name, SET_ASIDE_STATE_DIRECTORY) == 0)
-        out->state_set_aside = true;
     else if (strcmp(name, SET_ASIDE_ENTRIES_DIRECTORY) == 0)
         out->entries_set_aside = true;
     else if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && strcmp(name, "lost+found") != 0 &&

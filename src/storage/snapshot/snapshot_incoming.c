@@ -143,10 +143,10 @@ enum err incoming_begin(struct incoming *in, struct snapshot_job *job)
 {
     enum err err = OK;
     job->offset = in->size;
-    if (job->sets_state_aside && swap_has_set_aside(in->directory->path)) {
-        log_error("this node cannot catch up: it must set its state aside, and still keeps an "
-                  "earlier one; move that out of the data directory",
-                  "path=%s/" SET_ASIDE_STATE_DIRECTORY, in->directory->path);
+    if (job->sets_state_aside && !swap_can_set_aside(in->directory->path)) {
+        log_error("this node cannot catch up: it must set its state aside, and keeps too many "
+                  "earlier ones; move them out of the data directory",
+                  "path=%s/set-aside* kept=%d", in->directory->path, SET_ASIDE_STATES_MAX);
         return ERR_LOCKED;
     }
     if (in->load.env != NULL && snapshot_info_equal(&in->progress.info, &job->info))

@@ -24,17 +24,37 @@ static bool exists(const char *path, const char *name)
     return files_join(full, path, name) == 0 && access(full, F_OK) == 0;
 }
 
-bool swap_has_set_aside(const char *path)
+const char *set_aside_folder(unsigned slot)
 {
-    return exists(path, SET_ASIDE_STATE_DIRECTORY);
+    static const char *const names[SET_ASIDE_STATES_MAX] = {
+        "set-aside",   "set-aside.2", "set-aside.3", "set-aside.4",
+        "set-aside.5", "set-aside.6", "set-aside.7", "set-aside.8",
+    };
+    return names[slot];
+}
+
+/* The last one if all are taken. */
+static const char *free_folder(const char *path)
+{
+    unsigned slot = 0;
+    while (slot + 1 < SET_ASIDE_STATES_MAX && exists(path, set_aside_folder(slot)))
+        slot++;
+    return set_aside_folder(slot);
+}
+
+bool swap_can_set_aside(const char *path)
+{
+    return !exists(path, free_folder(path));
 }
 
 static void log_set_aside(const char *path)
 {
-    log_error("a state that a snapshot replaced is set aside; it may hold the only copy of "
-              "acknowledged writes",
-              "path=%s/" SET_ASIDE_STATE_DIRECTORY " see=\"holdfast doctor --data-dir='%s'\"", path,
-              path);
+    for (unsigned slot = 0; slot < SET_ASIDE_STATES_MAX; slot++)
+        if (exists(path, set_aside_folder(slot)))
+            log_error("a state that a snapshot replaced is set aside; it may hold the only copy of "
+                      "acknowledged writes",
+                      "path=%s/%s see=\"holdfast doctor --data-dir='%s'\"", path,
+                      set_aside_folder(slot), path);
 }
 
 /* Moves the replaced state next to its entries.  If there is none, a crash came before the row
@@ -49,7 +69,7 @@ static bool finish_setting_aside(int *code, const char *path)
     bool has_state = exists(path, state);
     if (has_state) {
         files_sync(code, path, SETTING_ASIDE_DIRECTORY);
-        files_move(code, path, SETTING_ASIDE_DIRECTORY, SET_ASIDE_STATE_DIRECTORY);
+        files_move(code, path, SETTING_ASIDE_DIRECTORY, free_folder(path));
     } else {
         files_remove_environment(code, path, SETTING_ASIDE_DIRECTORY "/log");
         files_remove_directory(code, path, SETTING_ASIDE_DIRECTORY);
@@ -195,8 +215,7 @@ enum err swap_recover(const char *path, bool has_state, const struct identity *i
         return err;
     int code = 0;
     finish_setting_aside(&code, path);
-    if (swap_has_set_aside(path))
-        log_set_aside(path);
+    log_set_aside(path);
     if (code == 0)
         code = swap_clear(path);
     remove_outdated(&code, path, applied);

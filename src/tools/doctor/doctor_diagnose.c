@@ -195,8 +195,12 @@ static void advise_recovery(const struct observed_cluster *cluster,
                             const struct observed_member *gone, char *out, size_t size)
 {
     const struct observed_node *replacement = find_replacement(cluster, gone);
-    if (is_bootstrapping(cluster) && replacement != NULL &&
-        lacks_backup(cluster, replacement->cluster))
+    if (is_bootstrapping(cluster) && replacement != NULL && replacement->witness)
+        snprintf(out, size,
+                 "stop it, move its data directory away, and start it again with the same --peers "
+                 "as the others");
+    else if (is_bootstrapping(cluster) && replacement != NULL &&
+             lacks_backup(cluster, replacement->cluster))
         snprintf(out, size,
                  "stop it, move its data directory away, and restore the same backup there too: "
                  "holdfast restore FILE, then its flags");

@@ -42,14 +42,16 @@ static void check_leftovers(struct directory_check *check)
 static void check_set_aside(struct directory_check *check)
 {
     char path[sizeof check->path + 32], *todo;
-    if (check->directory.state_set_aside) {
-        snprintf(path, sizeof path, "%s/" SET_ASIDE_STATE_DIRECTORY, check->path);
+    for (unsigned slot = 0; slot < SET_ASIDE_STATES_MAX; slot++) {
+        snprintf(path, sizeof path, "%s/%s", check->path, set_aside_folder(slot));
+        if (access(path, F_OK) != 0)
+            continue;
         char *recover = server_tool_command("recover", path);
         require_memory(asprintf(&todo,
                                 "to read it, run `%s`, and start a node with those two flags and "
-                                "free ports; then move the folder away, because this node does "
-                                "not catch up if it must set aside another",
-                                recover) >= 0);
+                                "free ports; then move the folder away, because this node keeps "
+                                "at most %d",
+                                recover, SET_ASIDE_STATES_MAX) >= 0);
         warning(check->report, "set aside", todo,
                 "%s has a state that a snapshot replaced: it may hold the only copy of "
                 "acknowledged writes",

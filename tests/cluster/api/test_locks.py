@@ -98,6 +98,7 @@ class Locks(SharedCluster):
         inner = take(node, "nest/x", "inner").json()
         for key, query in ("0", ""), ("1", "?ttl=5m"), ("2", "?lease=" + inner["lease"]), ("0" + inner["lease"], ""):
             self.assertEqual(node.put("nest/" + key, b"data", query).status, 200)
+        self.assertEqual(etcd(node, "lease/grant", ID=1, TTL=600)["ID"], "1") # nest/1 names it by chance
         self.assertFalse(self.held("nest"))
         self.assertEqual([take(node, name, name).status for name in ("nest", "nest/", "nest/y", "nest")], [200, 200, 200, 409])
         self.assertEqual(take(node, "nest", "", wait="100ms").json()["error"]["holder"], "nest")

@@ -8,6 +8,7 @@ import unittest
 from support import advice, ram_disk
 from support.cluster import Cluster, ask, main, wait_for
 from support.commands import run
+from support.members import lead
 from support.witness import wait_redundant
 
 setUpModule = ram_disk.use_in_module
@@ -122,6 +123,21 @@ class SetAside(unittest.TestCase):
             restart(others)
         wait_snapshot(away.start())
         self.assertEqual(set_aside(away), [])
+
+    def test_a_follower_that_has_missed_too_many_terms_catches_up_with_the_last_free_folder(self):
+        cluster = self.enterContext(Cluster(3, *FLAGS))
+        put(cluster.wait_ready(), "key", "everywhere")
+        away, *others = cluster.nodes
+        cluster.wait_applied()
+        away.stop()
+        for taken in "", *(f".{number}" for number in range(2, 8)):
+            os.makedirs(f"{away.data}/set-aside{taken}/state")
+        for turn in range(40):
+            lead(cluster, others[turn % 2])
+            put(others[turn % 2], "other", "term")
+        compact_past(cluster, cluster.wait_leader().status()["log_last_index"])
+        wait_snapshot(away.start())
+        self.assertTrue(os.path.exists(f"{away.data}/set-aside.8/state/data.mdb"))
 
 
 if __name__ == "__main__":
