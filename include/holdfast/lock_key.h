@@ -1,7 +1,7 @@
 /* lock_key.h - as in etcd, a candidate for a lock has the key NAME/LEASE.
  *
  * Its client binds the key to that lease, but a later put may bind it to another, or to none.  So
- * only the key itself says whose it is. */
+ * the owner is the lease in the key's name, not the lease that the key is bound to. */
 #ifndef HOLDFAST_LOCK_KEY_H
 #define HOLDFAST_LOCK_KEY_H
 

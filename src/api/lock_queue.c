@@ -263,9 +263,9 @@ static void on_entered(struct call *call)
         find_predecessor(call);
 }
 
-/* REST's leases are new, so a key that exists has always counted, and keeps its position.  etcd's
- * clients choose their leases.  Their key, if unbound, may hold the lock, or may be older than the
- * lease and have been passed.  It is left alone, and the wait ends with LOCK_REMOVED. */
+/* With REST the lease is new, so an existing key is this waiter's own, and keeps its position.
+ * An etcd client chooses its lease id, so an existing key that is not bound to the lease may be
+ * older than the lease.  That key is left alone, and the wait ends with LOCK_REMOVED. */
 void lock_queue_enter(struct call *call, struct slice value)
 {
     struct lock_waiter *waiter = call->ctx;

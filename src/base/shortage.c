@@ -1,4 +1,4 @@
-/* shortage.c - tells the causes of a lack of space apart, and has the words for them. */
+/* shortage.c - finds out why space is short, and describes the cause. */
 #include <holdfast/shortage.h>
 
 #include <errno.h>

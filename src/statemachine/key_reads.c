@@ -46,7 +46,7 @@ enum err statemachine_get(struct statemachine *sm, struct kv_position view, stru
     return end_read(sm, err);
 }
 
-static bool is_no_candidate(const void *sm, struct slice key, uint64_t revision)
+static bool is_not_lock_key(const void *sm, struct slice key, uint64_t revision)
 {
     (void)revision;
     return !leases_is_lock_key(sm, key);
@@ -58,7 +58,7 @@ enum err statemachine_list(struct statemachine *sm, struct kv_position view,
 {
     struct list_query filtered = *query;
     if (query->locks_only) {
-        filtered.hides = is_no_candidate;
+        filtered.hides = is_not_lock_key;
         filtered.arg = sm;
     }
     return end_read(sm, mvcc_list(&sm->mvcc, view, &filtered, result, work));

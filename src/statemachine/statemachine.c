@@ -229,7 +229,7 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
     for (size_t i = 0; err == OK && i < sizeof loaders / sizeof loaders[0]; i++)
         err = loaders[i](sm);
     tables_end_read(&sm->mvcc.tables);
-    /* The stored one stays during an unfinished entry, and after a restore, which has removed the
+    /* Keep the stored digest while an entry is unfinished, and after a restore, which removes the
      * configuration. */
     if (sm->mvcc.sub == 0 && (sm->configuration_index != 0 || sm->applied == 0))
         sm->meta_digest = meta_digest_of(sm);

@@ -14,7 +14,8 @@ static void clear_row(struct log_store *log)
     log->ops->submit(log, job);
 }
 
-/* `raft_addr` (META_TEXT_MAX bytes) gets the other cluster's; it stays "" if there is none. */
+/* `raft_addr` (META_TEXT_MAX bytes) receives the newer cluster's address, if the node has stopped.
+ */
 static enum err resume(const struct options *options, const char *path, char *raft_addr,
                        char *message)
 {
@@ -55,8 +56,9 @@ static int run(const struct options *options)
     if (raft_addr[0] == '\0')
         puts("nothing to do: this node has not stopped for a newer cluster");
     else
-        printf("resumed: first stop all nodes of the newer cluster, including the one at %s.\n"
-               "Then start this node with its previous flags.  It lacks that cluster's writes.\n",
+        printf("resumed: this node can start again.  First stop all nodes of the newer cluster,\n"
+               "including the one at %s.  Then start this node with its previous flags.\n"
+               "It does not have the writes that the newer cluster has accepted.\n",
                raft_addr);
     return EXIT_STATUS_OK;
 }

@@ -222,14 +222,13 @@ START_TEST(a_node_left_in_the_old_cluster_after_recovery_is_reported)
 {
     strcpy(cluster.id, "c");
     cluster.n_members = 1;
-    strcpy(cluster.nodes[0].recovered_from, "old");
+    cluster.nodes[0].lineage.founded_ms = 1;
     strcpy(cluster.nodes[1].cluster, "old");
     strcpy(cluster.nodes[1].id, "1"); /* ids do not distinguish clusters */
     cluster.n_nodes = 2;
     cluster.nodes[1].leader[0] = '\0';
     expect(1, 1,
-           "problem  n2: still belongs to the old cluster old, which n1 left through holdfast "
-           "recover; "
+           "problem  n2: still belongs to the old cluster old, which n1 left by a recovery or restore; "
            "if its majority is lost, stop "
            "it, move its data directory away, and start it with its flags, but with --join=h:9001");
     ck_assert_ptr_nonnull(strstr(text, "quorum: there is only one voter"));
@@ -248,8 +247,7 @@ START_TEST(of_two_clusters_the_established_or_recovered_one_is_diagnosed)
     ck_assert(doctor_prefers(&cluster, &lone) && !doctor_prefers(&lone, &cluster));
     cluster.from_leader = false; /* the lone one has a leader: itself */
     ck_assert(doctor_prefers(&cluster, &lone) && !doctor_prefers(&lone, &cluster));
-    strcpy(cluster.nodes[0].recovered_from, "c");
-    strcpy(lone.nodes[0].recovered_from, "c");
+    cluster.nodes[0].lineage.founded_ms = lone.nodes[0].lineage.founded_ms = 1;
     ck_assert(!doctor_prefers(&cluster, &lone) && doctor_prefers(&lone, &cluster));
 }
 END_TEST
@@ -267,6 +265,36 @@ static void set_bootstrapping(void)
                    cluster.members[j].raft_addr);
     }
 }
+
+/* The old cluster had itself been recovered, and n1 is the only node that was restored so far. */
+START_TEST(an_unfinished_restore_is_explained_from_both_sides)
+{
+    static struct observed_cluster restored;
+    strcpy(cluster.id, "c");
+    strcpy(cluster.nodes[0].cluster, "restored");
+    for (int i = 0; i < 3; i++)
+        cluster.nodes[i].lineage.founded_ms = i == 0 ? 2 : 1;
+    cluster.nodes[0].bootstrapping = true;
+    cluster.members[0].health = HEALTH_DOWN;
+    restored = cluster;
+    strcpy(restored.id, "restored");
+    restored.from_leader = false;
+    ck_assert(doctor_prefers(&cluster, &restored));
+    doctor_diagnose(&report, &cluster);
+    cluster.from_leader = false;
+    ck_assert(doctor_prefers(&restored, &cluster));
+    for (int i = 1; i < 3; i++) {
+        strcpy(restored.nodes[0].waiting_for[restored.nodes[0].n_waiting_for++], cluster.members[i].raft_addr);
+        restored.nodes[i].leader[0] = '\0';
+    }
+    doctor_diagnose(&report, &restored);
+    fflush(report.out);
+    ck_assert_msg(strstr(text, "n1: the node at h:8001 belongs to another cluster, which was restored from a backup "
+                               "of this one; to finish that restore, stop all members") != NULL, "%s", text);
+    ck_assert_msg(strstr(text, "n2: the node at h:8002 belongs to another cluster; stop it, move its data directory "
+                               "away, and restore the same backup") != NULL, "%s", text);
+}
+END_TEST
 
 START_TEST(bootstrap_needs_all_initial_members)
 {
@@ -460,6 +488,7 @@ int main(void)
     tcase_add_test(tcase, a_member_restarted_with_an_empty_directory_is_reported);
     tcase_add_test(tcase, a_node_left_in_the_old_cluster_after_recovery_is_reported);
     tcase_add_test(tcase, of_two_clusters_the_established_or_recovered_one_is_diagnosed);
+    tcase_add_test(tcase, an_unfinished_restore_is_explained_from_both_sides);
     tcase_add_test(tcase, bootstrap_needs_all_initial_members);
     tcase_add_test(tcase, a_backup_must_be_restored_on_every_node);
     tcase_add_test(tcase, a_joint_configuration_needs_a_majority_of_the_new_voters);

@@ -16,8 +16,10 @@ struct split {
     struct lineage drill; /* a newer cluster that does not stop this node */
     struct other_cluster other; /* the latest */
     uint64_t other_ms;          /* when it was last heard of; 0: never */
-    /* A newer cluster has answered here since this node last had a lasting leader; "": none has. */
+    /* A newer cluster has answered here, and no leader has outlasted that yet; "": none has. */
     char superseded_at[ADDRESS_MAX + 1];
+    struct lineage met; /* that cluster */
+    uint64_t met_ms;    /* its first answer */
     bool stopping;
 };
 
@@ -79,24 +81,6 @@ static bool read_lineage(const char *why, struct lineage *out)
            lineage_parse(last + strlen(LINEAGE_WORD), out);
 }
 
-/* A cluster that has served since before the newer one was founded had not lost its majority.  A
- * wrong clock can mislead only a member that has a leader, and that member raises the alarm. */
-static bool is_drill(struct node *node, struct lineage theirs)
-{
-    struct split *split = node->split;
-    char text[LINEAGE_TEXT_MAX];
-    if (theirs.founded_ms == split->drill.founded_ms)
-        return true;
-    if (node->leader == 0 || split->serving_ms == 0 ||
-        node->host.wall_ms(node->host.arg) - node_ms_ago(node, split->serving_ms) >=
-            theirs.founded_ms)
-        return false;
-    split->drill = theirs;
-    lineage_text(theirs, text);
-    log_writer_save_row(node, DRILL_ROW, text);
-    return true;
-}
-
 void split_on_refused(struct node *node, raft_id by, const char *why)
 {
     struct split *split = node->split;
@@ -112,15 +96,42 @@ void split_on_refused(struct node *node, raft_id by, const char *why)
             "a cluster that was recovered or restored from this one runs at a voter's address",
             "raft_addr=%s see=\"holdfast doctor\"", peer->raft_addr);
     note_other(node, peer->raft_addr, true);
-    if (split->stopping || is_drill(node, theirs))
+    if (split->stopping || theirs.founded_ms == split->drill.founded_ms)
         return;
+    if (split->superseded_at[0] == '\0')
+        split->met_ms = node_now(node);
+    split->met = theirs;
     memcpy(split->superseded_at, peer->raft_addr, sizeof split->superseded_at);
     split_run(node);
 }
 
+/* A cluster that has served since before the newer one was founded had not lost its majority.  A
+ * wrong clock can mislead only a member that has a leader, and that member raises the alarm. */
+static bool is_drill(const struct node *node)
+{
+    const struct split *split = node->split;
+    return node->host.wall_ms(node->host.arg) - node_ms_ago(node, split->serving_ms) <
+           split->met.founded_ms;
+}
+
+static void keep_serving(struct node *node)
+{
+    struct split *split = node->split;
+    char text[LINEAGE_TEXT_MAX];
+    split->superseded_at[0] = '\0';
+    if (!is_drill(node))
+        return;
+    split->drill = split->met;
+    lineage_text(split->drill, text);
+    log_writer_save_row(node, DRILL_ROW, text);
+    log_warn("this cluster had not lost its majority: this node will never stop for the newer one",
+             "raft_addr=%s", split->other.raft_addr);
+}
+
 /* A leader counts once it has lasted as long as an election may take: when a partition heals, the
- * election can finish just before the newer cluster answers.  Reports to the peers make this run
- * once a second. */
+ * election can finish just before the newer cluster answers.  It must also outlast that answer,
+ * because a member takes a while to notice that its leader is dead.
+ * This needs no timer: the health report wakes the loop every second. */
 void split_run(struct node *node)
 {
     struct split *split = node->split;
@@ -135,13 +146,14 @@ void split_run(struct node *node)
         split->serving_ms = now_ms;
     if (split->superseded_at[0] == '\0' || split->stopping)
         return;
-    bool has_lasted = split->serving_ms != 0 && led_ms >= split->serving_ms + election_ms;
+    bool has_lasted =
+        split->serving_ms != 0 && (led_ms >= split->serving_ms + election_ms || is_drill(node));
     node->abstains = !has_lasted;
     split->stopping = is_overdue || (node->role == RAFT_LEADER && !has_lasted);
     if (split->stopping)
         log_writer_save_row(node, SUPERSEDED_ROW, split->superseded_at);
-    else if (has_lasted && node->leader != 0)
-        split->superseded_at[0] = '\0';
+    else if (has_lasted && node->leader != 0 && now_ms >= split->met_ms + election_ms)
+        keep_serving(node);
 }
 
 void split_saved(struct node *node, const struct log_job *job)

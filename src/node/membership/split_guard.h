@@ -11,7 +11,8 @@
  *   a newer one, and the leader is new or unknown    does not vote; if it is that leader, it stops
  *   a newer one, and an election is overdue          stops
  *
- * A stop is recorded, and lasts until `holdfast resume`.
+ * A drill is recorded once the leader has outlasted the meeting.  A stop is recorded, and lasts
+ * until `holdfast resume`.
  * Only answers on this node's own connections count, so a copy at another address has no effect. */
 #ifndef NODE_MEMBERSHIP_SPLIT_GUARD_H
 #define NODE_MEMBERSHIP_SPLIT_GUARD_H

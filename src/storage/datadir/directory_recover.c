@@ -275,7 +275,7 @@ static void choose_identity(struct plan *plan)
         lineage.origin = plan->state_origin;
     identity->lineage = lineage_next(lineage, plan->found->last_ms, clock_wall_ms());
     memcpy(identity->incarnation, old->incarnation, INCARNATION_SIZE);
-    if (plan->has_damaged_meta && has_fault(plan->found->state_fault)) /* neither has named it */
+    if (plan->has_damaged_meta && has_fault(plan->found->state_fault)) /* both copies are lost */
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     snprintf(identity->name, sizeof identity->name, "%s", plan->request->name);
     snprintf(identity->members, sizeof identity->members, "%s",

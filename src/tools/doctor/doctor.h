@@ -96,9 +96,10 @@ struct observed_node {
     char url[HOLDFAST_URL_MAX];
     bool responds;
     char why[HOLDFAST_MESSAGE_MAX]; /* if it does not respond */
-    char id[20], name[NODE_NAME_MAX + 1], cluster[20], recovered_from[20], state[16], leader[20],
-        digest[20], version[32], alarms[128];
+    char id[20], name[NODE_NAME_MAX + 1], cluster[20], state[16], leader[20], digest[20],
+        version[32], alarms[128];
     char newer_cluster_at[ADDRESS_MAX + 1], other_cluster_at[ADDRESS_MAX + 1]; /* alarm split */
+    struct lineage lineage;
     uint64_t term, commit, applied, keys;
     uint64_t log_write_us;                /* 0, UINT64_MAX: not known */
     double round_trip_us, clock_ahead_ms; /* compared with a majority, as it has measured */
@@ -172,10 +173,10 @@ bool doctor_in_cluster(const struct observed_cluster *cluster, const struct obse
 /* The leader reaches exactly the members that we reach, and so do the other nodes.  If not, a
  * member may just have started or stopped. */
 bool doctor_views_agree(const struct observed_cluster *cluster);
-/* True: `foreign` is in a second cluster that serves data, which is reported.  `recovered`: the
+/* True: `foreign` is in a second cluster that serves data, which is reported.  `successor`: a
  * node that has left that cluster, or NULL. */
 bool doctor_check_split(struct report *report, const struct observed_cluster *cluster,
-                        const struct observed_node *foreign, const struct observed_node *recovered);
+                        const struct observed_node *foreign, const struct observed_node *successor);
 /* Reports a second cluster that the nodes know of, even if it does not respond here. */
 void doctor_check_split_alarms(struct report *report, const struct observed_cluster *cluster);
 /* The node's data differs from that of a leader that still serves. */

@@ -99,7 +99,10 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     copy_text(json, "id", out->id, sizeof out->id);
     copy_text(json, "name", out->name, sizeof out->name);
     copy_text(json, "cluster_id", out->cluster, sizeof out->cluster);
-    copy_text(json, "recovered_from", out->recovered_from, sizeof out->recovered_from);
+    char lineage[LINEAGE_TEXT_MAX] = "";
+    copy_text(json, "lineage", lineage, sizeof lineage);
+    if (!lineage_parse(lineage, &out->lineage)) /* its cluster began empty */
+        out->lineage = (struct lineage){ .origin = strtoull(out->cluster, NULL, 16) };
     copy_text(json, "newer_cluster_at", out->newer_cluster_at, sizeof out->newer_cluster_at);
     copy_text(json, "other_cluster_at", out->other_cluster_at, sizeof out->other_cluster_at);
     copy_text(json, "state", out->state, sizeof out->state);

@@ -131,20 +131,26 @@ static bool is_bootstrapping(const struct observed_cluster *cluster)
     return bootstrapping;
 }
 
+static struct lineage lineage_of(const struct observed_cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->n_nodes; i++)
+        if (doctor_in_cluster(cluster, &cluster->nodes[i]))
+            return cluster->nodes[i].lineage;
+    return (struct lineage){ 0 };
+}
+
 /* The higher, the more likely this is the cluster that the user means. */
 static unsigned weight(const struct observed_cluster *cluster, const struct observed_cluster *other)
 {
-    unsigned nodes = 0, recovered = 0;
-    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
-        const struct observed_node *node = &cluster->nodes[i];
-        if (!doctor_in_cluster(cluster, node))
-            continue;
-        nodes++;
-        recovered = recovered || strcmp(node->recovered_from, other->id) == 0;
-    }
+    unsigned nodes = 0;
+    for (uint32_t i = 0; i < cluster->n_nodes; i++)
+        nodes += doctor_in_cluster(cluster, &cluster->nodes[i]);
+    unsigned newer = lineage_supersedes(lineage_of(cluster), lineage_of(other));
     unsigned leads = cluster->from_leader && cluster->n_members > 1;
-    return recovered << 20 | leads << 19 | (unsigned)lacks_backup(cluster, other->id) << 18 |
-           (unsigned)!is_bootstrapping(cluster) << 17 | nodes << 8 | cluster->n_members;
+    unsigned started = !is_bootstrapping(cluster);
+    unsigned restored = newer || lacks_backup(cluster, other->id);
+    return (newer & started) << 20 | leads << 19 | restored << 18 | started << 17 | nodes << 8 |
+           cluster->n_members;
 }
 
 bool doctor_prefers(const struct observed_cluster *one, const struct observed_cluster *other)
@@ -200,7 +206,9 @@ static void advise_recovery(const struct observed_cluster *cluster,
                  "stop it, move its data directory away, and start it again with the same --peers "
                  "as the others");
     else if (is_bootstrapping(cluster) && replacement != NULL &&
-             lacks_backup(cluster, replacement->cluster))
+             (lacks_backup(cluster, replacement->cluster) ||
+              (!replacement->bootstrapping &&
+               lineage_supersedes(lineage_of(cluster), replacement->lineage))))
         snprintf(out, size,
                  "stop it, move its data directory away, and restore the same backup there too: "
                  "holdfast restore FILE, then its flags");
@@ -211,6 +219,12 @@ static void advise_recovery(const struct observed_cluster *cluster,
                  "directory away first");
     else if (is_bootstrapping(cluster))
         snprintf(out, size, "start it");
+    else if (replacement != NULL && lineage_supersedes(replacement->lineage, lineage_of(cluster)))
+        snprintf(out, size,
+                 "to finish that restore, stop all members of this cluster, and restore the same "
+                 "backup on each; to keep this cluster, start that node with its old --data-dir, "
+                 "or with an empty one and --join=%s --replace=%s",
+                 join_address(cluster, gone), member_label(gone));
     else if (!cluster->from_leader) /* no member could be added */
         snprintf(out, size, "start it again with its own flags%s",
                  replacement ? " and its old --data-dir" : "");
@@ -264,9 +278,10 @@ static void check_member(struct report *report, const struct observed_cluster *c
                          const struct observed_member *member)
 {
     const struct observed_node *node = node_of(cluster, member->id);
+    const struct observed_node *replacement = find_replacement(cluster, member);
     bool reachable = is_reachable(cluster, member);
     const char *name = member_label(member);
-    char todo[2 * ADDRESS_MAX + 200];
+    char todo[2 * ADDRESS_MAX + 300];
     const char *at = member->http_addr[0] != '\0' ? member->http_addr : member->raft_addr;
     if (node != NULL && doctor_rejects_leader(cluster, node)) {
         doctor_report_rejection(report, node);
@@ -279,9 +294,12 @@ static void check_member(struct report *report, const struct observed_cluster *c
         snprintf(todo, sizeof todo, "start it, or remove it: holdfast member remove %s", name);
         warning(report, name, todo, "is a learner that %s",
                 cluster->from_leader ? "the leader cannot reach" : "does not answer");
-    } else if (node == NULL && find_replacement(cluster, member) != NULL)
+    } else if (node == NULL && replacement != NULL)
         problem(report, name, todo, "the node at %s belongs to another cluster%s", at,
-                is_bootstrapping(cluster) ? "" : ": its --data-dir was empty, or is an old one");
+                is_bootstrapping(cluster) ? ""
+                : lineage_supersedes(replacement->lineage, lineage_of(cluster))
+                    ? ", which was restored from a backup of this one"
+                    : ": its --data-dir was empty, or is an old one");
     else if (node == NULL && refusal_by(cluster, member) != NULL)
         problem(report, name, "", "is running, but refuses: %s", refusal_by(cluster, member));
     else if (node == NULL && !reachable)
@@ -305,14 +323,14 @@ static bool is_at(const struct observed_node *node, const struct observed_member
     return member->http_addr[0] == '\0' || is_its_address(node, member);
 }
 
-/* The member that left `node`'s cluster by holdfast recover, or NULL. */
-static const struct observed_node *recovered_from(const struct observed_cluster *cluster,
-                                                  const struct observed_node *node)
+/* A node of a running cluster that was recovered or restored from `node`'s, or NULL. */
+static const struct observed_node *successor_of(const struct observed_cluster *cluster,
+                                                const struct observed_node *node)
 {
-    for (uint32_t i = 0; node->responds && i < cluster->n_nodes; i++)
-        if (cluster->nodes[i].responds &&
-            strcmp(cluster->nodes[i].recovered_from, node->cluster) == 0)
-            return &cluster->nodes[i];
+    for (const struct observed_node *n = cluster->nodes; n != cluster->nodes + cluster->n_nodes;
+         n++)
+        if (n->responds && !n->bootstrapping && lineage_supersedes(n->lineage, node->lineage))
+            return n;
     return NULL;
 }
 
@@ -340,25 +358,25 @@ static void check_non_members(struct report *report, const struct observed_clust
 static void report_foreign_node(struct report *report, const struct observed_cluster *cluster,
                                 const struct observed_node *node, const struct observed_node *first)
 {
-    const struct observed_node *recovered = recovered_from(cluster, node);
+    const struct observed_node *successor = successor_of(cluster, node);
     const char *join = join_address(cluster, NULL);
     char todo[ADDRESS_MAX + 200];
-    if (doctor_check_split(report, cluster, node, recovered))
+    if (doctor_check_split(report, cluster, node, successor))
         return;
     for (uint32_t i = 0; i < cluster->n_members; i++) {
-        if (recovered != NULL && strcmp(cluster->members[i].id, recovered->id) == 0)
+        if (successor != NULL && strcmp(cluster->members[i].id, successor->id) == 0)
             join = cluster->members[i].raft_addr;
-        if (recovered == NULL && is_in_place_of(cluster, node, &cluster->members[i]))
+        if (successor == NULL && is_in_place_of(cluster, node, &cluster->members[i]))
             return; /* reported with the member */
     }
     snprintf(todo, sizeof todo,
              "%s, stop it, move its data directory away, and start it with its flags, but with "
              "--join=%s instead of --peers",
-             recovered == NULL ? "to add it to this cluster" : "if its majority is lost", join);
-    if (recovered != NULL)
+             successor == NULL ? "to add it to this cluster" : "if its majority is lost", join);
+    if (successor != NULL)
         problem(report, node_label(node), todo,
-                "still belongs to the old cluster %s, which %s left through holdfast recover",
-                node->cluster, node_label(recovered));
+                "still belongs to the old cluster %s, which %s left by a recovery or restore",
+                node->cluster, node_label(successor));
     else
         problem(report, node_label(node), todo, "is in cluster %s, but %s is in %s", node->cluster,
                 node_label(first), first->cluster);

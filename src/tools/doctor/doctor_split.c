@@ -16,28 +16,28 @@ static const struct observed_node *find_serving(const struct observed_cluster *a
 }
 
 bool doctor_check_split(struct report *report, const struct observed_cluster *cluster,
-                        const struct observed_node *foreign, const struct observed_node *recovered)
+                        const struct observed_node *foreign, const struct observed_node *successor)
 {
     const struct observed_node *ours = find_serving(cluster, cluster->id),
                                *other = find_serving(cluster, foreign->cluster);
     char todo[2 * HOLDFAST_URL_MAX + 400];
-    if (other == NULL || (recovered == NULL && (ours == NULL || other->keys == 0)))
+    if (other == NULL || (successor == NULL && (ours == NULL || other->keys == 0)))
         return false;
     if (other != foreign) /* one finding for all of its nodes */
         return true;
-    if (recovered != NULL)
-        ours = recovered;
+    if (successor != NULL)
+        ours = successor;
     snprintf(todo, sizeof todo,
              "send all clients to one of them%s; compare `holdfast export --endpoints=%s` with "
              "`holdfast export --endpoints=%s`, and copy what it lacks; only then let the nodes of "
              "the other join it",
-             recovered != NULL ? ", normally the old one, whose majority is not lost" : "",
+             successor != NULL ? ", normally the old one, whose majority is not lost" : "",
              other->url, ours->url);
     problem(report, "cluster", todo,
             "two clusters are serving, and each may have writes that the other lacks: %s is in %s, "
             "and %s %s %s",
             other->name, other->cluster, ours->name,
-            recovered != NULL ? "left it through holdfast recover for" : "is in", ours->cluster);
+            successor != NULL ? "left it by a recovery or restore, for" : "is in", ours->cluster);
     return true;
 }
 

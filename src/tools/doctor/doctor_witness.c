@@ -49,11 +49,12 @@ bool doctor_check_refusals(struct report *report, const struct observed_cluster 
         if (!node->responds || strcmp(node->cluster, cluster->id) != 0 ||
             node->waits_for[0] == '\0')
             continue;
-        char todo[sizeof node->waits_for + sizeof node->name + 200];
+        char todo[sizeof node->waits_for + 2 * sizeof node->name + 200];
         snprintf(todo, sizeof todo,
-                 "bring %s back; only if its data is lost or stays damaged, stop %s and run "
-                 "holdfast recover with its flags, which gives those writes up",
-                 node->waits_for, node->name);
+                 "bring %s back; only if its data is lost or stays damaged, keep it from starting, "
+                 "stop the witness and %s, and run holdfast recover with the flags of %s, which "
+                 "gives those writes up",
+                 node->waits_for, node->name, node->name);
         problem(report, node->name, todo,
                 "waits for %s, which has writes that it lacks: the witness refuses it, so there is "
                 "no leader",

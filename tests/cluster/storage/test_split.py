@@ -70,7 +70,7 @@ class Split(unittest.TestCase):
             self.assertEqual(run("resume", *lost.flags()).returncode, 2, "it is running")
 
             resume = advice.logged(witness)[-1]
-            self.assertRegex(advice.paste(resume).stdout, f"^resumed: .*{survivor.raft_addr}")
+            self.assertRegex(advice.paste(resume).stdout, f"(?s)^resumed: .*{survivor.raft_addr}")
             self.assertRegex(advice.paste(resume).stdout, "^nothing to do")
             witness.start()
             self.assertEqual(ask(lost, "GET", "/kv/only").json()["value"], "here")
@@ -125,6 +125,7 @@ class Split(unittest.TestCase):
             cluster.nodes = nodes[:2]
             lead(cluster, other)
             self.assertEqual(ask(other, "PUT", "/kv/after", {"value": "an election"}).status, 200)
+            wait_for("both have recorded the drill", lambda: all("will never stop" in node.log() for node in cluster.nodes))
             for node in cluster.nodes: # one is alone until its election is long overdue
                 node.stop()
             other.start()

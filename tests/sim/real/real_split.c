@@ -9,7 +9,7 @@
 
 #include <inttypes.h>
 
-enum scene { SCENE_LOST, SCENE_PARTITION, SCENE_IN_PLACE, SCENE_ELSEWHERE, SCENE_OLDER, SCENE_UNRELATED, SCENES };
+enum scene { SCENE_LOST, SCENE_SUDDEN, SCENE_PARTITION, SCENE_IN_PLACE, SCENE_ELSEWHERE, SCENE_OLDER, SCENE_UNRELATED, SCENES };
 
 #define FOUNDED_MS UINT64_C(1800000000000)
 
@@ -281,6 +281,16 @@ static void play_partition(struct real_world *w, uint64_t stop_us)
     pass(w, 2 * stop_us);
 }
 
+/* The second cluster answers while the members still believe in the leader that they have lost. */
+static void play_sudden(struct real_world *w, uint64_t stop_us)
+{
+    for (uint32_t i = 0; i < w->options.n; i++)
+        for (uint32_t k = 0; k < w->options.n; k++)
+            w->cut[i][k] = k != second.slot;
+    pass(w, 2 * stop_us);
+    memset(w->cut, 0, sizeof w->cut);
+}
+
 static void resume_all(struct real_world *w, uint32_t members)
 {
     for (uint32_t i = 0; i < w->options.n; i++) {
@@ -363,7 +373,7 @@ void real_split_play(struct real_world *w, void (*must_write)(struct real_world 
     second.scene = (enum scene)sim_below(&w->random, sim_below(&w->random, 2) == 0 ? SCENE_ELSEWHERE : SCENES);
     bool has_right_clock = second.scene != SCENE_PARTITION && sim_below(&w->random, 2) == 0;
     struct lineage old = identity_lineage(&w->node[leader].identity);
-    bool restarts = second.scene != SCENE_IN_PLACE && second.scene != SCENE_PARTITION;
+    bool restarts = second.scene == SCENE_LOST || second.scene > SCENE_IN_PLACE;
     if (second.scene == SCENE_OLDER || (restarts && sim_below(&w->random, 2) == 0))
         old = (struct lineage){ 4711, 1000 }; /* from its next start, it is itself a recovered one */
     for (uint32_t i = 0; i < o->n; i++) {
@@ -379,6 +389,8 @@ void real_split_play(struct real_world *w, void (*must_write)(struct real_world 
     uint64_t stop_us = 1000 * node_election_ms(w->node[leader].node) + 2500000; /* and two reports */
     if (second.scene == SCENE_LOST)
         play_lost(w, members, stop_us);
+    else if (second.scene == SCENE_SUDDEN)
+        play_sudden(w, stop_us);
     else if (second.scene == SCENE_PARTITION)
         play_partition(w, stop_us);
     else if (second.scene == SCENE_IN_PLACE)
