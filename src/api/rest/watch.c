@@ -404,29 +404,31 @@ static bool check(const struct parameters *parameters, struct problem *problem)
 }
 
 /* A reconnecting browser repeats its request and adds the id of the last event. */
-static void resume(struct call *call)
+static bool resume(struct call *call, struct problem *problem)
 {
     struct parameters *parameters = &call->parameters;
     const char *last = http_request_header(call->http, "Last-Event-ID");
     uint64_t revision, timeline = 0;
     parameters->redirect = false; /* its cookie is for this host */
-    if (last == NULL)
-        return;
+    if (last == NULL || last[0] == '\0')
+        return true;
     size_t size = strcspn(last, "@");
     if (!slice_number(slice_of(last, size), &revision) || revision >= UINT64_MAX - 1 ||
         (last[size] == '@' && !text_read_id(slice_text(last + size + 1), &timeline)))
-        return;
+        return problem_invalid(problem, "Last-Event-ID is %s; it must be the id of an event",
+                               problem_quote(slice_text(last)).text);
     parameters->initial = strcmp(last, WATCH_ID_LIST_AGAIN) == 0;
     parameters->given |= PARAM_FROM_REVISION;
     parameters->from_revision = revision + 1;
     parameters->timeline = timeline;
+    return true;
 }
 
 void watch_get(struct call *call)
 {
     const struct parameters *parameters = &call->parameters;
     struct problem problem;
-    if (!check(parameters, &problem)) {
+    if (!check(parameters, &problem) || (call->is_event_source && !resume(call, &problem))) {
         call_fail(call, &problem);
         return;
     }
@@ -437,8 +439,6 @@ void watch_get(struct call *call)
     watching->text.keys_only = watching->watch.keys_only = parameters->keys_only;
     watching->text.server_sent = call->is_event_source;
     call->is_negotiated = true;
-    if (call->is_event_source)
-        resume(call);
     if (parameters->initial)
         start_with_listing(call);
     else if (parameters->given & PARAM_FROM_REVISION)

@@ -50,7 +50,7 @@ static bool may_be_rebound(const struct browser_headers *headers)
     return !tls && (headers->origin != NULL || !headers->needs_origin);
 }
 
-static bool is_same_origin(const char *origin, const char *host)
+bool cross_origin_is_own(const char *origin, const char *host)
 {
     const char *authority = strstr(origin, "://");
     return authority != NULL && host != NULL && strcasecmp(authority + 3, host) == 0;
@@ -79,7 +79,7 @@ bool cross_origin_allows_request(const struct browser_rules *rules,
                            "(--allow-host)",
                            problem_quote(slice_text(headers->host)).text);
     if (headers->origin != NULL) {
-        if (is_same_origin(headers->origin, headers->host) ||
+        if (cross_origin_is_own(headers->origin, headers->host) ||
             cross_origin_is_allowed(rules, headers->origin))
             return true;
         return problem_set(problem, ERR_FORBIDDEN,

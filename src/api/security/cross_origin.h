@@ -28,6 +28,8 @@ struct browser_headers {
  * neither Origin nor Sec-Fetch-Site.  The message names the flag that would allow it. */
 bool cross_origin_allows_request(const struct browser_rules *rules,
                                  const struct browser_headers *headers, struct problem *problem);
+/* The page comes from `host`, the Host header of its request, which may be NULL. */
+bool cross_origin_is_own(const char *origin, const char *host);
 /* This origin is in the list, so its pages may read the responses (CORS). */
 bool cross_origin_is_allowed(const struct browser_rules *rules, const char *origin);
 

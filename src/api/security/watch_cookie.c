@@ -6,15 +6,29 @@
  * origin (cross_origin.c).  It has no Path, so the browser sends it only below /watch, even if a
  * proxy adds a prefix. */
 #include "watch_cookie.h"
+#include "cross_origin.h"
 
 #include <holdfast/base64.h>
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <strings.h>
 
-static const char NAME[] = "holdfast_watch";
-
 enum { VALUE_MAX = BASE64_ENCODED_SIZE(WATCH_COOKIE_CREDENTIAL_MAX), ATTRIBUTES_MAX = 128 };
+enum { COOKIE_NAME_MAX = 32 };
+
+/* Each origin has its own cookie, so that two applications neither share nor replace one.
+ * The node's own pages send no Origin with a GET. */
+static const char *name_for(const struct http_request *request, char out[COOKIE_NAME_MAX])
+{
+    const char *origin = http_request_header(request, "Origin");
+    const char *site = http_request_header(request, "Sec-Fetch-Site"); /* a proxy may change Host */
+    if (origin == NULL || (site != NULL && strcmp(site, "same-origin") == 0) ||
+        cross_origin_is_own(origin, http_request_header(request, "Host")))
+        origin = "";
+    snprintf(out, COOKIE_NAME_MAX, "holdfast_watch_%016" PRIx64, checksum(0, slice_text(origin)));
+    return out;
+}
 
 /* An empty `authorization` deletes the cookie. */
 static void reply_cookie(struct call *call, struct slice authorization)
@@ -22,12 +36,12 @@ static void reply_cookie(struct call *call, struct slice authorization)
     const char *proto = http_request_header(call->http, "X-Forwarded-Proto");
     bool tls =
         proto != NULL ? strcasecmp(proto, "https") == 0 : call->worker->api->config.tls != NULL;
-    char value[VALUE_MAX], cookie[VALUE_MAX + ATTRIBUTES_MAX];
+    char name[COOKIE_NAME_MAX], value[VALUE_MAX], cookie[VALUE_MAX + ATTRIBUTES_MAX];
     struct json out;
     int size = (int)base64_encode(BASE64_URL, authorization, value);
     /* A page on another site gets only a partitioned cookie, and that needs TLS. */
-    snprintf(cookie, sizeof cookie, "%s=%.*s; HttpOnly; %s%s", NAME, size, value,
-             tls ? "Secure; SameSite=None; Partitioned" : "SameSite=Strict",
+    snprintf(cookie, sizeof cookie, "%s=%.*s; HttpOnly; %s%s", name_for(call->http, name), size,
+             value, tls ? "Secure; SameSite=None; Partitioned" : "SameSite=Strict",
              size == 0 ? "; Max-Age=0" : "");
     call->cookie = cookie;
     json_init_object(&out);
@@ -57,7 +71,8 @@ bool watch_cookie_read(const struct http_request *request,
 {
     struct slice value;
     size_t size;
-    if (!http_request_cookie(request, NAME, &value) ||
+    char name[COOKIE_NAME_MAX];
+    if (!http_request_cookie(request, name_for(request, name), &value) ||
         BASE64_DECODED_MAX(value.size) > WATCH_COOKIE_CREDENTIAL_MAX ||
         !base64_decode(BASE64_URL, value, (unsigned char *)out, &size))
         return false;

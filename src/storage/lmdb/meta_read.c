@@ -5,6 +5,7 @@
  * all rows, and that there are as many as LMDB has counted. */
 #include "meta_read.h"
 #include "../meta_rows.h"
+#include "../pages/page_check.h"
 #include "../pages/parts.h"
 #include "../value_checksum.h"
 
@@ -104,14 +105,21 @@ enum err meta_read(const char *path, const char *name, struct meta_put *rows, si
     MDB_env *env;
     MDB_txn *txn = NULL;
     MDB_dbi meta = 0;
+    int fd;
     snprintf(full, sizeof full, "%s/%s", path, name);
     enum err err = lmdb_env_open(full, 0, false, &env, message);
     if (err != OK)
         return err;
     int code = mdb_txn_begin(env, NULL, MDB_RDONLY, &txn);
-    if (code == 0)
+    /* The identity is read before all other checks, and LMDB can crash on a damaged page. */
+    bool is_damaged =
+        code == 0 && mdb_env_get_fd(env, &fd) == 0 && pages_database_is_damaged(fd, "meta");
+    if (code == 0 && !is_damaged)
         code = mdb_dbi_open(txn, "meta", 0, &meta);
-    if (code == MDB_NOTFOUND) /* a valid file, but not one of ours */
+    if (is_damaged)
+        err = storage_fail(message, ERR_CORRUPT,
+                           "a page of %.250s/data.mdb is damaged or missing; " DAMAGE_ADVICE, full);
+    else if (code == MDB_NOTFOUND) /* a valid file, but not one of ours */
         err = meta_fail_foreign(full, message);
     else if (code != 0)
         err = storage_fail_code(message, code, "read", full);

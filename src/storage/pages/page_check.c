@@ -29,6 +29,7 @@ struct key {
 struct check {
     int fd;
     const struct page_visitor *visitor;
+    const char *only; /* the one database to check; NULL: all */
     bool io_failed, cancelled;
     size_t page_size;
     uint64_t file_pages;
@@ -188,6 +189,9 @@ static bool check_row(struct walk *walk, const struct node *node, struct slice k
     struct tree tree;
     void *big = NULL;
     walk->found.entries++;
+    if (walk->is_names && walk->check->only != NULL &&
+        !slice_equal(key, slice_text(walk->check->only)))
+        return true;
     if (walk->is_names) { /* nothing but databases, none of a special kind */
         if (node->flags != NODE_TREE || value.size != sizeof tree)
             return false;
@@ -353,6 +357,17 @@ enum err pages_check(int fd, const struct page_visitor *visitor)
             visitor->unlisted(visitor->arg, page);
     free(check.seen);
     return good ? OK : check.cancelled ? ERR_SHUTTING_DOWN : check.io_failed ? ERR_IO : ERR_CORRUPT;
+}
+
+bool pages_database_is_damaged(int fd, const char *name)
+{
+    struct check check = { .fd = fd, .visitor = &(struct page_visitor){ 0 }, .only = name };
+    if (!check_metas(&check))
+        return false;
+    check.seen = memory_new(check.meta.last_page / 8 + 1);
+    bool good = check_tree(&check, &check.meta.names, false, true);
+    free(check.seen);
+    return !good && !check.io_failed;
 }
 
 bool pages_have_magic(const void *file, size_t size)

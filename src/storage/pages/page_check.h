@@ -21,7 +21,9 @@ struct page_visitor {
  * file if the caller holds a read transaction, which keeps these pages from being reused.
  * ERR_CORRUPT: a page is missing, or LMDB would never have written it; ERR_IO. */
 MUST_CHECK enum err pages_check(int fd, const struct page_visitor *visitor);
-/* One part of that check, on the meta pages: a transaction number is damaged, so LMDB may use the
+/* One part of that check: the pages that LMDB would read to open and scan this database. */
+bool pages_database_is_damaged(int fd, const char *name);
+/* Another, on the meta pages: a transaction number is damaged, so LMDB may use the
  * older page without noticing. */
 bool pages_may_hide_a_commit(int fd);
 uint64_t pages_map_bytes(int fd);                     /* of the file's writer; 0: unknown */

@@ -152,6 +152,8 @@ class Watching(SharedCluster):
             while "events" not in json.loads((got := event())["data"]):
                 pass
             self.assertEqual(int(got["id"].partition("@")[0]), next_revision)
+        for malformed in "2@", "2@zz", "abc", str(2**64 - 2):
+            self.assertEqual(node.request("GET", "/watch?prefix=sse/", None, {**accept, "Last-Event-ID": malformed}).status, 400)
 
     def test_old_revisions_can_be_read(self):
         nodes = self.cluster.nodes

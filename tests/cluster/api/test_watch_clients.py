@@ -454,6 +454,9 @@ class OtherOrigin(Page):
                 connection.http.request(method, path, b"" if method != "GET" else None, headers)
                 return connection.http.getresponse().status
         self.assertEqual(status("GET", "/watch?prefix=s/"), 200)
+        headers["Origin"] = self.origin
+        self.assertEqual(status("GET", "/watch?prefix=s/"), 401, "the cookie of another origin")
+        del headers["Origin"]
         for request in "GET /kv/s/first", "PUT /kv/s/a?raw", "POST /watch/cookie", "GET /watch?prefix=s/&wait=1s":
             self.assertEqual(status(*request.split()), 401, request)
         ask(node, "DELETE", "/auth/tokens/page")

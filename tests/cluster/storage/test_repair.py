@@ -257,6 +257,21 @@ class SingleNode(unittest.TestCase):
             self.assertEqual(read_all(node), VALUES)
             self.assertFalse({"CHECK", "state.empty"} & set(os.listdir(node.data)))
 
+    def test_a_wrong_offset_in_the_page_of_the_identity_ends_in_a_message(self):
+        with Cluster(1, FLAGS[0]) as cluster:
+            node, log = fill(cluster), os.path.join(cluster.nodes[0].data, "log", "data.mdb")
+            self.assertEqual(node.stop(), 0)
+            data = bytearray(read_file(log))
+            for page in range(2 * 4096, len(data), 4096):
+                if b"incarnation" in data[page:page + 4096]:
+                    data[page + 16] ^= 8 # the offset of its first row
+                    data[page + 19] ^= 0x80
+            with open(log, "wb") as file:
+                file.write(data)
+            self.assertEqual(exit_status(node.start()), CORRUPT)
+            self.assertIn("is damaged", node.log())
+            self.assertEqual(subprocess.run([PROGRAM, "resume", *node.flags()], capture_output=True).returncode, CORRUPT)
+
     def test_a_zeroed_page_ends_in_all_keys_or_a_message(self):
         with Cluster(1, FLAGS[0]) as cluster:
             node = fill(cluster)
