@@ -487,7 +487,7 @@ START_TEST(a_meta_row_that_its_page_has_lost_is_corruption)
     edit(environment, "meta", locate_rows);
     add_to_byte(environment, rows[0].at - rows[0].at % getpagesize() + END_OF_POINTERS, -2);
     ck_assert_int_eq(try_opening(), ERR_CORRUPT);
-    ck_assert_msg(strstr(h.message, "is missing") != NULL, "%s", h.message);
+    ck_assert_msg(strstr(h.message, "is damaged or missing") != NULL, "%s", h.message);
     harness_fini(&h);
 }
 END_TEST
