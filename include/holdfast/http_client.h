@@ -29,6 +29,8 @@ struct http_client_request {
     struct tls *tls; /* NULL: plain HTTP */
     unsigned key;    /* as for tls_connect */
     bool any_host;   /* the caller checks the certificate, with tls_matches_host */
+    /* Otherwise both sides send small packets, which also pass a link with a wrong MTU. */
+    bool full_segments;
     const char *method, *path;
     const char *headers; /* lines that end in CRLF, or "" */
     struct slice body;

@@ -609,11 +609,13 @@ struct measurements {
     uint32_t log_write_us; /* 0: not known */
     uint8_t degraded;      /* bits by enum degradation */
     uint8_t n;             /* peers that answer it */
+    uint16_t blocked;      /* a bit for each of them: it gets only small messages */
     raft_id peer[MEMBERS_MAX];
     uint32_t round_trip_us[MEMBERS_MAX];
 };
 uint32_t measured_round_trip_us(const struct measurements *measured,
                                 raft_id peer); /* 0: no answer */
+bool measured_is_blocked(const struct measurements *measured, raft_id peer);
 
 /* What a member says about itself. */
 struct member_report {

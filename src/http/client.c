@@ -208,8 +208,7 @@ struct http_client *http_client_start(struct event_base *base,
         evbuffer_add(client->request, request->body.data, request->body.size) == 0);
     bufferevent_setcb(client->bev, on_read, NULL, on_event, client);
     if (valid)
-        client->dial = dial_start(base, host, port, &request->hint, request->connect_timeout_ms,
-                                  on_dialed, client);
+        client->dial = dial_start(base, host, port, request, on_dialed, client);
     else
         event_active(client->timer, EV_READ, 0);
     return client;

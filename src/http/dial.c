@@ -16,6 +16,7 @@
 #include <errno.h>
 #include <event2/event.h>
 #include <netdb.h>
+#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -46,6 +47,7 @@ struct dial {
     unsigned n_attempts, n_started, n_pending;
     struct event *timer; /* starts the next attempt */
     uint32_t timeout_ms;
+    bool full_segments;
     struct dial_result result; /* the last failure */
     dial_fn *done;
     void *arg;
@@ -184,6 +186,8 @@ static bool start_attempt(struct dial *dial, struct attempt *attempt)
     const struct sockaddr *remote = (const struct sockaddr *)&attempt->remote.storage;
     struct timeval timeout = { dial->timeout_ms / 1000, dial->timeout_ms % 1000 * 1000 };
     int fd = socket(remote->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd >= 0 && !dial->full_segments) /* the size that every host must accept, RFC 9293 3.7.1 */
+        (void)setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &(int){ TCP_MSS_DEFAULT }, sizeof(int));
     if (fd < 0 || (connect(fd, remote, attempt->remote.size) != 0 && errno != EINPROGRESS)) {
         /* A missing route, typically for IPv6, says less than another address's answer. */
         if (dial->result.failure != HTTP_CLIENT_CONNECT)
@@ -221,13 +225,13 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
 }
 
 struct dial *dial_start(struct event_base *base, const char *host, uint16_t port,
-                        const struct http_client_hint *hint, uint32_t timeout_ms, dial_fn *done,
-                        void *arg)
+                        const struct http_client_request *request, dial_fn *done, void *arg)
 {
     struct dial *dial = memory_new(sizeof *dial);
     dial->base = base;
-    dial->hint = *hint;
-    dial->timeout_ms = timeout_ms;
+    dial->hint = request->hint;
+    dial->timeout_ms = request->connect_timeout_ms;
+    dial->full_segments = request->full_segments;
     dial->done = done;
     dial->arg = arg;
     snprintf(dial->query.host, sizeof dial->query.host, "%s", host);
@@ -235,8 +239,8 @@ struct dial *dial_start(struct event_base *base, const char *host, uint16_t port
     find_addresses(&dial->query, AI_NUMERICHOST); /* does not block */
     if (dial->query.error == 0)
         add_found(dial, &dial->query);
-    else if (hint->worked)
-        add_attempt(dial, &hint->remote);
+    else if (dial->hint.worked)
+        add_attempt(dial, &dial->hint.remote);
     dial->timer = http_event_new(base, 0, -1, 0, on_timer, dial);
     event_active(dial->timer, EV_TIMEOUT, 0);
     return dial;

@@ -15,10 +15,10 @@ struct dial_result {
 
 typedef void dial_fn(void *arg, const struct dial_result *result);
 
-/* Calls `done` once, from the loop; the dial is freed then.  `timeout_ms` is for each address. */
+/* Calls `done` once, from the loop; the dial is freed then.  `request` has the hint, the timeout
+ * and the size of segments. */
 struct dial *dial_start(struct event_base *base, const char *host, uint16_t port,
-                        const struct http_client_hint *hint, uint32_t timeout_ms, dial_fn *done,
-                        void *arg);
+                        const struct http_client_request *request, dial_fn *done, void *arg);
 /* Frees a dial that has not called back yet.  NULL is fine. */
 void dial_cancel(struct dial *dial);
 

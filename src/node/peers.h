@@ -24,6 +24,7 @@ struct peer {
     bool member;              /* of a configuration that may be in use */
     bool witness;             /* by that configuration */
     bool silent;              /* its bulk lane failed, with no contact since */
+    bool is_blocked;          /* only small messages reach it (blocked_links.c) */
     uint64_t last_contact_ms; /* time of its last message; 0: never */
     uint64_t last_ms;         /* non-member: time of its last message, or of its removal */
     uint64_t refusal_logged_ms;

@@ -1,6 +1,7 @@
 /* status.c - builds the node's status, statistics and member list, and completes ops with them. */
 #include "status.h"
 
+#include "health/blocked_links.h"
 #include "health/health_probes.h"
 #include "health/latency.h"
 #include "health/member_health.h"
@@ -120,6 +121,8 @@ void node_status(const struct node *node, struct node_status *out)
     out->bootstrapping = configs_bootstrapping(node);
     out->voter = configs_is_voter(node, out->id);
     out->learner = !out->voter && configuration_slot(configs_current(node), out->id) >= 0;
+    out->blocked = node->leader != 0 && (blocked_between(node, out->id, node->leader) ||
+                                         blocked_from_majority(node, node->leader));
     leader_http(node, out->leader_http);
     witness_status(node, out);
 }
@@ -177,6 +180,7 @@ uint32_t node_members(const struct node *node, struct node_member *out)
         probes_member(node, member);
         struct link_status link = peers_link_status(node, at->id);
         member->receiving = link.receiving;
+        member->narrow = link.narrow;
         if (link.failure != NULL)
             member->link = *link.failure;
         snprintf(member->raft_addr, sizeof member->raft_addr, "%s", current->raft_addr[i]);
@@ -187,6 +191,7 @@ uint32_t node_members(const struct node *node, struct node_member *out)
             copy_text(member->http_addr, sizeof member->http_addr, info.http_addr);
         }
         const struct peer *peer = peers_find(node, at->id);
+        member->blocked = peer != NULL && peer->is_blocked;
         if (peer != NULL && node->role == RAFT_LEADER)
             member->acknowledge_us = peer->pace.ack_us;
         /* The first configuration does not record the kinds. */

@@ -45,6 +45,9 @@ void link_init(struct link *link, struct endpoint *endpoint, struct address *to,
     link->endpoint = endpoint;
     link->to = to;
     link->lane = lane;
+    to->path.peer = to->id;
+    if (control)
+        to->control = link;
     link->backoff_ms = BACKOFF_MIN_MS;
     link->timer = http_event_new(endpoint->base, 0, -1, 0, on_timer, link);
     link->linger = http_event_new(endpoint->base, 0, -1, 0, on_lingered, link);
@@ -56,6 +59,8 @@ static void disconnect(struct link *link)
 {
     http_client_cancel(link->greeting);
     link->greeting = NULL;
+    if (link->lane == LANE_CONTROL)
+        path_on_peer_lost(&link->to->path);
     if (link->bev != NULL) {
         tls_close_notify(link->bev);
         bufferevent_free(link->bev);
@@ -132,6 +137,53 @@ static void fail(struct link *link)
         report_unsent(link);
 }
 
+/* ---- stalls of the bulk lane */
+
+/* The control lane has small segments, and shows that the peer itself is not the reason. */
+static bool peer_answers(const struct address *peer)
+{
+    const struct link *control = peer->control;
+    return control->state == LINK_OPEN && control->pings <= 1 && !path_loses_segments(control->bev);
+}
+
+/* The last ping is overdue, and smaller segments may help: that is worth trying early. */
+static bool loses_full_segments(const struct link *link)
+{
+    return link->full_segments && link->pings > 0 && path_loses_segments(link->bev) &&
+           peer_answers(link->to);
+}
+
+static struct http_client_request request_on(const struct link *link)
+{
+    const struct transport_config *config = &link->endpoint->config;
+    return (struct http_client_request){ .address = link->to->text,
+                                         .hint = link->to->hint,
+                                         .tls = config->tls,
+                                         .key = link->key,
+                                         .method = "POST",
+                                         .response_max = PEER_BODY_MAX,
+                                         .connect_timeout_ms = config->connect_timeout_ms,
+                                         .response_timeout_ms = config->response_timeout_ms };
+}
+
+static void check_path(struct address *peer)
+{
+    path_check(&peer->path, peer->control->endpoint->base, request_on(peer->control));
+}
+
+static void note_stall(struct link *link)
+{
+    if (link->lane != LANE_BULK || !peer_answers(link->to))
+        return;
+    path_on_stall(&link->to->path);
+    check_path(link->to);
+}
+
+static bool wants_full_segments(const struct link *link)
+{
+    return link->lane == LANE_BULK && link->to->path.state == PATH_OK;
+}
+
 static void fail_unreachable(struct link *link, const char *step, const char *why)
 {
     note_unreachable(link->to, step, why);
@@ -163,6 +215,8 @@ static void ping(struct link *link)
     static const unsigned char nothing[4];
     require_memory(bufferevent_write(link->bev, nothing, sizeof nothing) == 0);
     link->pings++;
+    if (link->lane == LANE_CONTROL)
+        check_path(link->to);
     enter(link, LINK_OPEN, link->endpoint->config.response_timeout_ms / PINGS_MAX);
     http_write_now(link->bev);
 }
@@ -281,6 +335,8 @@ static void on_no_response(struct link *link, const struct http_client_response 
                  link->to->id, link->to->text, response->why);
     link->key = 0;
     update_hint(link, response, false);
+    if (response->failure == HTTP_CLIENT_HANDSHAKE || response->failure == HTTP_CLIENT_RESPONSE)
+        note_stall(link); /* certificates can fill a packet */
     fail_unreachable(link, steps[response->failure], response->why);
 }
 
@@ -349,20 +405,12 @@ static void connect_link(struct link *link)
              "Content-Type: application/octet-stream\r\nConnection: Upgrade\r\n"
              "Upgrade: " STREAM_PROTOCOL "\r\n" RAFT_ADDR_HEADER ": %s\r\n",
              endpoint->raft_addr);
-    struct http_client_request request = {
-        .address = link->to->text,
-        .hint = link->to->hint,
-        .tls = endpoint->config.tls,
-        .key = link->key,
-        .method = "POST",
-        .path = link->lane == LANE_CONTROL ? "/raft/control" : "/raft/bulk",
-        .headers = headers,
-        .body = slice_of(evbuffer_pullup(envelope, -1), ENVELOPE_SIZE),
-        .response_max = PEER_BODY_MAX,
-        .upgrade_size = ENVELOPE_SIZE,
-        .connect_timeout_ms = endpoint->config.connect_timeout_ms,
-        .response_timeout_ms = endpoint->config.response_timeout_ms,
-    };
+    struct http_client_request request = request_on(link);
+    request.path = link->lane == LANE_CONTROL ? "/raft/control" : "/raft/bulk";
+    request.headers = headers;
+    request.body = slice_of(evbuffer_pullup(envelope, -1), ENVELOPE_SIZE);
+    request.upgrade_size = ENVELOPE_SIZE;
+    request.full_segments = link->full_segments = wants_full_segments(link);
     link->tls_version = request.tls != NULL ? tls_version(request.tls) : 0;
     link->ticks = 0;
     link->state = LINK_CONNECTING;
@@ -372,10 +420,14 @@ static void connect_link(struct link *link)
 
 /* ---- scheduling */
 
-/* Certificates or keys have changed; or the peer may have got the first key by now. */
+/* Certificates or keys have changed; or the peer may have got the first key by now; or full
+ * segments arrive again. */
 static bool must_renew(struct link *link)
 {
     const struct tls *tls = link->endpoint->config.tls;
+    if (link->state == LINK_OPEN && link->pings == 0 &&
+        link->full_segments != wants_full_segments(link))
+        return true;
     if (tls == NULL || link->state != LINK_OPEN)
         return false;
     return link->tls_version != tls_version(tls) || (link->key > 0 && ++link->ticks > KEY_TICKS);
@@ -390,7 +442,8 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
         link_flush(link);
     } else if (must_renew(link)) {
         renew(link);
-    } else if (link->state != LINK_OPEN || link->pings == PINGS_MAX) {
+    } else if (link->state != LINK_OPEN || link->pings == PINGS_MAX || loses_full_segments(link)) {
+        note_stall(link);
         fail_unreachable(link, "response", "no response: timed out");
     } else {
         ping(link);

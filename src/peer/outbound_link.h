@@ -10,6 +10,7 @@
 #define PEER_OUTBOUND_LINK_H
 
 #include "frame_body.h"
+#include "path_check.h"
 
 #include <holdfast/http_client.h>
 
@@ -36,6 +37,7 @@ struct link {
     unsigned tls_version; /* of the certificates or keys that the connection was made with */
     unsigned key;         /* the index of the cluster key */
     uint32_t ticks;       /* of the timer since it was opened */
+    bool full_segments;   /* of the connection (path_check.h) */
     struct frame_queue queue;
     struct event *linger; /* pending: the queue waits for more */
     uint32_t linger_ms;   /* 0: it never does */
@@ -50,6 +52,8 @@ struct address {
     char text[ADDRESS_MAX + 1];
     char host[256];
     struct http_client_hint hint;
+    const struct link *control;
+    struct path path;
     struct link_failure failure; /* the last one, until a greeting is accepted */
     bool reachable;              /* as last logged */
     char logged_why[sizeof((struct link_failure *)0)->why];

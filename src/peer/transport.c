@@ -108,6 +108,9 @@ static void get_status(struct network *network, raft_id id, struct link_status *
     out->backlog_bytes = link_backlog(&peer->links[LANE_BULK]);
     out->receiving =
         peer->partial_read_ms != 0 && clock_monotonic_ms() < peer->partial_read_ms + RECEIVING_MS;
+    if (peer->address.path.state == PATH_BLOCKED)
+        out->blocked_ms = clock_monotonic_ms() - peer->address.path.blocked_since_ms;
+    out->narrow = peer->address.path.state == PATH_NARROW;
     /* The control lane is always in use, so its failure is never out of date. */
     if (peer->links[LANE_CONTROL].state != LINK_OPEN && peer->address.failure.step != NULL)
         out->failure = &peer->address.failure;

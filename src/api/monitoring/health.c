@@ -35,6 +35,9 @@ static struct fault find_fault(const struct call *call)
         return (struct fault){ "state_damaged", "this node is repairing its damaged state" };
     if (status->disk_stalled)
         return (struct fault){ "disk_stalled", "the disk of this node has stalled" };
+    if (status->blocked)
+        return (struct fault){ "link_blocked",
+                               "the leader's heartbeats arrive, but not its entries" };
     if (status->divergence != DIVERGENCE_NONE && checks_data)
         return (struct fault){ "state_differs",
                                "this node's data differs from the other members'" };
@@ -110,10 +113,12 @@ static void readyz_done(struct call *call)
     bool catching_up = (status->catching_up || status->bypassed) && reads;
     bool stalled = status->disk_stalled && reads;
     bool needs_leader = !is_excluded(call, "linearizable_read"), has_leader = status->leader != 0;
-    char lines[128] = "";
+    char lines[160] = "";
 
     if (needs_leader)
         add_line(lines, sizeof lines, has_leader, has_leader ? "leader ok" : "leader unknown");
+    if (needs_leader && status->blocked)
+        add_line(lines, sizeof lines, false, "link blocked");
     if (reads)
         add_line(lines, sizeof lines, !stalled, stalled ? "disk stalled" : "disk ok");
     add_line(lines, sizeof lines, !status->stopping,

@@ -95,8 +95,8 @@ static void write_waiting(struct json *out, const struct node_cluster *cluster)
     json_close(out, ']');
 }
 
-/* Whether a large message is arriving, the members that this node cannot connect to, and a second
- * cluster. */
+/* Whether a large message is arriving, the members that this node cannot connect to or send
+ * large packets to, and a second cluster. */
 static void write_links(struct json *out, const struct node_cluster *cluster)
 {
     bool receiving = false;
@@ -113,6 +113,16 @@ static void write_links(struct json *out, const struct node_cluster *cluster)
         json_text(out, "raft_addr", member->raft_addr);
         json_text(out, "step", member->link.step);
         json_text(out, "why", member->link.why);
+        json_close(out, '}');
+    }
+    json_close(out, ']');
+    json_open(out, "narrow_links", '[');
+    for (const struct node_member *at = cluster->at; at < cluster->at + cluster->n; at++) {
+        if (!at->narrow && !at->blocked)
+            continue;
+        json_open(out, NULL, '{');
+        json_id(out, "id", at->id);
+        json_bool(out, "blocked", at->blocked);
         json_close(out, '}');
     }
     json_close(out, ']');

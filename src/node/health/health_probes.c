@@ -189,6 +189,7 @@ static void measure_links(struct node *node, uint64_t now_ms)
         const struct peer *peer = peers_find(node, members->at[i].id);
         if (peer == NULL || now_ms >= peer->probe.valid_until_ms)
             continue;
+        own->blocked |= (uint16_t)(peer->is_blocked << own->n);
         own->peer[own->n] = peer->id;
         own->round_trip_us[own->n++] = peer->probe.round_trip_us;
     }

@@ -1,13 +1,15 @@
 /* leadership.c - ranks the successors, and starts leadership transfers.
  *
  * A leader that stays can still answer reads and keepalives, even if every disk hangs.  So it never
- * steps down in the hope that another member is elected: it names one that can be. */
+ * steps down in the hope that another member is elected: it names one that can be.  The exception
+ * is a leader whose links are blocked, because no successor could catch up. */
 #include "leadership.h"
 
 #include "../membership/configs.h"
 #include "../peers.h"
 #include "../replication/flush_policy.h"
 #include "../replication/raft_core.h"
+#include "blocked_links.h"
 #include "health_probes.h"
 #include "member_health.h"
 #include "space.h"
@@ -44,7 +46,7 @@ struct leadership {
     } last;
     struct backoff {
         uint64_t since_ms, timeouts;
-    } backoff[sizeof REASONS / sizeof REASONS[0]];
+    } backoff[sizeof REASONS / sizeof REASONS[0]], step_down;
     bool is_unfit; /* as the Raft core knows */
 };
 
@@ -81,7 +83,8 @@ static bool reaches_majority(const struct node *node, raft_id id)
         bool is_reached = members[i].id == id || measured_round_trip_us(links, members[i].id) > 0;
         health[i] = is_reached ? health_of(node, members[i].id) : HEALTH_DOWN;
     }
-    return raft_majority_bound(node->raft, health) < HEALTH_HUNG;
+    return raft_majority_bound(node->raft, health) < HEALTH_HUNG &&
+           !blocked_from_majority(node, id);
 }
 
 static bool is_eligible(const struct node *node, const struct yield *yield, raft_id id)
@@ -164,15 +167,25 @@ bool leadership_has_successor(const struct node *node)
 /* ---- yielding */
 
 /* Writes wait during each attempt, so attempts that follow each other become rarer. */
+static uint64_t timeouts_since(const struct node *node, const struct backoff *backoff)
+{
+    return (node_now(node) - backoff->since_ms) / raft_commit_timeout(node->raft);
+}
+
+static void note_attempt(const struct node *node, struct backoff *backoff)
+{
+    bool repeats =
+        backoff->timeouts > 0 && timeouts_since(node, backoff) < 2 * BACKOFF_MAX_TIMEOUTS;
+    backoff->timeouts = repeats ? min_u64(2 * backoff->timeouts, BACKOFF_MAX_TIMEOUTS) : 1;
+    backoff->since_ms = node_now(node);
+}
+
 raft_id leadership_yield(struct node *node, struct yield yield)
 {
     struct leadership *l = node->leadership;
     struct backoff *backoff = &l->backoff[yield.reason];
-    uint64_t timeouts = (node_now(node) - backoff->since_ms) / raft_commit_timeout(node->raft);
-    bool repeats = backoff->timeouts > 0 && yield.reason != YIELD_REQUESTED &&
-                   timeouts < 2 * BACKOFF_MAX_TIMEOUTS;
     if (node->role != RAFT_LEADER || raft_transfer_target(node->raft) != 0 ||
-        (repeats && timeouts < backoff->timeouts))
+        (yield.reason != YIELD_REQUESTED && timeouts_since(node, backoff) < backoff->timeouts))
         return raft_transfer_target(node->raft);
     raft_id to = choose_successor(node, &yield);
     struct raft_event event = { .type = RAFT_TRANSFER, .transfer.to = to };
@@ -184,20 +197,35 @@ raft_id leadership_yield(struct node *node, struct yield yield)
     if (yield.id != 0)
         probes_pin(node, to);
     node->stats.degraded_handovers += yield.reason == YIELD_DEGRADED;
-    backoff->timeouts = repeats ? min_u64(2 * backoff->timeouts, BACKOFF_MAX_TIMEOUTS) : 1;
-    backoff->since_ms = node_now(node);
+    note_attempt(node, backoff);
     l->last.to = to;
     l->last.term = node->term;
     l->last.until_ms = node_now(node) + raft_commit_timeout(node->raft);
     return to;
 }
 
-/* A leader with wrong data is the one that steps down without a successor: it would expire the
- * wrong leases. */
+/* A node whose entries would reach no majority leaves one election to the others.  Then it
+ * campaigns, because it may be the only one that a witness admits. */
+static bool gives_way_for_links(struct node *node)
+{
+    struct backoff *backoff = &node->leadership->step_down;
+    if (!blocked_links_update(node) || !blocked_has_successor(node))
+        return false;
+    if (node->role != RAFT_LEADER)
+        return node->leader != 0 || node->now_ms < node->leader_lost_ms + node_election_ms(node);
+    if (timeouts_since(node, backoff) < backoff->timeouts)
+        return false;
+    log_warn("stepping down: entries reach no majority from this node", "term=%" PRIu64,
+             node->term);
+    note_attempt(node, backoff);
+    return true;
+}
+
+/* A leader with wrong data steps down without a successor: it would expire the wrong leases. */
 static void check_fitness(struct node *node)
 {
     bool is_unfit =
-        statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED ||
+        gives_way_for_links(node) || statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED ||
         (node->disk_stalled && node->role != RAFT_LEADER && !configs_is_sole_voter(node));
     if (is_unfit != node->leadership->is_unfit)
         core_step(node, &(struct raft_event){ .type = RAFT_DISK, .disk.stalled = is_unfit }, NULL);

@@ -6,6 +6,7 @@
 
 #include "../peers.h"
 #include "../replication/raft_core.h"
+#include "blocked_links.h"
 #include "space.h"
 
 enum health health_own(const struct node *node)
@@ -62,6 +63,7 @@ enum health health_of(const struct node *node, raft_id id)
     bool keeps_up = (peer->health.term == node->term && peer->health.keeps_up &&
                      !progress.snapshot && !is_bypassed) ||
                     progress.match >= newest_for(node, peer);
+    keeps_up = keeps_up && !blocked_between(node, node->config.identity.id, id);
     return keeps_up || reported > HEALTH_BEHIND ? reported : HEALTH_BEHIND;
 }
 

@@ -8,6 +8,7 @@
 #include "tolerance.h"
 
 #include "../peers.h"
+#include "blocked_links.h"
 #include "member_health.h"
 
 struct graph {
@@ -54,7 +55,8 @@ static bool has_answer(const struct node *node, raft_id from, raft_id to)
  * part of its verdicts. */
 static bool is_linked(const struct node *node, raft_id a, raft_id b)
 {
-    return a == b || has_answer(node, a, b) || has_answer(node, b, a);
+    return a == b ||
+           ((has_answer(node, a, b) || has_answer(node, b, a)) && !blocked_between(node, a, b));
 }
 
 /* A full member counts only if writes are refused anyway.  One that is behind never does: writes

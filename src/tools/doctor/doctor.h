@@ -105,6 +105,11 @@ struct observed_node {
     double round_trip_us, clock_ahead_ms; /* compared with a majority, as it has measured */
     uint32_t n_unreachable;
     struct observed_link unreachable[MEMBERS_MAX];
+    uint32_t n_narrow;
+    struct narrow_link { /* to a member that gets no large packets */
+        char id[20];
+        bool blocked; /* small ones do not help */
+    } narrow[MEMBERS_MAX];
     uint64_t turned_away[OVERLOADS];   /* in total, by each limit that was reached recently */
     uint64_t file_bytes, unused_bytes; /* 0, UINT64_MAX: not known */
     uint64_t time_ms, last_backup_ms;  /* the same */

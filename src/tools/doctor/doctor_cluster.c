@@ -53,6 +53,20 @@ static void read_unreachable(const cJSON *list, struct observed_node *out)
     }
 }
 
+static void read_narrow_links(const cJSON *list, struct observed_node *out)
+{
+    const cJSON *item;
+    out->n_narrow = 0;
+    cJSON_ArrayForEach(item, list)
+    {
+        if (out->n_narrow == MEMBERS_MAX)
+            break;
+        struct narrow_link *link = &out->narrow[out->n_narrow++];
+        copy_text(item, "id", link->id, sizeof link->id);
+        link->blocked = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(item, "blocked"));
+    }
+}
+
 static void read_waiting_for(const cJSON *list, struct observed_node *out)
 {
     const cJSON *item;
@@ -112,6 +126,7 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     join_texts(cJSON_GetObjectItemCaseSensitive(json, "alarms"), ",", out->alarms,
                sizeof out->alarms);
     read_unreachable(cJSON_GetObjectItemCaseSensitive(json, "unreachable"), out);
+    read_narrow_links(cJSON_GetObjectItemCaseSensitive(json, "narrow_links"), out);
     read_limits(cJSON_GetObjectItemCaseSensitive(json, "limits_reached"), out->turned_away);
     read_space(cJSON_GetObjectItemCaseSensitive(json, "space"), &out->space);
     join_texts(cJSON_GetObjectItemCaseSensitive(json, "can_lead"), ",", out->can_lead,

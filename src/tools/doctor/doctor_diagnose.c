@@ -274,6 +274,49 @@ static bool check_links(struct report *report, const struct observed_cluster *cl
     return true;
 }
 
+static const struct narrow_link *narrow_link(const struct observed_node *from, const char *to)
+{
+    for (uint32_t i = 0; from != NULL && i < from->n_narrow; i++)
+        if (strcmp(from->narrow[i].id, to) == 0)
+            return &from->narrow[i];
+    return NULL;
+}
+
+static bool is_blocked(const struct observed_node *from, const char *to)
+{
+    return narrow_link(from, to) != NULL && narrow_link(from, to)->blocked;
+}
+
+static bool is_blocked_from_leader(const struct observed_cluster *cluster,
+                                   const struct observed_node *node)
+{
+    return node != NULL &&
+           (is_blocked(node, node->leader) || is_blocked(node_of(cluster, node->leader), node->id));
+}
+
+static void check_packet_sizes(struct report *report, const struct observed_cluster *cluster,
+                               const struct observed_member *member)
+{
+    char host[256], why[ADDRESS_WHY_MAX], todo[sizeof host + 200];
+    uint16_t port;
+    for (const struct observed_node *from = cluster->nodes;
+         from < cluster->nodes + cluster->n_nodes; from++) {
+        const struct narrow_link *link = narrow_link(from, member->id);
+        if (link == NULL || !doctor_in_cluster(cluster, from))
+            continue;
+        snprintf(
+            todo, sizeof todo,
+            "suspect the MTU of a VPN or an overlay%s; on the sender's machine, lower the size "
+            "until this is answered: ping -M do -s 1472 %s",
+            link->blocked ? ", or a firewall or proxy" : "",
+            address_parse(member->raft_addr, false, host, &port, why) ? host : "HOST");
+        report_finding(report, link->blocked ? FINDING_PROBLEM : FINDING_WARNING, "network", todo,
+                       "the link from %s to %s %s", node_label(from), member_label(member),
+                       link->blocked ? "carries heartbeats, but no entries"
+                                     : "loses large packets, so small ones are sent");
+    }
+}
+
 static void check_member(struct report *report, const struct observed_cluster *cluster,
                          const struct observed_member *member)
 {
@@ -287,6 +330,7 @@ static void check_member(struct report *report, const struct observed_cluster *c
         doctor_report_rejection(report, node);
         return;
     }
+    check_packet_sizes(report, cluster, member);
     advise_recovery(cluster, member, todo, sizeof todo);
     if (check_links(report, cluster, member, node != NULL) && node != NULL)
         return;
@@ -469,7 +513,7 @@ static void check_leader(struct report *report, const struct observed_cluster *c
 }
 
 struct votes {
-    unsigned all, reachable;
+    unsigned all, reachable, cut_off; /* cut_off: they answer here, but not to the leader */
 };
 
 static struct votes count_votes(const struct observed_cluster *cluster, bool with_leaving)
@@ -481,6 +525,7 @@ static struct votes count_votes(const struct observed_cluster *cluster, bool wit
             continue;
         count.all++;
         count.reachable += is_reachable(cluster, member);
+        count.cut_off += !is_reachable(cluster, member) && node_of(cluster, member->id) != NULL;
     }
     return count;
 }
@@ -530,6 +575,10 @@ static void check_quorum(struct report *report, const struct observed_cluster *c
         warning(report, "quorum", "add two members",
                 "there is only one voter: if it fails, the cluster is unavailable, and its disk "
                 "holds the only copy of the data");
+    else if (count.cut_off > 0)
+        warning(report, "quorum", "repair the network before you stop a member",
+                "%u of %u voters are up, but the leader reaches only %u", reachable + count.cut_off,
+                voters, reachable);
     else if (reachable == majority)
         warning(report, "quorum",
                 reachable < voters ? "bring the missing ones back soon" : "add a member",
@@ -551,7 +600,8 @@ static void check_lag(struct report *report, const struct observed_cluster *clus
     const char *name = member_label(member);
     if (!is_reachable(cluster, member) || member->lag == UINT64_MAX)
         return;
-    if (node != NULL && strstr(node->alarms, "disk_stalled") != NULL)
+    if ((node != NULL && strstr(node->alarms, "disk_stalled") != NULL) ||
+        is_blocked_from_leader(cluster, node))
         return; /* the cause is reported */
     const char *entries = COUNTED(member->lag, "entry");
     if (node != NULL && node->fetching)
@@ -560,8 +610,9 @@ static void check_lag(struct report *report, const struct observed_cluster *clus
         warning(report, name, "if this persists, check the bandwidth between it and the leader",
                 "is %s behind, and is receiving them slowly", entries);
     else if (member->stuck)
-        problem(report, name, "check its log and its disk", "%s %s behind, and is not catching up",
-                is_voter(member) ? "is" : "is a learner", entries);
+        problem(report, name, "check its log, its disk and its link to the leader",
+                "%s %s behind, and is not catching up", is_voter(member) ? "is" : "is a learner",
+                entries);
     else if (member->health == HEALTH_BEHIND)
         warning(report, name, "if this persists, check its disk and the network",
                 "is %s behind the leader", entries);

@@ -24,7 +24,7 @@ void frame_report_write(struct writer *writer, const struct frame *frame)
     write_u32(writer, frame->report.write_ms);
     write_u8(writer, frame->report.priority);
     write_u8(writer, frame->report.witness);
-    write_zeros(writer, 2);
+    write_u16(writer, measured->blocked);
     write_u64(writer, frame->report.pinned_term);
     write_u64(writer, frame->report.mark.index);
     write_u64(writer, frame->report.mark.term);
@@ -50,13 +50,13 @@ bool frame_report_read(struct reader *reader, struct frame *out)
     out->report.write_ms = read_u32(reader);
     out->report.priority = read_u8(reader);
     out->report.witness = read_bool(reader);
-    read_zeros(reader, 2);
+    measured->blocked = read_u16(reader);
     out->report.pinned_term = read_u64(reader);
     out->report.mark.index = read_u64(reader);
     out->report.mark.term = read_u64(reader);
     out->report.roster = read_u64(reader);
     if (measured->n > MEMBERS_MAX || measured->degraded >> DEGRADATIONS != 0 ||
-        out->report.health >= HEALTHS)
+        measured->blocked >> measured->n != 0 || out->report.health >= HEALTHS)
         return false;
     for (uint32_t i = 0; i < measured->n; i++) {
         measured->peer[i] = read_u64(reader);
@@ -71,6 +71,14 @@ uint32_t measured_round_trip_us(const struct measurements *measured, raft_id pee
         if (measured->peer[i] == peer)
             return measured->round_trip_us[i];
     return 0;
+}
+
+bool measured_is_blocked(const struct measurements *measured, raft_id peer)
+{
+    for (uint32_t i = 0; measured->blocked >> i != 0; i++)
+        if (measured->peer[i] == peer)
+            return measured->blocked >> i & 1;
+    return false;
 }
 
 const char *health_name(enum health health)

@@ -19,6 +19,8 @@ enum {
     PROMPT_MS = 4000,    /* for all that does not wait for a disk to count as stalled */
     STALL_MS = 12000,    /* by then it does */
     LARGE_BYTES = 40000, /* more than a window of the small pages */
+    SIZE_LIMIT = 1400,
+    RESUME_MS = 10000, /* after links have begun to drop larger bodies */
     LEASE = 1,
     ALL_QUEUES = 7,
     SNAPSHOT_QUEUE = 4,
@@ -50,6 +52,7 @@ struct action {
     void (*inject)(uint32_t i);
     uint32_t write_bytes;
     bool needs_others; /* a majority without the leader */
+    bool limits_size;
 };
 
 static struct real_world *w;
@@ -92,15 +95,14 @@ static void on_done(struct op *op)
     op->user = op;
 }
 
-/* Asks the leader, and waits for the result. */
-static enum err call(struct op op, uint32_t timeout_ms)
+/* Asks a node (-1: there is no leader), and waits for the result. */
+static enum err call_at(int i, struct op op, uint32_t timeout_ms)
 {
-    int leader = real_leader(w);
     enum err err = ERR_NO_LEADER;
-    if (leader >= 0) {
+    if (i >= 0) {
         op.done = on_done;
-        op.deadline_ms = real_local_ms(&w->node[leader]) + timeout_ms;
-        real_submit_op(w, (uint32_t)leader, &op);
+        op.deadline_ms = real_local_ms(&w->node[i]) + timeout_ms;
+        real_submit_op(w, (uint32_t)i, &op);
         AWAIT(op.user != NULL, timeout_ms + PROMPT_MS, step(), "a request is answered");
         err = op.err;
     }
@@ -111,16 +113,26 @@ static enum err call(struct op op, uint32_t timeout_ms)
     return err;
 }
 
-static bool commits(struct blob *command)
+static enum err call(struct op op, uint32_t timeout_ms)
 {
-    return call((struct op){ .type = OP_WRITE, .write.command = command }, 1000) == OK;
+    return call_at(real_leader(w), op, timeout_ms);
+}
+
+static bool commits(int i, struct blob *command)
+{
+    return call_at(i, (struct op){ .type = OP_WRITE, .write.command = command }, 1000) == OK;
+}
+
+static bool put_at(int i, const char *key, uint32_t bytes)
+{
+    static const char value[LARGE_BYTES];
+    struct kv_op kv = { .type = KV_SET, .key = slice_text(key), .value = { value, bytes } };
+    return commits(i, command_encode_program(&kv, 1));
 }
 
 static bool put(const char *key, uint32_t bytes)
 {
-    static const char value[LARGE_BYTES];
-    struct kv_op kv = { .type = KV_SET, .key = slice_text(key), .value = { value, bytes } };
-    return commits(command_encode_program(&kv, 1));
+    return put_at(real_leader(w), key, bytes);
 }
 
 static enum err change(struct member_change request, uint32_t newcomer)
@@ -280,6 +292,8 @@ static void prefer_others(uint32_t i)
 static void recover(uint32_t i)
 {
     struct real_node *m = &w->node[i];
+    memset(w->path[i], 0, sizeof w->path[i]);
+    w->cut[0][i] = w->cut[i][0] = false;
     m->held_queues = 0;
     m->wall_skew_ms = 0;
     m->disk->free_bytes = the.free_bytes;
@@ -396,6 +410,94 @@ static void hang_leader_then_all(void)
     the.targets = 0;
 }
 
+/* ---- links that drop large bodies */
+
+static void limit_size(uint32_t senders, uint32_t receivers)
+{
+    for (uint32_t from = 0; from < w->options.n; from++)
+        for (uint32_t to = 0; to < w->options.n; to++)
+            if ((senders & BIT(from)) && (receivers & BIT(to)))
+                w->path[from][to].size_limit = SIZE_LIMIT;
+}
+
+static bool put_large(void)
+{
+    return put("k", SIZE_LIMIT);
+}
+
+static bool is_blocked(uint32_t i)
+{
+    struct node_status status;
+    node_status(w->node[i].node, &status);
+    return status.blocked;
+}
+
+/* The leader needs no link with entries: it is alone, or a witness is enough. */
+static bool commits_alone(void)
+{
+    return has_majority_without(first_voters(), the.faulty | ~(set_of(LEADER) | the.shape->witnesses));
+}
+
+static bool others_could_commit(void)
+{
+    return successors() != 0 && has_majority_without(first_voters(), the.faulty | set_of(LEADER));
+}
+
+/* Small writes let the old leader keep up, and it has the highest priority. */
+static void limit_leader(void)
+{
+    raft_term term = w->node[0].node->term;
+    limit_size(set_of(LEADER), ~0u);
+    if (!commits_alone() && !others_could_commit()) {
+        put_large();
+        must_stay_and_serve();
+        EXPECT(is_blocked(0), "the leader is not ready");
+        return;
+    }
+    AWAIT(commits_alone() ? put_large() : successor_leads(), RESUME_MS, put_large(), "writes resume");
+    EXPECT(w->node[0].role_term == term || w->node[0].role != RAFT_LEADER, "the others are elected");
+    w->node[0].node->config.leader_priority = UINT8_MAX;
+    for (uint64_t end_us = w->now_us + 1000 * STALL_MS; w->now_us < end_us; pass(1000))
+        must_write();
+    EXPECT(commits_alone() == (real_leader(w) == 0), "the leader changes only if that helps");
+    EXPECT(commits_alone() || (is_blocked(0) && verdict_on(0) == HEALTH_BEHIND), "the old leader is not ready");
+    EXPECT(put_large(), "large writes continue");
+}
+
+/* Only the followers can tell: their acknowledgements wait behind writes that they forward. */
+static void limit_followers(void)
+{
+    limit_size(~0u, set_of(LEADER));
+    for (uint32_t i = 0; i < w->options.n; i++)
+        if (successors() & BIT(i))
+            put_at((int)i, "k", SIZE_LIMIT);
+    if (others_could_commit() && !commits_alone())
+        AWAIT(successor_leads(), RESUME_MS, step(), "a healthy voter takes over");
+}
+
+/* Each voter may have to lead once to find out. */
+static void limit_all(void)
+{
+    limit_size(~0u, ~0u);
+    for (uint64_t end_us = w->now_us + 1000 * RESUME_MS * the.shape->voters; w->now_us < end_us; pass(2000))
+        put_large();
+    raft_term term = w->led;
+    pass(STALL_MS);
+    EXPECT(call((struct op){ .type = OP_BARRIER }, 200) == OK && w->led == term, "a leader stays and serves reads");
+}
+
+/* The others look better, but the witness refuses them. */
+static void limit_leader_and_cut_witness(void)
+{
+    uint32_t served = 0, asked = 0, witness = (uint32_t)__builtin_ctz(the.shape->witnesses);
+    limit_size(set_of(LEADER), ~0u);
+    AWAIT(put_large(), RESUME_MS, step(), "the witness stands in");
+    w->cut[0][witness] = w->cut[witness][0] = true;
+    for (uint64_t end_us = w->now_us + 1000 * 6 * RESUME_MS; w->now_us < end_us; pass(400), asked++)
+        served += call((struct op){ .type = OP_BARRIER }, 200) == OK;
+    EXPECT(2 * served > asked, "the leader returns, and mostly serves reads");
+}
+
 /* ---- the cases */
 
 static const struct shape SHAPES[] = {
@@ -443,6 +545,10 @@ static const struct action ACTIONS[] = {
     { "the others have priority", give_reason, .inject = prefer_others },
     { "all disks hang", .run = hang_all },
     { "all disks hang, the leader's first", .run = hang_leader_then_all },
+    { "large bodies from the leader vanish", limit_leader, .limits_size = true },
+    { "large bodies to the leader vanish", limit_followers, .limits_size = true },
+    { "all large bodies vanish", limit_all, .limits_size = true },
+    { "large bodies vanish, and the witness is cut off", limit_leader_and_cut_witness, .limits_size = true },
 };
 
 const uint32_t real_crossing_cases = COUNT(SHAPES) * COUNT(FAULTS) * COUNT(ACTIONS);
@@ -462,9 +568,14 @@ static void select_case(uint64_t number)
     TRACE("%s", the.name);
 }
 
-/* A witness has no state, and writes nothing by which a hung disk could show. */
+/* A witness has no state, and writes nothing by which a hung disk could show.  Stalls take long, so
+ * they are crossed only with faults that leave no doubt about a member. */
 static bool is_possible(void)
 {
+    if (the.action->run == limit_leader_and_cut_witness)
+        return the.shape->witnesses != 0 && the.shape->voters == 3 && the.fault->inject == NULL;
+    if (the.action->limits_size && the.fault->inject != NULL && the.fault->verdict < HEALTH_HUNG)
+        return false;
     return !(set_of(VICTIM) & the.shape->witnesses) || the.fault->verdict == HEALTH_OK ||
            the.fault->verdict == HEALTH_DOWN;
 }
@@ -509,7 +620,7 @@ static void form_cluster(void)
     EXPECT(transfer(id_of(LEADER)) == OK, "the first node leads");
     if (the.action->adds == LEARNER || id_of(VICTIM) == id_of(LEARNER))
         EXPECT(change(add, the.node[LEARNER]) == OK, "a learner is added");
-    EXPECT(commits(command_encode_lease(&lease)), "a lease is granted");
+    EXPECT(commits(0, command_encode_lease(&lease)), "a lease is granted");
     pass(1200); /* all have reported and flushed */
     EXPECT(all_are_healthy(), "all members start healthy");
 }

@@ -1,0 +1,89 @@
+/* blocked_links.c - combines what both ends know of each link, and finds the members whose entries
+ * would reach a majority.
+ *
+ * A link counts as working until large data has stalled on it.  So if all links are bad, the
+ * leadership moves until the members know that, and then stays. */
+#include "blocked_links.h"
+
+#include "../membership/configs.h"
+#include "../peers.h"
+
+#include <inttypes.h>
+
+/* Most stalls end with the next connection, so a link gets one timeout to recover. */
+bool blocked_links_update(struct node *node)
+{
+    bool has_any = false;
+    for (struct peer *peer = node->peers; peer < node->peers + node->n_peers; peer++) {
+        bool is_blocked =
+            peers_link_status(node, peer->id).blocked_ms > raft_commit_timeout(node->raft);
+        if (is_blocked && !peer->is_blocked)
+            log_warn("only small messages reach a peer: check the MTU, and any firewall or proxy",
+                     "peer=%016" PRIx64 " address=%s", peer->id, peer->raft_addr);
+        peer->is_blocked = is_blocked;
+        has_any = has_any || is_blocked || peer->report.measured.blocked != 0;
+    }
+    return has_any;
+}
+
+/* NULL: this node, or a member that is silent. */
+static const struct member_report *report_of(const struct node *node, raft_id id)
+{
+    const struct peer *peer = peers_find(node, id);
+    return peer != NULL && node->now_ms < peer->report_valid_until_ms ? &peer->report : NULL;
+}
+
+static bool is_blocked_at(const struct node *node, raft_id from, raft_id to)
+{
+    const struct member_report *report = report_of(node, from);
+    if (from == node->config.identity.id)
+        return peers_find(node, to) != NULL && peers_find(node, to)->is_blocked;
+    return report != NULL && measured_is_blocked(&report->measured, to);
+}
+
+bool blocked_between(const struct node *node, raft_id a, raft_id b)
+{
+    return is_blocked_at(node, a, b) || is_blocked_at(node, b, a);
+}
+
+static bool answers(const struct node *node, raft_id asker, raft_id id)
+{
+    const struct member_report *report = report_of(node, asker);
+    if (asker == node->config.identity.id)
+        return report_of(node, id) != NULL;
+    return report != NULL && measured_round_trip_us(&report->measured, id) > 0;
+}
+
+static bool could_commit(const struct node *node, raft_id leader)
+{
+    const struct raft_members *members = raft_members(node->raft, NULL, NULL);
+    uint64_t is_missing[RAFT_MEMBERS_MAX];
+    for (uint32_t i = 0; i < members->n; i++) {
+        raft_id id = members->at[i].id;
+        const struct member_report *report = report_of(node, id);
+        bool stores = report == NULL || report->health < HEALTH_NO_SPACE;
+        bool is_reached = answers(node, leader, id) && !blocked_between(node, leader, id);
+        is_missing[i] = !stores || (id != leader && !is_reached);
+    }
+    return raft_majority_bound(node->raft, is_missing) == 0;
+}
+
+bool blocked_from_majority(const struct node *node, raft_id id)
+{
+    const struct raft_members *members = raft_members(node->raft, NULL, NULL);
+    for (uint32_t i = 0; i < members->n; i++)
+        if (blocked_between(node, id, members->at[i].id))
+            return !could_commit(node, id);
+    return false;
+}
+
+bool blocked_has_successor(const struct node *node)
+{
+    if (!blocked_from_majority(node, node->config.identity.id))
+        return false;
+    for (const struct peer *peer = node->peers; peer < node->peers + node->n_peers; peer++)
+        if (configs_is_voter(node, peer->id) && !peer->witness &&
+            peer->report.health <= HEALTH_BEHIND && could_commit(node, peer->id))
+            return true;
+    return false;
+}

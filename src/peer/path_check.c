@@ -1,0 +1,74 @@
+/* path_check.c - sends a large request to a peer, in small or in full segments.  The peer reads the
+ * whole body before it rejects the request, so any response proves that the segments arrive. */
+#include "path_check.h"
+
+#include <holdfast/clock.h>
+#include <holdfast/log.h>
+
+#include <event2/bufferevent.h>
+#include <inttypes.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+
+enum { JUMBO_FRAME_BYTES = 9216 }; /* the largest packet of common networks */
+
+static void cancel_check(struct path *path)
+{
+    http_client_cancel(path->check);
+    path->check = NULL;
+}
+
+void path_on_stall(struct path *path)
+{
+    if (path->state == PATH_BLOCKED)
+        return;
+    cancel_check(path);
+    path->state = PATH_BLOCKED;
+    path->blocked_since_ms = clock_monotonic_ms();
+}
+
+void path_on_peer_lost(struct path *path)
+{
+    cancel_check(path);
+    if (path->state != PATH_OK)
+        path->state = PATH_SUSPECT;
+}
+
+static void on_checked(void *arg, const struct http_client_response *response)
+{
+    struct path *path = arg;
+    bool vanished =
+        response->failure == HTTP_CLIENT_HANDSHAKE || response->failure == HTTP_CLIENT_RESPONSE;
+    path->check = NULL;
+    if (path->state == PATH_BLOCKED) {
+        path->state = vanished ? PATH_BLOCKED : PATH_SUSPECT;
+    } else if (response->failure == HTTP_CLIENT_OK) {
+        if (path->state == PATH_NARROW)
+            log_info("large packets reach a peer again", "peer=%016" PRIx64, path->peer);
+        path->state = PATH_OK;
+    } else if (vanished && path->state == PATH_SUSPECT) {
+        log_warn("large packets do not reach a peer, so this node sends small ones: check the MTU",
+                 "peer=%016" PRIx64, path->peer);
+        path->state = PATH_NARROW;
+    }
+}
+
+void path_check(struct path *path, struct event_base *base, struct http_client_request request)
+{
+    static const unsigned char padding[JUMBO_FRAME_BYTES];
+    if (path->state == PATH_OK || path->check != NULL)
+        return;
+    request.path = "/raft/bulk";
+    request.headers = "";
+    request.body = slice_of(padding, sizeof padding);
+    request.full_segments = path->state != PATH_BLOCKED;
+    path->check = http_client_start(base, &request, on_checked, path);
+}
+
+bool path_loses_segments(struct bufferevent *connection)
+{
+    struct tcp_info info;
+    return getsockopt(bufferevent_getfd(connection), IPPROTO_TCP, TCP_INFO, &info,
+                      &(socklen_t){ sizeof info }) == 0 &&
+           info.tcpi_retransmits > 0;
+}

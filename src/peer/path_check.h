@@ -1,0 +1,39 @@
+/* path_check.h - finds out which packets reach a peer whose bulk connection has stalled.
+ *
+ * A VPN or an overlay with a wrong MTU silently drops large packets.  Heartbeats arrive, and a
+ * connection with entries stalls for ever.  Small TCP segments avoid that, so the bulk lane uses
+ * them after a stall.  Requests on connections of their own show whether that helps, and whether it
+ * is still needed:
+ *
+ *          stall           small segments arrive           full ones do not
+ *     OK --------> BLOCKED ---------------------> SUSPECT ------------------> NARROW
+ *      ^                                             |    full ones arrive       |
+ *      +---------------------------------------------+---------------------------+
+ *
+ * Another stall leads to BLOCKED from any state. */
+#ifndef PEER_PATH_CHECK_H
+#define PEER_PATH_CHECK_H
+
+#include <holdfast/http_client.h>
+#include <holdfast/raft.h>
+
+enum path_state { PATH_OK, PATH_BLOCKED, PATH_SUSPECT, PATH_NARROW };
+
+struct path {
+    raft_id peer; /* for the log */
+    enum path_state state;
+    uint64_t blocked_since_ms;
+    struct http_client *check; /* NULL: none is under way */
+};
+
+void path_on_stall(struct path *path);
+/* The peer is silent or has moved, so the size of packets explains nothing.  Frees the check. */
+void path_on_peer_lost(struct path *path);
+/* Starts the next check, if one is needed.  `request` says how to reach the peer. */
+void path_check(struct path *path, struct event_base *base, struct http_client_request request);
+
+/* The kernel has timed out on a segment of this connection, and nothing was acknowledged since.  A
+ * thin link or a paused peer does not cause that. */
+bool path_loses_segments(struct bufferevent *connection);
+
+#endif
