@@ -123,6 +123,13 @@ START_TEST(a_failed_link_between_followers_is_reported_with_its_step)
 }
 END_TEST
 
+START_TEST(a_voter_that_only_the_leader_cannot_reach_is_up)
+{
+    cluster.members[1].health = HEALTH_DOWN;
+    expect(1, 1, "warning  quorum: 3 of 3 voters are up, but the leader reaches only 2;");
+}
+END_TEST
+
 START_TEST(a_hung_disk_is_one_problem)
 {
     cluster.members[1].lag = 1;
@@ -477,6 +484,7 @@ int main(void)
     tcase_add_test(tcase, a_node_that_only_the_doctor_command_cannot_reach_is_a_warning);
     tcase_add_test(tcase, a_node_that_the_leader_cannot_reach_is_a_problem);
     tcase_add_test(tcase, a_failed_link_between_followers_is_reported_with_its_step);
+    tcase_add_test(tcase, a_voter_that_only_the_leader_cannot_reach_is_up);
     tcase_add_loop_test(tcase, a_hung_disk_is_one_problem, 0, 2);
     tcase_add_test(tcase, a_follower_behind_a_thin_link_is_not_stuck);
     tcase_add_test(tcase, refused_connections_to_a_node_that_is_down_are_no_further_finding);

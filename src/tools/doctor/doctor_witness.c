@@ -27,18 +27,22 @@ bool doctor_lacks_second_node(const struct observed_cluster *cluster)
     return count_copies(cluster) == 1 && count_role(cluster, "witness") == 1;
 }
 
-static void check_copies(struct report *report, const struct observed_node *leader)
+/* A healthy node may be unable to take over if a link is cut.  The quorum's finding has that. */
+static void check_copies(struct report *report, const struct observed_cluster *cluster,
+                         const struct observed_node *leader)
 {
+    char able[sizeof leader->can_lead + 32] = "";
+    if (strstr(cluster->weaknesses, "the link ") == NULL)
+        snprintf(able, sizeof able, "; able to lead: %s", leader->can_lead);
     if (leader->fewer_copies_ms == 0 || leader->fewer_copies_ms == UINT64_MAX)
-        passed(report, "copies", "writes have all their copies; able to lead: %s",
-               leader->can_lead);
+        passed(report, "copies", "writes have all their copies%s", able);
     else
         warning(report, "copies",
                 "bring the missing node back or replace it, and stop no other until then",
                 "the witness has stood in for a node for %" PRIu64
                 " s: new writes have fewer copies, "
-                "and are lost with the disks that have them; able to lead: %s",
-                leader->fewer_copies_ms / 1000, leader->can_lead);
+                "and are lost with the disks that have them%s",
+                leader->fewer_copies_ms / 1000, able);
 }
 
 bool doctor_check_refusals(struct report *report, const struct observed_cluster *cluster)
@@ -81,6 +85,6 @@ void doctor_check_witness(struct report *report, const struct observed_cluster *
         if (!node->responds || strcmp(node->cluster, cluster->id) != 0)
             continue;
         if (strcmp(node->state, "leader") == 0)
-            check_copies(report, node);
+            check_copies(report, cluster, node);
     }
 }

@@ -18,6 +18,7 @@ class SlowLink:
     def __init__(self, node):
         self.delay = 0.0             # seconds, each way
         self.bytes_per_second = None # unlimited
+        self.size_limit = None       # a larger piece stalls its connection for good
         self.carried = 0
         self.wire, self.idle_at = threading.Lock(), 0.0
         self.target = ("127.0.0.1", node.cluster.ports.take())
@@ -60,6 +61,10 @@ class SlowLink:
         delivery.start()
         with contextlib.suppress(OSError):
             while data := source.recv(PIECE):
+                if len(data) > (self.size_limit or PIECE):
+                    while source.recv(PIECE):
+                        pass
+                    break
                 self.transmit(len(data))
                 in_flight.put((time.monotonic() + self.delay, data))
         in_flight.put(None)

@@ -61,7 +61,9 @@ class Links(unittest.TestCase):
         self.network.cut(follower, self.cluster.witness)
         wait_for("none may", lambda: may_fail() == 0)
         end = f"({follower.name}|{self.cluster.witness.name})"
-        self.assertRegex(run("doctor", f"--endpoints={follower.url}").stdout,
+        findings = run("doctor", f"--endpoints={follower.url}").stdout
+        self.assertNotIn("able to lead", findings)
+        self.assertRegex(findings,
                          f"warning +quorum: .* may stop if {leader.name} fails, because the link between {end} and {end} does not work;")
 
     def test_one_of_two_sites_is_lost(self):

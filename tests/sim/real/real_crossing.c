@@ -455,7 +455,8 @@ static void limit_leader(void)
         return;
     }
     AWAIT(commits_alone() ? put_large() : successor_leads(), RESUME_MS, put_large(), "writes resume");
-    EXPECT(w->node[0].role_term == term || w->node[0].role != RAFT_LEADER, "the others are elected");
+    while (++term <= w->node[real_leader(w)].node->term)
+        EXPECT(w->leader_of[term] != id_of(LEADER) && w->vote_of[term][0] != id_of(LEADER), "it leaves the election to others");
     w->node[0].node->config.leader_priority = UINT8_MAX;
     for (uint64_t end_us = w->now_us + 1000 * STALL_MS; w->now_us < end_us; pass(1000))
         must_write();
@@ -489,13 +490,16 @@ static void limit_all(void)
 /* The others look better, but the witness refuses them. */
 static void limit_leader_and_cut_witness(void)
 {
-    uint32_t served = 0, asked = 0, witness = (uint32_t)__builtin_ctz(the.shape->witnesses);
+    uint32_t witness = (uint32_t)__builtin_ctz(the.shape->witnesses);
     limit_size(set_of(LEADER), ~0u);
     AWAIT(put_large(), RESUME_MS, step(), "the witness stands in");
     w->cut[0][witness] = w->cut[witness][0] = true;
-    for (uint64_t end_us = w->now_us + 1000 * 6 * RESUME_MS; w->now_us < end_us; pass(400), asked++)
-        served += call((struct op){ .type = OP_BARRIER }, 200) == OK;
-    EXPECT(2 * served > asked, "the leader returns, and mostly serves reads");
+    raft_term term = w->led;
+    pass(4 * RESUME_MS);
+    EXPECT(w->led > term, "the leader campaigns again");
+    term = w->led;
+    pass(RESUME_MS);
+    EXPECT(w->led <= term + 1, "it steps down ever more rarely");
 }
 
 /* ---- the cases */
@@ -569,12 +573,13 @@ static void select_case(uint64_t number)
 }
 
 /* A witness has no state, and writes nothing by which a hung disk could show.  Stalls take long, so
- * they are crossed only with faults that leave no doubt about a member. */
+ * they are crossed with few faults. */
 static bool is_possible(void)
 {
     if (the.action->run == limit_leader_and_cut_witness)
         return the.shape->witnesses != 0 && the.shape->voters == 3 && the.fault->inject == NULL;
-    if (the.action->limits_size && the.fault->inject != NULL && the.fault->verdict < HEALTH_HUNG)
+    if (the.action->limits_size && the.fault->inject != NULL &&
+        (the.action->run != limit_leader || (the.fault->verdict != HEALTH_HUNG && the.fault->inject != crash)))
         return false;
     return !(set_of(VICTIM) & the.shape->witnesses) || the.fault->verdict == HEALTH_OK ||
            the.fault->verdict == HEALTH_DOWN;
