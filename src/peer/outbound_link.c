@@ -411,6 +411,8 @@ static void connect_link(struct link *link)
     request.body = slice_of(evbuffer_pullup(envelope, -1), ENVELOPE_SIZE);
     request.upgrade_size = ENVELOPE_SIZE;
     request.full_segments = link->full_segments = wants_full_segments(link);
+    if (link->full_segments && peer_answers(link->to)) /* both directions may stall, in turn */
+        request.response_timeout_ms /= 2;
     link->tls_version = request.tls != NULL ? tls_version(request.tls) : 0;
     link->ticks = 0;
     link->state = LINK_CONNECTING;

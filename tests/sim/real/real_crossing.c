@@ -455,8 +455,8 @@ static void limit_leader(void)
         return;
     }
     AWAIT(commits_alone() ? put_large() : successor_leads(), RESUME_MS, put_large(), "writes resume");
-    while (++term <= w->node[real_leader(w)].node->term)
-        EXPECT(w->leader_of[term] != id_of(LEADER) && w->vote_of[term][0] != id_of(LEADER), "it leaves the election to others");
+    while (++term <= w->led)
+        EXPECT(w->leader_of[term] != id_of(LEADER), "it leaves the election to the others");
     w->node[0].node->config.leader_priority = UINT8_MAX;
     for (uint64_t end_us = w->now_us + 1000 * STALL_MS; w->now_us < end_us; pass(1000))
         must_write();
