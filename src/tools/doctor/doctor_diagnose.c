@@ -576,7 +576,7 @@ static void check_quorum(struct report *report, const struct observed_cluster *c
                 "there is only one voter: if it fails, the cluster is unavailable, and its disk "
                 "holds the only copy of the data");
     else if (count.cut_off > 0)
-        warning(report, "quorum", "repair the network before you stop a member",
+        warning(report, "quorum", "repair that before you stop a member",
                 "%u of %u voters are up, but the leader reaches only %u", reachable + count.cut_off,
                 voters, reachable);
     else if (reachable == majority)
