@@ -173,6 +173,7 @@ void http_stream_abort(struct http_stream *stream); /* the same, but it always c
 
 /* Takes a connection over from HTTP: answers 101, followed by `first`.  From then on the handler
  * gets all input. */
+struct bufferevent;
 struct http_tunnel;
 struct http_tunnel_events {
     /* Removes what it can use from `input`, which holds at most input_max bytes.  False closes the
@@ -181,13 +182,15 @@ struct http_tunnel_events {
     /* The connection has ended, and the tunnel is invalid. */
     void (*on_close)(void *arg);
     void *arg;
+    void (*on_written)(struct bufferevent *bev, void *arg); /* the output is empty; may be NULL */
 };
 /* NULL: the connection has ended already; `on_close` is not called. */
 struct http_tunnel *http_reply_tunnel(struct http_request *request,
                                       const struct http_header *headers, size_t n_headers,
                                       struct slice first, size_t input_max,
                                       const struct http_tunnel_events *events);
-void http_tunnel_write(struct http_tunnel *tunnel, struct slice bytes);
+/* For writing, with http_write_now.  Valid as long as the tunnel. */
+struct bufferevent *http_tunnel_connection(struct http_tunnel *tunnel);
 /* Closes the connection; `on_close` is called. */
 void http_tunnel_close(struct http_tunnel *tunnel);
 

@@ -294,6 +294,8 @@ const char *node_address(const struct node *node, raft_id id);
 /* The member `id` has reported this address, outside the peer links.  They check its identity when
  * they connect there. */
 void node_member_moved(struct node *node, raft_id id, const char *raft_addr);
+/* Another member lists this one.  If it is in no configuration here, it is greeted: it may lead. */
+void node_greet_if_unknown(struct node *node, raft_id id, const char *raft_addr);
 
 const struct identity *node_identity(const struct node *node);
 

@@ -20,10 +20,11 @@ enum lane {
 
 struct network;
 
-/* Why this node has no connection to a peer. */
+/* Why this node cannot connect to a peer. */
 struct link_failure {
     const char *step; /* "resolve", "connect", "tls", "response" or "refused"; NULL: no failure */
     char why[256];
+    bool calls_back; /* the link works nevertheless, on a connection that the peer has opened */
 };
 
 struct link_status {
@@ -87,6 +88,9 @@ struct network_stats {
 };
 
 /* ---- connections */
+
+#define RAFT_ADDR_HEADER "Holdfast-Raft-Addr" /* the sender's own */
+#define TICKET_HEADER "Holdfast-Ticket" /* proves that the receiver has asked for this request */
 
 struct event_base;
 struct tls;

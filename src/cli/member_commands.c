@@ -35,7 +35,7 @@ static bool is_unreachable(const cJSON *status, const cJSON *member)
     {
         if (cJSON_Compare(cJSON_GetObjectItemCaseSensitive(link, "id"),
                           cJSON_GetObjectItemCaseSensitive(member, "id"), true))
-            return true;
+            return !cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(link, "calls_back"));
     }
     return false;
 }

@@ -343,6 +343,17 @@ void node_member_moved(struct node *node, raft_id id, const char *raft_addr)
     peers_greet(node, id);
 }
 
+void node_greet_if_unknown(struct node *node, raft_id id, const char *raft_addr)
+{
+    const struct peer *peer = peers_find(node, id);
+    if (id == 0 || id == node->config.identity.id)
+        return;
+    if (peer == NULL)
+        peer = peers_add(node, id, raft_addr);
+    if (peer != NULL && !peer->member)
+        peers_greet(node, id);
+}
+
 /* A non-voter does not campaign.  It greets the others to find the leader, or to learn that it was
  * removed. */
 static uint64_t find_leader_deadline(const struct node *node)

@@ -6,6 +6,7 @@
 #include <holdfast/http.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/tls.h>
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -19,6 +20,11 @@ enum {
 void endpoint_wake(struct endpoint *endpoint)
 {
     event_active(endpoint->iteration_end, EV_TIMEOUT, 0);
+}
+
+unsigned endpoint_tls_version(const struct endpoint *endpoint)
+{
+    return endpoint->config.tls != NULL ? tls_version(endpoint->config.tls) : 0;
 }
 
 bool log_due(uint64_t *last_ms)
@@ -44,19 +50,25 @@ size_t body_size(const struct frame_queue *queue, uint32_t *n_frames)
     return size;
 }
 
-void body_write(struct endpoint *endpoint, raft_id to, struct frame_queue *queue, uint32_t n_frames,
-                struct evbuffer *out)
+void body_envelope(struct endpoint *endpoint, raft_id to, uint32_t n_frames, unsigned char *out)
 {
     struct envelope envelope = { .cluster = endpoint->config.cluster,
                                  .from = endpoint->config.self,
                                  .to = to,
                                  .n_frames = n_frames,
                                  .cluster_version = cluster_version_supported() };
-    unsigned char head[ENVELOPE_SIZE];
-    size_t before = evbuffer_get_length(out);
     memcpy(envelope.incarnation, endpoint->config.incarnation, INCARNATION_SIZE);
-    envelope_encode(&envelope, head);
+    envelope_encode(&envelope, out);
+    endpoint->stats.bytes_out += ENVELOPE_SIZE;
+}
+
+void body_write(struct endpoint *endpoint, raft_id to, struct frame_queue *queue, uint32_t n_frames,
+                struct evbuffer *out)
+{
+    unsigned char head[ENVELOPE_SIZE];
+    body_envelope(endpoint, to, n_frames, head);
     require_memory(evbuffer_add(out, head, sizeof head) == 0);
+    size_t before = evbuffer_get_length(out);
     for (uint32_t i = 0; i < n_frames; i++)
         http_add_blob(out, frame_queue_pop(queue));
     endpoint->stats.bodies_out += n_frames > 0;
@@ -65,6 +77,18 @@ void body_write(struct endpoint *endpoint, raft_id to, struct frame_queue *queue
 }
 
 /* ---- receiving */
+
+struct http_tunnel *endpoint_upgrade(struct endpoint *endpoint, raft_id from,
+                                     struct http_request *request,
+                                     const struct http_tunnel_events *events)
+{
+    static const struct http_header headers[] = { { "Connection", "Upgrade" },
+                                                  { "Upgrade", STREAM_PROTOCOL } };
+    unsigned char envelope[ENVELOPE_SIZE];
+    body_envelope(endpoint, from, 0, envelope);
+    return http_reply_tunnel(request, headers, 2, slice_of(envelope, sizeof envelope),
+                             LENGTH_PREFIX_SIZE + PEER_BODY_MAX, events);
+}
 
 static enum verdict decode_and_deliver(struct endpoint *endpoint, struct blob *body,
                                        const struct sender *sender, struct envelope *envelope,

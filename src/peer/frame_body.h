@@ -6,14 +6,24 @@
 
 #include "frame_queue.h"
 
+#include <holdfast/http.h>
 #include <holdfast/peer.h>
 
 #include <event2/buffer.h>
 #include <event2/event.h>
 #include <sys/queue.h>
 
-#define RAFT_ADDR_HEADER "Holdfast-Raft-Addr"
 #define STREAM_PROTOCOL "holdfast" /* in the Upgrade header of greetings */
+
+/* The bytes that the receiver of a stream sends. */
+enum answer {
+    ANSWER_PROGRESS,
+    ANSWER_RENEW, /* its certificates or keys have changed since it called back */
+    ANSWER_CALL,  /* plus a lane, and followed by a ticket: it asks for a call back */
+};
+enum { CALL_REQUEST_SIZE = 1 + sizeof(uint64_t) };
+
+enum { LENGTH_PREFIX_SIZE = 4 }; /* of the length before each body of a stream */
 
 struct stream;
 TAILQ_HEAD(streams, stream);
@@ -33,8 +43,15 @@ struct endpoint {
 
 /* Runs the end of the loop iteration, which sends queued frames and reports losses. */
 void endpoint_wake(struct endpoint *endpoint);
+/* Changes with the certificates or keys. */
+unsigned endpoint_tls_version(const struct endpoint *endpoint);
 /* Limits a log line to one in ten seconds. */
 bool log_due(uint64_t *last_ms);
+
+/* Accepts the greeting of the peer `from`, and takes its connection over; as http_reply_tunnel. */
+struct http_tunnel *endpoint_upgrade(struct endpoint *endpoint, raft_id from,
+                                     struct http_request *request,
+                                     const struct http_tunnel_events *events);
 
 /* The sender of a body, as far as its envelope does not say it. */
 struct sender {
@@ -44,6 +61,8 @@ struct sender {
 
 /* The size of the next body from the queue, and the number of its frames: at least one. */
 size_t body_size(const struct frame_queue *queue, uint32_t *n_frames);
+/* Writes ENVELOPE_SIZE bytes. */
+void body_envelope(struct endpoint *endpoint, raft_id to, uint32_t n_frames, unsigned char *out);
 /* Appends an envelope to `to` and the first n_frames of the queue, which leave it. */
 void body_write(struct endpoint *endpoint, raft_id to, struct frame_queue *queue, uint32_t n_frames,
                 struct evbuffer *out);

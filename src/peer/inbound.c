@@ -3,23 +3,25 @@
  * A peer greets this node with a request, and streams bodies once that is accepted.  A plain POST
  * may carry one body, too.  The response only says whether it was accepted: what the node answers
  * travels on its own connection to that peer, so it reaches the peer even if another program
- * replays the peer's requests. */
+ * replays the peer's requests.  A greeting with a ticket is a call back (call_back.h): its
+ * connection goes to the link to that peer. */
 #include "inbound.h"
 
 #include <holdfast/address.h>
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
+#include <holdfast/text.h>
+#include <holdfast/tls.h>
 
 #include <endian.h>
+#include <event2/bufferevent.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
 
-enum {
-    LENGTH_PREFIX_SIZE = 4,  /* of the length before each body of a stream */
-    ANSWERS_PER_TIMEOUT = 8, /* while bytes arrive */
-};
+enum { ANSWERS_PER_TIMEOUT = 8 }; /* while bytes arrive */
 
 static const char json[] = "application/json";
 static const char octets[] = "application/octet-stream";
@@ -28,7 +30,9 @@ struct stream {
     TAILQ_ENTRY(stream) link;
     struct endpoint *endpoint;
     const struct peer_table *peers;
-    struct http_tunnel *tunnel;
+    struct bufferevent *bev;
+    struct http_tunnel *tunnel; /* owns `bev`; NULL: this node has called back */
+    unsigned tls_version;       /* of a call back */
     struct sender sender;
     bool pinged; /* an answer is due */
     size_t held; /* bytes of a body that is not whole yet */
@@ -115,6 +119,12 @@ static struct blob *next_body(struct stream *stream, struct evbuffer *input, boo
     return NULL;
 }
 
+static void answer(struct stream *stream, const unsigned char *bytes, size_t size)
+{
+    require_memory(bufferevent_write(stream->bev, bytes, size) == 0);
+    http_write_now(stream->bev);
+}
+
 /* Any byte shows the sender that its stream is being read.  One answers all pings of an iteration;
  * and since pings may wait behind large bodies, other input is answered from time to time, too. */
 static void report_progress(struct stream *stream)
@@ -122,7 +132,7 @@ static void report_progress(struct stream *stream)
     uint64_t now_ms = clock_monotonic_ms();
     uint32_t every_ms = stream->endpoint->config.response_timeout_ms / ANSWERS_PER_TIMEOUT;
     if (stream->pinged || now_ms >= stream->answered_ms + every_ms) {
-        http_tunnel_write(stream->tunnel, slice_of("", 1));
+        answer(stream, &(unsigned char){ ANSWER_PROGRESS }, 1);
         stream->answered_ms = now_ms;
     }
     stream->pinged = false;
@@ -155,6 +165,26 @@ static void on_close(void *arg)
     free(stream);
 }
 
+static void close_stream(struct stream *stream)
+{
+    if (stream->tunnel != NULL) {
+        http_tunnel_close(stream->tunnel);
+        return;
+    }
+    tls_close_notify(stream->bev);
+    bufferevent_free(stream->bev);
+    on_close(stream);
+}
+
+void inbound_close_all(struct endpoint *endpoint)
+{
+    struct stream *next;
+    for (struct stream *stream = TAILQ_FIRST(&endpoint->streams); stream != NULL; stream = next) {
+        next = TAILQ_NEXT(stream, link);
+        close_stream(stream);
+    }
+}
+
 /* A node has one stream per lane, and perhaps stale ones.  At the limit, close the one that buffers
  * the most; on a tie, the oldest. */
 static void limit_streams(struct endpoint *endpoint, raft_id from)
@@ -169,21 +199,108 @@ static void limit_streams(struct endpoint *endpoint, raft_id from)
             largest = stream;
     }
     if (n >= PEER_STREAMS_MAX)
-        http_tunnel_close(largest->tunnel);
+        close_stream(largest);
+}
+
+static struct stream *add_stream(struct endpoint *endpoint, const struct peer_table *peers,
+                                 const struct sender *sender)
+{
+    limit_streams(endpoint, sender->expected);
+    struct stream *stream = memory_new(sizeof *stream);
+    stream->endpoint = endpoint;
+    stream->peers = peers;
+    stream->sender = *sender;
+    stream->answered_ms = clock_monotonic_ms();
+    TAILQ_INSERT_TAIL(&endpoint->streams, stream, link);
+    return stream;
+}
+
+/* ---- calling back */
+
+/* The oldest stream that is in use: a second process with the peer's identity came later. */
+void inbound_ask_for_call(struct endpoint *endpoint, const struct address *peer, enum lane lane,
+                          uint64_t ticket)
+{
+    unsigned char request[CALL_REQUEST_SIZE] = { (unsigned char)(ANSWER_CALL + lane) };
+    struct stream *stream;
+    ticket = htole64(ticket);
+    memcpy(request + 1, &ticket, sizeof ticket);
+    TAILQ_FOREACH (stream, &endpoint->streams, link) {
+        if (stream->sender.expected == peer->id &&
+            strcmp(stream->sender.raft_addr, peer->text) == 0 &&
+            clock_monotonic_ms() < stream->answered_ms + endpoint->config.response_timeout_ms) {
+            answer(stream, request, sizeof request);
+            return;
+        }
+    }
+}
+
+/* Only the sender can replace a connection without loss, so it is asked to. */
+static bool check_tls(struct stream *stream)
+{
+    unsigned version = endpoint_tls_version(stream->endpoint);
+    if (stream->tls_version == version)
+        return true;
+    stream->tls_version = version;
+    answer(stream, &(unsigned char){ ANSWER_RENEW }, 1);
+    return tls_is_accepted(stream->endpoint->config.tls, stream->bev);
+}
+
+/* A peer that is refused would ask again at once, so it also loses the streams on which it asks. */
+static void on_called_read(struct bufferevent *bev, void *arg)
+{
+    struct stream *stream = arg;
+    if (check_tls(stream) && on_input(stream, bufferevent_get_input(bev)))
+        return;
+    struct peer_links *peer = peer_table_find(stream->peers, stream->sender.expected);
+    for (int lane = 0; peer != NULL && lane < LANES; lane++)
+        link_reset(&peer->links[lane]);
+    close_stream(stream);
+}
+
+static void on_called_event(struct bufferevent *bev, short what, void *arg)
+{
+    (void)bev, (void)what;
+    close_stream(arg);
+}
+
+void inbound_adopt(const struct peer_call *call, struct bufferevent *bev)
+{
+    struct endpoint *endpoint = call->link->endpoint;
+    struct sender sender = { .expected = call->link->to->id };
+    struct stream *stream = add_stream(endpoint, call->peers, &sender);
+    uint32_t ms = endpoint->config.response_timeout_ms; /* the sender pings more often */
+    stream->bev = bev;
+    stream->tls_version = call->tls_version;
+    bufferevent_setcb(bev, on_called_read, NULL, on_called_event, stream);
+    bufferevent_set_timeouts(bev, &(struct timeval){ ms / 1000, ms % 1000 * 1000 }, NULL);
+    on_called_read(bev, stream); /* what has arrived with the response */
+}
+
+/* ---- requests */
+
+/* A member that moves tells the others in its greeting, and a second process with its identity is
+ * noticed when both keep greeting.  That does not work if only one side of the pair can dial.  So
+ * the member stays where it is while such a connection stands. */
+static bool is_connected_elsewhere(const struct endpoint *endpoint, const struct peer_links *peer,
+                                   const struct sender *sender)
+{
+    const struct stream *stream;
+    if (sender->raft_addr[0] == '\0' || strcmp(sender->raft_addr, peer->address.text) == 0)
+        return false;
+    TAILQ_FOREACH (stream, &endpoint->streams, link)
+        if (stream->sender.expected == peer->address.id && stream->tunnel == NULL)
+            return true;
+    return peer->links[LANE_CONTROL].tunnel != NULL;
 }
 
 /* A certificate must name the hosts of both the sender's claimed address and its known address, so
  * that no member can impersonate another. */
-static bool certificate_matches(const struct peer_table *peers, struct http_request *request,
-                                const struct sender *sender, const struct blob *body)
+static bool certificate_matches(const struct peer_links *peer, struct http_request *request,
+                                const struct sender *sender)
 {
-    struct envelope envelope;
-    const char *error;
     char host[256], ignored[ADDRESS_WHY_MAX];
     uint16_t port;
-    if (envelope_decode(blob_slice(body), &envelope, &error) != OK)
-        return true; /* it will be refused */
-    const struct peer_links *peer = peer_table_find(peers, envelope.from);
     if (peer != NULL && !http_request_matches_host(request, peer->address.host))
         return false;
     return sender->raft_addr[0] == '\0' ||
@@ -191,46 +308,78 @@ static bool certificate_matches(const struct peer_table *peers, struct http_requ
             http_request_matches_host(request, host));
 }
 
-static void open_stream(struct endpoint *endpoint, const struct peer_table *peers,
-                        struct http_request *request, const struct sender *sender,
-                        struct slice envelope)
+/* The checks that must precede the node's, which believes the sender's address.  False: refused. */
+static bool check_address(struct endpoint *endpoint, const struct peer_table *peers,
+                          struct http_request *request, const struct sender *sender)
 {
-    static const struct http_header headers[] = { { "Connection", "Upgrade" },
-                                                  { "Upgrade", STREAM_PROTOCOL } };
-    limit_streams(endpoint, sender->expected);
-    struct stream *stream = memory_new(sizeof *stream);
-    struct http_tunnel_events events = { on_input, on_close, stream };
-    stream->endpoint = endpoint;
-    stream->peers = peers;
-    stream->sender = *sender;
-    stream->answered_ms = clock_monotonic_ms();
-    stream->tunnel = http_reply_tunnel(request, headers, 2, envelope,
-                                       LENGTH_PREFIX_SIZE + PEER_BODY_MAX, &events);
-    if (stream->tunnel == NULL)
-        free(stream);
-    else
-        TAILQ_INSERT_TAIL(&endpoint->streams, stream, link);
+    struct envelope envelope;
+    const char *error;
+    char why[REFUSAL_MAX];
+    if (envelope_decode(http_request_body(request), &envelope, &error) != OK)
+        return true; /* it will be refused */
+    const struct peer_links *peer = peer_table_find(peers, envelope.from);
+    if (!certificate_matches(peer, request, sender)) {
+        if (log_due(&endpoint->refusal_logged_ms))
+            log_warn("refused a peer whose certificate does not name its host", "raft_addr=%s",
+                     sender->raft_addr);
+        reply_error(request, 403, "forbidden",
+                    "the certificate of this node does not name the host of its raft address");
+        return false;
+    }
+    if (peer == NULL || envelope.cluster != endpoint->config.cluster ||
+        !is_connected_elsewhere(endpoint, peer, sender))
+        return true;
+    snprintf(why, sizeof why,
+             "the member at %s is still connected; if the node at %s runs on a copy of its data "
+             "directory, stop that node and move the copy aside",
+             peer->address.text, sender->raft_addr);
+    if (log_due(&endpoint->refusal_logged_ms))
+        log_warn("refused a peer", "peer=%016" PRIx64 " why=\"%s\"", envelope.from, why);
+    http_reply(request, 409, "text/plain", NULL, 0, slice_text(why));
+    return false;
 }
 
-/* ---- requests */
+static void open_stream(struct endpoint *endpoint, const struct peer_table *peers,
+                        struct http_request *request, const struct sender *sender)
+{
+    struct stream *stream = add_stream(endpoint, peers, sender);
+    struct http_tunnel_events events = { on_input, on_close, stream, NULL };
+    stream->tunnel = endpoint_upgrade(endpoint, sender->expected, request, &events);
+    if (stream->tunnel == NULL)
+        on_close(stream);
+    else
+        stream->bev = http_tunnel_connection(stream->tunnel);
+}
+
+static void accept_call(struct peer_links *peer, struct http_request *request, const char *text)
+{
+    bool is_bulk = slice_equal(http_request_path(request), slice_text("/raft/bulk"));
+    struct link *link = &peer->links[is_bulk ? LANE_BULK : LANE_CONTROL];
+    uint64_t ticket;
+    if (link->ticket != 0 && text_read_id(slice_text(text), &ticket) && ticket == link->ticket)
+        link_adopt(link, request);
+    else
+        reply_error(request, 403, "forbidden", "this node does not expect a call with this ticket");
+}
 
 static void accept_body(struct endpoint *endpoint, const struct peer_table *peers,
                         struct http_request *request, const struct sender *sender)
 {
     struct peer_links *peer = peer_table_find(peers, sender->expected);
     const char *upgrade = http_request_header(request, "Upgrade");
-    struct evbuffer *body = evbuffer_new();
-    require_memory(body != NULL);
-    body_write(endpoint, peer->address.id, NULL, 0, body);
-    struct slice envelope = slice_of(evbuffer_pullup(body, -1), ENVELOPE_SIZE);
-    for (int i = 0; i < LANES; i++)
+    const char *ticket = http_request_header(request, TICKET_HEADER);
+    unsigned char envelope[ENVELOPE_SIZE];
+    for (int i = 0; i < LANES && ticket == NULL; i++)
         link_end_backoff(&peer->links[i]);
     http_request_trust(request);
-    if (upgrade != NULL && strcasecmp(upgrade, STREAM_PROTOCOL) == 0)
-        open_stream(endpoint, peers, request, sender, envelope);
-    else
-        http_reply(request, 200, octets, NULL, 0, envelope);
-    evbuffer_free(body);
+    if (upgrade == NULL || strcasecmp(upgrade, STREAM_PROTOCOL) != 0) {
+        body_envelope(endpoint, peer->address.id, 0, envelope);
+        http_reply(request, 200, octets, NULL, 0, slice_of(envelope, sizeof envelope));
+    } else if (ticket != NULL) {
+        accept_call(peer, request, ticket);
+    } else {
+        open_stream(endpoint, peers, request, sender);
+    }
 }
 
 void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
@@ -244,16 +393,9 @@ void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
     struct sender sender = { 0 };
     if (raft_addr != NULL && address_valid(slice_text(raft_addr)))
         snprintf(sender.raft_addr, sizeof sender.raft_addr, "%s", raft_addr);
-    struct blob *body = blob_copy(http_request_body(request));
-    if (!certificate_matches(peers, request, &sender, body)) {
-        blob_unref(body);
-        if (log_due(&endpoint->refusal_logged_ms))
-            log_warn("refused a peer whose certificate does not name its host", "raft_addr=%s",
-                     sender.raft_addr);
-        reply_error(request, 403, "forbidden",
-                    "the certificate of this node does not name the host of its raft address");
+    if (!check_address(endpoint, peers, request, &sender))
         return;
-    }
+    struct blob *body = blob_copy(http_request_body(request));
     enum verdict verdict = body_deliver(endpoint, body, &sender, &from, why);
     sender.expected = from; /* of all that follows on this connection */
     if (verdict == VERDICT_REFUSED)

@@ -8,9 +8,11 @@
  * on a slow link.  A peer that stays silent for several pings is given up.
  *
  * When certificates or keys have changed, the connection is replaced: it ends once all that was
- * written has reached the peer, and frames wait meanwhile.  So none is lost. */
+ * written has reached the peer, and frames wait meanwhile.  So none is lost.  A connection that
+ * the peer has opened is replaced in the same way, as soon as the peer's address answers. */
 #include "outbound_link.h"
 
+#include <holdfast/clock.h>
 #include <holdfast/http.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
@@ -57,15 +59,21 @@ void link_init(struct link *link, struct endpoint *endpoint, struct address *to,
 
 static void disconnect(struct link *link)
 {
+    struct http_tunnel *tunnel = link->tunnel;
     http_client_cancel(link->greeting);
-    link->greeting = NULL;
     if (link->lane == LANE_CONTROL)
         path_on_peer_lost(&link->to->path);
-    if (link->bev != NULL) {
+    http_client_cancel(link->probe);
+    link->greeting = link->probe = NULL;
+    link->tunnel = NULL; /* on_tunnel_closed has nothing to do */
+    if (tunnel != NULL) {
+        http_tunnel_close(tunnel);
+    } else if (link->bev != NULL) {
         tls_close_notify(link->bev);
         bufferevent_free(link->bev);
     }
     link->bev = NULL;
+    link->outdated = false;
     link->state = LINK_CLOSED;
     link->pings = 0;
     event_del(link->timer);
@@ -171,9 +179,11 @@ static void check_path(struct address *peer)
     path_check(&peer->path, peer->control->endpoint->base, request_on(peer->control));
 }
 
+/* Only a path that this node can dial can be checked. */
 static void note_stall(struct link *link)
 {
-    if (link->lane != LANE_BULK || !peer_answers(link->to))
+    if (link->lane != LANE_BULK || !peer_answers(link->to) || link->one_way ||
+        link->to->control->one_way)
         return;
     path_on_stall(&link->to->path);
     check_path(link->to);
@@ -212,10 +222,10 @@ static void send_queued(struct link *link)
 
 static void ping(struct link *link)
 {
-    static const unsigned char nothing[4];
+    static const unsigned char nothing[LENGTH_PREFIX_SIZE];
     require_memory(bufferevent_write(link->bev, nothing, sizeof nothing) == 0);
     link->pings++;
-    if (link->lane == LANE_CONTROL)
+    if (link->lane == LANE_CONTROL && !link->one_way)
         check_path(link->to);
     enter(link, LINK_OPEN, link->endpoint->config.response_timeout_ms / PINGS_MAX);
     http_write_now(link->bev);
@@ -251,21 +261,52 @@ static void on_written(struct bufferevent *bev, void *arg)
 /* ---- reading */
 
 /* Any byte is a sign of progress. */
-static void on_read(struct bufferevent *bev, void *arg)
+static bool read_answers(void *arg, struct evbuffer *in)
 {
     struct link *link = arg;
-    struct evbuffer *in = bufferevent_get_input(bev);
-    evbuffer_drain(in, evbuffer_get_length(in));
+    size_t at = 0, size = evbuffer_get_length(in);
+    const unsigned char *bytes = evbuffer_pullup(in, -1);
+    require_memory(bytes != NULL || size == 0);
+    while (at < size) {
+        uint64_t ticket;
+        if (bytes[at] < ANSWER_CALL || bytes[at] >= ANSWER_CALL + LANES) {
+            link->outdated |= bytes[at++] == ANSWER_RENEW;
+            continue;
+        }
+        if (size - at < CALL_REQUEST_SIZE)
+            break;
+        memcpy(&ticket, bytes + at + 1, sizeof ticket);
+        link->to->call_tickets[bytes[at] - ANSWER_CALL] = le64toh(ticket);
+        endpoint_wake(link->endpoint);
+        at += CALL_REQUEST_SIZE;
+    }
+    evbuffer_drain(in, at);
     link->pings = 0;
     if (link->state == LINK_RENEWING)
         enter(link, LINK_RENEWING, link->endpoint->config.response_timeout_ms);
+    return true;
+}
+
+static void on_read(struct bufferevent *bev, void *arg)
+{
+    read_answers(arg, bufferevent_get_input(bev));
+}
+
+static void ask_for_call(struct link *link)
+{
+    link->to->needs_call = true;
+    endpoint_wake(link->endpoint);
 }
 
 static void on_event(struct bufferevent *bev, short what, void *arg)
 {
     struct link *link = arg;
     (void)bev, (void)what;
-    if (link->state == LINK_RENEWING) {
+    if (link->state == LINK_RENEWING && link->one_way) {
+        disconnect(link); /* a dial could fail before the peer calls, and drop the queued frames */
+        enter(link, LINK_CONNECTING, link->endpoint->config.response_timeout_ms);
+        ask_for_call(link);
+    } else if (link->state == LINK_RENEWING) {
         disconnect(link);
         endpoint_wake(link->endpoint);
     } else {
@@ -274,7 +315,34 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
     }
 }
 
+static void on_tunnel_closed(void *arg)
+{
+    struct link *link = arg;
+    if (link->tunnel == NULL)
+        return;
+    link->tunnel = NULL;
+    link->bev = NULL;
+    on_event(NULL, BEV_EVENT_EOF, link);
+}
+
 /* ---- connecting */
+
+static void note_reachable(struct link *link)
+{
+    if (!link->to->reachable)
+        log_info("peer reachable", "peer=%016" PRIx64 " address=%s%s", link->to->id, link->to->text,
+                 link->tunnel != NULL ? " calls_back=true" : "");
+    link->to->reachable = true;
+}
+
+static void become_open(struct link *link)
+{
+    link->backoff_ms = BACKOFF_MIN_MS;
+    link->ticks = 0;
+    link->ticket = 0;
+    enter(link, LINK_OPEN, link->endpoint->config.response_timeout_ms / PINGS_MAX);
+    endpoint_wake(link->endpoint);
+}
 
 static void on_refused(struct link *link, const struct blob *body)
 {
@@ -313,22 +381,29 @@ static void update_hint(struct link *link, const struct http_client_response *re
         link->to->hint = (struct http_client_hint){ response->remote, worked };
 }
 
+static const char *const steps[] = { [HTTP_CLIENT_RESOLVE] = "resolve",
+                                     [HTTP_CLIENT_CONNECT] = "connect",
+                                     [HTTP_CLIENT_HANDSHAKE] = "tls",
+                                     [HTTP_CLIENT_UNTRUSTED] = "tls",
+                                     [HTTP_CLIENT_RESPONSE] = "response" };
+
+/* While a new cluster key is handed out, a peer may not have it yet. */
+bool link_next_key(const struct link *link, const struct http_client_response *response,
+                   unsigned *key)
+{
+    return (response->failure == HTTP_CLIENT_UNTRUSTED ||
+            response->failure == HTTP_CLIENT_HANDSHAKE) &&
+           ++*key < tls_keys(link->endpoint->config.tls);
+}
+
 static void on_no_response(struct link *link, const struct http_client_response *response)
 {
-    static const char *const steps[] = { [HTTP_CLIENT_RESOLVE] = "resolve",
-                                         [HTTP_CLIENT_CONNECT] = "connect",
-                                         [HTTP_CLIENT_HANDSHAKE] = "tls",
-                                         [HTTP_CLIENT_UNTRUSTED] = "tls",
-                                         [HTTP_CLIENT_RESPONSE] = "response" };
-    bool untrusted = response->failure == HTTP_CLIENT_UNTRUSTED;
-    /* While a new cluster key is handed out, a peer may not have it yet. */
-    if ((untrusted || response->failure == HTTP_CLIENT_HANDSHAKE) &&
-        ++link->key < tls_keys(link->endpoint->config.tls)) {
+    if (link_next_key(link, response, &link->key)) {
         disconnect(link);
         endpoint_wake(link->endpoint);
         return;
     }
-    if (untrusted && log_due(&link->to->refused_logged_ms))
+    if (response->failure == HTTP_CLIENT_UNTRUSTED && log_due(&link->to->refused_logged_ms))
         log_warn("no TLS connection to a peer",
                  "peer=%016" PRIx64 " address=%s why=\"%s\" check=\"do both nodes have the same "
                  "cluster key, or valid certificates of one CA that name their hosts\"",
@@ -337,6 +412,7 @@ static void on_no_response(struct link *link, const struct http_client_response 
     update_hint(link, response, false);
     if (response->failure == HTTP_CLIENT_HANDSHAKE || response->failure == HTTP_CLIENT_RESPONSE)
         note_stall(link); /* certificates can fill a packet */
+    ask_for_call(link);
     fail_unreachable(link, steps[response->failure], response->why);
 }
 
@@ -375,9 +451,9 @@ static void on_response(void *arg, const struct http_client_response *response)
         on_no_response(link, response);
         return;
     }
-    if (!link->to->reachable)
-        log_info("peer reachable", "peer=%016" PRIx64 " address=%s", link->to->id, link->to->text);
-    link->to->reachable = true;
+    note_reachable(link);
+    link->one_way = false;
+    link->ticket = 0;
     if (response->status != 101)
         on_rejected(link, response);
     bool accepted = response->status == 101 && upgrade(link, response);
@@ -386,53 +462,110 @@ static void on_response(void *arg, const struct http_client_response *response)
     update_hint(link, response, accepted);
     if (accepted) {
         link->to->failure.step = NULL;
-        link->backoff_ms = BACKOFF_MIN_MS;
-        enter(link, LINK_OPEN, link->endpoint->config.response_timeout_ms / PINGS_MAX);
-        endpoint_wake(link->endpoint);
+        become_open(link);
+        on_read(link->bev, link); /* what has arrived with the response */
     } else {
         fail(link);
     }
 }
 
-static void connect_link(struct link *link)
+static struct http_client *post_envelope(struct link *link, unsigned key, const char *upgrade,
+                                         http_client_fn *done, void *arg)
 {
     struct endpoint *endpoint = link->endpoint;
-    char headers[ADDRESS_MAX + 128];
-    struct evbuffer *envelope = evbuffer_new();
-    require_memory(envelope != NULL);
-    body_write(endpoint, link->to->id, NULL, 0, envelope);
+    char headers[ADDRESS_MAX + 192];
+    unsigned char envelope[ENVELOPE_SIZE];
+    body_envelope(endpoint, link->to->id, 0, envelope);
     snprintf(headers, sizeof headers,
-             "Content-Type: application/octet-stream\r\nConnection: Upgrade\r\n"
-             "Upgrade: " STREAM_PROTOCOL "\r\n" RAFT_ADDR_HEADER ": %s\r\n",
+             "Content-Type: application/octet-stream\r\n%s" RAFT_ADDR_HEADER ": %s\r\n", upgrade,
              endpoint->raft_addr);
     struct http_client_request request = request_on(link);
+    request.key = key;
     request.path = link->lane == LANE_CONTROL ? "/raft/control" : "/raft/bulk";
     request.headers = headers;
-    request.body = slice_of(evbuffer_pullup(envelope, -1), ENVELOPE_SIZE);
-    request.upgrade_size = ENVELOPE_SIZE;
-    request.full_segments = link->full_segments = wants_full_segments(link);
-    if (link->full_segments && peer_answers(link->to)) /* both directions may stall, in turn */
+    request.body = slice_of(envelope, sizeof envelope);
+    request.upgrade_size = upgrade[0] != '\0' ? ENVELOPE_SIZE : 0;
+    /* The peer could not change the segments of a call back after a stall, so they are small. */
+    request.full_segments = done == on_response && link->full_segments;
+    if (request.full_segments && peer_answers(link->to)) /* both directions may stall, in turn */
         request.response_timeout_ms /= 2;
-    link->tls_version = request.tls != NULL ? tls_version(request.tls) : 0;
-    link->ticks = 0;
+    return http_client_start(endpoint->base, &request, done, arg);
+}
+
+struct http_client *link_greet(struct link *link, unsigned key, uint64_t ticket,
+                               http_client_fn *done, void *arg)
+{
+    char upgrade[96] = "Connection: Upgrade\r\nUpgrade: " STREAM_PROTOCOL "\r\n";
+    size_t used = strlen(upgrade);
+    if (ticket != 0)
+        snprintf(upgrade + used, sizeof upgrade - used, TICKET_HEADER ": %016" PRIx64 "\r\n",
+                 ticket);
+    return post_envelope(link, key, upgrade, done, arg);
+}
+
+/* A dial may take seconds to fail, so a peer that had to call back before is asked at once. */
+static void connect_link(struct link *link)
+{
+    link->tls_version = endpoint_tls_version(link->endpoint);
+    link->full_segments = wants_full_segments(link);
     link->state = LINK_CONNECTING;
-    link->greeting = http_client_start(endpoint->base, &request, on_response, link);
-    evbuffer_free(envelope);
+    link->greeting = link_greet(link, link->key, 0, on_response, link);
+    if (link->one_way)
+        ask_for_call(link);
+}
+
+/* ---- connections that the peer has opened */
+
+uint64_t link_ticket(struct link *link)
+{
+    while (link->ticket == 0 && link->bev == NULL)
+        random_bytes(&link->ticket, sizeof link->ticket);
+    return link->ticket;
+}
+
+void link_adopt(struct link *link, struct http_request *request)
+{
+    struct http_tunnel_events events = { read_answers, on_tunnel_closed, link, on_written };
+    disconnect(link);
+    link->tunnel = endpoint_upgrade(link->endpoint, link->to->id, request, &events);
+    if (link->tunnel == NULL)
+        return;
+    link->bev = http_tunnel_connection(link->tunnel);
+    link->tls_version = endpoint_tls_version(link->endpoint);
+    link->one_way = true;
+    link->full_segments = false;
+    path_on_peer_lost(&link->to->path); /* a dial that has stalled says nothing about packets */
+    note_reachable(link);
+    become_open(link);
+}
+
+/* Any response ends the use of the peer's connection; the next greeting shows who has answered. */
+static void on_probed(void *arg, const struct http_client_response *response)
+{
+    struct link *link = arg;
+    link->probe = NULL;
+    update_hint(link, response, response->status == 200);
+    if (response->failure == HTTP_CLIENT_OK)
+        link->one_way = false;
+    else
+        note_failure(link->to, steps[response->failure], response->why);
 }
 
 /* ---- scheduling */
 
-/* Certificates or keys have changed; or the peer may have got the first key by now; or full
- * segments arrive again. */
+/* Certificates or keys have changed; or the peer may have got the first key by now; or the peer
+ * has called back, and can be dialled again; or full segments arrive again. */
 static bool must_renew(struct link *link)
 {
-    const struct tls *tls = link->endpoint->config.tls;
-    if (link->state == LINK_OPEN && link->pings == 0 &&
-        link->full_segments != wants_full_segments(link))
-        return true;
-    if (tls == NULL || link->state != LINK_OPEN)
+    if (link->state != LINK_OPEN)
         return false;
-    return link->tls_version != tls_version(tls) || (link->key > 0 && ++link->ticks > KEY_TICKS);
+    if (link->tls_version != endpoint_tls_version(link->endpoint))
+        return true;
+    if (link->tunnel != NULL)
+        return link->outdated || !link->one_way;
+    if (link->pings == 0 && link->full_segments != wants_full_segments(link))
+        return true;
+    return link->key > 0 && ++link->ticks > KEY_TICKS;
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *arg)
@@ -449,6 +582,8 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
         fail_unreachable(link, "response", "no response: timed out");
     } else {
         ping(link);
+        if (link->tunnel != NULL && link->probe == NULL) /* with each cluster key in turn */
+            link->probe = post_envelope(link, link->ticks++, "", on_probed, link);
     }
 }
 
@@ -502,6 +637,8 @@ uint64_t link_backlog(const struct link *link)
 
 void link_end_backoff(struct link *link)
 {
+    if (link->one_way && link->state == LINK_CONNECTING)
+        ask_for_call(link);
     if (link->state != LINK_BACKOFF)
         return;
     event_del(link->timer);
@@ -513,6 +650,8 @@ void link_reset(struct link *link)
 {
     link->lost = link->lost || link->state == LINK_OPEN || link->state == LINK_RENEWING;
     disconnect(link);
+    link->one_way = false;
+    link->ticket = 0;
     link->backoff_ms = BACKOFF_MIN_MS;
     endpoint_wake(link->endpoint);
 }

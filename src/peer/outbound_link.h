@@ -1,7 +1,8 @@
 /* outbound_link.h - sends frames to one peer, on one lane.
  *
  * Each lane is a connection of this node's own, made when there is something to send and kept from
- * then on.  Answers are sent the same way: nothing but pings comes back on it.
+ * then on.  Replies are sent the same way: no frames come back on it.  If this node cannot dial the
+ * peer, the peer opens that connection (call_back.h), and the link is OPEN from then on.
  *
  *     CLOSED -> CONNECTING -> OPEN -> RENEWING -> CLOSED       (new certificates or keys)
  *                   |          |
@@ -18,7 +19,7 @@ struct bufferevent;
 
 enum link_state {
     LINK_CLOSED,     /* no connection */
-    LINK_CONNECTING, /* until the response to the greeting */
+    LINK_CONNECTING, /* until the response to the greeting, or the peer's call */
     LINK_OPEN,       /* bodies may leave */
     LINK_RENEWING,   /* all of them have left; the peer closes, and a new connection is made */
     LINK_BACKOFF     /* after a failure */
@@ -31,6 +32,11 @@ struct link {
     enum link_state state;
     struct http_client *greeting; /* CONNECTING */
     struct bufferevent *bev;      /* OPEN and RENEWING */
+    struct http_tunnel *tunnel;   /* owns `bev` if the peer has called back */
+    struct http_client *probe;    /* tests meanwhile whether the peer can be dialled */
+    uint64_t ticket;              /* that a call back must present; 0: none is wanted */
+    bool one_way;                 /* the peer has called back, and no dial has worked since */
+    bool outdated;                /* the peer has asked to renew the connection */
     struct event *timer;          /* the state's deadline; OPEN: the next ping */
     uint32_t pings;               /* sent since the peer last answered */
     uint32_t backoff_ms;          /* of the next failure */
@@ -58,6 +64,10 @@ struct address {
     bool reachable;              /* as last logged */
     char logged_why[sizeof((struct link_failure *)0)->why];
     uint64_t unreachable_logged_ms, refused_logged_ms;
+    uint64_t moved_ms; /* when `text` replaced another address; 0: never */
+    /* For call_back.c, which clears them: */
+    bool needs_call;              /* this node should ask the peer to call back */
+    uint64_t call_tickets[LANES]; /* the peer has asked this node to; 0: it has not */
 };
 
 void link_init(struct link *link, struct endpoint *endpoint, struct address *to, enum lane lane);
@@ -72,7 +82,18 @@ void link_linger(struct link *link, uint32_t ms);
 uint64_t link_backlog(const struct link *link);
 /* Ends a backoff early: the peer was heard from. */
 void link_end_backoff(struct link *link);
-/* Closes the connection: the address has changed. */
+/* Closes the connection, for example because the address has changed. */
 void link_reset(struct link *link);
+
+/* Greets the link's peer with the cluster key of this index.  With a ticket, it calls back. */
+struct http_client *link_greet(struct link *link, unsigned key, uint64_t ticket,
+                               http_client_fn *done, void *arg);
+/* True: the greeting has failed, and should be repeated with the next key, now in `key`. */
+bool link_next_key(const struct link *link, const struct http_client_response *response,
+                   unsigned *key);
+/* The ticket with which the peer may call back; 0 while the link has a connection. */
+uint64_t link_ticket(struct link *link);
+/* Answers a call back that has presented the link's ticket, and sends on its connection. */
+void link_adopt(struct link *link, struct http_request *request);
 
 #endif

@@ -3,6 +3,7 @@
 #include "peer_table.h"
 
 #include <holdfast/address.h>
+#include <holdfast/clock.h>
 #include <holdfast/http.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
@@ -45,6 +46,8 @@ void peer_table_set(struct peer_table *peers, struct endpoint *endpoint, raft_id
         peer = add(peers, endpoint, id);
     else if (strcmp(peer->address.text, text) == 0)
         return;
+    else
+        peer->address.moved_ms = clock_monotonic_ms();
     snprintf(peer->address.text, sizeof peer->address.text, "%s", text);
     memcpy(peer->address.host, host, sizeof host);
     peer->address.hint = (struct http_client_hint){ 0 };
@@ -71,8 +74,10 @@ void peer_table_free_gone(struct peer_table *peers)
     while (peers->gone != NULL) {
         struct peer_links *peer = peers->gone;
         peers->gone = peer->next_gone;
-        for (int lane = 0; lane < LANES; lane++)
+        for (int lane = 0; lane < LANES; lane++) {
+            http_client_cancel(peer->calls[lane].greeting);
             link_fini(&peer->links[lane]);
+        }
         free(peer);
     }
 }

@@ -4,9 +4,19 @@
 
 #include "outbound_link.h"
 
+/* This node calls a peer back (call_back.c). */
+struct peer_call {
+    struct http_client *greeting; /* NULL: no call is under way */
+    struct link *link;            /* this node's own, on the same lane */
+    const struct peer_table *peers;
+    uint64_t ticket;
+    unsigned key, tls_version;
+};
+
 struct peer_links {
     struct address address;
     struct link links[LANES];
+    struct peer_call calls[LANES];
     uint64_t partial_read_ms; /* when a part of a body last arrived from it; 0: never */
     struct peer_links *next_gone;
 };

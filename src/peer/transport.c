@@ -2,6 +2,7 @@
  * peer, and the end of the loop iteration, at which queued frames leave. */
 #include "transport.h"
 
+#include "call_back.h"
 #include "inbound.h"
 
 #include <holdfast/clock.h>
@@ -49,6 +50,7 @@ static void on_iteration_end(evutil_socket_t fd, short what, void *arg)
             link_flush(link);
         }
     }
+    call_back_run(&transport->endpoint, &transport->peers);
 }
 
 /* ---- struct network_ops */
@@ -102,7 +104,7 @@ static void forget_peer(struct network *network, raft_id id)
 
 static void get_status(struct network *network, raft_id id, struct link_status *out)
 {
-    const struct peer_links *peer = peer_table_find(&transport_of(network)->peers, id);
+    struct peer_links *peer = peer_table_find(&transport_of(network)->peers, id);
     if (peer == NULL)
         return;
     out->backlog_bytes = link_backlog(&peer->links[LANE_BULK]);
@@ -112,7 +114,9 @@ static void get_status(struct network *network, raft_id id, struct link_status *
         out->blocked_ms = clock_monotonic_ms() - peer->address.path.blocked_since_ms;
     out->narrow = peer->address.path.state == PATH_NARROW;
     /* The control lane is always in use, so its failure is never out of date. */
-    if (peer->links[LANE_CONTROL].state != LINK_OPEN && peer->address.failure.step != NULL)
+    const struct link *control = &peer->links[LANE_CONTROL];
+    peer->address.failure.calls_back = control->tunnel != NULL;
+    if ((control->state != LINK_OPEN || control->one_way) && peer->address.failure.step != NULL)
         out->failure = &peer->address.failure;
 }
 
@@ -197,6 +201,7 @@ void transport_free(struct transport *transport)
     if (transport == NULL)
         return;
     peer_table_fini(&transport->peers);
+    inbound_close_all(&transport->endpoint);
     http_server_free(transport->server);
     event_free(transport->endpoint.iteration_end);
     free(transport);

@@ -86,7 +86,7 @@ bool server_join(struct process *process, char *why);
 /* A witness with --peers: waits for one of them, and takes its cluster id, which after a restore
  * depends on the backup. */
 void server_ask_cluster_id(struct process *process);
-/* From now on, looks for silent members at the addresses that the flags name. */
+/* From now on, looks for silent members, also at the addresses that the flags name. */
 void server_locator_start(struct process *process);
 void server_locator_free(struct locator *locator); /* NULL is fine */
 /* Reads a JSON member that holds an id: 16 hexadecimal digits. */

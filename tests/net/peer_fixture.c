@@ -116,8 +116,10 @@ void node_open(struct node *node, uint16_t port)
                                        .response_timeout_ms = 1500 };
     char address[64], message[HTTP_MESSAGE_MAX];
     snprintf(address, sizeof address, "127.0.0.1:%u", port);
-    ck_assert_msg(transport_new(base, &config, address, &node->transport, message) == OK, "%s",
-                  message);
+    config.listen = address;
+    ck_assert_msg(transport_new(base, &config, node->advertised != NULL ? node->advertised : address,
+                                &node->transport, message) == OK,
+                  "%s", message);
     node->port = transport_port(node->transport);
     if (node->timer == NULL)
         node->timer = event_new(base, -1, 0, on_timer, node);

@@ -22,6 +22,7 @@ enum { NODES = 4, WAIT_MS = 10000, TRAIL_MAX = 64 };
 struct node {
     raft_id id;
     uint16_t port;
+    const char *advertised; /* its raft address; NULL: where it listens */
     struct transport *transport;
     uint32_t frames, responses;
     uint64_t bytes;

@@ -116,7 +116,7 @@ static void fail_link(unsigned from, struct observed_link link)
 
 START_TEST(a_failed_link_between_followers_is_reported_with_its_step)
 {
-    fail_link(1, (struct observed_link){ "3", "resolve", "cannot resolve the name: no such host", "new:9003" });
+    fail_link(1, (struct observed_link){ "3", "resolve", "cannot resolve the name: no such host", "new:9003", false });
     ck_assert(!doctor_views_agree(&cluster));
     expect(1, 0, "problem  n3: answers here, but n2 cannot reach it at new:9003: cannot resolve the name: no such "
                  "host; check the name on that node's machine: getent hosts new\n");
@@ -127,6 +127,16 @@ START_TEST(a_voter_that_only_the_leader_cannot_reach_is_up)
 {
     cluster.members[1].health = HEALTH_DOWN;
     expect(1, 1, "warning  quorum: 3 of 3 voters are up, but the leader reaches only 2;");
+}
+END_TEST
+
+START_TEST(a_member_that_calls_back_is_a_warning_only_for_a_mistake)
+{
+    fail_link(1, (struct observed_link){ "3", "connect", "timed out", "h:9003", true });
+    ck_assert(doctor_views_agree(&cluster));
+    expect(0, 0, "note     n3: n2 cannot dial it at h:9003 (timed out); the link works, because it calls back\n");
+    strcpy(cluster.nodes[1].unreachable[0].step, "resolve");
+    expect(0, 1, "it calls back; check the name on that node's machine: getent hosts h\n");
 }
 END_TEST
 
@@ -155,7 +165,7 @@ END_TEST
 START_TEST(refused_connections_to_a_node_that_is_down_are_no_further_finding)
 {
     take_down(1);
-    fail_link(0, (struct observed_link){ "2", "connect", "cannot connect: Connection refused", "h:9002" });
+    fail_link(0, (struct observed_link){ "2", "connect", "cannot connect: Connection refused", "h:9002", false });
     ck_assert(doctor_views_agree(&cluster));
     expect(1, 1, "problem  n2: does not answer at h:8002");
 }
@@ -485,6 +495,7 @@ int main(void)
     tcase_add_test(tcase, a_node_that_the_leader_cannot_reach_is_a_problem);
     tcase_add_test(tcase, a_failed_link_between_followers_is_reported_with_its_step);
     tcase_add_test(tcase, a_voter_that_only_the_leader_cannot_reach_is_up);
+    tcase_add_test(tcase, a_member_that_calls_back_is_a_warning_only_for_a_mistake);
     tcase_add_loop_test(tcase, a_hung_disk_is_one_problem, 0, 2);
     tcase_add_test(tcase, a_follower_behind_a_thin_link_is_not_stuck);
     tcase_add_test(tcase, refused_connections_to_a_node_that_is_down_are_no_further_finding);

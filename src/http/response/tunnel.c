@@ -24,10 +24,14 @@ static void on_read(struct bufferevent *bev, void *arg)
 
 static void on_written(struct bufferevent *bev, void *arg)
 {
-    (void)arg;
+    struct connection *connection = arg;
+    struct http_tunnel *tunnel = connection->on_close_arg;
     /* TLS callbacks are deferred, so more may have been added. */
-    if (evbuffer_get_length(bufferevent_get_output(bev)) == 0)
-        bufferevent_disable(bev, EV_WRITE);
+    if (evbuffer_get_length(bufferevent_get_output(bev)) > 0)
+        return;
+    bufferevent_disable(bev, EV_WRITE);
+    if (tunnel->events.on_written != NULL)
+        tunnel->events.on_written(bev, tunnel->events.arg);
 }
 
 static void on_close(void *arg)
@@ -57,15 +61,14 @@ struct http_tunnel *http_reply_tunnel(struct http_request *request,
     connection_take_over(connection, on_read, on_written);
     connection_limit_input(connection, input_max);
     connection_resume_reading(connection);
-    http_tunnel_write(tunnel, first);
+    require_memory(bufferevent_write(connection->bev, first.data, first.size) == 0);
+    http_write_now(connection->bev);
     return tunnel;
 }
 
-void http_tunnel_write(struct http_tunnel *tunnel, struct slice bytes)
+struct bufferevent *http_tunnel_connection(struct http_tunnel *tunnel)
 {
-    struct bufferevent *bev = tunnel->request->connection->bev;
-    require_memory(evbuffer_add(bufferevent_get_output(bev), bytes.data, bytes.size) == 0);
-    http_write_now(bev);
+    return tunnel->request->connection->bev;
 }
 
 void http_tunnel_close(struct http_tunnel *tunnel)

@@ -2,7 +2,7 @@
  * the name and sends GET /raft/whois to every address, until discover_rules.c decides to bootstrap
  * or join a cluster.  Meanwhile it serves only that request, and writes nothing. */
 #include "discover.h"
-#include "../process.h"
+#include "question.h"
 
 #include <holdfast/address.h>
 #include <holdfast/clock.h>
@@ -73,41 +73,23 @@ static void on_request(void *arg, struct http_request *request)
 {
     const struct discoverer *discoverer = arg;
     struct json json;
-    bool whois = http_request_method(request) == HTTP_GET &&
-                 slice_equal(http_request_path(request), slice_text("/raft/whois"));
-    json_init_object(&json);
-    if (whois) {
-        write_whois(&json, &discoverer->discovery);
-    } else {
-        json_open(&json, "error", '{');
-        json_text(&json, "code", "no_leader");
-        json_text(&json, "message", "this node has not joined a cluster yet");
-        json_text(&json, "outcome", "not_applied");
-        json_close(&json, '}');
+    if (http_request_method(request) != HTTP_GET ||
+        !slice_equal(http_request_path(request), slice_text("/raft/whois"))) {
+        question_refuse(request);
+        return;
     }
+    json_init_object(&json);
+    write_whois(&json, &discoverer->discovery);
     json_close(&json, '}');
-    http_reply(request, whois ? 200 : 503, "application/json", NULL, 0, json_slice(&json));
+    http_reply(request, 200, "application/json", NULL, 0, json_slice(&json));
     json_fini(&json);
 }
 
 static bool open_port(struct discoverer *discoverer, char *why)
 {
-    struct http_config config = {
-        .address = discoverer->options->raft_listen,
-        .tls = discoverer->tls,
-        .headers_max = 4096,
-        .body_max = 64 * 1024,
-        .connections_max = 64,
-        .evict_after_ms = 1000,
-        .buffered_max = 1024 * 1024,
-        .headers_timeout_ms = 2000,
-        .body_timeout_ms = 2000,
-        .idle_timeout_ms = 2000,
-        .write_timeout_ms = 2000,
-    };
     char message[HTTP_MESSAGE_MAX];
-    if (http_server_new(discoverer->base, &config, on_request, NULL, discoverer,
-                        &discoverer->server, message) == OK)
+    if (question_listen(discoverer->base, discoverer->options, discoverer->tls, on_request,
+                        discoverer, &discoverer->server, message) == OK)
         return true;
     return reject(why, "--raft-listen: %s", message);
 }

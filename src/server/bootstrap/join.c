@@ -5,23 +5,19 @@
  *
  * The request can be retried.  A node that crashes between the response and its first start joins
  * again from the same raft address with a new id, and replaces the member that never started. */
-#include "../process.h"
+#include "question.h"
 
 #include <holdfast/clock.h>
-#include <holdfast/http_client.h>
 #include <holdfast/json.h>
 #include <holdfast/panic.h>
 #include <holdfast/text.h>
 
 #include <cjson/cJSON.h>
-#include <event2/event.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
-enum { REQUEST_TIMEOUT_MS = 5000, RETRY_MS = 500, LOG_AGAIN_MS = 10 * 1000, UNKNOWN_MAX = 20 };
-enum { RESPONSE_MAX = 1024 * 1024 };
+enum { RETRY_MS = 500, LOG_AGAIN_MS = 10 * 1000, UNKNOWN_MAX = 20 };
 
 static const char JOINED[] = "joined "; /* prefix of the members row of a node that joined */
 
@@ -178,45 +174,15 @@ static void log_waiting(const struct refusal *refusal, const char *asked, uint64
              refusal->message, what_to_check(refusal));
 }
 
-static void on_response(void *arg, const struct http_client_response *response)
-{
-    struct http_client_response *out = arg;
-    *out = *response;
-    out->body = out->body != NULL ? blob_ref(out->body) : blob_new(0);
-}
-
-/* Waits for the response, whose body the caller releases.  Nothing else runs yet. */
-static void ask(struct tls *tls, unsigned key, const char *address, const char *path,
-                struct slice payload, struct http_client_response *out)
-{
-    struct http_client_request request = {
-        .address = address,
-        .tls = tls,
-        .key = key,
-        .method = payload.size > 0 ? "POST" : "GET",
-        .path = path,
-        .headers = "Content-Type: application/json\r\n",
-        .body = payload,
-        .response_max = RESPONSE_MAX,
-        .connect_timeout_ms = REQUEST_TIMEOUT_MS,
-        .response_timeout_ms = REQUEST_TIMEOUT_MS,
-    };
-    struct event_base *base = event_base_new();
-    require_memory(base != NULL);
-    http_client_start(base, &request, on_response, out);
-    event_base_dispatch(base);
-    event_base_free(base);
-}
-
 enum joining { JOINING_RETRY, JOINING_DONE, JOINING_REFUSED };
 
 static enum joining ask_member(struct process *process, unsigned key, const char *address,
-                               struct slice payload, struct refusal *refusal, unsigned *unknown,
-                               char *why)
+                               struct question *question, struct refusal *refusal,
+                               unsigned *unknown, char *why)
 {
     enum joining result = JOINING_RETRY;
     struct http_client_response response;
-    ask(process->peer_tls, key, address, "/cluster/members", payload, &response);
+    question_ask(question, key, address, &response);
     if (response.status == 200 && read_response(process, blob_slice(response.body))) {
         result = JOINING_DONE;
     } else if (response.status == 200) {
@@ -245,7 +211,7 @@ static enum joining ask_member(struct process *process, unsigned key, const char
     return result;
 }
 
-static enum joining ask_members(struct process *process, struct slice payload, char *why)
+static enum joining ask_members(struct process *process, struct question *question, char *why)
 {
     const struct address_list *join = &process->options.join;
     uint64_t logged_ms = 0;
@@ -255,12 +221,11 @@ static enum joining ask_members(struct process *process, struct slice payload, c
         if (strcmp(join->at[i], process->options.raft_addr) == 0)
             continue;
         enum joining result =
-            ask_member(process, tries++ / join->n, join->at[i], payload, &refusal, &unknown, why);
+            ask_member(process, tries++ / join->n, join->at[i], question, &refusal, &unknown, why);
         if (result != JOINING_RETRY)
             return result;
         log_waiting(&refusal, join->at[i], &logged_ms);
-        struct timespec pause = { 0, RETRY_MS * 1000000L };
-        nanosleep(&pause, NULL);
+        question_pause(question, RETRY_MS);
     }
 }
 
@@ -286,7 +251,10 @@ bool server_join(struct process *process, char *why)
     json_init(&body);
     write_request(&body, process);
     log_info("asking to join a cluster", "members=%u", process->options.join.n);
-    bool good = ask_members(process, json_slice(&body), why) == JOINING_DONE;
+    struct question question;
+    question_init(&question, process, &process->options.join, json_slice(&body));
+    bool good = ask_members(process, &question, why) == JOINING_DONE;
+    question_fini(&question);
     json_fini(&body);
     if (good)
         log_info("joined the cluster", "id=%016" PRIx64 " cluster=%016" PRIx64 " members=%u",
@@ -316,11 +284,13 @@ void server_ask_cluster_id(struct process *process)
     const struct address_list *peers = &process->options.peers;
     struct identity *identity = &process->config.identity;
     uint64_t cluster = 0, log_ms = 0;
+    struct question question;
+    question_init(&question, process, peers, slice_text(""));
     for (unsigned tries = 0; cluster == 0; tries++) {
         const char *address = peers->at[tries % peers->n];
         struct http_client_response response;
         struct refusal refusal;
-        ask(process->peer_tls, tries / peers->n, address, "/raft/whois", slice_text(""), &response);
+        question_ask(&question, tries / peers->n, address, &response);
         cJSON *json = cJSON_ParseWithLength((const char *)response.body->data, response.body->size);
         if (server_read_id(json, "cluster_id", &cluster) && cluster != 0 &&
             awaits_same_members(json, identity))
@@ -334,6 +304,7 @@ void server_ask_cluster_id(struct process *process)
                      address, refusal.message);
         }
         if (cluster == 0)
-            nanosleep(&(struct timespec){ 0, RETRY_MS * 1000000L / peers->n }, NULL);
+            question_pause(&question, RETRY_MS / peers->n);
     }
+    question_fini(&question);
 }

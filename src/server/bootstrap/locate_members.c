@@ -5,9 +5,13 @@
  * the addresses from --join, --peers and --discover are asked for GET /raft/whois.
  *
  * An answer only changes where this node looks for a member.  Ids, incarnations and the
- * configuration stay, and the peer links check them as always. */
-#include "../process.h"
+ * configuration stay, and the peer links check them as always.
+ *
+ * The same request helps where only one side of a pair can dial.  A node without a leader learns of
+ * members that were added while it was away, which may be unable to dial it.  And a new node that
+ * cannot dial answers with the question that it wants to ask (question.h). */
 #include "discover.h"
+#include "question.h"
 
 #include <holdfast/address.h>
 #include <holdfast/http_client.h>
@@ -24,21 +28,22 @@ enum {
     FIRST_ROUND_MS = 250,
     ROUND_MS = 1000,
     SILENT_MS = 3000, /* members send each other a report every second */
-    REQUEST_TIMEOUT_MS = 5000,
-    WHOIS_MAX = 16 * 1024,
     LOG_AGAIN_ROUNDS = 10,
-    REQUESTS_MAX = 2 * MEMBERS_MAX + CONTACTS_MAX,
+    REQUESTS_MAX = 3 * MEMBERS_MAX + CONTACTS_MAX,
 };
 
 struct locator {
     struct process *process;
     struct event *timer;
     unsigned round, log_from_round;
-    struct lookup *lookup; /* for --discover; NULL: none is pending */
+    bool bootstrapping, seeks_leader; /* in this round */
+    struct lookup *lookup;            /* for --discover; NULL: none is pending */
     struct locate_request {
         struct locator *locator;
         struct http_client *client; /* NULL: a free slot */
         char contact[ADDRESS_MAX + 1];
+        unsigned key;
+        uint64_t ticket; /* of the contact's question */
     } requests[REQUESTS_MAX];
 };
 
@@ -53,7 +58,7 @@ static bool is_silent(const struct node *node, raft_id id)
     return false;
 }
 
-/* Whether this node, or a member that it hears from, has this address. */
+/* Whether a member that this node hears from has this address. */
 static bool is_accounted_for(const struct node *node, const char *contact)
 {
     struct node_member members[MEMBERS_MAX];
@@ -63,7 +68,7 @@ static bool is_accounted_for(const struct node *node, const char *contact)
         if (address != NULL && members[i].silence_ms <= SILENT_MS && strcmp(address, contact) == 0)
             return true;
     }
-    return strcmp(node_identity(node)->raft_addr, contact) == 0;
+    return false;
 }
 
 static bool certificate_names(struct bufferevent *connection, const char *address)
@@ -71,6 +76,13 @@ static bool certificate_names(struct bufferevent *connection, const char *addres
     char host[256], why[ADDRESS_WHY_MAX];
     uint16_t port;
     return address_parse(address, false, host, &port, why) && tls_matches_host(connection, host);
+}
+
+/* NULL: missing or invalid. */
+static const char *read_raft_addr(const cJSON *object)
+{
+    const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(object, "raft_addr"));
+    return text != NULL && address_valid(slice_text(text)) ? text : NULL;
 }
 
 /* As for a greeting, a certificate must name both hosts, to prevent impersonation. */
@@ -92,6 +104,75 @@ static void note_address(struct locator *locator, struct bufferevent *connection
     }
 }
 
+static void greet_unknown_members(struct node *node, const cJSON *whois)
+{
+    const cJSON *members = cJSON_GetObjectItemCaseSensitive(whois, "members");
+    for (int i = 0; i < MEMBERS_MAX; i++) {
+        const cJSON *member = cJSON_GetArrayItem(members, i);
+        const char *raft_addr = read_raft_addr(member);
+        uint64_t id;
+        if (raft_addr != NULL && server_read_id(member, "id", &id))
+            node_greet_if_unknown(node, id, raft_addr);
+    }
+}
+
+/* ---- the question of a node that cannot dial */
+
+static void on_answer_sent(void *arg, const struct http_client_response *response)
+{
+    struct locate_request *request = arg;
+    (void)response;
+    request->client = NULL;
+}
+
+static void on_answered(void *arg, const struct http_client_response *response)
+{
+    struct locate_request *request = arg;
+    struct process *process = request->locator->process;
+    char headers[128];
+    request->client = NULL;
+    if (response->failure != HTTP_CLIENT_OK)
+        return;
+    struct http_client_request answer = question_request(
+        process->peer_tls, request->key, request->contact, blob_slice(response->body));
+    snprintf(headers, sizeof headers,
+             TICKET_HEADER ": %016" PRIx64 "\r\n" QUESTION_STATUS_HEADER ": %d\r\n",
+             request->ticket, response->status);
+    answer.path = "/raft/answer";
+    answer.headers = headers;
+    request->client = http_client_start(process->loop.base, &answer, on_answer_sent, request);
+}
+
+/* Says who asks.  `done` checks the certificate. */
+static void send_question(struct locate_request *slot, const char *address, struct slice join,
+                          http_client_fn *done)
+{
+    struct process *process = slot->locator->process;
+    struct http_client_request request =
+        question_request(process->peer_tls, slot->key, address, join);
+    char headers[ADDRESS_MAX + 128];
+    snprintf(headers, sizeof headers, "%s" RAFT_ADDR_HEADER ": %s\r\n", request.headers,
+             node_identity(process->node)->raft_addr);
+    request.headers = headers;
+    request.any_host = true;
+    slot->client = http_client_start(process->loop.base, &request, done, slot);
+}
+
+/* This node's own port answers.  It cannot see the new node's certificate, which is checked here.
+ */
+static void relay_question(struct locate_request *request, struct bufferevent *connection,
+                           const char *join)
+{
+    cJSON *json = cJSON_Parse(join);
+    const char *raft_addr = join[0] != '\0' ? read_raft_addr(json) : request->contact;
+    if (raft_addr != NULL && certificate_names(connection, raft_addr))
+        send_question(request, request->locator->process->options.raft_listen, slice_text(join),
+                      on_answered);
+    cJSON_Delete(json);
+}
+
+/* ---- rounds */
+
 static void on_reply(void *arg, const struct http_client_response *response)
 {
     struct locate_request *request = arg;
@@ -101,12 +182,17 @@ static void on_reply(void *arg, const struct http_client_response *response)
     if (response->status != 200)
         return;
     cJSON *json = cJSON_ParseWithLength((const char *)response->body->data, response->body->size);
-    const char *raft_addr =
-        cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "raft_addr"));
-    if (server_read_id(json, "cluster_id", &cluster) && server_read_id(json, "id", &id) &&
-        cluster == node_identity(locator->process->node)->cluster && raft_addr != NULL &&
-        address_valid(slice_text(raft_addr)))
+    const char *join = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "join"));
+    const char *raft_addr = read_raft_addr(json);
+    if (join != NULL && server_read_id(json, "ticket", &request->ticket)) {
+        relay_question(request, response->connection, join);
+    } else if (!locator->bootstrapping && server_read_id(json, "cluster_id", &cluster) &&
+               server_read_id(json, "id", &id) &&
+               cluster == node_identity(locator->process->node)->cluster && raft_addr != NULL) {
         note_address(locator, response->connection, id, raft_addr);
+        if (locator->seeks_leader)
+            greet_unknown_members(locator->process->node, json);
+    }
     cJSON_Delete(json);
 }
 
@@ -120,23 +206,13 @@ static void send_whois(struct locator *locator, const char *contact)
         else if (strcmp(locator->requests[i].contact, contact) == 0)
             return;
     }
-    if (slot == NULL || is_accounted_for(process->node, contact))
+    if (slot == NULL || strcmp(node_identity(process->node)->raft_addr, contact) == 0 ||
+        (!locator->seeks_leader && is_accounted_for(process->node, contact)))
         return;
-    struct http_client_request request = {
-        .address = contact,
-        .tls = process->peer_tls,
-        .key = locator->round,
-        .any_host = true, /* note_address checks the certificate */
-        .method = "GET",
-        .path = "/raft/whois",
-        .headers = "",
-        .response_max = WHOIS_MAX,
-        .connect_timeout_ms = REQUEST_TIMEOUT_MS,
-        .response_timeout_ms = REQUEST_TIMEOUT_MS,
-    };
     slot->locator = locator;
+    slot->key = locator->round;
     snprintf(slot->contact, sizeof slot->contact, "%s", contact);
-    slot->client = http_client_start(process->loop.base, &request, on_reply, slot);
+    send_question(slot, contact, slice_text(""), on_reply);
 }
 
 static void on_resolved(void *arg, const void *query)
@@ -157,9 +233,16 @@ static void on_timer(int fd, short what, void *arg)
     (void)fd, (void)what;
     loop_event_add_ms(locator->timer, ROUND_MS);
     node_status(process->node, &status);
-    if (status.bootstrapping || status.stopping || !is_silent(process->node, 0))
+    locator->bootstrapping = status.bootstrapping;
+    locator->seeks_leader = status.leader == 0 && !status.bootstrapping;
+    if (status.stopping || (!locator->seeks_leader && !is_silent(process->node, 0)))
         return;
     locator->round++;
+    struct node_member members[MEMBERS_MAX];
+    for (uint32_t i = node_members(process->node, members); i-- > 0;)
+        send_whois(locator, members[i].raft_addr);
+    if (status.bootstrapping)
+        return;
     for (uint32_t i = 0; i < options->join.n; i++)
         send_whois(locator, options->join.at[i]);
     for (uint32_t i = 0; i < options->peers.n; i++)

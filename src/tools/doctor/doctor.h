@@ -83,6 +83,7 @@ int doctor_backup(struct report *report, const char *path);
 
 struct observed_link { /* from a node to a member that it cannot connect to */
     char id[20], step[16], why[256], raft_addr[ADDRESS_MAX + 1];
+    bool calls_back; /* the link works nevertheless */
 };
 
 struct observed_space {

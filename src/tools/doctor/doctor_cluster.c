@@ -50,6 +50,7 @@ static void read_unreachable(const cJSON *list, struct observed_node *out)
         copy_text(item, "step", link->step, sizeof link->step);
         copy_text(item, "why", link->why, sizeof link->why);
         copy_text(item, "raft_addr", link->raft_addr, sizeof link->raft_addr);
+        link->calls_back = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(item, "calls_back"));
     }
 }
 

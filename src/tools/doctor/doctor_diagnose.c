@@ -61,16 +61,17 @@ static bool is_reachable(const struct observed_cluster *cluster,
 }
 
 /* Why a node cannot connect to this member; NULL if no node reports a failure.  *from is the
- * reporting node, preferably the leader. */
+ * reporting node, preferably the leader.  `calls_back` selects the links that work nevertheless. */
 static const struct observed_link *failed_link(const struct observed_cluster *cluster,
                                                const struct observed_member *member,
-                                               const struct observed_node **from)
+                                               bool calls_back, const struct observed_node **from)
 {
     const struct observed_link *found = NULL;
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
         const struct observed_node *node = &cluster->nodes[i];
         for (uint32_t j = 0; doctor_in_cluster(cluster, node) && j < node->n_unreachable; j++) {
             if (strcmp(node->unreachable[j].id, member->id) != 0 ||
+                node->unreachable[j].calls_back != calls_back ||
                 (found != NULL && strcmp(node->state, "leader") != 0))
                 continue;
             found = &node->unreachable[j];
@@ -85,7 +86,7 @@ static const char *refusal_by(const struct observed_cluster *cluster,
                               const struct observed_member *member)
 {
     const struct observed_node *from;
-    const struct observed_link *link = failed_link(cluster, member, &from);
+    const struct observed_link *link = failed_link(cluster, member, false, &from);
     return link != NULL && strcmp(link->step, "refused") == 0 ? link->why : NULL;
 }
 
@@ -96,7 +97,7 @@ bool doctor_views_agree(const struct observed_cluster *cluster)
         const struct observed_node *from;
         bool responds = node_of(cluster, member->id) != NULL;
         if (is_reachable(cluster, member) != responds || member->health == HEALTH_BEHIND ||
-            (responds && failed_link(cluster, member, &from) != NULL))
+            (responds && failed_link(cluster, member, false, &from) != NULL))
             return false;
     }
     return true;
@@ -255,13 +256,31 @@ static void advise_link(const struct observed_link *link, char *out, size_t size
         snprintf(out, size, "check its log and the network between the nodes");
 }
 
+/* NAT or a firewall may be intended, but a name or a certificate that does not work is a mistake.
+ */
+static void check_one_way(struct report *report, const struct observed_cluster *cluster,
+                          const struct observed_member *member)
+{
+    const struct observed_node *from;
+    const struct observed_link *link = failed_link(cluster, member, true, &from);
+    char todo[ADDRESS_MAX + 100] = "";
+    if (link == NULL)
+        return;
+    bool is_mistake = strcmp(link->step, "resolve") == 0 || strcmp(link->step, "tls") == 0;
+    if (is_mistake)
+        advise_link(link, todo, sizeof todo);
+    report_finding(report, is_mistake ? FINDING_WARNING : FINDING_NOTE, member_label(member), todo,
+                   "%s cannot dial it at %s (%s); the link works, because it calls back",
+                   node_label(from), link->raft_addr, link->why);
+}
+
 /* Reports the step at which connections to a member fail.  A TCP failure is expected if the member
  * is down, and is not reported.  False: nothing was reported. */
 static bool check_links(struct report *report, const struct observed_cluster *cluster,
                         const struct observed_member *member, bool responds)
 {
     const struct observed_node *from;
-    const struct observed_link *link = failed_link(cluster, member, &from);
+    const struct observed_link *link = failed_link(cluster, member, false, &from);
     if (link == NULL ||
         (!responds && strcmp(link->step, "resolve") != 0 && strcmp(link->step, "tls") != 0))
         return false;
@@ -332,6 +351,7 @@ static void check_member(struct report *report, const struct observed_cluster *c
     }
     check_packet_sizes(report, cluster, member);
     advise_recovery(cluster, member, todo, sizeof todo);
+    check_one_way(report, cluster, member);
     if (check_links(report, cluster, member, node != NULL) && node != NULL)
         return;
     if (!reachable && !is_voter(member)) {

@@ -11,6 +11,7 @@ from support import namespaces
 from support.cluster import PATIENCE, PROGRAM, STABLE_LEADER, Cluster, Connection, main, wait_for
 from support.commands import failed_start
 from support.commands import doctor_problems
+from support.members import calls_back
 from support.dns import Dns
 from support.otlp_collector import Collector
 
@@ -108,7 +109,9 @@ class Names(unittest.TestCase):
             write(mover.log_path + ".hosts", "".join(lines(*addresses)))
             mover.start()
             wait_for("the log names the step", lambda: all("step=resolve" in node.log() for node in others))
-            self.assertIn(f"cannot reach it at {mover.raft_addr}: cannot resolve the name", doctor_problems(others[0]))
+            wait_for("it calls back", lambda: all(calls_back(node) == {mover.raft_addr: "resolve"} for node in others))
+            self.assertIn(f"cannot dial it at {mover.raft_addr} (cannot resolve the name",
+                          doctor_problems(others[0], "warning"))
 
             for node in others:
                 write(node.log_path + ".hosts", "".join(lines(*addresses)))

@@ -5,7 +5,7 @@ import unittest
 
 from support.cluster import PROGRAM, ask, main, wait_for
 from support.commands import doctor_problems, output_of
-from support.members import settle, wait_stored
+from support.members import calls_back, settle, wait_stored
 from support.secure_cluster import SecureCluster
 
 
@@ -124,14 +124,16 @@ class NewAddresses(unittest.TestCase):
 
     def test_a_new_address_that_does_not_resolve_is_the_one_reported(self):
         with keyed_cluster() as cluster:
-            leader, node, _ = settle(cluster)
+            leader, node, other = settle(cluster)
             node.kill()
             address = "nosuch.invalid:" + node.raft_addr.rpartition(":")[2]
             start_with_join(node, f"--raft-addr={address}", f"--raft-listen={node.raft_addr}")
             wait_for("the status names it", lambda: [(link["raft_addr"], link["step"])
                      for link in leader.status()["unreachable"]] == [(address, "resolve")], 30)
             self.assertIn(address, output_of("member", "list", f"--endpoints={leader.url}"))
-            self.assertRegex(doctor_problems(leader), f"cannot reach it at {address}: .*getent hosts nosuch.invalid\n")
+            wait_for("it calls back", lambda: all(calls_back(each) == {address: "resolve"} for each in (leader, other)), 30)
+            self.assertRegex(doctor_problems(leader, "warning"),
+                             f"cannot dial it at {address} .*getent hosts nosuch.invalid\n")
 
 
 if __name__ == "__main__":

@@ -81,10 +81,10 @@ def run_on_terminal(*words, typed="", **more):
         os.close(theirs)
 
 
-def doctor_problems(node):
-    """The lines of holdfast doctor that report a problem."""
+def doctor_problems(node, severity="problem"):
+    """The lines of holdfast doctor that report a problem, or a finding of another severity."""
     lines = run("doctor", f"--endpoints={node.url}").stdout.splitlines(True)
-    return "".join(line for line in lines if line.startswith("problem"))
+    return "".join(line for line in lines if line.startswith(severity))
 
 
 def backup(node, file, *flags):

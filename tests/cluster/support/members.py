@@ -77,3 +77,8 @@ def lead(cluster, node):
             leader.request("POST", "/cluster/leader", json.dumps({"to": node.name}))
         return cluster.leader() is node
     wait_for(f"{node.name} leads", leads, 30, 0.1)
+
+
+def calls_back(node):
+    """The raft addresses of the members that call this node back, each with the step at which its own dial fails."""
+    return {link["raft_addr"]: link["step"] for link in (node.status() or {}).get("unreachable", []) if link["calls_back"]}

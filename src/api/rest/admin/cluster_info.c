@@ -206,7 +206,7 @@ void cluster_members(struct call *call)
 
 /* ---- /raft/whois: a node without a data directory (--discover) learns that this one belongs to a
  * cluster, its initial members, and which members never started.  A member learns where another
- * one has moved to */
+ * one has moved to, and which ones were added */
 
 static void whois_done(struct call *call)
 {
@@ -222,6 +222,14 @@ static void whois_done(struct call *call)
     json_open(&out, "first_members", '[');
     for (uint32_t i = 0; cluster->knows_first && i < cluster->first.members.n; i++)
         json_text(&out, NULL, cluster->first.raft_addr[i]);
+    json_close(&out, ']');
+    json_open(&out, "members", '[');
+    for (uint32_t i = 0; i < cluster->n; i++) {
+        json_open(&out, NULL, '{');
+        json_id(&out, "id", cluster->at[i].id);
+        json_text(&out, "raft_addr", cluster->at[i].raft_addr);
+        json_close(&out, '}');
+    }
     json_close(&out, ']');
     json_open(&out, "vacant", '[');
     for (uint32_t i = 0; i < cluster->n; i++)

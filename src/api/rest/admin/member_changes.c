@@ -316,13 +316,17 @@ static bool is_compatible(const struct call *call, const struct json_value *valu
     return true;
 }
 
-/* A joining node must present a certificate for the address that it requests. */
+/* A joining node must present a certificate for the address that it requests.  If this node has
+ * fetched the request and sent it to itself, it has checked that already. */
 static bool certificate_matches(const struct call *call, const struct member_change *change,
                                 struct problem *problem)
 {
     char host[256], why[ADDRESS_WHY_MAX];
     uint16_t port;
-    if (!call->from_node || (address_parse(change->raft_addr, false, host, &port, why) &&
+    const char *own = call->worker->api->identity.raft_addr;
+    const char *sender = http_request_header(call->http, RAFT_ADDR_HEADER);
+    const char *proven = sender != NULL && strcmp(sender, own) == 0 ? own : change->raft_addr;
+    if (!call->from_node || (address_parse(proven, false, host, &port, why) &&
                              http_request_matches_host(call->http, host)))
         return true;
     return problem_set(problem, ERR_BAD_REQUEST,

@@ -1,0 +1,176 @@
+/* question.c - asks a member before there is a node.  Nothing else runs yet, so it has its own
+ * event loop, and blocks. */
+#include "question.h"
+
+#include <holdfast/address.h>
+#include <holdfast/clock.h>
+#include <holdfast/json.h>
+#include <holdfast/panic.h>
+#include <holdfast/text.h>
+
+#include <event2/event.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { REQUEST_TIMEOUT_MS = 5000, RESPONSE_MAX = 1024 * 1024 };
+
+struct http_client_request question_request(struct tls *tls, unsigned key, const char *address,
+                                            struct slice join)
+{
+    return (struct http_client_request){
+        .address = address,
+        .tls = tls,
+        .key = key,
+        .method = join.size > 0 ? "POST" : "GET",
+        .path = join.size > 0 ? "/cluster/members" : "/raft/whois",
+        .headers = "Content-Type: application/json\r\n",
+        .body = join,
+        .response_max = RESPONSE_MAX,
+        .connect_timeout_ms = REQUEST_TIMEOUT_MS,
+        .response_timeout_ms = REQUEST_TIMEOUT_MS,
+    };
+}
+
+enum err question_listen(struct event_base *base, const struct options *options, struct tls *tls,
+                         http_handler_fn *handler, void *arg, struct http_server **out,
+                         char *message)
+{
+    struct http_config config = {
+        .address = options->raft_listen,
+        .tls = tls,
+        .headers_max = 4096,
+        .body_max = 64 * 1024,
+        .connections_max = 64,
+        .evict_after_ms = 1000,
+        .buffered_max = 1024 * 1024,
+        .headers_timeout_ms = 2000,
+        .body_timeout_ms = 2000,
+        .idle_timeout_ms = 2000,
+        .write_timeout_ms = 2000,
+    };
+    return http_server_new(base, &config, handler, NULL, arg, out, message);
+}
+
+void question_refuse(struct http_request *request)
+{
+    static const char body[] = "{\"error\":{\"code\":\"no_leader\",\"message\":\"this node has not "
+                               "joined a cluster yet\",\"outcome\":\"not_applied\"}}";
+    http_reply(request, 503, "application/json", NULL, 0, slice_text(body));
+}
+
+/* ---- a member fetches the question */
+
+/* Another cluster may still list this node's address. */
+static bool is_from_member(const struct question *question, struct http_request *request)
+{
+    const char *sender = http_request_header(request, RAFT_ADDR_HEADER);
+    char host[256], why[ADDRESS_WHY_MAX];
+    uint16_t port;
+    for (uint32_t i = 0; sender != NULL && i < question->members->n; i++)
+        if (strcmp(sender, question->members->at[i]) == 0)
+            return address_parse(sender, false, host, &port, why) &&
+                   http_request_matches_host(request, host);
+    return false;
+}
+
+static void hand_out(const struct question *question, struct http_request *request)
+{
+    struct json json;
+    json_init_object(&json);
+    json_id(&json, "ticket", question->ticket);
+    json_string(&json, "join", question->join);
+    json_close(&json, '}');
+    http_reply(request, 200, "application/json", NULL, 0, json_slice(&json));
+    json_fini(&json);
+}
+
+static bool take_answer(struct question *question, struct http_request *request)
+{
+    const char *text = http_request_header(request, TICKET_HEADER);
+    const char *status = http_request_header(request, QUESTION_STATUS_HEADER);
+    uint64_t ticket;
+    if (text == NULL || !text_read_id(slice_text(text), &ticket) || ticket != question->ticket ||
+        status == NULL || strlen(status) != 3)
+        return false;
+    blob_unref(question->response.body);
+    question->response =
+        (struct http_client_response){ .status = atoi(status),
+                                       .body = blob_copy(http_request_body(request)) };
+    event_base_loopbreak(question->base);
+    return true;
+}
+
+static void on_request(void *arg, struct http_request *request)
+{
+    struct question *question = arg;
+    struct slice path = http_request_path(request);
+    if (slice_equal(path, slice_text("/raft/whois")) && is_from_member(question, request))
+        hand_out(question, request);
+    else if (slice_equal(path, slice_text("/raft/answer")) && take_answer(question, request))
+        http_reply(request, 200, "application/json", NULL, 0, slice_text("{}"));
+    else
+        question_refuse(request);
+}
+
+/* ---- asking */
+
+void question_init(struct question *question, const struct process *process,
+                   const struct address_list *members, struct slice join)
+{
+    *question = (struct question){
+        .process = process, .members = members, .join = join, .base = event_base_new()
+    };
+    require_memory(question->base != NULL);
+    random_bytes(&question->ticket, sizeof question->ticket);
+}
+
+void question_fini(struct question *question)
+{
+    blob_unref(question->response.body);
+    http_server_free(question->server);
+    event_base_loop(question->base, EVLOOP_NONBLOCK); /* deferred callbacks hold connections */
+    event_base_free(question->base);
+}
+
+static void on_response(void *arg, const struct http_client_response *response)
+{
+    struct question *question = arg;
+    question->client = NULL;
+    question->response = *response;
+    question->response.body = response->body != NULL ? blob_ref(response->body) : blob_new(0);
+    event_base_loopbreak(question->base);
+}
+
+void question_ask(struct question *question, unsigned key, const char *address,
+                  struct http_client_response *out)
+{
+    const struct process *process = question->process;
+    struct http_client_request request =
+        question_request(process->peer_tls, key, address, question->join);
+    char message[HTTP_MESSAGE_MAX];
+    if (question->response.body == NULL) {
+        question->client = http_client_start(question->base, &request, on_response, question);
+        event_base_dispatch(question->base);
+        http_client_cancel(question->client);
+    }
+    *out = question->response;
+    question->response.body = NULL;
+    if (out->failure != HTTP_CLIENT_OK && question->server == NULL &&
+        question_listen(question->base, &process->options, process->peer_tls, on_request, question,
+                        &question->server, message) != OK)
+        log_debug("members cannot dial this node yet", "why=\"%s\"", message);
+}
+
+static void on_paused(evutil_socket_t fd, short what, void *base)
+{
+    (void)fd, (void)what;
+    event_base_loopbreak(base);
+}
+
+void question_pause(struct question *question, uint32_t ms)
+{
+    struct event *timer = http_event_new(question->base, 0, -1, 0, on_paused, question->base);
+    event_add(timer, &(struct timeval){ ms / 1000, ms % 1000 * 1000 });
+    event_base_dispatch(question->base);
+    event_free(timer);
+}

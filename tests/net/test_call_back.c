@@ -1,0 +1,305 @@
+/* test_call_back.c - peer links of which only one side can dial, over real sockets. */
+#include "peer_fixture.h"
+
+#include "src/peer/transport.h"
+
+#include <inttypes.h>
+#include <poll.h>
+#include <sys/socket.h>
+
+#define CLOSED "127.0.0.1:1"
+
+/* `hidden` can dial `open`, but advertises an address at which nothing listens. */
+static struct node *const open_node = &nodes[0], hidden, twin;
+
+static struct link *link_to_hidden(enum lane lane)
+{
+    return &peer_table_find(&open_node->transport->peers, hidden.id)->links[lane];
+}
+
+static void start_hidden(struct node *node, const char *advertised, uint16_t port)
+{
+    *node = (struct node){ .id = 200, .advertised = advertised };
+    node_open(node, port);
+    set_peer_address(node, open_node, "127.0.0.1", open_node->port);
+    node_start(node);
+}
+
+static void greet(struct node *node)
+{
+    send_text(node, open_node, LANE_CONTROL, false, "hello");
+    WAIT(open_node->frames, open_node->frames + 1);
+}
+
+static void stop(struct node *node)
+{
+    transport_free(node->transport);
+    if (node->timer != NULL)
+        event_free(node->timer);
+    *node = (struct node){ .id = 200 };
+}
+
+static void setup(void)
+{
+    peers_setup();
+    hidden.id = 200;
+}
+
+static void teardown(void)
+{
+    stop(&hidden);
+    stop(&twin);
+    peers_teardown();
+}
+
+/* Like a node, it sends again after a loss. */
+static bool has_received(void *node)
+{
+    if (link_to_hidden(LANE_CONTROL)->queue.n == 0)
+        send_text(open_node, node, LANE_CONTROL, false, "heartbeat");
+    return ((struct node *)node)->frames > 0;
+}
+
+static bool is_called_back(void *arg)
+{
+    return has_received(arg) && link_to_hidden(LANE_CONTROL)->tunnel != NULL &&
+           link_to_hidden(LANE_BULK)->tunnel != NULL;
+}
+
+static void connect_hidden(void)
+{
+    set_peer_address(open_node, &hidden, "127.0.0.1", 1);
+    start_hidden(&hidden, CLOSED, 0);
+    greet(&hidden);
+    ck_assert(tool_wait(base, is_called_back, &hidden, WAIT_MS));
+}
+
+/* Sends a greeting in the name of `hidden`, and returns the connection. */
+static int forge_greeting(const char *path, const char *headers, int status)
+{
+    char request[1024], got[1024], expected[16];
+    struct envelope envelope = { .cluster = 7, .from = hidden.id, .to = open_node->id };
+    int n = snprintf(request, sizeof request,
+                     "POST %s HTTP/1.1\r\nHost: a\r\nContent-Length: 64\r\nConnection: Upgrade\r\n"
+                     "Upgrade: holdfast\r\nContent-Type: application/octet-stream\r\n%s\r\n",
+                     path, headers);
+    envelope_encode(&envelope, (unsigned char *)request + n);
+    int fd = tool_connect(open_node->port);
+    ck_assert(tool_send(base, fd, request, (size_t)n + ENVELOPE_SIZE));
+    tool_read(base, fd, got, sizeof got, "\r\n\r\n", WAIT_MS, NULL);
+    snprintf(expected, sizeof expected, "HTTP/1.1 %d", status);
+    ck_assert_msg(strncmp(got, expected, strlen(expected)) == 0, "%s: %s", headers, got);
+    return fd;
+}
+
+static int forge_call(const char *path, uint64_t ticket, int status)
+{
+    char header[64];
+    snprintf(header, sizeof header, TICKET_HEADER ": %016" PRIx64 "\r\n", ticket);
+    return forge_greeting(path, header, status);
+}
+
+START_TEST(large_frames_and_replies_travel_on_a_call_back)
+{
+    struct network *network = transport_network(open_node->transport);
+    connect_hidden();
+    uint64_t before = hidden.bytes;
+    for (int i = 0; i < 12; i++)
+        network->ops->send(network, hidden.id, LANE_BULK, false, frame_of("big", 1024 * 1024));
+    send_text(open_node, &hidden, LANE_BULK, false, "?all there");
+    WAIT(open_node->responses, 1);
+    ck_assert_uint_ge(hidden.bytes - before, 12 * 1024 * 1024);
+    send_text(&hidden, open_node, LANE_BULK, false, "?and back");
+    WAIT(hidden.responses, 1);
+}
+END_TEST
+
+START_TEST(a_ticket_is_valid_once_and_for_one_lane)
+{
+    static const char *const invalid[] = { "", "0", "0000000000000000", "not a ticket at all",
+                                           "00000000000000000000000000000001" };
+    char header[96];
+    set_peer_address(open_node, &hidden, "127.0.0.1", 1);
+    for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++) {
+        snprintf(header, sizeof header, TICKET_HEADER ": %s\r\n", invalid[i]);
+        close(forge_greeting("/raft/control", header, 403));
+    }
+    uint64_t ticket = link_ticket(link_to_hidden(LANE_CONTROL));
+    close(forge_call("/raft/control", ticket ^ 1, 403));
+    close(forge_call("/raft/bulk", ticket, 403));
+    int fd = forge_call("/raft/control", ticket, 101);
+    close(forge_call("/raft/control", ticket, 403));
+    close(fd);
+    WAIT(open_node->unreachable[LANE_CONTROL], 1);
+    ck_assert_uint_ne(link_ticket(link_to_hidden(LANE_CONTROL)), ticket);
+    close(forge_call("/raft/control", ticket, 403));
+}
+END_TEST
+
+START_TEST(a_peer_that_calls_back_and_falls_silent_is_given_up)
+{
+    set_peer_address(open_node, &hidden, "127.0.0.1", 1);
+    int fd = forge_call("/raft/bulk", link_ticket(link_to_hidden(LANE_BULK)), 101);
+    send_text(open_node, &hidden, LANE_BULK, false, "may have arrived");
+    WAIT(open_node->unreachable[LANE_BULK], 1);
+    ck_assert_uint_eq(open_node->unsent, 0);
+    close(fd);
+}
+END_TEST
+
+/* The twin advertises the member's address, and is called back while the member is down. */
+START_TEST(the_node_at_the_address_takes_the_link_from_one_that_calls_back)
+{
+    char address[32];
+    uint16_t port = nodes[1].port;
+    stop(&nodes[1]);
+    snprintf(address, sizeof address, "127.0.0.1:%u", port);
+    set_peer_address(open_node, &hidden, "127.0.0.1", port);
+    start_hidden(&twin, address, 0);
+    greet(&twin);
+    ck_assert(tool_wait(base, is_called_back, &twin, WAIT_MS));
+
+    start_hidden(&hidden, address, port);
+    ck_assert(tool_wait(base, has_received, &hidden, WAIT_MS));
+    ck_assert_ptr_null(link_to_hidden(LANE_CONTROL)->tunnel);
+    greet(&twin);
+    twin.frames = hidden.frames = 0;
+    ck_assert(tool_wait(base, has_received, &hidden, WAIT_MS));
+    ck_assert_uint_eq(twin.frames, 0);
+}
+END_TEST
+
+START_TEST(of_two_hidden_processes_the_first_is_asked)
+{
+    set_peer_address(open_node, &hidden, "127.0.0.1", 1);
+    start_hidden(&hidden, CLOSED, 0);
+    greet(&hidden);
+    start_hidden(&twin, CLOSED, 0);
+    greet(&twin);
+    ck_assert(tool_wait(base, is_called_back, &hidden, WAIT_MS));
+    ck_assert_uint_eq(twin.frames, 0);
+}
+END_TEST
+
+/* The address of a member with a running copy changes more often than that. */
+START_TEST(a_new_address_must_last_before_its_node_is_asked)
+{
+    uint64_t start = clock_monotonic_ms();
+    set_peer_address(open_node, &hidden, "127.0.0.1", 2);
+    connect_hidden();
+    ck_assert_uint_ge(clock_monotonic_ms() - start, 1500);
+}
+END_TEST
+
+START_TEST(neither_side_of_a_call_back_can_be_moved_by_a_copy)
+{
+    connect_hidden();
+    start_hidden(&twin, "127.0.0.1:2", 0);
+    send_text(&twin, open_node, LANE_CONTROL, false, "moved");
+    WAIT(twin.refused, 1);
+    ck_assert_ptr_nonnull(strstr(twin.why, "the member at " CLOSED " is still connected"));
+
+    stop(&twin);
+    twin = (struct node){ .id = open_node->id, .advertised = "127.0.0.1:2" };
+    node_open(&twin, 0);
+    set_peer_address(&twin, &hidden, "127.0.0.1", hidden.port);
+    node_start(&twin);
+    send_text(&twin, &hidden, LANE_CONTROL, false, "moved");
+    WAIT(twin.refused, 1);
+}
+END_TEST
+
+/* A refusal can stop a node, so it must come from the address that the node has dialled. */
+START_TEST(a_refusal_does_not_arrive_through_a_call_back)
+{
+    connect_hidden();
+    uint32_t lost = open_node->unreachable[LANE_BULK];
+    hidden.verdict = VERDICT_REFUSED;
+    send_text(open_node, &hidden, LANE_BULK, false, "refused");
+    WAIT(open_node->unreachable[LANE_BULK], lost + 1);
+    ck_assert_uint_eq(open_node->refused, 0);
+}
+END_TEST
+
+static bool is_readable(void *fd)
+{
+    return poll(&(struct pollfd){ .fd = *(int *)fd, .events = POLLIN }, 1, 0) == 1;
+}
+
+static int accept_greeting(int listener, const char *expected)
+{
+    char got[1024];
+    ck_assert(tool_wait(base, is_readable, &listener, WAIT_MS));
+    int fd = accept4(listener, NULL, NULL, SOCK_NONBLOCK);
+    tool_read(base, fd, got, sizeof got, "\r\n\r\n", WAIT_MS, NULL);
+    ck_assert_msg(strstr(got, expected) != NULL, "%s", got);
+    return fd;
+}
+
+static void upgrade(int fd)
+{
+    unsigned char bytes[ENVELOPE_SIZE];
+    envelope_encode(&(struct envelope){ .cluster = 7, .from = hidden.id, .to = open_node->id }, bytes);
+    ck_assert(tool_send_text(base, fd, "HTTP/1.1 101 Switching Protocols\r\n\r\n"));
+    ck_assert(tool_send(base, fd, bytes, sizeof bytes));
+}
+
+/* The test plays the peer that asks. */
+START_TEST(hostile_requests_for_calls_cause_one_call_at_a_time)
+{
+    static const unsigned char request[] = { 0, 200, 4, ANSWER_CALL + LANE_BULK, 8, 7, 6, 5, 4, 3, 2, 1 };
+    static const char *const endings[] = { "\xff\xff\xff\xff", "\x03\x00\x00\x00" "abc", "\x10" };
+    char got[64];
+    uint16_t port;
+    bool closed;
+    int listener = tool_listen(&port);
+    set_peer_address(open_node, &hidden, "127.0.0.1", port);
+    send_text(open_node, &hidden, LANE_CONTROL, false, "hello");
+    int stream = accept_greeting(listener, "POST /raft/control");
+    upgrade(stream);
+    for (size_t i = 0; i < sizeof request; i++) {
+        ck_assert(tool_send(base, stream, request + i, 1));
+        tool_turn(base, 1);
+    }
+    int call = accept_greeting(listener, TICKET_HEADER ": 0102030405060708");
+    uint64_t greeted = stats_of(open_node).bytes_out;
+    for (int i = 0; i < 1000; i++)
+        ck_assert(tool_send(base, stream, request, sizeof request));
+    tool_turn(base, 20);
+    ck_assert_uint_eq(stats_of(open_node).bytes_out, greeted);
+
+    /* Too large a body, too short a body, and silence. */
+    upgrade(call);
+    ck_assert(tool_send(base, call, endings[_i], (size_t[]){ 4, 7, 1 }[_i]));
+    while (tool_read(base, call, got, sizeof got, NULL, WAIT_MS, &closed) > 0 && !closed)
+        ;
+    ck_assert(closed);
+    ck_assert_uint_eq(open_node->frames, 0);
+    close(call);
+    close(stream);
+    close(listener);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("call back");
+    TCase *tcase = tcase_create("links");
+    suite_add_tcase(suite, tcase);
+    tcase_add_checked_fixture(tcase, setup, teardown);
+    tcase_set_timeout(tcase, 60);
+    tcase_add_test(tcase, large_frames_and_replies_travel_on_a_call_back);
+    tcase_add_test(tcase, a_ticket_is_valid_once_and_for_one_lane);
+    tcase_add_test(tcase, a_peer_that_calls_back_and_falls_silent_is_given_up);
+    tcase_add_test(tcase, the_node_at_the_address_takes_the_link_from_one_that_calls_back);
+    tcase_add_test(tcase, of_two_hidden_processes_the_first_is_asked);
+    tcase_add_test(tcase, a_new_address_must_last_before_its_node_is_asked);
+    tcase_add_test(tcase, neither_side_of_a_call_back_can_be_moved_by_a_copy);
+    tcase_add_test(tcase, a_refusal_does_not_arrive_through_a_call_back);
+    tcase_add_loop_test(tcase, hostile_requests_for_calls_cause_one_call_at_a_time, 0, 3);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_NORMAL);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}
