@@ -196,6 +196,18 @@ START_TEST(slow_headers_time_out)
 }
 END_TEST
 
+START_TEST(an_event_source_gets_no_status_that_would_end_it)
+{
+    bool closed;
+    int fd = tool_connect(port);
+    ck_assert(tool_send_text(base, fd, "GET /a HTTP/1.1\r\nAccept: text/event-stream\r\n"));
+    tool_read(base, fd, got, sizeof got, NULL, WAIT_MS, &closed);
+    ck_assert(closed);
+    ck_assert_str_eq(got, "");
+    close(fd);
+}
+END_TEST
+
 START_TEST(slow_bodies_time_out)
 {
     uint64_t begun_ms = restart_ms();
@@ -553,6 +565,7 @@ int main(void)
     tcase_add_test(tcase, pipelined_input_is_bounded_while_a_response_is_sent);
     tcase_add_test(tcase, a_flood_of_pipelined_requests_is_served_without_piling_up);
     tcase_add_test(tcase, slow_headers_time_out);
+    tcase_add_test(tcase, an_event_source_gets_no_status_that_would_end_it);
     tcase_add_test(tcase, slow_bodies_time_out);
     tcase_add_test(tcase, idle_connections_are_closed_and_pending_requests_are_not);
     tcase_add_test(tcase, a_client_that_does_not_read_is_disconnected);

@@ -149,7 +149,8 @@ static void refuse_memory_limit(struct h2_stream *stream)
                 "large requests and responses in flight have reached the memory limit of %zu bytes",
                 h2_server_of(stream)->config.buffered_max);
     stream->is_over_limit = true;
-    if (++stream->h2->refusals <= REFUSALS_MAX) {
+    if (++stream->h2->refusals <= REFUSALS_MAX &&
+        !refuse_wants_silence(&refusal, slice_text(header(stream, "accept")))) {
         refuse_request(stream, &refusal);
     } else {
         h2_server_of(stream)->stats.rejected_requests++;

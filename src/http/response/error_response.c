@@ -24,18 +24,30 @@ void refuse_describe(struct http_server *server, const struct refusal *refusal,
                                        .body_size = size };
 }
 
+/* Empty once the head has been parsed. */
+static struct slice unparsed_head(const struct connection *connection)
+{
+    struct evbuffer *input = bufferevent_get_input(connection->bev);
+    if (connection->phase != PHASE_IDLE && connection->phase != PHASE_HEAD)
+        return slice_of(NULL, 0);
+    if (connection->partial != NULL)
+        return slice_of(connection->partial, connection->partial_size);
+    return slice_of(evbuffer_pullup(input, -1), evbuffer_get_length(input));
+}
+
 /* Whether the refused request is a HEAD.  It may not have been parsed. */
 static bool asks_for_head(const struct connection *connection)
 {
-    static const char method[] = "HEAD ";
-    enum { SIZE = sizeof method - 1 };
-    char first[SIZE];
-    if (connection->phase != PHASE_IDLE && connection->phase != PHASE_HEAD)
-        return connection->head.method == HTTP_HEAD;
-    if (connection->partial != NULL)
-        return connection->partial_size >= SIZE && memcmp(connection->partial, method, SIZE) == 0;
-    return evbuffer_copyout(bufferevent_get_input(connection->bev), first, SIZE) == SIZE &&
-           memcmp(first, method, SIZE) == 0;
+    struct slice head = unparsed_head(connection);
+    return head.size > 0 ? slice_has_prefix(head, slice_text("HEAD "))
+                         : connection->head.method == HTTP_HEAD;
+}
+
+bool refuse_wants_silence(const struct refusal *refusal, struct slice headers)
+{
+    static const char type[] = "text/event-stream";
+    return (refusal->status == 408 || refusal->status == 429) && headers.size > 0 &&
+           memmem(headers.data, headers.size, type, sizeof type - 1) != NULL;
 }
 
 void refuse(struct connection *connection, const struct refusal *refusal)
@@ -46,8 +58,9 @@ void refuse(struct connection *connection, const struct refusal *refusal)
     struct error_response error;
     refuse_describe(server, refusal, &error);
     error.response.close = true;
-    response_write(out, &server->writer, &error.response,
-                   slice_of(error.body, asks_for_head(connection) ? 0 : error.response.body_size));
+    size_t size = asks_for_head(connection) ? 0 : error.response.body_size;
+    if (!refuse_wants_silence(refusal, unparsed_head(connection)))
+        response_write(out, &server->writer, &error.response, slice_of(error.body, size));
     server->stats.bytes_out += evbuffer_get_length(out) - before;
     connection_close_gracefully(connection);
 }

@@ -16,6 +16,10 @@ struct error_response {
 /* Counts the refusal and lets the server's owner format it. */
 void refuse_describe(struct http_server *server, const struct refusal *refusal,
                      struct error_response *out);
+/* Whether to close the connection or stream without a response.  A browser's EventSource retries
+ * after that, but gives up on any status other than 200.  Only the handler can send the error as an
+ * event, because that needs the CORS headers.  `headers` must include Accept, if there is one. */
+bool refuse_wants_silence(const struct refusal *refusal, struct slice headers);
 /* Answers the current request, which evhttp has not seen yet, and closes the connection. */
 void refuse(struct connection *connection, const struct refusal *refusal);
 

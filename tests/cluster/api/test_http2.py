@@ -112,6 +112,18 @@ class Http2(unittest.TestCase):
             self.assertLessEqual(len(waiting), 16)
             self.assertEqual(ask(self.connect(node), "GET", "/livez")[0], 200)
 
+    def test_an_event_source_is_reset_instead_of_refused(self):
+        """A browser retries after a reset, but never after a 429."""
+        with Cluster(1, "--memory=256MiB") as cluster:
+            channel, streams = self.connect(cluster.wait_ready(), window=0), []
+            accept = b"\x00\x06accept\x11text/event-stream"
+            with contextlib.suppress(ConnectionError): # it may be closed for exceeding its share
+                while all(stream.status is None for stream in streams):
+                    streams += [begin_with_large_headers(channel, 3, accept) for _ in range(100)]
+                    while not streams[-1].headers and streams[-1].status is None:
+                        channel.read_frame()
+            self.assertNotIn("429", {stream.headers.get(":status") for stream in streams})
+
     def test_a_slow_watcher_gets_every_event_and_delays_no_other_stream(self):
         channel = self.connect(window=1000)
         watch = begin(channel, "GET", "/watch?prefix=slow/").end()
