@@ -6,6 +6,7 @@
 
 #include <holdfast/admission.h>
 #include <holdfast/panic.h>
+#include <holdfast/tcp.h>
 #include <holdfast/thread.h>
 
 #include <event2/event.h>
@@ -16,7 +17,6 @@ enum {
     HEADERS_TIMEOUT_MS = 10 * 1000,
     BODY_TIMEOUT_MS = 30 * 1000,
     IDLE_TIMEOUT_MS = 120 * 1000,
-    WRITE_TIMEOUT_MS = 30 * 1000,
     PROBE_EVICT_AFTER_MS = 50,
     PROBE_TIMEOUT_MS = 400,
     EVICT_AFTER_MS = 1000,
@@ -80,7 +80,7 @@ static struct http_config listen_config(const struct worker *worker)
         .headers_timeout_ms = HEADERS_TIMEOUT_MS,
         .body_timeout_ms = BODY_TIMEOUT_MS,
         .idle_timeout_ms = IDLE_TIMEOUT_MS,
-        .write_timeout_ms = WRITE_TIMEOUT_MS,
+        .write_timeout_ms = TCP_SILENCE_MS,
         /* On the main loop, below the peers; on a worker, equal to the tasks that deliver
          * results. */
         .priority = event_base_get_npriorities(worker->base) - 1,

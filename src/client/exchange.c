@@ -196,7 +196,6 @@ static bool set_options(CURL *curl, const struct request *request, const char *u
     curl_easy_reset(curl); /* keeps the open connections */
     set_protocols(curl);
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-    curl_easy_setopt(curl, CURLOPT_TCP_NODELAY, 1L);
     curl_easy_setopt(curl, CURLOPT_PATH_AS_IS, 1L); /* a key may be ".." */
     curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, 0L);
     curl_easy_setopt(curl, CURLOPT_PROXY, "");
@@ -320,6 +319,7 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
         }
         curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)connect_ms);
         record_outcome(db, node, perform(node, &sending), &sending, out);
+        connection->used_ms = monotonic_ms();
         /* A later call must not see this call's data. */
         curl_easy_reset(curl);
     }

@@ -9,6 +9,8 @@
  * connection nor keep it open, and a call in progress cannot hit a reused number. */
 #include "internal.h"
 
+#include <holdfast/tcp.h>
+
 #include <fcntl.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -127,7 +129,10 @@ static curl_socket_t open_socket(void *arg, curlsocktype purpose, struct curl_so
 {
     (void)arg, (void)purpose;
     int fd = socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
-    if (fd < 0 || mark_socket(fd, true))
+    if (fd < 0)
+        return CURL_SOCKET_BAD;
+    tcp_setup_client(fd);
+    if (mark_socket(fd, true))
         return fd;
     close(fd);
     return CURL_SOCKET_BAD;

@@ -139,6 +139,7 @@ struct connection {
     CURL *curl;
     CURLM *multi;        /* holds the open sockets */
     unsigned generation; /* see fork_is_inherited */
+    uint64_t used_ms;    /* when its last exchange ended; 0: it is new */
     struct connection *next;
 };
 

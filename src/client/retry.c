@@ -248,13 +248,11 @@ static uint32_t time_to_connect(const char *node, uint32_t ms, uint32_t remainin
     return ms < remaining ? ms : remaining;
 }
 
-/* Asks the node whether it is ready to serve. */
-static bool check_node(struct call *call, const char *node, uint64_t now)
+/* The caller must call exchange_fini. */
+static void ask_ready(struct call *call, const char *node, uint64_t now, struct exchange *out)
 {
     static const struct request ready = { .method = "GET", .target = "/readyz" };
-    struct holdfast *db = call->db;
     uint32_t remaining = (uint32_t)(call->deadline_ms - now), timeout = remaining / 10;
-    struct exchange exchange;
     timeout = timeout < CHECK_MIN_MS   ? CHECK_MIN_MS
               : timeout > CHECK_MAX_MS ? CHECK_MAX_MS
                                        : timeout;
@@ -262,7 +260,14 @@ static bool check_node(struct call *call, const char *node, uint64_t now)
     timeout = time_to_connect(node, timeout, remaining);
     if (timeout > remaining / 2)
         timeout = remaining / 2 + 1;
-    exchange_run(db, call->connection, &ready, node, timeout, timeout, &exchange);
+    exchange_run(call->db, call->connection, &ready, node, timeout, timeout, out);
+}
+
+/* Asks the node whether it is ready to serve. */
+static bool check_node(struct call *call, const char *node, uint64_t now)
+{
+    struct exchange exchange;
+    ask_ready(call, node, now, &exchange);
     learn_from(call, node, &exchange, true);
     bool fit = exchange.end == EXCHANGE_COMPLETED &&
                (exchange.status != 503 || accepts_unready_node(call, now));
@@ -369,12 +374,27 @@ static bool choose(struct call *call, char node[HOLDFAST_URL_MAX])
     }
 }
 
+/* A firewall may have dropped a pooled connection.  The request would wait there for its whole
+ * timeout, and a write would end as unknown.  curl closes a connection that fails this check. */
+static void check_idle_connection(struct call *call, const char *node, uint64_t now)
+{
+    uint64_t used_ms = call->connection->used_ms;
+    struct exchange exchange;
+    if (used_ms == 0 || now < used_ms + READY_MS || call->result->public.attempts > 0)
+        return;
+    ask_ready(call, node, now, &exchange);
+    exchange_fini(&exchange);
+}
+
 static bool is_ready(struct call *call, const char *node, uint64_t now)
 {
     pthread_mutex_lock(&call->db->lock);
     bool known = nodes_is_ready(&call->db->nodes, node, now);
     pthread_mutex_unlock(&call->db->lock);
-    return known || has_single_node(call) || check_node(call, node, now);
+    if (!known && !has_single_node(call))
+        return check_node(call, node, now);
+    check_idle_connection(call, node, now);
+    return true;
 }
 
 /* Do not retry a write just before the deadline: a known outcome would become unknown. */

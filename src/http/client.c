@@ -12,14 +12,13 @@
 #include <holdfast/address.h>
 #include <holdfast/http.h>
 #include <holdfast/panic.h>
+#include <holdfast/tcp.h>
 #include <holdfast/tls.h>
 
 #include <errno.h>
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
 #include <event2/event.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -158,8 +157,7 @@ static void on_dialed(void *arg, const struct dial_result *result)
         return;
     }
     client->remote = result->remote;
-    /* Without it a second small write waits 40 ms for a delayed acknowledgement. */
-    (void)setsockopt(result->fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
+    tcp_setup_client(result->fd);
     require_memory(bufferevent_setfd(client->bev, result->fd) == 0); /* starts the handshake */
     bufferevent_priority_set(client->bev, 0);
     if (tls_is_secure(client->bev))

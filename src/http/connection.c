@@ -12,6 +12,7 @@
 #include "evhttp_internals.h"
 
 #include <holdfast/panic.h>
+#include <holdfast/tcp.h>
 
 #include <errno.h>
 #include <netinet/in.h>
@@ -185,6 +186,7 @@ static void on_gone(struct evhttp_connection *evcon, void *arg)
     (void)evcon;
     if (connection->secure)
         connection_tls_close(connection);
+    tcp_prepare_close(connection->fd);
     evbuffer_remove_cb_entry(bufferevent_get_input(connection->bev), connection->input_watch);
     connection_release(connection);
     if (connection->request != NULL)
@@ -237,7 +239,7 @@ static void identify_by_address(struct connection *connection)
 static void adopt(struct connection *connection)
 {
     struct http_server *server = connection->server;
-    int on = 1, unsent = UNSENT_MAX;
+    int unsent = UNSENT_MAX;
     connection->evcon = evhttp_internals_connection(connection->bev);
     evhttp_connection_set_closecb(connection->evcon, on_gone, connection);
     connection->fd = bufferevent_getfd(connection->bev);
@@ -247,7 +249,6 @@ static void adopt(struct connection *connection)
     connection->readable = http_event_new(server->base, server->priority, connection->fd,
                                           EV_READ | EV_PERSIST, on_readable, connection);
     connection_resume_reading(connection);
-    (void)setsockopt(connection->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     if (!server->config.large_io)
         (void)setsockopt(connection->fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, sizeof unsent);
     if ((size_t)connection->fd >= server->by_fd_size) {

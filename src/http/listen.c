@@ -7,6 +7,7 @@
 #include <holdfast/address.h>
 #include <holdfast/http.h>
 #include <holdfast/panic.h>
+#include <holdfast/tcp.h>
 
 #include <errno.h>
 #include <netdb.h>
@@ -100,6 +101,7 @@ static int bind_one(const struct sockaddr_storage *address, socklen_t size, bool
         errno = error;
         return -1;
     }
+    tcp_setup_listener(fd);
     return fd;
 }
 

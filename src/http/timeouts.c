@@ -13,14 +13,19 @@
 #include "response/error_response.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/tcp.h>
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
+#include <sys/param.h>
+#include <sys/socket.h>
 
 enum {
     INTERVAL_MIN_MS = 5,
     INTERVAL_MAX_MS = 500,
     LINGER_MS = 2000,
-    SWEEPS_PER_CHECK = 8 /* whether the client of an idle stream is still there */
+    SWEEPS_PER_CHECK = 8 /* whether a client is still there */
 };
 
 uint32_t timeouts_interval_ms(const struct http_config *config)
@@ -62,6 +67,22 @@ static bool has_hung_up(const struct connection *connection)
     return poll(&poll_fd, 1, 0) == 1;
 }
 
+static bool is_check_due(const struct connection *connection)
+{
+    return (connection->server->sweeps + (unsigned)connection->fd) % SWEEPS_PER_CHECK == 0;
+}
+
+/* The kernel sends no keepalives while data is in flight or waits for the client's window, and
+ * retries for many minutes.  TCP_USER_TIMEOUT would also end a live client that does not read.
+ * Such a client answers each probe, however rare they have become. */
+static bool has_vanished(const struct connection *connection)
+{
+    struct tcp_info info = { 0 };
+    (void)getsockopt(connection->fd, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){ sizeof info });
+    return info.tcpi_retransmits + info.tcpi_probes > 1 &&
+           MIN(info.tcpi_last_ack_recv, info.tcpi_last_data_recv) >= TCP_SILENCE_MS;
+}
+
 /* A client may read slowly, but must read, unless its stream may pause. */
 static void check_output(struct connection *connection)
 {
@@ -70,8 +91,7 @@ static void check_output(struct connection *connection)
     bool waits_for_us = connection->on_close != NULL && left == 0;
     /* TLS removes a large piece from the output when all of it is written. */
     uint64_t progress = connection->secure ? tls_written(connection->bev) : left;
-    if (waits_for_us && (server->sweeps + (unsigned)connection->fd) % SWEEPS_PER_CHECK == 0 &&
-        has_hung_up(connection)) {
+    if (waits_for_us && is_check_due(connection) && has_hung_up(connection)) {
         connection_abort(connection);
     } else if (progress != connection->unwritten || waits_for_us) {
         connection->unwritten = progress;
@@ -101,6 +121,9 @@ static void check_deadline(struct connection *connection, uint64_t at_ms)
 {
     const struct http_config *config = &connection->server->config;
     uint64_t passed = at_ms > connection->since_ms ? at_ms - connection->since_ms : 0;
+    /* From here on it looks like a client that has hung up, which each phase handles. */
+    if (is_check_due(connection) && has_vanished(connection))
+        (void)shutdown(connection->fd, SHUT_RDWR);
     switch (connection->phase) {
     case PHASE_IDLE:
     case PHASE_TUNNEL:

@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from ._errors import Error, Unavailable, error_from
 from ._fork import in_tls, this_process
 from ._http import Connection
-from ._io import Io, now
+from ._io import PROBE_S, Io, now
 from ._nodes import Endpoint, Nodes
 from ._values import Json, duration, to_bytes
 
@@ -188,7 +188,9 @@ class Caller:
         data = request.encode({"Host": node.authority} | headers)
         sent = now()
         soon = min(sent + attempt_s, deadline)
-        idle = None if request.no_retry else self.nodes.take_idle(node)
+        # Proxies and firewalls drop idle connections, and a request that waits would not notice.
+        idle_max_s = min(attempt_s, PROBE_S) if request.wait else PROBE_S
+        idle = None if request.no_retry else self.nodes.take_idle(node, idle_max_s)
         connection, keep = idle or await self._connect(node, soon), False
         try:
             with contextlib.suppress(ConnectionError):  # a refusal can arrive before the body left

@@ -17,6 +17,7 @@ from typing import Any, Callable, Coroutine, Protocol, TypeVar
 from . import _fork
 
 T = TypeVar("T")
+PROBE_S = 10  # an idle connection is probed this often
 _READ_SIZE = 65536
 _Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)
 
@@ -35,6 +36,17 @@ def _left(deadline: float) -> float:
 def _socket_timeout(deadline: float) -> float:
     """A lease's renewal may have years, but sockets count milliseconds in 32 bits."""
     return min(_left(deadline), 86400.0)
+
+
+def _set_options(sock: socket.socket) -> None:
+    """Keeps a firewall from forgetting the connection, and ends it once the node's machine has been
+    silent for three times PROBE_S. An option that the system lacks is skipped."""
+    options = {"TCP_NODELAY": 1, "TCP_KEEPIDLE": PROBE_S, "TCP_KEEPALIVE": PROBE_S,  # macOS's name
+               "TCP_KEEPINTVL": 1, "TCP_KEEPCNT": 2 * PROBE_S, "TCP_USER_TIMEOUT": 3000 * PROBE_S}
+    for name, value in options.items():
+        with contextlib.suppress(AttributeError, OSError):
+            sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
 
 
 def run(coroutine: Coroutine[Any, Any, T]) -> T:
@@ -142,7 +154,7 @@ class BlockingIo:
     async def connect(self, host: str, port: int, tls: ssl.SSLContext | None,
                       deadline: float) -> Stream:
         sock = socket.create_connection((host, port), _socket_timeout(deadline))
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        _set_options(sock)
         if tls is None:
             return _BlockingStream(sock)
         return _BlockingTlsStream(sock, tls, host).handshake(deadline)
@@ -171,6 +183,8 @@ class _AsyncStream:
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader, self._writer, self._process = reader, writer, _fork.this_process()
         self._socket = writer.get_extra_info("socket")
+        if self._socket and not writer.is_closing():
+            _set_options(self._socket)
         _fork.streams.add(self)
 
     def fileno(self) -> int:
@@ -182,6 +196,8 @@ class _AsyncStream:
         self._writer.write(data)  # one request at a time: waiting for the response drains it
 
     async def receive(self, deadline: float) -> bytes:
+        if problem := self._reader.exception():  # the kernel's timeout is a TimeoutError, too
+            raise ConnectionError(str(problem))
         return await _until(deadline, self._reader.read(_READ_SIZE))
 
     def close(self) -> None:

@@ -12,7 +12,6 @@ from ._io import now
 
 _LEARNED_MAX = 16
 _IDLE_MAX = 32  # connections to each node
-_IDLE_S = 10.0  # nodes and proxies close connections that are idle for long
 _AVOID_S = 30.0  # a leader may be reachable for the other nodes only
 
 
@@ -97,10 +96,10 @@ class Nodes:
             if self.current == node:
                 self.current = min(self._all, key=lambda each: self._avoided.get(each, 0))
 
-    def take_idle(self, node: Endpoint) -> Connection | None:
+    def take_idle(self, node: Endpoint, idle_max_s: float) -> Connection | None:
         with self._mutex:
             idle = self._idle.get(node)
-            if idle and now() - idle[-1][0] < _IDLE_S:
+            if idle and now() - idle[-1][0] < idle_max_s:
                 return idle.pop()[1]
             self._drop_idle(node)
             return None

@@ -4,10 +4,10 @@
 #include <holdfast/kv.h>
 #include <holdfast/panic.h>
 #include <holdfast/percent.h>
+#include <holdfast/tcp.h>
 
 #include <errno.h>
 #include <netdb.h>
-#include <netinet/tcp.h>
 #include <nghttp2/nghttp2.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -83,7 +83,7 @@ static bool open_socket(struct channel *channel, struct channel_error *error)
         int fd = socket(one->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
         setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
         setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
-        setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
+        tcp_setup_client(fd);
         if (connect(fd, one->ai_addr, one->ai_addrlen) == 0)
             channel->fd = fd;
         else if (fd >= 0)
