@@ -77,12 +77,13 @@ class Requests(SharedCluster):
     def test_reads_in_a_batch_or_transaction_need_no_log_entry(self):
         db, entries = self.db, lambda: self.cluster.wait_leader().status()["log_last_index"]
         db.put("read/a", "1")
-        wait_for("no lease of another test is about to expire, which takes an entry",
-                 lambda: all(lease["ttl_ms"] > 60_000 for lease in db.request("GET", "/leases")["leases"]), 60)
-        before = entries()
-        self.assertEqual(db.batch([op.get("read/a"), op.list("read/")]).results[0].value, b"1")
-        self.assertTrue(db.txn([op.compare("read/a", version=1)], [op.get("read/a")]))
-        self.assertEqual(entries(), before)
+
+        def reads_add_no_entry(): # the leader adds some of its own, for example for the leases of other tests
+            before = entries()
+            self.assertEqual(db.batch([op.get("read/a"), op.list("read/")]).results[0].value, b"1")
+            self.assertTrue(db.txn([op.compare("read/a", version=1)], [op.get("read/a")]))
+            return entries() == before and before
+        before = wait_for("the reads add no entry", reads_add_no_entry)
         db.batch([op.get("read/a")], idempotency_key="read-a")
         self.assertGreater(entries(), before)
 
