@@ -27,6 +27,7 @@ import http.client
 
 import chaos_damage
 import chaos_faults
+import chaos_firewall
 import chaos_members
 import chaos_options
 import chaos_split
@@ -49,7 +50,7 @@ SLOW_FLUSH_MS = 30 # with queueing and hiccups, a write may take the 250 ms that
 FULL_RATE = 400 # about the requests a second without --rate, for which the other figures are chosen
 LEASED = "leased/"
 ALL = chaos_faults.ALL + chaos_members.MEMBERS + chaos_wipes.WIPES + chaos_members.SNAPSHOTS + chaos_damage.DAMAGE + \
-    (chaos_split.Drill,)
+    (chaos_split.Drill,) + chaos_firewall.FIREWALL
 
 
 def slowdown(rate):
@@ -147,8 +148,8 @@ class Run:
             self.cluster.revive(node)
             node.expected_status = None
 
-    def round(self):
-        faults = self.draw()
+    def round(self, alone=None):
+        faults = [alone(self)] if alone else self.draw()
         for node in self.cluster.nodes:
             node.failed_before = node.faults.get(disk.FAILED)
         for fault in faults:
@@ -164,6 +165,8 @@ class Run:
             for fault in faults:
                 fault.tick()
             self.check_processes()
+        if self.cluster.network.kind == "namespaces" and all(fault.is_static for fault in faults):
+            chaos_firewall.expect_writes(self)
         for fault in faults:
             fault.end()
         self.heal()
@@ -178,6 +181,9 @@ class Run:
 
     def inject_faults(self):
         """Injects rounds of faults while the clients run."""
+        for kind in chaos_firewall.FIREWALL: # each alone first, so that even a short run checks that writes resume
+            if kind in self.kinds and not self.problems:
+                self.round(kind)
         begun = time.monotonic()
         min_rounds = max(min(ROUNDS_MIN, self.seconds / 4), self.seconds / 8 / PATIENCE) / self.round_scale
         while not self.problems and not self.pool.shared.problems:
@@ -423,6 +429,8 @@ class Run:
             (chaos_faults.Freeze not in self.kinds or self.counts["freeze"] > 0, "a file system is frozen"),
             (chaos_split.Drill not in self.kinds or self.counts["drill"] > 0, "a drill is run"),
             (not self.membership.has_witness or self.counts[chaos_witness.MARKED] > 0, "marks commit writes"),
+            (self.counts[chaos_firewall.RESUMED] >= len(set(self.kinds) & set(chaos_firewall.FIREWALL)),
+             "writes resume behind each firewall"),
         ]
         if self.rounds > 3 * len(self.kinds): # long enough for all
             wanted += [(self.counts[kind.name] > 0, f"'{kind.name}' happens") for kind in self.kinds]
@@ -456,6 +464,10 @@ def execute(nodes, seconds, seed, kinds=ALL, lying=False, keep=True, network=Pro
     log_keep = choose_log_keep(kinds, seed)
     if not log_keep:
         kinds = tuple(kind for kind in kinds if kind not in chaos_members.SNAPSHOTS)
+    why_not = namespaces.Firewall.why_not() if network is namespaces.Namespaces else "they need --namespaces"
+    if why_not and set(kinds) & set(chaos_firewall.FIREWALL):
+        print(f"without the faults of a firewall: {why_not}")
+        kinds = tuple(kind for kind in kinds if kind not in chaos_firewall.FIREWALL) or (chaos_faults.OneLink,)
     kinds += chaos_witness.WITNESS * witness
     slots = nodes + witness + 2 if any(kind in chaos_members.MEMBERS + chaos_wipes.WIPES for kind in kinds) else nodes
     options = chaos_options.draw(seed) if options is None else options
@@ -523,7 +535,7 @@ def main():
     parser.add_argument("--lying-disks", action="store_true",
                         help="flushes do nothing: with 'all lose power' the run must fail")
     parser.add_argument("--namespaces", action="store_true",
-                        help="nodes in network namespaces instead of behind a proxy")
+                        help="nodes in network namespaces instead of behind a proxy, and the faults of chaos_firewall.py")
     options = parser.parse_args()
     if options.witness and options.nodes not in (2, 4):
         parser.error("--witness needs --nodes 2 or --nodes 4")

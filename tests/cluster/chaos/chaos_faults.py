@@ -19,6 +19,7 @@ def minority(cluster):
 
 class Fault:
     name = ""
+    is_static = False # it only kills nodes or blocks links, once: see chaos_firewall.expect_writes
 
     def __init__(self, run):
         self.run, self.cluster, self.rng = run, run.cluster, run.rng
@@ -50,7 +51,7 @@ class Fault:
 # ---- processes
 
 class Kill(Fault):
-    power = False
+    power, is_static = False, True
 
     def victims(self):
         return [self.leader_or_any()]
@@ -139,7 +140,7 @@ class Pause(Fault):
 # ---- network
 
 class IsolateLeader(Fault):
-    name = "isolate the leader"
+    name, is_static = "isolate the leader", True
 
     def begin(self):
         node = self.leader_or_any(1.0)
@@ -148,7 +149,7 @@ class IsolateLeader(Fault):
 
 
 class Split(Fault):
-    name = "split"
+    name, is_static = "split", True
 
     def begin(self):
         nodes = shuffled(self.rng, self.cluster.nodes)
@@ -158,7 +159,7 @@ class Split(Fault):
 
 
 class OneLink(Fault):
-    name = "one link"
+    name, is_static = "one link", True
 
     def begin(self):
         a, b = some_of(self.rng, self.cluster.nodes, 2)
@@ -168,7 +169,7 @@ class OneLink(Fault):
 
 class OneWay(Fault):
     """An asymmetric partition: a node cannot send to, or receive from, one or all of the others."""
-    name = "one way"
+    name, is_static = "one way", True
 
     def begin(self):
         node = self.leader_or_any()

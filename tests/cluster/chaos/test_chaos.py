@@ -1,7 +1,7 @@
 """Chaos on real processes: see chaos.py.
 
 HOLDFAST_CHAOS_SECONDS: how long on three nodes (28); HOLDFAST_CHAOS_SECONDS_FIVE: on five (0: not);
-HOLDFAST_CHAOS_SECONDS_NAMESPACES: on three in network namespaces (0: not);
+HOLDFAST_CHAOS_SECONDS_NAMESPACES: in network namespaces, on three, and on two and a witness (0: not);
 HOLDFAST_CHAOS_SECONDS_WITNESS: with all faults on two nodes and a witness, and on four (0: not)."""
 import os
 import re
@@ -44,17 +44,18 @@ class Chaos(unittest.TestCase):
         for nodes in 2, 4:
             self.assertEqual(chaos.execute(nodes, seconds, SEED, witness=True), [])
 
-    def test_three_nodes_stay_linearizable_with_packet_loss(self):
+    def test_clusters_stay_linearizable_with_packet_loss_and_firewalls(self):
         """By network namespaces, where that is allowed."""
         seconds = env_int("HOLDFAST_CHAOS_SECONDS_NAMESPACES", 0)
         if seconds == 0:
             self.skipTest("HOLDFAST_CHAOS_SECONDS_NAMESPACES is 0")
         program = os.path.join(os.path.dirname(os.path.abspath(__file__)), "chaos.py")
-        status = subprocess.run([sys.executable, program, "--namespaces", f"--seconds={seconds}",
-                                 f"--seed={SEED}"], check=False).returncode
-        if status == 77:
-            self.skipTest("network namespaces are not allowed here")
-        self.assertEqual(status, 0)
+        for members in ["--nodes=3"], ["--nodes=2", "--witness"]:
+            status = subprocess.run([sys.executable, program, "--namespaces", f"--seconds={seconds}",
+                                     f"--seed={SEED}", *members], check=False).returncode
+            if status == 77:
+                self.skipTest("network namespaces are not allowed here")
+            self.assertEqual(status, 0)
 
     def test_disks_that_ignore_fsync_are_detected(self):
         """Proves that a power loss here loses what was not flushed.  A run ends at its first problem, and a timeout or a

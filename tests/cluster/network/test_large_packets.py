@@ -28,7 +28,6 @@ class LargePackets(unittest.TestCase):
         cluster.wait_applied()
         term = leader.status()["term"]
         # The router's end of the cable drops what is too large for it, and sends no ICMP message.
-        namespaces.ip(f"link set node{leader.number} gso_max_segs 1", leader.inside)
         namespaces.ip(f"link set hf{leader.number} mtu {LIMIT}")
         self.assertEqual(leader.put("key", LARGE, timeout=60).status, 200)
         wait_for("the leader knows the reason", lambda: narrow_links(leader) == [False, False], 60, 0.2)
