@@ -78,8 +78,8 @@ typedef size_t http_error_body_fn(void *arg, int status, const char *code, const
 
 enum { HTTP_MESSAGE_MAX = 512 };
 
-/* Listens immediately.  ERR_IO with details in `message` (HTTP_MESSAGE_MAX bytes) if the address
- * is invalid, does not resolve or is in use; ERR_NOT_FOUND if this machine does not have it. */
+/* Listens immediately.  ERR_NOT_FOUND: the address does not resolve, or this machine does not
+ * have it; ERR_LOCKED: it is in use; else ERR_IO.  Details go to `message` (HTTP_MESSAGE_MAX). */
 MUST_CHECK enum err http_server_new(struct event_base *base, const struct http_config *config,
                                     http_handler_fn *handler, http_error_body_fn *error_body,
                                     void *arg, struct http_server **out, char *message);

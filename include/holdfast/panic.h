@@ -11,10 +11,11 @@
 /* The server's exit statuses; documented in holdfast-server(8).  Numbers as in sysexits.h. */
 enum exit_status {
     EXIT_STATUS_OK = 0,
-    EXIT_STATUS_USAGE = 2,    /* flags, configuration, an address, a directory that is not ours */
+    EXIT_STATUS_USAGE = 2,    /* flags, configuration, a directory that is not ours */
     EXIT_STATUS_CORRUPT = 65, /* a stored record does not match its checksum */
     EXIT_STATUS_BUG = 70,     /* an assertion failed */
     EXIT_STATUS_IO = 74,      /* a disk refused a write or a read */
+    EXIT_STATUS_NOT_YET = 75, /* an address or a disk was not ready; a later start may succeed */
     EXIT_STATUS_REFUSED = 77, /* the cluster refuses this node's identity */
 };
 

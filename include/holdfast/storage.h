@@ -430,6 +430,9 @@ void data_directory_close(struct data_directory *dir);
 /* Makes root access files as the directory's owner (file_user.h), or as the parent's owner for a
  * new directory.  Call it before using the directory or starting a thread. */
 MUST_CHECK enum err data_directory_act_as_owner(const char *path, char *message);
+/* Time may cure the cause of this thread's last failure with a message: a lock is held, or a disk
+ * is full, read-only or unreachable. */
+bool storage_failure_may_pass(void);
 /* Reads a directory's identity without opening it for use.  ERR_NOT_FOUND: not initialised yet;
  * ERR_IO, ERR_CORRUPT or ERR_FOREIGN with a message. */
 MUST_CHECK enum err data_directory_identity(const char *path, struct identity *out, char *message);

@@ -155,7 +155,7 @@ static enum err bind_host(const char *address, struct listeners *out, char *mess
     bool both_families = address[0] == '[' && address_is_any(address);
     struct addrinfo *infos = resolve(both_families ? NULL : host, message);
     if (infos == NULL)
-        return ERR_IO;
+        return ERR_NOT_FOUND;
     int error = bind_all(infos, port, out);
     /* The kernel's choice for the first address may be taken on the second: ask again. */
     for (int i = 0; i < PORT_TRIES && port == 0 && error == EADDRINUSE; i++)
@@ -169,7 +169,7 @@ static enum err bind_host(const char *address, struct listeners *out, char *mess
                  address);
     else
         snprintf(message, HTTP_MESSAGE_MAX, "cannot listen on %s: %s", address, strerror(error));
-    return error == EADDRNOTAVAIL ? ERR_NOT_FOUND : ERR_IO;
+    return error == EADDRNOTAVAIL ? ERR_NOT_FOUND : error == EADDRINUSE ? ERR_LOCKED : ERR_IO;
 }
 
 static enum err bind_list(const char *list, struct listeners *out, char *message)

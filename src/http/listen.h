@@ -15,8 +15,7 @@ struct listeners {
 };
 
 /* Listens on each host:port of a list with commas, and on every address that a host has
- * ("localhost" is 127.0.0.1 and ::1).  ERR_IO with details in `message` (HTTP_MESSAGE_MAX bytes);
- * ERR_NOT_FOUND: this machine has no such address. */
+ * ("localhost" is 127.0.0.1 and ::1).  The errors are those of http_server_new. */
 MUST_CHECK enum err address_listen(const char *list, struct listeners *out, char *message);
 /* Listens on the same addresses as existing sockets of this process; the kernel distributes the
  * connections.  Other processes remain locked out. */

@@ -1,12 +1,15 @@
 /* listen_check.c - checks the addresses of this node, before the data directory is created: a
- * mistyped address must not be stored in it. */
+ * mistyped address must not be stored in it.  A node that has run before waits for an address or a
+ * name that is missing, since at boot these may come late. */
 #include "process.h"
+#include "systemd_notify.h"
+#include "waiting.h"
 
 #include <holdfast/address.h>
 
 #include <string.h>
 
-static bool can_listen(const char *kind, const char *address, const char *listen, char *why)
+static enum err can_listen(const char *kind, const char *address, const char *listen, char *why)
 {
     char message[HTTP_MESSAGE_MAX];
     bool same = strcmp(address, listen) == 0;
@@ -18,7 +21,42 @@ static bool can_listen(const char *kind, const char *address, const char *listen
                  kind, message, kind, strrchr(address, ':'));
     else if (err != OK)
         snprintf(why, WHY_MAX, "--%s-%s: %.500s", kind, same ? "addr" : "listen", message);
-    return err == OK;
+    return err;
+}
+
+static enum err can_listen_on_all(const struct options *options, char *why)
+{
+    char message[HTTP_MESSAGE_MAX];
+    enum err err = can_listen("raft", options->raft_addr, options->raft_listen, why);
+    if (err == OK)
+        err = can_listen("http", options->http_addr, options->http_listen, why);
+    if (err != OK || options->http_plain[0] == '\0')
+        return err;
+    err = http_check_address(options->http_plain, message);
+    if (err != OK)
+        snprintf(why, WHY_MAX, "--http-plain: %.500s", message);
+    return err;
+}
+
+bool server_await_addresses(const struct process *process)
+{
+    char why[WHY_MAX], logged[WHY_MAX] = "", status[WHY_MAX + 64];
+    while (process->has_run_here && can_listen_on_all(&process->options, why) == ERR_NOT_FOUND) {
+        if (strcmp(why, logged) != 0) {
+            waiting_begin();
+            log_warn("waiting for an address of this node", "why=\"%s\"", why);
+            snprintf(status, sizeof status, "STATUS=waiting for an address: %s", why);
+            systemd_notify(status);
+            memcpy(logged, why, sizeof logged);
+        }
+        if (waiting_is_stopped())
+            return false;
+    }
+    if (logged[0] != '\0') {
+        waiting_end();
+        systemd_notify("STATUS=");
+    }
+    return true;
 }
 
 /* Another node is on another machine, according to the flags. */
@@ -51,15 +89,15 @@ static void warn_of_loopback(const char *users, const char *kind, const char *ad
                  port);
 }
 
-bool server_check_addresses(struct process *process, char *why)
+enum err server_check_addresses(struct process *process, char *why)
 {
     const struct options *options = &process->options;
-    if (!can_listen("raft", options->raft_addr, options->raft_listen, why) ||
-        !can_listen("http", options->http_addr, options->http_listen, why))
-        return false;
+    enum err err = can_listen_on_all(options, why);
+    if (err != OK)
+        return err;
     if (!address_is_loopback(options->raft_addr, false) || has_others_elsewhere(options))
         warn_of_loopback("nodes", "raft", options->raft_addr, options->raft_listen);
     if (!address_is_loopback(options->http_addr, false))
         warn_of_loopback("clients", "http", options->http_addr, options->http_listen);
-    return true;
+    return OK;
 }

@@ -38,9 +38,19 @@ static int refuse_start(const char *sentence)
     return usage_error("%s", sentence);
 }
 
-/* Corrupt data and invalid settings have different exit statuses. */
+/* The supervisor tries again, and an operator who has mistyped something sees the reason at once.
+ */
+static int postpone_start(const char *sentence)
+{
+    refuse_start(sentence);
+    return EXIT_STATUS_NOT_YET;
+}
+
+/* For an error of the data directory or the stores. */
 static int refuse_start_for(enum err err, const char *sentence)
 {
+    if (err != ERR_CORRUPT && storage_failure_may_pass())
+        return postpone_start(sentence);
     int status = refuse_start(sentence);
     return err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : status;
 }
@@ -311,7 +321,7 @@ static int open_transport(struct process *process)
     char message[HTTP_MESSAGE_MAX];
     enum err err = transport_new(process->loop.base, &config, identity->raft_addr,
                                  &process->transport, message);
-    return err == OK ? EXIT_STATUS_OK : refuse_start(message);
+    return err == OK ? EXIT_STATUS_OK : postpone_start(message); /* the address was checked */
 }
 
 static struct process *process_of(void *arg)
@@ -467,7 +477,7 @@ static int open_server(struct process *process)
     };
     char message[HTTP_MESSAGE_MAX];
     if (api_new(process->loop.base, &config, process->node, &process->api, message) != OK)
-        return refuse_start(message);
+        return postpone_start(message);
     transport_set_handler(process->transport, api_handle, process->api);
     return EXIT_STATUS_OK;
 }
@@ -488,11 +498,19 @@ static int open_all(struct process *process)
 {
     if (!budget_descriptors(process))
         return EXIT_STATUS_USAGE;
-    if (!loop_init(&process->loop))
-        return usage_error("cannot create the event loop: %s", strerror(errno));
     char why[WHY_MAX];
-    if (!server_open_tls(process, why) || !server_check_addresses(process, why))
+    if (!loop_init(&process->loop)) {
+        snprintf(why, sizeof why, "cannot create the event loop: %s", strerror(errno));
+        return postpone_start(why);
+    }
+    process->stopped_early = !server_await_addresses(process);
+    if (process->stopped_early)
+        return EXIT_STATUS_OK;
+    if (!server_open_tls(process, why))
         return refuse_start(why);
+    enum err err = server_check_addresses(process, why);
+    if (err != OK)
+        return err == ERR_IO ? refuse_start(why) : postpone_start(why);
     int status = find_cluster(process);
     if (status == EXIT_STATUS_OK && !process->stopped_early)
         status = open_stores(process);
@@ -632,7 +650,7 @@ int server_command(int argc, char **argv)
         etcd_settings_warn_of_variables();
         enum err err = server_identity(process, why);
         if (err != OK)
-            status = refuse_start_for(err, why);
+            status = err == ERR_NOT_FOUND ? postpone_start(why) : refuse_start_for(err, why);
     }
     if (status == COMMAND_CONTINUE) {
         log_start_thread();

@@ -46,6 +46,7 @@ struct process {
     uint64_t stop_deadline_ms;              /* 0: not stopping */
     struct op handover;                     /* of leadership, before the stop */
     uint64_t handover_deadline_ms;          /* 0: none is awaited */
+    bool has_run_here;                      /* it has a directory for this raft address */
     bool must_discover;                     /* no directory yet: the others are to be found */
     bool stopped_early;                     /* by a signal, before there was a cluster */
     bool must_join;                         /* no directory yet: a member is to be asked */
@@ -69,7 +70,8 @@ struct process {
 };
 
 /* Fills process->config from the options: ids, members, identity without incarnation.  An error
- * comes with a message in `why` (WHY_MAX bytes); ERR_CORRUPT: the log is damaged. */
+ * comes with a message in `why` (WHY_MAX bytes); ERR_CORRUPT: the log is damaged; ERR_NOT_FOUND:
+ * the disk is not mounted. */
 enum err server_identity(struct process *process, char *why);
 
 /* The part of it for a node that bootstraps a cluster, alone or with --peers. */
@@ -93,9 +95,13 @@ void server_locator_free(struct locator *locator); /* NULL is fine */
 bool server_read_id(const struct cJSON *object, const char *name, uint64_t *out);
 /* This data directory is that of a node that joined. */
 bool server_has_joined(const struct identity *identity);
-/* Both ports can be listened on; a warning where only this machine could reach them.  False with a
- * message in `why`. */
-bool server_check_addresses(struct process *process, char *why);
+/* If the node has run here before, waits until its addresses exist.  False: a signal came. */
+bool server_await_addresses(const struct process *process);
+/* All ports can be listened on; a warning where only this machine could reach them.  An error of
+ * http_check_address comes with a message in `why`. */
+enum err server_check_addresses(struct process *process, char *why);
+/* False with a message in `why` if the disk of the data directory is not mounted. */
+bool server_check_mounts(const struct options *options, char *why);
 /* The cluster refuses this node permanently: logs the command to join again, and ends the process.
  */
 _Noreturn void server_refused(const struct process *process, const char *why);

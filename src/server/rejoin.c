@@ -5,31 +5,23 @@
  * as a new node.  If it was removed while it ran, an exit would undo the removal in that way, so it
  * waits to be stopped. */
 #include "process.h"
+#include "waiting.h"
 
-#include "systemd_notify.h"
-
-#include <holdfast/clock.h>
 #include <holdfast/command_line.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 
 #include <errno.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 static int wait_for_stop(void)
 {
-    sigset_t stops;
-    sigemptyset(&stops);
-    sigaddset(&stops, SIGTERM);
-    sigaddset(&stops, SIGINT);
-    signal(SIGHUP, SIG_IGN);
-    pthread_sigmask(SIG_BLOCK, &stops, NULL);
+    waiting_begin();
     log_info("waiting to be stopped; at its next start this node joins as a new member", "");
-    while (sigtimedwait(&stops, NULL, &(struct timespec){ .tv_sec = 1 }) < 0)
-        systemd_watchdog(clock_monotonic_ms());
+    while (!waiting_is_stopped())
+        continue;
     return EXIT_STATUS_OK;
 }
 

@@ -469,10 +469,10 @@ START_TEST(invalid_or_busy_listen_addresses_are_reported)
     struct http_server *other;
     snprintf(taken, sizeof taken, "127.0.0.1:%u", port);
     config.address = taken;
-    ck_assert_int_eq(http_server_new(base, &config, fixture_handle, fixture_error_body, NULL, &other, why), ERR_IO);
+    ck_assert_int_eq(http_server_new(base, &config, fixture_handle, fixture_error_body, NULL, &other, why), ERR_LOCKED);
     ck_assert_ptr_nonnull(strstr(why, "is in use"));
     config.address = "no-such-host.invalid:80";
-    ck_assert_int_eq(http_server_new(base, &config, fixture_handle, fixture_error_body, NULL, &other, why), ERR_IO);
+    ck_assert_int_eq(http_server_new(base, &config, fixture_handle, fixture_error_body, NULL, &other, why), ERR_NOT_FOUND);
     ck_assert_ptr_nonnull(strstr(why, "cannot be resolved"));
 }
 END_TEST

@@ -161,7 +161,7 @@ static bool refuse_other_kind(const struct process *process, const char *path, c
 
 /* The identity comes from the data directory, regardless of --peers.  A node without one that joins
  * gets it from the cluster.  *known is false if it comes from the first configuration instead. */
-static bool join_identity(struct process *process, bool *known, bool *damaged, char *why)
+static bool join_identity(struct process *process, bool *known, enum err *cause, char *why)
 {
     const struct options *options = &process->options;
     struct identity *identity = &process->config.identity;
@@ -173,7 +173,8 @@ static bool join_identity(struct process *process, bool *known, bool *damaged, c
         err = data_directory_act_as_owner(path, message);
     if (err == OK)
         err = data_directory_identity(path, identity, message);
-    *damaged = err == ERR_CORRUPT;
+    if (err == ERR_CORRUPT)
+        *cause = err;
     if (err != OK && err != ERR_NOT_FOUND)
         return reject(why, "%s", message);
     bool cleared = false;
@@ -187,10 +188,15 @@ static bool join_identity(struct process *process, bool *known, bool *damaged, c
         return refuse_other_kind(process, path, why);
     if (*known) {
         memcpy(process->stored_raft_addr, identity->raft_addr, sizeof identity->raft_addr);
+        process->has_run_here = strcmp(identity->raft_addr, options->raft_addr) == 0;
         process->may_move = options->join.n > 0 || discovers;
         if (options->join.n == 0 || identity->recovered_at != 0)
             use_stored_members(process);
         return true;
+    }
+    if (options->storage == STORAGE_LMDB && !server_check_mounts(options, why)) {
+        *cause = ERR_NOT_FOUND;
+        return false;
     }
     *identity = (struct identity){ .witness = options->witness };
     if (options->join.n == 0 && !discovers)
@@ -239,9 +245,10 @@ bool server_bootstrap(struct process *process, char *why)
 
 enum err server_identity(struct process *process, char *why)
 {
-    bool known, damaged;
+    bool known;
+    enum err cause = ERR_BAD_REQUEST;
     take_settings(process);
-    if (join_identity(process, &known, &damaged, why) && (known || server_bootstrap(process, why)))
+    if (join_identity(process, &known, &cause, why) && (known || server_bootstrap(process, why)))
         return OK;
-    return damaged ? ERR_CORRUPT : ERR_BAD_REQUEST;
+    return cause;
 }

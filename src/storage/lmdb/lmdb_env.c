@@ -94,12 +94,20 @@ enum shortage lmdb_shortage(const char *path)
     return no_space_code == MDB_MAP_FULL ? SHORTAGE_MAP : shortage_of(no_space_code, path);
 }
 
+static _Thread_local bool may_pass;
+
+bool storage_failure_may_pass(void)
+{
+    return may_pass;
+}
+
 enum err storage_fail(char *message, enum err err, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
     vsnprintf(message, STORAGE_MESSAGE_MAX, format, args);
     va_end(args);
+    may_pass = err == ERR_LOCKED || err == ERR_NO_SPACE;
     return err;
 }
 
@@ -125,6 +133,12 @@ static const char *advice(int code)
     }
 }
 
+static bool is_wrong_path(int code)
+{
+    return code == EACCES || code == EPERM || code == ENOENT || code == ENOTDIR || code == EISDIR ||
+           code == ENAMETOOLONG || code == ELOOP || code == EINVAL;
+}
+
 enum err storage_fail_code(char *message, int code, const char *what, const char *path)
 {
     enum err err = lmdb_err(code);
@@ -135,9 +149,11 @@ enum err storage_fail_code(char *message, int code, const char *what, const char
         return storage_fail(message, err, "cannot %s %.300s: %s; %s and start again", what, path,
                             shortage_cause(shortage), shortage_advice(shortage));
     }
-    return storage_fail(message, err, "cannot %s %.300s: %s%s", what, path,
-                        code == LMDB_TRUNCATED ? "data.mdb is truncated" : mdb_strerror(code),
-                        advice(code));
+    storage_fail(message, err, "cannot %s %.300s: %s%s", what, path,
+                 code == LMDB_TRUNCATED ? "data.mdb is truncated" : mdb_strerror(code),
+                 advice(code));
+    may_pass = err == ERR_IO && !is_wrong_path(code);
+    return err;
 }
 
 /* LMDB would make a new environment where a file is missing or empty; ours are made only by

@@ -182,7 +182,7 @@ class HttpThreads(unittest.TestCase):
             port = cluster.ports.take()
             code, output = failed_start("--id=second", f"--http-addr={node.http_addr}", f"--raft-addr=127.0.0.1:{port}",
                                        f"--data-dir={cluster.directory}/second", FLAG)
-            self.assertEqual(code, 2, output)
+            self.assertEqual(code, 75, output)
             self.assertIn("is in use by another process", output)
 
 

@@ -181,6 +181,47 @@ class Names(unittest.TestCase):
         with cluster:
             cluster.wait_ready()
 
+    def test_a_node_that_has_run_waits_for_its_name_and_address_and_a_new_one_exits(self):
+        cluster = named_cluster(1, [])
+        node, line = cluster.nodes[0], "10.9.0.1 node1.test\n"
+        hosts = node.log_path + ".hosts"
+        with cluster:
+            cluster.wait_ready()
+            node.stop()
+            write(hosts, "")
+            self.assertEqual(node.start("--id=new").process.wait(20 * PATIENCE), 75)
+            self.assertEqual(node.log().count("cannot be resolved"), 1)
+            node.start()
+            wait_for("it says that it waits", lambda: "waiting for an address" in node.log())
+            node.process.terminate()
+            self.assertEqual(node.process.wait(20 * PATIENCE), 0)
+            node.start()
+            wait_for("it waits for the name", lambda: node.log().count("waiting for an address") == 2)
+            write(hosts, line)
+            wait_for("it waits for the address", lambda: "Cannot assign requested address" in node.log())
+            namespaces.ip("address add 10.9.0.1/32 dev lo")
+            cluster.wait_ready()
+            node.process.terminate()
+            self.assertEqual(node.process.wait(20 * PATIENCE), 0)
+
+    def test_a_node_does_not_start_empty_while_its_disk_is_not_mounted(self):
+        cluster = Cluster(1)
+        node, disk = cluster.nodes[0], os.path.join(cluster.directory, "data")
+        os.mkdir(disk)
+        write(disk + ".fstab", f"none swap swap sw\nnone {disk} tmpfs nofail\n")
+        if not os.path.exists("/etc/fstab"):
+            cluster.close()
+            self.skipTest("there is no /etc/fstab to cover")
+        script = 'mount --bind "$0.fstab" /etc/fstab && %s exec "$@"'
+        node.inside = ["unshare", "--mount", "sh", "-c", script % "", disk]
+        with cluster:
+            self.assertEqual(node.process.wait(20 * PATIENCE), 75)
+            self.assertEqual(os.listdir(disk), [])
+            advice = node.log().partition("run: ")[2].strip()
+            node.inside = ["unshare", "--mount", "sh", "-c", script % f"{advice} &&", disk]
+            node.start()
+            cluster.wait_ready()
+
     def test_the_ipv6_wildcard_serves_both_families(self):
         for threads in 0, 2:
             cluster = Cluster(1)

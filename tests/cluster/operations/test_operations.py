@@ -58,7 +58,7 @@ class Addresses(unittest.TestCase):
     def test_a_non_local_address_gets_a_hint(self):
         ran = subprocess.run([PROGRAM, "server", "--http-addr=192.0.2.7:8155", "--data-dir=/nonexistent"],
                              capture_output=True, text=True, check=False)
-        self.assertEqual(ran.returncode, 2)
+        self.assertEqual(ran.returncode, 75)
         self.assertIn("add --http-listen=0.0.0.0:8155", ran.stderr)
 
     def test_a_host_name_that_resolves_to_loopback_gets_a_hint(self):

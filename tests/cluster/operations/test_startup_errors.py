@@ -1,5 +1,5 @@
-"""A node that cannot start prints one sentence and exits with status 2. Mismatched peer lists and wiped directories
-are detected on both sides."""
+"""A node that cannot start prints one sentence and exits with status 2, or with 75 if time may cure the cause.
+Mismatched peer lists and wiped directories are detected on both sides."""
 import contextlib
 import os
 import shutil
@@ -57,7 +57,9 @@ class StartupErrors(unittest.TestCase):
 
     def test_a_non_local_address_is_reported(self):
         self.refused(f"--data-dir={self.folder}", "--http-addr=192.0.2.1:8001", "--raft-addr=127.0.0.1:9",
-                     expected_text="192.0.2.1:8001")
+                     expected_text="192.0.2.1:8001", status=75)
+        self.refused(f"--data-dir={self.folder}", *self.free_addresses(), "--http-plain=192.0.2.1:8002",
+                     expected_text="--http-plain: cannot listen on 192.0.2.1:8002", status=75)
 
     def test_an_address_in_use_is_reported(self):
         with socket.socket() as other:
@@ -68,7 +70,7 @@ class StartupErrors(unittest.TestCase):
                 flags = dict.fromkeys(("--http-addr", "--raft-addr"), f"127.0.0.1:{self.ports.take()}")
                 flags[flag] = taken
                 self.refused(*(f"{name}={value}" for name, value in flags.items()),
-                             f"--data-dir={self.folder}", expected_text=f"{flag}: the address {taken} is in use")
+                             f"--data-dir={self.folder}", expected_text=f"{flag}: the address {taken} is in use", status=75)
             self.assertEqual(os.listdir(self.folder), [], "nothing was left behind")
 
     def free_addresses(self):
@@ -110,7 +112,7 @@ class StartupErrors(unittest.TestCase):
             self.skipTest("root writes everywhere")
         self.refused(*self.free_addresses(), f"--data-dir={self.folder}", expected_text=self.folder)
 
-    def test_a_full_disk_is_reported(self):
+    def test_a_full_or_read_only_disk_is_reported(self):
         mounted = subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", self.folder],
                                  capture_output=True, check=False).returncode == 0
         if not mounted:
@@ -120,7 +122,9 @@ class StartupErrors(unittest.TestCase):
                 with open(os.path.join(self.folder, "filler"), "wb", buffering=0) as file:
                     while file.write(b"x" * 4096):
                         pass
-            self.refused(*self.free_addresses(), f"--data-dir={self.folder}", expected_text=self.folder)
+            self.refused(*self.free_addresses(), f"--data-dir={self.folder}", expected_text=self.folder, status=75)
+            subprocess.run(["mount", "-o", "remount,ro", self.folder], check=True)
+            self.refused(*self.free_addresses(), f"--data-dir={self.folder}", expected_text="Read-only", status=75)
         finally:
             subprocess.run(["umount", self.folder], check=False)
 
@@ -132,7 +136,7 @@ class Conflicts(unittest.TestCase):
             http, raft = cluster.ports.take(), cluster.ports.take()
             code, output = failed_start("--id=node1", f"--data-dir={cluster.directory}/data",
                                        f"--http-addr=127.0.0.1:{http}", f"--raft-addr=127.0.0.1:{raft}")
-            self.assertEqual(code, 2, output)
+            self.assertEqual(code, 75, output)
             self.assertIn(f"{cluster.directory}/data/node1", output)
             self.assertIn("in use", output)
             self.assertEqual(node.put("k", b"v").status, 200, "the first goes on")
