@@ -4,6 +4,7 @@
 #include "health/health_probes.h"
 #include "health/latency.h"
 #include "health/leadership.h"
+#include "health/probation.h"
 #include "health/repair.h"
 #include "health/scrub_schedule.h"
 #include "health/space.h"
@@ -37,7 +38,6 @@
 enum {
     APPEND_WINDOW = 64, /* append messages in flight to one follower */
     SWEEP_MS = 20,      /* resolution of request deadlines */
-    GREET_MS = 1000,    /* how often a non-voter searches for the leader */
 };
 
 struct timers {
@@ -367,7 +367,7 @@ static void find_leader(struct node *node)
 {
     if (node->now_ms < find_leader_deadline(node))
         return;
-    node->timers->greet_ms = node->now_ms + GREET_MS;
+    node->timers->greet_ms = node->now_ms + REPORT_MS;
     peers_greet_all(node);
 }
 
@@ -511,6 +511,7 @@ static const struct node_task {
     { find_leader, .deadline = find_leader_deadline, .witness = true },
     { .run = change_run, .witness = true },
     { promotion_run, promotion_deadline, promotion_start, STATE(promotion) },
+    { probation_run, NULL, probation_start, STATE(probation) },
     { probes_run, probes_deadline, probes_start, STATE(probes), .witness = true },
     { .run = leases_take_keepalives },
     { window_run, NULL, window_start, STATE(window) },
@@ -561,6 +562,8 @@ static void log_done(void *arg, struct log_job *job)
     void (*shut_down)(void *, const char *) =
         node->host.removed != NULL ? node->host.removed : node->host.refused;
     log_writer_done(node, job);
+    if (!node_is_witness(node))
+        probation_on_write(node);
     writes_logged(node);
     lost_saved(node, job);
     split_saved(node, job);

@@ -68,6 +68,7 @@ struct node {
     atomic_uint request_timeout_ms; /* node_request_timeout_ms */
 
     uint8_t symptoms, degraded; /* health_probes.c; bits by enum degradation: now; lasting */
+    enum health best_health;    /* probation.c: the best that this node may report */
 
     /* Called during a step, so it must not start another.  `new_leader`: the leader or the term
      * changed, or the leader was lost. */
@@ -140,6 +141,7 @@ struct node {
     struct retention *retention;
     struct stamp *stamp;
     struct promise *promise;
+    struct probation *probation;
     struct receipts *receipts;
     struct promotion *promotion;
     struct split *split;
@@ -167,6 +169,12 @@ static inline uint64_t node_ms_ago(const struct node *node, uint64_t ms)
 {
     uint64_t now_ms = node_now(node);
     return now_ms > ms ? now_ms - ms : 0;
+}
+
+/* How long a running peer may take to answer, if it needs no disk for that. */
+static inline uint64_t node_answer_ms(const struct node *node)
+{
+    return 2 * raft_network_timeout(node->raft);
 }
 
 /* How long a write of the node's own may take before it is submitted again. */

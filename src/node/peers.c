@@ -9,7 +9,6 @@ enum {
     FORGET_MS = 60 * 1000,   /* a non-member is dropped after this long without contact */
     DUPLICATE_MS = 3 * 1000, /* an identity that two processes share is refused for this long */
     LATE_MESSAGE_MS = 200,   /* a body that a node sent before it moved may arrive this late */
-    REFUSAL_LOG_MS = 10 * 1000,
 };
 
 struct peer *peers_find(const struct node *node, raft_id id)
@@ -162,7 +161,7 @@ bool peers_is_duplicate(struct peer *peer, uint64_t request)
 bool peers_may_log(struct node *node, struct peer *peer)
 {
     uint64_t *logged_ms = peer != NULL ? &peer->refusal_logged_ms : &node->non_member_logged_ms;
-    if (*logged_ms != 0 && node_now(node) < *logged_ms + REFUSAL_LOG_MS)
+    if (*logged_ms != 0 && node_now(node) < *logged_ms + REFUSAL_VALID_MS)
         return false;
     *logged_ms = node_now(node);
     return true;

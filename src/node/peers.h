@@ -23,7 +23,7 @@ struct peer {
     uint16_t cluster_version; /* the highest that it supports; 0: no contact yet */
     bool member;              /* of a configuration that may be in use */
     bool witness;             /* by that configuration */
-    bool silent;              /* its bulk lane failed, with no contact since */
+    bool silent;              /* no contact since its bulk lane failed, or it timed out as leader */
     bool is_blocked;          /* only small messages reach it (blocked_links.c) */
     uint64_t last_contact_ms; /* time of its last message; 0: never */
     uint64_t last_ms;         /* non-member: time of its last message, or of its removal */
@@ -82,6 +82,9 @@ struct peer {
         uint64_t verdict_ms;    /* and since when */
     } health;
 };
+
+/* How often the nodes report to each other, and a non-voter searches for the leader. */
+enum { REPORT_MS = 1000 };
 
 /* A peer repeats a refusal at least this often while its reason lasts. */
 enum { REFUSAL_VALID_MS = 10 * 1000 };

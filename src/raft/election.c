@@ -165,13 +165,22 @@ static bool is_for_other_incarnation(const struct raft *r, const struct raft_msg
     return msg->vote_reply.candidate != r->config.incarnation;
 }
 
-/* Counts a grant only in the role and the term that requested it: a late pre-vote is not a vote,
- * nor is a vote of an earlier term.  receive.c has already adopted a higher term. */
+/* A candidate that has timed out asks for pre-votes, but still counts the votes of its term.  A
+ * voter answers the pre-vote only after it has stored and sent its vote.  So the candidate waits as
+ * long as the voters need, even if no measurement has shown how slow their disks are. */
+static bool awaits_votes(const struct raft *r)
+{
+    return r->role == RAFT_CANDIDATE ||
+           (r->role == RAFT_PRECANDIDATE && (r->granted[r->self] & GRANT_VOTE) != 0);
+}
+
+/* Counts a grant only for the election that requested it: a late pre-vote is not a vote, nor is a
+ * vote of an earlier term.  receive.c has already adopted a higher term. */
 void on_vote_reply(struct raft *r, const struct raft_msg *msg)
 {
     bool pre = msg->vote_reply.pre;
     bool asked = pre ? r->role == RAFT_PRECANDIDATE && msg->term == r->term + 1
-                     : r->role == RAFT_CANDIDATE && msg->term == r->term;
+                     : awaits_votes(r) && msg->term == r->term;
     if (!asked || !msg->vote_reply.granted || is_for_other_incarnation(r, msg)) {
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return;
@@ -181,11 +190,13 @@ void on_vote_reply(struct raft *r, const struct raft_msg *msg)
             return; /* no configuration has two */
         r->granted_witness = msg->from;
     }
-    r->granted[raft_slot(r, msg->from)] = true;
-    r->granted_incarnation[raft_slot(r, msg->from)] = msg->incarnation;
+    enum grant grant = pre ? GRANT_PRE_VOTE : GRANT_VOTE;
+    r->granted[raft_slot(r, msg->from)] |= (uint8_t)grant;
+    if (!pre)
+        r->granted_incarnation[raft_slot(r, msg->from)] = msg->incarnation;
     if (msg->from == r->config.self)
         r->timer.since = r->now; /* the requests have waited for the same write */
-    if (!granted_by_majority(r))
+    if (!granted_by_majority(r, grant))
         return;
     if (pre) {
         become_candidate(r);

@@ -133,7 +133,7 @@ static void add_slot(struct raft *r, raft_id id)
 {
     uint32_t slot = r->n_slots++;
     r->slot_id[slot] = id;
-    r->granted[slot] = false;
+    r->granted[slot] = 0;
     r->left[slot].index = 0;
     r->left[slot].until = 0;
     progress_init(&r->progress[slot], r->log.last + 1);
@@ -165,7 +165,7 @@ static void assign_slots(struct raft *r, const struct raft_members *before)
 {
     struct progress progress[SLOTS_MAX];
     raft_id id[SLOTS_MAX];
-    bool granted[SLOTS_MAX];
+    uint8_t granted[SLOTS_MAX];
     struct departed left[SLOTS_MAX];
     uint32_t n = r->n_slots, self = r->self;
     memcpy(progress, r->progress, n * sizeof progress[0]);

@@ -43,6 +43,8 @@ enum election_wait {
     WAIT_FOR_VOTES,   /* for the result of an election: each vote is written to a disk */
 };
 
+enum grant { GRANT_VOTE = 1, GRANT_PRE_VOTE = 2 }; /* for this term; for the next */
+
 struct raft {
     struct raft_config config;
 
@@ -106,8 +108,8 @@ struct raft {
     struct raft_position mark, saved_mark; /* neither ever falls */
     raft_msec mark_due;                    /* of the next lazy write */
 
-    /* (pre-)candidate: votes granted, by slot */
-    bool granted[SLOTS_MAX];
+    /* (pre-)candidate: what each slot has granted, as bits of enum grant */
+    uint8_t granted[SLOTS_MAX];
     raft_incarnation granted_incarnation[SLOTS_MAX]; /* during bootstrap */
     raft_id granted_witness;                         /* likewise; 0: none */
 
@@ -195,8 +197,7 @@ bool follow_term(struct raft *r, const struct raft_msg *msg, raft_id leader);
 void become_precandidate(struct raft *r);
 void become_candidate(struct raft *r);
 void become_leader(struct raft *r);
-uint32_t granted_count(const struct raft *r);
-bool granted_by_majority(const struct raft *r);
+bool granted_by_majority(const struct raft *r, enum grant grant);
 
 /* ---- timers.c */
 void election_timer_reset(struct raft *r, enum election_wait wait);

@@ -1,19 +1,20 @@
 /* role.c - the four roles and every change between them; nothing else changes term or role. */
 #include "raft_state.h"
 
-uint32_t granted_count(const struct raft *r)
+static uint32_t granted_count(const struct raft *r)
 {
+    enum grant grant = r->role == RAFT_PRECANDIDATE ? GRANT_PRE_VOTE : GRANT_VOTE;
     uint32_t count = 0;
     for (uint32_t i = 0; i < r->members.n; i++)
-        count += slot_is_voter(r, i) && r->granted[i];
+        count += slot_is_voter(r, i) && (r->granted[i] & grant) != 0;
     return count;
 }
 
-bool granted_by_majority(const struct raft *r)
+bool granted_by_majority(const struct raft *r, enum grant grant)
 {
     uint64_t granted[RAFT_MEMBERS_MAX];
     for (uint32_t i = 0; i < r->members.n; i++)
-        granted[i] = r->granted[i];
+        granted[i] = r->granted[i] & grant;
     return members_reached(r, granted) > 0;
 }
 
@@ -81,11 +82,13 @@ bool follow_term(struct raft *r, const struct raft_msg *msg, raft_id leader)
 }
 
 /* Thesis 9.6.  Forgets the leader: a server whose leader is dead must not refuse its vote to
- * others that found the same, only because it heard from that leader recently (etcd #8334). */
+ * others that found the same, only because it heard from that leader recently (etcd #8334).
+ * A candidate keeps its votes, since its term has not ended. */
 void become_precandidate(struct raft *r)
 {
-    memset(r->granted, 0, sizeof r->granted);
-    r->granted[r->self] = true; /* nothing that a crash could undo depends on it */
+    for (uint32_t i = 0; i < r->n_slots; i++)
+        r->granted[i] &= GRANT_VOTE;
+    r->granted[r->self] |= GRANT_PRE_VOTE; /* nothing that a crash could undo depends on it */
     set_role(r, RAFT_PRECANDIDATE, 0);
     election_timer_reset(r, WAIT_FOR_NETWORK);
 }
@@ -109,7 +112,8 @@ void become_candidate(struct raft *r)
 /* Figure 2, State, "Volatile state on leaders: (Reinitialized after election)". */
 void become_leader(struct raft *r)
 {
-    ASSERT(r->role == RAFT_CANDIDATE && r->n_reads == 0 && r->transfer_to == 0);
+    ASSERT(r->role != RAFT_LEADER && r->vote == r->config.self);
+    ASSERT(r->n_reads == 0 && r->transfer_to == 0);
     set_role(r, RAFT_LEADER, r->config.self);
     r->quorum_since = r->now;
     r->sent_timeout_now = false;

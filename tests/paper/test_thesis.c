@@ -287,6 +287,25 @@ START_TEST(a_leader_with_a_stalled_disk_steps_down)
 }
 END_TEST
 
+START_TEST(a_candidate_that_has_timed_out_still_counts_the_votes_of_its_term)
+{
+    setup(3, 1, 0, TERMS(1));
+    fixture_tick(&f, 200);
+    struct raft_msg vote = { .type = RAFT_VOTE_REPLY, .from = 2, .term = 1, .vote_reply.granted = true };
+    fixture_recv(&f, vote, NO_TERMS); /* it has not campaigned in this term */
+    ck_assert_int_eq(f.u.role, RAFT_PRECANDIDATE);
+    fixture_grant(&f, 2, 2);
+    fixture_persist(&f);
+    fixture_tick(&f, 200);
+    ck_assert_int_eq(f.u.role, RAFT_PRECANDIDATE);
+    vote.term = 2;
+    fixture_recv(&f, vote, NO_TERMS);
+    ck_assert_int_eq(f.u.role, RAFT_LEADER);
+    ck_assert_uint_eq(f.u.term, 2);
+    fixture_fini(&f);
+}
+END_TEST
+
 static void measure(uint32_t round_trip_ms, uint32_t write_ms)
 {
     fixture_step(&f, (struct raft_event){ .type = RAFT_LATENCY, .latency = { round_trip_ms, write_ms, 0 } });
@@ -643,6 +662,7 @@ int main(void)
         a_leader_without_a_majority_steps_down,
         a_leader_with_a_stalled_disk_steps_down,
         a_deposed_leader_waits_for_the_election_even_if_it_refuses_its_vote,
+        a_candidate_that_has_timed_out_still_counts_the_votes_of_its_term,
         latencies_stretch_the_timers_but_not_the_promise,
         of_crossing_pre_votes_the_lower_id_wins_for_one_round_trip,
         a_candidate_does_not_queue_elections_behind_a_slow_disk,

@@ -56,10 +56,15 @@ int64_t diagnosis_clock_ms(const struct cluster_sample *all)
     return 0;
 }
 
+bool diagnosis_is_slow(int64_t own_us, int64_t majority_us)
+{
+    return own_us > SLOW_US && own_us / SLOWER_TIMES > majority_us;
+}
+
 static bool is_slow(const struct cluster_sample *all, const int64_t *times_us)
 {
     int64_t own = times_us[all->self];
-    return own != UNKNOWN && own > SLOW_US && own / SLOWER_TIMES > majority_bound(all, times_us);
+    return own != UNKNOWN && diagnosis_is_slow(own, majority_bound(all, times_us));
 }
 
 uint8_t diagnosis_symptoms(const struct cluster_sample *all)

@@ -27,6 +27,8 @@ struct cluster_sample {
 uint32_t diagnosis_majority_us(const struct cluster_sample *all, uint32_t member);
 /* How far this node's clock is ahead of (or behind) those of a whole majority. */
 int64_t diagnosis_clock_ms(const struct cluster_sample *all);
+/* A log write or round trip that takes this long is a symptom. */
+bool diagnosis_is_slow(int64_t own_us, int64_t majority_us);
 /* Bits by enum degradation. */
 uint8_t diagnosis_symptoms(const struct cluster_sample *all);
 

@@ -15,7 +15,6 @@
 #include <inttypes.h>
 
 enum {
-    CHECK_MS = 1000,
     CHECK_MIN_MS = 50,
     ONSET_CHECKS = 20,     /* minimum checks per config.degraded_after_ms; shortens the interval */
     SILENT_MS = 3000,      /* an older report or reply is ignored */
@@ -280,7 +279,7 @@ void probes_run(struct node *node)
     const struct configuration *current = configs_current(node);
     int self = configuration_slot(current, node->config.identity.id);
     uint32_t every_ms =
-        diagnoses ? (uint32_t)min_u64(degraded_after_ms / ONSET_CHECKS, CHECK_MS) : CHECK_MS;
+        diagnoses ? (uint32_t)min_u64(degraded_after_ms / ONSET_CHECKS, REPORT_MS) : REPORT_MS;
     every_ms = every_ms > CHECK_MIN_MS ? every_ms : CHECK_MIN_MS;
     probes->check_ms = now_ms + every_ms;
     /* A node that is being removed may have to be elected, and its timeouts need measurements. */

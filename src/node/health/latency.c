@@ -11,6 +11,7 @@
  * others add to their timeouts. */
 #include "latency.h"
 
+#include "../moving_average.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
 #include "../replication/raft_core.h"
@@ -20,14 +21,12 @@
 enum {
     WRITE_MAX_MS = 5000, /* longer measurements stretch no timeout further */
     ROUND_TRIP_MAX_MS = 2000,
-    HUNG_MS = 10 * 1000,    /* a write that takes this long is a stall on any machine */
-    STALL_TIMES = 4,        /* what a majority needs */
-    STALL_MIN_TIMEOUTS = 3, /* election timeouts; a shorter hiccup costs less than a failover */
-    REQUEST_TIMES = 8,      /* commits: an election, the queue, and the request's own */
-    PAUSE_TIMES = 100,      /* the recent waits for pages: a hiccup is far longer than a read */
+    HUNG_MS = 2 * WRITE_MAX_MS, /* a write that takes this long is a stall on any machine */
+    STALL_TIMES = 4,            /* what a majority needs */
+    STALL_MIN_TIMEOUTS = 3,     /* election timeouts; a shorter hiccup costs less than a failover */
+    REQUEST_TIMES = 8,          /* commits: an election, the queue, and the request's own */
+    PAUSE_TIMES = 100,          /* the recent waits for pages: a hiccup is far longer than a read */
     PAUSE_MAX_MS = 2000,
-    DECAY_MS = 1000,
-    DECAY_PART = 8, /* what is recent halves in five seconds */
 };
 
 #define UNKNOWN UINT64_MAX
@@ -93,7 +92,7 @@ static struct raft_latency measure(const struct node *node, uint64_t now_ms)
         if (members->at[i].id == node->config.identity.id) {
             writes[i] = log_writer_latest_ms(node, now_ms);
             trips[i] = 0;
-        } else if (peer != NULL && now_ms < peer->probe.valid_until_ms) {
+        } else if (peer != NULL && !peer->silent && now_ms < peer->probe.valid_until_ms) {
             writes[i] = peer->report.write_ms;
             trips[i] = peer->probe.round_trip_us / 1000;
         } else {
@@ -112,19 +111,38 @@ static struct raft_latency measure(const struct node *node, uint64_t now_ms)
     };
 }
 
+/* What is recent halves in five seconds. */
 static void decay(struct node *node, uint64_t now_ms)
 {
     struct latency *latency = node->latency;
     if (now_ms < latency->decay_ms)
         return;
-    latency->decay_ms = now_ms + DECAY_MS;
-    latency->peak_write_ms = latency->peak_write_ms * (DECAY_PART - 1) / DECAY_PART;
-    latency->forgotten_us += recent_waits_us(node) / DECAY_PART;
+    latency->decay_ms = now_ms + REPORT_MS;
+    latency->peak_write_ms = latency->peak_write_ms * (SMOOTHING - 1) / SMOOTHING;
+    latency->forgotten_us += recent_waits_us(node) / SMOOTHING;
 }
 
 static void update_peak(struct latency *latency, uint64_t write_ms)
 {
     latency->peak_write_ms = max_u64(latency->peak_write_ms, min_u64(write_ms, WRITE_MAX_MS));
+}
+
+/* How long a write may take, if a majority needs `majority_ms`. */
+static uint64_t tolerated_ms(const struct node *node, uint64_t majority_ms)
+{
+    uint64_t ms = max_u64(STALL_MIN_TIMEOUTS * (uint64_t)node->config.election_max_ms,
+                          STALL_TIMES * majority_ms);
+    return node->state->exceeds_memory ? ms + PAUSE_MAX_MS : ms; /* the writer waits for pages */
+}
+
+uint32_t latency_majority_write_ms(const struct node *node)
+{
+    return node->latency->majority.write_ms;
+}
+
+bool latency_is_near_stall(const struct node *node, uint64_t write_ms)
+{
+    return 2 * write_ms >= tolerated_ms(node, latency_majority_write_ms(node));
 }
 
 static void check_disk(struct node *node, uint64_t now_ms)
@@ -133,11 +151,8 @@ static void check_disk(struct node *node, uint64_t now_ms)
     bool committed = oldest.last != 0 && oldest.last <= node->commit;
     if (!committed) /* a majority needs at least this long, whatever its last reports say */
         update_peak(node->latency, oldest.age_ms);
-    uint64_t tolerated_ms = max_u64(STALL_MIN_TIMEOUTS * (uint64_t)node->config.election_max_ms,
-                                    STALL_TIMES * node->latency->peak_write_ms);
-    if (node->state->exceeds_memory) /* the log's writer waits for pages, too */
-        tolerated_ms += PAUSE_MAX_MS;
-    bool stalled = oldest.age_ms >= HUNG_MS || (committed && oldest.age_ms >= tolerated_ms);
+    uint64_t limit_ms = tolerated_ms(node, node->latency->peak_write_ms);
+    bool stalled = oldest.age_ms >= HUNG_MS || (committed && oldest.age_ms >= limit_ms);
     if (stalled && !node->disk_stalled)
         log_warn("the disk is not responding", "oldest_write_ms=%" PRIu64, oldest.age_ms);
     else if (!stalled && node->disk_stalled)

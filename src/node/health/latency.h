@@ -11,6 +11,11 @@ void latency_start(struct node *node);
  * node->disk_hangs and node->request_timeout_ms. */
 void latency_run(struct node *node);
 
+/* What a majority's latest log writes took. */
+uint32_t latency_majority_write_ms(const struct node *node);
+/* A write of this duration is at least halfway to a stall. */
+bool latency_is_near_stall(const struct node *node, uint64_t write_ms);
+
 /* For how long this node may fall silent, because its files are not in memory; usually 0. */
 uint32_t latency_pause_ms(const struct node *node);
 

@@ -12,14 +12,14 @@
 #include "blocked_links.h"
 #include "health_probes.h"
 #include "member_health.h"
+#include "probation.h"
 #include "space.h"
 
 #include <inttypes.h>
 
 enum {
     BACKOFF_MAX_TIMEOUTS = 32,
-    PREFERRED_AFTER_MS = 10 * 1000, /* of good health, before a higher priority takes over */
-    DISTANCE_STEP_US = 10 * 1000,   /* smaller differences between round trips are noise */
+    DISTANCE_STEP_US = 10 * 1000, /* smaller differences between round trips are noise */
 };
 
 static const struct {
@@ -196,6 +196,7 @@ raft_id leadership_yield(struct node *node, struct yield yield)
               to);
     if (yield.id != 0)
         probes_pin(node, to);
+    probation_require_space(node, yield.free_bytes);
     node->stats.degraded_handovers += yield.reason == YIELD_DEGRADED;
     note_attempt(node, backoff);
     l->last.to = to;

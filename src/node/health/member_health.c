@@ -24,16 +24,16 @@ enum health health_own(const struct node *node)
         return HEALTH_STOPPING;
     if (node->installing || node->bypassed || node_is_catching_up(node))
         return HEALTH_BEHIND;
-    if (space->report.free_bytes < space->step_bytes)
+    if (space->report.free_bytes < space->step_bytes || node->best_health == HEALTH_FULL)
         return HEALTH_FULL;
     if (node->rewriting)
         return HEALTH_DEFRAGMENTING;
-    return node->symptoms != 0 || node->degraded != 0 ? HEALTH_SLOW : HEALTH_OK;
+    return node->symptoms != 0 || node->degraded != 0 ? HEALTH_SLOW : node->best_health;
 }
 
 static bool is_recent(const struct node *node, const struct peer *peer, uint64_t contact_ms)
 {
-    uint64_t timeout_ms = 2 * raft_network_timeout(node->raft) + peer->report.pause_ms;
+    uint64_t timeout_ms = node_answer_ms(node) + peer->report.pause_ms;
     return contact_ms > node_ms_ago(node, timeout_ms);
 }
 

@@ -8,11 +8,9 @@
 #include "follower_pacing.h"
 
 #include "../membership/configs.h"
+#include "../moving_average.h"
 
-enum {
-    SMOOTHING = 8,       /* each new sample has weight 1/SMOOTHING */
-    LAG_MAX = 16 * 1024, /* a follower that is further behind has to catch up first */
-};
+enum { LAG_MAX = 16 * 1024 }; /* a follower that is further behind has to catch up first */
 
 void pacing_sent(struct node *node, struct peer *peer, raft_index last)
 {
@@ -88,8 +86,7 @@ void pacing_acknowledged(struct node *node, const struct raft_msg *msg)
     if (peer == NULL || node->role != RAFT_LEADER || !msg->append_reply.ok ||
         peer->pace.timed == 0 || msg->append_reply.match < peer->pace.timed)
         return;
-    uint64_t sample = node_now_us(node) - peer->pace.since_us, before = peer->pace.ack_us;
-    peer->pace.ack_us = before == 0 ? sample : before + sample / SMOOTHING - before / SMOOTHING;
+    peer->pace.ack_us = moving_average(peer->pace.ack_us, node_now_us(node) - peer->pace.since_us);
     peer->pace.timed = 0;
     rank_followers(node);
 }

@@ -31,6 +31,20 @@ uint32_t promise_longest_ms(const struct node *node)
     return node->promise->longest_ms;
 }
 
+static void save(struct node *node, uint32_t ms)
+{
+    char text[META_TEXT_MAX];
+    snprintf(text, sizeof text, "%" PRIu32, ms);
+    node->promise->saving = true;
+    log_writer_save_row(node, ROW, text);
+}
+
+void promise_save_again(struct node *node)
+{
+    if (!node->promise->saving)
+        save(node, node->promise->longest_ms);
+}
+
 void promise_sweep(struct node *node, uint64_t now_ms)
 {
     uint32_t wanted = node->config.election_min_ms;
@@ -38,10 +52,7 @@ void promise_sweep(struct node *node, uint64_t now_ms)
     if (node->promise->saving || wanted == node->promise->longest_ms ||
         (wanted < node->promise->longest_ms && !ended))
         return;
-    char text[META_TEXT_MAX];
-    snprintf(text, sizeof text, "%" PRIu32, wanted);
-    node->promise->saving = true;
-    log_writer_save_row(node, ROW, text);
+    save(node, wanted);
 }
 
 void promise_saved(struct node *node, const struct log_job *job)

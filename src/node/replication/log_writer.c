@@ -4,6 +4,8 @@
  * sent and applied meanwhile, and of the durable ones as many as the bounds allow. */
 #include "log_writer.h"
 
+#include "../moving_average.h"
+
 #include <holdfast/memory_limit.h>
 
 #include <stdio.h>
@@ -12,7 +14,6 @@
 enum {
     TAIL_BYTES_MAX = 8 * 1024 * 1024,
     TAIL_ENTRIES_MAX = 64 * 1024,
-    SMOOTHING = 8, /* each new sample has weight 1/SMOOTHING */
     RECENT_MS = 60 * 1000,
 };
 
@@ -182,10 +183,9 @@ void log_writer_done(struct node *node, const struct log_job *job)
     uint64_t took_us = node_now_us(node) - job->submitted_us;
     w->latest_ms = took_us / 1000;
     if (job->n > 0) {
-        uint64_t before = w->write_us;
         histogram_add(&node->stats.log_us, took_us);
         w->written_ms = node_now(node);
-        w->write_us = before == 0 ? took_us : before + took_us / SMOOTHING - before / SMOOTHING;
+        w->write_us = moving_average(w->write_us, took_us);
     }
     if (job->base != 0 && job->n_meta == 0) { /* else it was an installed snapshot's */
         w->dropping = false;

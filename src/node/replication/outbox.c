@@ -197,15 +197,26 @@ void outbox_send(struct node *node, const struct raft_msg *msg)
     box->held[box->n_held++] = *msg;
 }
 
+static bool is_grant(const struct raft_msg *msg, bool pre)
+{
+    return msg->type == RAFT_VOTE_REPLY && msg->vote_reply.granted && msg->vote_reply.pre == pre;
+}
+
+/* Pre-votes that have waited behind this node's vote are dropped.  They were requested because the
+ * vote was slow, and would depose the leader that it is about to elect. */
 void outbox_release(struct node *node)
 {
     struct outbox *box = node->outbox;
     uint32_t kept = 0;
+    bool has_voted = false;
     for (uint32_t i = 0; i < box->n_held; i++) {
-        if (box->held[i].after > node->durable_ticket)
-            box->held[kept++] = box->held[i];
-        else if (!outdated(node, &box->held[i]))
-            send_now(node, &box->held[i]);
+        const struct raft_msg *msg = &box->held[i];
+        if (msg->after > node->durable_ticket) {
+            box->held[kept++] = *msg;
+        } else if (!outdated(node, msg) && !(has_voted && is_grant(msg, true))) {
+            has_voted = has_voted || is_grant(msg, false);
+            send_now(node, msg);
+        }
     }
     box->n_held = kept;
 }

@@ -18,6 +18,7 @@
 struct core {
     struct raft_update update; /* of the last step */
     bool stepping;
+    raft_term led_term; /* the last one for which report_silent_peers has run */
 };
 
 static struct raft_position load_mark(const struct node *node)
@@ -212,6 +213,16 @@ static void note_copies(struct node *node, const struct raft_update *u)
         log_info("writes have all their copies again", "");
 }
 
+/* A leader that hangs or has lost power closes no connection, so only its silence shows that the
+ * election and the next commits must do without it. */
+static void note_lost_leader(struct node *node, uint64_t now_ms)
+{
+    struct peer *leader = peers_find(node, node->leader);
+    node->leader_lost_ms = now_ms;
+    if (leader != NULL && now_ms > leader->last_contact_ms + node->config.heartbeat_ms)
+        leader->silent = true;
+}
+
 /* Without these messages a node neither votes nor wins, not even with its own vote. */
 static bool is_part_of_election(const struct raft_event *event)
 {
@@ -240,7 +251,7 @@ enum raft_status core_step(struct node *node, struct raft_event *event, const st
     }
     node->term = u->term;
     if (node->leader != 0 && u->leader == 0)
-        node->leader_lost_ms = event->now;
+        note_lost_leader(node, event->now);
     node->leader = u->leader;
     node->role = u->role;
     node->commit = u->commit;
@@ -299,6 +310,18 @@ static void step(struct node *node, struct raft_event event)
     ASSERT(status != RAFT_INVALID || event.type == RAFT_RECV);
 }
 
+/* A new leader would otherwise wait for them for a commit timeout before it uses the witness. */
+static void report_silent_peers(struct node *node)
+{
+    node->core->led_term = node->term;
+    for (uint32_t i = 0; i < node->n_peers; i++) {
+        struct raft_event event = { .type = RAFT_UNREACHABLE };
+        event.unreachable.peer = node->peers[i].id;
+        if (node->peers[i].silent)
+            step(node, event);
+    }
+}
+
 void core_run(struct node *node)
 {
     struct raft_msg own;
@@ -306,6 +329,8 @@ void core_run(struct node *node)
         step(node, (struct raft_event){ .type = RAFT_TICK });
     while (outbox_take_loopback(node, &own))
         step(node, (struct raft_event){ .type = RAFT_RECV, .recv.msg = &own });
+    if (node->role == RAFT_LEADER && node->core->led_term != node->term)
+        report_silent_peers(node);
     for (uint32_t i = 0; i < node->n_peers; i++) {
         struct peer *peer = &node->peers[i];
         raft_index last = peer->truncated_at;

@@ -11,7 +11,6 @@
 
 enum {
     ROUNDS_MAX = 2,               /* in flight; reads that come meanwhile share the next */
-    RECHECK_ELECTIONS = 2,        /* election timeouts that a locally denied op may wait */
     RETRY_MS = 20,                /* after a leader that cannot be reached, or does not lead */
     RESULT_BYTES_MAX = 64 * 1024, /* of an unfinished read that goes to the back of the queue */
     LARGE_RESULTS_MAX = 4,        /* unfinished reads with more than that, which take turns */
@@ -247,7 +246,7 @@ void reads_submit_admission(struct node *node, struct op *op)
 
 void reads_submit_auth_recheck(struct node *node, struct op *op)
 {
-    uint64_t until = node_now(node) + RECHECK_ELECTIONS * raft_network_timeout(node->raft);
+    uint64_t until = node_now(node) + node_answer_ms(node);
     op->read.stage = READ_AUTH_RECHECK;
     op->read.saved_deadline_ms = op->deadline_ms;
     op->deadline_ms = min_u64(op->deadline_ms, until);

@@ -3,9 +3,11 @@
  * commits there is no limit. */
 #include "transfer_pace.h"
 
+#include "../moving_average.h"
+
 #include <holdfast/arithmetic.h>
 
-enum { SMOOTHING = 8, GROWTH_PART = 8, BURST_US = 2000 }; /* the loop's timers count milliseconds */
+enum { GROWTH_PART = 8, BURST_US = 2000 }; /* the loop's timers count milliseconds */
 
 void transfer_pace_update(struct transfer_pace *pace, uint64_t now_us, uint64_t commits,
                           uint64_t commits_us, bool is_transferring)
@@ -15,8 +17,7 @@ void transfer_pace_update(struct transfer_pace *pace, uint64_t now_us, uint64_t 
     uint64_t n = commits - pace->commits, mean_us = n > 0 ? (commits_us - pace->commits_us) / n : 0;
     uint64_t reached = pace->bytes * 1000000 / (now_us - pace->since_us), usual_us = pace->usual_us;
     if (n > 0 && !is_transferring)
-        pace->usual_us =
-            usual_us == 0 ? mean_us : (usual_us * (SMOOTHING - 1) + mean_us) / SMOOTHING;
+        pace->usual_us = moving_average(usual_us, mean_us);
     if (n == 0 || !is_transferring || usual_us == 0)
         pace->rate = 0;
     else if (mean_us > usual_us + usual_us / 2)

@@ -73,6 +73,7 @@ struct real_node {
     uint64_t flood_us;
     uint32_t flood_frames;
     uint64_t timer_us, stalled_until_us, wall_skew_ms;
+    uint32_t slow_us;       /* added to each write of its log and its state */
     bool writing[3];        /* log, state, snapshots: the oldest job is under way */
     uint32_t held_queues;   /* a bit for each of these: no job begins */
     struct real_outgoing out[SIM_NODES_MAX][LANES];

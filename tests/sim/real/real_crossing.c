@@ -21,6 +21,8 @@ enum {
     LARGE_BYTES = 40000, /* more than a window of the small pages */
     SIZE_LIMIT = 1400,
     RESUME_MS = 10000, /* after links have begun to drop larger bodies */
+    RARE_MS = 30000,     /* between the writes of a quiet cluster */
+    DEGRADED_MS = 200,   /* such a write is a symptom, but no stall */
     LEASE = 1,
     ALL_QUEUES = 7,
     SNAPSHOT_QUEUE = 4,
@@ -53,6 +55,9 @@ struct action {
     uint32_t write_bytes;
     bool needs_others; /* a majority without the leader */
     bool limits_size;
+    /* a fault that the action gives a healthy voter, the victim */
+    bool harms_victim;
+    uint32_t slow_ms; /* of each write */
 };
 
 static struct real_world *w;
@@ -295,6 +300,8 @@ static void recover(uint32_t i)
     memset(w->path[i], 0, sizeof w->path[i]);
     w->cut[0][i] = w->cut[i][0] = false;
     m->held_queues = 0;
+    m->slow_us = 0;
+    m->paused = false;
     m->wall_skew_ms = 0;
     m->disk->free_bytes = the.free_bytes;
     if (m->node != NULL) {
@@ -502,6 +509,82 @@ static void limit_leader_and_cut_witness(void)
     EXPECT(w->led <= term + 1, "it steps down ever more rarely");
 }
 
+/* ---- slow disks and preferred leaders */
+
+/* The leader hangs, and so many others are down that the election needs the victim's slow disk. */
+static void fail_over(bool is_measured)
+{
+    uint32_t lost = set_of(LEADER), slow_ms = the.action->slow_ms;
+    for (uint32_t i = the.shape->voters - 1; has_majority_without(first_voters(), lost | BIT(i)); i--) {
+        crash(i);
+        lost |= BIT(i);
+    }
+    w->node[the.node[VICTIM]].slow_us = 1000 * slow_ms;
+    if (is_measured)
+        put("k", 1);
+    pass(is_measured && (set_of(VICTIM) & the.shape->witnesses) ? RAFT_MARK_SAVE_MS + PROMPT_MS : PROMPT_MS);
+    raft_term term = w->node[0].node->term;
+    uint64_t since_us = w->now_us;
+    w->node[0].paused = true;
+    AWAIT(real_leader(w) > 0, STALL_MS, step(), "another voter is elected");
+    EXPECT(!is_measured || raft_commit_timeout(w->node[real_leader(w)].node->raft) > 2 * slow_ms,
+           "the timeouts cover the slow disk");
+    struct kv_op kv = { .type = KV_SET, .key = slice_text("k") };
+    EXPECT(call((struct op){ .type = OP_WRITE, .write.command = command_encode_program(&kv, 1) }, STALL_MS) == OK,
+           "writes resume");
+    bool has_rivals = __builtin_popcount(first_voters() & ~lost & ~the.shape->witnesses) > 1;
+    uint64_t terms = w->node[real_leader(w)].node->term - term;
+    EXPECT(terms <= 1u + has_rivals, "only a rival costs a second term");
+    EXPECT(w->now_us - since_us < 1000 * terms * (4 * w->options.election_max_ms + 4 * slow_ms),
+           "the failover waits for nothing but the slow disk");
+}
+
+static void fail_over_measured(void)
+{
+    fail_over(true);
+}
+
+static void fail_over_by_surprise(void)
+{
+    fail_over(false);
+}
+
+static void slow_down(uint32_t i)
+{
+    w->node[i].slow_us = 1000 * the.action->slow_ms;
+}
+
+/* Small writes still fit. */
+static void nearly_fill(uint32_t i)
+{
+    for (fill(i); health_own(w->node[i].node) != HEALTH_OK; space_sample_now(w->node[i].node))
+        w->node[i].disk->free_bytes += LARGE_BYTES / 10;
+    w->node[i].disk->free_bytes += LARGE_BYTES / 4;
+}
+
+/* The victim has the highest priority, and a fault that only writes show. */
+static void harm_preferred_leader(void)
+{
+    const struct action *a = the.action;
+    int victim = (int)the.node[VICTIM];
+    prefer_others(0);
+    AWAIT(real_leader(w) == victim, 2 * STALL_MS, pass(100), "the preferred node takes over");
+    pass(PROMPT_MS);
+    a->inject(the.node[VICTIM]);
+    AWAIT(real_leader(w) >= 0 && real_leader(w) != victim, STALL_MS, put("k", a->write_bytes),
+          "the preferred node yields");
+    pass(PROMPT_MS); /* priority 0 hands over once more */
+    const struct node *successor = w->node[real_leader(w)].node;
+    raft_term term = successor->term;
+    for (int i = 0; i < 2; i++) {
+        pass(RARE_MS);
+        EXPECT(successor->term == term, "it does not take over while the fault lasts");
+        put("k", 1);
+    }
+    recover(the.node[VICTIM]);
+    AWAIT(real_leader(w) == victim, RARE_MS, pass(100), "it takes over again without a client's write");
+}
+
 /* ---- the cases */
 
 static const struct shape SHAPES[] = {
@@ -553,6 +636,11 @@ static const struct action ACTIONS[] = {
     { "large bodies to the leader vanish", limit_followers, .limits_size = true },
     { "all large bodies vanish", limit_all, .limits_size = true },
     { "large bodies vanish, and the witness is cut off", limit_leader_and_cut_witness, .limits_size = true },
+    { "it is slow, and the leader hangs", fail_over_measured, .harms_victim = true, .slow_ms = 700 },
+    { "it turns slow, and the leader hangs", fail_over_by_surprise, .harms_victim = true, .slow_ms = 450 },
+    { "it is preferred, and stalls", harm_preferred_leader, .inject = slow_down, .harms_victim = true, .slow_ms = 2400 },
+    { "it is preferred, and degraded", harm_preferred_leader, .inject = slow_down, .harms_victim = true, .slow_ms = DEGRADED_MS },
+    { "it is preferred, and nearly full", harm_preferred_leader, .inject = nearly_fill, LARGE_BYTES, .harms_victim = true },
 };
 
 const uint32_t real_crossing_cases = COUNT(SHAPES) * COUNT(FAULTS) * COUNT(ACTIONS);
@@ -581,6 +669,11 @@ static bool is_possible(void)
     if (the.action->limits_size && the.fault->inject != NULL &&
         (the.action->run != limit_leader || (the.fault->verdict != HEALTH_HUNG && the.fault->inject != crash)))
         return false;
+    if (the.action->slow_ms == DEGRADED_MS && the.shape->witnesses != 0 && the.shape->voters == 3)
+        return false; /* no majority has faster disks to compare with */
+    if (the.action->harms_victim) /* a witness cannot be preferred */
+        return the.fault->inject == NULL && (set_of(VICTIM) & first_voters()) &&
+               (the.action->inject == NULL || !(set_of(VICTIM) & the.shape->witnesses));
     return !(set_of(VICTIM) & the.shape->witnesses) || the.fault->verdict == HEALTH_OK ||
            the.fault->verdict == HEALTH_DOWN;
 }
@@ -605,7 +698,7 @@ static void start_nodes(void)
         .log_keep = 2,
         .snapshot_chunk = 16 * 1024,
         .state_page_bytes = 32,
-        .degraded_after_ms = the.action->inject == skew_clock ? 2000 : 0,
+        .degraded_after_ms = the.action->inject == skew_clock || the.action->slow_ms == DEGRADED_MS ? 2000 : 0,
     };
     w->healed = true;
     w->machine = machine_draw(w->seed, true);
@@ -625,7 +718,8 @@ static void form_cluster(void)
     EXPECT(transfer(id_of(LEADER)) == OK, "the first node leads");
     if (the.action->adds == LEARNER || id_of(VICTIM) == id_of(LEARNER))
         EXPECT(change(add, the.node[LEARNER]) == OK, "a learner is added");
-    EXPECT(commits(0, command_encode_lease(&lease)), "a lease is granted");
+    if (!the.action->harms_victim) /* with a lease, the cluster is never idle for long */
+        EXPECT(commits(0, command_encode_lease(&lease)), "a lease is granted");
     pass(1200); /* all have reported and flushed */
     EXPECT(all_are_healthy(), "all members start healthy");
 }

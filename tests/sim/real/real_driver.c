@@ -136,6 +136,7 @@ static void disk_start(struct real_world *w, uint32_t i)
         uint64_t at = w->now_us + sim_between(&w->random, 20, 20 + (w->healed ? 3000 : most));
         /* Most steps of a snapshot transfer flush nothing. */
         at += machine_write_us(&w->machine) / (queue == 2 ? 8 : 1);
+        at += queue == 2 ? 0 : m->slow_us;
         if (at < m->stalled_until_us)
             at = m->stalled_until_us;
         m->writing[queue] = true;
@@ -288,7 +289,7 @@ void real_disk_done(struct real_world *w, uint32_t i, uint32_t queue)
     else
         memory_disk_write(m->disk, queue == 1);
     /* a writer that is free takes all that is queued, as one write */
-    bool takes_all = machine_slowness(&w->machine) > 1;
+    bool takes_all = machine_slowness(&w->machine) > 1 || m->slow_us > 0;
     while (queue < 2 && (takes_all || sim_below(&w->random, 2) == 0) && memory_disk_write(m->disk, queue == 1))
         ;
     real_check_stored(w, i);

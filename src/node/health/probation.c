@@ -1,0 +1,70 @@
+/* probation.c - remembers the faults that show only when a client writes.
+ *
+ * A slow disk looks healthy while it is idle, and so does a disk that has space only for small
+ * writes.  A preferred node would take over, yield at the next write, and take over again.  So a
+ * slow disk must complete several quick writes in a row first.  If the clients make none, the node
+ * makes test writes.  The network and the clock need no probation: they are measured all the time.
+ */
+#include "probation.h"
+
+#include "../peers.h"
+#include "../replication/leader_promise.h"
+#include "../replication/log_writer.h"
+#include "diagnosis.h"
+#include "latency.h"
+#include "space.h"
+
+struct probation {
+    uint32_t writes_due; /* quick ones in a row; 0: the disk is trusted */
+    uint64_t test_ms;    /* when the next test write may begin */
+    uint64_t free_bytes; /* that the node must have; 0: it has had them since */
+};
+
+void probation_start(struct node *node)
+{
+    node->probation = memory_new(sizeof *node->probation);
+}
+
+void probation_require_space(struct node *node, uint64_t free_bytes)
+{
+    node->probation->free_bytes = max_u64(node->probation->free_bytes, free_bytes);
+}
+
+static bool is_symptom(const struct node *node, uint64_t write_ms)
+{
+    return node->config.degraded_after_ms > 0 &&
+           diagnosis_is_slow(1000 * (int64_t)write_ms,
+                             1000 * (int64_t)latency_majority_write_ms(node));
+}
+
+/* A single symptom starts no probation, since every disk has such hiccups. */
+void probation_on_write(struct node *node)
+{
+    struct probation *p = node->probation;
+    uint64_t now_ms = node_now(node), write_ms = log_writer_latest_ms(node, now_ms);
+    bool is_slow =
+        latency_is_near_stall(node, write_ms) || (p->writes_due > 0 && is_symptom(node, write_ms));
+    p->writes_due = is_slow ? RECOVERY_CHECKS : (uint32_t)excess(p->writes_due, 1);
+    p->test_ms = now_ms + (is_slow ? PREFERRED_AFTER_MS : node->config.heartbeat_ms);
+}
+
+void probation_run(struct node *node)
+{
+    struct probation *p = node->probation;
+    const struct peer *leader = peers_find(node, node->leader);
+    if (node->degraded >> DEGRADED_DISK & 1)
+        p->writes_due = RECOVERY_CHECKS;
+    if (p->free_bytes > 0 && space_last_sample(node)->report.free_bytes >= p->free_bytes)
+        p->free_bytes = 0;
+    bool is_preferred = leader != NULL && leader->report_valid_until_ms != 0 &&
+                        leader->report.priority < node->config.leader_priority;
+    node->best_health = !is_preferred       ? HEALTH_OK
+                        : p->free_bytes > 0 ? HEALTH_FULL
+                        : p->writes_due > 0 ? HEALTH_SLOW
+                                            : HEALTH_OK;
+    if (node->best_health == HEALTH_SLOW && node->now_ms >= p->test_ms && node->n_log_writes == 0 &&
+        !node->stopping) {
+        p->test_ms = UINT64_MAX;
+        promise_save_again(node);
+    }
+}
