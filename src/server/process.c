@@ -192,10 +192,10 @@ static int open_lmdb(struct process *process, struct storage_options *options)
     options->log_map_bytes = asked->log_map_bytes;
     options->state_map_bytes = asked->state_map_bytes;
     process->check = server_watch_damage(process, path);
-    enum err err = storage_check_maps(options, message);
-    if (err == OK)
-        err = data_directory_open_checked(path, &process->config.identity, process->check,
-                                          &process->directory, message);
+    if (storage_check_maps(options, message) != OK)
+        return refuse_start(message);
+    enum err err = data_directory_open_checked(path, &process->config.identity, process->check,
+                                               &process->directory, message);
     if (err == OK && process->directory->damage[0] != '\0' && !process->directory->discarded)
         log_error("the state is damaged", "path=%s/state why=\"it %s\"", path,
                   process->directory->damage);
@@ -406,6 +406,8 @@ static int open_node(struct process *process)
         err = node_new(&process->config, &host, process->log, process->state, process->snapshots,
                        transport_network(process->transport), &process->node, message);
     }
+    if (err == ERR_IO)
+        return postpone_start(message);
     return err == OK ? EXIT_STATUS_OK : refuse_start_for(err, message);
 }
 

@@ -107,7 +107,7 @@ enum err storage_fail(char *message, enum err err, const char *format, ...)
     va_start(args, format);
     vsnprintf(message, STORAGE_MESSAGE_MAX, format, args);
     va_end(args);
-    may_pass = err == ERR_LOCKED || err == ERR_NO_SPACE;
+    may_pass = err == ERR_LOCKED || err == ERR_NO_SPACE || err == ERR_IO;
     return err;
 }
 
@@ -152,7 +152,7 @@ enum err storage_fail_code(char *message, int code, const char *what, const char
     storage_fail(message, err, "cannot %s %.300s: %s%s", what, path,
                  code == LMDB_TRUNCATED ? "data.mdb is truncated" : mdb_strerror(code),
                  advice(code));
-    may_pass = err == ERR_IO && !is_wrong_path(code);
+    may_pass = may_pass && !is_wrong_path(code);
     return err;
 }
 

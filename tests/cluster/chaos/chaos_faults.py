@@ -10,7 +10,7 @@ from support.chaos_cluster import shuffled, some_of
 from support.cluster import PATIENCE
 
 ELECTION_S = 0.3
-STATUS_IO, STATUS_START = 74, 2
+STATUS_IO, STATUS_START = 74, 75
 
 
 def minority(cluster):
