@@ -46,6 +46,7 @@ struct api_config {
     void *arg;
     struct admission *admission; /* borrowed; NULL: no access control */
     const char *storage;         /* "lmdb" or "memory", as /status shows it */
+    const char *data_path;       /* of the data directory; NULL: there is none */
     const char *lmdb_version;    /* as /version shows it; NULL: not known */
     const char *http_addr;       /* host:port of this node, for clients */
     struct tls *tls;             /* of the port for clients; NULL: it is plain */

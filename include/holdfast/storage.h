@@ -65,6 +65,9 @@ struct set_aside {
 enum { SET_ASIDE_STATES_MAX = 8 };
 /* "set-aside", "set-aside.2" and so on, for slots below SET_ASIDE_STATES_MAX. */
 const char *set_aside_folder(unsigned slot);
+/* Looks for those folders in the data directory `path`. */
+unsigned set_aside_states(const char *path);
+bool set_aside_has_entries(const char *path);
 
 /* One durable write: everything in it is one transaction.  For example, on a log with entries 1..7:
  *
@@ -333,6 +336,7 @@ struct snapshot_job {
     /* BEGIN: if it fits only in place of the state, removes that and ends the process as if the
      * state were damaged, so that the next start repairs it. */
     bool may_discard_state;
+    bool discards_in_any_case; /* with that: also if it does not fit in place of the state */
     /* BEGIN: the state will be set aside.  ERR_LOCKED if all folders for that are taken. */
     bool sets_state_aside;
     /* COPY: the snapshot is read from the state, and so pins all pages that the state frees until
@@ -346,6 +350,8 @@ struct snapshot_job {
 
 static inline const char *snapshot_job_failure(const struct snapshot_job *job)
 {
+    if (job->err == ERR_LOCKED)
+        return "all folders for a state that is set aside are taken";
     return job->err == ERR_NO_SPACE ? shortage_cause(job->shortage) : err_text(job->err);
 }
 

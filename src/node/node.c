@@ -287,7 +287,8 @@ static bool announced(struct node *node)
 
 static uint64_t announce_deadline(const struct node *node)
 {
-    return node->leader == 0 || node->stopping ? UINT64_MAX : node->timers->announce_ms;
+    return node->leader == 0 || node->stopping || node->stateless ? UINT64_MAX
+                                                                  : node->timers->announce_ms;
 }
 
 static void announce(struct node *node)

@@ -474,6 +474,7 @@ static int open_server(struct process *process)
         .reload = server_reload,
         .tracer = process->tracer,
         .arg = process,
+        .data_path = process->directory != NULL ? process->directory->path : NULL,
         .lmdb_version = storage_version(),
         .storage = options->storage == STORAGE_MEMORY ? "memory" : "lmdb",
     };

@@ -229,13 +229,14 @@ static void watch_submit(struct snapshot_store *store, struct snapshot_job *job)
 /* As if the leader's history were another one, in which the same term had another leader. */
 static void forge_term_history(struct node *leader)
 {
-    char text[META_TEXT_MAX];
+    char text[TERM_TEXT_MAX];
+    struct meta_put rows[TERM_ROWS_MAX];
     raft_index base = raft_first_index(leader->raft) - 1;
     const struct log_job job = { .base = base, .base_term = raft_term_at(leader->raft, base) };
     term_history_text(leader, base, text);
     char *digit = text + strlen(text) - 1;
     *digit = *digit == '1' ? '2' : '1';
-    term_history_adopt(leader, text, &job, &(struct meta_put){ 0 });
+    term_history_adopt(leader, text, &job, rows);
 }
 
 static bool may_discard_after_absence(uint32_t witnesses, bool has_other_history)
@@ -260,17 +261,16 @@ static bool may_discard_after_absence(uint32_t witnesses, bool has_other_history
     return may_discard;
 }
 
-/* The third member is replaced while the node is away, so its own configuration is outdated. */
-START_TEST(one_of_two_copies_is_not_discarded_for_a_snapshot)
+START_TEST(a_state_that_the_snapshot_includes_may_be_discarded_with_two_copies_too)
 {
-    ck_assert(!may_discard_after_absence(1 << W | 1 << 3, false));
-    ck_assert(!may_discard_after_absence(1 << 3, false));
+    ck_assert(may_discard_after_absence(1 << W | 1 << 3, false));
     ck_assert(may_discard_after_absence(1 << W, false));
 }
 END_TEST
 
 START_TEST(a_state_that_the_snapshot_may_lack_is_not_discarded)
 {
+    ck_assert(!may_discard_after_absence(1 << W | 1 << 3, true));
     ck_assert(!may_discard_after_absence(1 << W, true));
 }
 END_TEST
@@ -286,7 +286,7 @@ int main(void)
         a_second_witness_must_replace_the_first,
         a_wiped_witness_is_refused,
         an_old_copy_of_a_witness_is_refused_even_if_a_heartbeat_comes_first,
-        one_of_two_copies_is_not_discarded_for_a_snapshot,
+        a_state_that_the_snapshot_includes_may_be_discarded_with_two_copies_too,
         a_state_that_the_snapshot_may_lack_is_not_discarded,
     };
     log_set_level(LOG_LEVEL_ERROR);

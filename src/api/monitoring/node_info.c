@@ -8,6 +8,7 @@
 
 #include <event2/event.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 enum { WAITING_SILENCE_MS = 2000 };
 
@@ -218,11 +219,31 @@ static void write_space(struct json *out, const struct node_status *status)
     json_u64(out, "free_bytes", status->free_bytes);
     json_u64_or_null(out, "quota_bytes", status->quota > 0, status->quota);
     info_member_text(out, "low", !status->space_low ? "" : status->near_quota ? "quota" : "disk");
+    if (status->snapshot_too_large)
+        json_u64(out, "snapshot_room_bytes", status->snapshot_room_bytes);
     if (status->shortage != SHORTAGE_BLOCKS) {
         json_text(out, "cause", shortage_cause(status->shortage));
         json_text(out, "advice", shortage_advice(status->shortage));
     }
     json_close(out, '}');
+}
+
+/* Looks at the disk each time, because the operator moves these folders away. */
+static void write_set_aside(struct json *out, const char *path)
+{
+    unsigned states = path != NULL ? set_aside_states(path) : 0;
+    bool has_entries = path != NULL && set_aside_has_entries(path);
+    if (states == 0 && !has_entries) {
+        json_null(out, "set_aside");
+        return;
+    }
+    char *absolute = realpath(path, NULL);
+    json_open(out, "set_aside", '{');
+    json_text(out, "data_dir", absolute != NULL ? absolute : path);
+    json_u64(out, "states", states);
+    json_bool(out, "entries", has_entries);
+    json_close(out, '}');
+    free(absolute);
 }
 
 /* Whether a node may fail now. */
@@ -293,6 +314,7 @@ static void status_done(struct call *call)
     write_progress(&out, call->op.cluster);
     write_integrity(&out, status);
     write_space(&out, status);
+    write_set_aside(&out, api->config.data_path);
     tls_status_write(&out, api, status->wall_ms);
     info_write_alarms(&out, api, status);
     write_limits_reached(&out);

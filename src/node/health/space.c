@@ -181,7 +181,9 @@ const struct space_sample *space_sample_now(struct node *node)
     if (!sample->state.space.blocked)
         space->unblocked_ms = sample->at_ms;
     if (space_is_stalled(node) || node->snapshot_too_large)
-        sample->report.free_bytes = sample->report.entry_bytes = 0;
+        sample->report.free_bytes = 0;
+    if ((space_is_stalled(node) || node->snapshot_too_large) && !node->logs_only)
+        sample->report.entry_bytes = 0;
     update_alarm(node);
     if (now->window != last->window || now->wanted_bytes > last->wanted_bytes ||
         (sample->is_tight && now->free_bytes != last->free_bytes) ||
@@ -296,7 +298,8 @@ bool space_take_for_log(struct node *node, uint64_t bytes)
 }
 
 /* A new leader's first entry and changes of the members are small, and needed for all else.  A
- * stalled node takes no other entries, because a snapshot must be ahead of its log. */
+ * stalled node takes no other entries, because a snapshot must be ahead of its log.  A stateless
+ * one keeps its disk for the snapshot. */
 bool space_accepts_entries(struct node *node, const struct record *records,
                            const struct slice *bytes, uint32_t n)
 {
@@ -304,7 +307,8 @@ bool space_accepts_entries(struct node *node, const struct record *records,
     for (uint32_t i = 0; i < n; i++)
         if (records[i].kind == RAFT_DATA && records[i].index > node->commit)
             size += bytes[i].size;
-    return size == 0 || (!space_is_stalled(node) && space_take_for_log(node, size));
+    bool is_willing = node->logs_only || (!space_is_stalled(node) && !node->stateless);
+    return size == 0 || (is_willing && space_take_for_log(node, size));
 }
 
 /* ---- events */

@@ -7,6 +7,7 @@
 #include "../membership/configs.h"
 #include "../peers.h"
 #include "leadership.h"
+#include "member_health.h"
 #include "space.h"
 
 enum {
@@ -17,11 +18,17 @@ struct window {
     bool is_known;              /* a majority has reported */
     struct space_report quorum; /* what this node and a majority have */
     struct space_report others; /* what a majority without this node has */
-    uint64_t least_free_bytes;
-    uint32_t changes;        /* of this node's own report, when these were computed; */
-    uint64_t valid_until_ms; /* 0: a report has arrived since */
+    bool is_complete;           /* every voter has reported, or is down */
+    uint64_t copies_free_bytes; /* see window_copies_free_bytes */
+    uint32_t changes;           /* of this node's own report, when these were computed; */
+    uint64_t valid_until_ms;    /* 0: a report has arrived since */
 
-    bool has_waiter, needs_compaction; /* in this iteration */
+    uint64_t revision;     /* in the last iteration */
+    uint64_t needed_bytes; /* by recent writes; 0 once a majority has that much */
+
+    /* In this iteration: */
+    bool has_waiter;
+    uint64_t waiting_bytes; /* the charge of a write that waits for a compaction */
 };
 
 void window_start(struct node *node)
@@ -56,6 +63,13 @@ static void insert_sorted(uint64_t *values, uint32_t n, uint64_t value)
     values[n] = value;
 }
 
+/* A new leader may not have heard from the member yet. */
+static bool is_down(const struct node *node, raft_id id)
+{
+    return health_of(node, id) == HEALTH_DOWN &&
+           health_age_ms(node, id) >= raft_commit_timeout(node->raft);
+}
+
 static void combine_reports(struct node *node)
 {
     struct window *w = node->window;
@@ -65,15 +79,21 @@ static void combine_reports(struct node *node)
     uint64_t window[MEMBERS_MAX + 1] = { UINT64_MAX }, free_bytes[MEMBERS_MAX + 1] = { UINT64_MAX },
                                   entry_bytes[MEMBERS_MAX + 1] = { UINT64_MAX };
     uint32_t n = 1, half = configs_voters(configs_current(node)) / 2;
-    w->least_free_bytes = own->free_bytes;
+    bool has_two_copies =
+        configs_copies(configs_current(node)) == 2 && configs_voters(configs_current(node)) == 3;
+    w->is_complete = true;
+    w->copies_free_bytes = UINT64_MAX;
     for (uint32_t i = 0; i < members->n; i++) {
         const struct peer *peer = peers_find(node, members->at[i].id);
-        if (peer == NULL || node_now(node) >= peer->report_valid_until_ms)
+        if (peer == NULL || !members->at[i].voter)
             continue;
+        if (node_now(node) >= peer->report_valid_until_ms) {
+            w->is_complete = w->is_complete && is_down(node, peer->id);
+            continue;
+        }
         const struct space_report *report = &peer->report.space;
-        w->least_free_bytes = min_u64(w->least_free_bytes, report->free_bytes);
-        if (!members->at[i].voter)
-            continue;
+        if (has_two_copies && !peer->witness && health_of(node, peer->id) < HEALTH_BEHIND)
+            w->copies_free_bytes = min_u64(own->free_bytes, report->free_bytes);
         insert_sorted(window, n, report->window);
         insert_sorted(free_bytes, n, report->free_bytes);
         insert_sorted(entry_bytes, n++, report->entry_bytes);
@@ -133,14 +153,19 @@ static bool may_fit_after_compaction(const struct node *node, const struct op *o
            op->write.charge <= node->window->quorum.free_bytes + old_bytes;
 }
 
-/* True while a transfer is in progress.  Members with equal disks differ a little at any moment,
- * so the others must have clearly more. */
+/* Members with equal disks differ a little at any moment, so the others must have clearly more. */
+static uint64_t successor_free_bytes(const struct node *node, uint64_t charge)
+{
+    return charge + 8 * space_last_sample(node)->step_bytes;
+}
+
+/* True while a transfer is in progress. */
 static bool yields_for(struct node *node, const struct op *op)
 {
     const struct space_report *others = &node->window->others;
     struct yield yield = { .reason = YIELD_SPACE };
     if (!space_is_stalled(node)) {
-        yield.free_bytes = op->write.charge + 8 * space_last_sample(node)->step_bytes;
+        yield.free_bytes = successor_free_bytes(node, op->write.charge);
         if (others->free_bytes < yield.free_bytes || !fits_log(node, others, op))
             return false;
     }
@@ -152,26 +177,51 @@ bool window_request_space(struct node *node, const struct op *op)
     struct window *w = node->window;
     bool is_loggable = fits_log(node, &w->quorum, op);
     bool is_free = !w->is_known || (is_loggable && op->write.charge <= w->quorum.free_bytes);
+    if (!is_free && yields_for(node, op))
+        return true;
     if (is_free || (is_loggable && may_fit_after_compaction(node, op))) {
         w->has_waiter = true;
-        w->needs_compaction = !is_free;
+        w->waiting_bytes = is_free ? 0 : op->write.charge;
         space_want(node, op->write.charge);
         return true;
     }
-    if (yields_for(node, op))
-        return true;
-    if (!is_loggable || w->quorum.free_bytes < COMMAND_SIZE_MAX) /* else the write is just huge */
-        space_note_refusal(node);
+    if (is_loggable && w->quorum.free_bytes >= COMMAND_SIZE_MAX) /* the write is just huge */
+        return false;
+    space_note_refusal(node);
+    if (is_loggable && !op->write.is_revert) /* its client will try again after deletes */
+        w->needed_bytes = max_u64(w->needed_bytes, min_u64(op->write.charge, COMMAND_SIZE_MAX));
     return false;
 }
 
-uint64_t window_history_limit(const struct node *node)
+/* ---- the history */
+
+uint64_t window_lacking_bytes(const struct node *node)
 {
     const struct window *w = node->window;
-    if (!w->is_known)
-        return UINT64_MAX;
-    return w->needs_compaction ? 0
-                               : excess(w->least_free_bytes, space_last_sample(node)->step_bytes);
+    uint64_t needed = max_u64(w->needed_bytes, w->waiting_bytes);
+    if (!w->is_known || !w->is_complete || needed <= w->quorum.free_bytes)
+        return 0;
+    if (w->others.free_bytes >= successor_free_bytes(node, needed) &&
+        leadership_has_successor(node))
+        return 0; /* only this node is full */
+    return needed - w->quorum.free_bytes;
+}
+
+uint64_t window_copies_free_bytes(const struct node *node)
+{
+    return node->window->is_known ? node->window->copies_free_bytes : UINT64_MAX;
+}
+
+/* Any write counts as a need for two steps, because the alarm begins below one. */
+static void update_need(struct node *node)
+{
+    struct window *w = node->window;
+    uint64_t revision = statemachine_revision(node->sm);
+    if (w->revision != 0 && revision > w->revision)
+        w->needed_bytes = max_u64(w->needed_bytes, 2 * space_last_sample(node)->step_bytes);
+    w->revision = revision;
+    if (w->needed_bytes <= max_u64(w->quorum.free_bytes, w->others.free_bytes))
+        w->needed_bytes = 0;
 }
 
 void window_run(struct node *node)
@@ -187,5 +237,7 @@ void window_run(struct node *node)
         w->changes = own->changes;
         combine_reports(node);
     }
-    w->has_waiter = w->needs_compaction = false;
+    update_need(node);
+    w->has_waiter = false;
+    w->waiting_bytes = 0;
 }

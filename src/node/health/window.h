@@ -18,8 +18,11 @@ bool window_admits(const struct node *node, const struct op *op, uint64_t pendin
  * wait.  False: it is to be refused. */
 bool window_request_space(struct node *node, const struct op *op);
 
-/* How large the history may be: the free space of the member that has least, or 0 while a write
- * waits for a compaction. */
-uint64_t window_history_limit(const struct node *node);
+/* How much more space a majority needs for a write that waits, or for the next one after a write
+ * that found it full.  0 in an idle cluster, and if only a minority is full, even the leader. */
+uint64_t window_lacking_bytes(const struct node *node);
+/* With two nodes and a witness, while both keep up: the free space of the fuller one.  Otherwise
+ * UINT64_MAX. */
+uint64_t window_copies_free_bytes(const struct node *node);
 
 #endif

@@ -130,7 +130,7 @@ static void add_base(struct node *node, struct log_job *job, const struct source
     job->set_aside = source->set_aside;
     snprintf(job->meta[0].key, META_KEY_MAX, "install");
     snprintf(job->meta[0].text, META_TEXT_MAX, "%" PRIu64 " %" PRIu64, job->base, job->base_term);
-    term_history_adopt(node, source->terms, job, &job->meta[1]);
+    job->n_meta = 1 + term_history_adopt(node, source->terms, job, &job->meta[1]);
     if (!u->save.keep)
         job->first = u->save.base + 1;
     if (source->configuration != NULL)
@@ -145,7 +145,7 @@ static struct log_job *prepare_write(struct node *node, const struct source *sou
     ASSERT(!entries || !base);
     if (u->ticket == 0)
         return NULL;
-    uint32_t n_meta = base ? 2 : (u->what & RAFT_SAVE_MARK) != 0;
+    uint32_t n_meta = base ? 1 + TERM_ROWS_MAX : (u->what & RAFT_SAVE_MARK) != 0;
     struct log_job *job = log_job_new(entries ? u->save.n : 0, n_meta);
     job->ticket = u->ticket;
     job->save_vote = u->what & RAFT_SAVE_VOTE;

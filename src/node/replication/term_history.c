@@ -1,5 +1,5 @@
-/* term_history.c - remembers the first entry of each term beyond compaction, in the log's row
- * `terms`, and compares two such histories.
+/* term_history.c - remembers the first entry of each term beyond compaction, in the log's rows
+ * `terms`, `terms.1` and so on, and compares two such histories.
  *
  * A leader has all committed entries, unless a member has lost data: with an old copy of its
  * directory, it can help elect a leader that lacks them.  It can even vote twice in a term, so the
@@ -11,9 +11,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static const char ROW[] = "terms";
-
-enum { TERMS_MAX = 32 }; /* fewer if their text does not fit into the row */
+enum { TERMS_MAX = 1024 }; /* fewer if their text does not fit into the rows */
 
 struct term_start {
     raft_term term;
@@ -25,7 +23,7 @@ struct term_history {
     struct term_start at[TERMS_MAX]; /* oldest first */
     uint32_t n;
     raft_index last; /* the entry up to which it is complete */
-    bool is_dirty;   /* the row lacks a term */
+    bool is_dirty;   /* the rows lack a term */
 };
 
 static void add(struct term_history *h, struct term_start start)
@@ -70,18 +68,43 @@ static struct term_history parse(const char *text, struct raft_position end)
     return h;
 }
 
-static void format(const struct term_history *h, char out[META_TEXT_MAX])
+static size_t format_term(const struct term_start *start, const char *before, char *out,
+                          size_t size)
 {
-    for (uint32_t oldest = 0;; oldest++) {
-        int size = 0;
-        out[0] = '\0';
-        for (uint32_t i = oldest; i < h->n && size < META_TEXT_MAX; i++)
-            size += snprintf(out + size, (size_t)(META_TEXT_MAX - size),
-                             "%s%" PRIu64 " %" PRIu64 " %04x", i > oldest ? ", " : "",
-                             h->at[i].term, h->at[i].first, h->at[i].checksum);
-        if (size < META_TEXT_MAX)
-            return;
+    return (size_t)snprintf(out, size, "%s%" PRIu64 " %" PRIu64 " %04x", before, start->term,
+                            start->first, start->checksum);
+}
+
+/* The newest terms that fit. */
+static void format(const struct term_history *h, char out[TERM_TEXT_MAX])
+{
+    uint32_t oldest = h->n;
+    size_t size = 0;
+    while (oldest > 0 && (size += format_term(&h->at[oldest - 1], ", ", NULL, 0)) < TERM_TEXT_MAX)
+        oldest--;
+    out[size = 0] = '\0';
+    for (uint32_t i = oldest; i < h->n; i++)
+        size += format_term(&h->at[i], i > oldest ? ", " : "", out + size, TERM_TEXT_MAX - size);
+}
+
+/* ---- rows: the text continues in the next row if one is full */
+
+static void row_key(char key[META_KEY_MAX], uint32_t i)
+{
+    snprintf(key, META_KEY_MAX, i == 0 ? "terms" : "terms.%u", i);
+}
+
+/* Returns their number. */
+static uint32_t format_rows(const struct term_history *h, struct meta_put rows[TERM_ROWS_MAX])
+{
+    char text[TERM_TEXT_MAX];
+    format(h, text);
+    uint32_t n = (uint32_t)strlen(text) / TERM_ROW_BYTES + 1;
+    for (uint32_t i = 0; i < n; i++) {
+        row_key(rows[i].key, i);
+        snprintf(rows[i].text, META_TEXT_MAX, "%.*s", TERM_ROW_BYTES, text + i * TERM_ROW_BYTES);
     }
+    return n;
 }
 
 /* ---- this node's */
@@ -98,9 +121,12 @@ static raft_index log_base(const struct node *node)
 
 void term_history_start(struct node *node)
 {
-    char text[META_TEXT_MAX];
-    if (node->log->ops->meta_get(node->log, ROW, text) != OK)
-        text[0] = '\0';
+    char text[TERM_TEXT_MAX + 1] = "", key[META_KEY_MAX];
+    for (uint32_t i = 0; i < TERM_ROWS_MAX && strlen(text) == i * TERM_ROW_BYTES; i++) {
+        row_key(key, i);
+        if (node->log->ops->meta_get(node->log, key, text + i * TERM_ROW_BYTES) != OK)
+            text[i * TERM_ROW_BYTES] = '\0';
+    }
     node->term_history = memory_new(sizeof *node->term_history);
     *node->term_history = parse(text, position_at(node, log_base(node)));
 }
@@ -127,7 +153,7 @@ static void extend(struct node *node, struct term_history *h, raft_index last)
     }
 }
 
-void term_history_text(struct node *node, raft_index last, char out[META_TEXT_MAX])
+void term_history_text(struct node *node, raft_index last, char out[TERM_TEXT_MAX])
 {
     extend(node, node->term_history, min_u64(last, node->commit));
     format(node->term_history, out);
@@ -135,23 +161,22 @@ void term_history_text(struct node *node, raft_index last, char out[META_TEXT_MA
 
 void term_history_save(struct node *node, raft_index last)
 {
-    char text[META_TEXT_MAX];
     extend(node, node->term_history, last);
     if (!node->term_history->is_dirty)
         return;
-    format(node->term_history, text);
-    log_writer_save_row(node, ROW, text);
+    struct log_job *job = log_job_new(0, TERM_ROWS_MAX);
+    job->n_meta = format_rows(node->term_history, job->meta);
+    log_writer_submit(node, job);
     node->term_history->is_dirty = false;
 }
 
 /* ---- another node's */
 
-void term_history_adopt(struct node *node, const char *text, const struct log_job *install,
-                        struct meta_put *row)
+uint32_t term_history_adopt(struct node *node, const char *text, const struct log_job *install,
+                            struct meta_put rows[TERM_ROWS_MAX])
 {
     *node->term_history = parse(text, (struct raft_position){ install->base, install->base_term });
-    snprintf(row->key, sizeof row->key, "%s", ROW);
-    format(node->term_history, row->text);
+    return format_rows(node->term_history, rows);
 }
 
 static bool is_same_term(struct term_start a, struct term_start b)

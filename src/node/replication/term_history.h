@@ -12,18 +12,25 @@
 
 #include "../node_private.h"
 
+enum {
+    TERM_ROWS_MAX = 32,
+    TERM_ROW_BYTES = META_TEXT_MAX - 1,
+    TERM_TEXT_MAX = TERM_ROWS_MAX * TERM_ROW_BYTES,
+};
+
 void term_history_start(struct node *node);
 
 /* Before the log drops the entries up to `last`. */
 void term_history_save(struct node *node, raft_index last);
 /* For the receiver of a snapshot at `last`. */
-void term_history_text(struct node *node, raft_index last, char out[META_TEXT_MAX]);
+void term_history_text(struct node *node, raft_index last, char out[TERM_TEXT_MAX]);
 
 /* What this node must keep if it installs the snapshot, whose sender has the history `text`. */
 struct set_aside term_history_compare(struct node *node, const char *text,
                                       const struct snapshot_info *snapshot);
-/* Takes over the sender's history, and fills `row` for the job that installs its snapshot. */
-void term_history_adopt(struct node *node, const char *text, const struct log_job *install,
-                        struct meta_put *row);
+/* Takes over the sender's history, and fills `rows` for the job that installs its snapshot.
+ * Returns their number. */
+uint32_t term_history_adopt(struct node *node, const char *text, const struct log_job *install,
+                            struct meta_put rows[TERM_ROWS_MAX]);
 
 #endif

@@ -1,8 +1,7 @@
 /* history_retention.c - proposes compactions, and schedules this node's sweeps.
  *
- * The history is as long as configured, but never larger than the space that is left on the member
- * that has least.  So it shrinks gradually as a disk fills, and is gone when a write needs its
- * space. */
+ * The history is as long as configured.  It is cut earlier when a majority has no space for a
+ * write, but not for a minority, which falls behind instead. */
 #include "history_retention.h"
 
 #include "../health/space.h"
@@ -28,6 +27,9 @@ struct retention {
     uint64_t check_ms, age_check_ms, warn_ms; /* not before these */
     uint64_t early_until_ms;                  /* an early compaction is recent until then */
     uint64_t spared_ms;                       /* when one last spared the newest revisions */
+    uint64_t cut_bytes, cut_ms; /* the last cut of this shortage (0: none), and its time */
+    uint64_t limit_bytes;       /* the size of the history after that cut */
+    uint64_t frozen_bytes;      /* see limit_for_copies; 0: the history may grow */
     uint64_t held[2];   /* the oldest revision read in this period and the last; UINT64_MAX: none */
     uint64_t period_ms; /* when this one ends */
     uint64_t target, target_ms; /* the compaction revision to sweep to, and since when */
@@ -49,16 +51,15 @@ static void on_compacted(struct op *op)
     internal_write_done(op);
 }
 
-static void warn_of_shortage(struct node *node, uint64_t revision, uint64_t free_bytes,
-                             uint64_t now_ms)
+static void warn_of_shortage(struct node *node, uint64_t revision, uint64_t now_ms)
 {
     node->retention->early_until_ms = now_ms + RECENT_MS;
     if (now_ms < node->retention->warn_ms)
         return;
     node->retention->warn_ms = now_ms + WARN_MS;
-    log_warn("a member is short of space, compacting the history early",
-             "revision=%" PRIu64 " history=%" PRIu64 " free=%" PRIu64 " see=\"holdfast doctor\"",
-             revision, statemachine_history_bytes(node->sm), free_bytes);
+    log_warn("the cluster is short of space, compacting the history early",
+             "revision=%" PRIu64 " history=%" PRIu64 " see=\"holdfast doctor\"", revision,
+             statemachine_history_bytes(node->sm));
 }
 
 /* Revisions made before this time are too old; 0: none are, or it is not time to look. */
@@ -88,15 +89,48 @@ static uint64_t spare_last_seconds(struct node *node, uint64_t revision, uint64_
     return min_u64(old, revision);
 }
 
+/* Only the sweep shows how much a cut frees.  So the first cut is one step, and while the shortage
+ * lasts, larger ones follow.  The third takes all, while a write is still waiting. */
+static uint64_t limit_for_writes(struct node *node, uint64_t history, uint64_t now_ms)
+{
+    struct retention *retention = node->retention;
+    uint64_t lacking = window_lacking_bytes(node);
+    if (lacking == 0) {
+        retention->cut_bytes = 0;
+        return UINT64_MAX;
+    }
+    if (retention->cut_bytes == 0 || now_ms >= retention->cut_ms + STEPS * CHECK_MS) {
+        uint64_t larger = min_u64(retention->cut_bytes, INT64_MAX / STEPS) * STEPS / 2;
+        retention->cut_bytes = max_u64(larger, max_u64(lacking, history / STEPS));
+        retention->cut_ms = now_ms;
+        retention->limit_bytes = excess(history, retention->cut_bytes);
+    }
+    return retention->limit_bytes;
+}
+
+/* With a witness, a node that falls behind leaves one copy.  So the history stops growing before it
+ * fills either disk.  It does not shrink, because the shortage may be brief. */
+static uint64_t limit_for_copies(struct node *node, uint64_t history)
+{
+    uint64_t *frozen = &node->retention->frozen_bytes;
+    if (window_copies_free_bytes(node) >= history / 2)
+        *frozen = 0;
+    else if (*frozen == 0)
+        *frozen = history;
+    return *frozen > 0 && history - history / STEPS > *frozen ? *frozen : UINT64_MAX;
+}
+
 static void compact(struct node *node, uint64_t now_ms)
 {
     uint64_t history = statemachine_history_bytes(node->sm), wanted = node->config.history_bytes;
-    uint64_t free_bytes = window_history_limit(node), before_ms = age_limit(node, now_ms);
+    uint64_t limit =
+        min_u64(limit_for_writes(node, history, now_ms), limit_for_copies(node, history));
+    uint64_t before_ms = age_limit(node, now_ms);
     uint64_t compacted = statemachine_compacted(node->sm), revision;
-    bool is_short = history > free_bytes;
+    bool is_short = history > limit;
     node->retention->check_ms = now_ms + CHECK_MS;
     if (is_short)
-        wanted = min_u64(wanted, free_bytes - free_bytes / STEPS);
+        wanted = min_u64(wanted, limit);
     else if (history - history / STEPS <= wanted && before_ms == 0)
         return;
     enum err err = statemachine_find_compaction(node->sm, wanted, before_ms, &revision);
@@ -110,7 +144,7 @@ static void compact(struct node *node, uint64_t now_ms)
         revision = spare_last_seconds(node, revision, now_ms);
         if (revision <= compacted)
             return;
-        warn_of_shortage(node, revision, free_bytes, now_ms);
+        warn_of_shortage(node, revision, now_ms);
     }
     node->retention->check_ms = UINT64_MAX;
     writes_submit_own(node, command_encode_compact(revision), now_ms + node_retry_ms(node),

@@ -1,6 +1,6 @@
 /* history_retention.h - how long past revisions are kept.
  *
- * The leader proposes compactions: by size, by age, and when a member is short of space.  Every
+ * The leader proposes compactions: by size, by age, and when a majority is short of space.  Every
  * node then sweeps in its own time, and waits for the reads that are under way. */
 #ifndef NODE_REQUESTS_HISTORY_RETENTION_H
 #define NODE_REQUESTS_HISTORY_RETENTION_H

@@ -9,11 +9,16 @@
  * erases what the snapshot covers and says that it is to be installed; when that is durable the
  * state store swaps; then the state machine is reopened.  From the first of these on nothing is
  * applied or flushed (node->installing): what would be applied next is inside the snapshot.  The
- * old state is read until the swap.  What the snapshot is not known to include is set aside.
+ * old state is read until the swap.  Data that the snapshot may lack is set aside.
  *
- * A stateless node (health/repair.h) follows no leader.  It asks its peers in turn. */
+ * A stateless node (health/repair.h) follows no leader.  It asks its peers in turn.
+ *
+ * A follower may have no space for the snapshot while the others are no majority without it.  Then
+ * no delete could be committed, so the snapshot would never get smaller.  Such a follower discards
+ * its state and *skips ahead*: its log continues after the snapshot, which it has not fetched. */
 #include "snapshots.h"
 
+#include "../health/member_health.h"
 #include "../health/space.h"
 #include "../membership/configs.h"
 #include "../peers.h"
@@ -57,13 +62,14 @@ struct fetch {
     uint64_t backoff_ms, next_ms; /* after a failure: how long, until when */
     uint64_t begun_ms, logged_ms;
     uint64_t reading_ms, resumed_at; /* the time and the offset at which READING began */
-    char terms[META_TEXT_MAX];       /* the sender's term history */
-    bool sets_state_aside;           /* the store has agreed to that */
+    char terms[TERM_TEXT_MAX];       /* the sender's term history */
+    bool sets_state_aside;           /* the store has a free folder for the current state */
     bool has_configuration;
     struct configuration configuration;
-    uint64_t stored;        /* bytes of the file written so far */
-    enum shortage shortage; /* the cause of the next */
-    bool lacks_space;       /* for the last one: only one that fits is requested */
+    uint64_t stored;  /* bytes of the file written so far */
+    bool lacks_space; /* the last snapshot did not fit, so the next request has a size limit */
+    enum shortage shortage; /* why it did not fit */
+    uint64_t unneeded_ms;   /* the last time that no leader needed this node for a majority */
     struct window_slot {    /* the chunks that follow */
         uint64_t asked_ms;  /* 0: not yet */
         struct blob *bytes; /* NULL: not here yet */
@@ -87,6 +93,44 @@ static uint64_t timeouts(const struct node *node, uint32_t n)
 static uint32_t chunk_size(const struct node *node)
 {
     return node->config.snapshot_chunk > 0 ? node->config.snapshot_chunk : CHUNK_BYTES;
+}
+
+/* ---- a full node that the majority needs */
+
+static bool is_needed_for_majority(const struct node *node)
+{
+    const struct raft_members *members = &configs_current(node)->members;
+    raft_id self = node->config.identity.id;
+    uint32_t others = 0;
+    for (const struct raft_member *at = members->at; at < members->at + members->n; at++)
+        others += at->voter && at->id != self && health_of(node, at->id) < HEALTH_NO_SPACE;
+    return node->leader != 0 && configs_is_voter(node, self) &&
+           others <= configs_voters(configs_current(node)) / 2;
+}
+
+/* A majority without this node holds all of its entries, and that is more than one copy. */
+static bool may_skip_ahead(const struct node *node)
+{
+    return node->leader_commit > raft_last_index(node->raft) &&
+           configs_copies(configs_current(node)) > 2;
+}
+
+/* A node that has discarded its state learns the members by skipping ahead. */
+static bool must_skip_ahead(const struct node *node)
+{
+    if (node->stateless && !node->follows_stateless)
+        return node->state->discarded;
+    return may_skip_ahead(node) &&
+           node_now(node) >= node->fetch->unneeded_ms + timeouts(node, LOST_TIMEOUTS);
+}
+
+static void check_need(struct node *node)
+{
+    bool is_full = space_is_stalled(node) || node->snapshot_too_large;
+    bool is_needed = is_full && is_needed_for_majority(node);
+    if (!is_needed)
+        node->fetch->unneeded_ms = node_now(node);
+    node->logs_only = is_needed && !(may_skip_ahead(node) && space_needs_snapshot(node));
 }
 
 /* ---- aborting and restarting */
@@ -117,8 +161,9 @@ static void back_off(struct node *node)
 
 static raft_id choose_sender(const struct node *node)
 {
-    return node->stateless ? node->peers[node->fetch->source_index % node->n_peers].id
-                           : node->leader;
+    return node->stateless && node->leader == 0
+               ? node->peers[node->fetch->source_index % node->n_peers].id
+               : node->leader;
 }
 
 /* Only a snapshot after this index is of use. */
@@ -141,7 +186,7 @@ static void send_open(struct node *node)
     frame.snapshot_open.applied = useless_up_to(node);
     const struct peer *peer = peers_find(node, fetch->from);
     frame.snapshot_open.damaged_checksum = peer != NULL ? peer->damaged_snapshot : 0;
-    if (fetch->lacks_space)
+    if (fetch->lacks_space && !must_skip_ahead(node))
         frame.snapshot_open.max_size =
             space_last_sample(node)->state.space.snapshot_bytes | 1; /* not 0 */
     peers_send(node, fetch->from, LANE_CONTROL, false, &frame);
@@ -243,18 +288,11 @@ static void request_chunks(struct node *node)
     }
 }
 
-/* A majority without this node has committed all that it holds.  With a witness, that may be a
- * single copy.  The witness may have joined since this node's last entry, so the snapshot's
- * configuration decides. */
+/* The sender's state is durable, and holds every entry that this node has acknowledged. */
 static bool is_state_dispensable(const struct node *node)
 {
-    const struct fetch *fetch = node->fetch;
-    const struct configuration *c =
-        fetch->has_configuration ? &fetch->configuration : configs_current(node);
-    int self = configuration_slot(c, node->config.identity.id);
-    return !node->stateless && !fetch->sets_state_aside &&
-           fetch->info.index > raft_last_index(node->raft) &&
-           (configs_copies(c) > 2 || self < 0 || !c->members.at[self].voter);
+    return !node->stateless && !node->fetch->sets_state_aside &&
+           node->fetch->info.index > raft_last_index(node->raft);
 }
 
 void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *frame)
@@ -287,8 +325,8 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
     fetch->file = frame->snapshot_open_reply.file;
     fetch->info = frame->snapshot_open_reply.info;
     struct slice terms = frame->snapshot_open_reply.terms;
-    fetch->terms[terms.size < META_TEXT_MAX ? terms.size : 0] = '\0';
-    if (terms.size < META_TEXT_MAX)
+    fetch->terms[terms.size < TERM_TEXT_MAX ? terms.size : 0] = '\0';
+    if (terms.size < TERM_TEXT_MAX)
         slice_copy(fetch->terms, terms);
     fetch->sets_state_aside =
         term_history_compare(node, fetch->terms, &fetch->info).what == SET_ASIDE_STATE;
@@ -298,7 +336,8 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
                                         .info = fetch->info,
                                         .checks = &node_state_checks,
                                         .sets_state_aside = fetch->sets_state_aside,
-                                        .may_discard_state = is_state_dispensable(node) });
+                                        .may_discard_state = is_state_dispensable(node),
+                                        .discards_in_any_case = must_skip_ahead(node) });
 }
 
 void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame)
@@ -326,6 +365,40 @@ void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame)
 
 /* ---- completions */
 
+/* The core accepts the snapshot unless it already has those entries. */
+static bool core_accepts(struct node *node, bool without_state)
+{
+    struct fetch *fetch = node->fetch;
+    const struct configuration *configuration =
+        fetch->has_configuration ? &fetch->configuration : NULL;
+    const struct raft_members members =
+        configuration != NULL ? configuration->members : *raft_members(node->raft, NULL, NULL);
+    struct raft_event event = { .type = RAFT_INSTALLED };
+    event.installed.last = fetch->info.index;
+    event.installed.last_term = fetch->info.term;
+    event.installed.members = &members;
+    event.installed.without_state = without_state;
+    const struct source source = {
+        .configuration = configuration,
+        .terms = fetch->terms,
+        .set_aside = term_history_compare(node, fetch->terms, &fetch->info),
+    };
+    return (source.set_aside.what != SET_ASIDE_STATE ||
+            (fetch->sets_state_aside && !without_state)) &&
+           fetch->info.index > statemachine_applied(node->sm) &&
+           fetch->info.revision >= statemachine_revision(node->sm) &&
+           core_step(node, &event, &source) == RAFT_OK && core_last_ticket(node) != 0;
+}
+
+static void skip_ahead(struct node *node)
+{
+    if (!core_accepts(node, true))
+        return;
+    node->follows_stateless = true;
+    log_warn("no space for a state: this node votes, and stores deletes if a majority needs it",
+             "index=%" PRIu64 " see=\"holdfast doctor\"", node->fetch->info.index);
+}
+
 static void on_begun(struct node *node, const struct snapshot_job *job)
 {
     struct fetch *fetch = node->fetch;
@@ -335,6 +408,8 @@ static void on_begun(struct node *node, const struct snapshot_job *job)
         log_warn("a snapshot cannot be stored", "why=\"%s\" bytes=%" PRIu64 " space=%" PRIu64,
                  snapshot_job_failure(job), fetch->info.space,
                  space_last_sample(node)->state.space.snapshot_bytes);
+        if (fetch->lacks_space && node->stateless && must_skip_ahead(node))
+            skip_ahead(node);
         back_off(node);
         return;
     }
@@ -406,27 +481,10 @@ static void on_written(struct node *node, const struct snapshot_job *job)
     store_next(node);
 }
 
-/* The core accepts the snapshot unless it already has those entries. */
 static void offer_to_core(struct node *node)
 {
     struct fetch *fetch = node->fetch;
-    const struct configuration *configuration =
-        fetch->has_configuration ? &fetch->configuration : NULL;
-    const struct raft_members members =
-        configuration != NULL ? configuration->members : *raft_members(node->raft, NULL, NULL);
-    struct raft_event event = { .type = RAFT_INSTALLED };
-    event.installed.last = fetch->info.index;
-    event.installed.last_term = fetch->info.term;
-    event.installed.members = &members;
-    const struct source source = {
-        .configuration = configuration,
-        .terms = fetch->terms,
-        .set_aside = term_history_compare(node, fetch->terms, &fetch->info),
-    };
-    if ((source.set_aside.what != SET_ASIDE_STATE || fetch->sets_state_aside) &&
-        fetch->info.index > statemachine_applied(node->sm) &&
-        fetch->info.revision >= statemachine_revision(node->sm) &&
-        core_step(node, &event, &source) == RAFT_OK && core_last_ticket(node) != 0) {
+    if (core_accepts(node, false)) {
         fetch->ticket = core_last_ticket(node);
         fetch->phase = SAVING;
         fetch->asked_ms = node_now(node);
@@ -491,9 +549,11 @@ static uint64_t next_attempt_ms(const struct node *node)
 void fetch_run(struct node *node)
 {
     struct fetch *fetch = node->fetch;
-    node->snapshot_too_large =
-        fetch->lacks_space && node_now(node) < fetch->wanted_ms + timeouts(node, UNWANTED_TIMEOUTS);
     uint64_t now = node_now(node);
+    node->snapshot_too_large =
+        fetch->lacks_space &&
+        (node->stateless || now < fetch->wanted_ms + timeouts(node, UNWANTED_TIMEOUTS));
+    check_need(node);
     if (now >= next_attempt_ms(node)) {
         fetch->begun_ms = now;
         reopen(node);
@@ -568,7 +628,7 @@ void fetch_installed(struct node *node)
              "from=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64
              " revision=%" PRIu64,
              fetch->from, fetch->info.index, fetch->info.size, ms, statemachine_revision(node->sm));
-    node->installing = node->stateless = false;
+    node->installing = node->stateless = node->follows_stateless = false;
     fetch->backoff_ms = fetch->next_ms = 0;
     reset(node);
 }
@@ -577,6 +637,8 @@ void fetch_status(const struct node *node, struct node_status *out)
 {
     const struct fetch *fetch = node->fetch;
     out->fetching = fetch->phase != IDLE;
+    out->snapshot_too_large = node->snapshot_too_large;
+    out->snapshot_room_bytes = space_last_sample(node)->state.space.snapshot_bytes;
     if (node->snapshot_too_large)
         out->shortage = fetch->shortage;
     if (fetch->phase < READING)

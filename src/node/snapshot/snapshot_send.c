@@ -107,7 +107,7 @@ static void reply_opened(struct node *node, const struct receiver *receiver)
     struct frame frame = { .type = FRAME_SNAPSHOT_OPEN_REPLY, .request = receiver->request };
     frame.snapshot_open_reply.file = snapshot->file;
     frame.snapshot_open_reply.info = snapshot->info;
-    char terms[META_TEXT_MAX];
+    char terms[TERM_TEXT_MAX];
     term_history_text(node, snapshot->info.index, terms);
     frame.snapshot_open_reply.terms = slice_text(terms);
     if (snapshot->configuration != NULL)

@@ -97,9 +97,9 @@ static bool resume(struct incoming *in, const struct snapshot_job *job)
 }
 
 /* An LMDB file never shrinks, so the state of a node that has filled its disk has to go first. */
-static enum err check_space(const struct incoming *in, const struct snapshot_info *info,
-                            bool may_discard_state)
+static enum err check_space(const struct incoming *in, const struct snapshot_job *job)
 {
+    const struct snapshot_info *info = &job->info;
     const char *path = in->directory->path;
     uint64_t map = in->map_bytes > 0 ? in->map_bytes : lmdb_map_default();
     char file[ENV_PATH_MAX];
@@ -111,9 +111,10 @@ static enum err check_space(const struct incoming *in, const struct snapshot_inf
         files_free_now();
     if (needed <= allocation_for_snapshot(path, map, 0))
         return OK;
-    if (!may_discard_state || files_join(file, path, STATE_DIRECTORY "/data.mdb") != 0 ||
+    if (!job->may_discard_state || files_join(file, path, STATE_DIRECTORY "/data.mdb") != 0 ||
         stat(file, &state) != 0 ||
-        needed > allocation_for_snapshot(path, map, (uint64_t)state.st_blocks * S_BLKSIZE) ||
+        (needed > allocation_for_snapshot(path, map, (uint64_t)state.st_blocks * S_BLKSIZE) &&
+         !job->discards_in_any_case) ||
         unlink(file) != 0)
         return lmdb_err(needed > allocation_for_snapshot(path, map, INT64_MAX) ? MDB_MAP_FULL
                                                                                : ENOSPC);
@@ -121,7 +122,7 @@ static enum err check_space(const struct incoming *in, const struct snapshot_inf
         mknod(file, S_IFREG | files_mode(0600), 0);
     panic(EXIT_STATUS_CORRUPT,
           "removed the outdated state in %s, because the disk has no space for both it and a "
-          "snapshot of %" PRIu64 " bytes; the next start fetches the snapshot",
+          "snapshot of %" PRIu64 " bytes; the next start fetches a snapshot",
           path, needed);
 }
 
@@ -143,7 +144,7 @@ enum err incoming_begin(struct incoming *in, struct snapshot_job *job)
 {
     enum err err = OK;
     job->offset = in->size;
-    if (job->sets_state_aside && !swap_can_set_aside(in->directory->path)) {
+    if (job->sets_state_aside && set_aside_states(in->directory->path) == SET_ASIDE_STATES_MAX) {
         log_error("this node cannot catch up: it must set its state aside, and keeps too many "
                   "earlier ones; move them out of the data directory",
                   "path=%s/set-aside* kept=%d", in->directory->path, SET_ASIDE_STATES_MAX);
@@ -154,7 +155,7 @@ enum err incoming_begin(struct incoming *in, struct snapshot_job *job)
     incoming_close(in);
     if (!resume(in, job)) {
         err = is_cancelled() ? ERR_SHUTTING_DOWN : incoming_abort(in);
-        if (err != OK || (err = check_space(in, &job->info, job->may_discard_state)) != OK) {
+        if (err != OK || (err = check_space(in, job)) != OK) {
             in->shortage = lmdb_shortage(in->directory->path);
             return err;
         }

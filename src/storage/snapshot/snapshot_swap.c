@@ -42,9 +42,17 @@ static const char *free_folder(const char *path)
     return set_aside_folder(slot);
 }
 
-bool swap_can_set_aside(const char *path)
+unsigned set_aside_states(const char *path)
 {
-    return !exists(path, free_folder(path));
+    unsigned n = 0;
+    for (unsigned slot = 0; slot < SET_ASIDE_STATES_MAX; slot++)
+        n += exists(path, set_aside_folder(slot));
+    return n;
+}
+
+bool set_aside_has_entries(const char *path)
+{
+    return exists(path, SET_ASIDE_ENTRIES_DIRECTORY);
 }
 
 static void log_set_aside(const char *path)

@@ -16,8 +16,6 @@
  * flushed.  The old state is set aside if its entries were.  Resumes an interrupted swap.  0 or
  * errno. */
 int swap_in(const char *path);
-/* One of the folders for a state that is set aside is free. */
-bool swap_can_set_aside(const char *path);
 /* Removes what the swap has left, and the traces of a repair.  The state must be sound. */
 int swap_clear(const char *path);
 

@@ -89,8 +89,9 @@ struct observed_link { /* from a node to a member that it cannot connect to */
 struct observed_space {
     bool known;
     uint64_t data, history, reusable, free, quota; /* bytes; quota UINT64_MAX: none */
-    char cause[128], advice[128];                  /* if the disk is not simply full; else "" */
-    char low[8];                                   /* "quota", "disk" or "" */
+    uint64_t snapshot_room; /* UINT64_MAX unless it has no space for a snapshot that it needs */
+    char cause[128], advice[128]; /* if the disk is not simply full; else "" */
+    char low[8];                  /* "quota", "disk" or "" */
 };
 
 struct observed_node {
@@ -115,6 +116,8 @@ struct observed_node {
     uint64_t file_bytes, unused_bytes; /* 0, UINT64_MAX: not known */
     uint64_t time_ms, last_backup_ms;  /* the same */
     struct observed_space space;
+    char set_aside_in[512]; /* its data directory, if data is set aside there; else "" */
+    uint64_t set_aside_states;
     bool witness;
     uint64_t fewer_copies_ms;           /* 0, UINT64_MAX: writes have all their copies */
     char can_lead[256], waits_for[128]; /* names, as in /status */
@@ -140,7 +143,6 @@ static inline const char *node_label(const struct observed_node *node)
     "configuration, then: holdfast reload"
 #define DISK_ADVICE                                                                                \
     "delete keys or free disk space; if the disk is far from full, raise --state-map-size"
-void doctor_check_space(struct report *report, const struct observed_node *node, const char *label);
 
 struct observed_member { /* as the leader sees it */
     char id[20], name[NODE_NAME_MAX + 1], role[16], http_addr[ADDRESS_MAX + 1],
@@ -197,6 +199,8 @@ bool doctor_check_refusals(struct report *report, const struct observed_cluster 
 void doctor_check_witness(struct report *report, const struct observed_cluster *cluster);
 /* Each node's alarms, space and limits. */
 void doctor_check_nodes(struct report *report, const struct observed_cluster *cluster);
+void doctor_check_space(struct report *report, const struct observed_cluster *cluster,
+                        const struct observed_node *node);
 /* Their disks, clocks and versions. */
 void doctor_compare_nodes(struct report *report, const struct observed_cluster *cluster);
 void doctor_diagnose(struct report *report, const struct observed_cluster *cluster);

@@ -89,6 +89,7 @@ static void read_space(const cJSON *json, struct observed_space *out)
     out->reusable = number(json, "reusable_bytes");
     out->free = number(json, "free_bytes");
     out->quota = number(json, "quota_bytes");
+    out->snapshot_room = number(json, "snapshot_room_bytes");
     copy_text(json, "low", out->low, sizeof out->low);
     copy_text(json, "cause", out->cause, sizeof out->cause);
     copy_text(json, "advice", out->advice, sizeof out->advice);
@@ -130,6 +131,9 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     read_narrow_links(cJSON_GetObjectItemCaseSensitive(json, "narrow_links"), out);
     read_limits(cJSON_GetObjectItemCaseSensitive(json, "limits_reached"), out->turned_away);
     read_space(cJSON_GetObjectItemCaseSensitive(json, "space"), &out->space);
+    const cJSON *set_aside = cJSON_GetObjectItemCaseSensitive(json, "set_aside");
+    copy_text(set_aside, "data_dir", out->set_aside_in, sizeof out->set_aside_in);
+    out->set_aside_states = number(set_aside, "states");
     join_texts(cJSON_GetObjectItemCaseSensitive(json, "can_lead"), ",", out->can_lead,
                sizeof out->can_lead);
     copy_text(json, "waits_for", out->waits_for, sizeof out->waits_for);

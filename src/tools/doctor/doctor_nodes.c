@@ -47,7 +47,9 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
           DISK_ADVICE "; if its /status has pinned_by, stop that process" },
         { "quota", "its data is at the quota: writes are refused, deletes still work",
           QUOTA_ADVICE },
-        { "state_damaged", "its state is damaged: it serves no clients until it has repaired it",
+        { "state_damaged",
+          "its state is damaged, or was removed for lack of space: it serves no clients until it "
+          "has a new one",
           "keep the other members running, and check its disk; if all members are damaged, "
           "run holdfast recover on one, or restore a backup" },
         { "state_differs", "its data differs from the majority's: it serves no clients",
@@ -173,7 +175,7 @@ void doctor_check_nodes(struct report *report, const struct observed_cluster *cl
             continue;
         check_alarms(report, cluster, &cluster->nodes[i]);
         check_events(report, &cluster->nodes[i]);
-        doctor_check_space(report, &cluster->nodes[i], node_label(&cluster->nodes[i]));
+        doctor_check_space(report, cluster, &cluster->nodes[i]);
         check_limits(report, &cluster->nodes[i]);
     }
 }

@@ -1,6 +1,9 @@
 /* doctor_space.c - reports a running node's space, and warns before writes are refused. */
 #include "doctor.h"
 
+#include <holdfast/server.h>
+
+#include <stdlib.h>
 #include <string.h>
 
 enum {
@@ -45,13 +48,59 @@ static void check_unused(struct report *report, const struct observed_node *node
             "%s of the %s in its files are unused", unused, all);
 }
 
-void doctor_check_space(struct report *report, const struct observed_node *node, const char *label)
+/* A snapshot is as large as the pages that the leader's state uses.  Those also hold the history,
+ * and the gaps that deletes have left. */
+static void check_snapshot_room(struct report *report, const struct observed_cluster *cluster,
+                                const struct observed_node *node)
 {
+    char room[TEXT_SIZE_MAX], data[TEXT_SIZE_MAX], todo[HOLDFAST_URL_MAX + 300];
+    const struct observed_node *leader = cluster->nodes, *end = leader + cluster->n_nodes;
+    while (leader < end && !(leader->responds && strcmp(leader->id, node->leader) == 0))
+        leader++;
+    if (leader == end)
+        return;
+    text_size(node->space.snapshot_room, room);
+    text_size(leader->space.data, data);
+    snprintf(todo, sizeof todo,
+             "give it more space; or %sdrop the history for good, and pack the leader's state: "
+             "`holdfast compact --to=now && holdfast defrag --endpoints=%s --only-endpoints`",
+             leader->space.data >= node->space.snapshot_room ? "delete keys, then " : "",
+             leader->url);
+    problem(report, node_label(node), todo,
+            "cannot catch up: it has space for a snapshot of %s, which must hold %s of data and "
+            "the history",
+            room, data);
+}
+
+static void check_set_aside(struct report *report, const struct observed_node *node)
+{
+    char *command = server_tool_command("doctor", node->set_aside_in), *todo;
+    require_memory(asprintf(&todo, "on its machine, `%s` says how to read that", command) >= 0);
+    if (node->set_aside_states > 0)
+        warning(report, node_label(node), todo,
+                "has set aside %s, which may hold the only copy of acknowledged writes",
+                COUNTED(node->set_aside_states, "former state"));
+    else
+        noted(report, node_label(node), todo,
+              "has set aside log entries; they were never acknowledged, unless a member has lost "
+              "data");
+    free(command);
+    free(todo);
+}
+
+void doctor_check_space(struct report *report, const struct observed_cluster *cluster,
+                        const struct observed_node *node)
+{
+    const char *label = node_label(node);
     if (node->space.known && !node->witness)
         report_figures(report, node, label);
+    if (node->space.known && node->space.snapshot_room != UINT64_MAX)
+        check_snapshot_room(report, cluster, node);
+    if (node->set_aside_in[0] != '\0')
+        check_set_aside(report, node);
     if (node->compacted_early)
-        warning(report, label, "delete keys, or free space on the fullest member's disk",
-                "has compacted the history early within the last ten minutes, because a member is "
-                "short of space: watchers that fall behind are cancelled sooner");
+        warning(report, label, "delete keys, or free space on the members' disks",
+                "has compacted the history early within the last ten minutes, because space is "
+                "short: watchers that fall behind are cancelled sooner");
     check_unused(report, node, label);
 }

@@ -78,12 +78,22 @@ class SetAside(unittest.TestCase):
             wait_for("it is flushed", lambda: "only copy" in run("inspect", "state", f"--data-dir={a.data}").stdout)
             a.kill()
         self.lose_write(cluster, a, [cluster.witness, b], stop_after_a_flush)
-        wait_snapshot(a.start())
+        taken = [f"{a.data}/set-aside{suffix}" for suffix in ("", *(f".{number}" for number in range(2, 9)))]
+        for folder in taken:
+            os.mkdir(folder)
+        a.start()
+        wait_for("it refuses the snapshot", lambda: "all folders for a state that is set aside are taken" in a.log(), 60)
+        self.assertEqual(a.status()["set_aside"]["states"], 8)
+        for folder in taken:
+            os.rmdir(folder)
+        wait_snapshot(a)
         self.assertEqual(a.get("key").status, 404)
         self.assertEqual(set_aside(a), ["set-aside"])
         self.assertIn("may hold the only copy of acknowledged writes", a.log())
 
         recover = advised_command(a)
+        online, = [line for line in run("doctor", f"--endpoints={a.url}").stdout.splitlines() if "set aside 1 former state" in line]
+        self.assertIn(recover, advice.paste(advice.quoted(online)[0]).stdout)
         self.assertEqual(advice.paste(recover + " --yes").returncode, 0)
         with Cluster(1) as spare:
             rescue = spare.nodes[0]
@@ -109,6 +119,7 @@ class SetAside(unittest.TestCase):
         wait_snapshot(a.start())
         self.assertEqual(set_aside(a), ["set-aside.log"])
         self.assertIn("set aside log entries", a.log())
+        self.assertIn("has set aside log entries", run("doctor", f"--endpoints={a.url}").stdout)
         self.assertIn("only copy", advice.paste(advised_command(a)).stdout)
 
     def test_an_ordinary_follower_keeps_nothing_although_the_others_have_restarted(self):
@@ -124,20 +135,20 @@ class SetAside(unittest.TestCase):
         wait_snapshot(away.start())
         self.assertEqual(set_aside(away), [])
 
-    def test_a_follower_that_has_missed_too_many_terms_catches_up_with_the_last_free_folder(self):
+    def test_a_follower_that_has_missed_many_terms_keeps_nothing(self):
         cluster = self.enterContext(Cluster(3, *FLAGS))
         put(cluster.wait_ready(), "key", "everywhere")
         away, *others = cluster.nodes
         cluster.wait_applied()
         away.stop()
-        for taken in "", *(f".{number}" for number in range(2, 8)):
-            os.makedirs(f"{away.data}/set-aside{taken}/state")
-        for turn in range(40):
+        for turn in range(50):  # more than one row of the term history holds
             lead(cluster, others[turn % 2])
             put(others[turn % 2], "other", "term")
         compact_past(cluster, cluster.wait_leader().status()["log_last_index"])
+        restart(others)
         wait_snapshot(away.start())
-        self.assertTrue(os.path.exists(f"{away.data}/set-aside.8/state/data.mdb"))
+        self.assertEqual(set_aside(away), [])
+        self.assertIsNone(away.status()["set_aside"])
 
 
 if __name__ == "__main__":

@@ -1,16 +1,21 @@
-"""A full disk clears by itself after deletes, and the history is shortened only when space is short."""
+"""A full disk clears by itself after deletes, and the history is shortened only when a majority is short of space."""
 import contextlib
+import itertools
 import json
 import os
+import shutil
 import signal
 import subprocess
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from support.cluster import PATIENT, PROGRAM, Cluster, main, wait_for
+from support import advice
+from support.cluster import PATIENT, PROGRAM, STABLE_LEADER, Cluster, ask, main, wait_for
+from support.commands import run
 from support.members import Joiner, lead
 from support.overload import fill
 from support.volume import small_disk
+from support.witness import wait_redundant
 
 MIB = 1 << 20
 VALUE = b"v" * 500_000
@@ -29,15 +34,29 @@ def is_settled(node):
     return status["durable_index"] == status["applied_index"] and status["compacted_revision"] == status["revision"]
 
 
+def compact(node):
+    assert run("compact", "--to=now", "--yes", "--timeout=30s", f"--endpoints={node.url}").returncode == 0
+
+
+@contextlib.contextmanager
+def taken_by_another_program(*nodes):
+    for node in nodes:
+        with open(f"{node.data}/other-program", "wb") as file:
+            os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(node.data).free)
+    yield
+    for node in nodes:
+        os.unlink(f"{node.data}/other-program")
+
+
 class SpaceTest(unittest.TestCase):
     @contextlib.contextmanager
-    def cluster(self, n, *flags, small=0, disk="48m"):
-        """The last `small` nodes have a small disk, or the smallest map if `disk` is None.  The first node leads."""
+    def cluster(self, n, *flags, small=0, disk="48m", witness=False, environment=PATIENT):
+        """The last `small` nodes with data have a small disk, or the smallest map if `disk` is None.  The first node leads."""
         with contextlib.ExitStack() as stack:
-            cluster = Cluster(n, *flags, environment=PATIENT)
+            cluster = Cluster(n, *flags, environment=environment, witness=witness)
             stack.push(cluster)
             for i, node in enumerate(cluster.nodes):
-                if i >= n - small and disk is not None:
+                if n - small <= i < n and disk is not None:
                     stack.enter_context(small_disk(node.data, disk))
                 node.start(*(["--state-map-size=64MiB"] if i >= n - small and disk is None else []))
             cluster.wait_ready()
@@ -76,9 +95,9 @@ class SpaceTest(unittest.TestCase):
             wait_for(f"the alarm of {node.name} ends",
                      lambda node=node: (node.status() or {}).get("alarms") == [], 40, 0.1)
         cluster.wait_applied()
-        for node in cluster.nodes:
+        for node in cluster.data_nodes():
             self.assertEqual(node.get("again").body, VALUE)
-        wait_for("the states are equal", lambda: len({node.status()["digest"] for node in cluster.nodes}) == 1)
+        wait_for("the states are equal", lambda: len({node.status()["digest"] for node in cluster.data_nodes()}) == 1)
 
 
 def fills(node, prefix):
@@ -103,9 +122,10 @@ class NewNodes(SpaceTest):
                 new.start()
                 wait_for("it says so", lambda: "no_space" in (new.status() or {}).get("alarms", []), 40)
                 self.put(leader, "more", b"1")
-                wait_for("the history is dropped for it", lambda: is_settled(leader), 40)
                 self.assertNotIn("now a voter", new.log())
                 self.delete(leader, "big/")
+                self.assertEqual(leader.status()["compacted_revision"], 0, "the history is not dropped for a learner")
+                compact(leader)
                 wait_for("it is promoted", lambda: "now a voter" in new.log(), 60)
                 self.expect_recovery(cluster)
 
@@ -175,20 +195,52 @@ class FullDisks(SpaceTest):
             self.expect_recovery(cluster)
 
 
-class SmallFollower(SpaceTest):
-    def test_it_keeps_up_with_overwrites_because_the_history_shrinks(self):
-        with self.cluster(3, small=1, disk="64m") as cluster:
-            leader, _, small = cluster.nodes
-            for i in range(600):  # twice its disk
-                revision = self.put(leader, f"big/{i % 8}", VALUE[:200_000])
-                if i % 10 == 0:  # on a busy machine it must not merely fall behind
-                    wait_for("it keeps up", lambda: small.status()["revision"] >= revision)
-            self.assertLess(stats(leader)["state"]["history_bytes"], 48 * MIB)
+class History(SpaceTest):
+    def overwrite(self, cluster, times):
+        """Waits for the nodes now and then, so that none falls behind merely because the machine is busy."""
+        for i in range(times):
+            revision = self.put(cluster.nodes[0], f"big/{i % 8}", VALUE[:200_000])
+            if i % 10 == 0:
+                wait_for("all keep up", lambda: all(node.status()["revision"] >= revision for node in cluster.data_nodes()))
+
+    def test_it_outlasts_full_disks_while_a_majority_can_write_or_nobody_does(self):
+        with self.cluster(3, small=3, disk="96m") as cluster:
+            leader, follower, other = cluster.nodes
+            self.overwrite(cluster, 50)
+            with taken_by_another_program(*cluster.nodes):
+                wait_for("all have noticed", lambda: all(node.status()["space"]["low"] for node in cluster.nodes))
+                seen = leader.status()["uptime_ms"]
+                wait_for("all have reported it", lambda: leader.status()["uptime_ms"] > seen + 1500)
+            for full, writer in (follower, leader), (leader, other):
+                with taken_by_another_program(full):
+                    for i in range(3):
+                        for k in range(8):
+                            wait_for("a write fits", lambda: writer.put(f"{full.name}/{i}/{k}", VALUE).status == 200, 40)
+                cluster.wait_applied()
+            self.assertIsNot(cluster.wait_leader(), leader, "a full leader hands over")
+            self.assertEqual([node.status()["compacted_revision"] for node in cluster.nodes], [0, 0, 0])
+
+    def test_a_full_majority_gives_it_up_in_steps_and_refuses_no_overwrite(self):
+        with self.cluster(3, small=3, disk="64m") as cluster:
+            self.overwrite(cluster, 400)
+            self.assertTrue(any(node.status()["compacted_early"] for node in cluster.nodes))
+            first = next(line for node in cluster.nodes for line in node.log().splitlines() if "history early" in line)
+            fields = dict(word.split("=") for word in first.split() if "=" in word)
+            self.assertLess(int(fields["revision"]) * 200_000, int(fields["history"]) / 2, first)
+
+    def test_with_a_witness_it_stops_growing_before_it_fills_the_smaller_disk(self):
+        with self.cluster(2, small=1, disk="80m", witness=True) as cluster:
+            leader, small, _ = cluster.nodes
+            wait_redundant(cluster)
+            self.overwrite(cluster, 450)  # more than its disk
+            self.assertGreater(stats(leader)["state"]["history_bytes"], 8 * MIB)
             self.assertEqual(stats(small)["snapshots"]["installed"], 0)
             self.expect_recovery(cluster)
 
+
+class SmallFollower(SpaceTest):
     def overfill(self, cluster, values):
-        leader, _, small = cluster.nodes
+        leader, *_, small = cluster.data_nodes()
         for i in range(values):
             self.put(leader, f"big/{i:03}")
         wait_for("it has no space for a snapshot either", lambda: "a snapshot cannot be stored" in small.log(), 40)
@@ -199,6 +251,8 @@ class SmallFollower(SpaceTest):
         with self.cluster(3, small=1) as cluster:
             self.overfill(cluster, 110)
             self.delete(cluster.nodes[0], "big/")
+            self.assertEqual(cluster.nodes[0].status()["compacted_revision"], 0, "the history is not dropped for it")
+            compact(cluster.nodes[0])
             self.expect_recovery(cluster)
 
     def test_it_gives_up_its_state_if_the_snapshot_does_not_fit_beside_it(self):
@@ -206,6 +260,7 @@ class SmallFollower(SpaceTest):
             self.overfill(cluster, 140)
             self.assertNotIn("removed the outdated state", cluster.nodes[2].log())
             self.delete(cluster.nodes[0], "big/0")
+            compact(cluster.nodes[0])
             self.expect_recovery(cluster)
             self.assertIn("removed the outdated state", cluster.nodes[2].log())
             self.assertEqual(cluster.nodes[2].status()["repairs"], 0, "its hardware is not suspected")
@@ -216,8 +271,77 @@ class SmallFollower(SpaceTest):
         with self.cluster(3, small=1, disk=None) as cluster:
             self.overfill(cluster, 160)
             self.delete(cluster.nodes[0], "big/0")
+            compact(cluster.nodes[0])
             self.expect_recovery(cluster)
             self.assertEqual(count(cluster.nodes[2], "&prefix=big/").json()["count"], 60)
+
+    def test_with_a_witness_it_returns_by_itself_once_the_deleted_values_have_left_the_history(self):
+        with self.cluster(2, "--history-age=1s", small=1, disk="80m", witness=True, environment=STABLE_LEADER) as cluster:
+            leader, small, _ = cluster.nodes
+            self.overfill(cluster, 140)
+            self.delete(leader, "big/0")
+            self.expect_recovery(cluster)
+            self.assertIn("removed the outdated state", small.log())
+            self.assertEqual(count(small, "&prefix=big/").json()["count"], 40)
+            wait_redundant(cluster)
+
+    def test_with_a_witness_it_returns_after_the_command_that_doctor_gives(self):
+        """The deletes are scattered, so they free almost no pages."""
+        def post(operations):
+            self.assertEqual(ask(leader, "POST", "/batch", {"operations": operations}).status, 200)
+
+        def advised():
+            output = run("doctor", f"--endpoints={leader.url}").stdout
+            return [command for command in advice.quoted(output) if "holdfast compact" in command]
+
+        with self.cluster(2, small=1, disk="48m", witness=True, environment=STABLE_LEADER) as cluster:
+            leader, small, _ = cluster.nodes
+            batches = [[f"{batch}/{i}" for i in range(1000)] for batch in range(80)]
+            for keys in batches:
+                post([{"type": "set", "key": key, "value": "v" * 400} for key in keys])
+            wait_for("it has no space for a snapshot", lambda: "snapshot_room_bytes" in small.status()["space"], 40)
+            for keys in batches:
+                post([{"type": "delete", "key": key} for i, key in enumerate(keys) if i % 8 not in (0, 3, 6)])
+            command, = wait_for("doctor gives a command", advised)
+            pasted = advice.paste(f"export HOLDFAST_ENDPOINTS={leader.url}; " + command.replace("now", "now --yes --timeout=30s"))
+            self.assertEqual(pasted.returncode, 0, pasted)
+            self.expect_recovery(cluster)
+            self.assertEqual(count(small).json()["count"], 30_001)
+
+
+class SmallFollowerAndDeadMember(SpaceTest):
+    def delete(self, node, prefix):
+        wait_for("a delete works", lambda: node.request("DELETE", f"/kv?prefix={prefix}&timeout=1s").status == 200, 90, 0.1)
+
+    def test_deletes_work_also_after_a_restart_and_then_puts_do(self):
+        with self.cluster(3, small=1, environment=STABLE_LEADER) as cluster:
+            leader, dead, small = cluster.nodes
+            SmallFollower.overfill(self, cluster, 130)
+            dead.kill()
+            self.delete(leader, "big/12")
+            self.assertEqual(ask(leader, "PUT", "/kv/more", {"value": "1"}).code(), "no_space")
+            self.assertGreater(small.status()["log_last_index"], 130, "the delete is on two disks")
+            small.kill()
+            small.start()
+            self.delete(leader, "big/0")
+            wait_for("a put fits", lambda: leader.put("again", VALUE, "?timeout=1s").status == 200, 90, 0.1)
+            dead.start()
+            self.expect_recovery(cluster)
+            self.assertEqual(count(small, "&prefix=big/").json()["count"], 20)
+
+    def test_it_keeps_its_state_if_its_log_has_all_entries(self):
+        """It is the witness that is dead, so that state is the only second copy."""
+        with self.cluster(2, small=1, witness=True, environment=STABLE_LEADER) as cluster:
+            leader, small, witness = cluster.nodes
+            for i in itertools.count():
+                self.put(leader, f"big/{i:03}")
+                status = wait_for("it applies the write, or gives up", lambda: small.get(f"big/{i:03}").status in (200, 507) and small.get(f"big/{i:03}"))
+                if status.status != 200:
+                    break
+            witness.kill()
+            self.delete(leader, "big/")
+            self.assertEqual(small.get("big/000", "?raw&consistency=stale").body, VALUE)
+            witness.start()
 
 
 if __name__ == "__main__":

@@ -125,7 +125,7 @@ static void check_set_aside(struct real_world *w, uint32_t i)
     bool is_included = last.index <= w->committed && w->entry[last.index].term == last.term;
     MUST(is_included || disk->erased.aside.what != SET_ASIDE_NOTHING,
          "n%u drops entry %" PRIu64 " for a snapshot that does not include it", i + 1, last.index);
-    if (disk->erased.aside.what == SET_ASIDE_NOTHING || disk->term > 32)
+    if (disk->erased.aside.what == SET_ASIDE_NOTHING || disk->term > 500)
         return;
     MUST(!is_included && disk->erased.aside.what == SET_ASIDE_ENTRIES,
          "n%u sets aside what the snapshot includes, after entry %" PRIu64, i + 1, after.index);
