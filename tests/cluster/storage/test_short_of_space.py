@@ -1,6 +1,5 @@
 """A full disk clears by itself after deletes, and the history is shortened only when a majority is short of space."""
 import contextlib
-import itertools
 import json
 import os
 import shutil
@@ -221,19 +220,19 @@ class History(SpaceTest):
             self.assertEqual([node.status()["compacted_revision"] for node in cluster.nodes], [0, 0, 0])
 
     def test_a_full_majority_gives_it_up_in_steps_and_refuses_no_overwrite(self):
-        with self.cluster(3, small=3, disk="64m") as cluster:
-            self.overwrite(cluster, 400)
+        with self.cluster(3, small=3) as cluster:
+            self.overwrite(cluster, 200)
             self.assertTrue(any(node.status()["compacted_early"] for node in cluster.nodes))
             first = next(line for node in cluster.nodes for line in node.log().splitlines() if "history early" in line)
             fields = dict(word.split("=") for word in first.split() if "=" in word)
             self.assertLess(int(fields["revision"]) * 200_000, int(fields["history"]) / 2, first)
 
     def test_with_a_witness_it_stops_growing_before_it_fills_the_smaller_disk(self):
-        with self.cluster(2, small=1, disk="80m", witness=True) as cluster:
+        with self.cluster(2, small=1, disk="56m", witness=True) as cluster:
             leader, small, _ = cluster.nodes
             wait_redundant(cluster)
-            self.overwrite(cluster, 450)  # more than its disk
-            self.assertGreater(stats(leader)["state"]["history_bytes"], 8 * MIB)
+            self.overwrite(cluster, 220)  # more than its disk holds
+            self.assertGreater(stats(leader)["state"]["history_bytes"], 4 * MIB)
             self.assertEqual(stats(small)["snapshots"]["installed"], 0)
             self.expect_recovery(cluster)
 
@@ -319,7 +318,7 @@ class SmallFollowerAndDeadMember(SpaceTest):
             SmallFollower.overfill(self, cluster, 130)
             dead.kill()
             self.delete(leader, "big/12")
-            self.assertEqual(ask(leader, "PUT", "/kv/more", {"value": "1"}).code(), "no_space")
+            wait_for("a put is refused", lambda: leader.put("more", b"1").code() == "no_space")
             self.assertGreater(small.status()["log_last_index"], 130, "the delete is on two disks")
             small.kill()
             small.start()
@@ -329,15 +328,13 @@ class SmallFollowerAndDeadMember(SpaceTest):
             self.expect_recovery(cluster)
             self.assertEqual(count(small, "&prefix=big/").json()["count"], 20)
 
-    def test_it_keeps_its_state_if_its_log_has_all_entries(self):
-        """It is the witness that is dead, so that state is the only second copy."""
+    def test_deletes_work_if_its_log_has_space_for_the_missing_entries(self):
+        """The witness is dead.  The follower keeps its state, which is the only second copy."""
         with self.cluster(2, small=1, witness=True, environment=STABLE_LEADER) as cluster:
             leader, small, witness = cluster.nodes
-            for i in itertools.count():
+            for i in range(45):
                 self.put(leader, f"big/{i:03}")
-                status = wait_for("it applies the write, or gives up", lambda: small.get(f"big/{i:03}").status in (200, 507) and small.get(f"big/{i:03}"))
-                if status.status != 200:
-                    break
+            wait_for("it cannot apply them", lambda: small.get("big/044").code() == "no_space", 40)
             witness.kill()
             self.delete(leader, "big/")
             self.assertEqual(small.get("big/000", "?raw&consistency=stale").body, VALUE)

@@ -163,6 +163,7 @@ enum real_counter {
     REAL_CORRUPTED_STATE,
     REAL_CORRUPT_EXITS,
     REAL_REPAIRS,
+    REAL_STATELESS_APPENDS,
     REAL_WIPES,
     REAL_REFUSED,
     REAL_SINGLE,
@@ -410,6 +411,7 @@ void real_snapshot_count(struct real_world *w, const struct node_stats *stats);
 void real_check_base(struct real_world *w, uint32_t i);
 
 /* ---- real_repair.c */
+void real_repair_without_space(struct real_world *w, uint32_t i);
 void real_repair_start(struct real_world *w, uint32_t i); /* before the stores are opened */
 /* The node has ended for damage.  True: it starts again. */
 bool real_repair_restarts(struct real_world *w, uint32_t i);

@@ -359,6 +359,7 @@ void real_restart(struct real_world *w, uint32_t i)
     m->log = log_memory_open(m->disk, &storage);
     m->state = state_memory_open(m->disk, &storage);
     m->snapshots = snapshot_memory_open(m->disk, &storage);
+    real_repair_without_space(w, i);
     memory_disk_identity(m->disk, &m->identity);
     static struct startup startup;
     startup = (struct startup){ .config = config_of(w, i) };

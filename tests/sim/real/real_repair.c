@@ -17,6 +17,16 @@ void real_repair_start(struct real_world *w, uint32_t i)
         m->corrupted = m->repairable = false;
 }
 
+/* As if it had discarded its state for a snapshot that still does not fit: it skips ahead. */
+void real_repair_without_space(struct real_world *w, uint32_t i)
+{
+    struct real_node *m = &w->node[i];
+    if (!m->disk->damaged || w->seed % 2 == 0 || w->options.snapshot_faults == 0 || w->healed)
+        return;
+    m->state->discarded = true;
+    memory_disk_fill(m->disk, true);
+}
+
 bool real_repair_restarts(struct real_world *w, uint32_t i)
 {
     struct real_node *m = &w->node[i];
@@ -32,6 +42,8 @@ void real_check_repair(struct real_world *w, struct real_node *m)
     struct node_status status;
     if (m->repairable && !m->node->stateless)
         m->members = configs_current(m->node)->members;
+    MUST(!m->node->stateless || m->node->role == RAFT_FOLLOWER, "n%u campaigns without a state", m->self + 1);
+    w->coverage[REAL_STATELESS_APPENDS] += m->node->stateless && m->node->logs_only;
     if (!m->must_check)
         return;
     node_status(m->node, &status);

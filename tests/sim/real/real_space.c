@@ -4,6 +4,9 @@
  * A node counts its reserves in pages, so pages of a few bytes scale them down.  The log has its
  * blocks from the start. */
 #include "src/node/health/space.h"
+#include "src/node/membership/configs.h"
+#include "src/node/peers.h"
+#include "src/node/requests/history_retention.h"
 #include "tests/sim/mutants.h"
 #include "tests/sim/real/real.h"
 
@@ -30,6 +33,7 @@ static struct {
     struct bounds bounds[SIM_NODES_MAX];
     uint64_t stalled_us; /* when a node last was */
     bool stalled[SIM_NODES_MAX];
+    bool compacted_early[SIM_NODES_MAX], knew_of_space[SIM_NODES_MAX]; /* after its last turn */
     uint32_t next_key;
     struct real_filler filler;
 } all;
@@ -235,6 +239,32 @@ static void grow_file(struct memory_disk *disk, uint64_t *taken)
     *(disk->free_bytes >= growth ? &disk->free_bytes : taken) -= growth;
 }
 
+/* It has space for any write, and so has a majority with it, by their reports. */
+static bool knows_of_space(const struct node *node)
+{
+    const struct configuration *current = configs_current(node);
+    const uint64_t plenty = 3 * REAL_FILL_BYTES;
+    uint32_t n = 1;
+    for (uint32_t k = 0; k < current->members.n; k++) {
+        const struct peer *peer = peers_find(node, current->members.at[k].id);
+        n += peer != NULL && current->members.at[k].voter && node_now(node) < peer->report_valid_until_ms &&
+             peer->report.space.free_bytes >= plenty;
+    }
+    return space_last_sample(node)->report.free_bytes >= plenty && n > configs_voters(current) / 2 &&
+           configs_copies(current) > 2;
+}
+
+/* A report takes effect one turn after it arrives. */
+static void check_history(struct real_world *w, uint32_t i)
+{
+    const struct node *node = w->node[i].node;
+    bool compacted_early = retention_compacted_early(node), knows = knows_of_space(node);
+    MUST(!compacted_early || all.compacted_early[i] || !knows || !all.knew_of_space[i],
+         "I25: n%u compacts the history early for a minority", i + 1);
+    all.compacted_early[i] = compacted_early;
+    all.knew_of_space[i] = knows;
+}
+
 void real_space_turn(struct real_world *w, uint32_t i)
 {
     const struct real_node *m = &w->node[i];
@@ -246,6 +276,7 @@ void real_space_turn(struct real_world *w, uint32_t i)
         check_account(w, i);
     if (!w->options.small_disks || real_is_witness(w, i))
         return;
+    check_history(w, i);
     if (all.stalled[i] != space_is_stalled(m->node)) {
         all.stalled[i] = !all.stalled[i];
         all.stalled_us = w->now_us;
