@@ -1,5 +1,6 @@
 """A full disk clears by itself after deletes, and the history is shortened only when a majority is short of space."""
 import contextlib
+import itertools
 import json
 import os
 import shutil
@@ -293,19 +294,19 @@ class SmallFollower(SpaceTest):
             output = run("doctor", f"--endpoints={leader.url}").stdout
             return [command for command in advice.quoted(output) if "holdfast compact" in command]
 
-        with self.cluster(2, small=1, disk="48m", witness=True, environment=STABLE_LEADER) as cluster:
+        with self.cluster(2, small=1, disk="64m", witness=True, environment=STABLE_LEADER) as cluster:
             leader, small, _ = cluster.nodes
-            batches = [[f"{batch}/{i}" for i in range(1000)] for batch in range(80)]
+            batches = [[f"{batch}/{i}" for i in range(1000)] for batch in range(90)]
             for keys in batches:
                 post([{"type": "set", "key": key, "value": "v" * 400} for key in keys])
             wait_for("it has no space for a snapshot", lambda: "snapshot_room_bytes" in small.status()["space"], 40)
             for keys in batches:
-                post([{"type": "delete", "key": key} for i, key in enumerate(keys) if i % 8 not in (0, 3, 6)])
+                post([{"type": "delete", "key": key} for i, key in enumerate(keys) if i % 10 not in (0, 3, 6)])
             command, = wait_for("doctor gives a command", advised)
             pasted = advice.paste(f"export HOLDFAST_ENDPOINTS={leader.url}; " + command.replace("now", "now --yes --timeout=30s"))
             self.assertEqual(pasted.returncode, 0, pasted)
             self.expect_recovery(cluster)
-            self.assertEqual(count(small).json()["count"], 30_001)
+            self.assertEqual(count(small).json()["count"], 27_001)
 
 
 class SmallFollowerAndDeadMember(SpaceTest):
@@ -330,11 +331,16 @@ class SmallFollowerAndDeadMember(SpaceTest):
 
     def test_deletes_work_if_its_log_has_space_for_the_missing_entries(self):
         """The witness is dead.  The follower keeps its state, which is the only second copy."""
+        def outcome(key):
+            response = small.get(key, "?raw&timeout=1s")
+            return "applied" if response.status == 200 else response.code() == "no_space" and "no_space"
+
         with self.cluster(2, small=1, witness=True, environment=STABLE_LEADER) as cluster:
             leader, small, witness = cluster.nodes
-            for i in range(45):
+            for i in itertools.count():
                 self.put(leader, f"big/{i:03}")
-            wait_for("it cannot apply them", lambda: small.get("big/044").code() == "no_space", 40)
+                if wait_for("it applies the write, or gives up", lambda: outcome(f"big/{i:03}")) == "no_space":
+                    break
             witness.kill()
             self.delete(leader, "big/")
             self.assertEqual(small.get("big/000", "?raw&consistency=stale").body, VALUE)
