@@ -128,7 +128,6 @@ const char *const sim_real_counters[] = {
     [REAL_CORRUPTED_LOG] = "log-records-corrupted",
     [REAL_CORRUPTED_STATE] = "state-rows-corrupted",
     [REAL_REPAIRS] = "states-repaired",
-    [REAL_STATELESS_APPENDS] = "turns-logging-without-state",
     [REAL_CORRUPT_EXITS] = "exits-for-corruption",
     [REAL_WIPES] = "disks-replaced",
     [REAL_REFUSED] = "nodes-refused",

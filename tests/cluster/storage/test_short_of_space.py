@@ -296,7 +296,7 @@ class SmallFollower(SpaceTest):
 
         with self.cluster(2, small=1, disk="64m", witness=True, environment=STABLE_LEADER) as cluster:
             leader, small, _ = cluster.nodes
-            batches = [[f"{batch}/{i}" for i in range(1000)] for batch in range(90)]
+            batches = [[f"many/{batch}/{i}" for i in range(1000)] for batch in range(90)]
             for keys in batches:
                 post([{"type": "set", "key": key, "value": "v" * 400} for key in keys])
             wait_for("it has no space for a snapshot", lambda: "snapshot_room_bytes" in small.status()["space"], 40)
@@ -306,7 +306,7 @@ class SmallFollower(SpaceTest):
             pasted = advice.paste(f"export HOLDFAST_ENDPOINTS={leader.url}; " + command.replace("now", "now --yes --timeout=30s"))
             self.assertEqual(pasted.returncode, 0, pasted)
             self.expect_recovery(cluster)
-            self.assertEqual(count(small).json()["count"], 27_001)
+            self.assertEqual(count(small, "&prefix=many/").json()["count"], 27_000)
 
 
 class SmallFollowerAndDeadMember(SpaceTest):

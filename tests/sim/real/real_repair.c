@@ -43,7 +43,6 @@ void real_check_repair(struct real_world *w, struct real_node *m)
     if (m->repairable && !m->node->stateless)
         m->members = configs_current(m->node)->members;
     MUST(!m->node->stateless || m->node->role == RAFT_FOLLOWER, "n%u campaigns without a state", m->self + 1);
-    w->coverage[REAL_STATELESS_APPENDS] += m->node->stateless && m->node->logs_only;
     if (!m->must_check)
         return;
     node_status(m->node, &status);
