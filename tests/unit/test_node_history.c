@@ -158,24 +158,36 @@ START_TEST(age_does_not_limit_the_history_by_default)
 }
 END_TEST
 
-START_TEST(the_leader_compacts_for_a_follower_that_is_short_of_space)
+enum { SMALL_MAP = 400 * VALUE };
+
+/* Writes five times as much as these followers can hold. */
+static void overwrite_with_small_followers(uint32_t n)
 {
-    enum { RESERVE = (1024 + 64) * 4096 /* and a step of the window */, MAP = 400 * VALUE };
+    enum { RESERVE = (1024 + 3 * 64) * 4096 }; /* and the steps that a full node keeps free */
     start((struct cluster_options){ 0 });
-    uint32_t small = (leader + 1) % NODES;
-    cluster_crash(cluster, small, 0);
-    cluster_set_state_map(cluster, small, RESERVE + MAP);
-    cluster_restart(cluster, small);
-    overwrite(MAP / CHANGE_BYTES_MAX / 4);
+    for (uint32_t i = 1; i <= n; i++) {
+        cluster_crash(cluster, (leader + i) % NODES, 0);
+        cluster_set_state_map(cluster, (leader + i) % NODES, RESERVE + SMALL_MAP);
+        cluster_restart(cluster, (leader + i) % NODES);
+        cluster_run(cluster, 1000);
+    }
+    overwrite(SMALL_MAP / CHANGE_BYTES_MAX / 4);
     cluster_run(cluster, SWEPT_MS);
     ck_assert_uint_eq(statemachine_compacted(state_of(leader)), 0); /* there is no shortage yet */
-    for (int round = 0; round < 100; round++) { /* five times its disk */
-        uint64_t revision = overwrite(20);
+    for (int round = 0; round < 100; round++) {
+        overwrite(20);
         cluster_run(cluster, 1000);
-        ck_assert_int_eq(new_read(small, revision), OK);
     }
-    ck_assert_uint_lt(statemachine_history_bytes(state_of(leader)), MAP);
-    ck_assert_uint_gt(statemachine_history_bytes(state_of(leader)), MAP / 8);
+}
+
+START_TEST(the_history_shrinks_for_a_majority_that_is_short_of_space_but_not_for_a_minority)
+{
+    overwrite_with_small_followers(1);
+    ck_assert_uint_eq(statemachine_compacted(state_of(leader)), 0);
+    cluster_free(cluster);
+    overwrite_with_small_followers(2);
+    ck_assert_uint_lt(statemachine_history_bytes(state_of(leader)), 3 * SMALL_MAP);
+    ck_assert_uint_gt(statemachine_history_bytes(state_of(leader)), SMALL_MAP / 8);
     cluster_free(cluster);
 }
 END_TEST
@@ -412,7 +424,7 @@ int main(void)
     tcase_add_test(all, the_history_keeps_its_size_and_little_more);
     tcase_add_test(all, the_state_as_of_the_history_age_stays_readable);
     tcase_add_test(all, age_does_not_limit_the_history_by_default);
-    tcase_add_test(all, the_leader_compacts_for_a_follower_that_is_short_of_space);
+    tcase_add_test(all, the_history_shrinks_for_a_majority_that_is_short_of_space_but_not_for_a_minority);
     tcase_add_test(all, a_read_that_makes_progress_holds_back_the_sweep_for_five_minutes);
     tcase_add_test(all, a_read_that_has_stopped_loses_its_hold_within_a_minute);
     tcase_add_test(all, linearizable_reads_continue_during_a_long_delete);

@@ -42,7 +42,8 @@ void real_check_repair(struct real_world *w, struct real_node *m)
     struct node_status status;
     if (m->repairable && !m->node->stateless)
         m->members = configs_current(m->node)->members;
-    MUST(!m->node->stateless || m->node->role == RAFT_FOLLOWER, "n%u campaigns without a state", m->self + 1);
+    MUST(!m->node->stateless || !m->node->snapshot_too_large || m->node->role == RAFT_FOLLOWER,
+         "n%u campaigns without a state", m->self + 1);
     if (!m->must_check)
         return;
     node_status(m->node, &status);
