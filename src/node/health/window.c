@@ -28,7 +28,7 @@ struct window {
 
     /* In this iteration: */
     bool has_waiter;
-    uint64_t waiting_bytes; /* the charge of a write that waits for a compaction */
+    uint64_t waiting_bytes; /* needed by a write that waits for a compaction */
 };
 
 void window_start(struct node *node)
@@ -130,6 +130,33 @@ static bool fits_log(const struct node *node, const struct space_report *report,
     return op->write.command->size + kept < report->entry_bytes;
 }
 
+/* A revert reads the history, so that must not be compacted for it. */
+static bool may_fit_after_compaction(const struct node *node, const struct op *op, uint64_t bytes)
+{
+    uint64_t stored =
+        space_last_sample(node)->state.used_bytes + statemachine_unsaved_bytes(node->sm);
+    uint64_t old_bytes = excess(stored, statemachine_account(node->sm).data_bytes);
+    return !op->write.is_revert && node_now_us(node) < op->write.since_us + COMPACTION_WAIT_US &&
+           statemachine_durable_swept(node->sm) < statemachine_revision(node->sm) &&
+           bytes <= node->window->quorum.free_bytes + old_bytes;
+}
+
+/* The alarm begins with less than one step. */
+static uint64_t margin_bytes(const struct node *node)
+{
+    return 2 * space_last_sample(node)->step_bytes;
+}
+
+/* While the history can make room, a write leaves the margin, so that overwrites raise no alarm. */
+static uint64_t needed_by(const struct node *node, const struct op *op)
+{
+    uint64_t with_margin = op->write.charge + margin_bytes(node);
+    return op->write.charge > 0 && statemachine_history_bytes(node->sm) >= margin_bytes(node) &&
+                   may_fit_after_compaction(node, op, with_margin)
+               ? with_margin
+               : op->write.charge;
+}
+
 bool window_admits(const struct node *node, const struct op *op, uint64_t pending)
 {
     const struct window *w = node->window;
@@ -137,20 +164,12 @@ bool window_admits(const struct node *node, const struct op *op, uint64_t pendin
     uint64_t window = w->is_known ? min_u64(logged.window, w->quorum.window) : logged.window;
     if (w->is_known && !fits_log(node, &w->quorum, op))
         return false;
+    uint64_t left = excess(w->quorum.window, logged.charged + pending);
+    if (w->is_known && left < op->write.charge + margin_bytes(node) && left < needed_by(node, op))
+        return false;
     return op->write.charge == 0 ||
            (logged.window != WINDOW_UNSET && logged.quota == node->config.quota &&
             logged.charged + pending + op->write.charge <= window);
-}
-
-/* A revert reads the history, so that must not be compacted for it. */
-static bool may_fit_after_compaction(const struct node *node, const struct op *op)
-{
-    uint64_t stored =
-        space_last_sample(node)->state.used_bytes + statemachine_unsaved_bytes(node->sm);
-    uint64_t old_bytes = excess(stored, statemachine_account(node->sm).data_bytes);
-    return !op->write.is_revert && node_now_us(node) < op->write.since_us + COMPACTION_WAIT_US &&
-           statemachine_durable_swept(node->sm) < statemachine_revision(node->sm) &&
-           op->write.charge <= node->window->quorum.free_bytes + old_bytes;
 }
 
 /* Members with equal disks differ a little at any moment, so the others must have clearly more. */
@@ -176,13 +195,14 @@ bool window_request_space(struct node *node, const struct op *op)
 {
     struct window *w = node->window;
     bool is_loggable = fits_log(node, &w->quorum, op);
-    bool is_free = !w->is_known || (is_loggable && op->write.charge <= w->quorum.free_bytes);
+    uint64_t needed = needed_by(node, op);
+    bool is_free = !w->is_known || (is_loggable && needed <= w->quorum.free_bytes);
     if (!is_free && yields_for(node, op))
         return true;
-    if (is_free || (is_loggable && may_fit_after_compaction(node, op))) {
+    if (is_free || (is_loggable && may_fit_after_compaction(node, op, needed))) {
         w->has_waiter = true;
-        w->waiting_bytes = is_free ? 0 : op->write.charge;
-        space_want(node, op->write.charge);
+        w->waiting_bytes = is_free ? 0 : needed;
+        space_want(node, needed);
         return true;
     }
     if (is_loggable && w->quorum.free_bytes >= COMMAND_SIZE_MAX) /* the write is just huge */
@@ -212,13 +232,13 @@ uint64_t window_copies_free_bytes(const struct node *node)
     return node->window->is_known ? node->window->copies_free_bytes : UINT64_MAX;
 }
 
-/* Any write counts as a need for two steps, because the alarm begins below one. */
+/* A delete needs no space, but only a compaction frees what it has deleted. */
 static void update_need(struct node *node)
 {
     struct window *w = node->window;
     uint64_t revision = statemachine_revision(node->sm);
     if (w->revision != 0 && revision > w->revision)
-        w->needed_bytes = max_u64(w->needed_bytes, 2 * space_last_sample(node)->step_bytes);
+        w->needed_bytes = max_u64(w->needed_bytes, margin_bytes(node));
     w->revision = revision;
     if (w->needed_bytes <= max_u64(w->quorum.free_bytes, w->others.free_bytes))
         w->needed_bytes = 0;

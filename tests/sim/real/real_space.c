@@ -34,6 +34,8 @@ static struct {
     uint64_t stalled_us; /* when a node last was */
     bool stalled[SIM_NODES_MAX];
     bool compacted_early[SIM_NODES_MAX], knew_of_space[SIM_NODES_MAX]; /* after its last turn */
+    uint64_t wanted; /* the largest charge that has waited */
+    bool was_full;   /* some leader has raised the alarm, perhaps for a larger write */
     uint32_t next_key;
     struct real_filler filler;
 } all;
@@ -243,7 +245,7 @@ static void grow_file(struct memory_disk *disk, uint64_t *taken)
 static bool knows_of_space(const struct node *node)
 {
     const struct configuration *current = configs_current(node);
-    const uint64_t plenty = 3 * REAL_FILL_BYTES;
+    const uint64_t plenty = 3 * REAL_FILL_BYTES + all.wanted;
     uint32_t n = 1;
     for (uint32_t k = 0; k < current->members.n; k++) {
         const struct peer *peer = peers_find(node, current->members.at[k].id);
@@ -258,8 +260,12 @@ static bool knows_of_space(const struct node *node)
 static void check_history(struct real_world *w, uint32_t i)
 {
     const struct node *node = w->node[i].node;
+    struct node_status status;
+    space_status(node, &status);
+    all.was_full |= status.no_space && node->role == RAFT_LEADER;
+    all.wanted = max_u64(all.wanted, space_last_sample(node)->report.wanted_bytes);
     bool compacted_early = retention_compacted_early(node), knows = knows_of_space(node);
-    MUST(!compacted_early || all.compacted_early[i] || !knows || !all.knew_of_space[i],
+    MUST(!compacted_early || all.compacted_early[i] || all.was_full || !knows || !all.knew_of_space[i],
          "I25: n%u compacts the history early for a minority", i + 1);
     all.compacted_early[i] = compacted_early;
     all.knew_of_space[i] = knows;
