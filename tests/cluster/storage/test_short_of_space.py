@@ -3,7 +3,6 @@ import contextlib
 import itertools
 import json
 import os
-import shutil
 import signal
 import subprocess
 import unittest
@@ -41,8 +40,9 @@ def compact(node):
 @contextlib.contextmanager
 def taken_by_another_program(*nodes):
     for node in nodes:
-        with open(f"{node.data}/other-program", "wb") as file:
-            os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(node.data).free)
+        with open(f"{node.data}/other-program", "wb", buffering=0) as file, contextlib.suppress(OSError):
+            while file.write(VALUE):
+                pass
     yield
     for node in nodes:
         os.unlink(f"{node.data}/other-program")
