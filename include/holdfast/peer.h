@@ -30,7 +30,7 @@ struct link_failure {
 struct link_status {
     uint64_t backlog_bytes; /* on the bulk lane: queued for the peer, and not yet in the kernel */
     bool receiving;         /* a part of a body has arrived from the peer within the last second */
-    uint64_t blocked_ms;    /* for how long only small messages have reached the peer; 0: all do */
+    uint64_t blocked_ms;    /* how long large messages have failed to arrive; 0: they arrive */
     bool narrow;            /* all messages reach the peer, but only in small packets */
     const struct link_failure *failure; /* or NULL; valid until the loop continues */
 };

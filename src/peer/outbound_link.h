@@ -42,7 +42,7 @@ struct link {
     uint32_t backoff_ms;          /* of the next failure */
     unsigned tls_version; /* of the certificates or keys that the connection was made with */
     unsigned key;         /* the index of the cluster key */
-    uint32_t ticks;       /* of the timer since it was opened */
+    uint32_t ticks;       /* of the timer since it was opened; each probe tries the next key */
     bool full_segments;   /* of the connection (path_check.h) */
     struct frame_queue queue;
     struct event *linger; /* pending: the queue waits for more */

@@ -52,8 +52,12 @@ void peer_table_set(struct peer_table *peers, struct endpoint *endpoint, raft_id
     memcpy(peer->address.host, host, sizeof host);
     peer->address.hint = (struct http_client_hint){ 0 };
     peer->address.failure = (struct link_failure){ 0 };
-    for (int i = 0; i < LANES; i++)
+    for (int i = 0; i < LANES; i++) {
+        http_client_cancel(peer->calls[i].greeting);
+        peer->calls[i].greeting = NULL;
+        peer->address.call_tickets[i] = 0;
         link_reset(&peer->links[i]);
+    }
 }
 
 void peer_table_forget(struct peer_table *peers, raft_id id)

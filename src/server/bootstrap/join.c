@@ -161,7 +161,8 @@ static const char *what_to_check(const struct refusal *refusal)
                "name their hosts";
     if (refusal->failure == HTTP_CLIENT_HANDSHAKE)
         return "are these raft addresses, do both nodes have the same cluster key or CA";
-    return "are these raft addresses, is a node listening there, is there a leader";
+    return "are these raft addresses, is a node listening there, is there a leader; if this node "
+           "cannot dial out, was its raft address given to holdfast member add";
 }
 
 static void log_waiting(const struct refusal *refusal, const char *asked, uint64_t *logged_ms)

@@ -152,6 +152,7 @@ void question_ask(struct question *question, unsigned key, const char *address,
         question->client = http_client_start(question->base, &request, on_response, question);
         event_base_dispatch(question->base);
         http_client_cancel(question->client);
+        question->client = NULL;
     }
     *out = question->response;
     question->response.body = NULL;

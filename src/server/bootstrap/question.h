@@ -3,9 +3,10 @@
  * If the node cannot dial the member, it listens on its raft port, and the member fetches the
  * question (locate_members.c):
  *
- *     member -> node     GET /raft/whois      answered with a ticket, and the request to join if
- * any member -> itself   the question member -> node     POST /raft/answer    the ticket, and the
- * status and body of the response */
+ *     member -> node     GET /raft/whois      returns a ticket and any request to join
+ *     member -> itself   the question
+ *     member -> node     POST /raft/answer    the ticket, the status and the body
+ */
 #ifndef SERVER_BOOTSTRAP_QUESTION_H
 #define SERVER_BOOTSTRAP_QUESTION_H
 

@@ -326,7 +326,7 @@ static void check_packet_sizes(struct report *report, const struct observed_clus
         snprintf(
             todo, sizeof todo,
             "suspect the MTU of a VPN or an overlay%s; on the sender's machine, lower the size "
-            "until this is answered: ping -M do -s 1472 %s",
+            "until this ping gets a reply: ping -M do -s 1472 %s",
             link->blocked ? ", or a firewall or proxy" : "",
             address_parse(member->raft_addr, false, host, &port, why) ? host : "HOST");
         report_finding(report, link->blocked ? FINDING_PROBLEM : FINDING_WARNING, "network", todo,

@@ -34,6 +34,8 @@ class Firewall:
     """Filters the packets between the nodes with nftables; with `clients`, also those of this process."""
 
     def __init__(self, clients=False):
+        if INSIDE not in os.environ:
+            raise RuntimeError("this would change the machine's own firewall: call namespaces.enter() first, or use tests/run")
         self.hooks = ("prerouting", "output") if clients else ("forward",)
         self.size_limits = {} # (from host, to host): larger packets vanish
         self.no_dial = set()  # (from host, to host, port)
