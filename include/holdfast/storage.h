@@ -6,7 +6,7 @@
  * completion is delivered.
  *
  * A failed commit ends the process (panic, EXIT_STATUS_IO), except a full disk or map, found before
- * anything is written: the job waits.  A record that does not match its checksum gives ERR_CORRUPT
+ * any flush has begun: the job waits.  A record that does not match its checksum gives ERR_CORRUPT
  * when read; the caller stops serving. */
 #ifndef HOLDFAST_STORAGE_H
 #define HOLDFAST_STORAGE_H
@@ -20,7 +20,7 @@
 /* A store's allocated and available space.  Allocated pages that are neither in use nor pinned can
  * hold rows of any size. */
 struct store_space {
-    uint64_t allocated_bytes; /* blocks that its file owns, less a tail for LMDB's own records */
+    uint64_t allocated_bytes; /* blocks that it holds, less a tail for LMDB's own records */
     uint64_t limit_bytes;     /* the most that the map allows `allocated_bytes` to become */
     uint64_t disk_bytes;     /* free on the file system, once a replaced file is closed; UINT64_MAX:
                               * it has no size */
@@ -29,6 +29,7 @@ struct store_space {
     long pinned_by;          /* pid of the oldest reader; 0: none, ours, or in another container */
     uint64_t file_bytes;     /* its length */
     uint32_t page_bytes;
+    bool copies_on_write;   /* a ballast file holds its spare blocks, and a snapshot may pin them */
     bool blocked;           /* a job waits for space */
     enum shortage shortage; /* why its last allocation was refused */
 };

@@ -1,10 +1,11 @@
 /* mapped_files.c - turns a SIGBUS in a mapped file into a message and an exit status.
  *
- * The signal comes from a read of the file's memory, never from within libc's own locks, so the
+ * The signal comes from an access to the file's memory, never from within libc's own locks, so the
  * handler may call any function. */
 #include <holdfast/mapped_files.h>
 #include <holdfast/panic.h>
 
+#include <errno.h>
 #include <inttypes.h>
 #include <setjmp.h>
 #include <signal.h>
@@ -16,9 +17,11 @@
 enum { FILE_PATH_MAX = 4096 };
 
 static _Thread_local sigjmp_buf *trying;
+static mapped_retry_fn *_Atomic retry_write;
 
 /* The file that is mapped at `address`, and the offset in it. */
-static bool find_file(uintptr_t address, char path[FILE_PATH_MAX], uint64_t *offset)
+static bool find_file(uintptr_t address, char path[FILE_PATH_MAX], uint64_t *offset,
+ bool *is_writable)
 {
     char line[FILE_PATH_MAX + 128];
     bool found = false;
@@ -34,6 +37,7 @@ static bool find_file(uintptr_t address, char path[FILE_PATH_MAX], uint64_t *off
         line[strcspn(line, "\n")] = '\0';
         snprintf(path, FILE_PATH_MAX, "%.*s", FILE_PATH_MAX - 1, line + name);
         *offset = start + (address - first);
+        *is_writable = strstr(line, " rw-s ") != NULL;
         found = true;
     }
     if (maps != NULL)
@@ -45,15 +49,25 @@ static void on_bus_error(int number, siginfo_t *info, void *context)
 {
     char path[FILE_PATH_MAX];
     struct stat file;
-    uint64_t offset;
+    uint64_t offset = 0;
     (void)context;
+    int saved_errno = errno;
+    bool is_writable = false;
+    bool is_found = find_file((uintptr_t)info->si_addr, path, &offset, &is_writable);
+    bool is_beyond = is_found && stat(path, &file) == 0 && offset >= (uint64_t)file.st_size;
+    if (is_writable && !is_beyond && retry_write != NULL && retry_write(path)) {
+        errno = saved_errno;
+        return;
+    }
     if (trying != NULL)
         siglongjmp(*trying, 1);
-    if (!find_file((uintptr_t)info->si_addr, path, &offset)) {
+    if (!is_found) {
         signal(number, SIG_DFL); /* the read is repeated, and ends the process as it would have */
         return;
     }
-    if (stat(path, &file) == 0 && offset >= (uint64_t)file.st_size)
+    if (is_writable && !is_beyond)
+        panic(EXIT_STATUS_IO, "cannot write %s; if its disk is full, free some space", path);
+    if (is_beyond)
         panic(EXIT_STATUS_CORRUPT,
               "%s is damaged: it ends at byte %" PRIu64 ", but a page at byte %" PRIu64 " is in "
               "use; " DAMAGE_ADVICE,
@@ -74,6 +88,11 @@ static void watch(struct sigaction *before)
 void mapped_files_watch(void)
 {
     watch(NULL);
+}
+
+void mapped_files_on_failed_write(mapped_retry_fn *retry)
+{
+    retry_write = retry;
 }
 
 bool mapped_files_try(mapped_read_fn *read, void *arg)

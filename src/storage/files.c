@@ -9,10 +9,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fiemap.h>
+#include <linux/fs.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -107,7 +110,7 @@ void files_remove_directory(int *code, const char *path, const char *name)
 /* By name, never by pattern: a foreign file stays, and makes rmdir fail. */
 void files_remove_environment(int *code, const char *path, const char *name)
 {
-    static const char *const known[] = { "data.mdb", "lock.mdb", "info", "info.new", "discarded" };
+    static const char *const known[] = { "data.mdb", "lock.mdb", "info", "info.new", "discarded", "ballast" };
     char inner[64];
     for (size_t i = 0; i < sizeof known / sizeof *known; i++) {
         snprintf(inner, sizeof inner, "%s/%s", name, known[i]);
@@ -134,6 +137,25 @@ struct disk_size files_disk_at(const char *path)
 {
     struct statvfs disk;
     return size_of_disk(statvfs(path, &disk), &disk);
+}
+
+struct file_place files_locate(int fd, uint64_t size)
+{
+    union {
+        struct fiemap map;
+        char bytes[sizeof(struct fiemap) + 2 * sizeof(struct fiemap_extent)];
+    } query = { .bytes = { 0 } };
+    struct file_place place = { 0 };
+    query.map.fm_length = size;
+    query.map.fm_extent_count = 2;
+    uint32_t n = ioctl(fd, FS_IOC_FIEMAP, &query) == 0 ? query.map.fm_mapped_extents : 0;
+    if (n == 0)
+        return place;
+    const struct fiemap_extent *first = query.map.fm_extents, *last = first + n - 1;
+    place.is_shared = ((first->fe_flags | last->fe_flags) & FIEMAP_EXTENT_SHARED) != 0;
+    if (((first->fe_flags | last->fe_flags) & FIEMAP_EXTENT_UNKNOWN) == 0)
+        place.id = first->fe_physical + last->fe_physical - last->fe_logical;
+    return place;
 }
 
 static bool is_space_ample(int fd, off_t file_size)
@@ -166,8 +188,12 @@ void files_close_paced(int fd)
     struct stat file;
     pthread_t thread;
     atomic_fetch_add(&n_freeing, 1);
-    if (fstat(fd, &file) == 0 && file.st_nlink == 0 && file.st_size >= LARGE_FILE_BYTES &&
-        is_space_ample(fd, file.st_size) && is_only_user(fd) &&
+    bool is_last = fstat(fd, &file) == 0 && file.st_nlink == 0 && is_only_user(fd);
+    bool is_needed = is_last && !is_space_ample(fd, file.st_size + DISK_RESERVE_BYTES);
+    /* XFS would free it some time after the close, and btrfs would count that even later. */
+    if (is_needed && ftruncate(fd, 0) == 0)
+        syncfs(fd);
+    if (is_last && !is_needed && file.st_size >= LARGE_FILE_BYTES &&
         thread_start(&thread, "file-remover", free_in_steps, (void *)(intptr_t)fd)) {
         pthread_detach(thread);
         return;

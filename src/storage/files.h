@@ -41,6 +41,13 @@ struct disk_size {
 struct disk_size files_disk(int fd);
 struct disk_size files_disk_at(const char *path);
 
+/* Where the disk has the first `size` bytes of a file, which lie in at most two extents. */
+struct file_place {
+    uint64_t id;    /* changes when they move; 0: not known */
+    bool is_shared; /* with another file, or with a snapshot */
+};
+struct file_place files_locate(int fd, uint64_t size);
+
 /* Writes all `size` bytes.  0 or errno. */
 int files_write(int fd, const void *data, size_t size, uint64_t offset);
 /* files_write for a large file that is written in order.  Waits for the disk after each MiB, so

@@ -113,7 +113,8 @@ static void measure_state(struct node *node)
     uint64_t used = sample->state.used_bytes;
     node->state->ops->stats(node->state, &sample->state);
     if (statemachine_sealed(node->sm)) /* the account does not have that flush yet */
-        sample->state.used_bytes = used;
+        sample->state.used_bytes =
+            state->copies_on_write ? min_u64(used, sample->state.used_bytes) : used;
     uint64_t taken = sample->state.used_bytes + state->pinned_bytes;
     sample->reserve_bytes = pages(state, STATE_RESERVE_PAGES) + account.durable.prepaid;
     uint64_t bound = taken + sample->reserve_bytes;
@@ -125,6 +126,11 @@ static void measure_state(struct node *node)
         excess(state->allocated_bytes + growable(state, DISK_RESERVE_BYTES / 2), taken);
     sample->report.window = excess(account.durable.charged + state->allocated_bytes, bound);
     sample->report.free_bytes = excess(capacity, bound);
+    if (state->copies_on_write) { /* a snapshot may pin the ballast, so puts must fit without it */
+        uint64_t room = excess(min_u64(state->disk_bytes, INT64_MAX), DISK_RESERVE_BYTES / 2);
+        sample->report.window = min_u64(sample->report.window, account.durable.charged + room);
+        sample->report.free_bytes = min_u64(sample->report.free_bytes, room);
+    }
     sample->report.wanted_bytes = space->state.wanted_bytes;
     sample->step_bytes = pages(state, STEP_PAGES);
     sample->is_tight = sample->report.free_bytes < pages(state, AHEAD_PAGES_MAX);

@@ -3,6 +3,7 @@
  * creation or snapshot installation.  Files of other programs are left alone. */
 #include "../crash_point.h"
 #include "../files.h"
+#include "../lmdb/allocation.h"
 #include "../lmdb/lmdb_env.h"
 #include "../lmdb/meta_read.h"
 #include "../meta_rows.h"
@@ -231,8 +232,10 @@ enum err data_directory_open_checked(const char *path, struct identity *identity
     err = directory_protect(path, message);
     if (err == OK)
         err = directory_lock(path, &dir->lock_fd, message);
-    if (err == OK)
+    if (err == OK) {
+        allocation_prepare_start(path);
         err = recover_or_create(dir, identity, check, message);
+    }
     if (err == OK)
         err = identity_check_log(path, identity, message);
     if (err == OK && dir->damage[0] == '\0')

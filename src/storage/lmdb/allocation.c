@@ -1,24 +1,33 @@
 /* allocation.c - allocates blocks before LMDB writes to them, so that no other program can take
- * them.  The node decides how far ahead. */
+ * them.  The node decides how far ahead.
+ *
+ * There is no list of the file systems that copy on write.  The signs are: the file's first blocks
+ * are shared with another file, a commit has moved them, fallocate takes no blocks, or a write to
+ * allocated blocks lacks space.  The ballast file keeps that knowledge across restarts. */
 #include "allocation.h"
 #include "../files.h"
+#include "ballast.h"
+#include "pinned_pages.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/clock.h>
+#include <holdfast/log.h>
+#include <holdfast/mapped_files.h>
 #include <holdfast/panic.h>
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
+#include <stdio.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum {
-    STEP_BYTES = 1024 * 1024,
-    TAIL_BYTES = STEP_BYTES,
-    SMALL_STEP_PAGES = 32,
-    REFUSED_MS = 1000
-};
+enum { STEP_BYTES = 1024 * 1024, SMALL_STEP_PAGES = 32, REFUSED_MS = 1000 };
+
+/* For writes in progress, in the process and in this thread. */
+static atomic_uint_fast64_t claimed_bytes;
+static _Thread_local uint64_t own_claim_bytes;
 
 struct data_file {
     int fd;
@@ -44,100 +53,327 @@ uint64_t allocation_tail_bytes(const struct allocation *allocation, MDB_env *env
     return step_bytes(allocation, env);
 }
 
-/* False: the file system refuses. */
-static bool allocate(struct allocation *allocation, int fd, uint64_t from, uint64_t to)
+/* ---- where overwriting needs new blocks */
+
+static const char *path_of(MDB_env *env)
 {
-    int result = fallocate(fd, FALLOC_FL_KEEP_SIZE, (off_t)from, (off_t)(to - from));
-    allocation->refusal = result == 0                ? 0
-                          : errno == EINTR           ? ENOSPC
-                          : lmdb_is_disk_full(errno) ? errno
-                                                     : 0;
-    if (allocation->refusal != 0)
+    const char *path = "?";
+    mdb_env_get_path(env, &path);
+    return path;
+}
+
+static uint64_t unclaimed_bytes(int fd)
+{
+    return excess(files_disk(fd).free_bytes, claimed_bytes);
+}
+
+/* For LMDB's header, which it writes after the flush.  A lack of space would be fatal then. */
+static uint64_t margin_bytes(const struct allocation *allocation, MDB_env *env)
+{
+    return step_bytes(allocation, env) / 2;
+}
+
+static void publish_ballast(struct allocation *allocation)
+{
+    allocation->spare_bytes =
+        MIN(ballast_bytes(allocation->ballast), allocation->wanted_spare_bytes);
+}
+
+/* Brings the ballast to the wanted size, or to the least that lets a node vote and delete. */
+static void resize_ballast(struct allocation *allocation, MDB_env *env)
+{
+    uint64_t step = step_bytes(allocation, env);
+    uint64_t least = step + (allocation->is_small ? step : DISK_RESERVE_BYTES / 4);
+    uint64_t wanted = allocation->wanted_spare_bytes = MAX(allocation->wanted_spare_bytes, least);
+    if (allocation->ballast < 0)
+        allocation->ballast = ballast_open(path_of(env), true);
+    int fd = allocation->ballast, code = fd < 0 ? errno : 0;
+    allocation->stale_bytes += ballast_shrink(fd, wanted + step - 1, step);
+    while (code == 0 && ballast_bytes(fd) < wanted)
+        code = unclaimed_bytes(fd) < 2 * step ? ENOSPC : ballast_grow(fd, step);
+    if (code == EIO || code == EROFS)
+        panic(EXIT_STATUS_IO, "cannot write %s/" BALLAST_FILE ": %s", path_of(env),
+              mdb_strerror(code));
+    allocation->refusal = code;
+    publish_ballast(allocation);
+}
+
+/* Some file systems count freed blocks only at their next commit, so this asks for one. */
+static void return_free_pages(struct allocation *allocation, MDB_env *env)
+{
+    int fd = file_of(env).fd;
+    size_t oldest = pinned_pages_oldest_read(env);
+    if (oldest == allocation->returned_before)
+        return;
+    allocation->returned_before = oldest;
+    allocation->stale_bytes = lmdb_punch_free_pages(loop_reader_latest(env), oldest, fd);
+    syncfs(fd);
+}
+
+static void free_blocks_beyond_length(int fd)
+{
+    struct stat file;
+    if (fstat(fd, &file) != 0 || ftruncate(fd, file.st_size) != 0)
+        return; /* they only go unused */
+}
+
+/* Takes `ballast`: a descriptor, or -1 to create the file. */
+static void change_to_ballast(struct allocation *allocation, MDB_env *env, int ballast)
+{
+    struct data_file file = file_of(env);
+    if (ballast < 0 && !allocation->copies_on_write)
+        log_info("the file system copies on write; keeping spare blocks in a ballast file",
+                 "path=%s/" BALLAST_FILE, path_of(env));
+    free_blocks_beyond_length(file.fd);
+    allocation->ballast = ballast;
+    allocation->wanted_spare_bytes = ballast_bytes(ballast);
+    allocation->stale_bytes = file.block_bytes;
+    allocation->returned_before = 0;
+    resize_ballast(allocation, env);
+    allocation->copies_on_write = true;
+}
+
+static void look_for_copying(struct allocation *allocation, MDB_env *env)
+{
+    if (allocation->copies_on_write)
+        return;
+    struct file_place place = files_locate(file_of(env).fd, 2 * lmdb_page_bytes(env));
+    bool has_moved = allocation->headers != 0 && place.id != 0 && place.id != allocation->headers;
+    allocation->headers = place.id;
+    if (place.is_shared || has_moved)
+        change_to_ballast(allocation, env, -1);
+}
+
+bool allocation_begin_write(struct allocation *allocation, MDB_env *env, uint64_t bytes)
+{
+    if (!allocation->copies_on_write)
+        return true;
+    own_claim_bytes = bytes + margin_bytes(allocation, env);
+    if ((claimed_bytes += own_claim_bytes) <= files_disk(file_of(env).fd).free_bytes)
+        return true;
+    allocation_end_write();
+    return false;
+}
+
+void allocation_end_write(void)
+{
+    claimed_bytes -= own_claim_bytes;
+    own_claim_bytes = 0;
+}
+
+/* The more space is left, the longer this can wait. */
+bool allocation_wants_free_pages(const struct allocation *allocation, MDB_env *env)
+{
+    return allocation->copies_on_write && allocation->stale_bytes >= step_bytes(allocation, env) &&
+           allocation->stale_bytes >= excess(unclaimed_bytes(file_of(env).fd), DISK_RESERVE_BYTES);
+}
+
+/* While the disk has more than its reserve, new pages come from there, and the ballast stays. */
+void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t grown_bytes,
+                          uint64_t freed_bytes)
+{
+    look_for_copying(allocation, env);
+    if (!allocation->copies_on_write)
+        return;
+    allocation->stale_bytes += freed_bytes;
+    if (allocation_wants_free_pages(allocation, env))
+        return_free_pages(allocation, env);
+    uint64_t deficit = excess(DISK_RESERVE_BYTES, files_disk(file_of(env).fd).free_bytes);
+    allocation->wanted_spare_bytes =
+        excess(allocation->wanted_spare_bytes, MIN(grown_bytes, deficit));
+    resize_ballast(allocation, env);
+}
+
+bool allocation_make_room(struct allocation *allocation, MDB_env *env, uint64_t bytes, int code)
+{
+    if (code != EFBIG && !allocation->copies_on_write)
+        change_to_ballast(allocation, env, -1);
+    allocation->refusal = code;
+    if (code == EFBIG)
         return false;
-    allocation->pretends = result != 0; /* the next commit reports a broken disk */
+    int fd = file_of(env).fd;
+    if (code != 0) /* it has written to free pages */
+        allocation->returned_before = 0;
+    return_free_pages(allocation, env);
+    uint64_t needed = bytes + margin_bytes(allocation, env);
+    uint64_t spare = ballast_bytes(allocation->ballast);
+    /* After a failed write, the file system's figure is not to be trusted. */
+    uint64_t missing = code != 0 ? MIN(needed, spare) : excess(needed, unclaimed_bytes(fd));
+    if (missing > spare)
+        return false;
+    if (missing > 0 &&
+        ballast_shrink(allocation->ballast, spare - missing, step_bytes(allocation, env)) > 0)
+        syncfs(fd);
+    publish_ballast(allocation);
+    return code == 0 || missing > 0;
+}
+
+/* LMDB writes to its lock file through a map, and there even that can lack space. */
+static bool wait_for_lock_page(const char *file)
+{
+    static atomic_bool is_logged;
+    char copy[ENV_PATH_MAX];
+    snprintf(copy, sizeof copy, "%s", file);
+    int fd = ballast_open(dirname(copy), true);
+    if (fd < 0 && !lmdb_is_disk_full(errno))
+        return false;
+    if (ballast_shrink(fd, excess(ballast_bytes(fd), 1), STEP_BYTES) == 0) {
+        if (!atomic_exchange(&is_logged, true))
+            log_error("no space; a write is blocked until space is freed", "path=%s", file);
+        usleep(REFUSED_MS * 1000);
+    }
+    if (fd >= 0)
+        close(fd);
     return true;
 }
 
-static uint64_t owned_bytes(const struct allocation *allocation, MDB_env *env)
+/* A copy with shared blocks has left out the blocks beyond the length. */
+void allocation_prepare_start(const char *path)
 {
-    uint64_t owned = allocation->owned_bytes;
-    if (allocation->pretends) {
-        struct data_file file = file_of(env);
-        owned -= excess(excess(owned, file.length), files_disk(file.fd).free_bytes);
+    static const char *const names[] = { "log/data.mdb", "state/data.mdb" };
+    char file[ENV_PATH_MAX];
+    mapped_files_on_failed_write(wait_for_lock_page);
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        int flags = O_RDWR | O_CLOEXEC | O_NOFOLLOW;
+        int fd = files_join(file, path, names[i]) == 0 ? open(file, flags) : -1;
+        if (fd < 0)
+            continue;
+        if (files_locate(fd, PAGE_BYTES).is_shared)
+            free_blocks_beyond_length(fd);
+        close(fd);
     }
-    return MIN(owned, lmdb_map_bytes(env));
+}
+
+/* ---- where the data file owns its blocks */
+
+/* 0, or the errno with which the file system refuses.  The next write reports other errors. */
+static int allocate(int fd, uint64_t from, uint64_t to)
+{
+    int result = fallocate(fd, FALLOC_FL_KEEP_SIZE, (off_t)from, (off_t)(to - from));
+    return result == 0 ? 0 : errno == EINTR ? ENOSPC : lmdb_is_disk_full(errno) ? errno : 0;
+}
+
+static bool lacks_allocated_blocks(const struct allocation *allocation, MDB_env *env)
+{
+    struct data_file file = file_of(env);
+    return !allocation->copies_on_write && file.block_bytes < allocation->owned_bytes &&
+           files_disk(file.fd).total_bytes > 0;
 }
 
 /* Rounding down leaves out the file system's own blocks.  Allocating fills the holes of a sparse
  * copy; a full XFS refuses even if there are none. */
-void allocation_find(struct allocation *allocation, MDB_env *env)
+static void find_owned_blocks(struct allocation *allocation, MDB_env *env)
 {
     struct data_file file = file_of(env);
     uint64_t step = step_bytes(allocation, env);
     uint64_t owned = MAX(file.length, file.block_bytes / step * step);
-    if (!allocate(allocation, file.fd, 0, owned) && file_of(env).block_bytes < owned) {
+    allocation->refusal = allocate(file.fd, 0, owned);
+    if (allocation->refusal != 0 && file_of(env).block_bytes < owned) {
         off_t hole = lseek(file.fd, 0, SEEK_HOLE);
         owned = (uint64_t)MAX(hole, 0);
     }
     allocation->owned_bytes = owned;
-    allocation->requested_bytes = 0;
+}
+
+void allocation_find(struct allocation *allocation, MDB_env *env)
+{
+    if (allocation->copies_on_write) /* of the replaced file */
+        ballast_shrink(allocation->ballast, 0, 1);
+    allocation_fini(allocation);
+    allocation->requested_bytes = allocation->requested_spare_bytes = 0;
     allocation->refused_until_ms = 0;
+    allocation->headers = 0;
+    int ballast = ballast_open(path_of(env), false);
+    if (ballast >= 0 || allocation->copies_on_write)
+        change_to_ballast(allocation, env, ballast);
+    look_for_copying(allocation, env);
+    if (!allocation->copies_on_write)
+        find_owned_blocks(allocation, env);
+}
+
+void allocation_fini(struct allocation *allocation)
+{
+    if (allocation->copies_on_write && allocation->ballast >= 0)
+        close(allocation->ballast);
+}
+
+static uint64_t writable_bytes(const struct allocation *allocation, MDB_env *env)
+{
+    uint64_t map = lmdb_map_bytes(env);
+    return allocation->copies_on_write ? map : MIN(allocation->owned_bytes, map);
 }
 
 uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t bytes,
                          uint64_t reserve_bytes)
 {
     bytes = MIN(bytes, lmdb_map_bytes(env));
-    if (bytes > allocation->owned_bytes) {
+    if (bytes > writable_bytes(allocation, env)) {
         struct data_file file = file_of(env);
         uint64_t step = step_bytes(allocation, env);
         bytes = howmany(MAX(bytes, file.length), step) * step;
-        uint64_t missing = excess(bytes, allocation->pretends ? file.length : file.block_bytes);
         /* Asks first, because ext4 keeps the blocks of a failed attempt. */
-        if (missing + reserve_bytes > files_disk(file.fd).free_bytes)
+        if (excess(bytes, file.block_bytes) + reserve_bytes > files_disk(file.fd).free_bytes)
             allocation->refusal = ENOSPC;
-        else if (allocate(allocation, file.fd, allocation->owned_bytes, bytes))
+        else if ((allocation->refusal = allocate(file.fd, allocation->owned_bytes, bytes)) == 0)
             allocation->owned_bytes = bytes;
     }
-    return owned_bytes(allocation, env);
+    return writable_bytes(allocation, env);
 }
 
+/* In steps, so that btrfs can later free each on its own. */
 int allocation_prepare(int fd, uint64_t bytes)
 {
-    bytes = howmany(bytes + TAIL_BYTES, STEP_BYTES) * STEP_BYTES;
-    struct allocation allocation = { 0 };
+    bytes = (howmany(bytes, STEP_BYTES) + 1) * STEP_BYTES;
     struct stat file;
+    int code = 0;
     if (fstat(fd, &file) != 0)
         return errno;
     if (excess(bytes, (uint64_t)file.st_blocks * S_BLKSIZE) > files_disk(fd).free_bytes)
         return ENOSPC;
-    return allocate(&allocation, fd, 0, bytes) ? 0 : allocation.refusal;
-}
-
-void allocation_request(struct allocation *allocation, uint64_t bytes)
-{
-    if (bytes > allocation->requested_bytes)
-        allocation->requested_bytes = bytes;
-}
-
-void allocation_serve_request(struct allocation *allocation, MDB_env *env)
-{
-    uint64_t bytes = atomic_exchange(&allocation->requested_bytes, 0);
-    if (bytes == 0)
-        return;
-    uint64_t tail = allocation_tail_bytes(allocation, env);
-    bytes = MIN(bytes, lmdb_map_bytes(env) - tail) + tail;
-    if (allocation_grow(allocation, env, bytes, 0) < bytes)
-        allocation->refused_until_ms = clock_monotonic_ms() + REFUSED_MS;
+    for (uint64_t at = 0; code == 0 && at < bytes; at += STEP_BYTES)
+        code = allocate(fd, at, at + STEP_BYTES);
+    return code;
 }
 
 void allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint64_t bytes)
 {
     struct data_file file = file_of(env);
     uint64_t step = step_bytes(allocation, env);
-    uint64_t length = MIN(howmany(bytes, step) * step, owned_bytes(allocation, env));
+    uint64_t length = MIN(howmany(bytes, step) * step, writable_bytes(allocation, env));
     if (length > file.length && ftruncate(file.fd, (off_t)length) != 0)
         return; /* the commit lengthens the file itself */
+}
+
+/* ---- the loop's requests and measurements */
+
+void allocation_request(struct allocation *allocation, uint64_t bytes)
+{
+    allocation->requested_spare_bytes = excess(bytes, allocation->measured_used_bytes);
+    if (bytes > allocation->requested_bytes)
+        allocation->requested_bytes = bytes;
+}
+
+/* False: the file system refuses. */
+static bool serve_request(struct allocation *allocation, MDB_env *env, uint64_t bytes)
+{
+    uint64_t tail = allocation_tail_bytes(allocation, env), before = allocation->wanted_spare_bytes;
+    bytes = MIN(bytes, lmdb_map_bytes(env) - tail) + tail;
+    if (!allocation->copies_on_write)
+        return allocation_grow(allocation, env, bytes, 0) >= bytes;
+    allocation->wanted_spare_bytes = MAX(before, allocation->requested_spare_bytes + tail);
+    resize_ballast(allocation, env);
+    allocation->wanted_spare_bytes = MAX(before, allocation->spare_bytes);
+    return allocation->refusal == 0;
+}
+
+void allocation_maintain(struct allocation *allocation, MDB_env *env)
+{
+    uint64_t bytes = atomic_exchange(&allocation->requested_bytes, 0);
+    if (lacks_allocated_blocks(allocation, env))
+        change_to_ballast(allocation, env, -1);
+    allocation_on_commit(allocation, env, 0, 0);
+    if (bytes > 0 && !serve_request(allocation, env, bytes))
+        allocation->refused_until_ms = clock_monotonic_ms() + REFUSED_MS;
 }
 
 /* A snapshot that is fetched while the old state exists may use most of the disk's reserve, because
@@ -146,7 +382,7 @@ static uint64_t largest_snapshot(uint64_t free_bytes, uint64_t map_bytes, uint64
 {
     uint64_t keeping_old = excess(free_bytes, DISK_RESERVE_BYTES / 8);
     uint64_t replacing_old = excess(MIN(free_bytes, INT64_MAX) + removed_bytes, DISK_RESERVE_BYTES);
-    return MIN(excess(map_bytes, TAIL_BYTES), MAX(keeping_old, replacing_old));
+    return MIN(excess(map_bytes, STEP_BYTES), MAX(keeping_old, replacing_old));
 }
 
 uint64_t allocation_for_snapshot(const char *path, uint64_t map_bytes, uint64_t removed_bytes)
@@ -160,22 +396,23 @@ uint64_t allocation_disk_without(MDB_env *env)
     return MIN(files_disk(file.fd).free_bytes, INT64_MAX) + file.block_bytes;
 }
 
-void allocation_measure(const struct allocation *allocation, MDB_env *env, struct store_space *out)
+void allocation_measure(struct allocation *allocation, MDB_env *env, uint64_t used_bytes,
+                        struct store_space *out)
 {
-    uint64_t owned = owned_bytes(allocation, env), map = lmdb_map_bytes(env);
+    bool copies_on_write = allocation->copies_on_write;
+    uint64_t owned = copies_on_write ? used_bytes + allocation->spare_bytes : allocation->owned_bytes;
+    uint64_t map = lmdb_map_bytes(env);
     struct data_file file = file_of(env);
     uint64_t disk = files_disk(file.fd).free_bytes;
+    allocation->measured_used_bytes = used_bytes;
     *out = (struct store_space){
-        .allocated_bytes = excess(owned, allocation_tail_bytes(allocation, env)),
+        .allocated_bytes = excess(MIN(owned, map), allocation_tail_bytes(allocation, env)),
         .limit_bytes = excess(map, allocation_tail_bytes(allocation, env)),
-        .disk_bytes = disk,
+        .disk_bytes = clock_monotonic_ms() < allocation->refused_until_ms ? 0 : disk,
         .snapshot_bytes = largest_snapshot(disk, map, file.block_bytes),
         .file_bytes = file.length,
         .page_bytes = lmdb_page_bytes(env),
+        .copies_on_write = copies_on_write,
         .shortage = shortage_of(allocation->refusal, NULL),
     };
-    if (clock_monotonic_ms() < allocation->refused_until_ms)
-        out->disk_bytes = 0;
-    else if (allocation->pretends && disk != UINT64_MAX)
-        out->disk_bytes = excess(disk, excess(owned, file.length));
 }

@@ -1,10 +1,21 @@
-/* allocation.h - the disk blocks that an environment's file owns.  They begin at its start, have no
- * holes, and may reach beyond its length:
+/* allocation.h - the disk blocks that a store holds for its next writes.
+ *
+ * At first its data file holds them.  They begin at its start, have no holes, and may reach beyond
+ * its length:
  *
  *     | pages in use, and free pages | not written yet          | tail |
  *     |<------------- store_space.allocated_bytes ------------->|
  *
- * The tail is for LMDB's list of free pages, and for transactions that free space. */
+ * The tail is for LMDB's list of free pages, and for transactions that free space.
+ *
+ * Those blocks are worth nothing if the file system copies on write, which a snapshot can bring
+ * about at any moment.  At the first sign of that, a ballast file (ballast.h) holds the blocks
+ * instead, and free pages go back to the file system:
+ *
+ *     | pages in use |  +  | ballast                            | tail |
+ *     |<------------- store_space.allocated_bytes ------------->|
+ *
+ * All calls are the writer thread's, unless they say otherwise. */
 #ifndef STORAGE_LMDB_ALLOCATION_H
 #define STORAGE_LMDB_ALLOCATION_H
 
@@ -13,30 +24,58 @@
 #include <stdatomic.h>
 
 struct allocation {
-    atomic_uint_fast64_t owned_bytes;
+    atomic_uint_fast64_t owned_bytes;     /* by the data file */
     atomic_uint_fast64_t requested_bytes; /* by the loop, without the tail; 0: no request */
     atomic_uint_fast64_t refused_until_ms;
-    atomic_int refusal;   /* the errno of the last attempt, or 0 */
-    atomic_bool pretends; /* the file system cannot allocate ahead */
-    bool is_small;        /* a witness's file: its steps and its tail are a few pages */
+    atomic_int refusal; /* the errno of the last attempt, or 0 */
+    bool is_small;      /* a witness's file: its steps and its tail are a few pages */
+    uint64_t headers;   /* where the disk had LMDB's two header pages; 0: not known */
+
+    atomic_bool copies_on_write; /* the rest is used only then */
+    int ballast;                 /* its descriptor; -1: it could not be created yet */
+    atomic_uint_fast64_t spare_bytes, requested_spare_bytes; /* in the ballast */
+    uint64_t wanted_spare_bytes;
+    uint64_t measured_used_bytes; /* the loop's */
+    uint64_t stale_bytes;         /* freed, but perhaps not yet free on the disk */
+    size_t returned_before;       /* the pages freed before this transaction were given back */
 };
 
 uint64_t allocation_tail_bytes(const struct allocation *allocation, MDB_env *env);
 
-/* Measures a newly opened file's blocks.  This and the next three run on the writer thread. */
+/* Main thread, before the data directory `path` is read.  On a full disk, that may need blocks for
+ * LMDB's lock files. */
+void allocation_prepare_start(const char *path);
+/* Measures a newly opened file's blocks. */
 void allocation_find(struct allocation *allocation, MDB_env *env);
+void allocation_fini(struct allocation *allocation);
 /* Grows to `bytes`, or to the size of the map, if that leaves `reserve_bytes` of the disk free.
- * Returns what the file owns now.  Both include the tail. */
+ * Returns how far the file may be written now.  Both include the tail. */
 uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t bytes,
                          uint64_t reserve_bytes);
-void allocation_serve_request(struct allocation *allocation, MDB_env *env);
 /* Lengthens the file in steps, because a flush that changes the length is slower. */
 void allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint64_t bytes);
 
-/* Loop thread, like the next. */
+/* Whether the disk has the new blocks that writing `bytes` needs, if any.  If so, the other store
+ * leaves them alone until allocation_end_write. */
+bool allocation_begin_write(struct allocation *allocation, MDB_env *env, uint64_t bytes);
+void allocation_end_write(void);
+
+/* The next four must not be called during a transaction. */
+void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t grown_bytes,
+                          uint64_t freed_bytes);
+/* A write of `bytes` could not begin (`code` 0), or has failed with this errno.  True: blocks were
+ * released for it. */
+bool allocation_make_room(struct allocation *allocation, MDB_env *env, uint64_t bytes, int code);
+/* The disk is short, and free pages should go back to it. */
+bool allocation_wants_free_pages(const struct allocation *allocation, MDB_env *env);
+/* Allocates what the loop has requested, and what was released for earlier writes. */
+void allocation_maintain(struct allocation *allocation, MDB_env *env);
+
+/* Loop thread, like the next two. */
 void allocation_request(struct allocation *allocation, uint64_t bytes);
 /* Fills in *out; the fields for readers and jobs are 0. */
-void allocation_measure(const struct allocation *allocation, MDB_env *env, struct store_space *out);
+void allocation_measure(struct allocation *allocation, MDB_env *env, uint64_t used_bytes,
+                        struct store_space *out);
 /* What will be free on the disk once this removed file is closed. */
 uint64_t allocation_disk_without(MDB_env *env);
 

@@ -1,6 +1,8 @@
 /* committer.c - measures a finished transaction, allocates its blocks, and limits LMDB to those
  * during the commit.  LMDB finds all pages before it writes the first, so a lack of space is
- * MDB_MAP_FULL, and never a failed write.
+ * MDB_MAP_FULL, unless the file system copies on write.  Then writing the pages can fail.  That has
+ * changed only free pages, so the transaction may be tried again.  But LMDB returns the same code
+ * for a failed flush or header, which must end the process; the count of flushes tells them apart.
  *
  * LMDB lists the pages that a commit frees in one row, which needs adjacent pages if they are more
  * than about 500.  The tail provides those, but in a file that cannot grow it wears out: once used,
@@ -12,9 +14,11 @@
 #include "../pages/page_check.h"
 #include "paced_flush.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
 
+#include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -50,6 +54,7 @@ void committer_attach(struct committer *committer, const char *name, MDB_env *en
     committer->blocked = false;
     committer->released = false;
     committer->n_unlisted = 0;
+    committer->used_bytes = used_bytes;
     find_unlisted(committer, used_bytes);
     allocation_find(&committer->allocation, env);
 }
@@ -57,6 +62,7 @@ void committer_attach(struct committer *committer, const char *name, MDB_env *en
 void committer_fini(struct committer *committer)
 {
     free(committer->unlisted);
+    allocation_fini(&committer->allocation);
 }
 
 static void withhold_freed_pages(struct committer *committer, MDB_txn *txn)
@@ -65,9 +71,36 @@ static void withhold_freed_pages(struct committer *committer, MDB_txn *txn)
         add_unlisted(committer, freed[freed[0]]);
 }
 
+/* What a transaction does to the file. */
+struct effect {
+    uint64_t used_bytes, freed_bytes, written_bytes;
+    bool was_refused; /* by allocation_begin_write */
+};
+
+static struct effect measure(const struct committer *committer, MDB_txn *txn)
+{
+    MDB_dbi all[ENV_DBS_MAX]; /* after LMDB's own two; those that are not open count as empty */
+    for (MDB_dbi i = 0; i < ENV_DBS_MAX; i++)
+        all[i] = 2 + i;
+    uint64_t used = lmdb_used_bytes(txn, all, ENV_DBS_MAX), n = lmdb_private_freed_pages(txn)[0];
+    uint64_t freed = n * lmdb_page_bytes(committer->env);
+    /* Each written page either adds to the pages in use, or replaces a freed page. */
+    return (struct effect){ used, freed,
+                            excess(used + freed, committer->used_bytes) + n * sizeof(size_t), false };
+}
+
+static bool begin_write(struct committer *committer, struct lmdb_txn *txn, struct effect *effect)
+{
+    effect->was_refused =
+        !allocation_begin_write(&committer->allocation, committer->env, effect->written_bytes);
+    if (effect->was_refused)
+        lmdb_txn_fail(txn, ENOSPC);
+    return !effect->was_refused;
+}
+
 /* Ends `txn`.  `used`: the result of committer_build_fn. */
 static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn, uint64_t used,
-                              enum attempt attempt)
+                              enum attempt attempt, struct effect *effect)
 {
     MDB_env *env = committer->env;
     MDB_envinfo info;
@@ -82,6 +115,9 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
         lmdb_txn_fail(txn, MDB_MAP_FULL);
         return;
     }
+    *effect = measure(committer, txn->txn);
+    if (!begin_write(committer, txn, effect))
+        return;
     if (grows || attempt == ATTEMPT_FREE_LATER) /* only listed pages may lie beyond the length */
         allocation_lengthen(&committer->allocation, env, end);
     size_t unlisted_before = committer->n_unlisted;
@@ -93,20 +129,57 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
         committer->n_unlisted = unlisted_before;
     committer->commit_us += clock_monotonic_us() - began_us;
     lmdb_private_limit_pages(env, map_pages);
+    allocation_end_write();
 }
 
-/* Returns the ended transaction. */
+/* The count proves that only if it includes LMDB's flushes.  In doubt, one is made to find out. */
+static bool no_flush_has_begun(MDB_env *env, uint64_t count_before)
+{
+    return paced_flush_count() == count_before &&
+           (count_before > 0 || (mdb_env_sync(env, 1) == 0 && paced_flush_count() > 0));
+}
+
+/* Returns the ended transaction.  Even beginning one takes space, for the lock file. */
+static struct lmdb_txn try_once(struct committer *committer, enum attempt attempt,
+                                committer_build_fn *build, void *arg, struct effect *effect)
+{
+    struct lmdb_txn txn = { 0 };
+    uint64_t flushes = paced_flush_count();
+    *effect = (struct effect){ 0 };
+    if (!begin_write(committer, &txn, effect))
+        return txn;
+    lmdb_txn_begin(&txn, committer->env);
+    allocation_end_write();
+    uint64_t used = build(arg, &txn, attempt);
+    if (txn.code == 0)
+        commit_if_it_fits(committer, &txn, used, attempt, effect);
+    bool may_wait = txn.code == MDB_MAP_FULL ||
+                    (lmdb_is_disk_full(txn.code) &&
+                     (!txn.committing || no_flush_has_begun(committer->env, flushes)));
+    if (txn.code != 0 && !may_wait)
+        lmdb_txn_panic(committer->env, txn.code, committer->name);
+    return txn;
+}
+
+/* Tries again as long as that releases blocks: before it begins, before it writes, and after a
+ * failed write. */
 static struct lmdb_txn try_commit(struct committer *committer, enum attempt attempt,
                                   committer_build_fn *build, void *arg)
 {
-    struct lmdb_txn txn;
-    lmdb_txn_begin(&txn, committer->env);
-    uint64_t used = build(arg, &txn, attempt);
-    if (txn.code == 0)
-        commit_if_it_fits(committer, &txn, used, attempt);
-    bool may_wait = txn.code == MDB_MAP_FULL || (!txn.committing && lmdb_is_disk_full(txn.code));
-    if (txn.code != 0 && !may_wait)
-        lmdb_txn_panic(committer->env, txn.code, committer->name);
+    struct allocation *allocation = &committer->allocation;
+    struct effect effect;
+    struct lmdb_txn txn = try_once(committer, attempt, build, arg, &effect);
+    for (int retries = 0; retries < 3 && lmdb_is_disk_full(txn.code); retries++) {
+        if (!allocation_make_room(allocation, committer->env, effect.written_bytes,
+                                  effect.was_refused ? 0 : txn.code))
+            break;
+        txn = try_once(committer, attempt, build, arg, &effect);
+    }
+    if (txn.code == 0) {
+        allocation_on_commit(allocation, committer->env,
+                             excess(effect.used_bytes, committer->used_bytes), effect.freed_bytes);
+        committer->used_bytes = effect.used_bytes;
+    }
     return txn;
 }
 
@@ -152,7 +225,7 @@ bool committer_write(struct committer *committer, enum attempt first, committer_
         committer_release_pages(committer);
         txn = try_commit(committer, ATTEMPT_ALL_SPACE, build, arg);
     }
-    if (txn.code != 0 && txn.committing)
+    if (txn.code == MDB_MAP_FULL && txn.committing)
         txn = try_commit(committer, ATTEMPT_FREE_LATER, build, arg);
     if (txn.code == 0)
         committer->released = false;
@@ -167,7 +240,8 @@ bool committer_write(struct committer *committer, enum attempt first, committer_
 void committer_maintain(struct committer *committer)
 {
     lmdb_release_readers(committer->env); /* the next write reports a failure */
-    allocation_serve_request(&committer->allocation, committer->env);
-    if (committer->n_unlisted > 0)
+    allocation_maintain(&committer->allocation, committer->env);
+    if (committer->n_unlisted > 0 ||
+        allocation_wants_free_pages(&committer->allocation, committer->env))
         committer_release_pages(committer);
 }

@@ -1,4 +1,4 @@
-/* committer.h - commits a store's transactions within the blocks that its file owns, or not at all.
+/* committer.h - commits a store's transactions within the blocks that it can get, or not at all.
  * Writer thread. */
 #ifndef STORAGE_LMDB_COMMITTER_H
 #define STORAGE_LMDB_COMMITTER_H
@@ -20,6 +20,7 @@ struct committer {
     struct allocation allocation;
     atomic_bool blocked; /* the last transaction did not fit */
     uint64_t commit_us;  /* of the last one that did */
+    uint64_t used_bytes; /* after it */
     bool released;       /* the pages that the last commit freed are reusable */
     size_t *unlisted;    /* free pages that LMDB's list does not have yet */
     size_t n_unlisted;
@@ -34,7 +35,7 @@ void committer_attach(struct committer *committer, const char *name, MDB_env *en
                       uint64_t used_bytes);
 void committer_fini(struct committer *committer);
 
-/* True: the transaction is durable.  False: it does not fit now, and nothing of it was written.
+/* True: the transaction is durable.  False: it does not fit now, and has changed nothing.
  * Any other failure ends the process. */
 MUST_CHECK bool committer_write(struct committer *committer, enum attempt first,
                                 committer_build_fn *build, void *arg);

@@ -6,12 +6,15 @@
 
 #include <holdfast/panic.h>
 
-/* Records the first failure and aborts the transaction. */
+#include <errno.h>
+
+/* Records the first failure and aborts the transaction.  LMDB returns EIO for a short write, which
+ * sets no errno: the disk took only a part. */
 static void check(struct lmdb_txn *txn, int code)
 {
     if (code == 0)
         return;
-    txn->code = code;
+    txn->code = code == EIO && errno != EIO ? ENOSPC : code;
     if (txn->txn != NULL)
         mdb_txn_abort(txn->txn);
     txn->txn = NULL;
@@ -123,8 +126,10 @@ bool lmdb_txn_move(struct lmdb_txn *txn, MDB_dbi dbi, MDB_cursor_op op, struct s
 
 void lmdb_txn_fail(struct lmdb_txn *txn, int code)
 {
-    if (txn->code == 0)
-        check(txn, code);
+    if (txn->code != 0 || code == 0)
+        return;
+    check(txn, code);
+    txn->code = code; /* not from LMDB, so EIO is true */
 }
 
 void lmdb_txn_clear(struct lmdb_txn *txn, MDB_dbi dbi)

@@ -488,7 +488,7 @@ static void log_stats_get(struct log_store *store, struct log_stats *out)
     out->commit_us_max = commit_stats_get(&log->stats.commit_us_max);
     out->map_bytes = lmdb_map_bytes(log->reading);
     out->used_bytes = commit_stats_get(&log->stats.used_bytes);
-    allocation_measure(&log->committer.allocation, log->reading, &out->space);
+    allocation_measure(&log->committer.allocation, log->reading, out->used_bytes, &out->space);
     pinned_pages_measure(&log->pinned, log->reading, out->used_bytes, &out->space);
     out->space.blocked = log->committer.blocked;
 }

@@ -106,6 +106,12 @@ int loop_reader_refresh(MDB_env *env)
     return code;
 }
 
+MDB_txn *loop_reader_latest(MDB_env *env)
+{
+    const struct loop_reader *reader = mdb_env_get_userctx(env);
+    return reader->latest;
+}
+
 bool loop_reader_owns(MDB_env *env, size_t thread)
 {
     const struct loop_reader *reader = mdb_env_get_userctx(env);

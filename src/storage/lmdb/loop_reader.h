@@ -24,5 +24,8 @@ int loop_reader_refresh(MDB_env *env);
 
 /* Whether this process's slots with that thread in the table of readers are the loop's. */
 bool loop_reader_owns(MDB_env *env, size_t thread);
+/* Writer thread: the read of the last commit, valid until the next refresh.  The loop may use it at
+ * the same time, so only for cursors on the free list, which change nothing in it. */
+MDB_txn *loop_reader_latest(MDB_env *env);
 
 #endif

@@ -18,11 +18,17 @@ enum {
 };
 
 static _Thread_local bool paced;
+static _Thread_local uint64_t n_begun;
 static int (*system_fdatasync)(int);
 
 void paced_flush_enable(bool enabled)
 {
     paced = enabled;
+}
+
+uint64_t paced_flush_count(void)
+{
+    return n_begun;
 }
 
 static int write_range(int fd, uint64_t offset, uint64_t size, unsigned wait_flag)
@@ -61,6 +67,7 @@ __attribute__((weak, visibility("default"))) int fdatasync(int fd)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, find_system_fdatasync);
+    n_begun++;
     if (paced && write_in_steps(fd) != 0)
         return -1;
     return system_fdatasync(fd);

@@ -12,6 +12,10 @@
 /* Whether this thread's calls of fdatasync are paced, including those that LMDB makes. */
 void paced_flush_enable(bool enabled);
 
+/* How many calls of fdatasync this thread has begun.  Stays 0 if another definition has replaced
+ * this module's. */
+uint64_t paced_flush_count(void);
+
 /* Waits for the pages of the previous call, and hands the changed ones to the disk.  That makes
  * nothing durable.  0 or errno, which must not be lost: the kernel reports it only once. */
 int paced_flush_start(int fd);

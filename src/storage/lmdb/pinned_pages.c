@@ -7,7 +7,7 @@
 #include <sys/param.h>
 
 struct readers {
-    MDB_env *env;
+    MDB_env *env;  /* whose loop's reads are left out; or NULL */
     size_t oldest; /* as in struct pinned_pages */
     long oldest_id;
 };
@@ -19,13 +19,20 @@ static int note_reader(const char *line, void *arg)
     size_t thread, transaction;
     long id;
     if (sscanf(line, "%ld %zx %zu", &id, &thread, &transaction) != 3 ||
-        (id == reader_own_id() && loop_reader_owns(readers->env, thread)))
+        (readers->env != NULL && id == reader_own_id() && loop_reader_owns(readers->env, thread)))
         return 0;
     if (readers->oldest == 0 || transaction < readers->oldest) {
         readers->oldest = transaction;
         readers->oldest_id = id;
     }
     return 0;
+}
+
+size_t pinned_pages_oldest_read(MDB_env *env)
+{
+    struct readers readers = { .oldest = mdb_txn_id(loop_reader_latest(env)) };
+    mdb_reader_list(env, note_reader, &readers);
+    return readers.oldest;
 }
 
 /* The node can only name a process that has a pid in its namespace. */

@@ -20,5 +20,8 @@ struct pinned_pages {
 /* Adds `pinned_bytes` and `pinned_by` to *out.  `used`: bytes of pages in use. */
 void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t used,
                           struct store_space *out);
+/* Writer thread: the oldest transaction that is read, also by the loop.  Only the pages that
+ * earlier ones have freed may change. */
+size_t pinned_pages_oldest_read(MDB_env *env);
 
 #endif

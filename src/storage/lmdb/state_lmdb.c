@@ -504,7 +504,7 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
     out->map_bytes = lmdb_map_bytes(state->env->env);
     out->used_bytes = commit_stats_get(&state->stats.used_bytes);
     out->revisions_bytes = atomic_load(&state->revisions_bytes);
-    allocation_measure(&state->committer.allocation, state->env->env, &out->space);
+    allocation_measure(&state->committer.allocation, state->env->env, out->used_bytes, &out->space);
     out->space.disk_bytes = MAX(out->space.disk_bytes, state->disk_after_retiring);
     pinned_pages_measure(&state->pinned, state->env->env, out->used_bytes, &out->space);
     out->space.blocked = state->committer.blocked;

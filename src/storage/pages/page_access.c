@@ -5,6 +5,7 @@
 #include <holdfast/mapped_files.h>
 
 #include <errno.h>
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -109,4 +110,46 @@ uint64_t lmdb_count_freed(MDB_txn *txn, size_t *last)
     }
     mdb_cursor_close(cursor);
     return pages;
+}
+
+/* Looking for data first is much cheaper than punching the same hole again. */
+static void punch(int fd, size_t page_size, size_t first, size_t end)
+{
+    off_t from = (off_t)(first * page_size), to = (off_t)(end * page_size);
+    off_t data = from < to ? lseek(fd, from, SEEK_DATA) : -1;
+    if (data >= 0 && data < to)
+        fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, from, to - from);
+}
+
+/* The page numbers of a record are in descending order. */
+uint64_t lmdb_punch_free_pages(MDB_txn *txn, size_t oldest, int fd)
+{
+    MDB_cursor *cursor;
+    MDB_envinfo info;
+    MDB_stat stat;
+    MDB_val key, value;
+    struct stat file;
+    mdb_env_info(mdb_txn_env(txn), &info);
+    mdb_env_stat(mdb_txn_env(txn), &stat);
+    if (info.me_last_txnid != mdb_txn_id(txn) || fstat(fd, &file) != 0 ||
+        mdb_cursor_open(txn, 0, &cursor) != 0)
+        return 0;
+    size_t first = info.me_last_pgno + 1, end = (size_t)file.st_size / stat.ms_psize, id, page;
+    while (mdb_cursor_get(cursor, &key, &value, MDB_NEXT) == 0) {
+        const unsigned char *numbers = value.mv_data;
+        size_t count;
+        memcpy(&id, key.mv_data, sizeof id);
+        memcpy(&count, numbers, sizeof count);
+        for (size_t i = 1; id < oldest && i <= count && i < value.mv_size / sizeof page; i++) {
+            memcpy(&page, numbers + i * sizeof page, sizeof page);
+            if (page + 1 != first || first >= end) {
+                punch(fd, stat.ms_psize, first, end);
+                end = page + 1;
+            }
+            first = page;
+        }
+    }
+    punch(fd, stat.ms_psize, first, end);
+    mdb_cursor_close(cursor);
+    return lmdb_count_freed(txn, &(size_t){ oldest - 1 }) * stat.ms_psize;
 }

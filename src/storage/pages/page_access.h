@@ -17,5 +17,9 @@ uint32_t page_count_rest(MDB_txn *txn, const void *key, size_t key_max, struct s
 int lmdb_check_length(MDB_env *env);
 /* The free pages that transactions after *last have freed.  Advances *last.  `txn` only reads. */
 uint64_t lmdb_count_freed(MDB_txn *txn, size_t *last);
+/* Punches holes into `fd` for the pages that transactions before `oldest` have freed, and for those
+ * after the last page.  Returns the bytes of the other free pages.  `txn` reads the last commit,
+ * and no write transaction is open. */
+uint64_t lmdb_punch_free_pages(MDB_txn *txn, size_t oldest, int fd);
 
 #endif

@@ -9,6 +9,7 @@
 #include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/allocation.h"
+#include "../lmdb/ballast.h"
 #include "../lmdb/state_env.h"
 #include "../pages/page_check.h"
 #include "snapshot_swap.h"
@@ -118,6 +119,7 @@ static enum err check_space(const struct incoming *in, const struct snapshot_job
         unlink(file) != 0)
         return lmdb_err(needed > allocation_for_snapshot(path, map, INT64_MAX) ? MDB_MAP_FULL
                                                                                : ENOSPC);
+    files_remove(&(int){ 0 }, path, STATE_DIRECTORY "/" BALLAST_FILE);
     if (files_join(file, path, DISCARDED_FILE) == 0) /* without it, the start reports damage */
         mknod(file, S_IFREG | files_mode(0600), 0);
     panic(EXIT_STATUS_CORRUPT,
