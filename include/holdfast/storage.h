@@ -440,6 +440,9 @@ MUST_CHECK enum err data_directory_act_as_owner(const char *path, char *message)
 /* Time may cure the cause of this thread's last failure with a message: a lock is held, or a disk
  * is full, read-only or unreachable. */
 bool storage_failure_may_pass(void);
+/* Lets a node start on a full disk, where even opening its files may need blocks.  Call it before
+ * reading the directory. */
+void data_directory_prepare_start(const char *path);
 /* Reads a directory's identity without opening it for use.  ERR_NOT_FOUND: not initialised yet;
  * ERR_IO, ERR_CORRUPT or ERR_FOREIGN with a message. */
 MUST_CHECK enum err data_directory_identity(const char *path, struct identity *out, char *message);

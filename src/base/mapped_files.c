@@ -21,7 +21,7 @@ static mapped_retry_fn *_Atomic retry_write;
 
 /* The file that is mapped at `address`, and the offset in it. */
 static bool find_file(uintptr_t address, char path[FILE_PATH_MAX], uint64_t *offset,
- bool *is_writable)
+                      bool *is_writable)
 {
     char line[FILE_PATH_MAX + 128];
     bool found = false;

@@ -110,7 +110,8 @@ void files_remove_directory(int *code, const char *path, const char *name)
 /* By name, never by pattern: a foreign file stays, and makes rmdir fail. */
 void files_remove_environment(int *code, const char *path, const char *name)
 {
-    static const char *const known[] = { "data.mdb", "lock.mdb", "info", "info.new", "discarded", "ballast" };
+    static const char *const known[] = { "data.mdb", "lock.mdb",  "info",
+                                         "info.new", "discarded", "ballast" };
     char inner[64];
     for (size_t i = 0; i < sizeof known / sizeof *known; i++) {
         snprintf(inner, sizeof inner, "%s/%s", name, known[i]);
@@ -137,6 +138,13 @@ struct disk_size files_disk_at(const char *path)
 {
     struct statvfs disk;
     return size_of_disk(statvfs(path, &disk), &disk);
+}
+
+void files_free_beyond_length(int fd)
+{
+    struct stat file;
+    if (fstat(fd, &file) != 0 || ftruncate(fd, file.st_size) != 0)
+        return; /* they only go unused */
 }
 
 struct file_place files_locate(int fd, uint64_t size)

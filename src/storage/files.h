@@ -41,6 +41,9 @@ struct disk_size {
 struct disk_size files_disk(int fd);
 struct disk_size files_disk_at(const char *path);
 
+/* Frees the blocks that were allocated ahead.  Nothing else may lengthen the file meanwhile. */
+void files_free_beyond_length(int fd);
+
 /* Where the disk has the first `size` bytes of a file, which lie in at most two extents. */
 struct file_place {
     uint64_t id;    /* changes when they move; 0: not known */

@@ -171,8 +171,10 @@ static bool join_identity(struct process *process, bool *known, enum err *cause,
     server_data_path(options, path, sizeof path);
     if (options->storage == STORAGE_LMDB)
         err = data_directory_act_as_owner(path, message);
-    if (err == OK)
+    if (err == OK) {
+        data_directory_prepare_start(path);
         err = data_directory_identity(path, identity, message);
+    }
     if (err == ERR_CORRUPT)
         *cause = err;
     if (err != OK && err != ERR_NOT_FOUND)

@@ -16,6 +16,7 @@
 
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
+#include <holdfast/mapped_files.h>
 #include <holdfast/panic.h>
 #include <holdfast/readonly.h>
 
@@ -211,6 +212,26 @@ static enum err ensure_directory(const char *path, struct contents *found, char 
     return err == OK ? read_contents(path, found, message) : err;
 }
 
+/* The blocks beyond a file's length are not shared, and only the holder of the lock may free them.
+ */
+void data_directory_prepare_start(const char *path)
+{
+    static const char *const names[] = { "log/data.mdb", STATE_DIRECTORY "/data.mdb" };
+    char file[ENV_PATH_MAX], message[STORAGE_MESSAGE_MAX];
+    mapped_files_on_failed_write(allocation_wait_for_lock_page);
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        int lock, flags = O_RDWR | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK;
+        int fd = files_join(file, path, names[i]) == 0 ? open(file, flags) : -1;
+        if (fd < 0)
+            continue;
+        if (files_locate(fd, PAGE_BYTES).is_shared && directory_lock(path, &lock, message) == OK) {
+            files_free_beyond_length(fd);
+            close(lock);
+        }
+        close(fd);
+    }
+}
+
 enum err data_directory_open(const char *path, struct identity *identity,
                              struct data_directory **out, char *message)
 {
@@ -232,10 +253,8 @@ enum err data_directory_open_checked(const char *path, struct identity *identity
     err = directory_protect(path, message);
     if (err == OK)
         err = directory_lock(path, &dir->lock_fd, message);
-    if (err == OK) {
-        allocation_prepare_start(path);
+    if (err == OK)
         err = recover_or_create(dir, identity, check, message);
-    }
     if (err == OK)
         err = identity_check_log(path, identity, message);
     if (err == OK && dir->damage[0] == '\0')

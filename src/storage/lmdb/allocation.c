@@ -12,7 +12,6 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
-#include <holdfast/mapped_files.h>
 #include <holdfast/panic.h>
 
 #include <errno.h>
@@ -88,9 +87,11 @@ static void resize_ballast(struct allocation *allocation, MDB_env *env)
     if (allocation->ballast < 0)
         allocation->ballast = ballast_open(path_of(env), true);
     int fd = allocation->ballast, code = fd < 0 ? errno : 0;
-    allocation->stale_bytes += ballast_shrink(fd, wanted + step - 1, step);
-    while (code == 0 && ballast_bytes(fd) < wanted)
-        code = unclaimed_bytes(fd) < 2 * step ? ENOSPC : ballast_grow(fd, step);
+    uint64_t room = unclaimed_bytes(fd);
+    allocation->uncounted_bytes += ballast_shrink(fd, wanted + step - 1, step);
+    for (; code == 0 && ballast_bytes(fd) < wanted; room -= step)
+        if ((code = room < 2 * step ? ENOSPC : ballast_grow(fd, step)) == 0)
+            allocation->uncounted_bytes += step;
     if (code == EIO || code == EROFS)
         panic(EXIT_STATUS_IO, "cannot write %s/" BALLAST_FILE ": %s", path_of(env),
               mdb_strerror(code));
@@ -98,23 +99,33 @@ static void resize_ballast(struct allocation *allocation, MDB_env *env)
     publish_ballast(allocation);
 }
 
-/* Some file systems count freed blocks only at their next commit, so this asks for one. */
+/* Also makes the file system's figure true: btrfs counts taken and freed blocks only at its next
+ * commit, up to half a minute later. */
 static void return_free_pages(struct allocation *allocation, MDB_env *env)
 {
     int fd = file_of(env).fd;
     size_t oldest = pinned_pages_oldest_read(env);
-    if (oldest == allocation->returned_before)
-        return;
+    bool has_more = oldest != allocation->returned_before;
+    if (has_more)
+        allocation->unreturned_bytes = lmdb_punch_free_pages(loop_reader_latest(env), oldest, fd);
+    if (has_more || allocation->uncounted_bytes > 0)
+        syncfs(fd);
     allocation->returned_before = oldest;
-    allocation->stale_bytes = lmdb_punch_free_pages(loop_reader_latest(env), oldest, fd);
-    syncfs(fd);
+    allocation->uncounted_bytes = 0;
 }
 
-static void free_blocks_beyond_length(int fd)
+/* Whether `bytes` are worth that effort.  Far from the reserve, only a large part of the free space
+ * is; on a full disk, every page. */
+static bool is_worth_returning(MDB_env *env, uint64_t bytes)
 {
-    struct stat file;
-    if (fstat(fd, &file) != 0 || ftruncate(fd, file.st_size) != 0)
-        return; /* they only go unused */
+    uint64_t disk = unclaimed_bytes(file_of(env).fd);
+    return bytes > MAX(MIN(disk / 16, STEP_BYTES), excess(disk, DISK_RESERVE_BYTES) / 4);
+}
+
+static void return_free_pages_if_due(struct allocation *allocation, MDB_env *env)
+{
+    if (is_worth_returning(env, allocation->uncounted_bytes + allocation->unreturned_bytes))
+        return_free_pages(allocation, env);
 }
 
 /* Takes `ballast`: a descriptor, or -1 to create the file. */
@@ -124,10 +135,10 @@ static void change_to_ballast(struct allocation *allocation, MDB_env *env, int b
     if (ballast < 0 && !allocation->copies_on_write)
         log_info("the file system copies on write; keeping spare blocks in a ballast file",
                  "path=%s/" BALLAST_FILE, path_of(env));
-    free_blocks_beyond_length(file.fd);
+    files_free_beyond_length(file.fd);
     allocation->ballast = ballast;
     allocation->wanted_spare_bytes = ballast_bytes(ballast);
-    allocation->stale_bytes = file.block_bytes;
+    allocation->unreturned_bytes = file.block_bytes;
     allocation->returned_before = 0;
     resize_ballast(allocation, env);
     allocation->copies_on_write = true;
@@ -161,11 +172,11 @@ void allocation_end_write(void)
     own_claim_bytes = 0;
 }
 
-/* The more space is left, the longer this can wait. */
 bool allocation_wants_free_pages(const struct allocation *allocation, MDB_env *env)
 {
-    return allocation->copies_on_write && allocation->stale_bytes >= step_bytes(allocation, env) &&
-           allocation->stale_bytes >= excess(unclaimed_bytes(file_of(env).fd), DISK_RESERVE_BYTES);
+    return allocation->copies_on_write &&
+           allocation->unreturned_bytes >= margin_bytes(allocation, env) &&
+           is_worth_returning(env, allocation->unreturned_bytes);
 }
 
 /* While the disk has more than its reserve, new pages come from there, and the ballast stays. */
@@ -175,13 +186,14 @@ void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t 
     look_for_copying(allocation, env);
     if (!allocation->copies_on_write)
         return;
-    allocation->stale_bytes += freed_bytes;
-    if (allocation_wants_free_pages(allocation, env))
-        return_free_pages(allocation, env);
+    allocation->uncounted_bytes += grown_bytes;
+    allocation->unreturned_bytes += freed_bytes;
+    return_free_pages_if_due(allocation, env);
     uint64_t deficit = excess(DISK_RESERVE_BYTES, files_disk(file_of(env).fd).free_bytes);
     allocation->wanted_spare_bytes =
         excess(allocation->wanted_spare_bytes, MIN(grown_bytes, deficit));
     resize_ballast(allocation, env);
+    return_free_pages_if_due(allocation, env);
 }
 
 bool allocation_make_room(struct allocation *allocation, MDB_env *env, uint64_t bytes, int code)
@@ -208,8 +220,7 @@ bool allocation_make_room(struct allocation *allocation, MDB_env *env, uint64_t 
     return code == 0 || missing > 0;
 }
 
-/* LMDB writes to its lock file through a map, and there even that can lack space. */
-static bool wait_for_lock_page(const char *file)
+bool allocation_wait_for_lock_page(const char *file)
 {
     static atomic_bool is_logged;
     char copy[ENV_PATH_MAX];
@@ -225,23 +236,6 @@ static bool wait_for_lock_page(const char *file)
     if (fd >= 0)
         close(fd);
     return true;
-}
-
-/* A copy with shared blocks has left out the blocks beyond the length. */
-void allocation_prepare_start(const char *path)
-{
-    static const char *const names[] = { "log/data.mdb", "state/data.mdb" };
-    char file[ENV_PATH_MAX];
-    mapped_files_on_failed_write(wait_for_lock_page);
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-        int flags = O_RDWR | O_CLOEXEC | O_NOFOLLOW;
-        int fd = files_join(file, path, names[i]) == 0 ? open(file, flags) : -1;
-        if (fd < 0)
-            continue;
-        if (files_locate(fd, PAGE_BYTES).is_shared)
-            free_blocks_beyond_length(fd);
-        close(fd);
-    }
 }
 
 /* ---- where the data file owns its blocks */
@@ -363,6 +357,7 @@ static bool serve_request(struct allocation *allocation, MDB_env *env, uint64_t 
     allocation->wanted_spare_bytes = MAX(before, allocation->requested_spare_bytes + tail);
     resize_ballast(allocation, env);
     allocation->wanted_spare_bytes = MAX(before, allocation->spare_bytes);
+    return_free_pages_if_due(allocation, env);
     return allocation->refusal == 0;
 }
 
@@ -400,7 +395,8 @@ void allocation_measure(struct allocation *allocation, MDB_env *env, uint64_t us
                         struct store_space *out)
 {
     bool copies_on_write = allocation->copies_on_write;
-    uint64_t owned = copies_on_write ? used_bytes + allocation->spare_bytes : allocation->owned_bytes;
+    uint64_t owned =
+        copies_on_write ? used_bytes + allocation->spare_bytes : allocation->owned_bytes;
     uint64_t map = lmdb_map_bytes(env);
     struct data_file file = file_of(env);
     uint64_t disk = files_disk(file.fd).free_bytes;

@@ -36,15 +36,16 @@ struct allocation {
     atomic_uint_fast64_t spare_bytes, requested_spare_bytes; /* in the ballast */
     uint64_t wanted_spare_bytes;
     uint64_t measured_used_bytes; /* the loop's */
-    uint64_t stale_bytes;         /* freed, but perhaps not yet free on the disk */
+    uint64_t uncounted_bytes;     /* taken or released, perhaps not yet in the disk's figure */
+    uint64_t unreturned_bytes;    /* freed pages that may still have blocks */
     size_t returned_before;       /* the pages freed before this transaction were given back */
 };
 
 uint64_t allocation_tail_bytes(const struct allocation *allocation, MDB_env *env);
 
-/* Main thread, before the data directory `path` is read.  On a full disk, that may need blocks for
- * LMDB's lock files. */
-void allocation_prepare_start(const char *path);
+/* Any thread, as mapped_retry_fn.  LMDB writes to its lock file through a map, and even that can
+ * lack a block.  Releases a piece of the ballast, or waits a moment. */
+bool allocation_wait_for_lock_page(const char *file);
 /* Measures a newly opened file's blocks. */
 void allocation_find(struct allocation *allocation, MDB_env *env);
 void allocation_fini(struct allocation *allocation);

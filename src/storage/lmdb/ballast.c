@@ -35,7 +35,8 @@ uint64_t ballast_bytes(int fd)
     return fstat(fd, &file) == 0 ? (uint64_t)file.st_size : 0;
 }
 
-/* Where fallocate is missing or takes no blocks, as on ZFS, it writes bytes that do not compress. */
+/* Where fallocate is missing or takes no blocks, as on ZFS, it writes bytes that do not compress.
+ */
 int ballast_grow(int fd, uint64_t piece_bytes)
 {
     uint64_t length = ballast_bytes(fd), blocks = block_bytes(fd);

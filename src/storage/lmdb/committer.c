@@ -86,7 +86,8 @@ static struct effect measure(const struct committer *committer, MDB_txn *txn)
     uint64_t freed = n * lmdb_page_bytes(committer->env);
     /* Each written page either adds to the pages in use, or replaces a freed page. */
     return (struct effect){ used, freed,
-                            excess(used + freed, committer->used_bytes) + n * sizeof(size_t), false };
+                            excess(used + freed, committer->used_bytes) + n * sizeof(size_t),
+                            false };
 }
 
 static bool begin_write(struct committer *committer, struct lmdb_txn *txn, struct effect *effect)

@@ -1,8 +1,11 @@
 """Fills and empties a cluster on small file systems of different sizes, with every kind of write.
 
-The writes come in bursts from hundreds of connections, while another program takes and releases the disks' space and nodes
-are killed.  No node may exit, the digests must agree, a refused write must leave nothing behind, and the space must be
-usable again.  HOLDFAST_FILL_SECONDS: how long to go on after the first two rounds (0)."""
+The writes come in bursts from hundreds of connections, while another program takes and releases the disks' space,
+snapshots of the file systems come and go, and nodes are killed.  No node may exit unless its file system fails a flush, the
+digests must agree, a refused write must leave nothing behind, and the space must be usable again.
+
+HOLDFAST_FILL_SECONDS: how long to go on after the first two rounds (0).
+HOLDFAST_FILL_DISKS: the file systems to draw from, as far as they can be mounted (tmpfs,ext4,xfs,btrfs)."""
 import base64
 import collections
 import contextlib
@@ -11,15 +14,17 @@ import itertools
 import json
 import os
 import random
-import shutil
 import subprocess
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from support.cluster import PATIENCE, STABLE_LEADER, Cluster, env_int, main, wait_for
+from support.volume import Disk
 
 SECONDS = env_int("HOLDFAST_FILL_SECONDS", 0)
+KINDS = os.environ.get("HOLDFAST_FILL_DISKS", ",".join(Disk.KINDS)).split(",")
+ROUNDS_PER_CLUSTER = 6
 CONNECTIONS = 200
 KEY_SIZES = (0, 0, 0, 440, 450, 2050, 8100)
 VALUE_SIZES = (0, 10, 300, 1990, 2100, 3000, 4096, 7000, 100_000, 700_000)
@@ -107,47 +112,84 @@ def send(node, write, headers):
 
 class Fill(unittest.TestCase):
     def setUp(self):
-        self.cluster = Cluster(3, "--idempotency-window=1s", "--scrub-interval=2s", f"--timeout={5 * PATIENCE:.0f}s",
-                               environment=STABLE_LEADER)
         self.pool = self.enterContext(ThreadPoolExecutor(CONNECTIONS))
         self.counts = collections.Counter()
 
     def mount_disks(self, stack):
+        """Half of the clusters have one kind of file system."""
+        self.disks, self.pinned = {}, set()
+        kinds = random.sample(KINDS, len(KINDS))
+        is_mixed = SECONDS == 0 or random.random() < 0.5
         for node, mib in zip(self.cluster.nodes, random.sample((56, 72, 73, 80, 96), 3)):
-            os.makedirs(node.data)
-            if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={mib}m,mode=700", "none", node.data],
-                              stderr=subprocess.DEVNULL, check=False).returncode != 0:
-                self.skipTest("a small disk cannot be mounted: needs root")
-            stack.callback(subprocess.run, ["umount", "-l", node.data], check=True)
-            print(f"{node.name} has {mib} MiB")
+            while node not in self.disks:
+                try:
+                    self.disks[node] = stack.enter_context(Disk(node.data, kinds[0], mib))
+                except unittest.SkipTest as reason:
+                    print(f"leaving out {kinds.pop(0)}: {reason}")
+                    if not kinds:
+                        raise
+            print(f"{node.name} has {mib} MiB of {kinds[0]}")
+            if is_mixed:
+                kinds.append(kinds.pop(0))
 
     def describe_failure(self, problem, *_):
         for node in self.cluster.nodes if problem else ():
-            print(node.name, node.status(), subprocess.getoutput(f"cd {node.data} && du -sm * | xargs"))
+            print(node.name, node.status(), self.disks[node].free_bytes(),
+                  subprocess.getoutput(f"cd {node.data} && du -sk * */ballast */data.mdb -l | xargs"))
 
     def must(self, method, path, body=None):
         """Asks the leader until the answer is final.  A node that has no space does not serve."""
         def final():
             self.expect_running()
             with contextlib.suppress(OSError, http.client.HTTPException):
-                response = self.cluster.wait_leader().request(method, path, body and json.dumps(body))
-                self.assertFalse(method == "DELETE" and response.code() == "no_space", response)
-                return response if response.status not in (429, 503, 504) else None
+                leader = self.cluster.leader()
+                response = leader and leader.request(method, path, body and json.dumps(body))
+                if response and response.status not in (429, 503, 504):
+                    return response
+                self.assertFalse(response and method == "DELETE" and response.code() == "no_space" and not self.pinned, response)
+            if time.monotonic() > began + 2:
+                self.return_pinned_space()
+            return None
+        began = time.monotonic()
         return wait_for(f"{method} {path[:50]} is answered", final, 60)
 
+    def return_pinned_space(self):
+        """Only if no majority can release its reserves.  A node that has fallen behind has used up its own."""
+        statuses = {node: node.status() for node in self.cluster.nodes}
+        commit = max(status["commit_index"] if status else 0 for status in statuses.values())
+        able = [node for node, status in statuses.items() if node not in self.pinned and (not status or status["applied_index"] >= commit)]
+        for node in list(self.pinned) if len(able) < 2 else ():
+            self.free_disk(node)
+            self.counts["pinned reserves returned"] += 1
+
     def expect_running(self):
-        self.assertEqual([node.process.poll() for node in self.cluster.nodes], [None] * 3, "a node has exited")
+        for node in self.cluster.nodes:
+            if not node.running():
+                self.assertTrue(self.disks[node].copies_on_write, f"{node.name} has exited")
+                self.assertEqual(node.process.poll(), 74, node.name)
+                self.assertIn("the disk is full; nothing of this write was acknowledged", node.log()[-1000:])
+                node.process.ended_by_us = True
+                node.start()
+                self.counts["failed flushes"] += 1
 
     # ---- faults
 
     def take_space(self, node):
-        with open(f"{node.data}/other-program", "ab") as file, contextlib.suppress(OSError):
-            os.posix_fallocate(file.fileno(), file.tell(), shutil.disk_usage(node.data).free)
-            self.counts["disks filled"] += 1
+        self.disks[node].take_space()
+        self.counts["disks filled"] += 1
 
     def release_space(self, node):
-        with contextlib.suppress(FileNotFoundError):
-            os.unlink(f"{node.data}/other-program")
+        self.disks[node].release_space()
+
+    def take_snapshot(self, node):
+        if self.disks[node].copies_on_write:
+            self.disks[node].take_snapshot()
+            self.pinned.add(node)
+            self.counts["snapshots"] += 1
+
+    def free_disk(self, node):
+        self.release_space(node)
+        self.disks[node].drop_snapshot()
 
     def restart(self, node):
         self.expect_running()
@@ -163,7 +205,7 @@ class Fill(unittest.TestCase):
         futures = [self.pool.submit(send, random.choice(self.cluster.nodes), write,
                                     {"Idempotency-Key": f"k{next(Writes.numbers)}"} if random.random() < 0.3 else {})
                    for write in drawn]
-        fault = random.choice((self.take_space, self.take_space, self.release_space, self.restart))
+        fault = random.choice((self.take_space, self.take_space, self.release_space, self.restart, self.take_snapshot))
         for node in random.sample(self.cluster.nodes, random.choice((0, 1, 1, 3))):
             fault(node)
         outcomes = [future.result() for future in futures]
@@ -194,7 +236,7 @@ class Fill(unittest.TestCase):
         """Afterwards all nodes have caught up, and agree."""
         self.assertEqual(self.must("DELETE", "/kv?prefix=fill/").status, 200)
         for node in self.cluster.nodes:
-            self.release_space(node)
+            self.free_disk(node)
 
         def at_one_index():
             self.must("PUT", "/kv/ready", {"value": ""})
@@ -203,6 +245,7 @@ class Fill(unittest.TestCase):
             return all(statuses) and len({status["applied_index"] for status in statuses}) == 1 and statuses
         statuses = wait_for("all nodes have applied the same entries", at_one_index, 60)
         self.assertEqual(len({status["digest"] for status in statuses}), 1, statuses)
+        self.pinned.clear()
 
     def capacity(self):
         """The bytes of values that fit."""
@@ -219,15 +262,17 @@ class Fill(unittest.TestCase):
         self.empty()
         return stored * len(value)
 
-    def test_the_cluster_survives_being_filled_and_emptied(self):
+    def run_cluster(self, end):
+        self.cluster = Cluster(3, "--idempotency-window=1s", "--scrub-interval=2s", f"--timeout={5 * PATIENCE:.0f}s",
+                               environment=STABLE_LEADER)
         with contextlib.ExitStack() as stack:
             stack.push(self.cluster)
             self.mount_disks(stack)
             stack.push(self.describe_failure)
             self.cluster.start().wait_ready()
-            first, end = self.capacity(), time.monotonic() + SECONDS
+            first = self.capacity()
             self.assertGreater(first, 16 << 20)
-            for number in itertools.count(2, 2):
+            for number in range(2, ROUNDS_PER_CLUSTER + 1, 2):
                 self.round()
                 self.round()
                 capacity = self.capacity()
@@ -235,6 +280,12 @@ class Fill(unittest.TestCase):
                 self.assertGreaterEqual(capacity, 0.9 * first)
                 if time.monotonic() > end:
                     break
+
+    def test_the_cluster_survives_being_filled_and_emptied(self):
+        end = time.monotonic() + SECONDS
+        self.run_cluster(end)
+        while time.monotonic() < end:
+            self.run_cluster(end)
 
 
 if __name__ == "__main__":

@@ -3,6 +3,7 @@
 A node may exit with a status from holdfast-server(8), but keeps acknowledged writes and never serves corrupt data.
 
 HOLDFAST_DISK_ROUNDS: how many of the kinds of failing writes (4; all in check-long)."""
+import contextlib
 import errno
 import itertools
 import os
@@ -21,7 +22,8 @@ CORRUPT, IO, REFUSED = 65, 74, 77
 CALLS = {"flush": disk.CALL_SYNC, "pages": disk.CALL_PAGES, "meta page": disk.CALL_META}
 FILES = {"log": disk.FILE_LOG, "state": disk.FILE_STATE}
 ERRORS = {"EIO": (errno.EIO, False), "ENOSPC": (errno.ENOSPC, False), "short write": (errno.EIO, True)}
-KINDS = [kind for kind in itertools.product(CALLS, FILES, ERRORS) if kind[::2] != ("flush", "short write")]
+KINDS = [kind for kind in itertools.product(CALLS, FILES, ERRORS)
+         if kind[::2] not in (("flush", "short write"), ("pages", "ENOSPC"), ("pages", "short write"))]
 
 
 def ended(node, seconds=20):
@@ -61,6 +63,33 @@ class FailingWrites(unittest.TestCase):
             cluster.wait_ready()
             load.verify(self)
         print("failed:", ", ".join(" ".join(kind) for kind in kinds))
+
+    def test_pages_that_lack_space_are_written_again(self):
+        with ChaosCluster(1, "--flush-interval=100ms", environment=PATIENT) as cluster:
+            node = cluster.wait_ready()
+            node.faults.set(disk.UNDO, 1)
+            with Load(cluster, writers=3) as load:
+                for blocked, (file, how) in enumerate(itertools.product(FILES, ("ENOSPC", "short write"))):
+                    code, short = ERRORS[how]
+                    node.faults.fail(disk.CALL_PAGES, FILES[file], code, 0, short)
+                    wait_for(f"the {file} waits", lambda before=blocked: node.log().count("a write is blocked") > before)
+                    node.faults.clear()
+                    index = node.status()["log_last_index"]
+                    wait_for("both are written again", lambda index=index: node.status()["durable_index"] > index)
+                node.kill()
+                node.lose_power(seeded(SEED, "disk"), 1.0)
+                node.start()
+            cluster.wait_ready()
+            load.verify(self)
+
+    def test_a_flush_that_lacks_space_stops_the_node(self):
+        for call in "flush", "meta page":
+            with self.subTest(call), ChaosCluster(1, environment=PATIENT) as cluster:
+                node = cluster.wait_ready()
+                node.faults.fail(CALLS[call], disk.FILE_LOG, errno.ENOSPC)
+                with contextlib.suppress(OSError):
+                    self.assertNotEqual(node.put("key", b"value").status, 200)
+                self.assertEqual(ended(node), IO, node.log()[-500:])
 
     def test_a_large_flush_fails_if_any_of_its_steps_fails(self):
         with ChaosCluster(1, environment=PATIENT) as cluster:

@@ -1,4 +1,4 @@
-"""A small disk in memory, and an ext4 file system in a file, which a test can freeze as backups of virtual machines do.
+"""Small disks with several file systems, and a large one that a test can freeze as backups of virtual machines do.
 Needs root."""
 import contextlib
 import os
@@ -12,14 +12,87 @@ FREEZE = 'fsfreeze --freeze "$0" || exit; echo frozen; timeout "$1" cat; fsfreez
 
 @contextlib.contextmanager
 def small_disk(path, size):
-    os.makedirs(path)
-    if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size},mode=700", "none", path],
-                      stderr=subprocess.DEVNULL, check=False).returncode != 0:
-        raise unittest.SkipTest("a small disk cannot be mounted: needs root")
-    try:
+    with Disk(path, "tmpfs", int(size.removesuffix("m"))):
         yield path
-    finally:
-        subprocess.run(["umount", "-l", path], check=True)
+
+
+def succeeds(*command):
+    return bool(shutil.which(command[0])) and subprocess.run(command, capture_output=True, check=False).returncode == 0
+
+
+class Disk:
+    """A file system at `path` with about `mib` MiB free.  Another program can fill it, and some take snapshots."""
+    # The smallest size in MiB that each is made with.  A file takes up the surplus.
+    FORMATS = {"ext4": (128, "mkfs.ext4", "-q", "-b4096", "-m0"), "xfs": (320, "mkfs.xfs", "-q", "-mreflink=1"),
+               "btrfs": (320, "mkfs.btrfs", "-q")}
+    KINDS = ("tmpfs", *FORMATS)
+
+    def __init__(self, path, kind, mib):
+        self.path, self.kind, self.mib, self.image = path, kind, mib, path + ".img"
+        self.copies_on_write = kind in ("xfs", "btrfs")
+
+    def __enter__(self):
+        os.makedirs(self.path, exist_ok=True)
+        if self.kind == "tmpfs":
+            if not succeeds("mount", "-t", "tmpfs", "-o", f"size={self.mib}m,mode=700", "none", self.path):
+                raise unittest.SkipTest("a small disk cannot be mounted: needs root")
+            return self
+        size, *mkfs = self.FORMATS[self.kind]
+        if not shutil.which(mkfs[0]):
+            raise unittest.SkipTest(f"{mkfs[0]} is not installed")
+        if not (succeeds("truncate", f"--size={size}M", self.image) and succeeds(*mkfs, self.image) and
+                succeeds("mount", "-o", "loop", self.image, self.path)):
+            raise unittest.SkipTest(f"{self.kind} cannot be mounted: needs root, loop devices, and a kernel that has it")
+        os.chmod(self.path, 0o700)
+        self.take_space("surplus", self.mib << 20)
+        return self
+
+    def __exit__(self, *_):
+        subprocess.run(["umount", "-l", self.path], check=True)
+        if self.kind != "tmpfs":
+            os.unlink(self.image)
+
+    def free_bytes(self):
+        self.update_figures()
+        return shutil.disk_usage(self.path).free
+
+    def take_space(self, name="other-program", leave_bytes=0):
+        """In ever smaller pieces, because the file system needs some of the free blocks for itself."""
+        with contextlib.suppress(OSError), open(f"{self.path}/{name}", "ab") as file:
+            size = self.free_bytes() - leave_bytes
+            while size >= 4096:
+                with contextlib.suppress(OSError):
+                    os.posix_fallocate(file.fileno(), os.fstat(file.fileno()).st_size, size)
+                size = min(size // 2, self.free_bytes() - leave_bytes)
+
+    def release_space(self):
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(f"{self.path}/other-program")
+        self.update_figures()
+
+    def update_figures(self):
+        """Otherwise btrfs takes half a minute."""
+        if self.kind == "btrfs":
+            succeeds("btrfs", "filesystem", "sync", self.path)
+
+    def take_snapshot(self):
+        """Replaces the last one.  On a full disk it may be missing, or incomplete."""
+        self.drop_snapshot()
+        if self.kind == "btrfs":
+            succeeds("btrfs", "subvolume", "snapshot", "-r", self.path, self.path + "/snapshot")
+        elif self.kind == "xfs":
+            with contextlib.suppress(OSError):
+                os.mkdir(self.path + "/snapshot")
+            succeeds("cp", "-a", "--reflink=always", self.path + "/log", self.path + "/state", self.path + "/snapshot/")
+
+    def has_snapshot(self):
+        return os.path.exists(self.path + "/snapshot")
+
+    def drop_snapshot(self):
+        if self.kind != "btrfs":
+            shutil.rmtree(self.path + "/snapshot", ignore_errors=True)
+        elif self.has_snapshot() and succeeds("btrfs", "subvolume", "delete", "--commit-after", self.path + "/snapshot"):
+            self.update_figures()
 
 
 class Volume:
@@ -32,8 +105,7 @@ class Volume:
         commands = (["truncate", "--size=16G", self.image],
                     ["mkfs.ext4", "-q", "-T", "largefile", "-J", "size=16", self.image],
                     ["mount", "-o", "loop,noinit_itable", self.image, self.path])
-        return all(shutil.which(command[0]) and subprocess.run(command, capture_output=True, check=False).returncode == 0
-                   for command in commands)
+        return all(succeeds(*command) for command in commands)
 
     def unmount(self):
         """The files stay in the image."""

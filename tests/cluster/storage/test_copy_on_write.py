@@ -1,0 +1,96 @@
+"""A node on a file system that needs new blocks to overwrite old ones: btrfs, and XFS after a copy with reflinks.
+Needs root.  test_fill.py has whole clusters."""
+import contextlib
+import os
+import unittest
+
+from support.cluster import PATIENT, Cluster, main, wait_for
+from support.volume import Disk
+
+MIB = 1 << 20
+VALUE = b"v" * 500_000
+
+
+class CopyOnWrite(unittest.TestCase):
+    @contextlib.contextmanager
+    def node_on(self, kind):
+        with contextlib.ExitStack() as stack:
+            cluster = stack.push(Cluster(1, "--flush-interval=100ms", environment=PATIENT))
+            self.node = cluster.nodes[0]
+            self.disk = stack.enter_context(Disk(self.node.data, kind, 64))
+            cluster.start().wait_ready()
+            yield
+
+    def wait_flushed(self):
+        wait_for("all is in the state", lambda: (status := self.node.status()) and status["durable_index"] == status["log_last_index"])
+
+    def fill(self, prefix):
+        """Returns the bytes that fit."""
+        n = 0
+        for _ in range(2):
+            while (response := self.node.put(f"{prefix}/{n}", VALUE)).status == 200:
+                n += 1
+            self.assertEqual(response.code(), "no_space", response)
+            self.wait_flushed()
+        return n * len(VALUE)
+
+    def delete(self, prefix):
+        self.assertEqual(self.node.request("DELETE", f"/kv?prefix={prefix}/").status, 200)
+
+    def free_bytes(self):
+        return self.node.status()["space"]["free_bytes"]
+
+    def test_deleting_returns_the_space_on_btrfs(self):
+        with self.node_on("btrfs"):
+            first = self.fill("first")
+            self.assertGreater(first, 16 * MIB)
+            self.delete("first")
+            wait_for("the space is back", lambda: self.free_bytes() > 0.8 * first)
+            self.assertGreater(self.fill("second"), 0.7 * first)
+
+    def test_a_copy_on_xfs_keeps_the_space_of_deleted_keys_until_it_is_removed(self):
+        with self.node_on("xfs"):
+            first = self.fill("first")
+            self.assertEqual(self.node.stop(), 0)
+            self.disk.take_snapshot()
+            self.disk.take_space()
+            self.node.start().cluster.wait_leader()
+            self.delete("first")
+            self.wait_flushed()
+            self.disk.release_space()
+            self.assertLess(self.fill("second"), first / 2)
+            self.assertLess(self.free_bytes(), first / 4)
+            self.disk.drop_snapshot()
+            wait_for("the space is back", lambda: self.free_bytes() > first / 2)
+
+    def test_a_node_starts_and_deletes_on_a_full_btrfs(self):
+        with self.node_on("btrfs"):
+            for key in "gone/1", "kept":
+                self.assertEqual(self.node.put(key, VALUE).status, 200)
+            self.wait_flushed()
+            self.node.kill()
+            self.disk.take_space()
+            self.node.start().cluster.wait_leader()
+            self.delete("gone")
+            self.wait_flushed()
+            self.assertEqual(self.node.put("more", VALUE).code(), "no_space")
+            self.assertEqual(self.node.get("kept").body, VALUE)
+            self.disk.release_space()
+            wait_for("the ballast is made again", lambda: os.path.getsize(self.node.data + "/log/ballast") >= 5 * MIB)
+
+    def test_a_node_waits_while_a_snapshot_pins_its_ballast(self):
+        with self.node_on("btrfs"):
+            self.assertEqual(self.node.put("gone/1", VALUE).status, 200)
+            self.wait_flushed()
+            self.disk.take_snapshot()
+            self.disk.take_space()
+            self.assertEqual(self.node.request("DELETE", "/kv/gone/1?timeout=500ms").status // 100, 5)
+            wait_for("it says so", lambda: "no_space" in self.node.status()["alarms"])
+            self.assertEqual(self.node.get("gone/1", "?raw&consistency=stale").body, VALUE)
+            self.disk.release_space()
+            wait_for("deletes resume", lambda: self.node.request("DELETE", "/kv?prefix=gone/").status == 200)
+            self.assertEqual(self.node.get("gone/1").status, 404)
+
+
+if __name__ == "__main__":
+    main()
