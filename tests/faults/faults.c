@@ -135,7 +135,8 @@ static bool fails(enum fault_call call, int file)
     if (atomic_fetch_sub(&slots[FAULT_SKIP], 1) > 0)
         return false;
     atomic_store(&slots[FAULT_SKIP], 0);
-    count(FAULT_FAILED);
+    if (call != FAULT_CALL_PAGES || (setting(FAULT_SHORT) == 0 && setting(FAULT_ERRNO) != ENOSPC))
+        count(FAULT_FAILED); /* else the node waits for space */
     return true;
 }
 
@@ -233,8 +234,7 @@ static ssize_t before_write(int fd, int file, const struct iovec *parts, int n, 
     struct stat now;
     if (limit > 0 && offset + (off_t)size > limit && fstat(fd, &now) == 0 &&
         offset + (off_t)size > now.st_size) {
-        count(FAULT_FAILED);
-        errno = ENOSPC;
+        errno = ENOSPC; /* not counted: the node waits for space, and continues */
         return -1;
     }
     bool fail = fails(meta ? FAULT_CALL_META : FAULT_CALL_PAGES, file);

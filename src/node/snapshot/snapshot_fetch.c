@@ -496,6 +496,14 @@ static void offer_to_core(struct node *node)
     submit(node, (struct snapshot_job){ .type = SNAPSHOT_ABORT });
 }
 
+/* The part that was received would take the space of a whole state until the next transfer. */
+static void drop_if_outdated(struct node *node)
+{
+    const struct fetch *fetch = node->fetch;
+    if (fetch_is_idle(node) && !node->stateless && fetch->info.index <= node->commit)
+        submit(node, (struct snapshot_job){ .type = SNAPSHOT_ABORT });
+}
+
 void fetch_done(struct node *node, struct snapshot_job *job)
 {
     struct fetch *fetch = node->fetch;
@@ -511,6 +519,8 @@ void fetch_done(struct node *node, struct snapshot_job *job)
         offer_to_core(node);
     else if (job->type == SNAPSHOT_VERIFY && fetch->phase == VERIFYING)
         on_refused(node, job);
+    else if (job->type == SNAPSHOT_WRITE)
+        drop_if_outdated(node);
 }
 
 /* ---- work per loop iteration */
@@ -571,7 +581,10 @@ void fetch_run(struct node *node)
     }
     if (is_obsolete(node, now)) {
         log_info("no longer needs a snapshot", "applied=%" PRIu64, statemachine_applied(node->sm));
+        bool has_begun = fetch->phase == READING;
         reset(node);
+        if (has_begun)
+            drop_if_outdated(node);
     } else if (now >= fetch->progress_ms + progress_timeout_ms(node)) {
         fetch->source_index += fetch->phase == OPENING;
         reopen(node);

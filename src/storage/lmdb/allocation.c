@@ -213,9 +213,11 @@ bool allocation_make_room(struct allocation *allocation, MDB_env *env, uint64_t 
     uint64_t missing = code != 0 ? MIN(needed, spare) : excess(needed, unclaimed_bytes(fd));
     if (missing > spare)
         return false;
-    if (missing > 0 &&
-        ballast_shrink(allocation->ballast, spare - missing, step_bytes(allocation, env)) > 0)
-        syncfs(fd);
+    if (missing > 0)
+        allocation->uncounted_bytes +=
+            ballast_shrink(allocation->ballast, spare - missing, step_bytes(allocation, env));
+    if (code == 0)
+        return_free_pages(allocation, env);
     publish_ballast(allocation);
     return code == 0 || missing > 0;
 }

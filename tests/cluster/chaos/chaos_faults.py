@@ -240,7 +240,7 @@ class Freeze(Fault):
 
 
 class BadDisk(Fault):
-    """The node must exit with its documented status, and recover once the disk works."""
+    """The node must wait for space or exit with its documented status, and recover once the disk works."""
 
     def break_disk(self, node):
         raise NotImplementedError

@@ -73,7 +73,7 @@ class CopyOnWrite(unittest.TestCase):
             self.node.start().cluster.wait_leader()
             self.delete("gone")
             self.wait_flushed()
-            self.assertEqual(self.node.put("more", VALUE).code(), "no_space")
+            self.assertIn("no_space", self.node.status()["alarms"])
             self.assertEqual(self.node.get("kept").body, VALUE)
             self.disk.release_space()
             wait_for("the ballast is made again", lambda: os.path.getsize(self.node.data + "/log/ballast") >= 5 * MIB)
