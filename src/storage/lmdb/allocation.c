@@ -89,13 +89,13 @@ static void resize_ballast(struct allocation *allocation, MDB_env *env)
     int fd = allocation->ballast, code = fd < 0 ? errno : 0;
     uint64_t room = unclaimed_bytes(fd);
     allocation->uncounted_bytes += ballast_shrink(fd, wanted + step - 1, step);
-    for (; code == 0 && ballast_bytes(fd) < wanted; room -= step)
-        if ((code = room < 2 * step ? ENOSPC : ballast_grow(fd, step)) == 0)
-            allocation->uncounted_bytes += step;
+    for (; code == 0 && ballast_bytes(fd) < wanted; room -= step) {
+        allocation->refusal = code = room < 2 * step ? ENOSPC : ballast_grow(fd, step);
+        allocation->uncounted_bytes += code == 0 ? step : 0;
+    }
     if (code == EIO || code == EROFS)
         panic(EXIT_STATUS_IO, "cannot write %s/" BALLAST_FILE ": %s", path_of(env),
               mdb_strerror(code));
-    allocation->refusal = code;
     publish_ballast(allocation);
 }
 
@@ -137,7 +137,7 @@ static void change_to_ballast(struct allocation *allocation, MDB_env *env, int b
                  "path=%s/" BALLAST_FILE, path_of(env));
     files_free_beyond_length(file.fd);
     allocation->ballast = ballast;
-    allocation->wanted_spare_bytes = ballast_bytes(ballast);
+    allocation->wanted_spare_bytes = ballast_bytes(ballast) + excess(file.block_bytes, file.length);
     allocation->unreturned_bytes = file.block_bytes;
     allocation->returned_before = 0;
     resize_ballast(allocation, env);
@@ -356,11 +356,12 @@ static bool serve_request(struct allocation *allocation, MDB_env *env, uint64_t 
     bytes = MIN(bytes, lmdb_map_bytes(env) - tail) + tail;
     if (!allocation->copies_on_write)
         return allocation_grow(allocation, env, bytes, 0) >= bytes;
-    allocation->wanted_spare_bytes = MAX(before, allocation->requested_spare_bytes + tail);
+    bytes = allocation->requested_spare_bytes + tail;
+    allocation->wanted_spare_bytes = MAX(before, bytes);
     resize_ballast(allocation, env);
     allocation->wanted_spare_bytes = MAX(before, allocation->spare_bytes);
     return_free_pages_if_due(allocation, env);
-    return allocation->refusal == 0;
+    return allocation->spare_bytes >= bytes;
 }
 
 void allocation_maintain(struct allocation *allocation, MDB_env *env)
