@@ -4,8 +4,11 @@ import contextlib
 import os
 import unittest
 
+from support import ram_disk
 from support.cluster import PATIENT, Cluster, main, wait_for
 from support.volume import Disk
+
+setUpModule = ram_disk.use_in_module
 
 MIB = 1 << 20
 VALUE = b"v" * 500_000

@@ -19,8 +19,11 @@ import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
+from support import ram_disk
 from support.cluster import PATIENCE, STABLE_LEADER, Cluster, env_int, main, wait_for
 from support.volume import Disk
+
+setUpModule = ram_disk.use_in_module
 
 SECONDS = env_int("HOLDFAST_FILL_SECONDS", 0)
 KINDS = os.environ.get("HOLDFAST_FILL_DISKS", ",".join(Disk.KINDS)).split(",")
@@ -182,10 +185,9 @@ class Fill(unittest.TestCase):
         self.disks[node].release_space()
 
     def take_snapshot(self, node):
-        if self.disks[node].copies_on_write:
-            self.disks[node].take_snapshot()
-            self.pinned.add(node)
-            self.counts["snapshots"] += 1
+        self.disks[node].take_snapshot()
+        self.pinned.add(node)
+        self.counts["snapshots"] += 1
 
     def free_disk(self, node):
         self.release_space(node)
@@ -205,9 +207,12 @@ class Fill(unittest.TestCase):
         futures = [self.pool.submit(send, random.choice(self.cluster.nodes), write,
                                     {"Idempotency-Key": f"k{next(Writes.numbers)}"} if random.random() < 0.3 else {})
                    for write in drawn]
-        fault = random.choice((self.take_space, self.take_space, self.release_space, self.restart, self.take_snapshot))
+        fault = random.choice((self.take_space, self.take_space, self.release_space, self.restart))
         for node in random.sample(self.cluster.nodes, random.choice((0, 1, 1, 3))):
             fault(node)
+        for node in self.cluster.nodes:
+            if self.disks[node].copies_on_write and random.random() < 0.25:
+                self.take_snapshot(node)
         outcomes = [future.result() for future in futures]
         self.counts.update(outcomes)
         for write, outcome in zip(drawn, outcomes):
