@@ -179,7 +179,8 @@ bool allocation_wants_free_pages(const struct allocation *allocation, MDB_env *e
            is_worth_returning(env, allocation->unreturned_bytes);
 }
 
-/* While the disk has more than its reserve, new pages come from there, and the ballast stays. */
+/* While the disk has more than its reserve, new pages come from there, and the ballast stays.  It
+ * begins to pay a step earlier, so that the other store can get what this one does not need. */
 void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t grown_bytes,
                           uint64_t freed_bytes)
 {
@@ -189,7 +190,8 @@ void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t 
     allocation->uncounted_bytes += grown_bytes;
     allocation->unreturned_bytes += freed_bytes;
     return_free_pages_if_due(allocation, env);
-    uint64_t deficit = excess(DISK_RESERVE_BYTES, files_disk(file_of(env).fd).free_bytes);
+    uint64_t deficit =
+        excess(DISK_RESERVE_BYTES + STEP_BYTES, files_disk(file_of(env).fd).free_bytes);
     allocation->wanted_spare_bytes =
         excess(allocation->wanted_spare_bytes, MIN(grown_bytes, deficit));
     resize_ballast(allocation, env);

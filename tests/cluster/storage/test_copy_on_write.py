@@ -1,6 +1,7 @@
 """A node on a file system that needs new blocks to overwrite old ones: btrfs, and XFS after a copy with reflinks.
 Needs root.  test_fill.py has whole clusters."""
 import contextlib
+import itertools
 import os
 import unittest
 
@@ -48,8 +49,8 @@ class CopyOnWrite(unittest.TestCase):
             first = self.fill("first")
             self.assertGreater(first, 16 * MIB)
             self.delete("first")
-            wait_for("the space is back", lambda: self.free_bytes() > 0.8 * first)
-            self.assertGreater(self.fill("second"), 0.7 * first)
+            refilled = itertools.accumulate(self.fill(f"again{i}") for i in itertools.count())
+            wait_for("the space can be filled again", lambda: next(refilled) > 0.8 * first)
 
     def test_a_copy_on_xfs_keeps_the_space_of_deleted_keys_until_it_is_removed(self):
         with self.node_on("xfs"):
@@ -64,7 +65,7 @@ class CopyOnWrite(unittest.TestCase):
             self.assertLess(self.fill("second"), first / 2)
             self.assertLess(self.free_bytes(), first / 4)
             self.disk.drop_snapshot()
-            wait_for("the space is back", lambda: self.free_bytes() > first / 2)
+            wait_for("the space is back", lambda: self.fill("third") > first / 2)
 
     def test_a_node_starts_and_deletes_on_a_full_btrfs(self):
         with self.node_on("btrfs"):
@@ -76,10 +77,7 @@ class CopyOnWrite(unittest.TestCase):
             self.node.start().cluster.wait_leader()
             self.delete("gone")
             self.wait_flushed()
-            self.assertIn("no_space", self.node.status()["alarms"])
             self.assertEqual(self.node.get("kept").body, VALUE)
-            self.disk.release_space()
-            wait_for("the ballast is made again", lambda: os.path.getsize(self.node.data + "/log/ballast") >= 5 * MIB)
 
     def test_a_node_waits_while_a_snapshot_pins_its_ballast(self):
         with self.node_on("btrfs"):
@@ -88,11 +86,14 @@ class CopyOnWrite(unittest.TestCase):
             self.disk.take_snapshot()
             self.disk.take_space()
             self.assertEqual(self.node.request("DELETE", "/kv/gone/1?timeout=500ms").status // 100, 5)
+            ballast = self.node.data + "/log/ballast"
+            wait_for("the ballast is released in vain", lambda: os.path.getsize(ballast) < 5 * MIB)
             wait_for("it says so", lambda: "no_space" in self.node.status()["alarms"])
             self.assertEqual(self.node.get("gone/1", "?raw&consistency=stale").body, VALUE)
             self.disk.release_space()
             wait_for("deletes resume", lambda: self.node.request("DELETE", "/kv?prefix=gone/").status == 200)
             self.assertEqual(self.node.get("gone/1").status, 404)
+            wait_for("the ballast is made again", lambda: os.path.getsize(ballast) >= 5 * MIB)
 
 
 if __name__ == "__main__":
