@@ -74,9 +74,12 @@ int client_reload(struct session *session, const struct client_flags *flags, int
         fflush(stdout);
         fprintf(stderr, "%s: ", address);
         bool bad_file = result->error == HOLDFAST_BAD_REQUEST;
+        bool is_unreachable = result->error == HOLDFAST_UNREACHABLE;
         status = client_fail(session, flags, result);
         if (bad_file)
             status = COMMAND_NOT_FOUND;
+        if (is_unreachable && !flags->json)
+            fprintf(stderr, "%s: if it runs behind NAT or a firewall, send it SIGHUP\n", address);
     }
     char *text = flags->json ? cJSON_PrintUnformatted(nodes) : NULL;
     if (text != NULL)

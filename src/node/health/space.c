@@ -42,6 +42,7 @@ struct space {
     uint64_t charged, flushes; /* at the last measurement */
     uint64_t log_taken_bytes;  /* since then */
     uint64_t log_left_bytes;   /* allocated for entries then */
+    bool is_log_full;          /* then, even without its old entries */
     uint64_t flushable_bytes;  /* that the state can get */
     uint64_t stalled_ms;       /* since when; 0: it is not stalled */
     uint64_t unblocked_ms;     /* the last time that no flush was blocked */
@@ -100,6 +101,7 @@ static void measure_log(struct node *node)
     sample->report.entry_bytes = excess(
         log->allocated_bytes + growable(log, LOG_LEAVES_BYTES),
         reserve + (log->pinned_bytes > 0 ? log->pinned_bytes + used : pages(log, STEP_PAGES)));
+    space->is_log_full = sample->report.entry_bytes < pages(log, STEP_PAGES);
     if (plan_allocation(&space->log, log, needed + log->pinned_bytes, LOG_LEAVES_BYTES))
         node->log->ops->allocate(node->log, space->log.requested_bytes);
 }
@@ -371,9 +373,11 @@ void space_run(struct node *node)
     uint64_t now_ms = node_now(node);
     bool is_due = now_ms >= space->decay_ms, was_stalled = space_is_stalled(node);
     bool can_flush = statemachine_unsaved(node->sm) || statemachine_sealed(node->sm);
-    bool is_stalled =
-        !node->installing &&
-        (can_flush ? space->sample.at_ms > space->unblocked_ms + CHECK_MS : node->apply_waits);
+    bool cannot_apply =
+        can_flush ? space->sample.at_ms > space->unblocked_ms + CHECK_MS : node->apply_waits;
+    bool cannot_store = space->is_log_full && node->role == RAFT_FOLLOWER &&
+                        node->leader_commit > raft_last_index(node->raft);
+    bool is_stalled = !node->installing && (cannot_apply || cannot_store);
     if (is_due) {
         space->decay_ms = now_ms + CHECK_MS;
         decay(&space->log, now_ms);

@@ -26,7 +26,7 @@ uint64_t space_deadline(const struct node *node);
 void space_on_storage(struct node *node); /* after the stores' completions */
 void space_on_applied(struct node *node, const struct command_result *result);
 
-/* For an operator who asks: some file systems free a removed file only a moment later. */
+/* Measures again for a status request, because some file systems free a removed file late. */
 void space_refresh(struct node *node);
 const struct space_sample *space_last_sample(const struct node *node);
 const struct space_sample *space_sample_now(struct node *node);
@@ -42,7 +42,8 @@ void space_note_refusal(struct node *node); /* raises the alarm for a while */
 uint64_t space_limit_work(const struct node *node, uint64_t work, uint64_t entry_bytes);
 /* Only a flush shows how much of the charges was really needed, and frees what was swept. */
 bool space_wants_flush(const struct node *node);
-/* This node cannot apply committed entries.  It is in a minority, or a reader pins its pages. */
+/* This node cannot store or apply committed entries.  It is in a minority, or a reader pins its
+ * pages. */
 bool space_is_stalled(const struct node *node);
 /* That has lasted, and a snapshot may help. */
 bool space_needs_snapshot(const struct node *node);

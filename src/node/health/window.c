@@ -23,8 +23,8 @@ struct window {
     uint32_t changes;           /* of this node's own report, when these were computed; */
     uint64_t valid_until_ms;    /* 0: a report has arrived since */
 
-    uint64_t revision;     /* in the last iteration */
-    uint64_t needed_bytes; /* by recent writes; 0 once a majority has that much */
+    uint64_t needed_bytes;     /* by refused writes; 0 once a majority has that much */
+    uint64_t refused_revision; /* the latest at the last refusal */
 
     /* In this iteration: */
     bool has_waiter;
@@ -208,8 +208,11 @@ bool window_request_space(struct node *node, const struct op *op)
     if (is_loggable && w->quorum.free_bytes >= COMMAND_SIZE_MAX) /* the write is just huge */
         return false;
     space_note_refusal(node);
-    if (is_loggable && !op->write.is_revert) /* its client will try again after deletes */
-        w->needed_bytes = max_u64(w->needed_bytes, min_u64(op->write.charge, COMMAND_SIZE_MAX));
+    if (is_loggable && !op->write.is_revert) { /* its client will try again */
+        needed = max_u64(margin_bytes(node), min_u64(op->write.charge, COMMAND_SIZE_MAX));
+        w->needed_bytes = max_u64(w->needed_bytes, needed);
+        w->refused_revision = statemachine_revision(node->sm);
+    }
     return false;
 }
 
@@ -232,14 +235,13 @@ uint64_t window_copies_free_bytes(const struct node *node)
     return node->window->is_known ? node->window->copies_free_bytes : UINT64_MAX;
 }
 
-/* A delete needs no space, but only a compaction frees what it has deleted. */
+/* A refused write may cost the history up to that moment.  Later history goes only while there is
+ * no margin: then the operator deletes, and only a compaction frees that space. */
 static void update_need(struct node *node)
 {
     struct window *w = node->window;
-    uint64_t revision = statemachine_revision(node->sm);
-    if (w->revision != 0 && revision > w->revision)
-        w->needed_bytes = max_u64(w->needed_bytes, margin_bytes(node));
-    w->revision = revision;
+    if (statemachine_compacted(node->sm) >= w->refused_revision)
+        w->needed_bytes = min_u64(w->needed_bytes, margin_bytes(node));
     if (w->needed_bytes <= max_u64(w->quorum.free_bytes, w->others.free_bytes))
         w->needed_bytes = 0;
 }

@@ -51,8 +51,10 @@ bool data_directory_request_check(const char *path)
     /* Not flushed: the disk may hang, and damage is found again if a power loss drops the file. */
     int fd = openat(directory, CHECK_FILE, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW,
                     files_mode(0600));
+    /* On a full disk that may fail, but each start notices a discarded state. */
+    bool is_discarded = faccessat(directory, DISCARDED_FILE, F_OK, 0) == 0;
     close(directory);
-    return fd >= 0 && close(fd) == 0;
+    return (fd >= 0 && close(fd) == 0) || is_discarded;
 }
 
 static int open_in(const char *path, const char *name)

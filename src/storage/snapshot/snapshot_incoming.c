@@ -20,8 +20,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <sys/param.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #define INCOMING_FILE INCOMING_DIRECTORY "/data.mdb"
@@ -97,31 +97,39 @@ static bool resume(struct incoming *in, const struct snapshot_job *job)
     return err == OK && in->size <= job->info.size;
 }
 
+/* A rename needs no space, and leaves no moment at which a start would report damage.  That start
+ * frees the blocks, since this process still reads them.  False: the state stays. */
+static bool discard_state(const struct incoming *in, const struct snapshot_job *job,
+                          uint64_t needed, uint64_t map)
+{
+    const char *path = in->directory->path;
+    char file[ENV_PATH_MAX], discarded[ENV_PATH_MAX];
+    if (!job->may_discard_state || files_join(file, path, STATE_DIRECTORY "/data.mdb") != 0 ||
+        files_join(discarded, path, DISCARDED_FILE) != 0)
+        return false;
+    struct file_blocks blocks = files_count_blocks(file);
+    bool helps = needed <= allocation_for_snapshot(path, map, blocks.own_bytes) ||
+                 (job->discards_in_any_case && blocks.own_bytes > blocks.shared_bytes);
+    return helps && rename(file, discarded) == 0;
+}
+
 /* An LMDB file never shrinks, so the state of a node that has filled its disk has to go first. */
 static enum err check_space(const struct incoming *in, const struct snapshot_job *job)
 {
     const struct snapshot_info *info = &job->info;
     const char *path = in->directory->path;
     uint64_t map = in->map_bytes > 0 ? in->map_bytes : lmdb_map_default();
-    char file[ENV_PATH_MAX];
     uint64_t needed = MAX(info->space, info->size);
-    struct stat state;
     if (info->size == 0)
         return ERR_CORRUPT;
     if (needed > allocation_for_snapshot(path, map, 0))
         files_free_now();
     if (needed <= allocation_for_snapshot(path, map, 0))
         return OK;
-    if (!job->may_discard_state || files_join(file, path, STATE_DIRECTORY "/data.mdb") != 0 ||
-        stat(file, &state) != 0 ||
-        (needed > allocation_for_snapshot(path, map, (uint64_t)state.st_blocks * S_BLKSIZE) &&
-         !job->discards_in_any_case) ||
-        unlink(file) != 0)
+    if (!discard_state(in, job, needed, map))
         return lmdb_err(needed > allocation_for_snapshot(path, map, INT64_MAX) ? MDB_MAP_FULL
                                                                                : ENOSPC);
     files_remove(&(int){ 0 }, path, STATE_DIRECTORY "/" BALLAST_FILE);
-    if (files_join(file, path, DISCARDED_FILE) == 0) /* without it, the start reports damage */
-        mknod(file, S_IFREG | files_mode(0600), 0);
     panic(EXIT_STATUS_CORRUPT,
           "removed the outdated state in %s, because the disk has no space for both it and a "
           "snapshot of %" PRIu64 " bytes; the next start fetches a snapshot",

@@ -5,7 +5,7 @@
 #include "snapshot_info.h"
 
 #define STATE_DIRECTORY "state"
-#define DISCARDED_FILE "state/discarded" /* data.mdb was removed to make space for a snapshot */
+#define DISCARDED_FILE "state/discarded" /* was data.mdb; emptied to make space for a snapshot */
 #define OLD_STATE_DIRECTORY "state.old"
 #define EMPTY_STATE_DIRECTORY "state.empty" /* stands in for a damaged state */
 #define SETTING_ASIDE_DIRECTORY "set-aside.new" /* has its log, and waits for the old state */

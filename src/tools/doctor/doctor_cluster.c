@@ -375,7 +375,8 @@ int doctor_online(struct report *report, struct connect *connect, uint32_t timeo
         problem(report, "cluster", cluster->hint, "%s", cluster->refused);
     else
         problem(report, "cluster",
-                "start the nodes, or name others with --endpoints or HOLDFAST_ENDPOINTS",
+                "start the nodes, or name others with --endpoints or HOLDFAST_ENDPOINTS; if they "
+                "are running, check the firewall and the MTU between here and there",
                 "no node answers at %s", connect->endpoints);
     if (report->bundle != NULL)
         bundle_add_nodes(report->bundle, client.db, cluster, timeout_ms);

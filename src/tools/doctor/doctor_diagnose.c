@@ -316,7 +316,7 @@ static bool is_blocked_from_leader(const struct observed_cluster *cluster,
 static void check_packet_sizes(struct report *report, const struct observed_cluster *cluster,
                                const struct observed_member *member)
 {
-    char host[256], why[ADDRESS_WHY_MAX], todo[sizeof host + 200];
+    char host[256], why[ADDRESS_WHY_MAX], todo[sizeof host + 256];
     uint16_t port;
     for (const struct observed_node *from = cluster->nodes;
          from < cluster->nodes + cluster->n_nodes; from++) {
@@ -326,7 +326,8 @@ static void check_packet_sizes(struct report *report, const struct observed_clus
         snprintf(
             todo, sizeof todo,
             "suspect the MTU of a VPN or an overlay%s; on the sender's machine, lower the size "
-            "until this ping gets a reply: ping -M do -s 1472 %s",
+            "until this ping gets a reply, and set the MTU to that size plus 28: ping -M do -s "
+            "1472 %s",
             link->blocked ? ", or a firewall or proxy" : "",
             address_parse(member->raft_addr, false, host, &port, why) ? host : "HOST");
         report_finding(report, link->blocked ? FINDING_PROBLEM : FINDING_WARNING, "network", todo,
@@ -623,6 +624,8 @@ static void check_lag(struct report *report, const struct observed_cluster *clus
     if ((node != NULL && strstr(node->alarms, "disk_stalled") != NULL) ||
         is_blocked_from_leader(cluster, node))
         return; /* the cause is reported */
+    if (node != NULL && node->space.known && node->space.snapshot_room != UINT64_MAX)
+        return; /* likewise */
     const char *entries = COUNTED(member->lag, "entry");
     if (node != NULL && node->fetching)
         warning(report, name, "", "is fetching a snapshot from the leader");

@@ -79,6 +79,18 @@ class CopyOnWrite(unittest.TestCase):
             self.wait_flushed()
             self.assertEqual(self.node.get("kept").body, VALUE)
 
+    def test_a_delete_during_a_brief_shortage_costs_no_history(self):
+        with self.node_on("btrfs"):
+            for key in "gone/1", "kept", "kept", "kept":
+                self.assertEqual(self.node.put(key, VALUE).status, 200)
+            self.wait_flushed()
+            self.disk.take_space(leave_bytes=4 * MIB)
+            wait_for("it has noticed", lambda: "no_space" in self.node.status()["alarms"])
+            self.delete("gone")
+            seen = self.node.status()["uptime_ms"]
+            wait_for("a compaction would have come", lambda: self.node.status()["uptime_ms"] > seen + 1500)
+            self.assertEqual(self.node.status()["compacted_revision"], 0)
+
     def test_a_node_waits_while_a_snapshot_pins_its_ballast(self):
         with self.node_on("btrfs"):
             self.assertEqual(self.node.put("gone/1", VALUE).status, 200)

@@ -13,7 +13,7 @@ from support.cluster import PATIENT, PROGRAM, STABLE_LEADER, Cluster, ask, main,
 from support.commands import run
 from support.members import Joiner, lead
 from support.overload import fill
-from support.volume import small_disk
+from support.volume import Disk, small_disk
 from support.witness import wait_redundant
 
 MIB = 1 << 20
@@ -220,6 +220,19 @@ class History(SpaceTest):
             self.assertIsNot(cluster.wait_leader(), leader, "a full leader hands over")
             self.assertEqual([node.status()["compacted_revision"] for node in cluster.nodes], [0, 0, 0])
 
+    def test_one_refused_write_does_not_cost_the_history_of_later_ones(self):
+        with self.cluster(1, small=1) as cluster:
+            node = cluster.nodes[0]
+            self.fill_up(node, lambda i: node.put(f"big/{i}", VALUE).status == 200)
+            for i in range(3):
+                self.delete(node, f"big/{i}0")
+            wait_for("a small write fits", lambda: node.put("small", b"").status == 200)
+            self.assertEqual(node.put("large", 6 * VALUE).code(), "no_space")
+            wait_for("the history is gone", lambda: is_settled(node))
+            revision, seen = self.put(node, "small", b""), node.status()["uptime_ms"]
+            wait_for("a compaction would have come", lambda: node.status()["uptime_ms"] > seen + 1500)
+            self.assertLess(node.status()["compacted_revision"], revision)
+
     def test_a_full_majority_gives_it_up_in_steps_and_refuses_no_overwrite(self):
         with self.cluster(3, small=3) as cluster:
             self.overwrite(cluster, 200)
@@ -266,6 +279,24 @@ class SmallFollower(SpaceTest):
             self.assertEqual(cluster.nodes[2].status()["repairs"], 0, "its hardware is not suspected")
             self.assertNotIn("the state is damaged", cluster.nodes[2].log())
             self.assertEqual(count(cluster.nodes[2], "&prefix=big/").json()["count"], 40)
+
+    def test_it_gives_up_its_state_even_if_no_file_can_be_created(self):
+        with contextlib.ExitStack() as stack:
+            cluster = stack.push(Cluster(3, environment=PATIENT))
+            leader, _, small = cluster.nodes
+            disk = stack.enter_context(Disk(small.data, "xfs", 48))
+            cluster.start().wait_ready()
+            lead(cluster, leader)
+            for i in range(110):
+                self.put(leader, f"big/{i:03}")
+            wait_for("it has no space for a snapshot", lambda: "a snapshot cannot be stored" in small.log(), 40)
+            disk.take_space()
+            self.delete(leader, "big/")
+            compact(leader)
+            wait_for("it has started again", lambda: small.log().count(" started id=") > 1, 40)
+            self.assertNotIn("the state is damaged", small.log())
+            disk.release_space()
+            self.expect_recovery(cluster)
 
     def test_with_a_full_map_it_returns_after_deletes(self):
         with self.cluster(3, small=1, disk=None) as cluster:
