@@ -224,10 +224,9 @@ class History(SpaceTest):
         with self.cluster(1, small=1) as cluster:
             node = cluster.nodes[0]
             self.fill_up(node, lambda i: node.put(f"big/{i}", VALUE).status == 200)
-            for i in range(3):
-                self.delete(node, f"big/{i}0")
+            self.delete(node, "big/10")
             wait_for("a small write fits", lambda: node.put("small", b"").status == 200)
-            self.assertEqual(node.put("large", 6 * VALUE).code(), "no_space")
+            self.assertEqual(node.put("large", 3 * VALUE).code(), "no_space")
             wait_for("the history is gone", lambda: is_settled(node))
             revision, seen = self.put(node, "small", b""), node.status()["uptime_ms"]
             wait_for("a compaction would have come", lambda: node.status()["uptime_ms"] > seen + 1500)
