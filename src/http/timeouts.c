@@ -121,8 +121,11 @@ static void check_deadline(struct connection *connection, uint64_t at_ms)
 {
     const struct http_config *config = &connection->server->config;
     uint64_t passed = at_ms > connection->since_ms ? at_ms - connection->since_ms : 0;
+    /* In the other phases, `passed` counts from something that the client has done. */
+    bool may_be_silent = connection->phase == PHASE_WRITING || connection->phase == PHASE_H2 ||
+                         connection->phase == PHASE_TUNNEL || passed >= TCP_PROBE_MS;
     /* From here on it looks like a client that has hung up, which each phase handles. */
-    if (is_check_due(connection) && has_vanished(connection))
+    if (may_be_silent && is_check_due(connection) && has_vanished(connection))
         (void)shutdown(connection->fd, SHUT_RDWR);
     switch (connection->phase) {
     case PHASE_IDLE:
