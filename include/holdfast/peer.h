@@ -22,7 +22,8 @@ struct network;
 
 /* Why this node cannot connect to a peer. */
 struct link_failure {
-    const char *step; /* "resolve", "connect", "tls", "response" or "refused"; NULL: no failure */
+    /* "resolve", "connect", "tls", "response", "protocol" or "refused"; NULL: no failure */
+    const char *step;
     char why[256];
     bool calls_back; /* the link works nevertheless, on a connection that the peer has opened */
 };

@@ -20,10 +20,14 @@ enum answer {
     ANSWER_PROGRESS,
     ANSWER_RENEW, /* its certificates or keys have changed since it called back */
     ANSWER_CALL,  /* plus a lane, and followed by a ticket: it asks for a call back */
+    ANSWER_PADDING = ANSWER_CALL + LANES, /* the whole padding has arrived */
 };
 enum { CALL_REQUEST_SIZE = 1 + sizeof(uint64_t) };
 
 enum { LENGTH_PREFIX_SIZE = 4 }; /* of the length before each body of a stream */
+/* In place of a length, it announces PADDING_BYTES that the receiver confirms and drops. */
+#define PADDING_PREFIX UINT32_C(0x80000000)
+enum { PADDING_BYTES = 9216 }; /* the largest packet of common networks */
 
 struct stream;
 TAILQ_HEAD(streams, stream);

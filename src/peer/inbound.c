@@ -88,6 +88,12 @@ static bool check_method_and_type(struct http_request *request)
 
 /* ---- streams */
 
+static void answer(struct stream *stream, const unsigned char *bytes, size_t size)
+{
+    require_memory(bufferevent_write(stream->bev, bytes, size) == 0);
+    http_write_now(stream->bev);
+}
+
 /* A flood of pings is dropped in blocks, which is much cheaper than one by one. */
 static void skip_pings(struct evbuffer *input)
 {
@@ -103,11 +109,17 @@ static struct blob *next_body(struct stream *stream, struct evbuffer *input, boo
 {
     uint32_t size;
     while (evbuffer_copyout(input, &size, LENGTH_PREFIX_SIZE) == LENGTH_PREFIX_SIZE) {
-        size = le32toh(size);
+        bool is_padding = le32toh(size) == PADDING_PREFIX;
+        size = is_padding ? PADDING_BYTES : le32toh(size);
         *invalid = size > PEER_BODY_MAX;
         if (*invalid || evbuffer_get_length(input) < LENGTH_PREFIX_SIZE + size)
             return NULL;
         evbuffer_drain(input, LENGTH_PREFIX_SIZE);
+        if (is_padding) {
+            evbuffer_drain(input, size);
+            answer(stream, &(unsigned char){ ANSWER_PADDING }, 1);
+            continue;
+        }
         if (size > 0) {
             struct blob *body = blob_new(size);
             evbuffer_remove(input, body->data, size);
@@ -117,12 +129,6 @@ static struct blob *next_body(struct stream *stream, struct evbuffer *input, boo
         skip_pings(input);
     }
     return NULL;
-}
-
-static void answer(struct stream *stream, const unsigned char *bytes, size_t size)
-{
-    require_memory(bufferevent_write(stream->bev, bytes, size) == 0);
-    http_write_now(stream->bev);
 }
 
 /* Any byte shows the sender that its stream is being read.  One answers all pings of an iteration;

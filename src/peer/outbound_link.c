@@ -34,7 +34,6 @@ enum {
     BACKOFF_MIN_MS = 50,         /* doubled with each failure */
     BACKOFF_MAX_MS = 1000,
     KEY_TICKS = 8, /* pings until the first cluster key is tried again */
-    PINGS_MAX = 4, /* without an answer, spread over the timeout */
     IO_SIZE = 1024 * 1024,
 };
 
@@ -73,7 +72,7 @@ static void disconnect(struct link *link)
         bufferevent_free(link->bev);
     }
     link->bev = NULL;
-    link->outdated = false;
+    link->outdated = link->padded = false;
     link->state = LINK_CLOSED;
     link->pings = 0;
     event_del(link->timer);
@@ -174,24 +173,23 @@ static struct http_client_request request_on(const struct link *link)
                                          .response_timeout_ms = config->response_timeout_ms };
 }
 
-static void check_path(struct address *peer)
-{
-    path_check(&peer->path, peer->control->endpoint->base, request_on(peer->control));
-}
-
-/* Only a path that this node can dial can be checked. */
+/* A failed dial says nothing about packets if the peer has to call back anyway. */
 static void note_stall(struct link *link)
 {
-    if (link->lane != LANE_BULK || !peer_answers(link->to) || link->one_way ||
-        link->to->control->one_way)
-        return;
-    path_on_stall(&link->to->path);
-    check_path(link->to);
+    bool is_open = link->state != LINK_CONNECTING;
+    if (link->lane == LANE_BULK && peer_answers(link->to) &&
+        (is_open || !(link->one_way || link->to->control->one_way)))
+        path_on_stall(&link->to->path, is_open && !link->full_segments);
+}
+
+static bool is_on_trial(const struct link *link)
+{
+    return link->lane == LANE_BULK && link->to->path.paddings_due > 0;
 }
 
 static bool wants_full_segments(const struct link *link)
 {
-    return link->lane == LANE_BULK && link->to->path.state == PATH_OK;
+    return link->lane == LANE_BULK && link->to->path.state == PATH_OK && !is_on_trial(link);
 }
 
 static void fail_unreachable(struct link *link, const char *step, const char *why)
@@ -220,14 +218,27 @@ static void send_queued(struct link *link)
     http_write_now(link->bev);
 }
 
+static void pad_if_on_trial(struct link *link)
+{
+    static const unsigned char padding[PADDING_BYTES];
+    uint32_t prefix = htole32(PADDING_PREFIX);
+    if (!is_on_trial(link) || link->padded)
+        return;
+    link->padded = true;
+    require_memory(bufferevent_write(link->bev, &prefix, sizeof prefix) == 0 &&
+                   bufferevent_write(link->bev, padding, sizeof padding) == 0);
+    http_write_now(link->bev);
+}
+
 static void ping(struct link *link)
 {
     static const unsigned char nothing[LENGTH_PREFIX_SIZE];
     require_memory(bufferevent_write(link->bev, nothing, sizeof nothing) == 0);
     link->pings++;
     if (link->lane == LANE_CONTROL && !link->one_way)
-        check_path(link->to);
+        path_check(&link->to->path, link->endpoint->base, request_on(link));
     enter(link, LINK_OPEN, link->endpoint->config.response_timeout_ms / PINGS_MAX);
+    pad_if_on_trial(link);
     http_write_now(link->bev);
 }
 
@@ -269,6 +280,10 @@ static bool read_answers(void *arg, struct evbuffer *in)
     require_memory(bytes != NULL || size == 0);
     while (at < size) {
         uint64_t ticket;
+        if (bytes[at] == ANSWER_PADDING && link->padded) {
+            link->padded = false;
+            path_on_padding(&link->to->path);
+        }
         if (bytes[at] < ANSWER_CALL || bytes[at] >= ANSWER_CALL + LANES) {
             link->outdated |= bytes[at++] == ANSWER_RENEW;
             continue;
@@ -310,6 +325,8 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
         disconnect(link);
         endpoint_wake(link->endpoint);
     } else {
+        if (link->pings > 1) /* a peer that has called back may time out first */
+            note_stall(link);
         link->key = 0;
         fail_unreachable(link, "response", "connection closed");
     }
@@ -341,6 +358,7 @@ static void become_open(struct link *link)
     link->ticks = 0;
     link->ticket = 0;
     enter(link, LINK_OPEN, link->endpoint->config.response_timeout_ms / PINGS_MAX);
+    pad_if_on_trial(link);
     endpoint_wake(link->endpoint);
 }
 
@@ -416,6 +434,28 @@ static void on_no_response(struct link *link, const struct http_client_response 
     fail_unreachable(link, steps[response->failure], response->why);
 }
 
+/* A node sends an envelope, a refusal in plain text, or an error in its own format. */
+static bool is_from_node(const struct http_client_response *response)
+{
+    struct slice body = blob_slice(response->body);
+    if (response->status == 409)
+        return !slice_has_prefix(body, slice_text("<")) && !slice_has_prefix(body, slice_text("{"));
+    return slice_has_prefix(
+        body, slice_text(response->status <= 200 ? "HOLDFAST" : "{\"error\":{\"code\":\""));
+}
+
+/* A router's page or a proxy's error is a failed dial. */
+static void note_other_server(struct link *link, const struct http_client_response *response,
+                              void (*note)(struct address *, const char *, const char *))
+{
+    char why[64];
+    snprintf(why, sizeof why, "another program answers there, with status %d", response->status);
+    note(link->to, "protocol", why);
+    update_hint(link, response, false);
+    if (response->status == 101)
+        bufferevent_free(response->connection);
+}
+
 /* The peer has answered the greeting, but not with 101. */
 static void on_rejected(struct link *link, const struct http_client_response *response)
 {
@@ -449,6 +489,12 @@ static void on_response(void *arg, const struct http_client_response *response)
     link->greeting = NULL;
     if (response->failure != HTTP_CLIENT_OK) {
         on_no_response(link, response);
+        return;
+    }
+    if (!is_from_node(response)) {
+        note_other_server(link, response, note_unreachable);
+        ask_for_call(link);
+        fail(link);
         return;
     }
     note_reachable(link);
@@ -534,21 +580,22 @@ void link_adopt(struct link *link, struct http_request *request)
     link->tls_version = endpoint_tls_version(link->endpoint);
     link->one_way = true;
     link->full_segments = false;
-    path_on_peer_lost(&link->to->path); /* a dial that has stalled says nothing about packets */
     note_reachable(link);
     become_open(link);
 }
 
-/* Any response ends the use of the peer's connection; the next greeting shows who has answered. */
+/* Any node's response ends the use of the peer's connection; the next greeting shows which. */
 static void on_probed(void *arg, const struct http_client_response *response)
 {
     struct link *link = arg;
     link->probe = NULL;
     update_hint(link, response, response->status == 200);
-    if (response->failure == HTTP_CLIENT_OK)
-        link->one_way = false;
-    else
+    if (response->failure != HTTP_CLIENT_OK)
         note_failure(link->to, steps[response->failure], response->why);
+    else if (!is_from_node(response))
+        note_other_server(link, response, note_failure);
+    else
+        link->one_way = false;
 }
 
 /* ---- scheduling */
@@ -601,11 +648,11 @@ void link_push(struct link *link, struct blob *frame, bool urgent)
 
 void link_flush(struct link *link)
 {
-    if (!link->endpoint->started || link->queue.n == 0)
+    if (!link->endpoint->started)
         return;
-    if (link->state == LINK_CLOSED) {
+    if (link->state == LINK_CLOSED && (link->queue.n > 0 || is_on_trial(link))) {
         connect_link(link);
-    } else if (link->state == LINK_OPEN) {
+    } else if (link->state == LINK_OPEN && link->queue.n > 0) {
         struct timeval delay = { link->linger_ms / 1000, link->linger_ms % 1000 * 1000 };
         if (link->linger_ms == 0 || link->urgent || link->queue.bytes >= LINGER_BYTES)
             send_queued(link);

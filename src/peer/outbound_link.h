@@ -44,6 +44,7 @@ struct link {
     unsigned key;         /* the index of the cluster key */
     uint32_t ticks;       /* of the timer since it was opened; each probe tries the next key */
     bool full_segments;   /* of the connection (path_check.h) */
+    bool padded;          /* the peer has not confirmed the last padding yet */
     struct frame_queue queue;
     struct event *linger; /* pending: the queue waits for more */
     uint32_t linger_ms;   /* 0: it never does */

@@ -1,6 +1,8 @@
-/* path_check.c - sends a large request to a peer, in small or in full segments.  The peer reads the
- * whole body before it rejects the request, so any response proves that the segments arrive. */
+/* path_check.c - tracks the state of a path, and sends a large request in full segments.  The peer
+ * reads the whole body before it rejects the request, so any response proves that they arrive. */
 #include "path_check.h"
+
+#include "frame_body.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
@@ -10,25 +12,36 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 
-enum { JUMBO_FRAME_BYTES = 9216 }; /* the largest packet of common networks */
-
 static void cancel_check(struct path *path)
 {
     http_client_cancel(path->check);
     path->check = NULL;
 }
 
-void path_on_stall(struct path *path)
+void path_on_stall(struct path *path, bool despite_cure)
 {
-    if (path->state == PATH_BLOCKED)
+    bool is_blocked = path->state == PATH_BLOCKED;
+    path->failed_trial =
+        (is_blocked && path->failed_trial) || (despite_cure && path->paddings_due > 0);
+    path->paddings_due = PINGS_MAX;
+    if (is_blocked)
         return;
     cancel_check(path);
     path->state = PATH_BLOCKED;
     path->blocked_since_ms = clock_monotonic_ms();
 }
 
+void path_on_padding(struct path *path)
+{
+    if (path->paddings_due > 0)
+        path->paddings_due--;
+    if (path->state == PATH_BLOCKED && (path->paddings_due == 0 || !path->failed_trial))
+        path->state = PATH_SUSPECT;
+}
+
 void path_on_peer_lost(struct path *path)
 {
+    path->paddings_due = 0;
     cancel_check(path);
     if (path->state != PATH_OK)
         path->state = PATH_SUSPECT;
@@ -40,9 +53,7 @@ static void on_checked(void *arg, const struct http_client_response *response)
     bool vanished =
         response->failure == HTTP_CLIENT_HANDSHAKE || response->failure == HTTP_CLIENT_RESPONSE;
     path->check = NULL;
-    if (path->state == PATH_BLOCKED) {
-        path->state = vanished ? PATH_BLOCKED : PATH_SUSPECT;
-    } else if (response->failure == HTTP_CLIENT_OK) {
+    if (response->failure == HTTP_CLIENT_OK) {
         if (path->state == PATH_NARROW)
             log_info("large packets reach a peer again", "peer=%016" PRIx64, path->peer);
         path->state = PATH_OK;
@@ -55,13 +66,13 @@ static void on_checked(void *arg, const struct http_client_response *response)
 
 void path_check(struct path *path, struct event_base *base, struct http_client_request request)
 {
-    static const unsigned char padding[JUMBO_FRAME_BYTES];
-    if (path->state == PATH_OK || path->check != NULL)
+    static const unsigned char padding[PADDING_BYTES];
+    if (path->state == PATH_OK || path->state == PATH_BLOCKED || path->check != NULL)
         return;
     request.path = "/raft/bulk";
     request.headers = "";
     request.body = slice_of(padding, sizeof padding);
-    request.full_segments = path->state != PATH_BLOCKED;
+    request.full_segments = true;
     path->check = http_client_start(base, &request, on_checked, path);
 }
 

@@ -3,7 +3,10 @@
 
 #include "src/peer/transport.h"
 
+#include <event2/bufferevent.h>
+#include <event2/listener.h>
 #include <inttypes.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <sys/socket.h>
 
@@ -147,12 +150,24 @@ START_TEST(a_peer_that_calls_back_and_falls_silent_is_given_up)
 }
 END_TEST
 
+/* Nothing listens at the port, and the kernel gives it to no other socket.  A node can bind it. */
+static int reserve_port(uint16_t *port)
+{
+    struct sockaddr_in address = { .sin_family = AF_INET, .sin_addr = { htonl(INADDR_LOOPBACK) } };
+    int fd = socket(AF_INET, SOCK_STREAM, 0);
+    ck_assert_int_eq(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){ 1 }, sizeof(int)), 0);
+    ck_assert_int_eq(bind(fd, (struct sockaddr *)&address, sizeof address), 0);
+    ck_assert_int_eq(getsockname(fd, (struct sockaddr *)&address, &(socklen_t){ sizeof address }), 0);
+    *port = ntohs(address.sin_port);
+    return fd;
+}
+
 /* The twin advertises the member's address, and is called back while the member is down. */
 START_TEST(the_node_at_the_address_takes_the_link_from_one_that_calls_back)
 {
     char address[32];
-    uint16_t port = nodes[1].port;
-    stop(&nodes[1]);
+    uint16_t port;
+    int reserved = reserve_port(&port);
     snprintf(address, sizeof address, "127.0.0.1:%u", port);
     set_peer_address(open_node, &hidden, "127.0.0.1", port);
     start_hidden(&twin, address, 0);
@@ -160,6 +175,7 @@ START_TEST(the_node_at_the_address_takes_the_link_from_one_that_calls_back)
     ck_assert(tool_wait(base, is_called_back, &twin, WAIT_MS));
 
     start_hidden(&hidden, address, port);
+    close(reserved);
     ck_assert(tool_wait(base, has_received, &hidden, WAIT_MS));
     ck_assert_ptr_null(link_to_hidden(LANE_CONTROL)->tunnel);
     greet(&twin);
@@ -249,6 +265,7 @@ START_TEST(hostile_requests_for_calls_cause_one_call_at_a_time)
 {
     static const unsigned char request[] = { 0, 200, 4, ANSWER_CALL + LANE_BULK, 8, 7, 6, 5, 4, 3, 2, 1 };
     static const char *const endings[] = { "\xff\xff\xff\xff", "\x03\x00\x00\x00" "abc", "\x10" };
+    unsigned char flood[1000 * sizeof request];
     char got[64];
     uint16_t port;
     bool closed;
@@ -263,8 +280,10 @@ START_TEST(hostile_requests_for_calls_cause_one_call_at_a_time)
     }
     int call = accept_greeting(listener, TICKET_HEADER ": 0102030405060708");
     uint64_t greeted = stats_of(open_node).bytes_out;
-    for (int i = 0; i < 1000; i++)
-        ck_assert(tool_send(base, stream, request, sizeof request));
+    /* In one piece: the call times out if the test takes many turns on a busy machine. */
+    for (size_t i = 0; i < sizeof flood; i++)
+        flood[i] = request[i % sizeof request];
+    ck_assert(tool_send(base, stream, flood, sizeof flood));
     tool_turn(base, 20);
     ck_assert_uint_eq(stats_of(open_node).bytes_out, greeted);
 
@@ -278,6 +297,149 @@ START_TEST(hostile_requests_for_calls_cause_one_call_at_a_time)
     close(call);
     close(stream);
     close(listener);
+}
+END_TEST
+
+/* ---- a server in between: a relay, or another program */
+
+static struct middle {
+    struct evconnlistener *listener;
+    uint16_t port, target;
+    const char *page; /* the response to everything; NULL: it relays to `target` */
+    size_t cutoff;    /* a connection stalls for good after this many bytes */
+    uint32_t n, closed;
+    struct relayed {
+        struct bufferevent *ends[2];
+        size_t bytes, cutoff;
+    } at[256];
+} middle;
+
+static void on_middle_read(struct bufferevent *bev, void *arg)
+{
+    struct relayed *relayed = arg;
+    struct evbuffer *input = bufferevent_get_input(bev);
+    bool is_first = relayed->bytes == 0;
+    relayed->bytes += evbuffer_get_length(input);
+    if (middle.page != NULL && is_first)
+        bufferevent_write(bev, middle.page, strlen(middle.page));
+    else if (middle.page == NULL && relayed->bytes <= relayed->cutoff)
+        bufferevent_write_buffer(relayed->ends[bev == relayed->ends[0]], input);
+    evbuffer_drain(input, evbuffer_get_length(input));
+}
+
+static void on_middle_event(struct bufferevent *bev, short what, void *arg)
+{
+    struct relayed *relayed = arg;
+    (void)bev, (void)what;
+    for (int i = 0; i < 2; i++)
+        if (relayed->ends[i] != NULL)
+            bufferevent_free(relayed->ends[i]);
+    *relayed = (struct relayed){ 0 };
+    middle.closed++;
+}
+
+static void on_middle_accept(struct evconnlistener *listener, int fd, struct sockaddr *from, int size,
+                             void *arg)
+{
+    (void)listener, (void)from, (void)size, (void)arg;
+    ck_assert_uint_lt(middle.n, sizeof middle.at / sizeof middle.at[0]);
+    struct relayed *relayed = &middle.at[middle.n++];
+    relayed->cutoff = middle.cutoff;
+    for (int i = 0; i < (middle.page != NULL ? 1 : 2); i++) {
+        relayed->ends[i] = bufferevent_socket_new(base, i == 0 ? fd : tool_connect(middle.target),
+                                                  BEV_OPT_CLOSE_ON_FREE);
+        bufferevent_setcb(relayed->ends[i], on_middle_read, NULL, on_middle_event, relayed);
+        bufferevent_enable(relayed->ends[i], EV_READ);
+    }
+}
+
+static void start_middle(const char *page, uint16_t target, size_t cutoff)
+{
+    middle = (struct middle){ .page = page, .target = target, .cutoff = cutoff };
+    int fd = tool_listen(&middle.port);
+    evutil_make_socket_nonblocking(fd);
+    middle.listener = evconnlistener_new(base, on_middle_accept, NULL, LEV_OPT_CLOSE_ON_FREE, 0, fd);
+}
+
+static void stop_middle(void)
+{
+    evconnlistener_free(middle.listener);
+    for (uint32_t i = 0; i < middle.n; i++)
+        on_middle_event(NULL, 0, &middle.at[i]);
+}
+
+static struct link_status status_of_hidden(void)
+{
+    struct network *network = transport_network(open_node->transport);
+    struct link_status status = { 0 };
+    network->ops->status(network, hidden.id, &status);
+    return status;
+}
+
+START_TEST(another_program_at_the_address_is_a_failed_dial)
+{
+    static const char *const pages[] = {
+        "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\n<html>",
+        "HTTP/1.1 409 Conflict\r\nContent-Length: 6\r\n\r\n<html>",
+        "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n",
+    };
+    char address[32];
+    start_middle(pages[_i], 0, 0);
+    snprintf(address, sizeof address, "127.0.0.1:%u", middle.port);
+    set_peer_address(open_node, &hidden, "127.0.0.1", middle.port);
+    start_hidden(&hidden, address, 0);
+    greet(&hidden);
+    ck_assert(tool_wait(base, is_called_back, &hidden, WAIT_MS));
+    WAIT(middle.closed, middle.n + LANES); /* probes */
+    ck_assert(link_to_hidden(LANE_CONTROL)->one_way && link_to_hidden(LANE_BULK)->one_way);
+    ck_assert_str_eq(status_of_hidden().failure->step, "protocol");
+    ck_assert_uint_eq(open_node->refused, 0);
+    stop_middle();
+}
+END_TEST
+
+enum { LARGE = 200 * 1000 };
+
+/* Like a leader, it sends the entry again after each loss. */
+static uint64_t blocked_ms_while_sending(uint32_t *sent)
+{
+    struct network *network = transport_network(open_node->transport);
+    if (*sent <= open_node->unreachable[LANE_BULK]) {
+        *sent = open_node->unreachable[LANE_BULK] + 1;
+        network->ops->send(network, hidden.id, LANE_BULK, false, frame_of("entry", LARGE));
+    }
+    return status_of_hidden().blocked_ms;
+}
+
+static bool stays_blocked(void *sent)
+{
+    return blocked_ms_while_sending(sent) > 1000;
+}
+
+static bool is_repaired(void *sent)
+{
+    return blocked_ms_while_sending(sent) == 0 && hidden.bytes >= LARGE;
+}
+
+/* First a call back that loses the padding, too; then a dialled link that passes it. */
+START_TEST(a_bulk_lane_that_keeps_stalling_is_blocked_until_it_carries_large_data)
+{
+    uint32_t sent = 0;
+    start_hidden(&hidden, CLOSED, 0);
+    if (_i == 0) {
+        start_middle(NULL, open_node->port, PADDING_BYTES / 2);
+        set_peer_address(open_node, &hidden, "127.0.0.1", 1);
+        set_peer_address(&hidden, open_node, "127.0.0.1", middle.port);
+        greet(&hidden);
+    } else {
+        start_middle(NULL, hidden.port, LARGE / 2);
+        set_peer_address(open_node, &hidden, "127.0.0.1", middle.port);
+    }
+    ck_assert(tool_wait(base, _i == 0 ? is_called_back : has_received, &hidden, WAIT_MS));
+    ck_assert_msg(tool_wait(base, stays_blocked, &sent, WAIT_MS), "the link is not blocked");
+    middle.cutoff = SIZE_MAX;
+    ck_assert_msg(tool_wait(base, is_repaired, &sent, WAIT_MS), "the link stays blocked");
+    stop_middle();
 }
 END_TEST
 
@@ -297,6 +459,8 @@ int main(void)
     tcase_add_test(tcase, neither_side_of_a_call_back_can_be_moved_by_a_copy);
     tcase_add_test(tcase, a_refusal_does_not_arrive_through_a_call_back);
     tcase_add_loop_test(tcase, hostile_requests_for_calls_cause_one_call_at_a_time, 0, 3);
+    tcase_add_loop_test(tcase, another_program_at_the_address_is_a_failed_dial, 0, 3);
+    tcase_add_loop_test(tcase, a_bulk_lane_that_keeps_stalling_is_blocked_until_it_carries_large_data, 0, 2);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);

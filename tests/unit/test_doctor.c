@@ -140,6 +140,14 @@ START_TEST(a_member_that_calls_back_is_a_warning_only_for_a_mistake)
 }
 END_TEST
 
+START_TEST(another_program_at_a_raft_address_is_reported)
+{
+    fail_link(1, (struct observed_link){ "3", "protocol", "another program answers", "h:9003", false });
+    cluster.n_nodes = 2;
+    expect(1, 1, "n3: n2 cannot reach it at h:9003: another program answers; check its --raft-addr");
+}
+END_TEST
+
 START_TEST(a_hung_disk_is_one_problem)
 {
     cluster.members[1].lag = 1;
@@ -496,6 +504,7 @@ int main(void)
     tcase_add_test(tcase, a_failed_link_between_followers_is_reported_with_its_step);
     tcase_add_test(tcase, a_voter_that_only_the_leader_cannot_reach_is_up);
     tcase_add_test(tcase, a_member_that_calls_back_is_a_warning_only_for_a_mistake);
+    tcase_add_test(tcase, another_program_at_a_raft_address_is_reported);
     tcase_add_loop_test(tcase, a_hung_disk_is_one_problem, 0, 2);
     tcase_add_test(tcase, a_follower_behind_a_thin_link_is_not_stuck);
     tcase_add_test(tcase, refused_connections_to_a_node_that_is_down_are_no_further_finding);

@@ -252,6 +252,8 @@ static void advise_link(const struct observed_link *link, char *out, size_t size
         snprintf(out, size,
                  "give both nodes the same cluster key, or certificates of one CA that name the "
                  "hosts of their raft addresses");
+    else if (strcmp(link->step, "protocol") == 0)
+        snprintf(out, size, "check its --raft-addr, and any proxy or port forwarding before it");
     else
         snprintf(out, size, "check its log and the network between the nodes");
 }
@@ -281,8 +283,8 @@ static bool check_links(struct report *report, const struct observed_cluster *cl
 {
     const struct observed_node *from;
     const struct observed_link *link = failed_link(cluster, member, false, &from);
-    if (link == NULL ||
-        (!responds && strcmp(link->step, "resolve") != 0 && strcmp(link->step, "tls") != 0))
+    if (link == NULL || (!responds && strcmp(link->step, "resolve") != 0 &&
+                         strcmp(link->step, "tls") != 0 && strcmp(link->step, "protocol") != 0))
         return false;
     char todo[ADDRESS_MAX + 100];
     advise_link(link, todo, sizeof todo);
