@@ -55,6 +55,7 @@ struct http_client_response {
     char why[256];                /* the step that failed, and the reason */
     struct socket_address remote; /* that accepted the connection, if any */
     int status;
+    const char *head; /* the status line and the headers, without the last CRLF */
     struct blob *body;
     struct bufferevent *connection; /* with status 101 the callback owns it */
 };

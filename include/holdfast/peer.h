@@ -22,7 +22,8 @@ struct network;
 
 /* Why this node cannot connect to a peer. */
 struct link_failure {
-    /* "resolve", "connect", "tls", "response", "protocol" or "refused"; NULL: no failure */
+    /* "resolve", "connect", "tls", "response", "protocol", "refused" (by the peer) or "rejected"
+     * (by this node); NULL: no failure */
     const char *step;
     char why[256];
     bool calls_back; /* the link works nevertheless, on a connection that the peer has opened */
@@ -82,6 +83,10 @@ struct network_events {
 };
 
 enum { REFUSAL_MAX = 1024 };
+/* The first words of refusals: the sender has another data directory than the log records; or
+ * another process runs with the same one. */
+#define REFUSAL_REPLACED "replaced"
+#define REFUSAL_DUPLICATE "duplicate"
 
 struct network_stats {
     uint64_t bodies_out, bodies_in, frames_out, frames_in, bytes_out, bytes_in;

@@ -81,10 +81,11 @@ static void fail(struct http_client *client, const char *reason)
         fail_step(client, sent ? HTTP_CLIENT_RESPONSE : HTTP_CLIENT_HANDSHAKE, reason);
 }
 
-static void succeed(struct http_client *client, int status, size_t size)
+static void succeed(struct http_client *client, int status, const char *head, size_t size)
 {
     struct http_client_response response = { .remote = client->remote,
                                              .status = status,
+                                             .head = head,
                                              .body = blob_new(size),
                                              .connection = client->bev };
     evbuffer_remove(bufferevent_get_input(client->bev), response.body->data, size);
@@ -123,7 +124,7 @@ static void on_read(struct bufferevent *bev, void *arg)
         fail(client, "the body is too large");
     } else if (evbuffer_get_length(in) >= head_size + size) {
         evbuffer_drain(in, head_size);
-        succeed(client, status, size);
+        succeed(client, status, head, size);
     }
 }
 

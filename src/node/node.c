@@ -121,7 +121,7 @@ static void on_refused(void *arg, raft_id peer, const char *why)
     struct node *node = arg;
     split_on_refused(node, peer, why);
     enum identity_of_self self = identity_refused(node, peer, &why);
-    if (self == IDENTITY_REPLACED)
+    if (self == IDENTITY_REPLACED || self == IDENTITY_DUPLICATE)
         node->host.refused(node->host.arg, why);
     else if (self == IDENTITY_REMOVED)
         note_removed(node, why);

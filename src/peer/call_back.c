@@ -14,7 +14,7 @@ static void ask_peer(struct endpoint *endpoint, struct peer_links *peer)
         return;
     for (int lane = 0; lane < LANES; lane++)
         if ((ticket = link_ticket(&peer->links[lane])) != 0)
-            inbound_ask_for_call(endpoint, &peer->address, (enum lane)lane, ticket);
+            inbound_ask_for_call(endpoint, peer, (enum lane)lane, ticket);
 }
 
 /* The node checks the sender of each body that arrives on the connection. */
@@ -23,7 +23,7 @@ static void on_response(void *arg, const struct http_client_response *response)
     struct peer_call *call = arg;
     call->greeting = NULL;
     if (response->status == 101)
-        inbound_adopt(call, response->connection);
+        inbound_adopt(call, response->connection, link_process_of(response));
     else if (link_next_key(call->link, response, &call->key))
         call->greeting = link_greet(call->link, call->key, call->ticket, on_response, call);
 }

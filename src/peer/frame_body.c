@@ -82,11 +82,12 @@ struct http_tunnel *endpoint_upgrade(struct endpoint *endpoint, raft_id from,
                                      struct http_request *request,
                                      const struct http_tunnel_events *events)
 {
-    static const struct http_header headers[] = { { "Connection", "Upgrade" },
-                                                  { "Upgrade", STREAM_PROTOCOL } };
+    const struct http_header headers[] = { { "Connection", "Upgrade" },
+                                           { "Upgrade", STREAM_PROTOCOL },
+                                           { PROCESS_HEADER, endpoint->process } };
     unsigned char envelope[ENVELOPE_SIZE];
     body_envelope(endpoint, from, 0, envelope);
-    return http_reply_tunnel(request, headers, 2, slice_of(envelope, sizeof envelope),
+    return http_reply_tunnel(request, headers, 3, slice_of(envelope, sizeof envelope),
                              LENGTH_PREFIX_SIZE + PEER_BODY_MAX, events);
 }
 

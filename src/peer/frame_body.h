@@ -14,6 +14,7 @@
 #include <sys/queue.h>
 
 #define STREAM_PROTOCOL "holdfast" /* in the Upgrade header of greetings */
+#define PROCESS_HEADER "Holdfast-Process" /* tells apart processes that have one identity */
 
 /* The bytes that the receiver of a stream sends. */
 enum answer {
@@ -21,8 +22,9 @@ enum answer {
     ANSWER_RENEW, /* its certificates or keys have changed since it called back */
     ANSWER_CALL,  /* plus a lane, and followed by a ticket: it asks for a call back */
     ANSWER_PADDING = ANSWER_CALL + LANES, /* the whole padding has arrived */
+    ANSWER_ECHO,                          /* followed by a ticket, which it wants back as a body */
 };
-enum { CALL_REQUEST_SIZE = 1 + sizeof(uint64_t) };
+enum { TICKET_ANSWER_SIZE = 1 + sizeof(uint64_t) };
 
 enum { LENGTH_PREFIX_SIZE = 4 }; /* of the length before each body of a stream */
 /* In place of a length, it announces PADDING_BYTES that the receiver confirms and drops. */
@@ -36,6 +38,7 @@ TAILQ_HEAD(streams, stream);
 struct endpoint {
     struct transport_config config;
     char raft_addr[ADDRESS_MAX + 1]; /* where peers reach this node */
+    char process[17];                /* a random number, as in PROCESS_HEADER */
     struct event_base *base;
     struct network_events events;
     bool started;                /* events is valid; frames may leave */
@@ -61,6 +64,7 @@ struct http_tunnel *endpoint_upgrade(struct endpoint *endpoint, raft_id from,
 struct sender {
     raft_id expected;                /* 0: any node */
     char raft_addr[ADDRESS_MAX + 1]; /* "": unknown */
+    uint64_t process;                /* 0: unknown */
 };
 
 /* The size of the next body from the queue, and the number of its frames: at least one. */

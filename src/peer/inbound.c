@@ -36,7 +36,9 @@ struct stream {
     struct sender sender;
     bool pinged; /* an answer is due */
     size_t held; /* bytes of a body that is not whole yet */
-    uint64_t answered_ms;
+    uint64_t opened_ms, answered_ms;
+    uint64_t challenge; /* the last ticket that the sender was asked to echo; 0: none */
+    bool echoed;
 };
 
 /* Messages are our own text: nothing in them needs escaping. */
@@ -86,13 +88,106 @@ static bool check_method_and_type(struct http_request *request)
     return false;
 }
 
-/* ---- streams */
+/* ---- two processes with one identity and one address
+ *
+ * Streams from two processes are normal after a restart: the old ones linger, and may still deliver
+ * data.  So each is asked to echo a new ticket.  Only if both do, they have run at the same time.
+ * (A copy that advertises another address is left to peers_note_address.) */
 
 static void answer(struct stream *stream, const unsigned char *bytes, size_t size)
 {
     require_memory(bufferevent_write(stream->bev, bytes, size) == 0);
     http_write_now(stream->bev);
 }
+
+static void answer_with_ticket(struct stream *stream, unsigned type, uint64_t ticket)
+{
+    unsigned char bytes[TICKET_ANSWER_SIZE] = { (unsigned char)type };
+    ticket = htole64(ticket);
+    memcpy(bytes + 1, &ticket, sizeof ticket);
+    answer(stream, bytes, sizeof bytes);
+}
+
+static bool are_rivals(const struct sender *a, const struct sender *b)
+{
+    return a->expected == b->expected && a->process != b->process && a->process != 0 &&
+           b->process != 0;
+}
+
+static void challenge_rivals(struct stream *added)
+{
+    struct stream *stream;
+    bool has_rival = false;
+    TAILQ_FOREACH (stream, &added->endpoint->streams, link)
+        has_rival = has_rival || are_rivals(&stream->sender, &added->sender);
+    TAILQ_FOREACH (stream, &added->endpoint->streams, link) {
+        if (!has_rival || stream->sender.expected != added->sender.expected)
+            continue;
+        random_bytes(&stream->challenge, sizeof stream->challenge);
+        stream->echoed = false;
+        answer_with_ticket(stream, ANSWER_ECHO, stream->challenge);
+    }
+}
+
+/* Takes the body if it is an echo.  One of an earlier challenge proves nothing. */
+static bool take_echo(struct stream *stream, struct blob *body)
+{
+    uint64_t expected = htole64(stream->challenge);
+    if (stream->challenge == 0 || body->size != sizeof expected)
+        return false;
+    stream->echoed = memcmp(body->data, &expected, sizeof expected) == 0;
+    blob_unref(body);
+    return true;
+}
+
+static bool is_duplicate(const struct peer_links *peer, const struct sender *sender)
+{
+    return peer != NULL && sender->process != 0 && sender->process == peer->duplicate;
+}
+
+static bool is_contender(const struct peer_links *peer, const struct stream *stream)
+{
+    return stream->echoed && stream->sender.expected == peer->address.id &&
+           !is_duplicate(peer, &stream->sender) &&
+           (stream->tunnel == NULL || strcmp(stream->sender.raft_addr, peer->address.text) == 0);
+}
+
+/* The process that does not answer at the address; if neither has within a timeout, the one that
+ * connected later.  0: none, or not decided yet. */
+static uint64_t find_duplicate(const struct endpoint *endpoint, const struct peer_links *peer)
+{
+    const struct stream *stream, *first = NULL;
+    TAILQ_FOREACH (stream, &endpoint->streams, link) {
+        if (!is_contender(peer, stream))
+            continue;
+        if (first == NULL)
+            first = stream;
+        if (!are_rivals(&first->sender, &stream->sender))
+            continue;
+        if (stream->sender.process == peer->address.process)
+            return first->sender.process;
+        if (first->sender.process == peer->address.process ||
+            clock_monotonic_ms() >= stream->opened_ms + endpoint->config.response_timeout_ms)
+            return stream->sender.process;
+    }
+    return 0;
+}
+
+/* The duplicate's streams close with their next input, and its next greeting gets the reason. */
+static void refuse_duplicate(const struct endpoint *endpoint, struct peer_links *peer)
+{
+    uint64_t process = find_duplicate(endpoint, peer);
+    if (process == 0)
+        return;
+    peer->duplicate = process;
+    log_error("two processes run with copies of one data directory, and one is refused",
+              "peer=%016" PRIx64 " raft_addr=%s", peer->address.id, peer->address.text);
+    for (int lane = 0; lane < LANES; lane++)
+        if (peer->links[lane].tunnel != NULL && peer->callers[lane] == process)
+            link_reset(&peer->links[lane]);
+}
+
+/* ---- streams */
 
 /* A flood of pings is dropped in blocks, which is much cheaper than one by one. */
 static void skip_pings(struct evbuffer *input)
@@ -151,8 +246,11 @@ static bool on_input(void *arg, struct evbuffer *input)
     raft_id from;
     char why[REFUSAL_MAX];
     bool invalid = false;
+    if (is_duplicate(peer_table_find(stream->peers, stream->sender.expected), &stream->sender))
+        return false;
     while ((body = next_body(stream, input, &invalid)) != NULL)
-        if (body_deliver(stream->endpoint, body, &stream->sender, &from, why) != VERDICT_ACCEPTED)
+        if (!take_echo(stream, body) &&
+            body_deliver(stream->endpoint, body, &stream->sender, &from, why) != VERDICT_ACCEPTED)
             return false; /* the peer's next greeting gets the reason */
     if (invalid)
         return false;
@@ -161,6 +259,8 @@ static bool on_input(void *arg, struct evbuffer *input)
     struct peer_links *peer = peer_table_find(stream->peers, stream->sender.expected);
     if (peer != NULL && stream->held > 0)
         peer->partial_read_ms = clock_monotonic_ms();
+    if (peer != NULL && stream->echoed)
+        refuse_duplicate(stream->endpoint, peer);
     return true;
 }
 
@@ -216,7 +316,7 @@ static struct stream *add_stream(struct endpoint *endpoint, const struct peer_ta
     stream->endpoint = endpoint;
     stream->peers = peers;
     stream->sender = *sender;
-    stream->answered_ms = clock_monotonic_ms();
+    stream->opened_ms = stream->answered_ms = clock_monotonic_ms();
     TAILQ_INSERT_TAIL(&endpoint->streams, stream, link);
     return stream;
 }
@@ -224,18 +324,15 @@ static struct stream *add_stream(struct endpoint *endpoint, const struct peer_ta
 /* ---- calling back */
 
 /* The oldest stream that is in use: a second process with the peer's identity came later. */
-void inbound_ask_for_call(struct endpoint *endpoint, const struct address *peer, enum lane lane,
+void inbound_ask_for_call(struct endpoint *endpoint, const struct peer_links *peer, enum lane lane,
                           uint64_t ticket)
 {
-    unsigned char request[CALL_REQUEST_SIZE] = { (unsigned char)(ANSWER_CALL + lane) };
     struct stream *stream;
-    ticket = htole64(ticket);
-    memcpy(request + 1, &ticket, sizeof ticket);
     TAILQ_FOREACH (stream, &endpoint->streams, link) {
-        if (stream->sender.expected == peer->id &&
-            strcmp(stream->sender.raft_addr, peer->text) == 0 &&
+        if (stream->sender.expected == peer->address.id && !is_duplicate(peer, &stream->sender) &&
+            strcmp(stream->sender.raft_addr, peer->address.text) == 0 &&
             clock_monotonic_ms() < stream->answered_ms + endpoint->config.response_timeout_ms) {
-            answer(stream, request, sizeof request);
+            answer_with_ticket(stream, ANSWER_CALL + lane, ticket);
             return;
         }
     }
@@ -270,16 +367,17 @@ static void on_called_event(struct bufferevent *bev, short what, void *arg)
     close_stream(arg);
 }
 
-void inbound_adopt(const struct peer_call *call, struct bufferevent *bev)
+void inbound_adopt(const struct peer_call *call, struct bufferevent *bev, uint64_t process)
 {
     struct endpoint *endpoint = call->link->endpoint;
-    struct sender sender = { .expected = call->link->to->id };
+    struct sender sender = { .expected = call->link->to->id, .process = process };
     struct stream *stream = add_stream(endpoint, call->peers, &sender);
     uint32_t ms = endpoint->config.response_timeout_ms; /* the sender pings more often */
     stream->bev = bev;
     stream->tls_version = call->tls_version;
     bufferevent_setcb(bev, on_called_read, NULL, on_called_event, stream);
     bufferevent_set_timeouts(bev, &(struct timeval){ ms / 1000, ms % 1000 * 1000 }, NULL);
+    challenge_rivals(stream);
     on_called_read(bev, stream); /* what has arrived with the response */
 }
 
@@ -332,13 +430,20 @@ static bool check_address(struct endpoint *endpoint, const struct peer_table *pe
                     "the certificate of this node does not name the host of its raft address");
         return false;
     }
-    if (peer == NULL || envelope.cluster != endpoint->config.cluster ||
-        !is_connected_elsewhere(endpoint, peer, sender))
+    if (peer == NULL || envelope.cluster != endpoint->config.cluster)
         return true;
-    snprintf(why, sizeof why,
-             "the member at %s is still connected; if the node at %s runs on a copy of its data "
-             "directory, stop that node and move the copy aside",
-             peer->address.text, sender->raft_addr);
+    if (is_duplicate(peer, sender))
+        snprintf(why, sizeof why,
+                 "%s: another process runs as the member at %s, with a copy of the same data "
+                 "directory",
+                 REFUSAL_DUPLICATE, peer->address.text);
+    else if (is_connected_elsewhere(endpoint, peer, sender))
+        snprintf(why, sizeof why,
+                 "the member at %s is still connected; if the node at %s runs on a copy of its "
+                 "data directory, stop that node and move the copy aside",
+                 peer->address.text, sender->raft_addr);
+    else
+        return true;
     if (log_due(&endpoint->refusal_logged_ms))
         log_warn("refused a peer", "peer=%016" PRIx64 " why=\"%s\"", envelope.from, why);
     http_reply(request, 409, "text/plain", NULL, 0, slice_text(why));
@@ -351,21 +456,26 @@ static void open_stream(struct endpoint *endpoint, const struct peer_table *peer
     struct stream *stream = add_stream(endpoint, peers, sender);
     struct http_tunnel_events events = { on_input, on_close, stream, NULL };
     stream->tunnel = endpoint_upgrade(endpoint, sender->expected, request, &events);
-    if (stream->tunnel == NULL)
+    if (stream->tunnel == NULL) {
         on_close(stream);
-    else
-        stream->bev = http_tunnel_connection(stream->tunnel);
+        return;
+    }
+    stream->bev = http_tunnel_connection(stream->tunnel);
+    challenge_rivals(stream);
 }
 
-static void accept_call(struct peer_links *peer, struct http_request *request, const char *text)
+static void accept_call(struct peer_links *peer, struct http_request *request,
+                        const struct sender *sender, const char *text)
 {
     bool is_bulk = slice_equal(http_request_path(request), slice_text("/raft/bulk"));
     struct link *link = &peer->links[is_bulk ? LANE_BULK : LANE_CONTROL];
     uint64_t ticket;
-    if (link->ticket != 0 && text_read_id(slice_text(text), &ticket) && ticket == link->ticket)
+    if (link->ticket != 0 && text_read_id(slice_text(text), &ticket) && ticket == link->ticket) {
+        peer->callers[link->lane] = sender->process;
         link_adopt(link, request);
-    else
+    } else {
         reply_error(request, 403, "forbidden", "this node does not expect a call with this ticket");
+    }
 }
 
 static void accept_body(struct endpoint *endpoint, const struct peer_table *peers,
@@ -380,9 +490,10 @@ static void accept_body(struct endpoint *endpoint, const struct peer_table *peer
     http_request_trust(request);
     if (upgrade == NULL || strcasecmp(upgrade, STREAM_PROTOCOL) != 0) {
         body_envelope(endpoint, peer->address.id, 0, envelope);
-        http_reply(request, 200, octets, NULL, 0, slice_of(envelope, sizeof envelope));
+        http_reply(request, 200, octets, &(struct http_header){ PROCESS_HEADER, endpoint->process },
+                   1, slice_of(envelope, sizeof envelope));
     } else if (ticket != NULL) {
-        accept_call(peer, request, ticket);
+        accept_call(peer, request, sender, ticket);
     } else {
         open_stream(endpoint, peers, request, sender);
     }
@@ -396,7 +507,8 @@ void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
     char why[REFUSAL_MAX] = "";
     raft_id from;
     const char *raft_addr = http_request_header(request, RAFT_ADDR_HEADER);
-    struct sender sender = { 0 };
+    const char *process = http_request_header(request, PROCESS_HEADER);
+    struct sender sender = { .process = process != NULL ? strtoull(process, NULL, 16) : 0 };
     if (raft_addr != NULL && address_valid(slice_text(raft_addr)))
         snprintf(sender.raft_addr, sizeof sender.raft_addr, "%s", raft_addr);
     if (!check_address(endpoint, peers, request, &sender))

@@ -22,6 +22,7 @@
 #include <event2/bufferevent.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/socket.h>
 
 enum {
@@ -271,12 +272,25 @@ static void on_written(struct bufferevent *bev, void *arg)
 
 /* ---- reading */
 
+/* A peer that asks without reading must not fill the buffer. */
+static void echo(struct link *link, uint64_t ticket)
+{
+    uint32_t size = htole32(sizeof ticket);
+    struct evbuffer *out = bufferevent_get_output(link->bev);
+    if (link->state != LINK_OPEN || evbuffer_get_length(out) >= UNWRITTEN_MAX)
+        return;
+    require_memory(evbuffer_add(out, &size, sizeof size) == 0 &&
+                   evbuffer_add(out, &ticket, sizeof ticket) == 0);
+    http_write_now(link->bev);
+}
+
 /* Any byte is a sign of progress. */
 static bool read_answers(void *arg, struct evbuffer *in)
 {
     struct link *link = arg;
     size_t at = 0, size = evbuffer_get_length(in);
     const unsigned char *bytes = evbuffer_pullup(in, -1);
+    uint64_t to_echo = 0;
     require_memory(bytes != NULL || size == 0);
     while (at < size) {
         uint64_t ticket;
@@ -284,21 +298,26 @@ static bool read_answers(void *arg, struct evbuffer *in)
             link->padded = false;
             path_on_padding(&link->to->path);
         }
-        if (bytes[at] < ANSWER_CALL || bytes[at] >= ANSWER_CALL + LANES) {
+        if (bytes[at] < ANSWER_CALL || bytes[at] == ANSWER_PADDING || bytes[at] > ANSWER_ECHO) {
             link->outdated |= bytes[at++] == ANSWER_RENEW;
             continue;
         }
-        if (size - at < CALL_REQUEST_SIZE)
+        if (size - at < TICKET_ANSWER_SIZE)
             break;
         memcpy(&ticket, bytes + at + 1, sizeof ticket);
-        link->to->call_tickets[bytes[at] - ANSWER_CALL] = le64toh(ticket);
+        if (bytes[at] == ANSWER_ECHO)
+            to_echo = ticket;
+        else
+            link->to->call_tickets[bytes[at] - ANSWER_CALL] = le64toh(ticket);
         endpoint_wake(link->endpoint);
-        at += CALL_REQUEST_SIZE;
+        at += TICKET_ANSWER_SIZE;
     }
     evbuffer_drain(in, at);
     link->pings = 0;
     if (link->state == LINK_RENEWING)
         enter(link, LINK_RENEWING, link->endpoint->config.response_timeout_ms);
+    if (to_echo != 0)
+        echo(link, to_echo);
     return true;
 }
 
@@ -378,6 +397,13 @@ static void on_refused(struct link *link, const struct blob *body)
     events->on_refused(events->arg, link->to->id, why);
 }
 
+uint64_t link_process_of(const struct http_client_response *response)
+{
+    static const char name[] = "\r\n" PROCESS_HEADER ":";
+    const char *header = strcasestr(response->head, name);
+    return header != NULL ? strtoull(header + strlen(name), NULL, 16) : 0;
+}
+
 /* Takes over the connection, and hands the peer's envelope to the node. */
 static bool upgrade(struct link *link, const struct http_client_response *response)
 {
@@ -389,8 +415,12 @@ static bool upgrade(struct link *link, const struct http_client_response *respon
     bufferevent_set_max_single_write(link->bev, IO_SIZE);
     bufferevent_setcb(link->bev, on_read, on_written, on_event, link);
     bufferevent_disable(link->bev, EV_WRITE);
-    return body_deliver(link->endpoint, blob_ref(response->body), &sender, &from, why) !=
-           VERDICT_REFUSED;
+    link->to->process = link_process_of(response);
+    if (body_deliver(link->endpoint, blob_ref(response->body), &sender, &from, why) !=
+        VERDICT_REFUSED)
+        return true;
+    note_failure(link->to, "rejected", why);
+    return false;
 }
 
 static void update_hint(struct link *link, const struct http_client_response *response, bool worked)
@@ -519,12 +549,13 @@ static struct http_client *post_envelope(struct link *link, unsigned key, const 
                                          http_client_fn *done, void *arg)
 {
     struct endpoint *endpoint = link->endpoint;
-    char headers[ADDRESS_MAX + 192];
+    char headers[ADDRESS_MAX + 256];
     unsigned char envelope[ENVELOPE_SIZE];
     body_envelope(endpoint, link->to->id, 0, envelope);
     snprintf(headers, sizeof headers,
-             "Content-Type: application/octet-stream\r\n%s" RAFT_ADDR_HEADER ": %s\r\n", upgrade,
-             endpoint->raft_addr);
+             "Content-Type: application/octet-stream\r\n%s" RAFT_ADDR_HEADER
+             ": %s\r\n" PROCESS_HEADER ": %s\r\n",
+             upgrade, endpoint->raft_addr, endpoint->process);
     struct http_client_request request = request_on(link);
     request.key = key;
     request.path = link->lane == LANE_CONTROL ? "/raft/control" : "/raft/bulk";
@@ -590,6 +621,8 @@ static void on_probed(void *arg, const struct http_client_response *response)
     struct link *link = arg;
     link->probe = NULL;
     update_hint(link, response, response->status == 200);
+    if (response->status == 200)
+        link->to->process = link_process_of(response);
     if (response->failure != HTTP_CLIENT_OK)
         note_failure(link->to, steps[response->failure], response->why);
     else if (!is_from_node(response))

@@ -66,6 +66,7 @@ struct address {
     char logged_why[sizeof((struct link_failure *)0)->why];
     uint64_t unreachable_logged_ms, refused_logged_ms;
     uint64_t moved_ms; /* when `text` replaced another address; 0: never */
+    uint64_t process;  /* that has last answered at the address; 0: none */
     /* For call_back.c, which clears them: */
     bool needs_call;              /* this node should ask the peer to call back */
     uint64_t call_tickets[LANES]; /* the peer has asked this node to; 0: it has not */
@@ -92,6 +93,8 @@ struct http_client *link_greet(struct link *link, unsigned key, uint64_t ticket,
 /* True: the greeting has failed, and should be repeated with the next key, now in `key`. */
 bool link_next_key(const struct link *link, const struct http_client_response *response,
                    unsigned *key);
+/* The process that has sent a response; 0: unknown. */
+uint64_t link_process_of(const struct http_client_response *response);
 /* The ticket with which the peer may call back; 0 while the link has a connection. */
 uint64_t link_ticket(struct link *link);
 /* Answers a call back that has presented the link's ticket, and sends on its connection. */

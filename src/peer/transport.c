@@ -150,6 +150,9 @@ enum err transport_new(struct event_base *base, const struct transport_config *c
         .tls = config->tls,
     };
     struct endpoint *endpoint = &transport->endpoint;
+    uint64_t process;
+    random_bytes(&process, sizeof process);
+    snprintf(endpoint->process, sizeof endpoint->process, "%016" PRIx64, process | 1);
     transport->network.ops = &ops;
     endpoint->config = *config;
     endpoint->base = base;

@@ -154,6 +154,13 @@ void server_refused(const struct process *process, const char *why)
 {
     const char *by =
         process->node != NULL ? node_address(process->node, process->refused_by) : NULL;
+    if (strncmp(why, REFUSAL_DUPLICATE, strlen(REFUSAL_DUPLICATE)) ==
+        0) /* --replace would evict it */
+        panic(
+            EXIT_STATUS_REFUSED,
+            "the cluster refuses this node: %s; keep only one of the two directories, and start a "
+            "further member with an empty one, its own --id and --raft-addr, and --join=%s",
+            why, by != NULL ? by : "ADDRESS");
     advise_new_volume(process);
     char *command = server_rejoin_command(process, by, process->options.id);
     log_error(process->options.witness

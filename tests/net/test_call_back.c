@@ -162,6 +162,21 @@ static int reserve_port(uint16_t *port)
     return fd;
 }
 
+/* Like a node, it keeps sending. */
+static bool is_refused(void *arg)
+{
+    struct node *node = arg;
+    if (peer_table_find(&node->transport->peers, open_node->id)->links[LANE_CONTROL].queue.n == 0)
+        send_text(node, open_node, LANE_CONTROL, false, "report");
+    return node->refused > 0;
+}
+
+static void wait_refused_as_duplicate(struct node *node)
+{
+    ck_assert(tool_wait(base, is_refused, node, WAIT_MS));
+    ck_assert_ptr_eq(strstr(node->why, REFUSAL_DUPLICATE), node->why);
+}
+
 /* The twin advertises the member's address, and is called back while the member is down. */
 START_TEST(the_node_at_the_address_takes_the_link_from_one_that_calls_back)
 {
@@ -178,14 +193,15 @@ START_TEST(the_node_at_the_address_takes_the_link_from_one_that_calls_back)
     close(reserved);
     ck_assert(tool_wait(base, has_received, &hidden, WAIT_MS));
     ck_assert_ptr_null(link_to_hidden(LANE_CONTROL)->tunnel);
-    greet(&twin);
+    greet(&hidden);
+    wait_refused_as_duplicate(&twin);
     twin.frames = hidden.frames = 0;
     ck_assert(tool_wait(base, has_received, &hidden, WAIT_MS));
-    ck_assert_uint_eq(twin.frames, 0);
+    ck_assert_uint_eq(twin.frames + hidden.refused, 0);
 }
 END_TEST
 
-START_TEST(of_two_hidden_processes_the_first_is_asked)
+START_TEST(of_two_hidden_processes_the_first_is_asked_and_the_second_refused)
 {
     set_peer_address(open_node, &hidden, "127.0.0.1", 1);
     start_hidden(&hidden, CLOSED, 0);
@@ -193,7 +209,38 @@ START_TEST(of_two_hidden_processes_the_first_is_asked)
     start_hidden(&twin, CLOSED, 0);
     greet(&twin);
     ck_assert(tool_wait(base, is_called_back, &hidden, WAIT_MS));
+    wait_refused_as_duplicate(&twin);
+    ck_assert_uint_eq(twin.frames + hidden.refused, 0);
+
+    /* It does not take over when the first is gone, but a new process does. */
+    stop(&hidden);
+    twin.refused = 0;
+    wait_refused_as_duplicate(&twin);
+    start_hidden(&hidden, CLOSED, 0);
+    greet(&hidden);
+    ck_assert(tool_wait(base, is_called_back, &hidden, WAIT_MS));
     ck_assert_uint_eq(twin.frames, 0);
+}
+END_TEST
+
+/* The test plays a proxy that still delivers what the dead process has sent: pings, and the echo of
+ * an earlier ticket.  That lasts for two timeouts. */
+START_TEST(a_restart_is_no_duplicate_while_the_old_stream_delivers)
+{
+    static const unsigned char late[] = { 0, 0, 0, 0, 8, 0, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8 };
+    set_peer_address(open_node, &hidden, "127.0.0.1", 1);
+    int old = forge_greeting("/raft/control",
+                             RAFT_ADDR_HEADER ": " CLOSED "\r\n" PROCESS_HEADER ": 1\r\n", 101);
+    start_hidden(&hidden, CLOSED, 0);
+    greet(&hidden);
+    for (uint64_t end_ms = clock_monotonic_ms() + 3000; clock_monotonic_ms() < end_ms;) {
+        ck_assert(tool_send(base, old, late, sizeof late));
+        tool_turn(base, 50);
+        greet(&hidden);
+    }
+    ck_assert_uint_eq(peer_table_find(&open_node->transport->peers, hidden.id)->duplicate, 0);
+    ck_assert(tool_wait(base, is_called_back, &hidden, WAIT_MS));
+    close(old);
 }
 END_TEST
 
@@ -263,7 +310,7 @@ static void upgrade(int fd)
 /* The test plays the peer that asks. */
 START_TEST(hostile_requests_for_calls_cause_one_call_at_a_time)
 {
-    static const unsigned char request[] = { 0, 200, 4, ANSWER_CALL + LANE_BULK, 8, 7, 6, 5, 4, 3, 2, 1 };
+    static const unsigned char request[] = { 0, 200, ANSWER_ECHO + 1, ANSWER_CALL + LANE_BULK, 8, 7, 6, 5, 4, 3, 2, 1 };
     static const char *const endings[] = { "\xff\xff\xff\xff", "\x03\x00\x00\x00" "abc", "\x10" };
     unsigned char flood[1000 * sizeof request];
     char got[64];
@@ -454,7 +501,8 @@ int main(void)
     tcase_add_test(tcase, a_ticket_is_valid_once_and_for_one_lane);
     tcase_add_test(tcase, a_peer_that_calls_back_and_falls_silent_is_given_up);
     tcase_add_test(tcase, the_node_at_the_address_takes_the_link_from_one_that_calls_back);
-    tcase_add_test(tcase, of_two_hidden_processes_the_first_is_asked);
+    tcase_add_test(tcase, of_two_hidden_processes_the_first_is_asked_and_the_second_refused);
+    tcase_add_test(tcase, a_restart_is_no_duplicate_while_the_old_stream_delivers);
     tcase_add_test(tcase, a_new_address_must_last_before_its_node_is_asked);
     tcase_add_test(tcase, neither_side_of_a_call_back_can_be_moved_by_a_copy);
     tcase_add_test(tcase, a_refusal_does_not_arrive_through_a_call_back);

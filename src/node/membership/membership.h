@@ -51,7 +51,7 @@ uint64_t promotion_deadline(const struct node *node);
 enum verdict identity_check(struct node *node, const struct envelope *envelope, char *why);
 
 /* Interprets a peer's refusal `*why`.  For REMOVED, advances `*why` to the reason. */
-enum identity_of_self { IDENTITY_FINE, IDENTITY_REPLACED, IDENTITY_REMOVED };
+enum identity_of_self { IDENTITY_FINE, IDENTITY_REPLACED, IDENTITY_DUPLICATE, IDENTITY_REMOVED };
 enum identity_of_self identity_refused(const struct node *node, raft_id by, const char **why);
 
 /* ---- lost_writes.c: this node has lost writes that it had acknowledged */

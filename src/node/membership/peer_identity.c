@@ -15,7 +15,7 @@
 
 /* Refusals begin with a word that the refused node understands.  Both nodes log them, so they say
  * which node they mean. */
-static const char REPLACED[] = "replaced", REMOVED[] = "removed", RECOVERED[] = "recovered",
+static const char REPLACED[] = REFUSAL_REPLACED, REMOVED[] = "removed", RECOVERED[] = "recovered",
                   KNOWN[] = "known";
 
 /* A member of the cluster that this node was taken out of by `holdfast recover`. */
@@ -275,6 +275,9 @@ static bool begins_with(const char *why, const char *word)
 enum identity_of_self identity_refused(const struct node *node, raft_id by, const char **why)
 {
     struct peer *peer = peers_find(node, by);
+    /* One member is enough: if two refused different processes, each would keep a majority. */
+    if (peer != NULL && peer->member && begins_with(*why, REFUSAL_DUPLICATE))
+        return IDENTITY_DUPLICATE;
     bool removed = begins_with(*why, REMOVED), replaced = begins_with(*why, REPLACED);
     if (peer != NULL && (removed || replaced))
         peer->refused_ms = node_now(node);

@@ -3,6 +3,7 @@
 #include "doctor.h"
 
 #include <holdfast/address.h>
+#include <holdfast/peer.h>
 #include <holdfast/text.h>
 #include <holdfast/wire.h>
 
@@ -17,9 +18,31 @@ static const char *member_label(const struct observed_member *member)
     return member->name[0] != '\0' ? member->name : member->raft_addr;
 }
 
-bool doctor_in_cluster(const struct observed_cluster *cluster, const struct observed_node *node)
+static bool has_cluster_id(const struct observed_cluster *cluster, const struct observed_node *node)
 {
     return node->responds && (cluster->id[0] == '\0' || strcmp(node->cluster, cluster->id) == 0);
+}
+
+/* Whether a node finds another data directory at this member's address than the log records.  The
+ * process there keeps running if it can dial no member. */
+static bool has_other_directory(const struct observed_cluster *cluster, const char *id)
+{
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        const struct observed_node *node = &cluster->nodes[i];
+        for (uint32_t j = 0; has_cluster_id(cluster, node) && j < node->n_unreachable; j++) {
+            const struct observed_link *link = &node->unreachable[j];
+            if (strcmp(link->id, id) == 0 && strcmp(link->step, "rejected") == 0 &&
+                !link->calls_back &&
+                strncmp(link->why, REFUSAL_REPLACED, strlen(REFUSAL_REPLACED)) == 0)
+                return true;
+        }
+    }
+    return false;
+}
+
+bool doctor_in_cluster(const struct observed_cluster *cluster, const struct observed_node *node)
+{
+    return has_cluster_id(cluster, node) && !has_other_directory(cluster, node->id);
 }
 
 static const struct observed_node *node_of(const struct observed_cluster *cluster, const char *id)
@@ -354,6 +377,10 @@ static void check_member(struct report *report, const struct observed_cluster *c
     }
     check_packet_sizes(report, cluster, member);
     advise_recovery(cluster, member, todo, sizeof todo);
+    if (has_other_directory(cluster, member->id)) {
+        problem(report, name, todo, "came back with another data directory, and is refused");
+        return;
+    }
     check_one_way(report, cluster, member);
     if (check_links(report, cluster, member, node != NULL) && node != NULL)
         return;

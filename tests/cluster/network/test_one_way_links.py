@@ -1,16 +1,17 @@
 """A cluster works if, of each pair of members, either one can dial the other."""
 import contextlib
 import os
+import re
 import shutil
 import signal
 import socket
 import unittest
 
-from support.cluster import PATIENT, STABLE_LEADER, Connection, Node, ask, main, wait_for
+from support.cluster import PATIENCE, PATIENT, STABLE_LEADER, Cluster, Connection, Node, ask, main, wait_for
 from support.commands import doctor_problems, output_of
 from support.disk_faults import Faults
 from support.load import Load
-from support.members import Joiner, calls_back, lead, wait_members
+from support.members import Joiner, calls_back, lead, settle, wait_members
 from support.secure_cluster import SecureCluster
 from support.witness import wait_redundant
 
@@ -135,6 +136,43 @@ class OneWay(unittest.TestCase):
 
     def test_a_witness_that_can_only_be_dialled(self):
         self.check_witness(lambda nodes, witness: [(witness, nodes)])
+
+    def test_a_copy_that_claims_the_address_of_a_running_member_stops(self):
+        with Cluster(3, environment=PATIENT) as cluster:
+            leader, original, _ = settle(cluster)
+            self.assertEqual(original.stop(), 0)
+            folder = os.path.join(cluster.directory, "copy")
+            shutil.copytree(original.data, os.path.join(folder, original.name))
+            original.start()
+            self.check_serves(cluster.wait_ready())
+            copy = Node(cluster, original.name, cluster.ports.take(), original.raft_port)
+            copy.log_path += ".copy"
+            copy.start(f"--data-dir={folder}", f"--raft-listen=127.0.0.1:{cluster.ports.take()}")
+            self.addCleanup(copy.kill)
+            self.assertEqual(copy.process.wait(30 * PATIENCE), 77)
+            self.assertIn(f"another process runs as the member at {original.raft_addr}", copy.log())
+            self.assertNotIn("--replace", copy.log())
+            self.check_serves(original)
+            self.check_serves(leader)
+
+    def test_doctor_explains_a_wiped_member_that_can_only_be_dialled(self):
+        cluster = new_cluster(3, "none")
+        wiped, *others = cluster.nodes
+        block(wiped, others, cluster.ports.take())
+        with cluster:
+            cluster.wait_announced()
+            lead(cluster, others[0])
+            wiped.kill()
+            shutil.rmtree(wiped.data)
+            wiped.start()
+            problems = wait_for("doctor names the cause", lambda: re.fullmatch(
+                f"problem +{wiped.name}: came back with another data directory.* (--join=.* --replace=[^ ]*) .*\n",
+                doctor_problems(others[0])), 30, 0.2)
+            wiped.kill()
+            shutil.rmtree(wiped.data)
+            wiped.start("--peers=", *problems[1].split())
+            wait_for("doctor finds no problem", lambda: not doctor_problems(others[0]), 60, 0.2)
+            self.check_serves(wiped)
 
     def test_a_joining_node_that_can_only_dial_out_finds_a_leader_that_joined_before(self):
         with new_cluster(1, "none") as cluster:
