@@ -39,7 +39,8 @@ class CopyOnWrite(unittest.TestCase):
         return n * len(VALUE)
 
     def delete(self, prefix):
-        self.assertEqual(self.node.request("DELETE", f"/kv?prefix={prefix}/").status, 200)
+        response = self.node.request("DELETE", f"/kv?prefix={prefix}/")
+        self.assertEqual(response.status, 200, response)
 
     def free_bytes(self):
         return self.node.status()["space"]["free_bytes"]

@@ -557,7 +557,8 @@ static void slow_down(uint32_t i)
 /* Small writes still fit. */
 static void nearly_fill(uint32_t i)
 {
-    for (fill(i); health_own(w->node[i].node) != HEALTH_OK; space_sample_now(w->node[i].node))
+    const struct space_sample *sample = space_last_sample(w->node[i].node);
+    for (fill(i); sample->report.free_bytes < sample->step_bytes; space_sample_now(w->node[i].node))
         w->node[i].disk->free_bytes += LARGE_BYTES / 10;
     w->node[i].disk->free_bytes += LARGE_BYTES / 4;
 }
@@ -574,6 +575,7 @@ static void harm_preferred_leader(void)
     AWAIT(real_leader(w) >= 0 && real_leader(w) != victim, STALL_MS, put("k", a->write_bytes),
           "the preferred node yields");
     pass(PROMPT_MS); /* priority 0 hands over once more */
+    a->inject(the.node[VICTIM]); /* the large write has used up the rest of its space */
     const struct node *successor = w->node[real_leader(w)].node;
     raft_term term = successor->term;
     for (int i = 0; i < 2; i++) {
