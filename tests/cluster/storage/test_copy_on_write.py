@@ -58,7 +58,7 @@ class CopyOnWrite(unittest.TestCase):
             first = self.fill("first")
             self.assertEqual(self.node.stop(), 0)
             self.disk.take_snapshot()
-            self.disk.take_space()
+            self.disk.take_space(leave_bytes=8 * MIB) # the first copy may pin all of the reserve: there is no ballast yet
             self.node.start().cluster.wait_leader()
             self.delete("first")
             self.wait_flushed()
