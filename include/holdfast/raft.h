@@ -259,9 +259,6 @@ struct raft_event {
             raft_index last; /* the last entry that it covers */
             raft_term last_term;
             const struct raft_members *members; /* the configuration as of `last` */
-            /* A stateless server has no space for the snapshot, and takes only its position and
-             * members.  It then stores entries and votes, but stays stateless. */
-            bool without_state;
         } installed;
         struct raft_latency latency;
     };

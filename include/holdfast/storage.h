@@ -337,7 +337,6 @@ struct snapshot_job {
     /* BEGIN: if it fits only in place of the state, removes that and ends the process as if the
      * state were damaged, so that the next start repairs it. */
     bool may_discard_state;
-    bool discards_in_any_case; /* with that: also if it does not fit in place of the state */
     /* BEGIN: the state will be set aside.  ERR_LOCKED if all folders for that are taken. */
     bool sets_state_aside;
     /* COPY: the snapshot is read from the state, and so pins all pages that the state frees until

@@ -84,7 +84,6 @@ struct node {
     bool rewriting;          /* the state, to defragment it: no flush or fetch begins meanwhile */
     bool snapshot_too_large; /* it needs one, and has no space for it */
     bool stateless;          /* the state is damaged, and `sm` is empty; implies `installing` */
-    bool follows_stateless;  /* it is stateless, but knows the members and follows the leader */
     bool logs_only;          /* it cannot apply entries, but stores them, because no majority can */
     bool lost;               /* it has lost acknowledged writes, and will stop */
     bool abstains;           /* it takes no part in elections (split_guard.h) */

@@ -9,7 +9,7 @@
  * 4.6). */
 bool may_campaign(const struct raft *r)
 {
-    if (r->stateless || r->config.witness)
+    if (r->stateless || r->config.witness) /* the former does not know the voters */
         return false;
     bool may = slot_is_voter(r, r->self) || members_leaving(r);
     return may && !members_have_other_incarnation(r, r->config.self, r->config.incarnation) &&

@@ -44,7 +44,7 @@ void raft_init(struct raft *r, const struct raft_config *config, const struct ra
     r->term = boot->term;
     r->vote = boot->vote;
     r->commit = boot->commit;
-    r->stateless = r->lacks_members = boot->stateless;
+    r->stateless = boot->stateless;
     r->mark = r->saved_mark = boot->mark;
     if (forgot)
         raft_emit(r, RAFT_TRACE_TERMS_DROPPED, r->log.base, 0, 0, 0);
@@ -106,7 +106,7 @@ void raft_log_append(struct raft *r, raft_term term, uint64_t count)
 
 void raft_commit_to(struct raft *r, raft_index commit)
 {
-    if (commit <= r->commit || r->stateless) /* any snapshot from its base on must stay usable */
+    if (commit <= r->commit)
         return;
     ASSERT(commit <= r->log.last);
     raft_emit(r, RAFT_TRACE_COMMIT, r->commit, commit, r->term, 0);
@@ -161,7 +161,7 @@ static enum raft_status dispatch(struct raft *r, const struct raft_event *event)
         return on_compacted(r, event->compacted.last);
     case RAFT_INSTALLED:
         return on_installed(r, event->installed.last, event->installed.last_term,
-                            event->installed.members, event->installed.without_state);
+                            event->installed.members);
     case RAFT_LATENCY:
         r->latency = event->latency;
         return RAFT_OK;

@@ -82,7 +82,6 @@ struct raft {
     raft_index leader_commit;     /* the last entry that a leader's heartbeat called committed, */
     raft_term leader_commit_term; /* and its term.  It stays valid even if this log does not reach
                                    * it yet */
-    bool lacks_members;           /* it is stateless, and no snapshot has named them */
     bool stateless;               /* see raft_boot */
     bool stalled;                 /* this server's disk */
 
@@ -247,7 +246,7 @@ void on_heartbeat_reply(struct raft *r, const struct raft_msg *msg);
 /* ---- snapshot.c: log compaction and snapshots */
 enum raft_status on_compacted(struct raft *r, raft_index last);
 enum raft_status on_installed(struct raft *r, raft_index last, raft_term last_term,
-                              const struct raft_members *members, bool without_state);
+                              const struct raft_members *members);
 void on_snapshot(struct raft *r, const struct raft_msg *msg);
 /* On a leader, after base has risen or the follower's next has fallen: a follower whose next entry
  * is compacted waits for a snapshot.  In every other state next > base. */

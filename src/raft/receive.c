@@ -199,7 +199,7 @@ enum raft_status on_message(struct raft *r, const struct raft_msg *msg,
     if ((uint32_t)msg->type >= RAFT_MSG_TYPES || msg->term > RAFT_NUMBER_MAX ||
         !has_valid_sender(r, msg) || !body_is_well_formed(msg, entries) || !is_possible(r, msg))
         return RAFT_INVALID;
-    if (r->lacks_members) { /* to the others it is down, which is always safe */
+    if (r->stateless) { /* to the others it is down, which is always safe */
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return RAFT_OK;
     }

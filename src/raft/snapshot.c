@@ -109,20 +109,16 @@ static bool is_installable(const struct raft *r, raft_index last, raft_term last
  *
  * Term and vote never go back (B3, B4).  As a rule the role stays: a candidate's request named
  * a log that has been replaced, but if that elects it, then no snapshot of an entry committed in an
- * earlier term can have been new to it.
- *
- * Without the state, the server is a follower that has compacted its log and applies nothing.  It
- * never leads, so no other server needs the compacted entries from it. */
+ * earlier term can have been new to it. */
 enum raft_status on_installed(struct raft *r, raft_index last, raft_term last_term,
-                              const struct raft_members *members, bool without_state)
+                              const struct raft_members *members)
 {
     ASSERT(members != NULL && members_are_valid(members));
-    if (!is_installable(r, last, last_term) || (without_state && !r->stateless))
+    if (!is_installable(r, last, last_term))
         return RAFT_INVALID;
     if (last_term > r->term)
         become_follower(r, last_term, 0);
-    r->stateless = without_state;
-    r->lacks_members = false;
+    r->stateless = false;
     bool keep = last <= r->log.last && terms_at(&r->log, last) == last_term;
     raft_emit(r, RAFT_TRACE_INSTALLED, last, last_term, keep, 0);
     if (keep)

@@ -12,7 +12,7 @@
 enum health health_own(const struct node *node)
 {
     const struct space_sample *space = space_last_sample(node);
-    if (node->stateless && !node->follows_stateless)
+    if (node->stateless)
         return HEALTH_DAMAGED;
     if (node->disk_hangs)
         return HEALTH_HUNG;

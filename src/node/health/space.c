@@ -306,8 +306,7 @@ bool space_take_for_log(struct node *node, uint64_t bytes)
 }
 
 /* A new leader's first entry and changes of the members are small, and needed for all else.  A
- * stalled node takes no other entries, because a snapshot must be ahead of its log.  A stateless
- * one keeps its disk for the snapshot. */
+ * stalled node takes no other entries, because a snapshot must be ahead of its log. */
 bool space_accepts_entries(struct node *node, const struct record *records,
                            const struct slice *bytes, uint32_t n)
 {
@@ -315,7 +314,7 @@ bool space_accepts_entries(struct node *node, const struct record *records,
     for (uint32_t i = 0; i < n; i++)
         if (records[i].kind == RAFT_DATA && records[i].index > node->commit)
             size += bytes[i].size;
-    bool is_willing = node->logs_only || (!space_is_stalled(node) && !node->stateless);
+    bool is_willing = node->logs_only || !space_is_stalled(node);
     return size == 0 || (is_willing && space_take_for_log(node, size));
 }
 

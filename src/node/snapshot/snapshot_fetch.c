@@ -13,9 +13,9 @@
  *
  * A stateless node (health/repair.h) follows no leader.  It asks its peers in turn.
  *
- * A follower may have no space for the snapshot while the others are no majority without it.  Then
- * no delete could be committed, so the snapshot would never get smaller.  Such a follower discards
- * its state and *skips ahead*: its log continues after the snapshot, which it has not fetched. */
+ * A node acknowledges an entry only while its state and its log together hold all entries up to it,
+ * so every copy that a majority counts is enough to rebuild the data.  That is why a follower
+ * without space for the snapshot stays behind, even if no delete can be committed without it. */
 #include "snapshots.h"
 
 #include "../health/member_health.h"
@@ -69,7 +69,6 @@ struct fetch {
     uint64_t stored;  /* bytes of the file written so far */
     bool lacks_space; /* the last snapshot did not fit, so the next request has a size limit */
     enum shortage shortage; /* why it did not fit */
-    uint64_t unneeded_ms;   /* the last time that no leader needed this node for a majority */
     struct window_slot {    /* the chunks that follow */
         uint64_t asked_ms;  /* 0: not yet */
         struct blob *bytes; /* NULL: not here yet */
@@ -95,8 +94,6 @@ static uint32_t chunk_size(const struct node *node)
     return node->config.snapshot_chunk > 0 ? node->config.snapshot_chunk : CHUNK_BYTES;
 }
 
-/* ---- a full node that the majority needs */
-
 static bool is_needed_for_majority(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;
@@ -108,29 +105,14 @@ static bool is_needed_for_majority(const struct node *node)
            others <= configs_voters(configs_current(node)) / 2;
 }
 
-/* A majority without this node holds all of its entries, and that is more than one copy. */
-static bool may_skip_ahead(const struct node *node)
-{
-    return node->leader_commit > raft_last_index(node->raft) &&
-           configs_copies(configs_current(node)) > 2;
-}
-
-/* A node that has discarded its state learns the members by skipping ahead. */
-static bool must_skip_ahead(const struct node *node)
-{
-    if (node->stateless && !node->follows_stateless)
-        return node->state->discarded;
-    return may_skip_ahead(node) &&
-           node_now(node) >= node->fetch->unneeded_ms + timeouts(node, LOST_TIMEOUTS);
-}
-
 static void check_need(struct node *node)
 {
     bool is_full = space_is_stalled(node) || node->snapshot_too_large;
     bool is_needed = is_full && is_needed_for_majority(node);
-    if (!is_needed)
-        node->fetch->unneeded_ms = node_now(node);
-    node->logs_only = is_needed && !(may_skip_ahead(node) && space_needs_snapshot(node));
+    if (is_needed && !node->logs_only)
+        log_warn("this node is full, and the others are no majority: even deletes may fail",
+                 "advice=\"give it more space, or start the members that are down\"");
+    node->logs_only = is_needed;
 }
 
 /* ---- aborting and restarting */
@@ -161,9 +143,8 @@ static void back_off(struct node *node)
 
 static raft_id choose_sender(const struct node *node)
 {
-    return node->stateless && node->leader == 0
-               ? node->peers[node->fetch->source_index % node->n_peers].id
-               : node->leader;
+    return node->stateless ? node->peers[node->fetch->source_index % node->n_peers].id
+                           : node->leader;
 }
 
 /* Only a snapshot after this index is of use. */
@@ -186,7 +167,7 @@ static void send_open(struct node *node)
     frame.snapshot_open.applied = useless_up_to(node);
     const struct peer *peer = peers_find(node, fetch->from);
     frame.snapshot_open.damaged_checksum = peer != NULL ? peer->damaged_snapshot : 0;
-    if (fetch->lacks_space && !must_skip_ahead(node))
+    if (fetch->lacks_space)
         frame.snapshot_open.max_size =
             space_last_sample(node)->state.space.snapshot_bytes | 1; /* not 0 */
     peers_send(node, fetch->from, LANE_CONTROL, false, &frame);
@@ -336,8 +317,7 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
                                         .info = fetch->info,
                                         .checks = &node_state_checks,
                                         .sets_state_aside = fetch->sets_state_aside,
-                                        .may_discard_state = is_state_dispensable(node),
-                                        .discards_in_any_case = must_skip_ahead(node) });
+                                        .may_discard_state = is_state_dispensable(node) });
 }
 
 void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame)
@@ -366,7 +346,7 @@ void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame)
 /* ---- completions */
 
 /* The core accepts the snapshot unless it already has those entries. */
-static bool core_accepts(struct node *node, bool without_state)
+static bool core_accepts(struct node *node)
 {
     struct fetch *fetch = node->fetch;
     const struct configuration *configuration =
@@ -377,26 +357,15 @@ static bool core_accepts(struct node *node, bool without_state)
     event.installed.last = fetch->info.index;
     event.installed.last_term = fetch->info.term;
     event.installed.members = &members;
-    event.installed.without_state = without_state;
     const struct source source = {
         .configuration = configuration,
         .terms = fetch->terms,
         .set_aside = term_history_compare(node, fetch->terms, &fetch->info),
     };
-    return (source.set_aside.what != SET_ASIDE_STATE ||
-            (fetch->sets_state_aside && !without_state)) &&
+    return (source.set_aside.what != SET_ASIDE_STATE || fetch->sets_state_aside) &&
            fetch->info.index > statemachine_applied(node->sm) &&
            fetch->info.revision >= statemachine_revision(node->sm) &&
            core_step(node, &event, &source) == RAFT_OK && core_last_ticket(node) != 0;
-}
-
-static void skip_ahead(struct node *node)
-{
-    if (!core_accepts(node, true))
-        return;
-    node->follows_stateless = true;
-    log_warn("no space for a state: this node votes, and stores deletes if a majority needs it",
-             "index=%" PRIu64 " see=\"holdfast doctor\"", node->fetch->info.index);
 }
 
 static void on_begun(struct node *node, const struct snapshot_job *job)
@@ -408,8 +377,6 @@ static void on_begun(struct node *node, const struct snapshot_job *job)
         log_warn("a snapshot cannot be stored", "why=\"%s\" bytes=%" PRIu64 " space=%" PRIu64,
                  snapshot_job_failure(job), fetch->info.space,
                  space_last_sample(node)->state.space.snapshot_bytes);
-        if (fetch->lacks_space && node->stateless && must_skip_ahead(node))
-            skip_ahead(node);
         back_off(node);
         return;
     }
@@ -484,7 +451,7 @@ static void on_written(struct node *node, const struct snapshot_job *job)
 static void offer_to_core(struct node *node)
 {
     struct fetch *fetch = node->fetch;
-    if (core_accepts(node, false)) {
+    if (core_accepts(node)) {
         fetch->ticket = core_last_ticket(node);
         fetch->phase = SAVING;
         fetch->asked_ms = node_now(node);
@@ -641,7 +608,7 @@ void fetch_installed(struct node *node)
              "from=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64
              " revision=%" PRIu64,
              fetch->from, fetch->info.index, fetch->info.size, ms, statemachine_revision(node->sm));
-    node->installing = node->stateless = node->follows_stateless = false;
+    node->installing = node->stateless = false;
     fetch->backoff_ms = fetch->next_ms = 0;
     reset(node);
 }

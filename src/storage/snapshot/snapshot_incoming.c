@@ -107,10 +107,8 @@ static bool discard_state(const struct incoming *in, const struct snapshot_job *
     if (!job->may_discard_state || files_join(file, path, STATE_DIRECTORY "/data.mdb") != 0 ||
         files_join(discarded, path, DISCARDED_FILE) != 0)
         return false;
-    struct file_blocks blocks = files_count_blocks(file);
-    bool helps = needed <= allocation_for_snapshot(path, map, blocks.own_bytes) ||
-                 (job->discards_in_any_case && blocks.own_bytes > blocks.shared_bytes);
-    return helps && rename(file, discarded) == 0;
+    return needed <= allocation_for_snapshot(path, map, files_count_blocks(file).own_bytes) &&
+           rename(file, discarded) == 0;
 }
 
 /* An LMDB file never shrinks, so the state of a node that has filled its disk has to go first. */

@@ -12,6 +12,8 @@
 #include <holdfast/readonly.h>
 #include <holdfast/text.h>
 
+#include <string.h>
+
 /* ---- doctor_report.c: findings */
 
 enum severity { FINDING_OK, FINDING_NOTE, FINDING_WARNING, FINDING_PROBLEM, SEVERITIES };
@@ -151,6 +153,11 @@ struct observed_member { /* as the leader sees it */
     uint64_t match, lag; /* UINT64_MAX: not known */
     bool stuck;          /* lag did not shrink between two samples */
 };
+
+static inline bool doctor_is_voter(const struct observed_member *member)
+{
+    return strcmp(member->role, "learner") != 0;
+}
 
 struct observed_cluster {
     uint32_t n_nodes, n_members;

@@ -53,11 +53,6 @@ static const struct observed_node *node_of(const struct observed_cluster *cluste
     return NULL;
 }
 
-static bool is_voter(const struct observed_member *member)
-{
-    return strcmp(member->role, "learner") != 0;
-}
-
 /* Members announce their HTTP addresses through the log, so in a new cluster we can ask only the
  * nodes in --endpoints. */
 static bool is_heard_at_bootstrap(const struct observed_cluster *cluster,
@@ -384,7 +379,7 @@ static void check_member(struct report *report, const struct observed_cluster *c
     check_one_way(report, cluster, member);
     if (check_links(report, cluster, member, node != NULL) && node != NULL)
         return;
-    if (!reachable && !is_voter(member)) {
+    if (!reachable && !doctor_is_voter(member)) {
         snprintf(todo, sizeof todo, "start it, or remove it: holdfast member remove %s", name);
         warning(report, name, todo, "is a learner that %s",
                 cluster->from_leader ? "the leader cannot reach" : "does not answer");
@@ -571,7 +566,7 @@ static struct votes count_votes(const struct observed_cluster *cluster, bool wit
     struct votes count = { 0 };
     for (uint32_t i = 0; i < cluster->n_members; i++) {
         const struct observed_member *member = &cluster->members[i];
-        if (!is_voter(member) || (!with_leaving && strcmp(member->role, "leaving") == 0))
+        if (!doctor_is_voter(member) || (!with_leaving && strcmp(member->role, "leaving") == 0))
             continue;
         count.all++;
         count.reachable += is_reachable(cluster, member);
@@ -663,8 +658,8 @@ static void check_lag(struct report *report, const struct observed_cluster *clus
                 "is %s behind, and is receiving them slowly", entries);
     else if (member->stuck)
         problem(report, name, "check its log, its disk and its link to the leader",
-                "%s %s behind, and is not catching up", is_voter(member) ? "is" : "is a learner",
-                entries);
+                "%s %s behind, and is not catching up",
+                doctor_is_voter(member) ? "is" : "is a learner", entries);
     else if (member->health == HEALTH_BEHIND)
         warning(report, name, "if this persists, check its disk and the network",
                 "is %s behind the leader", entries);

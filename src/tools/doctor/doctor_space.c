@@ -48,6 +48,15 @@ static void check_unused(struct report *report, const struct observed_node *node
             "%s of the %s in its files are unused", unused, all);
 }
 
+static bool majority_can_store(const struct observed_cluster *cluster)
+{
+    int surplus = 0;
+    for (uint32_t i = 0; i < cluster->n_members; i++)
+        if (doctor_is_voter(&cluster->members[i]))
+            surplus += cluster->members[i].health < HEALTH_NO_SPACE ? 1 : -1;
+    return surplus > 0;
+}
+
 /* A snapshot is as large as the pages that the leader's state uses.  Those also hold the history,
  * and the gaps that deletes have left. */
 static void check_snapshot_room(struct report *report, const struct observed_cluster *cluster,
@@ -66,7 +75,11 @@ static void check_snapshot_room(struct report *report, const struct observed_clu
              "`holdfast compact --to=now && holdfast defrag --endpoints=%s --only-endpoints`",
              leader->space.data >= node->space.snapshot_room ? "delete keys, then " : "",
              leader->url);
-    problem(report, node_label(node), todo,
+    problem(report, node_label(node),
+            majority_can_store(cluster)
+                ? todo
+                : "give it more space, or start the members that are down; until then even "
+                  "deletes fail, but nothing is lost",
             "cannot catch up: it has space for a snapshot of %s, which must hold %s of data and "
             "the history",
             room, data);

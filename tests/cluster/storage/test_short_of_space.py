@@ -343,34 +343,57 @@ class SmallFollowerAndDeadMember(SpaceTest):
     def delete(self, node, prefix):
         wait_for("a delete works", lambda: node.request("DELETE", f"/kv?prefix={prefix}&timeout=1s").status == 200, 90, 0.1)
 
-    def test_deletes_work_also_after_a_restart_and_then_puts_do(self):
-        with self.cluster(3, small=1, environment=STABLE_LEADER) as cluster:
-            leader, dead, small = cluster.nodes
-            SmallFollower.overfill(self, cluster, 130)
-            dead.kill()
-            self.delete(leader, "big/12")
-            wait_for("a put is refused", lambda: leader.put("more", b"1").code() == "no_space")
-            self.assertGreater(small.status()["log_last_index"], 130, "the delete is on two disks")
-            small.kill()
-            small.start()
-            self.delete(leader, "big/0")
-            wait_for("a put fits", lambda: leader.put("again", VALUE, "?timeout=1s").status == 200, 90, 0.1)
-            dead.start()
-            self.expect_recovery(cluster)
-            self.assertEqual(count(small, "&prefix=big/").json()["count"], 20)
-
-    def test_deletes_work_if_its_log_has_space_for_the_missing_entries(self):
-        """The witness is dead.  The follower keeps its state, which is the only second copy."""
+    def fill_follower(self, leader, small):
+        """Stops at the first write that the follower cannot apply."""
         def outcome(key):
             response = small.get(key, "?raw&timeout=1s")
             return "applied" if response.status == 200 else response.code() == "no_space" and "no_space"
 
+        for i in itertools.count():
+            self.put(leader, f"big/{i:03}")
+            if wait_for("it applies the write, or gives up", lambda: outcome(f"big/{i:03}")) == "no_space":
+                return i + 1
+
+    def expect_keys_without_the_leader(self, cluster, keys):
+        """The full follower restarts, the leader fails, the dead member returns, and the follower gets space."""
+        leader, dead, small = cluster.nodes
+        small.kill()
+        small.start()
+        wait_for("it follows again", lambda: (small.status() or {}).get("leader"), 40)
+        leader.kill()
+        dead.start()
+        subprocess.run(["mount", "-o", "remount,size=300m", small.data], check=True)
+        wait_for("it is back", dead.status, 40)
+        wait_for("a put works", lambda: dead.put("again", b"1", "?timeout=1s").status == 200, 90, 0.1)
+        for node in dead, small:
+            wait_for(f"the alarm of {node.name} ends", lambda node=node: (node.status() or {}).get("alarms") == [], 40)
+            self.assertEqual(count(node, "&prefix=big/").json()["count"], keys)
+        leader.start()
+
+    def test_far_behind_it_keeps_its_state_and_acknowledges_nothing(self):
+        with self.cluster(3, small=1, environment=STABLE_LEADER) as cluster:
+            leader, dead, small = cluster.nodes
+            SmallFollower.overfill(self, cluster, 130)
+            dead.kill()
+            wait_for("its log says what is missing", lambda: "start the members that are down" in small.log(), 40)
+            wait_for("doctor does", lambda: "even deletes fail" in run("doctor", f"--endpoints={leader.url}").stdout, 40)
+            self.assertNotEqual(leader.request("DELETE", "/kv?prefix=other/&timeout=1s").status, 200)
+            self.assertEqual(small.get("big/000", "?raw&consistency=stale").body, VALUE)
+            self.expect_keys_without_the_leader(cluster, 130)
+
+    def test_a_delete_that_it_has_only_logged_outlasts_the_leader(self):
+        with self.cluster(3, small=1, environment=STABLE_LEADER) as cluster:
+            leader, dead, small = cluster.nodes
+            keys = self.fill_follower(leader, small)
+            dead.kill()
+            self.delete(leader, "big/000")
+            self.expect_keys_without_the_leader(cluster, keys - 1)
+
+    def test_deletes_work_if_its_log_has_space_for_the_missing_entries(self):
+        """The witness is dead.  The follower keeps its state, which is the only second copy."""
         with self.cluster(2, small=1, witness=True, environment=STABLE_LEADER) as cluster:
             leader, small, witness = cluster.nodes
-            for i in itertools.count():
-                self.put(leader, f"big/{i:03}")
-                if wait_for("it applies the write, or gives up", lambda: outcome(f"big/{i:03}")) == "no_space":
-                    break
+            self.fill_follower(leader, small)
             witness.kill()
             self.delete(leader, "big/")
             self.assertEqual(small.get("big/000", "?raw&consistency=stale").body, VALUE)

@@ -17,7 +17,7 @@ void real_repair_start(struct real_world *w, uint32_t i)
         m->corrupted = m->repairable = false;
 }
 
-/* As if it had discarded its state for a snapshot that still does not fit: it skips ahead. */
+/* As if it had discarded its state for a snapshot that still does not fit. */
 void real_repair_without_space(struct real_world *w, uint32_t i)
 {
     struct real_node *m = &w->node[i];
@@ -42,8 +42,8 @@ void real_check_repair(struct real_world *w, struct real_node *m)
     struct node_status status;
     if (m->repairable && !m->node->stateless)
         m->members = configs_current(m->node)->members;
-    MUST(!m->node->stateless || !m->node->snapshot_too_large || m->node->role == RAFT_FOLLOWER,
-         "n%u campaigns without a state", m->self + 1);
+    MUST(!m->node->stateless || !m->node->snapshot_too_large || m->node->leader == 0,
+         "n%u follows a leader without a state", m->self + 1);
     if (!m->must_check)
         return;
     node_status(m->node, &status);
