@@ -167,31 +167,30 @@ struct file_place files_locate(int fd, uint64_t size)
     return place;
 }
 
-struct file_blocks files_count_blocks(const char *file)
+uint64_t files_own_bytes(const char *file)
 {
     enum { EXTENTS = 64 };
     union {
         struct fiemap map;
         char bytes[sizeof(struct fiemap) + EXTENTS * sizeof(struct fiemap_extent)];
     } query = { .bytes = { 0 } };
-    struct file_blocks blocks = { 0 };
+    uint64_t shared = 0;
     struct stat status;
     int fd = open(file, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
-        return blocks;
+        return 0;
     query.map.fm_length = FIEMAP_MAX_OFFSET;
     query.map.fm_extent_count = EXTENTS;
     while (ioctl(fd, FS_IOC_FIEMAP, &query) == 0 && query.map.fm_mapped_extents > 0) {
         const struct fiemap_extent *extent = query.map.fm_extents;
         for (; extent < query.map.fm_extents + query.map.fm_mapped_extents; extent++) {
-            blocks.shared_bytes += extent->fe_flags & FIEMAP_EXTENT_SHARED ? extent->fe_length : 0;
+            shared += extent->fe_flags & FIEMAP_EXTENT_SHARED ? extent->fe_length : 0;
             query.map.fm_start = extent->fe_logical + extent->fe_length;
         }
     }
-    if (fstat(fd, &status) == 0)
-        blocks.own_bytes = excess((uint64_t)status.st_blocks * S_BLKSIZE, blocks.shared_bytes);
+    uint64_t all = fstat(fd, &status) == 0 ? (uint64_t)status.st_blocks * S_BLKSIZE : 0;
     close(fd);
-    return blocks;
+    return excess(all, shared);
 }
 
 static bool is_space_ample(int fd, off_t file_size)

@@ -51,11 +51,9 @@ struct file_place {
 };
 struct file_place files_locate(int fd, uint64_t size);
 
-struct file_blocks {
-    uint64_t own_bytes;    /* removing the file frees these */
-    uint64_t shared_bytes; /* a snapshot or a reflink keeps these */
-};
-struct file_blocks files_count_blocks(const char *file); /* both 0: it cannot be read */
+/* What removing the file would free: its blocks, without those that a snapshot or reflink shares.
+ */
+uint64_t files_own_bytes(const char *file);
 
 /* Writes all `size` bytes.  0 or errno. */
 int files_write(int fd, const void *data, size_t size, uint64_t offset);

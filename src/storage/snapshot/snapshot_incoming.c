@@ -107,7 +107,7 @@ static bool discard_state(const struct incoming *in, const struct snapshot_job *
     if (!job->may_discard_state || files_join(file, path, STATE_DIRECTORY "/data.mdb") != 0 ||
         files_join(discarded, path, DISCARDED_FILE) != 0)
         return false;
-    return needed <= allocation_for_snapshot(path, map, files_count_blocks(file).own_bytes) &&
+    return needed <= allocation_for_snapshot(path, map, files_own_bytes(file)) &&
            rename(file, discarded) == 0;
 }
 
