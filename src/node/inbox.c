@@ -96,6 +96,12 @@ static void note_fresh(struct node *node)
     reads_note_fresh(node, fresh, commit);
 }
 
+void inbox_want_snapshot(struct node *node)
+{
+    node->missed_index = max_u64(node->leader_commit, statemachine_applied(node->sm) + 1);
+    fetch_wanted(node);
+}
+
 static void on_raft(struct node *node, const struct envelope *envelope, const struct frame *frame,
                     struct blob *body)
 {
@@ -121,7 +127,7 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
         if (!space_accepts_entries(node, frame->raft.records, frame->raft.record_bytes,
                                    msg->append.n)) {
             if (space_needs_snapshot(node))
-                fetch_wanted(node);
+                inbox_want_snapshot(node);
             if (!keep_essential(node, frame->raft.records, &message))
                 return;
         }

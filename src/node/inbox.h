@@ -8,5 +8,7 @@ enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob 
                         struct slice frames, char *why);
 void inbox_unreachable(void *arg, raft_id id, enum lane lane);
 void inbox_unsent(void *arg, raft_id to, struct slice bytes);
+/* The leader's entries do not reach this node, or do not fit. */
+void inbox_want_snapshot(struct node *node);
 
 #endif

@@ -72,7 +72,7 @@ static void on_step(struct node *node, const struct raft_update *update, bool ne
 {
     node->vote = update->vote;
     if (update->what & RAFT_FETCH)
-        fetch_wanted(node);
+        inbox_want_snapshot(node);
     if (update->what & RAFT_CONTRADICTED)
         lost_on_contradiction(node, update);
     for (uint32_t i = 0; i < update->n_reads; i++)
@@ -451,6 +451,8 @@ static void fetch(struct node *node)
     if (fetch_begins_install(node))
         node->state->ops->install(node->state, on_installed, node);
     fetch_run(node);
+    if (!node->stateless && statemachine_applied(node->sm) >= node->missed_index)
+        node->snapshot_too_large = false; /* it has caught up from the log after all */
 }
 
 static bool has_requests(const struct node *node)

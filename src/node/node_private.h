@@ -104,6 +104,7 @@ struct node {
     uint32_t n_peers;
     raft_id current_sender; /* sender of the frames being processed; must not be evicted */
     uint64_t non_member_logged_ms;
+    raft_index missed_index;    /* what it lacked when it last wanted a snapshot */
     raft_index leader_commit;   /* as last reported by the leader */
     uint64_t leader_contact_ms; /* when that was; 0: never */
     uint64_t leader_lost_ms;    /* when `leader` last became 0; 0: never */

@@ -267,6 +267,17 @@ class SmallFollower(SpaceTest):
             compact(cluster.nodes[0])
             self.expect_recovery(cluster)
 
+    def test_once_it_has_caught_up_from_the_log_it_reports_its_space_again(self):
+        with self.cluster(3, small=1, disk="96m") as cluster:
+            leader, _, small = cluster.nodes
+            with taken_by_another_program(small):
+                for i in range(16):
+                    self.put(leader, f"big/{i}")
+                wait_for("it has no space for a snapshot", lambda: "snapshot_room_bytes" in small.status()["space"], 40)
+            cluster.wait_applied()
+            self.assertEqual(small.get("big/15").body, VALUE)
+            self.assertNotIn("snapshot_room_bytes", small.status()["space"])
+
     def test_it_gives_up_its_state_if_the_snapshot_does_not_fit_beside_it(self):
         with self.cluster(3, small=1, disk="80m") as cluster:
             self.overfill(cluster, 140)
