@@ -238,7 +238,8 @@ class Fill(unittest.TestCase):
         self.empty()
 
     def empty(self):
-        """Afterwards all nodes have caught up, and agree."""
+        """Afterwards all nodes have caught up, and agree.  The history, which holds the deleted values, is not shortened
+        for a minority.  So if a node goes on saying that the snapshot does not fit, this compacts, as doctor advises."""
         self.assertEqual(self.must("DELETE", "/kv?prefix=fill/").status, 200)
         for node in self.cluster.nodes:
             self.free_disk(node)
@@ -247,7 +248,11 @@ class Fill(unittest.TestCase):
             self.must("PUT", "/kv/ready", {"value": ""})
             time.sleep(0.1)
             statuses = [node.status() for node in self.cluster.nodes]
+            if time.monotonic() > began + 2 * PATIENCE and any(status and "snapshot_room_bytes" in status["space"] for status in statuses):
+                self.must("POST", "/compact", {"to": "now"})
+                self.counts["compactions for a minority"] += 1
             return all(statuses) and len({status["applied_index"] for status in statuses}) == 1 and statuses
+        began = time.monotonic()
         statuses = wait_for("all nodes have applied the same entries", at_one_index, 60)
         self.assertEqual(len({status["digest"] for status in statuses}), 1, statuses)
         self.pinned.clear()
