@@ -25,6 +25,7 @@ struct window {
 
     uint64_t needed_bytes;     /* by refused writes; 0 once a majority has that much */
     uint64_t refused_revision; /* the latest at the last refusal */
+    uint64_t peak_data_bytes;  /* since a majority last had the margin */
 
     /* In this iteration: */
     bool has_waiter;
@@ -235,13 +236,18 @@ uint64_t window_copies_free_bytes(const struct node *node)
     return node->window->is_known ? node->window->copies_free_bytes : UINT64_MAX;
 }
 
-/* A refused write may cost the history up to that moment.  Later history goes only while there is
- * no margin: then the operator deletes, and only a compaction frees that space. */
+/* A refused write may cost the history up to that moment; later history goes only while there is
+ * no margin.  Deletes that would restore the margin cost it too: only a compaction frees their
+ * space. */
 static void update_need(struct node *node)
 {
     struct window *w = node->window;
+    uint64_t data = statemachine_account(node->sm).data_bytes, margin = margin_bytes(node);
     if (statemachine_compacted(node->sm) >= w->refused_revision)
-        w->needed_bytes = min_u64(w->needed_bytes, margin_bytes(node));
+        w->needed_bytes = min_u64(w->needed_bytes, margin);
+    if (data + margin <= w->peak_data_bytes)
+        w->needed_bytes = max_u64(w->needed_bytes, margin);
+    w->peak_data_bytes = w->quorum.free_bytes >= margin ? data : max_u64(data, w->peak_data_bytes);
     if (w->needed_bytes <= max_u64(w->quorum.free_bytes, w->others.free_bytes))
         w->needed_bytes = 0;
 }

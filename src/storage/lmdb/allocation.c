@@ -377,17 +377,26 @@ void allocation_maintain(struct allocation *allocation, MDB_env *env)
 }
 
 /* A snapshot that is fetched while the old state exists may use most of the disk's reserve, because
- * installing it frees the old state. */
-static uint64_t largest_snapshot(uint64_t free_bytes, uint64_t map_bytes, uint64_t removed_bytes)
+ * installing it frees the old state.  Where there is a ballast, the log's holds half of the
+ * reserve.
+ */
+static uint64_t largest_snapshot(uint64_t free_bytes, uint64_t map_bytes, uint64_t removed_bytes,
+                                 bool has_ballast)
 {
     uint64_t keeping_old = excess(free_bytes, DISK_RESERVE_BYTES / 8);
-    uint64_t replacing_old = excess(MIN(free_bytes, INT64_MAX) + removed_bytes, DISK_RESERVE_BYTES);
+    uint64_t replacing_old = excess(MIN(free_bytes, INT64_MAX) + removed_bytes,
+                                    has_ballast ? DISK_RESERVE_BYTES / 2 : DISK_RESERVE_BYTES);
     return MIN(excess(map_bytes, STEP_BYTES), MAX(keeping_old, replacing_old));
 }
 
 uint64_t allocation_for_snapshot(const char *path, uint64_t map_bytes, uint64_t removed_bytes)
 {
-    return largest_snapshot(files_disk_at(path).free_bytes, map_bytes, removed_bytes);
+    char ballast[ENV_PATH_MAX];
+    bool has_ballast = removed_bytes > 0 && files_join(ballast, path, "state/" BALLAST_FILE) == 0 &&
+                       access(ballast, F_OK) == 0;
+    return largest_snapshot(files_disk_at(path).free_bytes, map_bytes,
+                            removed_bytes + (has_ballast ? files_own_bytes(ballast) : 0),
+                            has_ballast);
 }
 
 uint64_t allocation_disk_without(MDB_env *env)
@@ -410,7 +419,8 @@ void allocation_measure(struct allocation *allocation, MDB_env *env, uint64_t us
         .allocated_bytes = excess(MIN(owned, map), allocation_tail_bytes(allocation, env)),
         .limit_bytes = excess(map, allocation_tail_bytes(allocation, env)),
         .disk_bytes = clock_monotonic_ms() < allocation->refused_until_ms ? 0 : disk,
-        .snapshot_bytes = largest_snapshot(disk, map, file.block_bytes),
+        .snapshot_bytes = largest_snapshot(disk, map, file.block_bytes + allocation->spare_bytes,
+                                           copies_on_write),
         .file_bytes = file.length,
         .page_bytes = lmdb_page_bytes(env),
         .copies_on_write = copies_on_write,
