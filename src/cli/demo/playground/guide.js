@@ -35,7 +35,9 @@ async function playStep() {
   scene.waitsFor = "the nodes";
   drawGuide();
   try {
-    scene.story = await steps[scene.done](scene);
+    const story = await steps[scene.done](scene);
+    await scene.until("the nodes", () => true); // so the rest of the page shows what the story tells
+    scene.story = story;
     scene.faults = faults();
     scene.done++;
   } catch (failure) {
