@@ -104,6 +104,8 @@ struct client_op {
 };
 void client_put(struct cluster *cluster, uint32_t node, struct client_op *op, const char *key,
                 const char *value, uint64_t timeout_ms);
+void client_delete(struct cluster *cluster, uint32_t node, struct client_op *op, const char *key,
+                   uint64_t timeout_ms);
 void client_put_if(struct cluster *cluster, uint32_t node, struct client_op *op, const char *key,
                    const char *value, uint64_t revision, uint64_t timeout_ms);
 void client_get(struct cluster *cluster, uint32_t node, struct client_op *op, const char *key,

@@ -52,6 +52,12 @@ void client_put(struct cluster *cluster, uint32_t node, struct client_op *op, co
         timeout_ms);
 }
 
+void client_delete(struct cluster *cluster, uint32_t node, struct client_op *op, const char *key,
+                   uint64_t timeout_ms)
+{
+    put(cluster, node, op, (struct kv_op){ .type = KV_DELETE, .key = slice_text(key) }, timeout_ms);
+}
+
 void client_put_if(struct cluster *cluster, uint32_t node, struct client_op *op, const char *key,
                    const char *value, uint64_t revision, uint64_t timeout_ms)
 {

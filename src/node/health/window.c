@@ -179,13 +179,15 @@ static uint64_t successor_free_bytes(const struct node *node, uint64_t charge)
     return charge + 8 * space_last_sample(node)->step_bytes;
 }
 
-/* True while a transfer is in progress. */
+/* True while a transfer is in progress.  If its own log is the obstacle, even full members help. */
 static bool yields_for(struct node *node, const struct op *op)
 {
     const struct space_report *others = &node->window->others;
     struct yield yield = { .reason = YIELD_SPACE };
     if (!space_is_stalled(node)) {
-        yield.free_bytes = successor_free_bytes(node, op->write.charge);
+        bool can_log = fits_log(node, &space_last_sample(node)->report, op);
+        yield.free_bytes =
+            can_log ? successor_free_bytes(node, op->write.charge) : op->write.charge;
         if (others->free_bytes < yield.free_bytes || !fits_log(node, others, op))
             return false;
     }
