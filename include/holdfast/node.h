@@ -171,19 +171,19 @@ struct node_status {
     uint64_t majority_round_trip_us; /* 0: not known */
     int64_t clock_ahead_ms;          /* relative to the clocks of a majority */
     bool disk_stalled, stopping, no_space;
-    long pinned_by;               /* the process whose pinned pages cause no_space; else 0 */
-    bool space_low;               /* the disk or the quota will soon refuse writes */
-    enum shortage shortage;       /* what is short, with no_space or space_low */
-    bool near_quota;              /* the quota comes first */
-    uint64_t data_bytes;          /* live keys and values, as the quota counts them */
-    uint64_t history_bytes;       /* of the changes after the compaction revision */
-    uint64_t reusable_bytes;      /* allocated for the state, and not in use */
-    uint64_t free_bytes;          /* for new data on this node, in that file and on its disk */
-    bool snapshot_too_large;      /* it needs one, and has no space for it */
-    uint64_t snapshot_room_bytes; /* the largest one that it could store */
-    bool at_quota;                /* the quota is reached */
-    uint64_t quota;               /* 0: no quota */
-    bool fetching;                /* a snapshot; progress is in the next two */
+    long pinned_by;                  /* the process whose pinned pages cause no_space; else 0 */
+    bool space_low;                  /* the disk or the quota will soon refuse writes */
+    enum shortage shortage;          /* what is short, with no_space or space_low */
+    bool near_quota;                 /* the quota comes first */
+    uint64_t data_bytes;             /* live keys and values, as the quota counts them */
+    uint64_t history_bytes;          /* of the changes after the compaction revision */
+    uint64_t reusable_bytes;         /* allocated for the state, and not in use */
+    uint64_t free_bytes;             /* for new data on this node, in that file and on its disk */
+    bool snapshot_too_large;         /* it needs one, and has no space for it */
+    uint64_t largest_snapshot_bytes; /* the largest one that it could store */
+    bool at_quota;                   /* the quota is reached */
+    uint64_t quota;                  /* 0: no quota */
+    bool fetching;                   /* a snapshot; progress is in the next two */
     uint64_t fetch_bytes, fetch_size;
     raft_index unknown_entry; /* the leader has sent this, and it needs a newer program; or 0 */
     uint16_t cluster_version; /* of the current configuration (wire.h) */

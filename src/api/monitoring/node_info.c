@@ -220,7 +220,7 @@ static void write_space(struct json *out, const struct node_status *status)
     json_u64_or_null(out, "quota_bytes", status->quota > 0, status->quota);
     info_member_text(out, "low", !status->space_low ? "" : status->near_quota ? "quota" : "disk");
     if (status->snapshot_too_large)
-        json_u64(out, "snapshot_room_bytes", status->snapshot_room_bytes);
+        json_u64(out, "largest_snapshot_bytes", status->largest_snapshot_bytes);
     if (status->shortage != SHORTAGE_BLOCKS) {
         json_text(out, "cause", shortage_cause(status->shortage));
         json_text(out, "advice", shortage_advice(status->shortage));

@@ -129,9 +129,9 @@ static void measure_state(struct node *node)
     sample->report.window = excess(account.durable.charged + state->allocated_bytes, bound);
     sample->report.free_bytes = excess(capacity, bound);
     if (state->copies_on_write) { /* a snapshot may pin the ballast, so puts must fit without it */
-        uint64_t room = excess(min_u64(state->disk_bytes, INT64_MAX), DISK_RESERVE_BYTES / 2);
-        sample->report.window = min_u64(sample->report.window, account.durable.charged + room);
-        sample->report.free_bytes = min_u64(sample->report.free_bytes, room);
+        uint64_t left = excess(min_u64(state->disk_bytes, INT64_MAX), DISK_RESERVE_BYTES / 2);
+        sample->report.window = min_u64(sample->report.window, account.durable.charged + left);
+        sample->report.free_bytes = min_u64(sample->report.free_bytes, left);
     }
     sample->report.wanted_bytes = space->state.wanted_bytes;
     sample->step_bytes = pages(state, STEP_PAGES);

@@ -148,7 +148,7 @@ static uint64_t margin_bytes(const struct node *node)
     return 2 * space_last_sample(node)->step_bytes;
 }
 
-/* While the history can make room, a write leaves the margin, so that overwrites raise no alarm. */
+/* While the history can shrink, a write leaves the margin, so that overwrites raise no alarm. */
 static uint64_t needed_by(const struct node *node, const struct op *op)
 {
     uint64_t with_margin = op->write.charge + margin_bytes(node);

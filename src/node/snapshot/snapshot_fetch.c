@@ -618,7 +618,7 @@ void fetch_status(const struct node *node, struct node_status *out)
     const struct fetch *fetch = node->fetch;
     out->fetching = fetch->phase != IDLE;
     out->snapshot_too_large = node->snapshot_too_large;
-    out->snapshot_room_bytes = space_last_sample(node)->state.space.snapshot_bytes;
+    out->largest_snapshot_bytes = space_last_sample(node)->state.space.snapshot_bytes;
     if (node->snapshot_too_large)
         out->shortage = fetch->shortage;
     if (fetch->phase < READING)

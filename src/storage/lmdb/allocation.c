@@ -87,10 +87,10 @@ static void resize_ballast(struct allocation *allocation, MDB_env *env)
     if (allocation->ballast < 0)
         allocation->ballast = ballast_open(path_of(env), true);
     int fd = allocation->ballast, code = fd < 0 ? errno : 0;
-    uint64_t room = unclaimed_bytes(fd);
+    uint64_t left = unclaimed_bytes(fd);
     allocation->uncounted_bytes += ballast_shrink(fd, wanted + step - 1, step);
-    for (; code == 0 && ballast_bytes(fd) < wanted; room -= step) {
-        allocation->refusal = code = room < 2 * step ? ENOSPC : ballast_grow(fd, step);
+    for (; code == 0 && ballast_bytes(fd) < wanted; left -= step) {
+        allocation->refusal = code = left < 2 * step ? ENOSPC : ballast_grow(fd, step);
         allocation->uncounted_bytes += code == 0 ? step : 0;
     }
     if (code == EIO || code == EROFS)
@@ -198,7 +198,7 @@ void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t 
     return_free_pages_if_due(allocation, env);
 }
 
-bool allocation_make_room(struct allocation *allocation, MDB_env *env, uint64_t bytes, int code)
+bool allocation_make_space(struct allocation *allocation, MDB_env *env, uint64_t bytes, int code)
 {
     if (code != EFBIG && !allocation->copies_on_write)
         change_to_ballast(allocation, env, -1);

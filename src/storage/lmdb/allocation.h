@@ -66,7 +66,7 @@ void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t 
                           uint64_t freed_bytes);
 /* A write of `bytes` could not begin (`code` 0), or has failed with this errno.  True: blocks were
  * released for it. */
-bool allocation_make_room(struct allocation *allocation, MDB_env *env, uint64_t bytes, int code);
+bool allocation_make_space(struct allocation *allocation, MDB_env *env, uint64_t bytes, int code);
 /* The disk is short, and free pages should go back to it. */
 bool allocation_wants_free_pages(const struct allocation *allocation, MDB_env *env);
 /* Allocates what the loop has requested, and what was released for earlier writes. */

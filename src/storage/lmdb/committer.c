@@ -171,8 +171,8 @@ static struct lmdb_txn try_commit(struct committer *committer, enum attempt atte
     struct effect effect;
     struct lmdb_txn txn = try_once(committer, attempt, build, arg, &effect);
     for (int retries = 0; retries < 3 && lmdb_is_disk_full(txn.code); retries++) {
-        if (!allocation_make_room(allocation, committer->env, effect.written_bytes,
-                                  effect.was_refused ? 0 : txn.code))
+        if (!allocation_make_space(allocation, committer->env, effect.written_bytes,
+                                   effect.was_refused ? 0 : txn.code))
             break;
         txn = try_once(committer, attempt, build, arg, &effect);
     }

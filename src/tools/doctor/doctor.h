@@ -91,7 +91,7 @@ struct observed_link { /* from a node to a member that it cannot connect to */
 struct observed_space {
     bool known;
     uint64_t data, history, reusable, free, quota; /* bytes; quota UINT64_MAX: none */
-    uint64_t snapshot_room; /* UINT64_MAX unless it has no space for a snapshot that it needs */
+    uint64_t largest_snapshot; /* UINT64_MAX unless it has no space for a snapshot that it needs */
     char cause[128], advice[128]; /* if the disk is not simply full; else "" */
     char low[8];                  /* "quota", "disk" or "" */
 };

@@ -89,7 +89,7 @@ static void read_space(const cJSON *json, struct observed_space *out)
     out->reusable = number(json, "reusable_bytes");
     out->free = number(json, "free_bytes");
     out->quota = number(json, "quota_bytes");
-    out->snapshot_room = number(json, "snapshot_room_bytes");
+    out->largest_snapshot = number(json, "largest_snapshot_bytes");
     copy_text(json, "low", out->low, sizeof out->low);
     copy_text(json, "cause", out->cause, sizeof out->cause);
     copy_text(json, "advice", out->advice, sizeof out->advice);

@@ -648,7 +648,7 @@ static void check_lag(struct report *report, const struct observed_cluster *clus
     if ((node != NULL && strstr(node->alarms, "disk_stalled") != NULL) ||
         is_blocked_from_leader(cluster, node))
         return; /* the cause is reported */
-    if (node != NULL && node->space.known && node->space.snapshot_room != UINT64_MAX)
+    if (node != NULL && node->space.known && node->space.largest_snapshot != UINT64_MAX)
         return; /* likewise */
     const char *entries = COUNTED(member->lag, "entry");
     if (node != NULL && node->fetching)
@@ -660,7 +660,7 @@ static void check_lag(struct report *report, const struct observed_cluster *clus
         problem(report, name, "check its log, its disk and its link to the leader",
                 "%s %s behind, and is not catching up",
                 doctor_is_voter(member) ? "is" : "is a learner", entries);
-    else if (member->health == HEALTH_BEHIND)
+    else if (member->health == HEALTH_BEHIND && member->lag > 0)
         warning(report, name, "if this persists, check its disk and the network",
                 "is %s behind the leader", entries);
 }

@@ -59,21 +59,21 @@ static bool majority_can_store(const struct observed_cluster *cluster)
 
 /* A snapshot is as large as the pages that the leader's state uses.  Those also hold the history,
  * and the gaps that deletes have left. */
-static void check_snapshot_room(struct report *report, const struct observed_cluster *cluster,
-                                const struct observed_node *node)
+static void check_snapshot_space(struct report *report, const struct observed_cluster *cluster,
+                                 const struct observed_node *node)
 {
-    char room[TEXT_SIZE_MAX], data[TEXT_SIZE_MAX], todo[HOLDFAST_URL_MAX + 300];
+    char largest[TEXT_SIZE_MAX], data[TEXT_SIZE_MAX], todo[HOLDFAST_URL_MAX + 300];
     const struct observed_node *leader = cluster->nodes, *end = leader + cluster->n_nodes;
     while (leader < end && !(leader->responds && strcmp(leader->id, node->leader) == 0))
         leader++;
     if (leader == end)
         return;
-    text_size(node->space.snapshot_room, room);
+    text_size(node->space.largest_snapshot, largest);
     text_size(leader->space.data, data);
     snprintf(todo, sizeof todo,
              "give it more space; or %sdrop the history for good, and pack the leader's state: "
              "`holdfast compact --to=now && holdfast defrag --endpoints=%s --only-endpoints`",
-             leader->space.data >= node->space.snapshot_room ? "delete keys, then " : "",
+             leader->space.data >= node->space.largest_snapshot ? "delete keys, then " : "",
              leader->url);
     problem(report, node_label(node),
             majority_can_store(cluster)
@@ -82,7 +82,7 @@ static void check_snapshot_room(struct report *report, const struct observed_clu
                   "deletes fail, but nothing is lost",
             "cannot catch up: it has space for a snapshot of %s, which must hold %s of data and "
             "the history",
-            room, data);
+            largest, data);
 }
 
 static void check_set_aside(struct report *report, const struct observed_node *node)
@@ -107,8 +107,8 @@ void doctor_check_space(struct report *report, const struct observed_cluster *cl
     const char *label = node_label(node);
     if (node->space.known && !node->witness)
         report_figures(report, node, label);
-    if (node->space.known && node->space.snapshot_room != UINT64_MAX)
-        check_snapshot_room(report, cluster, node);
+    if (node->space.known && node->space.largest_snapshot != UINT64_MAX)
+        check_snapshot_space(report, cluster, node);
     if (node->set_aside_in[0] != '\0')
         check_set_aside(report, node);
     if (node->compacted_early)

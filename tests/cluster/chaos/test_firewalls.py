@@ -29,8 +29,5 @@ class Firewalls(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    WHY_NOT = namespaces.enter() or namespaces.Firewall.why_not()
-    if WHY_NOT:
-        print(f"SKIPPED: no firewall here: {WHY_NOT}")
-        raise SystemExit(77)
+    namespaces.enter_or_skip(firewall=True)
     main()

@@ -235,9 +235,8 @@ class Names(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    WHY_NOT = namespaces.enter()
-    if WHY_NOT or subprocess.run(["unshare", "--mount", "mount", "--bind", "/dev/null", "/etc/resolv.conf"],
-                                 check=False).returncode != 0:
-        print(f"SKIPPED: no namespaces here: {WHY_NOT or 'cannot mount'}")
+    namespaces.enter_or_skip()
+    if subprocess.run(["unshare", "--mount", "mount", "--bind", "/dev/null", "/etc/resolv.conf"], check=False).returncode != 0:
+        print("SKIPPED: cannot mount in a namespace here")
         raise SystemExit(77)
     main()

@@ -175,8 +175,5 @@ if __name__ == "__main__":
     if shutil.which("tcpdump") is None:
         print("SKIPPED: tcpdump is not installed")
         raise SystemExit(77)
-    WHY_NOT = namespaces.enter()
-    if WHY_NOT:
-        print(f"SKIPPED: no network namespaces here: {WHY_NOT}")
-        raise SystemExit(77)
+    namespaces.enter_or_skip()
     main()

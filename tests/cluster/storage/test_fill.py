@@ -248,7 +248,7 @@ class Fill(unittest.TestCase):
             self.must("PUT", "/kv/ready", {"value": ""})
             time.sleep(0.1)
             statuses = [node.status() for node in self.cluster.nodes]
-            if time.monotonic() > began + 2 * PATIENCE and any(status and "snapshot_room_bytes" in status["space"] for status in statuses):
+            if time.monotonic() > began + 2 * PATIENCE and any(status and "largest_snapshot_bytes" in status["space"] for status in statuses):
                 self.must("POST", "/compact", {"to": "now"})
                 self.counts["compactions for a minority"] += 1
             return all(statuses) and len({status["applied_index"] for status in statuses}) == 1 and statuses

@@ -273,10 +273,10 @@ class SmallFollower(SpaceTest):
             with taken_by_another_program(small):
                 for i in range(16):
                     self.put(leader, f"big/{i}")
-                wait_for("it has no space for a snapshot", lambda: "snapshot_room_bytes" in small.status()["space"], 40)
+                wait_for("it has no space for a snapshot", lambda: "largest_snapshot_bytes" in small.status()["space"], 40)
             cluster.wait_applied()
             self.assertEqual(small.get("big/15").body, VALUE)
-            self.assertNotIn("snapshot_room_bytes", small.status()["space"])
+            self.assertNotIn("largest_snapshot_bytes", small.status()["space"])
 
     def test_it_gives_up_its_state_if_the_snapshot_does_not_fit_beside_it(self):
         with self.cluster(3, small=1, disk="80m") as cluster:
@@ -340,7 +340,7 @@ class SmallFollower(SpaceTest):
             batches = [[f"many/{batch}/{i}" for i in range(1000)] for batch in range(90)]
             for keys in batches:
                 post([{"type": "set", "key": key, "value": "v" * 400} for key in keys])
-            wait_for("it has no space for a snapshot", lambda: "snapshot_room_bytes" in small.status()["space"], 40)
+            wait_for("it has no space for a snapshot", lambda: "largest_snapshot_bytes" in small.status()["space"], 40)
             for keys in batches:
                 post([{"type": "delete", "key": key} for i, key in enumerate(keys) if i % 10 not in (0, 3, 6)])
             command, = wait_for("doctor gives a command", advised)

@@ -26,6 +26,13 @@ def enter():
     return "not reached"
 
 
+def enter_or_skip(firewall=False):
+    why_not = enter() or (firewall and Firewall.why_not())
+    if why_not:
+        print(f"SKIPPED: no network namespaces{' with a firewall' * firewall} here: {why_not}")
+        raise SystemExit(77)
+
+
 def ip(words, inside=()):
     subprocess.run([*inside, "ip", *words.split()], check=True)
 

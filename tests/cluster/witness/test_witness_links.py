@@ -126,8 +126,5 @@ class Guide(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    WHY_NOT = namespaces.enter()
-    if WHY_NOT:
-        print(f"SKIPPED: no network namespaces here: {WHY_NOT}")
-        raise SystemExit(77)
+    namespaces.enter_or_skip()
     main()
