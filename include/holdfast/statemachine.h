@@ -292,6 +292,9 @@ uint64_t statemachine_durable_swept(const struct statemachine *sm);
 /* The time stamp of the last COMMAND_BACKUP_VERIFIED; 0: there was none. */
 uint64_t statemachine_last_backup_ms(const struct statemachine *sm);
 
+/* The cluster version as of the applied index.  It decides how the next entry is applied. */
+uint16_t statemachine_version(const struct statemachine *sm);
+
 /* Names the sequence of revisions that began with an empty store: a cluster that is rebuilt issues
  * the same revisions again, on another timeline.  0 until the first entry is applied. */
 uint64_t statemachine_timeline(const struct statemachine *sm);

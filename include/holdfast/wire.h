@@ -9,6 +9,7 @@
 
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/cluster_version.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
@@ -19,9 +20,7 @@
  * The format version names the layout of all files and frames.  A program reads exactly one, and
  * refuses data directories and peers of any other.  Backups have their own (row_stream.h).
  *
- * The cluster version allows additions within a format, by a rolling upgrade.  It is part of the
- * configuration, and the leader raises it once every member has announced that it supports a
- * higher one.  An addition is used only from then on, and older programs are refused. */
+ * Additions within a format belong to a cluster version (cluster_version.h). */
 
 #define FORMAT_VERSION 9
 #define FORMAT_VERSION_TEXT "9"
@@ -29,9 +28,6 @@
 #define FORMAT_ADVICE \
     "to move the data, keep the old nodes running, start a new cluster on empty data " \
     "directories, and run: holdfast etcd-import OLD_HTTP_ADDR --endpoints=NEW_HTTP_ADDR"
-
-enum { CLUSTER_VERSION_FIRST = 1 };
-uint16_t cluster_version_supported(void); /* the highest that this program supports */
 
 /* ---- log records: the same bytes in the log store and in append frames */
 
@@ -130,7 +126,10 @@ enum command_type {
     COMMAND_JUMP = 17,            /* the revision jumps ahead, after `holdfast recover` */
     COMMAND_IMPORT = 18,          /* a struct import_step */
     COMMAND_WINDOW = 19,          /* the leader sets the window and the quota */
-    COMMAND_TYPES
+    COMMAND_TYPES,
+    /* Stands for the additions of the next release, so only a test's program supports it.  It is
+     * encoded and applied as a program. */
+    COMMAND_NEXT = 63,
 };
 
 /* A program is a flat list of operations, some of which skip those that follow.  Every write of
@@ -377,6 +376,7 @@ bool idempotency_clock_decode(struct slice value, struct idempotency_clock *out)
 /* A decoded command. */
 struct command {
     enum command_type type;    /* of the body */
+    uint16_t version;          /* the cluster version that it needs */
     uint64_t as;               /* id of the requesting token; 0: no permission check */
     uint32_t generation;       /* of that token's password, when the command was accepted */
     bool vouched;              /* it is from a node, or from the holder of its root token */
@@ -395,8 +395,8 @@ struct command {
                                      * token_decode, which then succeed; delete: the name or id */
 };
 
-/* Decodes into `ops`, an array of PROGRAM_OPS_MAX elements.  ERR_CORRUPT if invalid; a program is
- * invalid if `ops` is NULL. */
+/* Decodes into `ops`, an array of PROGRAM_OPS_MAX elements.  ERR_CORRUPT if invalid, or of an
+ * unsupported cluster version; a program is invalid if `ops` is NULL. */
 MUST_CHECK enum err command_decode(struct slice bytes, struct kv_op *ops, struct command *out);
 /* The same for the payload of an entry.  False also for a command that is never logged. */
 bool command_decode_entry(struct slice bytes, struct kv_op *ops, struct command *out);

@@ -267,6 +267,9 @@ static const char *const hints[ERR_COUNT] = {
         "acknowledge responses with Idempotency-Done, or shorten --idempotency-window",
     [ERR_NO_MEMBER] = "GET /cluster/members lists them",
     [ERR_QUORUM_AT_RISK] = "holdfast member lists the voters and when each was last heard from",
+    [ERR_NOT_FINALIZED] = "holdfast upgrade status shows which members are ready",
+    [ERR_MEMBER_OUTDATED] =
+        "start it with the new program, or remove it; see holdfast upgrade status",
     [ERR_NO_ROUTE] = "GET / lists the available paths",
     [ERR_CONDITION_FAILED] =
         "read the key again and, if the write still applies, retry with its current "

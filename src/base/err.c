@@ -43,6 +43,13 @@ static const struct {
     [ERR_KEYS_FULL] = { "too_many_idempotency_keys", "no more idempotency keys can be stored", 429,
                         true },
     [ERR_COMPACTED] = { "compacted", "the history does not go back that far", 410, false },
+    [ERR_NOT_FINALIZED] = { "not_finalized",
+                            "this needs a higher cluster version: upgrade all members, then run "
+                            "holdfast upgrade finalize",
+                            409, false },
+    [ERR_MEMBER_OUTDATED] = { "member_outdated",
+                              "a member is not known to support the new cluster version", 409,
+                              false },
     [ERR_OVERLOADED] = { "overloaded", "too many requests are waiting", 429, true },
     [ERR_NO_LEADER] = { "no_leader", "the cluster has no leader at the moment", 503, true },
     [ERR_TOO_STALE] = { "too_stale", "this node's data is older than requested", 503, true },

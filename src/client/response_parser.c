@@ -111,6 +111,8 @@ static const struct {
     { "member_exists", HOLDFAST_CONFLICT },
     { "quorum_at_risk", HOLDFAST_CONFLICT },
     { "change_under_way", HOLDFAST_CONFLICT },
+    { "not_finalized", HOLDFAST_CONFLICT },
+    { "member_outdated", HOLDFAST_CONFLICT },
     { "unauthenticated", HOLDFAST_UNAUTHENTICATED },
     { "forbidden", HOLDFAST_FORBIDDEN },
     { "no_such_role", HOLDFAST_NOT_FOUND },

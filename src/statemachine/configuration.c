@@ -344,6 +344,12 @@ bool statemachine_first_configuration(const struct statemachine *sm, struct conf
     return sm->first_known;
 }
 
+uint16_t statemachine_version(const struct statemachine *sm)
+{
+    uint16_t version = sm->configuration.members.version;
+    return version != 0 ? version : cluster_version_supported(); /* a state without a cluster */
+}
+
 uint64_t statemachine_timeline(const struct statemachine *sm)
 {
     return sm->timeline;

@@ -43,6 +43,8 @@ static const struct {
     { ERR_KEYS_FULL, 34 },
     { ERR_IMPORTING, 35 },
     { ERR_WITNESS, 36 },
+    { ERR_NOT_FINALIZED, 37 },
+    { ERR_MEMBER_OUTDATED, 38 },
 };
 
 enum { CODES = sizeof codes / sizeof codes[0], CODE_INTERNAL = 16 };

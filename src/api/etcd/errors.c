@@ -24,6 +24,7 @@ struct rpc_error error_of(enum err err, const char *message)
         [ERR_SHUTTING_DOWN] = ETCD_ERROR(UNAVAILABLE, "server stopped"),
         [ERR_STATE_DIFFERS] = ETCD_ERROR(DATA_LOSS, "corrupt cluster"),
         [ERR_IMPORTING] = ETCD_ERROR(UNAVAILABLE, "holdfast etcd-import is not finished"),
+        [ERR_NOT_FINALIZED] = { GRPC_FAILED_PRECONDITION, err_text(ERR_NOT_FINALIZED) },
         [ERR_TIMEOUT] = ETCD_ERROR(UNAVAILABLE, "request timed out"),
     };
     if (known[err].text != NULL)

@@ -145,10 +145,24 @@ enum err access_check(struct node *node, struct op *op)
 
 /* ---- writes */
 
+/* A command that does not decode is left to the leader. */
+static bool needs_higher_version(const struct node *node, const struct op *op)
+{
+    static struct kv_op ops[PROGRAM_OPS_MAX];
+    uint16_t version = statemachine_version(node->sm);
+    struct command command;
+    return version < cluster_version_supported() && op_is_write(op) &&
+           !command_is_readonly(blob_slice(op->write.command)) &&
+           command_decode(blob_slice(op->write.command), ops, &command) == OK &&
+           command.version > version;
+}
+
 /* A permitted command carries the identity from now on, also to the leader. */
 static enum err authorize(struct node *node, struct op *op)
 {
     enum err err = access_check(node, op);
+    if (err == OK && needs_higher_version(node, op))
+        return ERR_NOT_FINALIZED;
     if (err != OK || !op_is_write(op) || op->credential.kind == CREDENTIAL_UNCHECKED)
         return err;
     struct blob *plain = op->write.command;
@@ -223,6 +237,8 @@ enum access access_submit(struct node *node, struct op *op)
         kind == CREDENTIAL_UNCHECKED ? statemachine_has_identities(node->sm) : !is_trusted(op);
     if (err == OK)
         return op->type == OP_CHANGE && may_change ? ACCESS_LATER : ACCESS_GRANTED;
+    if (err == ERR_NOT_FINALIZED) /* this node may be behind */
+        return ACCESS_LATER;
     return is_final(node, op) ? refuse(op, err) : ACCESS_RECHECK;
 }
 

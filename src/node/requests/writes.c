@@ -159,6 +159,10 @@ static void admit(struct node *node, struct op *op, bool has_waited)
         done(node, op, ERR_BAD_REQUEST, OUTCOME_NOT_APPLIED); /* no node could apply it */
         return;
     }
+    if (command.version > configs_current(node)->members.version) {
+        done(node, op, ERR_NOT_FINALIZED, OUTCOME_NOT_APPLIED);
+        return;
+    }
     bool permitted = statemachine_permits(node->sm, &command);
     if (command.as != 0) /* an identity is one client, through whichever node it writes */
         op->client = command.as;

@@ -8,6 +8,7 @@
 #include "command_import.h"
 #include "command_lease.h"
 #include "command_program.h"
+#include "version_table.h"
 
 #include <holdfast/wire.h>
 
@@ -140,6 +141,7 @@ static enum err decode_body(struct slice body, struct kv_op *ops, struct command
     struct reader reader = reader_of(body);
     switch (read_u8(&reader)) {
     case COMMAND_PROGRAM:
+    case COMMAND_NEXT:
         return command_decode_program(body, ops, out);
     case COMMAND_ANNOUNCE:
         return decode_announce(&reader, out);
@@ -178,6 +180,9 @@ enum err command_decode(struct slice bytes, struct kv_op *ops, struct command *o
     struct slice body = command_split(bytes, &header);
     if (body.size == 0 || bytes.size > COMMAND_SIZE_MAX || decode_body(body, ops, out) != OK ||
         !header_fits_type(&header, out->type))
+        return ERR_CORRUPT;
+    out->version = version_of_command(*(const unsigned char *)body.data, out);
+    if (out->version > cluster_version_supported())
         return ERR_CORRUPT;
     out->as = header.token;
     out->generation = header.generation;

@@ -13,33 +13,6 @@
 
 enum { HEADER_SIZE = 4, OP_HEADER_SIZE = 8 };
 
-enum field {
-    /* In the encoded mask: */
-    FIELD_NUMBER = 1 << 0,
-    FIELD_REVISION = 1 << 1,
-    FIELD_LEASE = 1 << 2,
-    FIELD_TTL = 1 << 3,
-    FIELD_AS_OF = 1 << 4,
-    FIELD_END = 1 << 5,
-    FIELD_SKIP = 1 << 6,
-    FIELD_OPTIONS = 1 << 7,
-    /* In the 16 bits of options, above the aspect and the relation: */
-    FIELD_KEEP_VALUE = 1 << 8,
-    FIELD_KEEP_LEASE = 1 << 9,
-    FIELD_DEFERRABLE = 1 << 10,
-    FIELD_HOLDS_IF_EMPTY = 1 << 11,
-    FIELD_DRY_RUN = 1 << 12,
-    /* Always encoded: */
-    FIELD_KEY = 1 << 16,
-    FIELD_VALUE = 1 << 17,
-    FIELD_SCOPE = 1 << 18,
-    FIELD_CONDITION = 1 << 19,
-    FIELD_COMPARISON = 1 << 20,
-
-    FIELDS_IN_MASK = 0xff,
-    FIELDS_IN_OPTIONS = 0x1f00,
-};
-
 static unsigned field_if(bool is_set, unsigned field)
 {
     return is_set ? field : 0;
@@ -61,6 +34,11 @@ static unsigned fields_of(const struct kv_op *op)
            field_if(op->value.size > 0, FIELD_VALUE) |
            field_if(op->scope != SCOPE_KEY, FIELD_SCOPE) |
            field_if(op->condition != CONDITION_NONE, FIELD_CONDITION);
+}
+
+unsigned command_op_fields(const struct kv_op *op)
+{
+    return fields_of(op);
 }
 
 /* ---- validity */

@@ -1,0 +1,94 @@
+/* version_table.c - the one table of what each cluster version introduced (cluster_version.h).
+ *
+ * The row of a released version never changes. */
+#include "version_table.h"
+#include "command_program.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/panic.h>
+
+#define BIT(number) (UINT64_C(1) << (number))
+
+enum {
+    OP_TYPES = 16,      /* an operation's type has four bits */
+    OPERATION = 1 << 30 /* not a field: the type of operation itself */
+};
+
+/* What a version adds to those before it. */
+struct version {
+    uint64_t commands;         /* bits of enum command_type */
+    unsigned fields[OP_TYPES]; /* by enum kv_op_type: OPERATION, and enum field */
+    uint64_t aspects;          /* bits of enum kv_aspect */
+    struct version_rules rules;
+};
+
+enum {
+    KEYS = FIELD_KEY | FIELD_SCOPE | FIELD_END,
+    CONDITION = FIELD_CONDITION | FIELD_REVISION,
+};
+
+static const struct version versions[CLUSTER_VERSION_NEWEST + 1] = {
+    [1] = {
+        .commands = BIT(COMMAND_PROGRAM) | BIT(COMMAND_ANNOUNCE) | BIT(COMMAND_SET_ROLE) |
+                    BIT(COMMAND_DELETE_ROLE) | BIT(COMMAND_SET_TOKEN) | BIT(COMMAND_DELETE_TOKEN) |
+                    BIT(COMMAND_TIME) | BIT(COMMAND_COMPACT) | BIT(COMMAND_SET_LEASE) |
+                    BIT(COMMAND_END_LEASE) | BIT(COMMAND_KEEP_LEASE) | BIT(COMMAND_EDIT_AUTH) |
+                    BIT(COMMAND_RENEW_LEASE) | BIT(COMMAND_LEASE_TIME) |
+                    BIT(COMMAND_BACKUP_VERIFIED) | BIT(COMMAND_JUMP) | BIT(COMMAND_IMPORT) |
+                    BIT(COMMAND_WINDOW),
+        .fields = {
+            [KV_SET] = OPERATION | FIELD_KEY | CONDITION | FIELD_VALUE | FIELD_LEASE | FIELD_TTL |
+                       FIELD_KEEP_VALUE | FIELD_KEEP_LEASE,
+            [KV_ADD] = OPERATION | FIELD_KEY | CONDITION | FIELD_NUMBER,
+            [KV_DELETE] = OPERATION | KEYS | CONDITION,
+            [KV_GET] = OPERATION | KEYS | CONDITION | FIELD_NUMBER | FIELD_DEFERRABLE | FIELD_AS_OF,
+            [KV_GUARD] = OPERATION | KEYS | FIELD_COMPARISON | FIELD_SKIP | FIELD_HOLDS_IF_EMPTY |
+                         FIELD_VALUE | FIELD_NUMBER,
+            [KV_SKIP] = OPERATION | FIELD_SKIP,
+            [KV_REVERT] = OPERATION | KEYS | FIELD_AS_OF | FIELD_REVISION | FIELD_DRY_RUN,
+        },
+        .aspects = BIT(ASPECT_EXISTS) | BIT(ASPECT_VALUE) | BIT(ASPECT_REVISION) |
+                   BIT(ASPECT_CREATE_REVISION) | BIT(ASPECT_VERSION) | BIT(ASPECT_LEASE),
+        .rules = { .steps_max = 1025 },
+    },
+};
+
+const struct version_rules *version_rules(uint16_t version)
+{
+    ASSERT(version >= CLUSTER_VERSION_FIRST);
+    return &versions[min_u64(version, CLUSTER_VERSION_NEWEST)].rules;
+}
+
+static unsigned version_of_op(const struct kv_op *op)
+{
+    unsigned fields = OPERATION | (command_op_fields(op) & ~(unsigned)FIELD_OPTIONS);
+    uint64_t aspects = op->aspect != 0 ? BIT(op->aspect) : 0;
+    for (unsigned v = CLUSTER_VERSION_FIRST; v <= CLUSTER_VERSION_NEWEST; v++) {
+        fields &= ~versions[v].fields[op->type];
+        aspects &= ~versions[v].aspects;
+        if (fields == 0 && aspects == 0)
+            return v;
+    }
+    return UINT16_MAX;
+}
+
+static unsigned version_of_type(enum command_type type, uint32_t steps)
+{
+    uint64_t commands = 0;
+    if (type == COMMAND_NEXT)
+        return CLUSTER_VERSION_NEWEST + 1;
+    for (unsigned v = CLUSTER_VERSION_FIRST; v <= CLUSTER_VERSION_NEWEST; v++) {
+        commands |= versions[v].commands;
+        if ((commands & BIT(type)) != 0 && steps <= versions[v].rules.steps_max)
+            return v;
+    }
+    return UINT16_MAX;
+}
+
+uint16_t version_of_command(enum command_type type, const struct command *command)
+{
+    uint64_t version = version_of_type(type, command->n);
+    for (uint32_t i = 0; i < command->n; i++)
+        version = max_u64(version, version_of_op(&command->ops[i]));
+    return (uint16_t)version;
+}
