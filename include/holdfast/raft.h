@@ -221,7 +221,8 @@ struct raft_latency {
 
 struct raft_event {
     enum raft_event_type type;
-    raft_msec now; /* never less than in the event before */
+    raft_msec now;          /* never less than in the event before */
+    uint16_t first_version; /* the least version of the first entry, if this event leads to it */
     union {
         struct {
             const struct raft_msg *msg;

@@ -516,10 +516,11 @@ enum outcome {
 enum member_change_type {
     MEMBER_ADD = 1, /* as a learner; promoted when caught up, unless `stay_learner` */
     MEMBER_REMOVE,
-    MEMBER_REPLACE, /* `id` is removed in the same step that promotes the new member */
-    MEMBER_PROMOTE, /* a learner becomes a voter now */
-    MEMBER_MOVE,    /* its raft address has changed */
-    MEMBER_LEAD,    /* leadership is handed to it; id 0: to the best successor */
+    MEMBER_REPLACE,  /* `id` is removed in the same step that promotes the new member */
+    MEMBER_PROMOTE,  /* a learner becomes a voter now */
+    MEMBER_MOVE,     /* its raft address has changed */
+    MEMBER_LEAD,     /* leadership is handed to it; id 0: to the best successor */
+    MEMBER_FINALIZE, /* raises the cluster version to the highest that all members support */
 };
 
 struct member_change {
@@ -570,9 +571,10 @@ struct info_member { /* the leader's view of one member */
     uint64_t silence_ms; /* since its last message; UINT64_MAX: none in this term */
     bool voter;
     enum health health;
-    bool is_needed; /* the cluster may stop if this member alone fails */
-    bool is_weak;   /* a voter that cannot be relied on, because of its health */
-    uint16_t cut;   /* the voters that it does not reach, by position; without the weak ones */
+    bool is_needed;     /* the cluster may stop if this member alone fails */
+    bool is_weak;       /* a voter that cannot be relied on, because of its health */
+    uint16_t cut;       /* the voters that it does not reach, by position; without the weak ones */
+    uint16_t supported; /* the highest cluster version, by its last message; 0: unknown */
 };
 
 struct leader_view {

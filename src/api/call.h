@@ -32,6 +32,7 @@ enum route_needs {
     NEEDS_BACKUP,
     NEEDS_AUTH,
     NEEDS_OPERATE,
+    NEEDS_ROOT, /* all areas */
     NEEDS_PEER, /* not for clients at all */
 };
 

@@ -28,6 +28,7 @@ void members_add(struct call *call);
 void members_delete(struct call *call);
 void members_post(struct call *call);
 void members_leader(struct call *call);
+void members_finalize(struct call *call);
 void cluster_info(struct call *call);
 void cluster_members(struct call *call);
 void cluster_whois(struct call *call);

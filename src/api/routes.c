@@ -79,6 +79,8 @@ static const struct route table[] = {
           CLASS_OTHER, PARAMS_FORWARDED | PARAM_FORCE, members_post, FOR_CLIENTS, MEMBERS),
     ROUTE(HTTP_POST, "/cluster/leader", false, "POST /cluster/leader", CLASS_OTHER,
           PARAMS_FORWARDED, members_leader, FOR_CLIENTS, MEMBERS),
+    ROUTE(HTTP_POST, "/cluster/finalize", false, "POST /cluster/finalize", CLASS_OTHER,
+          PARAMS_FORWARDED, members_finalize, FOR_CLIENTS, ROOT),
     ROUTE(HTTP_GET, "/snapshot", false, "GET /snapshot", CLASS_OTHER, PARAMS_READ, backup_get,
           FOR_CLIENTS, BACKUP),
     ROUTE(HTTP_POST, "/snapshot/verified", false, "POST /snapshot/verified", CLASS_OTHER,

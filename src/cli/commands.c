@@ -62,6 +62,8 @@ const struct client_command client_commands[] = {
       3, .run = client_member },
     { "leader", "transfer [MEMBER]", "transfer leadership to another member",
       FLAG_COMMON | FLAG_CONNECTION, 1, 2, .run = client_leader },
+    { "upgrade", "[status | finalize]", "show how far an upgrade is, or make it final",
+      FLAG_COMMON | FLAG_CONNECTION | FLAG_CONFIRM, 0, 1, .run = client_upgrade },
     { "reload", "", "make all nodes reload their options, certificates and keys",
       FLAG_COMMON | FLAG_CONNECTION, 0, 0, .run = client_reload },
     { "role", "[list | show ROLE | set ROLE PERMISSION... | delete ROLE]",

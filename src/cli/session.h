@@ -147,6 +147,8 @@ int client_info(struct session *session, const struct client_flags *flags, int a
 int client_stats(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_health(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_member(struct session *session, const struct client_flags *flags, int argc, char **argv);
+int client_upgrade(struct session *session, const struct client_flags *flags, int argc,
+                   char **argv);
 int client_leader(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_reload(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_role(struct session *session, const struct client_flags *flags, int argc, char **argv);

@@ -166,3 +166,11 @@ bool peers_may_log(struct node *node, struct peer *peer)
     *logged_ms = node_now(node);
     return true;
 }
+
+uint16_t peers_supported_version(const struct node *node, raft_id id)
+{
+    const struct peer *peer = peers_find(node, id);
+    if (id == node->config.identity.id)
+        return cluster_version_supported();
+    return peer != NULL ? peer->cluster_version : 0;
+}

@@ -118,4 +118,7 @@ bool peers_is_duplicate(struct peer *peer, uint64_t request);
 /* Limits error logging for a peer (NULL: an unknown node) to once in ten seconds. */
 bool peers_may_log(struct node *node, struct peer *peer);
 
+/* The highest cluster version of a member's program, also of this node's; 0: unknown. */
+uint16_t peers_supported_version(const struct node *node, raft_id id);
+
 #endif

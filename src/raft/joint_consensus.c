@@ -132,6 +132,8 @@ void change_bootstrap(struct raft *r)
 {
     struct raft_members first = r->members;
     first.bootstrapping = false;
+    if (r->first_version > first.version)
+        first.version = r->first_version;
     for (uint32_t i = 0; i < first.n; i++) {
         first.at[i].incarnation = r->granted_incarnation[i];
         first.at[i].witness = first.at[i].id == r->granted_witness;

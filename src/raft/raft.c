@@ -239,6 +239,7 @@ enum raft_status raft_step(struct raft *r, const struct raft_event *event,
     update->n_msgs = update->n_reads = 0;
     r->update = update;
     r->now = event->now;
+    r->first_version = event->first_version;
     r->cause = event->type == RAFT_RECV ? (uint32_t)event->recv.msg->type + 1 : 0;
 
     enum raft_status status = dispatch(r, event);

@@ -112,6 +112,7 @@ struct raft {
     uint8_t granted[SLOTS_MAX];
     raft_incarnation granted_incarnation[SLOTS_MAX]; /* during bootstrap */
     raft_id granted_witness;                         /* likewise; 0: none */
+    uint16_t first_version;                          /* of the current event */
 
     /* leader */
     struct progress progress[SLOTS_MAX]; /* own slot: match is what is durable here */

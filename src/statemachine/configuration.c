@@ -199,6 +199,7 @@ enum err configuration_load(struct statemachine *sm)
     struct slice text;
     uint16_t version;
     enum err err = load_version(sm, &version);
+    sm->configuration.members.version = version; /* all that a restored state has of it */
     if (err == OK)
         err = load_timeline(sm);
     if (err == OK)

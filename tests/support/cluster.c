@@ -191,7 +191,7 @@ static struct blob *make_body(struct member *member, uint32_t to, struct outgoin
 {
     struct cluster *cluster = member->cluster;
     struct envelope envelope = { .cluster = member->identity.cluster,
-                                 .cluster_version = CLUSTER_VERSION_FIRST,
+                                 .cluster_version = cluster_version_supported(),
                                  .from = member->identity.id,
                                  .to = cluster->peers[to].id,
                                  .n_frames = out->n };
@@ -280,7 +280,7 @@ enum verdict cluster_inject_frame(struct cluster *cluster, uint32_t from, uint32
                                  .to = cluster->peers[to].id,
                                  .n_frames = 1,
                                  .raft_addr = identity->raft_addr,
-                                 .cluster_version = CLUSTER_VERSION_FIRST };
+                                 .cluster_version = cluster_version_supported() };
     memcpy(envelope.incarnation, identity->incarnation, INCARNATION_SIZE);
     char why[REFUSAL_MAX] = "";
     enum verdict verdict = receiver->events.on_body(receiver->events.arg, &envelope, frame,

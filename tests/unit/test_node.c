@@ -573,7 +573,7 @@ static void deliver_forward(struct cluster *cluster, uint32_t from, uint32_t to,
     blob_unref(command);
     struct envelope envelope = { .cluster = sender->cluster, .from = sender->id,
                                  .to = node_identity(cluster_node(cluster, to))->id, .n_frames = 1,
-                                 .cluster_version = CLUSTER_VERSION_FIRST };
+                                 .cluster_version = cluster_version_supported() };
     memcpy(envelope.incarnation, sender->incarnation, INCARNATION_SIZE);
     memcpy(bytes, encoded->data, encoded->size);
     struct blob *body = blob_copy(slice_of(bytes, encoded->size));

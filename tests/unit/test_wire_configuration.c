@@ -271,6 +271,7 @@ START_TEST(membership_changes_round_trip)
     expect_change(&(struct member_change){ .type = MEMBER_REPLACE, .id = 5, .new_id = UINT64_MAX,
                                            .raft_addr = "[::1]:65535", .force = true, .witness = true });
     expect_change(&(struct member_change){ .type = MEMBER_LEAD });
+    expect_change(&(struct member_change){ .type = MEMBER_FINALIZE });
 }
 END_TEST
 

@@ -78,7 +78,7 @@ function showFigures(status, stats) {
     "History from": status.compacted_revision == null ? "–" : `revision ${status.compacted_revision || 1}`,
     "Last backup": status.last_backup_at_ms ? `${duration(status.time_ms - status.last_backup_at_ms)} ago` : "none",
     "In progress": status.progress.length ? status.progress.map(({ text }) => h("div", {}, text)) : null,
-    "Running for": duration(status.uptime_ms), "Version": status.version,
+    "Running for": duration(status.uptime_ms), "Version": status.version, "Cluster version": status.cluster_version,
   }));
 }
 
@@ -107,6 +107,9 @@ const lowSpaceLine = ({ name, space }) => space.low === "quota"
 const toleranceLine = info => (info.may_fail ? `${info.may_fail} more may fail`
   : `The cluster may stop if ${info.must_not_fail.join(" or ") || "a voter"} fails`) + `: ${info.weaknesses.join(", ")}.`;
 
+const upgradeLine = info => `The upgrade to cluster version ${info.upgrade_to} is not finalized, so every node can still go back. ` +
+  (info.upgrade_waits_for.length ? `It waits for ${info.upgrade_waits_for.join(", ")}.` : "To finish: holdfast upgrade finalize");
+
 export const troubles = (info, status) => [
   ...status.space.cause ? [`${status.name} cannot store more: ${status.space.cause}; ${status.space.advice}.`] : [],
   ...status.alarms.filter(alarm => alarm !== "no_space" || !(status.space.cause || status.alarms.includes("quota"))) // the quota raises both
@@ -119,6 +122,7 @@ export const troubles = (info, status) => [
   ...status.fewer_copies_ms ? [`New writes have fewer copies: the witness has stood in for a node for ${duration(status.fewer_copies_ms)}. ` +
     `Able to lead: ${status.can_lead.join(", ") || "none"}.`] : [],
   ...info.members.filter(member => isSilent(member)).map(member => `${nameOf(member)} does not answer the leader.`),
+  ...info.upgrade_to ? [upgradeLine(info)] : [],
   ...info.weaknesses.length ? [toleranceLine(info)] : [],
 ];
 

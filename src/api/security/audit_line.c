@@ -29,8 +29,7 @@ static bool is_refusal(int status)
 
 static bool is_administrative(const struct route *route)
 {
-    return route->needs == NEEDS_MEMBERS || route->needs == NEEDS_BACKUP ||
-           route->needs == NEEDS_AUTH || route->needs == NEEDS_OPERATE;
+    return route->needs >= NEEDS_MEMBERS && route->needs <= NEEDS_ROOT;
 }
 
 static bool is_auditable(const struct call *call, int status)

@@ -22,7 +22,8 @@ static uint32_t areas_of(enum route_needs needs)
     static const uint32_t areas[] = { [NEEDS_MEMBERS] = AREA_MEMBERS,
                                       [NEEDS_BACKUP] = AREA_BACKUP,
                                       [NEEDS_AUTH] = AREA_AUTH,
-                                      [NEEDS_OPERATE] = AREA_OPERATE };
+                                      [NEEDS_OPERATE] = AREA_OPERATE,
+                                      [NEEDS_ROOT] = AREA_ALL };
     return needs < sizeof areas / sizeof areas[0] ? areas[needs] : 0;
 }
 

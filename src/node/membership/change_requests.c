@@ -126,7 +126,12 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
     static struct plan plan;
     const struct member_change *change = op->change.request;
     bool over = has_waited(node, op, now_ms);
-    enum err err = plan_change(node, &plan, change);
+    bool awaits_answers = false;
+    enum err err = change->type == MEMBER_FINALIZE
+                       ? plan_finalize(node, &plan, op->change.asked_ms, &awaits_answers)
+                       : plan_change(node, &plan, change);
+    if (awaits_answers && !over)
+        return;
     if (err == OK && plan.satisfied) { /* done, or about to be */
         await_applied(node, op);
         return;

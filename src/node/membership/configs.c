@@ -46,6 +46,18 @@ bool configs_bootstrapping(const struct node *node)
            raft_last_position(node->raft).index == raft_first_index(node->raft) - 1;
 }
 
+/* All first members have voted by then, so their programs are known. */
+uint16_t configs_first_version(const struct node *node)
+{
+    const struct raft_members *members = &configs_current(node)->members;
+    if (!members->bootstrapping || statemachine_timeline(node->sm) != 0)
+        return 0;
+    uint64_t version = UINT16_MAX;
+    for (uint32_t i = 0; i < members->n; i++)
+        version = min_u64(version, peers_supported_version(node, members->at[i].id));
+    return (uint16_t)version;
+}
+
 bool configs_is_voter(const struct node *node, raft_id id)
 {
     const struct raft_members *members = &configs_current(node)->members;
@@ -276,13 +288,14 @@ static bool collect(void *arg, raft_index index, struct slice bytes)
     return collection->bytes < RECORD_SIZE_MAX; /* a read may hold its records in memory */
 }
 
-static void initial_configuration(const struct node_config *config, struct configuration *out)
+static void initial_configuration(const struct node *node, struct configuration *out)
 {
+    const struct node_config *config = &node->config;
+    bool is_restored = statemachine_timeline(node->sm) != 0;
     memset(out, 0, sizeof *out);
     out->members.n = config->n_members;
     out->members.bootstrapping = config->bootstraps;
-    /* A joining node learns the cluster version from the log. */
-    out->members.version = config->bootstraps ? cluster_version_supported() : CLUSTER_VERSION_FIRST;
+    out->members.version = is_restored ? statemachine_version(node->sm) : CLUSTER_VERSION_FIRST;
     for (uint32_t i = 0; i < config->n_members; i++) {
         out->members.at[i] = (struct raft_member){ .id = config->members[i].id,
                                                    .voter = !config->members[i].learner };
@@ -298,7 +311,7 @@ enum err configs_boot(struct node *node, raft_index first, raft_index last, char
     if (node->stateless) { /* the first configuration may be long obsolete */
         memset(&base, 0, sizeof base);
     } else if (!statemachine_configuration(node->sm, &base.configuration, &base.index)) {
-        initial_configuration(&node->config, &base.configuration);
+        initial_configuration(node, &base.configuration);
         base.index = 0;
         if (!configuration_valid(&base.configuration)) {
             snprintf(message, STORAGE_MESSAGE_MAX,

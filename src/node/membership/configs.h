@@ -65,4 +65,8 @@ void configs_install(struct node *node, raft_index index, const struct configura
 void configs_installed(struct node *node);
 void configs_log(const struct node *node);
 
+/* The cluster version for a new cluster's first entry: the highest that all members support.  0 if
+ * there is no choice: a restored cluster keeps the version of its backup. */
+uint16_t configs_first_version(const struct node *node);
+
 #endif

@@ -1,8 +1,7 @@
 /* learner_promotion.c - the membership changes that the leader makes by itself.
  *
  * A learner that keeps up is promoted, and the member it replaces is removed in the same change.  A
- * learner that never connected is dropped.  The cluster version is raised here too, once all
- * members support a higher one. */
+ * learner that never connected is dropped. */
 #include "membership.h"
 
 #include "../health/member_health.h"
@@ -55,21 +54,6 @@ static bool check_learner(struct node *node, uint32_t i, struct plan *plan)
     return false;
 }
 
-/* Raises the cluster version to the highest that all members support. */
-static bool raise_version(const struct node *node, struct raft_members *wanted)
-{
-    uint16_t version = cluster_version_supported();
-    for (uint32_t i = 0; i < wanted->n; i++) {
-        const struct peer *peer = peers_find(node, wanted->at[i].id);
-        if (wanted->at[i].id != node->config.identity.id)
-            version = (uint16_t)min_u64(version, peer != NULL ? peer->cluster_version : 0);
-    }
-    if (version <= wanted->version)
-        return false;
-    wanted->version = version;
-    return true;
-}
-
 static bool has_quorum(struct node *node, struct plan *plan, uint64_t now_ms)
 {
     struct promotion *p = node->promotion;
@@ -95,22 +79,19 @@ void promotion_run(struct node *node)
     for (uint32_t i = 0; i < members->n; i++)
         if (!members->at[i].voter)
             any = check_learner(node, i, &plan) || any;
-    any = any || raise_version(node, &plan.to.members);
     if (!any || !has_quorum(node, &plan, now_ms) || plan_yields_first(node, &plan))
         return;
     if (plan_propose(node, &plan) == RAFT_OK)
-        log_info("updating the membership", "voters=%u members=%u cluster_version=%u",
-                 configs_voters(&plan.to), plan.to.members.n, plan.to.members.version);
+        log_info("updating the membership", "voters=%u members=%u", configs_voters(&plan.to),
+                 plan.to.members.n);
 }
 
-/* Checks are needed only while there are learners, or the cluster version can rise. */
+/* Checks are needed only while there are learners. */
 uint64_t promotion_deadline(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;
     if (node->role != RAFT_LEADER || node->stopping)
         return UINT64_MAX;
-    if (members->version < cluster_version_supported())
-        return node->promotion->next_ms;
     for (uint32_t i = 0; i < members->n; i++)
         if (!members->at[i].voter)
             return node->promotion->next_ms;

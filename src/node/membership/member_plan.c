@@ -372,6 +372,7 @@ static enum err plan_request(struct node *node, struct plan *plan,
                       "a member reports its own new address: start it with --raft-addr and "
                       "--join");
     case MEMBER_LEAD:
+    case MEMBER_FINALIZE:
         break;
     }
     return refuse(plan, ERR_BAD_REQUEST, "not a valid membership change");

@@ -29,6 +29,10 @@ void plan_remove(struct configuration *c, raft_id id);
 MUST_CHECK enum err plan_promote(struct plan *plan, raft_id id);
 bool plan_is_promotable(const struct node *node, raft_id id);
 enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change);
+/* upgrade.c: the same for MEMBER_FINALIZE, which was requested at `asked_ms`.  `awaits_answers`:
+ * some member has not answered since then, so the result may still change. */
+enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
+                       bool *awaits_answers);
 /* ERR_QUORUM_AT_RISK until healthy majorities of the new and the current voters have stored the
  * entry `proof`: the first one after the request. */
 enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proof);

@@ -162,15 +162,18 @@ static bool refuse_removed(struct node *node, const struct envelope *envelope, c
     return true;
 }
 
-/* An older program could not apply the log. */
+/* An older program could not apply the log.  Only a committed version counts: an older leader may
+ * still have to replace the entry that raises it. */
 static bool refuse_outdated(const struct node *node, const struct envelope *envelope, char *why)
 {
-    uint16_t version = configs_current(node)->members.version;
+    const struct config_at *applied = &node->configs->at[0];
+    uint16_t version =
+        applied->index != 0 ? applied->configuration.members.version : CLUSTER_VERSION_FIRST;
     if (envelope->cluster_version >= version)
         return false;
     snprintf(why, REFUSAL_MAX,
              "the cluster version is %u, and the sender supports only %u: install the version that "
-             "node %s runs",
+             "node %s runs, " PACKAGE_VERSION,
              version, envelope->cluster_version, node->config.identity.name);
     return true;
 }

@@ -244,6 +244,7 @@ enum raft_status core_step(struct node *node, struct raft_event *event, const st
         return RAFT_INVALID;
     core->stepping = true;
     event->now = node_now(node);
+    event->first_version = configs_first_version(node);
     enum raft_status status = raft_step(node->raft, event, &core->update);
     if (status != RAFT_OK) {
         core->stepping = false;

@@ -24,6 +24,7 @@ static void fill_view(struct node *node, struct leader_view *view)
         member->id = members[i].id;
         member->voter = members[i].voter;
         member->health = health_of(node, member->id);
+        member->supported = peers_supported_version(node, member->id);
         member->match = members[i].match;
         if (self)
             member->silence_ms = 0;

@@ -43,6 +43,7 @@ struct plan {
     uint64_t state_origin;    /* of the lineage, as a sound state has it; or 0 */
     bool has_damaged_meta;    /* but its entries, which have their own checksums, can be read */
     bool unsupported;         /* an entry needs a newer program */
+    uint64_t version;         /* the cluster version, which the new cluster keeps */
 
     struct lmdb_txn *txn; /* of the new log, like the next two */
     MDB_dbi entries;
@@ -132,6 +133,8 @@ static enum err read_state(struct plan *plan, const struct verifier *verifier, c
     found->revision = verifier->info.revision;
     found->keys = verifier->info.keys;
     plan->state_origin = verifier->origin;
+    if (!text_read_number(slice_text(verifier->cluster_version), &plan->version))
+        plan->version = 0;
     if (!has_fault(found->log_fault)) {
         enum err err = identity_check_state(plan->path, &found->identity, message);
         if (err == ERR_CORRUPT)
@@ -166,8 +169,12 @@ static bool accept_entry(void *arg, const struct readonly_entry *entry)
         SET_FAULT(found->log_fault, "has no usable entry %" PRIu64, found->last + 1);
         return false;
     }
-    plan->unsupported = record->kind == RAFT_MEMBERS &&
-                        configuration_decode(record->payload, &configuration) == ERR_FOREIGN;
+    enum err err = record->kind == RAFT_MEMBERS
+                       ? configuration_decode(record->payload, &configuration)
+                       : ERR_NOT_FOUND;
+    plan->unsupported = err == ERR_FOREIGN;
+    if (err == OK)
+        plan->version = configuration.members.version;
     found->last = entry->index;
     found->last_term = record->term;
     found->last_ms = record->time_ms;
@@ -282,9 +289,11 @@ static void choose_identity(struct plan *plan)
              address_valid(slice_text(old->raft_addr)) ? old->raft_addr : plan->request->raft_addr);
 }
 
-static struct blob *encode_configuration(const struct identity *identity)
+static struct blob *encode_configuration(const struct plan *plan)
 {
-    struct configuration alone = { .members = { .n = 1, .version = cluster_version_supported() } };
+    const struct identity *identity = &plan->identity;
+    struct configuration alone = { .members.n = 1 };
+    alone.members.version = (uint16_t)max_u64(plan->version, CLUSTER_VERSION_FIRST);
     alone.members.at[0] = (struct raft_member){
         .id = identity->id, .incarnation = raft_incarnation_of(identity->incarnation), .voter = true
     };
@@ -347,7 +356,7 @@ static void extend_log(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_dbi
         readonly_entries(plan->log, found->applied + 1, copy_entry, plan) != OK)
         lmdb_txn_fail(txn, EIO);
     append_new(plan, term, RAFT_DATA, encode_jump(plan->request->min_revision));
-    append_new(plan, term, RAFT_MEMBERS, encode_configuration(&plan->identity));
+    append_new(plan, term, RAFT_MEMBERS, encode_configuration(plan));
     snprintf(origin, sizeof origin, META_RECOVERED_AT "%" PRIu64 META_RECOVERED_FROM "%016" PRIx64,
              next_index(plan) - 1, old_cluster(&found->identity));
     meta_of_vote(term, plan->identity.id, rows);

@@ -151,6 +151,7 @@ struct observed_member { /* as the leader sees it */
         raft_addr[ADDRESS_MAX + 1];
     enum health health;  /* HEALTH_OK without the view of the leader */
     uint64_t match, lag; /* UINT64_MAX: not known */
+    uint64_t supported;  /* its highest cluster version; 0, UINT64_MAX: not known */
     bool stuck;          /* lag did not shrink between two samples */
 };
 
@@ -166,6 +167,8 @@ struct observed_cluster {
     bool from_leader;  /* the leader's view is available */
     uint64_t may_fail; /* in that view, like the next two */
     char must_not_fail[256], weaknesses[512];
+    uint64_t version, upgrade_to; /* 0, UINT64_MAX: unknown, and no upgrade is pending */
+    char upgrade_waits_for[256];
     char id[20];                  /* of the members' cluster; "": unknown */
     char refused[512], hint[512]; /* why access was denied; "": it was not */
 };

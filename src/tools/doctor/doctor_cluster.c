@@ -179,6 +179,10 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
                sizeof out->must_not_fail);
     join_texts(cJSON_GetObjectItemCaseSensitive(json, "weaknesses"), ", ", out->weaknesses,
                sizeof out->weaknesses);
+    out->version = number(json, "cluster_version");
+    out->upgrade_to = number(json, "upgrade_to");
+    join_texts(cJSON_GetObjectItemCaseSensitive(json, "upgrade_waits_for"), ", ",
+               out->upgrade_waits_for, sizeof out->upgrade_waits_for);
     cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(json, "members"))
     {
         if (out->n_members == MEMBERS_MAX)
@@ -193,6 +197,7 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
         copy_text(item, "http_addr", member->http_addr, sizeof member->http_addr);
         copy_text(item, "raft_addr", member->raft_addr, sizeof member->raft_addr);
         member->match = number(item, "match_index");
+        member->supported = number(item, "supported_version");
         member->lag = number(item, "lag");
         char health[16];
         copy_text(item, "health", health, sizeof health);

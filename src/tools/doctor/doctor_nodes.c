@@ -158,6 +158,26 @@ static void check_versions(struct report *report, const struct observed_cluster 
     }
 }
 
+static void check_upgrade(struct report *report, const struct observed_cluster *cluster)
+{
+    bool is_ready = cluster->upgrade_waits_for[0] == '\0';
+    if (cluster->upgrade_to > cluster->version && cluster->upgrade_to != UINT64_MAX)
+        warning(report, "upgrade",
+                is_ready ? "when you no longer need the way back: holdfast upgrade finalize"
+                         : "start each with the new program; see: holdfast upgrade status",
+                "cluster version %" PRIu64 " is not finalized, so every node can still go back%s%s",
+                cluster->upgrade_to, is_ready ? "" : "; it waits for ", cluster->upgrade_waits_for);
+    for (uint32_t i = 0; i < cluster->n_members; i++) {
+        const struct observed_member *member = &cluster->members[i];
+        if (member->supported != 0 && member->supported < cluster->version)
+            problem(report, member->name[0] != '\0' ? member->name : member->raft_addr,
+                    "keep its data, and install the version that the leader runs",
+                    "its program supports only cluster version %" PRIu64 ", not %" PRIu64
+                    ": the other members refuse it",
+                    member->supported, cluster->version);
+    }
+}
+
 static void check_limits(struct report *report, const struct observed_node *node)
 {
     for (enum overload limit = 0; limit < OVERLOADS; limit++)
@@ -185,4 +205,5 @@ void doctor_compare_nodes(struct report *report, const struct observed_cluster *
     check_disks(report, cluster);
     check_clocks(report, cluster);
     check_versions(report, cluster);
+    check_upgrade(report, cluster);
 }

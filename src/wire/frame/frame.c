@@ -80,7 +80,7 @@ static void write_info_reply(struct writer *writer, const struct frame *frame)
         write_u8(writer, member->is_needed);
         write_u8(writer, member->is_weak);
         write_u16(writer, member->cut);
-        write_zeros(writer, 2);
+        write_u16(writer, member->supported);
     }
 }
 
@@ -242,7 +242,7 @@ static bool read_info_reply(struct reader *reader, struct frame *out)
         member->is_needed = read_bool(reader);
         member->is_weak = read_bool(reader);
         member->cut = read_u16(reader);
-        read_zeros(reader, 2);
+        member->supported = read_u16(reader);
         if (member->id == 0 || member->health >= HEALTHS)
             return false;
     }

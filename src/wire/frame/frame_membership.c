@@ -14,7 +14,7 @@ void frame_change_write(struct writer *writer, const struct frame *frame)
 {
     const struct member_change *change = &frame->change.change;
     struct slice address = slice_text(change->raft_addr);
-    ASSERT(change->type >= MEMBER_ADD && change->type <= MEMBER_LEAD);
+    ASSERT(change->type >= MEMBER_ADD && change->type <= MEMBER_FINALIZE);
     write_u32(writer, frame->change.timeout_ms);
     write_u8(writer, (uint8_t)change->type);
     write_u8(writer,
@@ -40,7 +40,7 @@ bool frame_change_read(struct reader *reader, struct frame *out)
     change->new_id = read_u64(reader);
     change->incarnation = read_u64(reader);
     struct slice address = read_slice(reader, size);
-    if (reader->bad || type < MEMBER_ADD || type > MEMBER_LEAD ||
+    if (reader->bad || type < MEMBER_ADD || type > MEMBER_FINALIZE ||
         (flags & ~(FLAG_STAY | FLAG_FORCE | FLAG_WITNESS)) != 0 || size > ADDRESS_MAX)
         return false;
     change->type = (enum member_change_type)type;

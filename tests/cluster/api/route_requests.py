@@ -94,6 +94,7 @@ REST = {
                       lambda f: {"path": {"member": f.learner()}, "expect": 409}], # the leader has not heard from it
     "replaceMember": [replacement],
     "transferLeadership": [lambda f: body(to=f.leader_node.name)],
+    "finalizeUpgrade": [plain],
     "getRole": [lambda f: {"path": {"role": "guest"}}],
     "putRole": [lambda f: repeatable({"path": {"role": fresh()}, **body(permissions=[
         {"key": "a", "access": "read"}, {"prefix": "a", "access": "write"}, {"prefix_b64": "a", "access": "read"},

@@ -142,6 +142,7 @@ class OpenApi(SharedCluster):
         for probe in "livezCheck", "readyzCheck":
             call(probe, check="serializable_read")
         call("transferLeadership", {"to": "node1"})
+        call("finalizeUpgrade")
         call("deleteToken", token="t")
         call("deleteRole", role="r")
         call("setWatchCookie")

@@ -47,6 +47,7 @@ ALLOWED = {
     "POST /cluster/members/{member}/promote|replace":
         ("POST", "/cluster/members/nobody/promote", {}, ["members", "root"]),
     "POST /cluster/leader": ("POST", "/cluster/leader", {"to": "nobody"}, ["members", "root"]),
+    "POST /cluster/finalize": ("POST", "/cluster/finalize", None, ["root"]),
     "GET /snapshot": ("GET", "/snapshot", None, ["backup", "root"]),
     "POST /snapshot/verified": ("POST", "/snapshot/verified", None, ["backup", "root"]),
     "POST /import": ("POST", "/import", {}, ["operate", "root"]),

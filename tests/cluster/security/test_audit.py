@@ -57,7 +57,7 @@ ROUTES = {
     "DELETE /auth/tokens/{token}": (ADMIN, "/auth/tokens/t", None, {"name": "t"}),
     **{route: (kind, route.split()[1], None, {}) for kind, routes in [
         (ADMIN, ["GET /snapshot", "GET /auth/roles", "GET /auth/tokens", "POST /admin/reload"]),
-        (ADMIN, ["POST /snapshot/verified", "POST /defrag", "POST /import"]),
+        (ADMIN, ["POST /snapshot/verified", "POST /defrag", "POST /import", "POST /cluster/finalize"]),
         (ANY_READ, ["GET /cluster/info", "GET /cluster/members", "GET /auth/whoami", "GET /status", "GET /stats",
                     "GET /metrics", "GET /version", "GET /openapi.json", "GET /"]),
         (ANY_WRITE, ["POST /watch/cookie"]),

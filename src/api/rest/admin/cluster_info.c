@@ -85,6 +85,8 @@ static void write_info_member(struct json *out, const struct node_member *member
     json_bool(out, "leaving", member->leaving);
     json_bool(out, "can_lead", member->can_lead);
     json_u64(out, "leader_priority", member->priority);
+    json_u64_or_null(out, "supported_version", progress != NULL && progress->supported != 0,
+                     progress != NULL ? progress->supported : 0);
     json_bool(out, "self", member->id == status->id);
     write_measurements(out, member);
     json_close(out, '}');
@@ -134,6 +136,23 @@ static void write_tolerance(struct json *out, const struct node_cluster *cluster
     json_close(out, ']');
 }
 
+/* An upgrade is pending once any member supports a higher version. */
+static void write_upgrade(struct json *out, const struct node_cluster *cluster,
+                          const struct leader_view *info, uint16_t version)
+{
+    uint64_t next = UINT64_MAX;
+    for (uint32_t i = 0; info != NULL && i < info->n; i++)
+        if (info->members[i].supported > version)
+            next = min_u64(next, info->members[i].supported);
+    json_u64(out, "cluster_version", version);
+    json_u64_or_null(out, "upgrade_to", next != UINT64_MAX, next);
+    json_open(out, "upgrade_waits_for", '[');
+    for (uint32_t i = 0; next != UINT64_MAX && i < info->n; i++)
+        if (info->members[i].supported < next || info->members[i].health == HEALTH_DOWN)
+            json_text(out, NULL, label_of(cluster, info->members[i].id));
+    json_close(out, ']');
+}
+
 static void info_done(struct call *call)
 {
     const struct leader_view *info = leader_reply(call);
@@ -150,6 +169,7 @@ static void info_done(struct call *call)
     json_u64_or_null(&out, "revision", node_status_has_revision(status), status->revision);
     json_bool(&out, "from_leader", info != NULL);
     write_tolerance(&out, cluster, info);
+    write_upgrade(&out, cluster, info, status->cluster_version);
     json_open(&out, "members", '[');
     for (uint32_t i = 0; i < cluster->n; i++)
         write_info_member(&out, &cluster->at[i], status, info);

@@ -82,7 +82,8 @@ static void fail_change(struct call *call)
     if (op->err == ERR_CHANGE_UNDER_WAY)
         snprintf(hint, sizeof hint, "try again when it is done");
     if (op->outcome == OUTCOME_UNKNOWN)
-        snprintf(hint, sizeof hint, "GET /cluster/members shows whether the change was made");
+        snprintf(hint, sizeof hint, "GET /cluster/%s shows whether the change was made",
+                 change_of(call)->type == MEMBER_FINALIZE ? "info" : "members");
     if (op->err == ERR_QUORUM_AT_RISK && address != NULL)
         snprintf(hint, sizeof hint,
                  "start or repair that member; if it is lost for good, remove it first: holdfast "
@@ -141,6 +142,8 @@ static void on_changed(struct call *call)
     json_init_object(&out);
     if (change_of(call)->type == MEMBER_LEAD) {
         info_member_id(&out, "leader", call->node.leader);
+    } else if (change_of(call)->type == MEMBER_FINALIZE) {
+        json_u64(&out, "cluster_version", now->members.version);
     } else {
         info_write_cluster(&out, &call->worker->api->identity);
         json_id(&out, "id", subject_of(change_of(call), now));
@@ -433,4 +436,17 @@ static void transfer_leader(struct call *call)
 void members_leader(struct call *call)
 {
     read_members(call, transfer_leader);
+}
+
+/* ---- the cluster version */
+
+static void finalize(struct call *call)
+{
+    change_of(call)->type = MEMBER_FINALIZE;
+    call_change(call, change_of(call), on_changed);
+}
+
+void members_finalize(struct call *call)
+{
+    read_members(call, finalize);
 }
