@@ -73,7 +73,7 @@ dist_pythonexample_DATA = examples/python/configuration.py examples/python/elect
 EXTRA_DIST += clients/python/README.md clients/python/pyproject.toml \
 	clients/python/holdfast/py.typed $(wildcard $(srcdir)/clients/python/holdfast/*.py)
 
-EXTRA_DIST += autogen.sh .clang-format .ci/run scripts/bench scripts/check scripts/demo scripts/fuzz \
+EXTRA_DIST += autogen.sh .clang-format .ci/run scripts/bench scripts/check scripts/demo scripts/fuzz scripts/upgrade-from \
 	scripts/arm64.sh scripts/conformance.sh scripts/lib.sh scripts/packages scripts/packages.sh tests/sim/mutants.txt \
 	$(wildcard $(srcdir)/src/*/.may_include) $(wildcard $(srcdir)/tests/*/*.[psl][yhu]*) \
 	$(wildcard $(srcdir)/tests/script/*.script) tests/run tests/timed \

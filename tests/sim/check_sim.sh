@@ -15,6 +15,7 @@ for tier in 1 2; do
     "$sim" --tier $tier --seeds "$seeds" --jobs "$jobs"
     "$sim" --tier $tier --from 1000000000 --seeds $((seeds / 3)) --jobs "$jobs" # with witnesses
 done
+"$sim" --tier 2 --from 2000000000 --seeds $((seeds / 10)) --jobs "$jobs" # with two releases
 if [ $slow = no ]; then
     "$sim" --tier 3 --jobs "$jobs"
 else

@@ -216,6 +216,12 @@ const char *const sim_real_counters[] = {
     [REAL_MARKS] = "+marks-of-uncommitted-entries",
     [REAL_TWO_WITNESSES] = "+marks-with-two-witnesses",
     [REAL_FAILOVERS] = "+failovers-with-a-witness",
+    [REAL_DOWNGRADES] = "^downgrades",
+    [REAL_LATE_DOWNGRADES] = "~turns-of-nodes-downgraded-too-late",
+    [REAL_FINALIZED] = "^upgrades-finalized",
+    [REAL_FINALIZE_REFUSED] = "^finalizations-refused",
+    [REAL_NEXT_REFUSED] = "^new-commands-refused",
+    [REAL_NEXT_COMMITTED] = "^new-commands-committed",
     [REAL_COUNTERS] = NULL,
 };
 

@@ -84,6 +84,8 @@ static bool run_workers(const struct runner_options *options, struct board *boar
 
 static bool is_required(const struct runner_options *options, const char *name)
 {
+    if (name[0] == '^' || options->from >= SIM_UPGRADE_SEED)
+        return name[0] == '^' && options->from >= SIM_UPGRADE_SEED;
     return name[0] != '~' && (name[0] == '+') == (options->from >= SIM_WITNESS_SEED);
 }
 
@@ -93,7 +95,7 @@ static bool print_coverage(const struct runner_options *options, const uint64_t 
     bool good = true;
     printf("coverage:");
     for (int i = 0; names[i] != NULL; i++) {
-        printf(" %s=%" PRIu64, names[i] + strspn(names[i], "~+"), coverage[i]);
+        printf(" %s=%" PRIu64, names[i] + strspn(names[i], "~+^"), coverage[i]);
         if (coverage[i] == 0 && is_required(options, names[i]) && seeds >= MARKS_MATTER_FROM)
             good = false;
     }

@@ -24,6 +24,7 @@ struct sim_result {
 };
 
 enum { SIM_WITNESS_SEED = 1000000000 }; /* in tiers 1 and 2, seeds from this one on have witnesses */
+enum { SIM_UPGRADE_SEED = 2000000000 }; /* in tier 2 they mix two releases; the odd ones have witnesses */
 
 enum sim_tier { SIM_CORE = 1, SIM_NODE = 2, SIM_CROSSING = 3 };
 

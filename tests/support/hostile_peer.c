@@ -467,7 +467,7 @@ static void fill_small(struct hostile *h, struct frame *frame)
         for (uint32_t i = 0; i < frame->info_reply.n; i++)
             frame->info_reply.members[i] =
                 (struct info_member){ an_id(h), about(h, h->last), about(h, 100), one_in(h, 2),
-                                      HEALTH_OK, i % 2 == 0, i % 3 == 0, UINT16_MAX };
+                                      HEALTH_OK, i % 2 == 0, i % 3 == 0, UINT16_MAX, (uint16_t)i };
     } else if (frame->type == FRAME_DIGEST) {
         frame->digest.term = h->lies ? a_term(h) : 1;
         frame->digest.index = 1 + (about(h, h->last) >> 1);

@@ -20,6 +20,7 @@
 #include "directory_lock.h"
 #include "identity_check.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/clock.h>
 #include <holdfast/readonly.h>
 #include <holdfast/text.h>

@@ -73,6 +73,9 @@ class Guides(unittest.TestCase):
     def test_the_guide_to_giving_space_back_works(self):
         (defrag,) = blocks(OPERATIONS, "Give space back")
         self.assertEqual(self.paste(defrag).count(": from "), 3)
+        status, finalize = blocks(OPERATIONS, "Upgrades and restarts")
+        self.assertRegex(self.paste(status), r"(?m)^cluster version \d")
+        self.assertRegex(self.paste(finalize), r"the cluster version is \d")
 
     def test_the_disaster_recovery_guide_works(self):
         (drill,) = blocks(OPERATIONS, "The recovery drill")

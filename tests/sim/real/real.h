@@ -6,7 +6,8 @@
  * checks the invariants against the oracle (global state that only the simulator knows);
  * real_auth.c checks permissions against a model; real_leases.c keeps leases; real_watches.c
  * watches; real_retries.c repeats writes; real_programs.c and real_store.c compare the store with a
- * model; real_space.c fills the disks; real_split.c founds a second cluster; real_run.c injects faults. */
+ * model; real_space.c fills the disks; real_split.c founds a second cluster; real_versions.c mixes two
+ * releases; real_run.c injects faults. */
 #ifndef SIM_REAL_REAL_H
 #define SIM_REAL_REAL_H
 
@@ -250,6 +251,12 @@ enum real_counter {
     REAL_MARKS,
     REAL_TWO_WITNESSES,
     REAL_FAILOVERS,
+    REAL_DOWNGRADES,
+    REAL_LATE_DOWNGRADES,
+    REAL_FINALIZED,
+    REAL_FINALIZE_REFUSED,
+    REAL_NEXT_REFUSED,
+    REAL_NEXT_COMMITTED,
     REAL_COUNTERS
 };
 
@@ -347,7 +354,8 @@ enum real_event {
     REAL_LEASE,
     REAL_WATCH,
     REAL_RETRY,
-    REAL_SPACE
+    REAL_SPACE,
+    REAL_VERSIONS
 };
 
 struct real_world *real_world(void); /* one for all runs of this process */
@@ -447,6 +455,16 @@ void real_split_play(struct real_world *w, void (*must_write)(struct real_world 
 /* True: the second cluster runs at the packet's destination, and has refused the sender. */
 bool real_split_answers(struct real_world *w, const struct real_packet *packet);
 void real_split_stopped(struct real_node *m, const char *raft_addr);
+
+/* ---- real_versions.c */
+void real_versions_reset(void);
+void real_versions_begin(struct real_world *w); /* before the nodes start */
+void real_versions_next(struct real_world *w);
+void real_versions_heal(struct real_world *w);
+uint16_t real_versions_supported(uint32_t i);
+void real_versions_turn(struct real_world *w, uint32_t i);
+void real_versions_committed(struct real_world *w, const struct record *record);
+void real_versions_refusal(const char *why);
 
 /* ---- real_auth.c */
 void real_auth_begin(struct real_world *w);

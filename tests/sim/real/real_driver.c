@@ -218,6 +218,7 @@ void real_body(struct real_world *w, uint32_t i, const struct envelope *envelope
     uint32_t from = real_slot(w, envelope->from);
     guarded(w, i, &(struct call){ take_body, &body });
     real_turn(w, i);
+    real_versions_refusal(body.why);
     /* A late message from a lost disk: the refusal reaches no node. */
     bool gone = memcmp(envelope->incarnation, w->node[from].identity.incarnation, INCARNATION_SIZE) != 0;
     if (body.verdict != VERDICT_REFUSED || gone || !real_is_up(w, from) || w->node[from].paused)
@@ -529,6 +530,7 @@ void real_begin(struct real_world *w, uint64_t seed, uint64_t *coverage)
     w->history = linear_new();
     TAILQ_INIT(&w->ops);
     real_split_begin();
+    real_versions_reset();
 }
 
 void real_nodes_start(struct real_world *w)

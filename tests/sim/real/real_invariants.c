@@ -33,6 +33,7 @@ static bool on_entry(void *arg, raft_index index, struct slice bytes)
         real_leases_committed(real_world(), &record);
         real_space_committed(real_world(), &record);
         real_store_committed(real_world(), &record);
+        real_versions_committed(real_world(), &record);
     }
     return false;
 }
@@ -223,6 +224,7 @@ void real_check_turn(struct real_world *w, uint32_t i)
     check_state(w, m);
     real_store_turn(w, i);
     real_space_turn(w, i);
+    real_versions_turn(w, i);
     real_check_repair(w, m);
 }
 

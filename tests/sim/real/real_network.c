@@ -127,7 +127,7 @@ static struct blob *make_body(struct real_world *w, struct real_node *m, uint32_
 {
     struct envelope envelope = { .cluster = m->identity.cluster, .from = m->identity.id,
                                  .to = w->peers[to].id, .n_frames = out->n,
-                                 .cluster_version = cluster_version_supported() };
+                                 .cluster_version = real_versions_supported(m->self) };
     memcpy(envelope.incarnation, m->identity.incarnation, INCARNATION_SIZE);
     size_t size = ENVELOPE_SIZE;
     for (uint32_t i = 0; i < out->n; i++)

@@ -117,7 +117,7 @@ static void draw_options(struct real_world *w)
     if (o->lease_stress && sim_below(r, 2) == 0)
         stress_promises(o, r);
     real_members_options(w);
-    if (w->seed >= SIM_WITNESS_SEED)
+    if (w->seed >= SIM_WITNESS_SEED && (w->seed < SIM_UPGRADE_SEED || w->seed % 2 == 1))
         real_witness_options(w);
     real_store_options(w);
     o->txns = w->seed % 3 == 2; /* not drawn: the other runs stay what they were */
@@ -171,6 +171,7 @@ static void begin(struct real_world *w)
           o->state_us, o->election_min_ms, o->election_max_ms, o->heartbeat_ms, o->pre_vote,
           o->check_quorum, o->skewed_clocks, o->safety_ms, o->flush_ms, o->lease_stress, o->timeouts);
     real_store_begin(w);
+    real_versions_begin(w);
     real_nodes_start(w);
     real_clients_start(w);
     sim_heap_add(&w->heap, w->now_us + sim_below(&w->random, 600000), REAL_FAULT, 0, 0, 0);
@@ -472,6 +473,10 @@ void real_run_event(struct real_world *w)
         if (!w->healed)
             real_space_next(w);
         break;
+    case REAL_VERSIONS:
+        if (!w->healed)
+            real_versions_next(w);
+        break;
     case REAL_WATCH:
         if (!w->healed)
             real_watches_next(w, event.a);
@@ -536,6 +541,7 @@ static void heal(struct real_world *w)
     memset(w->cut, 0, sizeof w->cut);
     memset(w->delayed_until, 0, sizeof w->delayed_until);
     TRACE("%10" PRIu64 "  healed", w->now_us);
+    real_versions_heal(w);
     for (uint32_t i = 0; i < w->options.n; i++)
         if (!w->node[i].gone)
             real_restart(w, i);

@@ -2,6 +2,8 @@
  * /raft/whois for nodes that are discovering their peers. */
 #include "../../handlers.h"
 
+#include <holdfast/arithmetic.h>
+
 #include <stdio.h>
 
 /* Submits the op with a buffer for the members. */
