@@ -62,9 +62,10 @@ static void print_finalized(cJSON *json)
 static int finalize(struct session *session, const struct client_flags *flags,
                     const struct holdfast_result *preview, const cJSON *info)
 {
-    char next[TABLE_CELL_MAX], text[TABLE_CELL_MAX + 160];
+    char next[TABLE_CELL_MAX], waits_for[TABLE_CELL_MAX], text[2 * TABLE_CELL_MAX + 160];
     bool is_known = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(info, "from_leader"));
     client_cell(info, "upgrade_to", next);
+    client_cell(info, "upgrade_waits_for", waits_for);
     if (is_known && next[0] == '\0' && !client_is_confirmed(flags)) {
         if (flags->json)
             client_print_json(preview);
@@ -74,8 +75,9 @@ static int finalize(struct session *session, const struct client_flags *flags,
     }
     snprintf(text, sizeof text,
              "This raises the cluster version%s%s.  After that, no node can go back to the old "
-             "program.",
-             next[0] != '\0' ? " to " : "", next);
+             "program.%s%s",
+             next[0] != '\0' ? " to " : "", next, waits_for[0] != '\0' ? "\nNot ready: " : "",
+             waits_for);
     int status = client_is_confirmed(flags) ? COMMAND_CONTINUE
                                             : client_confirm(session, flags, preview, text);
     if (status != COMMAND_CONTINUE)

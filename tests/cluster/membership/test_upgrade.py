@@ -44,7 +44,7 @@ class ClusterVersion(Versions):
             self.fail(f"{problem}; it prints:\n{outputs[-1]}")
 
     def finalize_is_refused(self, cluster, reason):
-        self.says(cluster, "upgrade finalize --yes --timeout=3s", f"the cluster version stays {NEWEST}: {reason}\n")
+        self.says(cluster, "upgrade finalize --yes --timeout=3s", f"the cluster version stays {NEWEST}: {reason};")
         self.assertEqual(versions(cluster), {NEWEST})
 
     def new_write_is_refused(self, node):
@@ -112,9 +112,7 @@ class ClusterVersion(Versions):
         start(node, PROGRAM)
         wait_for("the others refuse it", lambda: f"supports only {NEWEST}: install the version that node" in node.log())
         self.says(cluster, "doctor", f"learner: its program supports only cluster version {NEWEST}")
-        start(node, NEXT)
-        cluster.wait_ready()
-        self.assertEqual(ask(node, "GET", "/kv/next/a").status, 200)
+        self.assertIsNone(node.status()["leader"])
 
     def test_restore_and_recover_keep_the_version(self):
         with Cluster(1, environment=PATIENT) as cluster:

@@ -320,7 +320,7 @@ struct real_world {
     raft_id leader_of[REAL_TERMS_MAX];
     raft_term led; /* the highest term that has had a leader */
     raft_id vote_of[REAL_TERMS_MAX][SIM_NODES_MAX];
-    raft_index committed;
+    raft_index committed, configured; /* the last entry, and the last configuration */
     struct raft_position mark; /* the highest that a witness was sent */
     struct {
         uint64_t hash;

@@ -29,6 +29,8 @@ static bool on_entry(void *arg, raft_index index, struct slice bytes)
     query->term = record.term;
     query->found = true;
     if (query->first) {
+        if (record.kind == RAFT_MEMBERS)
+            real_world()->configured = record.index;
         real_auth_committed(real_world(), &record);
         real_leases_committed(real_world(), &record);
         real_space_committed(real_world(), &record);

@@ -675,6 +675,7 @@ static void must_refill(struct real_world *w)
     for (uint32_t i = 0; i < w->options.n; i++)
         while (!real_is_up(w, i) && w->now_us < expired_us)
             real_run_event(w);
+    raft_index members = w->configured;
     uint32_t n = must_fill_up(w, REAL_FILL_BYTES);
     must_fill_up(w, 500);
     must_fill_up(w, 1);
@@ -683,7 +684,7 @@ static void must_refill(struct real_world *w)
     bool has_preference = false;
     for (uint32_t i = 1; i < w->options.n; i++)
         has_preference |= w->node[i].priority != w->node[0].priority;
-    for (uint32_t i = has_preference ? 3 : 1; i < n; i++)
+    for (uint32_t i = has_preference ? 3 : 1; i < n && w->configured == members; i++) /* other voters, other disks */
         must_fill(w, REAL_FILL_BYTES, OK);
     w->coverage[REAL_REFILLS] += n > 1;
 }

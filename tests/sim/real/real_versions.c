@@ -1,6 +1,7 @@
 /* real_versions.c - clusters of two releases (I29).  Nodes change between the old program and the
  * next one, an operator finalizes the upgrade, and a client sends the next release's command, all
  * at any time.  The two programs differ only in cluster_version_supported. */
+#include "src/node/requests/requests.h"
 #include "tests/sim/real/real.h"
 
 #include <inttypes.h>
@@ -103,8 +104,13 @@ void real_versions_next(struct real_world *w)
     } else if (serves && versions.node[i].runs_next) {
         struct blob *command = command_encode_program(NULL, 0);
         command->data[0] = COMMAND_NEXT;
-        submit(w, i, (struct op){ .type = OP_WRITE, .write.command = command,
-                                  .user = versions.committed ? &versions : NULL });
+        if (choice < 15) {
+            submit(w, i, (struct op){ .type = OP_WRITE, .write.command = command,
+                                      .user = versions.committed ? &versions : NULL });
+        } else { /* only the leader checks a node's own writes */
+            writes_submit_own(w->node[i].node, command, real_local_ms(&w->node[i]) + w->options.timeout_ms, NULL, NULL);
+            real_turn(w, i);
+        }
     }
 }
 
