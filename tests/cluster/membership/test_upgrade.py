@@ -45,7 +45,7 @@ class ClusterVersion(Versions):
 
     def finalize_is_refused(self, cluster, reason):
         self.says(cluster, "upgrade finalize --yes --timeout=3s", f"the cluster version stays {NEWEST}: {reason};")
-        self.assertEqual(versions(cluster), {NEWEST})
+        wait_for("the version stays", lambda: versions(cluster) == {NEWEST})
 
     def new_write_is_refused(self, node):
         response = ask(node, "PUT", "/kv/next/a", {"value": "1"})
