@@ -197,7 +197,7 @@ START_TEST(extreme_values_round_trip)
     for (uint64_t i = 0; i < MEMBERS_MAX; i++)
         frame.info_reply.members[i] =
             (struct info_member){ i + 1, UINT64_MAX, i, i % 2 == 0, i % HEALTHS, i % 3 == 0, i % 5 == 0,
-                                  (uint16_t)(1u << i) };
+                                  (uint16_t)(1u << i), (uint16_t)i };
     expect_same_again(&frame);
 }
 END_TEST

@@ -246,8 +246,8 @@ static inline void samples_init(struct samples *samples)
     frames[14].info_reply.commit = 99;
     frames[14].info_reply.last = 103;
     frames[14].info_reply.n = 2;
-    frames[14].info_reply.members[0] = (struct info_member){ 1, 103, 0, true, HEALTH_OK, false, false, 0 };
-    frames[14].info_reply.members[1] = (struct info_member){ 2, 0, UINT64_MAX, false, HEALTH_OK, false, false, 0 };
+    frames[14].info_reply.members[0] = (struct info_member){ 1, 103, 0, true, HEALTH_OK, false, false, 0, 0 };
+    frames[14].info_reply.members[1] = (struct info_member){ 2, 0, UINT64_MAX, false, HEALTH_OK, false, false, 0, 0 };
     frames[15] = (struct frame){ .type = FRAME_DIGEST, .request = 4 };
     frames[15].digest.term = 9;
     frames[15].digest.index = 103;

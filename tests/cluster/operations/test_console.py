@@ -9,7 +9,7 @@ import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from support import ram_disk
+from support import ram_disk, releases
 from support.auth import ROOT, make_token, root_file, set_role
 from support.browser import Browser
 from support.cluster import STABLE_LEADER, Cluster, SharedCluster, ask, env_int, main, metrics, series, wait_for
@@ -684,6 +684,15 @@ class Space(Page):
             self.see("#node", "sending a backup: ", "s left")
             unread.close()
             self.gone("#node [data-id='In progress']")
+
+    def test_a_pending_upgrade_is_shown(self):
+        with Cluster(1, environment=STABLE_LEADER) as cluster:
+            node = releases.start(cluster.wait_ready(), releases.NEXT)
+            cluster.wait_ready()
+            browser.open(f"{node.url}/ui")
+            self.see("#trouble", "is not finalized", "holdfast upgrade finalize")
+            self.assertEqual(ask(node, "POST", "/cluster/finalize").status, 200)
+            self.see_all("#trouble p", [])
 
     def test_a_full_quota_is_explained_and_repaired(self):
         with Cluster(1, "--quota=4MiB", environment=STABLE_LEADER) as cluster, cluster.wait_ready().client() as db:
