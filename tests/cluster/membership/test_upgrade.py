@@ -115,19 +115,25 @@ class ClusterVersion(Versions):
         self.assertIsNone(node.status()["leader"])
 
     def test_restore_and_recover_keep_the_version(self):
-        with Cluster(1, environment=PATIENT) as cluster:
-            node, file = cluster.wait_ready(), cluster.directory + "/old.backup"
-            self.assertEqual(run("backup", file, endpoints(cluster), "--timeout=60s")[0], 0)
+        self.restore_and_recover(PROGRAM, NEWEST)
+        self.restore_and_recover(NEXT, NEWEST + 1)
+
+    def restore_and_recover(self, founder, version):
+        with Cluster(0, environment=PATIENT) as cluster:
+            node, file = Node(cluster, "one", cluster.ports.take(), cluster.ports.take()), cluster.directory + "/old.backup"
+            cluster.nodes.append(start(node, founder))
+            cluster.wait_ready()
+            self.assertEqual(run("backup", file, endpoints(cluster), "--timeout=60s", program=founder)[0], 0)
             for words in ["recover", "--yes"], ["restore", file]:
                 self.assertEqual(node.stop(), 0)
                 if "restore" in words:
                     shutil.rmtree(node.data)
                 status, output = run(*words, *node.flags(), program=NEXT)
                 self.assertEqual(status, 0, output)
-                for program in NEXT, PROGRAM:
+                for program in NEXT, founder:
                     start(node, program)
                     cluster.wait_ready()
-                    self.assertEqual(versions(cluster), {NEWEST}, words)
+                    self.assertEqual(versions(cluster), {version}, words)
 
     def test_an_older_program_refuses_newer_files(self):
         with Cluster(0) as cluster:
