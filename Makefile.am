@@ -14,7 +14,7 @@ noinst_LIBRARIES =
 noinst_LTLIBRARIES =
 noinst_HEADERS = include/holdfast/address.h include/holdfast/api.h include/holdfast/auth.h include/holdfast/base64.h \
 	include/holdfast/blob.h include/holdfast/kv.h include/holdfast/cgroup.h include/holdfast/clock.h include/holdfast/command_line.h include/holdfast/connect.h \
-	include/holdfast/descriptors.h include/holdfast/err.h include/holdfast/hex.h include/holdfast/histogram.h \
+	include/holdfast/descriptors.h include/holdfast/err.h include/holdfast/formats.h include/holdfast/hex.h include/holdfast/histogram.h \
 	include/holdfast/admission.h include/holdfast/http.h include/holdfast/http_client.h include/holdfast/lookup.h include/holdfast/json.h include/holdfast/limits.h include/holdfast/lock_key.h include/holdfast/log.h include/holdfast/readonly.h \
 	include/holdfast/mapped_files.h include/holdfast/memory_limit.h include/holdfast/budget.h include/holdfast/overload.h \
 	include/holdfast/node.h include/holdfast/op.h \
@@ -76,7 +76,7 @@ EXTRA_DIST += clients/python/README.md clients/python/pyproject.toml \
 EXTRA_DIST += autogen.sh .clang-format .ci/run scripts/bench scripts/check scripts/demo scripts/fuzz scripts/upgrade-from \
 	scripts/arm64.sh scripts/conformance.sh scripts/lib.sh scripts/packages scripts/packages.sh tests/sim/mutants.txt \
 	$(wildcard $(srcdir)/src/*/.may_include) $(wildcard $(srcdir)/tests/*/*.[psl][yhu]*) \
-	$(wildcard $(srcdir)/tests/script/*.script) tests/run tests/timed \
+	$(wildcard $(srcdir)/tests/script/*.script) $(wildcard $(srcdir)/tests/golden/*.txt) tests/run tests/timed \
 	$(wildcard $(srcdir)/tests/cluster/*/*.py) tests/cluster/cli/test_completion.bash tests/fuzz/corpus debian \
 	$(wildcard $(srcdir)/tests/cluster/compatibility/*.tar.xz) \
 	examples/kubernetes examples/load-balancers examples/monitoring

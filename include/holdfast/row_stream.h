@@ -9,9 +9,6 @@
 #define ROW_STREAM_MAGIC "HOLDFAST"
 
 enum {
-    /* Covers the contents of the rows too, and is independent of FORMAT_VERSION.  Every release
-     * reads all earlier versions. */
-    ROW_STREAM_VERSION = 1,
     ROW_STREAM_TABLES = 10,
     ROW_STREAM_KEY_MAX = KEY_SIZE_MAX + 32,
     ROW_STREAM_ALIGNMENT = 512, /* of its size; etcdctl recognizes its hash by the remainder */

@@ -293,7 +293,6 @@ enum {
 };
 
 /* Rows of a state's `meta`.  In `format` the word identifies our files, the number the layout. */
-#define STATE_FORMAT "holdfast-state " FORMAT_VERSION_TEXT
 #define META_CLUSTER_VERSION "cluster_version"
 /* The part of `digest` that covers other rows of `meta`, not the tables.  Absent: 0. */
 #define META_DIGEST "meta_digest"

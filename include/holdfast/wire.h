@@ -11,23 +11,10 @@
 #include <holdfast/blob.h>
 #include <holdfast/cluster_version.h>
 #include <holdfast/err.h>
+#include <holdfast/formats.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/raft.h>
-
-/* ---- versions
- *
- * The format version names the layout of all files and frames.  A program reads exactly one, and
- * refuses data directories and peers of any other.  Backups have their own (row_stream.h).
- *
- * Additions within a format belong to a cluster version (cluster_version.h). */
-
-#define FORMAT_VERSION 9
-#define FORMAT_VERSION_TEXT "9"
-/* How data gets from one format to another. */
-#define FORMAT_ADVICE \
-    "to move the data, keep the old nodes running, start a new cluster on empty data " \
-    "directories, and run: holdfast etcd-import OLD_HTTP_ADDR --endpoints=NEW_HTTP_ADDR"
 
 /* ---- log records: the same bytes in the log store and in append frames */
 
@@ -475,12 +462,13 @@ struct envelope {
     unsigned char incarnation[INCARNATION_SIZE]; /* of the sender's data directory */
     uint32_t n_frames;
     uint16_t cluster_version; /* the highest that the sender supports */
+    bool has_newer_frames;    /* only decoded: the sender knows frames that this program does not */
     const char *raft_addr;    /* the sender's advertised address, or NULL.  Not encoded here: the
                                * transport carries it separately */
 };
 
 void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE_SIZE]);
-/* ERR_BAD_REQUEST: not ours, or another format version; `why` gets a static sentence. */
+/* ERR_BAD_REQUEST: not ours, or no common frame version; `why` gets a static sentence. */
 MUST_CHECK enum err envelope_decode(struct slice bytes, struct envelope *out, const char **why);
 
 enum frame_type {
@@ -505,6 +493,7 @@ enum frame_type {
     FRAME_REPORT = 17,       /* a member's periodic status report: free space and measurements */
     FRAME_REPORT_REPLY = 18, /* unless `request` is 0; measures the round trip and the clock */
 };
+enum { FRAME_TYPE_LAST = FRAME_REPORT_REPLY };
 
 /* The outcome of a forwarded request, which the follower reports to its client. */
 enum outcome {
@@ -734,7 +723,8 @@ struct blob *frame_encode(const struct frame *frame);
 enum { FRAME_OVERHEAD_MAX = 128, FRAME_RECORD_OVERHEAD = 4 };
 
 /* Takes the next frame off the front of *rest. ERR_NOT_FOUND at the end, ERR_CORRUPT if the bytes
- * are not a valid frame (length, type, checksum, a record's checksum, decreasing terms). */
+ * are not a valid frame (length, type, checksum, a record's checksum, decreasing terms).
+ * ERR_FOREIGN: it has taken off an intact frame whose type belongs to a later frame version. */
 MUST_CHECK enum err frame_decode(struct slice *rest, struct frame_scratch *scratch,
                                  struct frame *out);
 

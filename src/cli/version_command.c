@@ -22,5 +22,9 @@ int version_command(int argc, char **argv)
            "libevent %s\n"
            "libcurl %s\n",
            PACKAGE_VERSION, storage_version(), event_get_version(), holdfast_curl_version());
+    printf("reads log %d-%d, state %d-%d, frames %d-%d, backups %d-%d, cluster versions %d-%u\n",
+           LOG_VERSION_OLDEST, LOG_VERSION_NEWEST, STATE_VERSION_OLDEST, STATE_VERSION_NEWEST,
+           FRAME_VERSION_OLDEST, FRAME_VERSION_NEWEST, ROW_STREAM_VERSION_OLDEST,
+           ROW_STREAM_VERSION_NEWEST, CLUSTER_VERSION_FIRST, cluster_version_supported());
     return COMMAND_OK;
 }

@@ -1,5 +1,7 @@
 /* inbox.c - takes bodies from peers: checks the sender, decodes frames, hands each to its module.
- * A frame that does not decode ends its body; Raft tolerates lost messages. */
+ * A frame that does not decode ends its body; Raft tolerates lost messages.  A newer peer's
+ * frame of an unknown type is skipped: it may have been queued before this node went back to an
+ * older program. */
 #include "inbox.h"
 
 #include "health/digest_check.h"
@@ -185,6 +187,7 @@ static void (*const handlers[])(struct node *node, raft_id from, const struct fr
     [FRAME_REPORT] = on_report,
     [FRAME_REPORT_REPLY] = probes_on_reply,
 };
+_Static_assert(sizeof handlers / sizeof *handlers == FRAME_TYPE_LAST + 1, "raise FRAME_TYPE_LAST");
 
 static bool needs_data(const struct frame *frame)
 {
@@ -208,8 +211,9 @@ enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob 
     node->current_sender = envelope->from;
     struct frame frame;
     enum err err;
-    while ((err = frame_decode(&frames, &scratch, &frame)) == OK)
-        if (needs_data(&frame) && (node_is_witness(node) || is_from_witness))
+    while ((err = frame_decode(&frames, &scratch, &frame)) == OK ||
+           (err == ERR_FOREIGN && envelope->has_newer_frames))
+        if (err != OK || (needs_data(&frame) && (node_is_witness(node) || is_from_witness)))
             continue;
         else if (frame.type == FRAME_RAFT)
             on_raft(node, envelope, &frame, body);

@@ -61,25 +61,19 @@ static enum err get_number(struct statemachine *sm, const char *name, uint64_t *
     return err != OK || text_read_number(text, number) ? err : ERR_CORRUPT;
 }
 
-/* Absent: 0. */
 static enum err get_digest(struct statemachine *sm, const char *name, uint64_t *digest)
 {
     struct slice text;
     enum err err = tables_get_text(&sm->mvcc.tables, name, &text);
-    if (err != OK)
-        return err == ERR_NOT_FOUND ? OK : err;
-    return text_read_id(text, digest) ? OK : ERR_CORRUPT;
+    return err != OK || text_read_id(text, digest) ? err : ERR_CORRUPT;
 }
 
 /* Derives the sum of the rows from a digest. */
 static enum err get_sum(struct statemachine *sm, const char *name, uint64_t keys, uint64_t *sum)
 {
-    struct slice text;
-    enum err err = tables_get_text(&sm->mvcc.tables, name, &text);
-    if (err != OK || !text_read_id(text, sum))
-        return err != OK ? err : ERR_CORRUPT;
+    enum err err = get_digest(sm, name, sum);
     *sum -= state_digest(0, sm->mvcc.revision, sm->mvcc.compacted, keys);
-    return OK;
+    return err;
 }
 
 static enum err load_unfinished(struct statemachine *sm)
@@ -215,8 +209,9 @@ static void put_meta(struct statemachine *sm)
 enum err statemachine_new(struct state_store *store, struct statemachine **out)
 {
     enum err (*const loaders[])(struct statemachine *) = {
-        load_meta,        load_divergence,    members_load, auth_store_load,  leases_load,
-        idempotency_load, configuration_load, jump_load,    load_last_backup, import_load,
+        load_meta,        load_divergence,  members_load,       auth_store_load,
+        leases_load,      idempotency_load, configuration_load, jump_load,
+        load_last_backup, import_load,      charges_load,
     };
     struct statemachine *sm = memory_new(sizeof *sm);
     enum err err = OK;
@@ -247,6 +242,7 @@ void statemachine_free(struct statemachine *sm)
         return;
     program_run_free(sm->run);
     blob_unref(sm->replayed);
+    list_result_clear(&sm->recount.page);
     members_fini(sm);
     auth_store_fini(sm);
     leases_fini(sm);

@@ -1,5 +1,5 @@
-/* format_version.c - compares the versions in a file with those of this program (wire.h), and
- * explains how to recover data that this program cannot read. */
+/* format_version.c - compares the versions in a file with those of this program (formats.h), and
+ * says which program can read the file if this one cannot. */
 #include "format_version.h"
 #include "lmdb/lmdb_env.h"
 
@@ -8,25 +8,48 @@
 #include <inttypes.h>
 #include <string.h>
 
-static bool is_older(const char *format)
+struct range {
+    uint64_t oldest, newest;
+};
+
+static struct range range_of(const char *expected)
 {
-    const char *space = strchr(format, ' ');
+    if (strcmp(expected, LOG_FORMAT) == 0)
+        return (struct range){ LOG_VERSION_OLDEST, LOG_VERSION_NEWEST };
+    return (struct range){ STATE_VERSION_OLDEST, STATE_VERSION_NEWEST };
+}
+
+/* 0: it is another kind of file. */
+static uint64_t version_of(const char *expected, const char *format)
+{
+    size_t name_size = strcspn(expected, " ") + 1;
     uint64_t version;
-    return space != NULL && text_read_number(slice_text(space + 1), &version) &&
-           version < FORMAT_VERSION;
+    bool valid = strncmp(format, expected, name_size) == 0 &&
+                 text_read_number(slice_text(format + name_size), &version);
+    return valid ? version : 0;
+}
+
+bool format_is_readable(const char *expected, const char *format)
+{
+    uint64_t version = version_of(expected, format);
+    return version >= range_of(expected).oldest && version <= range_of(expected).newest;
 }
 
 enum err format_check(const char *path, const char *expected, const char *format,
                       const char *cluster_version, char *message)
 {
-    uint64_t version;
-    if (strcmp(format, expected) != 0)
+    struct range range = range_of(expected);
+    uint64_t version = version_of(expected, format);
+    if (version > range.newest)
         return storage_fail(message, ERR_FOREIGN,
-                            "%.200s is in format \"%.30s\", this program reads \"%s\"; %s", path,
-                            format, expected,
-                            is_older(format) ? "serve it with the program that wrote it, and "
-                                               "restore a backup of it; or, " FORMAT_ADVICE
-                                             : "use the version of the program that wrote it");
+                            "%.200s is in format \"%.30s\", and this program reads up to %" PRIu64
+                            "; " NEWER_FORMAT_ADVICE,
+                            path, format, range.newest);
+    if (version < range.oldest)
+        return storage_fail(message, ERR_FOREIGN,
+                            "%.200s is in format \"%.30s\", and this program reads \"%s\"; serve "
+                            "it with the program that wrote it, and restore a backup of it",
+                            path, format, expected);
     if (text_read_number(slice_text(cluster_version), &version) &&
         version > cluster_version_supported())
         return storage_fail(message, ERR_FOREIGN,

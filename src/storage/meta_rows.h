@@ -5,9 +5,6 @@
 #include <holdfast/mark_row.h>
 #include <holdfast/storage.h>
 
-/* The first word identifies our files; the number is the format version. */
-#define LOG_FORMAT "holdfast-log " FORMAT_VERSION_TEXT
-
 /* Present after a restore or recovery: the cluster id does not derive from the initial members. */
 #define META_ORIGIN "origin"
 #define META_RECOVERED_AT "recovered at " /* and an index */

@@ -36,11 +36,6 @@ void value_store(enum state_table table, struct slice key, struct slice content,
 static enum err load_meta(struct slice key, struct slice stored, struct slice *content)
 {
     unsigned char expected[META_CHECKSUM_SIZE];
-    /* Another format may have no checksum here.  It must be refused by name, not as damaged. */
-    if (slice_equal(key, slice_text("format")) && stored.size <= META_CHECKSUM_SIZE + 2) {
-        *content = stored;
-        return OK;
-    }
     if (stored.size < META_CHECKSUM_SIZE)
         return ERR_CORRUPT;
     struct slice text = slice_of(stored.data, stored.size - META_CHECKSUM_SIZE);

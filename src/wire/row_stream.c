@@ -180,7 +180,9 @@ static enum err decode_header(struct row_decoder *decoder, struct slice bytes)
     decoder->version = take_number(&bytes, 8);
     decoder->space = take_number(&bytes, 8);
     decoder->stream.sum = checksum_stream_new();
-    return decoder->version == ROW_STREAM_VERSION ? OK : refuse(decoder, "the version is unknown");
+    bool is_known = decoder->version >= ROW_STREAM_VERSION_OLDEST &&
+                    decoder->version <= ROW_STREAM_VERSION_NEWEST;
+    return is_known ? OK : refuse(decoder, "the version is unknown");
 }
 
 static enum err decode_trailer(struct row_decoder *decoder, struct slice body)

@@ -48,7 +48,10 @@ static void check_envelope(struct slice bytes, const struct envelope *envelope)
     unsigned char again[ENVELOPE_SIZE];
     FUZZ_MUST(envelope->cluster != 0 && envelope->from != 0 && envelope->to != 0);
     envelope_encode(envelope, again);
-    FUZZ_MUST(memcmp(again, bytes.data, ENVELOPE_SIZE) == 0);
+    /* It is encoded with this program's frame versions, and so with another checksum. */
+    enum { AFTER_VERSIONS = 10, CHECKSUM_SIZE = 8 };
+    FUZZ_MUST(memcmp(again + AFTER_VERSIONS, (const char *)bytes.data + AFTER_VERSIONS,
+                     ENVELOPE_SIZE - AFTER_VERSIONS - CHECKSUM_SIZE) == 0);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -69,6 +72,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         struct frame frame;
         enum err err = frame_decode(&rest, &scratch, &frame);
         FUZZ_MUST((err == ERR_NOT_FOUND) == (before.size == 0));
+        if (err == ERR_FOREIGN) {
+            FUZZ_MUST(rest.size < before.size);
+            continue;
+        }
         if (err != OK) {
             FUZZ_MUST(rest.size == before.size && rest.data == before.data);
             return 0;

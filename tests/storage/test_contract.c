@@ -123,7 +123,7 @@ START_TEST(the_metadata_table_stores_the_identity_and_custom_rows)
     expect_meta(&h, "peer.2", "00112233445566778899aabbccddeeff");
     expect_meta(&h, "peer.3", "changed");
     expect_meta(&h, "long", long_text);
-    expect_meta(&h, "format", "holdfast-log " FORMAT_VERSION_TEXT);
+    expect_meta(&h, "format", "holdfast-log 9");
     expect_meta(&h, "cluster", "1122334455667788");
     expect_meta(&h, "node_id", "00000000000000a1");
     expect_meta(&h, "name", "node1");

@@ -2,6 +2,8 @@
  * otherwise refused untouched, with advice. */
 #include "harness.h"
 
+#include "src/storage/value_checksum.h"
+
 #include <lmdb.h>
 
 #include <dirent.h>
@@ -373,12 +375,19 @@ static void put_raw(const char *environment, const char *key, const char *text)
     mdb_env_close(env);
 }
 
+static void put_format(const char *environment, const char *text)
+{
+    unsigned char stored[64] = { 0 };
+    value_store(TABLE_META, slice_text("format"), slice_text(text), stored);
+    put_raw(environment, "format", (const char *)stored);
+}
+
 START_TEST(an_unknown_format_is_refused)
 {
     must_open();
-    put_raw("state", "format", "holdfast-state 99");
+    put_format("state", "holdfast-state 99");
     expect_refused(ERR_FOREIGN, "\"holdfast-state 99\"");
-    put_raw("log", "format", "holdfast-log 2");
+    put_format("log", "holdfast-log 2");
     expect_refused(ERR_FOREIGN, "\"holdfast-log 2\"");
 }
 END_TEST

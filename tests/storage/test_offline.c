@@ -137,7 +137,7 @@ END_TEST
 START_TEST(a_later_version_is_not_called_damaged)
 {
     unsigned char header[32] = ROW_STREAM_MAGIC;
-    header[8] = ROW_STREAM_VERSION + 1;
+    header[8] = ROW_STREAM_VERSION_NEWEST + 1;
     little_endian_put(header + 24, checksum(0, slice_of(header, 24)), 8);
     FILE *out = fopen(file, "r+");
     ck_assert(fwrite(header, sizeof header, 1, out) == 1 && fclose(out) == 0);

@@ -580,7 +580,7 @@ START_TEST(a_refused_peer_message_header_comes_with_a_reason)
     for (size_t bit = 0; bit < 8 * ENVELOPE_SIZE; bit++) {
         bytes[bit / 8] ^= (unsigned char)(1u << (bit % 8));
         expect_refused(slice_of(bytes, sizeof bytes), bit < 64   ? "Holdfast envelope"
-                                                      : bit < 80 ? "another format version"
+                                                      : bit < 72 ? "no common frame version"
                                                                  : "checksum");
         bytes[bit / 8] ^= (unsigned char)(1u << (bit % 8));
     }

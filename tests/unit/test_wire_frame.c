@@ -423,6 +423,13 @@ static const char *const GOLDEN[SAMPLE_FRAMES] = {
     "020000000000000009000000000000006400000000000000",
 };
 
+/* A released program calls a frame damaged if it has another layout, or a value that it does not
+ * know.  So these bytes and numbers stay; a change takes a new type (HACKING.md, "Change a format"). */
+_Static_assert(HEALTHS == 11 && DEGRADATIONS == 3 && MEMBERS_MAX == 16 && RAFT_BATCH_MAX == 1024 &&
+               CHANGE_WHY_MAX == 400 && SNAPSHOT_CHUNK_MAX == 1024 * 1024 && PEER_BODY_MAX == 12 * 1024 * 1024,
+               "the previous release would refuse such frames");
+_Static_assert(FRAME_VERSION_NEWEST > 9 || FRAME_TYPE_LAST == 18, "a new type needs a new frame version");
+
 START_TEST(frames_match_the_golden_bytes)
 {
     struct samples samples;

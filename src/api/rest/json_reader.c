@@ -121,6 +121,24 @@ static bool read_member(const cJSON *node, enum json_type type, const char *wher
     return true;
 }
 
+/* `n`: there is none. */
+static size_t find_spec(const struct json_member_spec *specs, size_t n, const char *name)
+{
+    size_t i = 0;
+    while (i < n && strcmp(specs[i].name, name) != 0)
+        i++;
+    return i;
+}
+
+void json_drop_unknown(struct cJSON *object, const struct json_member_spec *specs, size_t n)
+{
+    for (cJSON *node = object->child, *next; node != NULL; node = next) {
+        next = node->next;
+        if (find_spec(specs, n, node->string) == n)
+            cJSON_Delete(cJSON_DetachItemViaPointer(object, node));
+    }
+}
+
 bool json_read_object(const struct cJSON *object, const struct json_member_spec *specs, size_t n,
                       const char *where, struct json_value *values, struct problem *problem)
 {
@@ -132,9 +150,7 @@ bool json_read_object(const struct cJSON *object, const struct json_member_spec 
     /* The walk is bounded: one member more than the known ones must be unknown or repeated, which
      * is an error. */
     for (const cJSON *node = object->child; node != NULL; node = node->next) {
-        size_t i = 0;
-        while (i < n && strcmp(specs[i].name, node->string) != 0)
-            i++;
+        size_t i = find_spec(specs, n, node->string);
         if (i == n) {
             char known[PROBLEM_TEXT_MAX] = "known members:";
             for (i = 0; i < n; i++)

@@ -45,6 +45,8 @@ void json_free(struct cJSON *tree);
  * message ("operation 3: ", or "").  Reads each object once: base64 is decoded in place. */
 bool json_read_object(const struct cJSON *object, const struct json_member_spec *specs, size_t n,
                       const char *where, struct json_value *values, struct problem *problem);
+/* Removes the members of a parsed body that json_read_object would call unknown. */
+void json_drop_unknown(struct cJSON *object, const struct json_member_spec *specs, size_t n);
 
 bool json_is_object(const struct cJSON *any);
 /* Reads a JSON_ANY value as `type`. */

@@ -38,7 +38,7 @@ static void write_request(struct json *json, const struct process *process)
     json_text(json, "name", options->id);
     json_text(json, "raft_addr", options->raft_addr);
     json_text(json, "http_addr", options->http_addr);
-    json_u64(json, "format_version", FORMAT_VERSION);
+    json_u64(json, "format_version", FRAME_VERSION_OLDEST);
     json_u64(json, "cluster_version", cluster_version_supported());
     if (options->learner)
         json_bool(json, "learner", true);

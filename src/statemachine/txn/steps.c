@@ -69,7 +69,8 @@ static enum err put(const struct step *step, const struct version *before, struc
     struct index_row row;
     const struct index_row *old = before != NULL ? &before->row : NULL;
     struct growth growth = { 0 };
-    growth_add_put(&growth, step->op->key.size, old, value.size, lease != 0);
+    growth_add_put(&growth, step->sm->mvcc.charge_rule, step->op->key.size, old, value.size,
+                   lease != 0);
     if (step->run->is_trial) /* it has not freed the quota of its range */
         growth.data_bytes = 0;
     enum err err = charges_check(step->sm, growth);

@@ -77,7 +77,17 @@ static enum err open_part(const char *file, int *fd, char *fault, char *message)
     return OK;
 }
 
-/* After check_state: a sound state proves the format, and replaces a damaged identity. */
+/* A log of another version is not damaged: it needs another program. */
+static bool log_names_a_format(const struct plan *plan)
+{
+    char ignored[STORAGE_MESSAGE_MAX];
+    struct meta_put row;
+    meta_put_text(&row, "format", "");
+    return meta_read(plan->path, "log", &row, 1, ignored) == OK && row.text[0] != '\0';
+}
+
+/* After check_state: a sound state proves that the directory is ours, and replaces a damaged
+ * identity. */
 static enum err check_log(struct plan *plan, char *message)
 {
     struct recovery *found = plan->found;
@@ -95,8 +105,8 @@ static enum err check_log(struct plan *plan, char *message)
         err = data_directory_identity(plan->path, &found->identity, message);
         plan->has_damaged_meta = err == ERR_CORRUPT;
     }
-    if (err == ERR_FOREIGN && !has_fault(found->state_fault)) {
-        SET_FAULT(found->log_fault, "does not name the format that the state has");
+    if (err == ERR_FOREIGN && !has_fault(found->state_fault) && !log_names_a_format(plan)) {
+        SET_FAULT(found->log_fault, "does not name its format");
         return OK;
     }
     if (err == ERR_CORRUPT)

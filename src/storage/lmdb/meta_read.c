@@ -4,6 +4,7 @@
  * asks for a renamed row finds none, though, and many rows are optional.  So each start verifies
  * all rows, and that there are as many as LMDB has counted. */
 #include "meta_read.h"
+#include "../format_version.h"
 #include "../meta_rows.h"
 #include "../pages/page_check.h"
 #include "../pages/parts.h"
@@ -82,7 +83,7 @@ enum err meta_verify(MDB_txn *txn, MDB_dbi meta, const char *format, char *messa
     const char *path = "?";
     struct meta_scan scan = { 0 };
     if (meta_get_row(txn, meta, "format", found) == OK && found[0] != '\0' &&
-        strcmp(found, format) != 0)
+        !format_is_readable(format, found))
         return OK;
     bool is_complete = scan_rows(txn, meta, strcmp(format, STATE_FORMAT) == 0, &scan);
     if (is_complete && scan.sound == 0)

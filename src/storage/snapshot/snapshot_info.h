@@ -5,7 +5,7 @@
 #include <holdfast/storage.h>
 
 #define INCOMING_DIRECTORY "snapshot.incoming"
-#define SNAPSHOT_INFO_FORMAT "holdfast-snapshot " FORMAT_VERSION_TEXT
+#define SNAPSHOT_INFO_FORMAT "holdfast-snapshot 9" /* changes only with STATE_FORMAT */
 
 struct snapshot_progress {
     struct snapshot_info info;

@@ -1,5 +1,6 @@
 /* state_stream.c - connects the codec (row_stream.h) with a state store and the verifier. */
 #include "state_stream.h"
+#include "../format_version.h"
 #include "verify_lmdb.h"
 
 #include <holdfast/text.h>
@@ -7,7 +8,7 @@
 #include <inttypes.h>
 
 _Static_assert((int)ROW_STREAM_TABLES == STATE_TABLES && (int)ROW_STREAM_KEY_MAX == STATE_KEY_MAX,
-               "a change of the tables needs a new ROW_STREAM_VERSION");
+               "a change of the tables needs a new version of the row stream (formats.h)");
 
 /* These rows describe a node's file, not its data. */
 static bool is_local(const struct stream_row *row)
@@ -91,11 +92,11 @@ enum err state_stream_end(struct stream_reader *reader, enum err err)
 {
     struct row_decoder *decoder = &reader->decoder;
     struct verifier *verifier = reader->verifier;
-    if ((verifier->unsupported = decoder->version > ROW_STREAM_VERSION))
+    if ((verifier->unsupported = decoder->version > ROW_STREAM_VERSION_NEWEST))
         return FAULT(verifier, ERR_CORRUPT,
-                     "is in backup format %" PRIu64 ", and this program reads up to %d; use the "
-                     "version of the program that wrote it, or a later one",
-                     decoder->version, ROW_STREAM_VERSION);
+                     "is in backup format %" PRIu64
+                     ", and this program reads up to %d; " NEWER_FORMAT_ADVICE,
+                     decoder->version, ROW_STREAM_VERSION_NEWEST);
     if (verify_format(verifier, STATE_FORMAT) != OK)
         return ERR_CORRUPT;
     if (err != OK || (err = row_decoder_end(decoder)) != OK)

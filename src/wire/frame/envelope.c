@@ -12,7 +12,8 @@ void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE
 {
     struct writer writer = writer_of(out, ENVELOPE_SIZE);
     write_slice(&writer, slice_of(magic, MAGIC_SIZE));
-    write_u16(&writer, FORMAT_VERSION);
+    write_u8(&writer, FRAME_VERSION_OLDEST);
+    write_u8(&writer, FRAME_VERSION_NEWEST - FRAME_VERSION_OLDEST);
     write_u16(&writer, envelope->cluster_version);
     write_u32(&writer, envelope->n_frames);
     write_u64(&writer, envelope->cluster);
@@ -22,7 +23,7 @@ void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE
     write_u64(&writer, checksum(0, slice_of(out, CHECKED_SIZE)));
 }
 
-/* The message that says what is wrong, or NULL.  Magic and version come first and stay where they
+/* The message that says what is wrong, or NULL.  Magic and versions come first and stay where they
  * are in every version, to distinguish other protocols and versions from corruption. */
 static const char *envelope_error(struct slice bytes, struct envelope *out)
 {
@@ -31,10 +32,15 @@ static const char *envelope_error(struct slice bytes, struct envelope *out)
     struct reader reader = reader_of(slice_of(bytes.data, ENVELOPE_SIZE));
     if (memcmp(read_bytes(&reader, MAGIC_SIZE), magic, MAGIC_SIZE) != 0)
         return "the body does not begin with a Holdfast envelope";
-    if (read_u16(&reader) != FORMAT_VERSION)
-        return "the sender has another format version than " FORMAT_VERSION_TEXT ", so the two "
-               "cannot share a cluster; " FORMAT_ADVICE;
+    unsigned oldest = read_u8(&reader), newest = oldest + read_u8(&reader);
+    if (oldest > FRAME_VERSION_NEWEST)
+        return "no common frame version: the receiver's program is too old for the sender's; "
+               "upgrade one release at a time, and compare the nodes with: holdfast version";
+    if (newest < FRAME_VERSION_OLDEST)
+        return "no common frame version: the sender's program is too old for the receiver's; "
+               "upgrade one release at a time, and compare the nodes with: holdfast version";
 
+    out->has_newer_frames = newest > FRAME_VERSION_NEWEST;
     out->cluster_version = read_u16(&reader);
     out->n_frames = read_u32(&reader);
     out->cluster = read_u64(&reader);

@@ -339,6 +339,11 @@ enum err frame_decode(struct slice *rest, struct frame_scratch *scratch, struct 
     size_t covered = FRAME_HEADER_SIZE - FRAME_CHECKSUM_SIZE + checked;
     if (sum != checksum(0, slice_of(start + FRAME_CHECKSUM_SIZE, covered)))
         return ERR_CORRUPT;
+    struct slice after = slice_of(start + size, rest->size - size);
+    if (type > FRAME_TYPE_LAST) {
+        *rest = after;
+        return ERR_FOREIGN;
+    }
 
     memset(out, 0, sizeof *out);
     out->type = (enum frame_type)type;
@@ -346,6 +351,6 @@ enum err frame_decode(struct slice *rest, struct frame_scratch *scratch, struct 
     reader = reader_of(body);
     if (!read_body(&reader, scratch, out) || !reader_ended(&reader))
         return ERR_CORRUPT;
-    *rest = slice_of(start + size, rest->size - size);
+    *rest = after;
     return OK;
 }

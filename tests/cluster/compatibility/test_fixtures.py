@@ -1,10 +1,12 @@
 """This build opens the data directory and the backup of every release, and finds exactly what was written to them.
+It writes their files and backups in the versions that it has found.
 
 make_fixture.py writes the archives.  HACKING.md ("Release") says when."""
 import base64
 import contextlib
 import json
 import pathlib
+import re
 import runpy
 import shutil
 import sys
@@ -13,7 +15,7 @@ import unittest
 from support import ram_disk
 from support.auth import ROOT, root_file
 from support.cluster import PATIENT, TOP, Cluster, ask, main
-from support.commands import output_of, restore
+from support.commands import backup, output_of, restore
 
 ARCHIVES = sorted(pathlib.Path(__file__).parent.glob("*.tar.xz"))
 setUpModule = ram_disk.use_in_module
@@ -27,6 +29,13 @@ def unpacked(archive):
         cluster.extra, cluster.token = ("--auth", f"--root-token-file={root_file(cluster)}"), ROOT
         shutil.unpack_archive(archive, cluster.directory)
         yield cluster, json.loads(pathlib.Path(cluster.directory, "expected.json").read_text("utf-8"))
+
+
+def versions_in(node, backup_file):
+    """Of the log, the state, the cluster and the backup."""
+    meta = output_of("inspect", "meta", f"--data-dir={node.data}")
+    return ([re.search(name + r"\W+(\d+)", meta)[1] for name in ("holdfast-log", "holdfast-state", "cluster_version")],
+            pathlib.Path(backup_file).read_bytes()[:16])
 
 
 def text_of(item, name):
@@ -76,12 +85,16 @@ class Fixtures(unittest.TestCase):
         for archive in ARCHIVES:
             with self.subTest(archive.name), unpacked(archive) as (cluster, contents):
                 expected, node = contents["data"], cluster.nodes[0]
+                released = versions_in(node, f"{cluster.directory}/backup")
                 node.start(f"--raft-addr={expected['raft_addr']}", f"--raft-listen={node.raft_addr}")
                 cluster.wait_leader()
                 for moment in expected["history"]:
                     self.assertEqual(keys_of(node, f"?revision={moment['revision']}"), moment["keys"])
                 self.assertEqual(ask(node, "GET", f"/kv?revision={expected['compacted'] - 1}").code(), "compacted")
+                taken = backup(node, f"{cluster.directory}/new", f"--token-file={root_file(cluster)}", "--timeout=60s")
+                self.assertEqual(taken.returncode, 0, taken.stderr)
                 self.check_present(node, expected)
+                self.assertEqual(versions_in(node, f"{cluster.directory}/new"), released, "that release must still read them")
 
     def test_the_backup_is_restored_as_it_is_and_at_its_oldest_revision(self):
         for archive in ARCHIVES:

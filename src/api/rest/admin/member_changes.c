@@ -195,6 +195,8 @@ static bool read_body(struct call *call, struct cJSON **tree, struct json_value 
     if (body.size == 0)
         return true;
     *tree = json_parse(body, problem);
+    if (*tree != NULL && call->from_node) /* a later release may say more about itself */
+        json_drop_unknown(*tree, body_specs, BODY_MEMBERS);
     return *tree != NULL && json_read_object(*tree, body_specs, BODY_MEMBERS, "", values, problem);
 }
 
@@ -309,9 +311,11 @@ static bool is_compatible(const struct call *call, const struct json_value *valu
 {
     const struct json_value *format = &values[BODY_FORMAT_VERSION];
     const struct json_value *supported = &values[BODY_CLUSTER_VERSION];
-    if ((call->from_node || format->present) && format->count != FORMAT_VERSION)
+    if ((call->from_node || format->present) &&
+        (format->count < FRAME_VERSION_OLDEST || format->count > FRAME_VERSION_NEWEST))
         return problem_set(problem, ERR_BAD_REQUEST, "install the version that the other nodes run",
-                           "members of this cluster need format_version %d", FORMAT_VERSION);
+                           "format_version must be a frame version from %d to %d",
+                           FRAME_VERSION_OLDEST, FRAME_VERSION_NEWEST);
     if (supported->present && supported->count < call->node.cluster_version)
         return problem_set(problem, ERR_BAD_REQUEST, "install the version that the other nodes run",
                            "the cluster version is %u, and the new member supports only %u",

@@ -1,0 +1,136 @@
+"""What this program does with the files, frames and requests of a later release (formats.h).  It tolerates additions,
+and refuses new versions with advice and without changing anything."""
+import contextlib
+import json
+import pathlib
+import re
+import shutil
+import struct
+import subprocess
+import unittest
+
+from support import ram_disk
+from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, Connection, ask, main
+from support.commands import backup, output_of, restore
+from support.peer_protocol import FORMAT_VERSION, Body, checksum, envelope, xxhash
+
+setUpModule = ram_disk.use_in_module
+
+
+def set_row(environment, name, text):
+    def xxh3(data, seed):
+        return xxhash.XXH3_64bits_withSeed(data.encode(), len(data), seed)
+
+    subprocess.run(["mdb_load", "-T", "-s", "meta", environment], text=True, check=True, capture_output=True,
+                   input=f"{name}\n{text} #{xxh3(text, xxh3(name, 0)):016x}\n")
+
+
+def contents(folder):
+    return {path: path.read_bytes() for path in pathlib.Path(folder).rglob("*") if path.is_file() and path.name != "lock.mdb"}
+
+
+def stopped_with_backup(cluster):
+    node, file = cluster.wait_ready(), f"{cluster.directory}/backup"
+    with cluster.client() as db:
+        db.put("kept", "value")
+    assert backup(node, file, "--timeout=60s").returncode == 0 and node.stop() == 0
+    return node, file
+
+
+@unittest.skipUnless(shutil.which("mdb_load"), "lmdb-utils is not installed")
+class Files(unittest.TestCase):
+    def refused_untouched(self, folder, advice, *words):
+        before = contents(folder)
+        done = subprocess.run([PROGRAM, *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                              timeout=60 * PATIENCE, check=False)
+        self.assertNotEqual(done.returncode, 0, done.stdout)
+        self.assertRegex(done.stdout, advice)
+        self.assertTrue(contents(folder) == before, f"{words[0]} changed files")
+
+    def test_a_file_of_another_version_is_refused_with_advice(self):
+        reads = output_of("version")
+        with Cluster(1, environment=PATIENT) as cluster:
+            node, file = stopped_with_backup(cluster)
+            for name in "log", "state":
+                oldest, newest = map(int, re.search(name + r" (\d+)-(\d+)", reads).groups())
+                for version, advice in (newest + 1, "the program that wrote it, or a later one"), (oldest - 1, "restore a backup"):
+                    set_row(f"{node.data}/{name}", "format", f"holdfast-{name} {version}")
+                    for words in (["server", *node.flags()], ["recover", "--yes", *node.flags()],
+                                  ["doctor", f"--data-dir={node.data}"]):
+                        self.refused_untouched(node.data, f'"holdfast-{name} {version}".*{advice}', *words)
+                set_row(f"{node.data}/{name}", "format", f"holdfast-{name} {oldest}")
+
+            newest = int(re.search(r"backups \d+-(\d+)", reads)[1])
+            header = b"HOLDFAST" + struct.pack("<QQ", newest + 1, 0)
+            pathlib.Path(file + ".later").write_bytes(header + checksum(header) + bytes(480))
+            self.refused_untouched(cluster.directory, f"backup format {newest + 1}.*or a later one",
+                                   "restore", file + ".later", f"--data-dir={cluster.directory}/other")
+
+    def test_unknown_rows_of_meta_are_ignored(self):
+        with Cluster(1, environment=PATIENT) as cluster:
+            node, _ = stopped_with_backup(cluster)
+            for name in "log", "state":
+                set_row(f"{node.data}/{name}", "from_a_later_release", "some text")
+            file = f"{cluster.directory}/with-the-row"
+            self.assertEqual(backup(cluster.start().wait_ready(), file, "--timeout=60s").returncode, 0)
+            self.assertIn(b"from_a_later_release", pathlib.Path(file).read_bytes())
+            self.assertEqual(node.stop(), 0)
+            output_of("doctor", f"--data-dir={node.data}")
+            shutil.rmtree(node.data)
+            restore(cluster, file, "--min-revision=1")
+            cluster.start().wait_ready()
+            with cluster.client() as db:
+                self.assertEqual(db.get("kept").value, b"value")
+
+
+def post(node, path, body, content_type):
+    with contextlib.closing(Connection(node.raft_port)) as connection:
+        return connection.request("POST", path, body, {"Content-Type": content_type})
+
+
+def frame(kind, body=b""):
+    rest = struct.pack("<IB3xQ", 24 + len(body), kind, 0) + body
+    return checksum(rest) + rest
+
+
+class Peers(unittest.TestCase):
+    def test_peers_need_a_common_frame_version_and_skip_frames_of_a_later_one(self):
+        with Cluster(2, environment=PATIENT) as cluster:
+            cluster.wait_ready()
+            sender, receiver = cluster.nodes
+            incarnation = re.search(r"incarnation\W+([0-9a-f]{32})", output_of("inspect", "meta", f"--data-dir={sender.data}"))[1]
+            cluster_id, sender_id, receiver_id = (int(node.status()[name], 16) for node, name in
+                                                  ((sender, "cluster_id"), (sender, "id"), (receiver, "id")))
+            body = Body(envelope(cluster_id, sender_id, receiver_id, bytes.fromhex(incarnation)))
+
+            def send(oldest, newest, *frames):
+                response = post(receiver, "/raft/control", body.signed(format=oldest | (newest - oldest) << 8, supports=0xffff,
+                                                                       n_frames=len(frames), frames=b"".join(frames)),
+                                "application/octet-stream")
+                return "accepted" if response.status == 200 else response.body.decode()
+
+            ours, later = FORMAT_VERSION, frame(200, b"anything")
+            self.assertEqual(send(ours - 1, ours), "accepted")
+            self.assertIn("the receiver's program is too old", send(200, 201))
+            self.assertIn("the sender's program is too old", send(ours - 2, ours - 1))
+            self.assertEqual(send(ours, 200, later), "accepted")
+            self.assertIn("damaged", send(ours, 200, later, frame(0)), "the frames behind it are still read")
+            self.assertIn("damaged", send(ours, 200, later[:-1] + b"?"))
+            self.assertIn("damaged", send(ours, ours, later), "that sender has no such frame")
+
+    def test_a_joining_node_needs_a_common_frame_version_and_may_say_more(self):
+        with Cluster(1, environment=PATIENT) as cluster:
+            node = cluster.wait_ready()
+            request = {"raft_addr": f"127.0.0.1:{cluster.ports.take()}", "learner": True, "from_a_later_release": [1]}
+            for stated in {}, {"format_version": 200}, {"format_version": FORMAT_VERSION - 1}:
+                response = post(node, "/cluster/members", json.dumps(request | stated), "application/json")
+                self.assertEqual(response.status, 400)
+                self.assertIn(b"install the version that the other nodes run", response.body)
+            request["format_version"] = FORMAT_VERSION
+            self.assertIn(b"unknown member", ask(node, "POST", "/cluster/members", request).body, "an operator's mistake")
+            response = post(node, "/cluster/members", json.dumps(request), "application/json")
+            self.assertNotEqual(response.status, 400, response.body)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,543 @@
+/* scenes.c - the commands of the golden test.
+ *
+ * A scene that a released version plays never changes: add another, with a later `since`.  So limits
+ * appear here as numbers, not by their names, and nothing is shared with other tests.  No expression
+ * draws two random numbers, because compilers evaluate them in different orders. */
+#include "golden_run.h"
+
+#define PICK_OF(type, ...) (((const type[]){ __VA_ARGS__ })[below(sizeof((const type[]){ __VA_ARGS__ }) / sizeof(type))])
+#define PICK(...) PICK_OF(uint32_t, __VA_ARGS__)
+
+enum { KIB = 1024, MIB = 1024 * KIB, KEYS = 24, NAMES = 5 };
+
+static char filler[11 * MIB]; /* zeros */
+static struct kv_op ops[1026];
+
+static uint32_t below(uint64_t n)
+{
+    return (uint32_t)(next_random(&run.random) % n);
+}
+
+static bool one_in(uint64_t n)
+{
+    return below(n) == 0;
+}
+
+static struct slice bytes(size_t size)
+{
+    return slice_of(filler, size);
+}
+
+static enum err run_op(struct kv_op op)
+{
+    return run_command(command_encode_program(&op, 1));
+}
+
+static enum err run_repeated(struct kv_op op, uint32_t n)
+{
+    for (uint32_t i = 0; i < n; i++)
+        ops[i] = op;
+    return run_command(command_encode_program(ops, n));
+}
+
+/* These take the command. */
+static struct blob *as_user(uint64_t token, uint32_t generation, struct blob *command)
+{
+    struct blob *with = command != NULL ? command_encode_as_user(token, generation, blob_slice(command)) : NULL;
+    blob_unref(command);
+    return with;
+}
+
+static struct blob *idempotent(struct idempotency idempotency, struct blob *command)
+{
+    struct blob *with = command != NULL ? command_encode_idempotent(&idempotency, blob_slice(command)) : NULL;
+    blob_unref(command);
+    return with;
+}
+
+/* Valid until the next call. */
+static struct slice numbered(const char *prefix, uint64_t number, size_t size)
+{
+    static char text[8192];
+    size_t used = (size_t)snprintf(text, sizeof text, "%s%06u", prefix, (unsigned)number);
+    memset(text + used, '.', size > used ? size - used : 0);
+    return slice_of(text, size > used ? size : used);
+}
+
+static void put_many(const char *prefix, uint32_t from, uint32_t to, size_t key_size, size_t value_size)
+{
+    for (uint32_t i = from; i < to; i++)
+        run_op((struct kv_op){ .type = KV_SET, .key = numbered(prefix, i, key_size), .value = bytes(value_size) });
+}
+
+/* ---- random commands */
+
+static struct slice any_key(void)
+{
+    static char keys[KEYS][1000];
+    uint64_t i = below(KEYS);
+    snprintf(keys[i], sizeof keys[i], "%c/%0*u", (char)('a' + i % 3), i < KEYS - 3 ? 1 : 900, (unsigned)i);
+    return slice_text(keys[i]);
+}
+
+static struct slice any_prefix(void)
+{
+    static const char *const prefixes[] = { "", "a/", "b/", "b/1", "c", "d" };
+    return slice_text(prefixes[below(6)]);
+}
+
+static struct slice any_name(void)
+{
+    static const char *const names[NAMES] = { "ann", "bob", "cy", "dee", "root" };
+    return slice_text(names[below(NAMES)]);
+}
+
+static struct slice any_value(void)
+{
+    static const char *const texts[] = { "", "9", "10", "-3", "007", " 1", "text", "9223372036854775807" };
+    return one_in(8) ? bytes(PICK(300, 2000, 5000, 40000)) : slice_text(texts[below(8)]);
+}
+
+static uint64_t any_revision(void)
+{
+    uint64_t latest = statemachine_revision(run.m.sm), back = PICK(0, 1, 2, 3, 6, 20, 200);
+    return latest + 1 > back ? latest + 1 - back : 1;
+}
+
+static void choose_scope(struct kv_op *op)
+{
+    op->scope = PICK(SCOPE_KEY, SCOPE_KEY, SCOPE_KEY, SCOPE_PREFIX, SCOPE_RANGE);
+    op->key = op->scope == SCOPE_PREFIX ? any_prefix() : any_key();
+    if (op->scope == SCOPE_RANGE && !one_in(4))
+        op->end = any_key();
+}
+
+static struct kv_op any_guard(void)
+{
+    struct kv_op op = { .type = KV_GUARD };
+    choose_scope(&op);
+    op.aspect = PICK(ASPECT_EXISTS, ASPECT_VALUE, ASPECT_REVISION, ASPECT_CREATE_REVISION, ASPECT_VERSION, ASPECT_LEASE);
+    op.relation = op.aspect == ASPECT_EXISTS ? RELATION_EQ : RELATION_EQ + below(6);
+    op.holds_if_empty = op.scope != SCOPE_KEY && one_in(2);
+    if (op.aspect == ASPECT_VALUE)
+        op.value = any_value();
+    else
+        op.number = op.aspect == ASPECT_EXISTS || one_in(2) ? below(2) : any_revision();
+    return op;
+}
+
+static void choose_put(struct kv_op *op)
+{
+    op->keep_value = one_in(20);
+    op->keep_lease = one_in(20);
+    if (op->keep_value || op->keep_lease)
+        op->condition = CONDITION_EXISTS;
+    if (!op->keep_value)
+        op->value = any_value();
+    if (!op->keep_lease && one_in(6)) {
+        op->ttl_ms = PICK(0, 5000);
+        op->lease = 1 + below(op->ttl_ms > 0 ? 1000 : 4);
+    }
+}
+
+static struct kv_op any_step(void)
+{
+    struct kv_op op = { .type = PICK(KV_SET, KV_SET, KV_SET, KV_SET, KV_ADD, KV_DELETE, KV_GET, KV_GET) };
+    op.key = any_key();
+    if (op.type == KV_SET)
+        choose_put(&op);
+    else if (op.type == KV_ADD)
+        op.number = PICK_OF(uint64_t, 1, 5, UINT64_MAX, INT64_MAX);
+    else
+        choose_scope(&op);
+    if (op.type == KV_GET && (op.deferrable = one_in(3)))
+        op.as_of = one_in(2) ? any_revision() : 0;
+    else if (op.type == KV_GET && op.scope != SCOPE_KEY)
+        op.number = PICK(1, 3, 1000);
+    else if (op.scope == SCOPE_KEY && op.condition == CONDITION_NONE && one_in(10))
+        op.condition = PICK(CONDITION_REVISION, CONDITION_EXISTS);
+    if (op.condition == CONDITION_REVISION)
+        op.revision = one_in(2) ? any_revision() : 0;
+    return op;
+}
+
+static struct blob *any_program(void)
+{
+    if (one_in(25)) {
+        struct kv_op revert = { .type = KV_REVERT, .as_of = any_revision() };
+        choose_scope(&revert);
+        revert.revision = one_in(3) ? any_revision() : 0;
+        revert.dry_run = one_in(3);
+        return command_encode_program(&revert, 1);
+    }
+    uint32_t n_if = one_in(2) ? below(3) : 0, n_then = 1 + below(3), n_else = n_if > 0 ? below(3) : 0;
+    for (uint32_t i = 0; i < n_if + n_then + n_else; i++)
+        ops[i] = i < n_if ? any_guard() : any_step();
+    return n_if > 0 ? command_encode_txn(ops, n_if, n_then, n_else) : command_encode_program(ops, n_then);
+}
+
+static struct blob *any_lease_command(void)
+{
+    struct lease_info lease = { .id = 1 + below(4) };
+    const struct lease *granted = statemachine_lease(run.m.sm, lease.id);
+    switch (below(10)) {
+    case 0:
+        return command_encode_end_lease(lease.id);
+    case 1:
+        return command_encode_end_unused_lease(lease.id);
+    case 2:
+        lease.granted = granted != NULL && one_in(2) ? granted->info.granted : 1;
+        return command_encode_expiry(&lease);
+    case 3:
+    case 4:
+        return command_encode_renew_lease(lease.id);
+    case 5:
+        return command_encode_lease_time(1 + below(3000));
+    default:
+        lease.ttl_ms = PICK_OF(uint64_t, 1000, 30000, 9000000000000);
+        return command_encode_lease(&lease);
+    }
+}
+
+static struct auth_permission any_permission(void)
+{
+    struct auth_permission p = { .scope = PICK(GRANT_KEY, GRANT_PREFIX, GRANT_PREFIX, GRANT_RANGE, GRANT_ADMIN) };
+    if (p.scope == GRANT_ADMIN) {
+        p.areas = 1 + below(15);
+        return p;
+    }
+    p.access = PICK(ACCESS_READ, ACCESS_WRITE, ACCESS_WRITE, ACCESS_WRITE_ONLY);
+    p.key = p.scope == GRANT_KEY ? any_key() : any_prefix();
+    if (p.scope == GRANT_RANGE)
+        p.end = any_prefix();
+    return p;
+}
+
+static struct blob *any_role(void)
+{
+    struct auth_role role = { .name = any_name() };
+    role.n = below(5);
+    for (uint32_t i = 0; i < role.n; i++)
+        role.permissions[i] = any_permission();
+    return command_encode_role(&role);
+}
+
+static struct blob *any_token(void)
+{
+    struct auth_token token = { .id = 1 + below(NAMES), .n_roles = 1 };
+    token.name = any_name();
+    token.roles[0] = any_name();
+    token.expires_ms = one_in(3) ? run.time_ms + below(100000) : 0;
+    token.certificate = one_in(5);
+    token.generation = !token.certificate && one_in(2);
+    token.digest[0] = !token.certificate;
+    return command_encode_token(&token);
+}
+
+static struct blob *any_edit(void)
+{
+    struct auth_edit edit = { .kind = EDIT_ENABLE + below(8) };
+    if (auth_edit_has_user(edit.kind))
+        edit.user = any_name();
+    if (auth_edit_has_role(edit.kind))
+        edit.role = any_name();
+    if (auth_edit_has_permission(edit.kind))
+        edit.permission = any_permission();
+    edit.salt[0] = edit.digest[0] = edit.kind == EDIT_SET_PASSWORD;
+    return command_encode_edit(&edit);
+}
+
+static struct blob *any_auth_command(void)
+{
+    uint64_t kind = below(16);
+    return kind == 0   ? command_encode_delete_role(any_name())
+           : kind == 1 ? command_encode_delete_token(any_name())
+           : kind == 2 ? command_encode_time()
+           : kind < 6  ? any_role()
+           : kind < 10 ? any_token()
+                       : any_edit();
+}
+
+static struct blob *any_other_command(void)
+{
+    struct member_info member = { 1 + below(5), slice_text("name"), slice_text("moved:1"), slice_text("host:2") };
+    uint64_t kind = below(12);
+    return kind == 0   ? command_encode_backup_verified()
+           : kind == 1 ? command_encode_jump(PICK_OF(uint64_t, 0, 99999999999999))
+           : kind < 5  ? command_encode_announce(&member)
+                       : command_encode_compact(any_revision());
+}
+
+/* Few keys, so that there are retries, and reuses for other requests. */
+static struct blob *maybe_idempotent(struct blob *command)
+{
+    if (!one_in(4))
+        return command;
+    struct idempotency idempotency = { .key = numbered("request", below(12), 0) };
+    idempotency.done = slice_text(one_in(3) ? "request000001 request000002" : "");
+    idempotency.fingerprint = one_in(5);
+    idempotency.window_ms = PICK(1000, 20000, 60000);
+    return idempotent(idempotency, command);
+}
+
+static struct blob *any_command(void)
+{
+    run.time_ms = run.time_ms + below(500) - 50; /* a leader's clock may go back */
+    run.term += one_in(50);
+    run.cost = PICK(NOT_EXPENSIVE, NOT_EXPENSIVE, EXPENSIVE_RESULTS, EXPENSIVE_READS);
+    return one_in(25) ? any_other_command() : one_in(7) ? any_lease_command() : maybe_idempotent(any_program());
+}
+
+/* ---- scenes */
+
+static void keys_and_leases(void)
+{
+    for (int i = 0; i < 4000; i++) {
+        run_command(any_command());
+        if (one_in(300))
+            run_configure(3 + below(3));
+    }
+}
+
+static void window_and_quota(void)
+{
+    for (int i = 0; i < 3000; i++) {
+        struct state_account account = statemachine_account(run.m.sm);
+        uint64_t window = account.charged + below(40000), quota = one_in(2) ? account.data_bytes + below(600) : 0;
+        run_command(i % 20 == 0 ? command_encode_window(window, quota) : one_in(10) ? any_role() : any_command());
+    }
+    /* Stored results may exceed the window by a fixed amount. */
+    run_command(command_encode_window(0, 0));
+    for (uint32_t i = 0; i < 12; i++) {
+        run_command(command_encode_window(statemachine_account(run.m.sm).charged, 0));
+        for (uint32_t j = 0; j < 20 * i; j++) {
+            for (uint32_t k = 0; k < i; k++)
+                ops[k] = op_delete("absent");
+            run_command(idempotent((struct idempotency){ numbered("full", 1000 * i + j, 64), .window_ms = 60000 },
+                                   command_encode_program(ops, i)));
+        }
+    }
+    for (uint32_t i = 0; i < 2000; i++)
+        run_command(idempotent((struct idempotency){ numbered("fuller", i, 64), .window_ms = 60000 },
+                               command_encode_program(ops, 1)));
+}
+
+static void permissions(void)
+{
+    for (int i = 0; i < 6000; i++) {
+        bool is_admin = one_in(4);
+        struct blob *command = is_admin ? any_auth_command() : any_command();
+        uint64_t token = is_admin && !one_in(4) ? 0 : below(NAMES + 1);
+        uint32_t generation = token != 0 ? PICK(0, 1, UINT32_MAX, UINT32_MAX) : 0;
+        bool has_header = command != NULL && command->data[0] != COMMAND_ANNOUNCE && command->data[0] != COMMAND_TIME;
+        run_command(has_header && !one_in(8) ? as_user(token, generation, command) : command);
+    }
+}
+
+static void import_step(enum import_action action, uint64_t session, uint64_t revision, struct kv_page *items)
+{
+    run_command(command_encode_import(&(struct import_step){ action, session, 7, revision, kv_page_slice(items) }));
+    kv_page_clear(items);
+}
+
+static void add_changes(struct kv_page *items, uint64_t first)
+{
+    for (uint64_t i = 0; i < 40; i++) {
+        struct kv_item item = { .key = any_key(), .revision = first + i / 2 };
+        if (!one_in(5)) {
+            item.value = any_value();
+            item.create_revision = 2;
+            item.version = 1 + below(40);
+            item.lease = below(3);
+        }
+        kv_page_add(items, &item);
+    }
+}
+
+static void imports(void)
+{
+    struct kv_page items = { 0 };
+    for (uint64_t session = 1; session <= 12; session++) {
+        uint64_t revision = 100 * session;
+        import_step(IMPORT_BEGIN, session, revision, &items);
+        import_step(IMPORT_CLEAR, session - 1, 0, &items);
+        import_step(IMPORT_CLEAR, session, 0, &items);
+        run_command(any_program());
+        add_changes(&items, revision - 30);
+        import_step(IMPORT_LOAD, session, revision, &items);
+        import_step(IMPORT_FINISH, session, revision, &items);
+        add_changes(&items, revision + 1);
+        import_step(IMPORT_APPEND, session, revision, &items);
+        import_step(IMPORT_RESET_LEASES, session, 0, &items);
+        import_add_lease(&items, &(struct lease_info){ .id = 1 + below(3), .ttl_ms = 7000 });
+        import_step(IMPORT_SET_LEASES, session, 0, &items);
+    }
+    import_step(IMPORT_FINISH, 12, 1220, &items);
+    import_step(IMPORT_BEGIN, 13, 2000, &items);
+}
+
+/* The charge has steps where a row stops sharing a gap, needs parts, or has a long key. */
+static void sizes(void)
+{
+    for (size_t size = 1; size <= 8192; size += size < 1000 ? 1 : 31) {
+        run_op((struct kv_op){ .type = KV_SET, .key = bytes(size) });
+        run_op((struct kv_op){ .type = KV_SET, .key = bytes(size), .value = bytes(size), .lease = 1, .ttl_ms = 1000 });
+        run_op((struct kv_op){ .type = KV_DELETE, .key = bytes(size) });
+    }
+    for (size_t size = 0; size < 100 * KIB; size += size < 2200 ? 1 : size / 16)
+        run_op((struct kv_op){ .type = KV_SET, .key = bytes(1), .value = bytes(size) });
+}
+
+/* Each limit, and one more. */
+static void limits(void)
+{
+    put_many("k", 0, 1100, 0, 1);
+    for (uint32_t more = 0; more <= 1; more++) {
+        run_op((struct kv_op){ .type = KV_SET, .key = bytes(8192 + more) });
+        run_op((struct kv_op){ .type = KV_SET, .key = bytes(1), .value = bytes(10 * MIB + more) });
+        run_op((struct kv_op){ .type = KV_GET, .scope = SCOPE_PREFIX, .key = slice_text("k"), .number = 1000 + more });
+        run_repeated(op_set("a", "1"), 1025 + more);
+        run_repeated(op_delete_prefix("absent"), 256 + more);
+        run_command(command_encode_lease(&(struct lease_info){ .id = 1, .ttl_ms = 1000 - more }));
+        run_command(command_encode_lease(&(struct lease_info){ .id = 2, .ttl_ms = 9000000000000 + more }));
+        run_command(idempotent((struct idempotency){ numbered("", 0, 64 + more), .window_ms = 1 }, program_of(op_get("a"))));
+        run_command(idempotent((struct idempotency){ slice_text("i"), .window_ms = 604800000 + more }, program_of(op_get("a"))));
+    }
+    for (uint32_t more = 0; more <= 1; more++) { /* results of 11 MiB */
+        run_op((struct kv_op){ .type = KV_SET, .key = bytes(2), .value = bytes(MIB - 3 - 2 * KV_ITEM_OVERHEAD + more) });
+        ops[0] = (struct kv_op){ .type = KV_GET, .key = bytes(1) };
+        ops[1] = (struct kv_op){ .type = KV_GET, .key = bytes(2) };
+        run_command(command_encode_program(ops, 2));
+    }
+    uint64_t before = statemachine_revision(run.m.sm);
+    run_op(op_delete_prefix("k"));
+    run_op((struct kv_op){ .type = KV_REVERT, .scope = SCOPE_PREFIX, .key = slice_text("k"), .as_of = before });
+    for (uint32_t i = 0; i < 4097; i++) {
+        struct auth_role role = { .name = numbered("role", i, 0) };
+        run_command(command_encode_role(&role));
+    }
+    for (uint32_t i = 0; i < 4097; i++)
+        run_command(command_encode_token(&(struct auth_token){ .id = i + 1, .name = numbered("token", i, 0), .digest = { 1 } }));
+    for (uint32_t i = 0; i < 65; i++)
+        run_command(command_encode_edit(&(struct auth_edit){ EDIT_GRANT_PERMISSION, .role = slice_text("role000001"),
+            .permission = { GRANT_KEY, ACCESS_READ, .key = numbered("k", i, 0) } }));
+    for (uint32_t i = 0; i < 17; i++)
+        run_command(command_encode_edit(&(struct auth_edit){ EDIT_GRANT_ROLE, slice_text("token000001"), .role = numbered("role", i, 0) }));
+}
+
+static void work_limits(void)
+{
+    struct kv_op guard = { .type = KV_GUARD, .scope = SCOPE_PREFIX, .key = slice_text("k"), .aspect = ASPECT_VERSION,
+                           .relation = RELATION_GT };
+    put_many("k", 0, 1025, 0, 0);
+    run.cost = NOT_EXPENSIVE;
+    for (uint32_t keys = 1025; keys < 1035; keys++) {
+        put_many("k", keys, keys + 1, 0, 0);
+        run_op(guard);
+    }
+    for (size_t size = 64 * KIB - 10; size < 64 * KIB + 2; size++) {
+        run_op((struct kv_op){ .type = KV_SET, .key = slice_text("v"), .value = bytes(size) });
+        run_op(op_get("v"));
+        run_op((struct kv_op){ .type = KV_GET, .key = slice_text("v"), .deferrable = true });
+        run_op((struct kv_op){ .type = KV_SET, .key = slice_text("v"), .condition = CONDITION_EXISTS, .keep_value = true });
+    }
+    run_op(op_delete_prefix("k"));
+    run.cost = EXPENSIVE_READS;
+    run_op(op_delete_prefix("k"));
+    put_many("k", 0, 40, 8192, 0);
+    run_repeated(guard, 216);
+    run_repeated(guard, 217);
+}
+
+static void add_identities(uint64_t n)
+{
+    for (uint64_t id = 1; id <= n; id++)
+        run_command(command_encode_token(&(struct auth_token){ .id = id, .name = numbered("client", id, 0), .digest = { 1 },
+                                                               .n_roles = 1, .roles = { slice_text("root") } }));
+}
+
+/* One client after the other takes what it can get. */
+static void share(struct blob *(*request)(uint64_t number), uint64_t clients)
+{
+    uint64_t number = 0;
+    add_identities(clients);
+    for (uint64_t client = 1; client <= clients; client++)
+        while (run_command(as_user(client, 0, request(++number))) == OK)
+            if (number > 400000)
+                ck_abort_msg("there is no limit");
+    run_command(request(++number));
+}
+
+static struct blob *grant(uint64_t number)
+{
+    return command_encode_lease(&(struct lease_info){ .id = number, .ttl_ms = 1000 });
+}
+
+static struct blob *small_result(uint64_t number)
+{
+    return idempotent((struct idempotency){ numbered("", number, 0), .window_ms = 1000 }, command_encode_program(ops, 0));
+}
+
+static struct blob *large_result(uint64_t number)
+{
+    return idempotent((struct idempotency){ numbered("", number, 0), .window_ms = 1000 }, program_of(op_get("k000000")));
+}
+
+static void sharing_leases(void)
+{
+    share(grant, 3);
+}
+
+static void sharing_results(void)
+{
+    share(small_result, 1);
+    run.time_ms += 2000; /* they expire, a few with each entry and more with a compaction */
+    run_op(op_set("a", "1"));
+    run_command(command_encode_compact(2));
+}
+
+static void sharing_result_bytes(void)
+{
+    put_many("k", 0, 1, 0, 200 * KIB);
+    share(large_result, 6);
+}
+
+/* A new command, operation, flag or value changes which of these bytes are valid, unless it belongs
+ * to a later version. */
+static void invalid_commands(void)
+{
+    struct kv_page items = { 0 };
+    for (int i = 0; i < 400; i++) {
+        struct blob *command = i == 0       ? command_encode_window(1, 1)
+                               : i == 1     ? command_encode_import(&(struct import_step){ IMPORT_BEGIN, 1, 1, 1, kv_page_slice(&items) })
+                               : i % 4 == 0 ? any_auth_command()
+                               : i % 8 == 1 ? any_other_command()
+                               : i % 8 == 2 ? any_lease_command()
+                                            : any_command();
+        for (size_t at = 0; command != NULL && command->size < 200 && at < command->size && at < 24; at++) {
+            unsigned char valid[256], original = command->data[at];
+            for (unsigned byte = 0; byte < 256; byte++) {
+                command->data[at] = (unsigned char)byte;
+                run.refused += !(valid[byte] = run_accepts(blob_slice(command)));
+            }
+            command->data[at] = original;
+            run.commands = checksum(run.commands, slice_of(valid, sizeof valid));
+        }
+        blob_unref(command);
+    }
+}
+
+const struct scene scenes[] = {
+    { "keys and leases", keys_and_leases, 1, false },
+    { "window and quota", window_and_quota, 1, false },
+    { "permissions", permissions, 1, false },
+    { "imports", imports, 1, false },
+    { "sizes", sizes, 1, true },
+    { "limits", limits, 1, true },
+    { "work limits", work_limits, 1, false },
+    { "sharing leases", sharing_leases, 1, true },
+    { "sharing results", sharing_results, 1, true },
+    { "sharing result bytes", sharing_result_bytes, 1, true },
+    { "invalid commands", invalid_commands, 1, true },
+};
+const int n_scenes = sizeof scenes / sizeof *scenes;
