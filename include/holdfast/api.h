@@ -45,13 +45,14 @@ struct api_config {
     api_reload_fn *reload; /* NULL: reloading is not supported */
     void *arg;
     struct admission *admission; /* borrowed; NULL: no access control */
-    const char *storage;         /* "lmdb" or "memory", as /status shows it */
-    const char *data_path;       /* of the data directory; NULL: there is none */
-    const char *lmdb_version;    /* as /version shows it; NULL: not known */
-    const char *http_addr;       /* host:port of this node, for clients */
-    struct tls *tls;             /* of the port for clients; NULL: it is plain */
-    const struct tls *peer_tls;  /* of the links to other nodes, for /status only */
-    const char *probes_listen;   /* a second, plain port that answers only probes; or NULL */
+    bool auth_is_optional;      /* despite admission_config.auth, a request may lack a credential */
+    const char *storage;        /* "lmdb" or "memory", as /status shows it */
+    const char *data_path;      /* of the data directory; NULL: there is none */
+    const char *lmdb_version;   /* as /version shows it; NULL: not known */
+    const char *http_addr;      /* host:port of this node, for clients */
+    struct tls *tls;            /* of the port for clients; NULL: it is plain */
+    const struct tls *peer_tls; /* of the links to other nodes, for /status only */
+    const char *probes_listen;  /* a second, plain port that answers only probes; or NULL */
     const char *allow_hosts, *allow_origins; /* holdfast-server(8), --allow-host and --allow-origin;
                                               * or NULL */
 };

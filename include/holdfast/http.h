@@ -57,7 +57,7 @@ struct http_config {
      * between them (budget.h), and limits that are reached are recorded (overload.h).  Returns the
      * client that a new connection belongs to; `arg` is the handler's. */
     uint64_t (*client_of)(void *arg, const char *address);
-    struct tls *tls; /* if not NULL, only TLS is accepted; the handshake has headers_timeout_ms */
+    struct tls *tls; /* NULL: plain.  The handshake has headers_timeout_ms */
 };
 
 struct http_request;
@@ -119,6 +119,7 @@ const char *http_request_header(const struct http_request *request, const char *
 bool http_request_cookie(const struct http_request *request, const char *name, struct slice *value);
 /* The Host header, or else HTTP/2's :authority; or NULL. */
 const char *http_request_host(const struct http_request *request);
+bool http_request_is_secure(const struct http_request *request); /* it arrived through TLS */
 /* The common name in the client's verified certificate, or NULL: it has none. */
 const char *http_request_certificate(const struct http_request *request);
 /* Whether the client's certificate names this host.  True for connections without certificates:

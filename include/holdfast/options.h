@@ -17,6 +17,11 @@ struct duration_range {
     uint64_t min_ms, max_ms;
 };
 
+/* The protections that a node offers, but does not require yet. */
+struct optional_protections {
+    bool peer_tls, client_tls, auth;
+};
+
 struct options {
     char config[OPTION_PATH_MAX]; /* the file that was read, or "" */
     char id[NODE_NAME_MAX + 1];
@@ -51,6 +56,7 @@ struct options {
     char cluster_key_file[OPTION_PATH_MAX]; /* instead of the four above */
     bool insecure;                          /* allows an unprotected raft port */
     bool auth;                              /* clients need a token or a certificate */
+    struct optional_protections optional;
     char root_token_file[OPTION_PATH_MAX];  /* "": none */
     char audit_log[OPTION_PATH_MAX];        /* the same */
     uint64_t request_rate, request_bytes;   /* per second, for all clients; 0: unlimited */

@@ -26,6 +26,7 @@ struct tls_files {
                               * accepted */
     bool required;           /* require a client certificate; otherwise it is optional */
     bool both;               /* also makes connections, and presents its own certificate there */
+    bool optional;           /* plain connections are allowed, too; see tls_is_optional */
 };
 
 struct tls;
@@ -46,6 +47,9 @@ enum tls_reload tls_reload(struct tls *tls, bool now, char *why);
 int64_t tls_expires(const struct tls *tls);
 /* Changes whenever new files are loaded. */
 unsigned tls_version(const struct tls *tls);
+/* Whether a server also accepts plain HTTP, and a client falls back to it if the other side has no
+ * TLS.  It never changes.  False for NULL. */
+bool tls_is_optional(const struct tls *tls);
 
 /* ---- connections; never NULL, and never plain */
 
@@ -76,7 +80,7 @@ bool tls_common_name(struct bufferevent *bev, char out[IDENTITY_NAME_MAX + 1]);
 /* Whether the other side's verified certificate names this host; with a cluster key, always. */
 bool tls_matches_host(struct bufferevent *bev, const char *host);
 /* Why the connection failed, a few words; "" if TLS was not the reason.  True: the other side
- * speaks plain HTTP.  Call it only once. */
+ * has sent plain text.  Call it only once. */
 bool tls_why_failed(struct bufferevent *bev, char *out, size_t size);
 
 /* Writes a TLS connection's output in one piece.  Unwritten bytes stay in the buffer. */

@@ -51,6 +51,7 @@ enum err api_new(struct event_base *base, const struct api_config *config, struc
     api->started_ms = config->now_ms(config->arg);
     api->routes = routes_all(&api->n_routes);
     budgets_init(api);
+    pthread_mutex_init(&api->unprotected.lock, NULL);
     TAILQ_INIT(&api->copying.calls);
     api->workers = memory_new_array(config->http_threads + 1, sizeof *api->workers);
     enum err err = start_workers(api, message);
@@ -111,6 +112,7 @@ void api_free(struct api *api)
     for (unsigned i = 0; i < api->n_workers; i++)
         worker_fini(&api->workers[i]);
     task_inbox_fini(&api->inbox);
+    pthread_mutex_destroy(&api->unprotected.lock);
     free(api->workers);
     free(api);
 }

@@ -29,6 +29,7 @@ struct call *call_new(struct worker *worker, struct http_request *request)
     if (request == NULL)
         return call;
     call->http = request;
+    call->is_secure = http_request_is_secure(request);
     http_request_set_user(request, call);
     call->started_us = call_now_us(call);
     if (worker->api->config.tracer != NULL)
@@ -68,6 +69,7 @@ void call_stop_streams(struct worker *worker)
 void call_end(struct call *call)
 {
     call_release_all(call);
+    unprotected_calls_end(call);
     if (call->submitted) {
         call->abandoned = true; /* from here on the node's thread may free it */
         return;
@@ -463,4 +465,11 @@ bool call_needs_identity(const struct call *call)
     const struct api *api = call->worker->api;
     return api->config.admission != NULL && (admission_requires_auth(api->config.admission) ||
                                              api->detached || node_auth_enabled(api->node));
+}
+
+bool call_may_omit_credential(const struct call *call)
+{
+    const struct api *api = call->worker->api;
+    return api->config.auth_is_optional ? !api->detached && !node_auth_enabled(api->node)
+                                        : !call_needs_identity(call);
 }

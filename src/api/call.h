@@ -93,6 +93,8 @@ struct call {
     void (*on_denied)(struct call *); /* the handler's, before that response is sent; or NULL */
     bool is_probe;                    /* arrived on the probe port, which needs no credential */
     bool is_anonymous;                /* the node requires an identity, and the client has none */
+    bool is_secure;                   /* it arrived through TLS */
+    bool lacks[PROTECTIONS];          /* see unprotected_calls.h */
     bool is_event_source;             /* a watch that is sent as server-sent events */
     uint64_t client_key;              /* for rate limits and budgets, if `has_client` */
     bool has_client;                  /* else it is a peer's, a probe's, or the server's own */
@@ -188,6 +190,8 @@ const struct node_status *call_node(struct call *call);
 const struct node_status *worker_node_status(struct worker *worker);
 /* By --auth, or because the cluster has auth enabled. */
 bool call_needs_identity(const struct call *call);
+/* Whether a request without a credential has full access: also while --auth is optional. */
+bool call_may_omit_credential(const struct call *call);
 /* For a call whose response is a stream: `stop` is called once when the server stops, and must end
  * the stream, now or soon.  Cancel this with NULL before the call ends. */
 void call_on_stop(struct call *call, void (*stop)(struct call *));
@@ -251,8 +255,8 @@ void call_write_problem(struct json *out, const struct problem *problem, uint64_
 void call_abandon(struct call *call);
 
 /* Adds the headers common to all responses. */
-void reply_common_headers(const struct worker *worker, const struct node_status *status,
-                          struct reply_headers *headers);
+void reply_common_headers(const struct worker *worker, bool secure,
+                          const struct node_status *status, struct reply_headers *headers);
 void reply_write_time(struct json *out, const char *name,
                       uint64_t time_ms); /* nothing if it is 0 */
 http_error_body_fn reply_error_body;     /* for an error without a call */

@@ -67,7 +67,7 @@ const char *info_state_name(enum raft_role role); /* leader, follower or candida
 void info_member_id(struct json *out, const char *name, raft_id id);
 void info_member_text(struct json *out, const char *name, const char *text);
 void info_write_cluster(struct json *out, const struct identity *identity); /* id and lineage */
-void info_write_leader(struct json *out, const struct api *api, const struct node_status *status,
+void info_write_leader(struct json *out, const struct call *call, const struct node_status *status,
                        const struct node_cluster *cluster);
 void info_write_alarms(struct json *out, const struct api *api, const struct node_status *status);
 /* Writes an item as an object.  `lease` may be NULL. */

@@ -11,6 +11,7 @@
 
 #include "parameters.h"
 #include "security/cross_origin.h"
+#include "security/unprotected_calls.h"
 #include "task_queue.h"
 
 #include <holdfast/api.h>
@@ -118,6 +119,7 @@ struct api {
         bool is_submitting;
     } copying;
     struct browser_rules browsers;
+    struct unprotected_calls unprotected;
     uint64_t started_ms;
     bool stopping;
     bool detached; /* from the node: no operation may begin any more */

@@ -84,12 +84,12 @@ static void add(struct reply_headers *h, const char *name, const char *value)
     h->at[h->n++] = (struct http_header){ name, value };
 }
 
-void reply_common_headers(const struct worker *worker, const struct node_status *status,
-                          struct reply_headers *h)
+void reply_common_headers(const struct worker *worker, bool secure,
+                          const struct node_status *status, struct reply_headers *h)
 {
     add(h, "Holdfast-Node", worker->api->identity.name);
     if (status->leader_http[0] != '\0') {
-        stpcpy(stpcpy(h->leader, api_url_scheme(worker->api)), status->leader_http);
+        stpcpy(stpcpy(h->leader, api_url_scheme(worker->api, secure)), status->leader_http);
         add(h, "Holdfast-Leader", h->leader);
     }
     if (node_status_has_revision(status))
@@ -196,7 +196,7 @@ static void make_headers(struct call *call, int status, struct reply_headers *he
 {
     headers->n = 0;
     if (call->dialect == NULL || status == 200) /* etcd's errors reveal nothing */
-        reply_common_headers(call->worker, call_node(call), headers);
+        reply_common_headers(call->worker, call->is_secure, call_node(call), headers);
     add_call_headers(call, status, headers);
     add_browser_headers(call, status, headers);
 }
@@ -527,7 +527,7 @@ static void redirect_to_leader(struct call *call)
     struct slice target = http_request_target(call->http);
     const char *leader = call->node.leader_http;
     char *location = memory_new(sizeof "https://" + strlen(leader) + target.size);
-    char *at = stpcpy(stpcpy(location, api_url_scheme(call->worker->api)), leader);
+    char *at = stpcpy(stpcpy(location, api_url_scheme(call->worker->api, call->is_secure)), leader);
     const char *from = target.data, *end = from + target.size;
     const char *query = memchr(from, '?', target.size);
     at = mempcpy(at, from, query != NULL ? (size_t)(query - from) : target.size);

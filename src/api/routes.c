@@ -253,7 +253,7 @@ static bool needs_origin(const struct call *call)
     return call->rpc != NULL ||
            (route != NULL && (route->needs == NEEDS_PROBE || route->needs == NEEDS_DISCOVERY ||
                               route->handle == health_get || route->handle == metrics_get)) ||
-           (!call->is_probe && call_needs_identity(call) &&
+           (!call->is_probe && !call_may_omit_credential(call) &&
             http_request_certificate(call->http) == NULL);
 }
 
@@ -267,7 +267,7 @@ static bool check_origin(struct call *call, struct problem *problem)
         .fetch_site = http_request_header(call->http, "Sec-Fetch-Site"),
         .fetch_mode = http_request_header(call->http, "Sec-Fetch-Mode"),
         .forwarded_proto = http_request_header(call->http, "X-Forwarded-Proto"),
-        .tls = call->worker->api->config.tls != NULL && !call->is_probe,
+        .tls = call->is_secure,
         .needs_origin = needs_origin(call),
         .reads = (http_request_method(call->http) & (HTTP_GET | HTTP_HEAD)) != 0,
     };

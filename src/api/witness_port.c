@@ -32,7 +32,8 @@ static void name_nodes(struct call *call)
     for (const struct node_member *at = cluster->at; at < cluster->at + cluster->n; at++) {
         if (at->witness || at->http_addr[0] == '\0' || !(is_trusted || at->id == call->node.leader))
             continue;
-        snprintf(url, sizeof url, "%s%s", api_url_scheme(call->worker->api), at->http_addr);
+        snprintf(url, sizeof url, "%s%s", api_url_scheme(call->worker->api, call->is_secure),
+                 at->http_addr);
         text_append(urls, sizeof urls, ",", url);
     }
     call_reject(

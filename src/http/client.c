@@ -3,6 +3,9 @@
  * response, or reports the step that failed.  Each step has a timeout of its own, so round trips do
  * not add up.
  *
+ * Where TLS is optional and the other side answers the handshake in plain text, the request is
+ * sent on a second, plain connection.  A wrong key or certificate still fails.
+ *
  * evhttp's client cannot give up its connection after an upgrade, and has one timeout for all
  * steps.  Only nodes are at the other end, so a body is expected to have a Content-Length. */
 #include <holdfast/http_client.h>
@@ -23,10 +26,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { HEAD_MAX = 8 * 1024 };
+enum { HEAD_MAX = 8 * 1024, BEV_OPTIONS = BEV_OPT_CLOSE_ON_FREE | BEV_OPT_DEFER_CALLBACKS };
 
 struct http_client {
     struct dial *dial; /* until TCP is connected */
+    char host[256];
+    uint16_t port;
+    struct http_client_request dialing; /* only what dial_start needs */
+    bool may_be_plain;
     struct socket_address remote;
     struct bufferevent *bev;
     struct evbuffer *request; /* until it is sent */
@@ -69,13 +76,25 @@ static void fail_step(struct http_client *client, enum http_client_failure step,
     http_client_cancel(client);
 }
 
+static void dial_with(struct http_client *client, struct bufferevent *bev);
+
+static void retry_without_tls(struct http_client *client)
+{
+    struct event_base *base = bufferevent_get_base(client->bev);
+    event_del(client->timer);
+    bufferevent_free(client->bev);
+    client->dialing.hint = (struct http_client_hint){ client->remote, true };
+    dial_with(client, bufferevent_socket_new(base, -1, BEV_OPTIONS));
+}
+
 /* After TCP has connected. */
 static void fail(struct http_client *client, const char *reason)
 {
     char tls_reason[128];
     bool sent = evbuffer_get_length(client->request) == 0;
-    tls_why_failed(client->bev, tls_reason, sizeof tls_reason);
-    if (tls_reason[0] != '\0')
+    if (tls_why_failed(client->bev, tls_reason, sizeof tls_reason) && client->may_be_plain)
+        retry_without_tls(client);
+    else if (tls_reason[0] != '\0')
         fail_step(client, HTTP_CLIENT_UNTRUSTED, tls_reason);
     else
         fail_step(client, sent ? HTTP_CLIENT_RESPONSE : HTTP_CLIENT_HANDSHAKE, reason);
@@ -176,20 +195,26 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
         fail_step(arg, HTTP_CLIENT_CONNECT, "invalid address");
 }
 
+static void dial_with(struct http_client *client, struct bufferevent *bev)
+{
+    require_memory(bev != NULL);
+    client->bev = bev;
+    bufferevent_setcb(bev, on_read, NULL, on_event, client);
+    client->dial = dial_start(bufferevent_get_base(bev), client->host, client->port,
+                              &client->dialing, on_dialed, client);
+}
+
 struct http_client *http_client_start(struct event_base *base,
                                       const struct http_client_request *request,
                                       http_client_fn *done, void *arg)
 {
-    char host[256] = "-", why[ADDRESS_WHY_MAX];
-    uint16_t port;
-    bool valid = address_parse(request->address, false, host, &port, why);
-    int options = BEV_OPT_CLOSE_ON_FREE | BEV_OPT_DEFER_CALLBACKS;
+    char why[ADDRESS_WHY_MAX];
     struct http_client *client = memory_new(sizeof *client);
     *client = (struct http_client){
-        .bev = request->tls == NULL
-                   ? bufferevent_socket_new(base, -1, options)
-                   : tls_connect(request->tls, base, request->any_host ? NULL : host, request->key,
-                                 options),
+        .dialing = { .hint = request->hint,
+                     .full_segments = request->full_segments,
+                     .connect_timeout_ms = request->connect_timeout_ms },
+        .may_be_plain = tls_is_optional(request->tls),
         .request = evbuffer_new(),
         .timer = http_event_new(base, 0, -1, 0, on_timer, client),
         .response_max = request->response_max,
@@ -199,16 +224,18 @@ struct http_client *http_client_start(struct event_base *base,
         .arg = arg,
     };
     require_memory(
-        client->bev != NULL && client->request != NULL &&
+        client->request != NULL &&
         evbuffer_add_printf(client->request,
                             "%s %s HTTP/1.1\r\nHost: %s\r\n%sContent-Length: %zu\r\n\r\n",
                             request->method, request->path, request->address, request->headers,
                             request->body.size) > 0 &&
         evbuffer_add(client->request, request->body.data, request->body.size) == 0);
-    bufferevent_setcb(client->bev, on_read, NULL, on_event, client);
-    if (valid)
-        client->dial = dial_start(base, host, port, request, on_dialed, client);
-    else
+    if (!address_parse(request->address, false, client->host, &client->port, why))
         event_active(client->timer, EV_READ, 0);
+    else if (request->tls == NULL)
+        dial_with(client, bufferevent_socket_new(base, -1, BEV_OPTIONS));
+    else
+        dial_with(client, tls_connect(request->tls, base, request->any_host ? NULL : client->host,
+                                      request->key, BEV_OPTIONS));
     return client;
 }

@@ -143,7 +143,7 @@ static void defer(struct connection *connection)
 struct connection *connection_new(struct http_server *server)
 {
     struct connection *connection = memory_new(sizeof *connection);
-    connection->secure = connection->opening = server->config.tls != NULL;
+    connection->secure = connection->opening = server->accepts_secure;
     if (connection->secure)
         connection->bev = tls_accept(server->config.tls, server->base);
     else

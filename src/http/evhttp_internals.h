@@ -1,4 +1,4 @@
-/* evhttp_internals.h - the two operations that libevent 2.1 has no public function for.
+/* evhttp_internals.h - the operations that libevent 2.1 has no public function for.
  * tests/net/test_evhttp_internals.c fails if libevent changes what they rely on. */
 #ifndef HTTP_EVHTTP_INTERNALS_H
 #define HTTP_EVHTTP_INTERNALS_H
@@ -8,6 +8,30 @@
 #include <event2/bufferevent.h>
 #include <event2/http.h>
 #include <event2/http_struct.h>
+#include <event2/listener.h>
+#include <string.h>
+
+struct accept_callback {
+    evconnlistener_cb call; /* ignores its first argument */
+    void *arg;
+};
+
+/* Sets a listener's error callback, and returns the callback with which evhttp takes an accepted
+ * socket.  That is read from the start of the private struct evconnlistener. */
+static inline struct accept_callback evhttp_internals_accept(struct evconnlistener *listener,
+                                                             evconnlistener_errorcb on_error)
+{
+    struct {
+        void *ops, *lock;
+        evconnlistener_cb call;
+        evconnlistener_errorcb on_error;
+        void *arg;
+    } head;
+    evconnlistener_set_error_cb(listener, on_error);
+    memcpy(&head, listener, sizeof head);
+    ASSERT(head.on_error == on_error);
+    return (struct accept_callback){ head.call, head.arg };
+}
 
 /* The connection of an accepted socket, before its first request. */
 static inline struct evhttp_connection *evhttp_internals_connection(struct bufferevent *bev)

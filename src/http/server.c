@@ -2,6 +2,7 @@
 #include "accept.h"
 #include "connection.h"
 #include "evict.h"
+#include "first_byte.h"
 #include "grpc/h2.h"
 #include "listen.h"
 #include "request/input_filter.h"
@@ -18,9 +19,6 @@
 
 enum { IO_SIZE = 64 * 1024, IO_SIZE_LARGE = 1024 * 1024 };
 
-/* A listener's error callback gets the evhttp pointer; the server is looked up here. */
-static struct http_server *servers;
-
 /* By default evhttp prints warnings that any client can cause. */
 static void on_libevent_log(int severity, const char *message)
 {
@@ -32,14 +30,11 @@ static void on_libevent_log(int severity, const char *message)
 
 /* ---- accepting */
 
-static void on_accept_error(struct evconnlistener *listener, void *evhttp)
+static void on_accept_error(struct evconnlistener *listener, void *arg)
 {
-    struct http_server *server = servers;
+    struct http_server *server = arg;
     int error = EVUTIL_SOCKET_ERROR();
     (void)listener;
-    while (server != NULL && server->evhttp != evhttp)
-        server = server->next;
-    ASSERT(server != NULL);
     /* Usually out of descriptors: the next accept would fail, too, in a busy loop.  The next sweep,
      * or the next connection that ends, resumes accepting. */
     log_warn("accepting paused", "error=\"%s\" open=%llu", strerror(error),
@@ -106,8 +101,9 @@ static void start_listening(struct http_server *server, const struct listeners *
     for (unsigned i = 0; i < listeners->n; i++) {
         server->sockets[i] = evhttp_accept_socket_with_handle(server->evhttp, listeners->fds[i]);
         require_memory(server->sockets[i] != NULL);
-        evconnlistener_set_error_cb(evhttp_bound_socket_get_listener(server->sockets[i]),
-                                    on_accept_error);
+        struct evconnlistener *listener = evhttp_bound_socket_get_listener(server->sockets[i]);
+        server->evhttp_accept = evhttp_internals_accept(listener, on_accept_error);
+        evconnlistener_set_cb(listener, first_byte_on_accept, server);
     }
     server->listeners = *listeners;
 }
@@ -167,8 +163,6 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
     uint32_t interval_ms = timeouts_interval_ms(config);
     struct timeval interval = { interval_ms / 1000, interval_ms % 1000 * 1000 };
     event_add(server->sweep, &interval);
-    server->next = servers;
-    servers = server;
     *out = server;
     return OK;
 }
@@ -194,6 +188,7 @@ void http_server_stop(struct http_server *server)
     if (server->stopping)
         return;
     connection_handle_deferred(server);
+    first_byte_close_all(server);
     server->stopping = true;
     for (unsigned i = 0; i < server->listeners.n; i++)
         evhttp_del_accept_socket(server->evhttp, server->sockets[i]);
@@ -229,10 +224,6 @@ void http_server_free(struct http_server *server)
     evbuffer_free(server->tls_output);
     event_free(server->defer);
     event_free(server->sweep);
-    struct http_server **link = &servers;
-    while (*link != server)
-        link = &(*link)->next;
-    *link = server->next;
     free(server->writer.head);
     free(server->read_buffer);
     free(server->by_fd);

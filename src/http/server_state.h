@@ -12,6 +12,7 @@
 #ifndef HTTP_SERVER_STATE_H
 #define HTTP_SERVER_STATE_H
 
+#include "evhttp_internals.h"
 #include "listen.h"
 #include "request/head_parser.h"
 #include "request/query.h"
@@ -88,7 +89,6 @@ struct connection {
 TAILQ_HEAD(connection_list, connection);
 
 struct http_server {
-    struct http_server *next; /* of all servers, to be found by a listener */
     struct event_base *base;
     struct evhttp *evhttp;
     struct http_config config; /* without `address` and `port_owner` */
@@ -101,6 +101,10 @@ struct http_server {
 
     struct evhttp_bound_socket *sockets[8];
     struct listeners listeners;
+    struct accept_callback evhttp_accept;
+    bool accepts_secure;               /* during that call: the socket speaks TLS */
+    LIST_HEAD(, silent_socket) silent; /* not passed to evhttp yet (first_byte.c) */
+    uint32_t n_silent;
     bool stopping;
     bool paused_by_owner; /* do not accept yet */
     bool paused;          /* not accepting: at the limit, or out of descriptors */
@@ -130,6 +134,7 @@ struct http_server {
 
 struct http_request {
     bool answered;
+    bool secure;                   /* it arrived through TLS */
     struct http_server *server;    /* NULL once the server was freed */
     struct connection *connection; /* NULL once it is gone */
     struct evhttp_request *ev;     /* owned by this request once the connection is gone */

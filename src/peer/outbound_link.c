@@ -454,7 +454,8 @@ static void on_no_response(struct link *link, const struct http_client_response 
     if (response->failure == HTTP_CLIENT_UNTRUSTED && log_due(&link->to->refused_logged_ms))
         log_warn("no TLS connection to a peer",
                  "peer=%016" PRIx64 " address=%s why=\"%s\" check=\"do both nodes have the same "
-                 "cluster key, or valid certificates of one CA that name their hosts\"",
+                 "cluster key, or valid certificates of one CA that name their hosts; a running "
+                 "cluster gets them with --optional=peer-tls\"",
                  link->to->id, link->to->text, response->why);
     link->key = 0;
     update_hint(link, response, false);

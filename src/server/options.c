@@ -124,6 +124,18 @@ static bool check_tls(const struct options *out, char *why)
     return true;
 }
 
+static bool check_optional(const struct options *out, char *why)
+{
+    if (out->optional.peer_tls && !is_set(out->cluster_key_file) && !is_set(out->peer_cert))
+        return reject(why,
+                      "optional names peer-tls: add cluster-key-file or peer-cert, or remove it");
+    if (out->optional.client_tls && !is_set(out->tls_cert))
+        return reject(why, "optional names client-tls: add tls-cert and tls-key, or remove it");
+    if (out->optional.auth && !out->auth)
+        return reject(why, "optional names auth: add the option auth, or remove it");
+    return true;
+}
+
 /* Checks that involve several options.  Removes this node's address from the peers: all nodes can
  * be given the same list. */
 static bool check_together(struct options *out, char *why)
@@ -158,7 +170,7 @@ static bool check_together(struct options *out, char *why)
                           "raft-listen different ports",
                           address);
     struct address_list *peers = &out->peers;
-    if (!check_bootstrap(out, why) || !check_tls(out, why))
+    if (!check_bootstrap(out, why) || !check_tls(out, why) || !check_optional(out, why))
         return false;
     for (uint32_t i = 0; i < peers->n; i++) {
         if (strcmp(peers->at[i], out->raft_addr) == 0) {

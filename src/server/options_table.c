@@ -91,6 +91,27 @@ static bool read_listen_list(const struct flag *flag, const char *text, void *at
     return is_valid;
 }
 
+static bool read_optional(const struct flag *flag, const char *text, void *at, char *why)
+{
+    struct optional_protections *out = at;
+    char name[ADDRESS_ENTRY_MAX];
+    (void)flag;
+    *out = (struct optional_protections){ 0 };
+    for (const char *list = text[0] != '\0' ? text : NULL; address_next(&list, name);) {
+        if (strcmp(name, "peer-tls") == 0)
+            out->peer_tls = true;
+        else if (strcmp(name, "client-tls") == 0)
+            out->client_tls = true;
+        else if (strcmp(name, "auth") == 0)
+            out->auth = true;
+        else
+            return reject(
+                why,
+                "expected some of peer-tls,client-tls,auth, separated by commas without spaces");
+    }
+    return true;
+}
+
 static bool read_path(const struct flag *flag, const char *text, void *at, char *why)
 {
     size_t size = strlen(text);
@@ -197,6 +218,8 @@ const struct flag options_table[] = {
       AT(insecure), .fallback = "false" },
     { "auth", NULL, "serve only clients with a token or a client certificate", flag_true, AT(auth),
       .fallback = "false" },
+    { "optional", "NAME,...", "offer, but do not require yet: peer-tls, client-tls, auth",
+      read_optional, AT(optional), .fallback = "" },
     { "open-discovery", NULL, "serve /version and etcd's member list without an identity",
       flag_true, AT(open_discovery), .fallback = "false" },
     { "auth-token-ttl", "DURATION", "how long an unused login token of etcd's API stays valid",

@@ -456,6 +456,7 @@ static int open_server(struct process *process)
         .allow_hosts = options->allow_hosts,
         .allow_origins = options->allow_origins,
         .admission = process->admission,
+        .auth_is_optional = options->optional.auth,
         .open_discovery = options->open_discovery,
         .redirect = options->redirect,
         .default_timeout_ms = (uint32_t)options->timeout_ms,
@@ -541,6 +542,9 @@ static void warn_of_insecure_settings(const struct process *process)
     char host[256], why[ADDRESS_WHY_MAX];
     uint16_t port;
     bool has_roots = options->root_token_file[0] != '\0';
+    if (options->optional.peer_tls || options->optional.client_tls || options->optional.auth)
+        log_warn("this node does not require what --optional names",
+                 "advice=\"remove that option when holdfast doctor shows that nothing needs it\"");
     if (options->auth && !has_roots)
         log_warn("without --root-token-file this node has no administrator to create tokens",
                  "advice=\"holdfast keygen > root.token, and add --root-token-file=root.token\"");

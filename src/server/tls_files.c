@@ -19,7 +19,8 @@ static struct tls *open_client_tls(const struct options *options, char *why)
                                      .key = options->tls_key,
                                      .ca = options->tls_client_ca,
                                      .crl = options->tls_client_crl,
-                                     .required = options->tls_client_required };
+                                     .required = options->tls_client_required,
+                                     .optional = options->optional.client_tls };
     return tls_new(&files, why);
 }
 
@@ -30,7 +31,8 @@ static struct tls *open_peer_tls(const struct options *options, char *why)
                                      .ca = options->peer_ca,
                                      .crl = options->peer_crl,
                                      .cluster_key = options->cluster_key_file,
-                                     .both = true };
+                                     .both = true,
+                                     .optional = options->optional.peer_tls };
     return tls_new(&files, why);
 }
 
@@ -53,10 +55,14 @@ static void host_of(const char *address, char host[256])
 static bool check_tokens(const struct options *options, char *why)
 {
     char host[256];
-    if (!options->auth || options->tls_cert[0] != '\0' || options->insecure ||
+    bool requires_tls = options->tls_cert[0] != '\0' && !options->optional.client_tls;
+    if (!options->auth || requires_tls || options->insecure ||
         (address_is_loopback(options->http_addr, true) &&
          address_is_loopback(options->http_listen, true)))
         return true;
+    if (options->optional.client_tls)
+        return reject(why, "while client-tls is optional, clients can send their tokens in plain "
+                           "text: add --insecure until it is required");
     host_of(options->http_addr, host);
     return reject(why,
                   "clients would send their tokens to %.80s in plain text: create a certificate "
@@ -82,6 +88,9 @@ static bool check_own_name(const struct process *process, char *why)
 static bool refuse_exposed(const struct options *options, char *why)
 {
     char host[256];
+    if (options->optional.peer_tls)
+        return reject(why, "while peer-tls is optional, other machines can read and change all "
+                           "data through the raft port: add --insecure until it is required");
     host_of(options->raft_addr, host);
     if (options->join.n > 0 || options->discover.kind != DISCOVER_NONE)
         return reject(
@@ -113,7 +122,10 @@ bool server_open_tls(struct process *process, char *why)
     }
     if (options->cluster_key_file[0] != '\0' || options->peer_cert[0] != '\0') {
         process->peer_tls = open_peer_tls(options, why);
-        return process->peer_tls != NULL && check_own_name(process, why);
+        if (process->peer_tls == NULL || !check_own_name(process, why))
+            return false;
+        if (!options->optional.peer_tls)
+            return true;
     }
     return options->insecure || !is_exposed(options) || refuse_exposed(options, why);
 }

@@ -101,7 +101,8 @@ struct tls *tls_new(const struct tls_files *files, char *why)
                                      .crl = copy_path(files->crl),
                                      .cluster_key = copy_path(files->cluster_key),
                                      .required = files->required,
-                                     .both = files->both };
+                                     .both = files->both,
+                                     .optional = files->optional };
     if (tls_reload(tls, true, why) == TLS_RELOADED)
         return tls;
     tls_free(tls);
@@ -125,6 +126,11 @@ void tls_free(struct tls *tls)
 int64_t tls_expires(const struct tls *tls)
 {
     return atomic_load(&tls->expires);
+}
+
+bool tls_is_optional(const struct tls *tls)
+{
+    return tls != NULL && tls->files.optional;
 }
 
 unsigned tls_version(const struct tls *tls)

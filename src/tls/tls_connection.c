@@ -171,6 +171,17 @@ bool tls_matches_host(struct bufferevent *bev, const char *host)
 
 /* ---- why it failed */
 
+/* A client takes "HTTP/" for the header of a record; OpenSSL's versions object to different parts.
+ */
+static bool is_plain_text(const SSL *ssl, unsigned long error)
+{
+    int reason = ERR_GET_LIB(error) == ERR_LIB_SSL ? ERR_GET_REASON(error) : 0;
+    if (SSL_is_server(ssl))
+        return reason == SSL_R_HTTP_REQUEST;
+    return !SSL_is_init_finished(ssl) &&
+           (reason == SSL_R_WRONG_VERSION_NUMBER || reason == SSL_R_PACKET_LENGTH_TOO_LONG);
+}
+
 bool tls_why_failed(struct bufferevent *bev, char *out, size_t size)
 {
     SSL *ssl = bufferevent_openssl_get_ssl(bev);
@@ -185,8 +196,9 @@ bool tls_why_failed(struct bufferevent *bev, char *out, size_t size)
     long verified = SSL_get_verify_result(ssl);
     if (ERR_GET_REASON(error) == SSL_R_CERTIFICATE_VERIFY_FAILED && verified != X509_V_OK)
         reason = X509_verify_cert_error_string(verified);
-    bool plain_http =
-        ERR_GET_LIB(error) == ERR_LIB_SSL && ERR_GET_REASON(error) == SSL_R_HTTP_REQUEST;
+    bool plain_http = is_plain_text(ssl, error);
+    if (plain_http && !SSL_is_server(ssl))
+        reason = "the other side does not use TLS";
     /* OpenSSL looks for certificates then, and complains about these. */
     if (reason != NULL && !plain_http && cluster_key_context_is(SSL_get_SSL_CTX(ssl)))
         reason = "the other side does not have the same cluster key";

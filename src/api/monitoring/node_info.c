@@ -42,7 +42,7 @@ void info_write_cluster(struct json *out, const struct identity *identity)
         json_text(out, "lineage", lineage);
 }
 
-void info_write_leader(struct json *out, const struct api *api, const struct node_status *status,
+void info_write_leader(struct json *out, const struct call *call, const struct node_status *status,
                        const struct node_cluster *cluster)
 {
     const char *name = NULL;
@@ -54,7 +54,8 @@ void info_write_leader(struct json *out, const struct api *api, const struct nod
     info_member_id(out, "leader", status->leader);
     info_member_text(out, "leader_name", name);
     if (status->leader != 0 && status->leader_http[0] != '\0')
-        stpcpy(stpcpy(url, api_url_scheme(api)), status->leader_http);
+        stpcpy(stpcpy(url, api_url_scheme(call->worker->api, call->is_secure)),
+               status->leader_http);
     info_member_text(out, "leader_url", url);
 }
 
@@ -279,7 +280,7 @@ static void status_done(struct call *call)
     json_text(&out, "state", info_state_name(status->role));
     json_u64(&out, "term", status->term);
     info_member_id(&out, "voted_for", status->vote);
-    info_write_leader(&out, api, status, call->op.cluster);
+    info_write_leader(&out, call, status, call->op.cluster);
     json_u64(&out, "commit_index", status->commit);
     json_u64(&out, "applied_index", status->applied);
     json_u64(&out, "durable_index", status->durable);
@@ -316,6 +317,7 @@ static void status_done(struct call *call)
     write_space(&out, status);
     write_set_aside(&out, api->config.data_path);
     tls_status_write(&out, api, status->wall_ms);
+    unprotected_calls_write(&out, call);
     info_write_alarms(&out, api, status);
     write_limits_reached(&out);
     if (status->pinned_by != 0)

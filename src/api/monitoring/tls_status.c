@@ -7,9 +7,10 @@
 
 enum { DAY_S = 24 * 60 * 60 };
 
-const char *api_url_scheme(const struct api *api)
+const char *api_url_scheme(const struct api *api, bool secure)
 {
-    return api->config.tls != NULL ? "https://" : "http://";
+    bool https = tls_is_optional(api->config.tls) ? secure : api->config.tls != NULL;
+    return https ? "https://" : "http://";
 }
 
 /* Seconds since 1970; 0: there is none, or no TLS. */

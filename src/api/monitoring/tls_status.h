@@ -6,8 +6,9 @@
 
 #include <holdfast/json.h>
 
-/* "https://" or "http://".  Assumes that all nodes use the same scheme. */
-const char *api_url_scheme(const struct api *api);
+/* "https://" or "http://".  Assumes that all nodes accept the same scheme.  While TLS is optional,
+ * a client keeps the one that it uses; `secure`: its request arrived through TLS. */
+const char *api_url_scheme(const struct api *api, bool secure);
 /* Days until the first certificate of this node expires, negative from then on; INT64_MAX: it has
  * none. */
 int64_t tls_status_days_left(const struct api *api, uint64_t wall_ms);

@@ -157,7 +157,7 @@ static void hint_put_example(const struct call *call, struct problem *problem)
         strspn(host, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-:[]") ==
             strlen(host);
     char url[200];
-    snprintf(url, sizeof url, "%s%s%.*s", api_url_scheme(call->worker->api),
+    snprintf(url, sizeof url, "%s%s%.*s", api_url_scheme(call->worker->api, call->is_secure),
              host_plain ? host : "localhost:8001", plain ? (int)target.size : 9,
              plain ? (const char *)target.data : "/kv/hello");
     snprintf(problem->hint, sizeof problem->hint,

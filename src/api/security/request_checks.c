@@ -250,7 +250,15 @@ static bool identify(struct call *call, struct problem *problem)
         return true;
     if (!read_credential(call, why))
         return refuse_credential(call, why, problem);
-    return call->op.credential.kind != CREDENTIAL_NONE || refuse_anonymous(call, problem);
+    if (call->op.credential.kind != CREDENTIAL_NONE)
+        return true;
+    if (!call_may_omit_credential(call))
+        return refuse_anonymous(call, problem);
+    call->op.credential.kind = CREDENTIAL_UNCHECKED;
+    /* /health will still be answered, but etcd's Watch will not. */
+    if (call->route != NULL && (call->route->needs != NEEDS_OPTIONAL || call->dialect != NULL))
+        unprotected_calls_begin(call, PROTECTION_AUTH);
+    return true;
 }
 
 static bool is_within_limits(struct call *call, struct problem *problem)
@@ -272,6 +280,8 @@ static bool is_within_limits(struct call *call, struct problem *problem)
 
 bool call_admit(struct call *call, bool origin_ok, struct problem *problem)
 {
+    if (call->worker->api->config.tls != NULL && !call->is_secure && !call->is_probe)
+        unprotected_calls_begin(call, PROTECTION_TLS);
     if (call->worker->api->config.admission == NULL || call->is_probe ||
         (call->route != NULL && call->route->needs == NEEDS_PROBE))
         return origin_ok;

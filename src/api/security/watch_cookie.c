@@ -34,8 +34,7 @@ static const char *name_for(const struct http_request *request, char out[COOKIE_
 static void reply_cookie(struct call *call, struct slice authorization)
 {
     const char *proto = http_request_header(call->http, "X-Forwarded-Proto");
-    bool tls =
-        proto != NULL ? strcasecmp(proto, "https") == 0 : call->worker->api->config.tls != NULL;
+    bool tls = proto != NULL ? strcasecmp(proto, "https") == 0 : call->is_secure;
     char name[COOKIE_NAME_MAX], value[VALUE_MAX], cookie[VALUE_MAX + ATTRIBUTES_MAX];
     struct json out;
     int size = (int)base64_encode(BASE64_URL, authorization, value);

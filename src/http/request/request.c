@@ -35,6 +35,7 @@ static struct http_request *allocate(struct connection *connection, const char *
     memset(request, 0, offsetof(struct http_request, query.parameters));
     request->server = connection->server;
     request->connection = connection;
+    request->secure = connection->secure;
     request->target = slice_text(target);
     request->address_client = connection->address_client;
     /* The address from accept(): it cannot be queried once the client has reset the connection. */
@@ -107,6 +108,11 @@ struct slice http_request_body(struct http_request *request)
     struct evbuffer *body = evhttp_request_get_input_buffer(request->ev);
     size_t size = evbuffer_get_length(body);
     return slice_of(size > 0 ? evbuffer_pullup(body, -1) : NULL, size);
+}
+
+bool http_request_is_secure(const struct http_request *request)
+{
+    return request->secure;
 }
 
 const char *http_request_certificate(const struct http_request *request)

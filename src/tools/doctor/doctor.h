@@ -96,6 +96,13 @@ struct observed_space {
     char low[8];                  /* "quota", "disk" or "" */
 };
 
+/* A protection of clients that --optional names, and the requests that came without it. */
+struct observed_optional {
+    bool is_optional;
+    uint64_t requests, open, quiet_ms;
+    char last_from[64];
+};
+
 struct observed_node {
     char url[HOLDFAST_URL_MAX];
     bool responds;
@@ -118,6 +125,8 @@ struct observed_node {
     uint64_t file_bytes, unused_bytes; /* 0, UINT64_MAX: not known */
     uint64_t time_ms, last_backup_ms;  /* the same */
     struct observed_space space;
+    bool lacks_peer_tls, peer_tls_is_optional;
+    struct observed_optional client_tls, auth;
     char set_aside_in[512]; /* its data directory, if data is set aside there; else "" */
     uint64_t set_aside_states;
     bool witness;

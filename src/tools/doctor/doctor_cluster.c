@@ -108,6 +108,28 @@ static void read_limits(const cJSON *list, uint64_t turned_away[OVERLOADS])
     }
 }
 
+static struct observed_optional read_optional(const cJSON *list, const char *name)
+{
+    const cJSON *json = cJSON_GetObjectItemCaseSensitive(list, name);
+    struct observed_optional out = { .is_optional = json != NULL,
+                                     .requests = number(json, "requests"),
+                                     .open = number(json, "open"),
+                                     .quiet_ms = number(json, "quiet_ms") };
+    copy_text(json, "last_from", out.last_from, sizeof out.last_from);
+    return out;
+}
+
+static void read_protections(const cJSON *status, struct observed_node *out)
+{
+    const cJSON *optional = cJSON_GetObjectItemCaseSensitive(status, "optional");
+    char peers[16];
+    copy_text(cJSON_GetObjectItemCaseSensitive(status, "tls"), "peers", peers, sizeof peers);
+    out->lacks_peer_tls = strcmp(peers, "none") == 0;
+    out->peer_tls_is_optional = read_optional(optional, "peer-tls").is_optional;
+    out->client_tls = read_optional(optional, "client-tls");
+    out->auth = read_optional(optional, "auth");
+}
+
 bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_t after_ms,
                         struct observed_node *out)
 {
@@ -130,6 +152,7 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     read_unreachable(cJSON_GetObjectItemCaseSensitive(json, "unreachable"), out);
     read_narrow_links(cJSON_GetObjectItemCaseSensitive(json, "narrow_links"), out);
     read_limits(cJSON_GetObjectItemCaseSensitive(json, "limits_reached"), out->turned_away);
+    read_protections(json, out);
     read_space(cJSON_GetObjectItemCaseSensitive(json, "space"), &out->space);
     const cJSON *set_aside = cJSON_GetObjectItemCaseSensitive(json, "set_aside");
     copy_text(set_aside, "data_dir", out->set_aside_in, sizeof out->set_aside_in);

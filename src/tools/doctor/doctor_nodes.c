@@ -188,6 +188,39 @@ static void check_limits(struct report *report, const struct observed_node *node
                     overload_report(limit).what, COUNTED(node->turned_away[limit], "time"));
 }
 
+static void check_optional_peer_tls(struct report *report, const struct observed_cluster *cluster,
+                                    const struct observed_node *node)
+{
+    char plain[256] = "";
+    if (!node->peer_tls_is_optional)
+        return;
+    for (uint32_t i = 0; i < cluster->n_nodes; i++)
+        if (cluster->nodes[i].responds && cluster->nodes[i].lacks_peer_tls)
+            text_append(plain, sizeof plain, ", ", node_label(&cluster->nodes[i]));
+    warning(report, node_label(node),
+            "when all members have a cluster key or certificates, restart it without peer-tls in "
+            "--optional",
+            "accepts nodes without TLS%s%s", plain[0] != '\0' ? "; still without: " : "", plain);
+}
+
+static void check_optional(struct report *report, const struct observed_node *node,
+                           const struct observed_optional *optional, const char *name,
+                           const char *what)
+{
+    char todo[128], seen[160] = "none since its start";
+    if (!optional->is_optional)
+        return;
+    if (optional->open > 0)
+        snprintf(seen, sizeof seen, "%" PRIu64 " open now, the last came from %s", optional->open,
+                 optional->last_from);
+    else if (optional->requests > 0)
+        snprintf(seen, sizeof seen, "the last came from %s, %" PRIu64 " s ago", optional->last_from,
+                 optional->quiet_ms / 1000);
+    snprintf(todo, sizeof todo, "when no client needs that, restart it without %s in --optional",
+             name);
+    warning(report, node_label(node), todo, "accepts requests without %s: %s", what, seen);
+}
+
 void doctor_check_nodes(struct report *report, const struct observed_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
@@ -197,6 +230,10 @@ void doctor_check_nodes(struct report *report, const struct observed_cluster *cl
         check_events(report, &cluster->nodes[i]);
         doctor_check_space(report, cluster, &cluster->nodes[i]);
         check_limits(report, &cluster->nodes[i]);
+        check_optional_peer_tls(report, cluster, &cluster->nodes[i]);
+        check_optional(report, &cluster->nodes[i], &cluster->nodes[i].client_tls, "client-tls",
+                       "TLS");
+        check_optional(report, &cluster->nodes[i], &cluster->nodes[i].auth, "auth", "a credential");
     }
 }
 

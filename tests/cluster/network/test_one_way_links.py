@@ -9,7 +9,7 @@ import unittest
 
 from support.cluster import PATIENCE, PATIENT, STABLE_LEADER, Cluster, Connection, Node, ask, main, wait_for
 from support.commands import doctor_problems, output_of
-from support.disk_faults import Faults
+from support.disk_faults import block
 from support.load import Load
 from support.members import Joiner, calls_back, lead, settle, wait_members
 from support.secure_cluster import SecureCluster
@@ -29,14 +29,6 @@ def certificate(cluster, name, host):
     cluster.make("cert", "issue", name, host)
     return [f"--peer-cert={cluster.path(name + '.crt')}", f"--peer-key={cluster.path(name + '.key')}",
             f"--peer-ca={cluster.path('ca.crt')}"]
-
-
-def block(node, targets, port):
-    """From its next start, the node's connections to the targets go to this port instead."""
-    faults = Faults(os.path.join(node.cluster.directory, "faults", node.name))
-    routes = faults.environment({target.raft_port: port for target in targets})
-    faults.close()
-    node.environment = lambda: {**Node.environment(node), **routes}
 
 
 @contextlib.contextmanager

@@ -128,3 +128,11 @@ def flip(path, text):
             os.pwrite(file.fileno(), bytes([content[at] ^ 1]), at)
             at, copies = content.find(text, at + 1), copies + 1
     assert copies > 0, f"{text!r} is in {path}"
+
+
+def block(node, targets, port):
+    """From its next start, the node's connections to the targets go to this port instead."""
+    faults = Faults(os.path.join(node.cluster.directory, "faults", node.name))
+    routes = faults.environment({target.raft_port: port for target in targets})
+    faults.close()
+    node.environment = lambda: {**node.cluster.environment, **routes}

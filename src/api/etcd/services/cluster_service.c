@@ -59,7 +59,7 @@ static Etcd__Member *describe(struct call *call, raft_id id, const char *raft_ad
         member->name = field_of_text(known->name);
         if (!known->witness)
             MESSAGE_ADD(arena, member, clienturls,
-                        url_of(arena, api_url_scheme(api), known->http_addr));
+                        url_of(arena, api_url_scheme(api, call->is_secure), known->http_addr));
     }
     return member;
 }

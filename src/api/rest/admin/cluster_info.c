@@ -164,7 +164,7 @@ static void info_done(struct call *call)
 
     json_init_object(&out);
     json_id(&out, "cluster_id", call->worker->api->identity.cluster);
-    info_write_leader(&out, call->worker->api, status, cluster);
+    info_write_leader(&out, call, status, cluster);
     json_u64(&out, "term", status->term);
     json_u64(&out, "commit_index", info != NULL ? info->commit : status->commit);
     json_u64_or_null(&out, "log_last_index", info != NULL, info != NULL ? info->last : 0);

@@ -1,0 +1,72 @@
+/* unprotected_calls.c - counts requests without TLS, and without a credential, while these are
+ * optional.  A watch sends no further requests, so calls that are still open are counted, too. */
+#include "unprotected_calls.h"
+
+#include "../call.h"
+
+#include <holdfast/tls.h>
+
+static uint64_t now_ms(const struct call *call)
+{
+    const struct api_config *config = &call->worker->api->config;
+    return config->now_ms(config->arg);
+}
+
+void unprotected_calls_begin(struct call *call, enum protection protection)
+{
+    struct unprotected_calls *calls = &call->worker->api->unprotected;
+    struct unprotected_record *record = &calls->without[protection];
+    call->lacks[protection] = true;
+    pthread_mutex_lock(&calls->lock);
+    record->total++;
+    record->open++;
+    record->last_ms = now_ms(call);
+    http_request_peer(call->http, record->last_from);
+    pthread_mutex_unlock(&calls->lock);
+}
+
+void unprotected_calls_end(struct call *call)
+{
+    for (int i = 0; i < PROTECTIONS; i++) {
+        if (!call->lacks[i])
+            continue;
+        struct unprotected_calls *calls = &call->worker->api->unprotected;
+        call->lacks[i] = false;
+        pthread_mutex_lock(&calls->lock);
+        calls->without[i].open--;
+        calls->without[i].last_ms = now_ms(call);
+        pthread_mutex_unlock(&calls->lock);
+    }
+}
+
+static void write_record(struct json *out, const struct call *call, const char *name,
+                         enum protection protection)
+{
+    struct unprotected_calls *calls = &call->worker->api->unprotected;
+    pthread_mutex_lock(&calls->lock);
+    struct unprotected_record record = calls->without[protection];
+    pthread_mutex_unlock(&calls->lock);
+    json_open(out, name, '{');
+    json_u64(out, "requests", record.total);
+    json_u64(out, "open", record.open);
+    if (record.total > 0) {
+        json_u64(out, "quiet_ms", record.open > 0 ? 0 : now_ms(call) - record.last_ms);
+        json_text(out, "last_from", record.last_from);
+    }
+    json_close(out, '}');
+}
+
+void unprotected_calls_write(struct json *out, const struct call *call)
+{
+    const struct api_config *config = &call->worker->api->config;
+    json_open(out, "optional", '{');
+    if (tls_is_optional(config->peer_tls)) {
+        json_open(out, "peer-tls", '{');
+        json_close(out, '}');
+    }
+    if (tls_is_optional(config->tls))
+        write_record(out, call, "client-tls", PROTECTION_TLS);
+    if (config->auth_is_optional)
+        write_record(out, call, "auth", PROTECTION_AUTH);
+    json_close(out, '}');
+}

@@ -1,0 +1,82 @@
+/* first_byte.c - serves TLS and plain HTTP on one port.
+ *
+ * evhttp needs a socket's bufferevent as soon as it gets the socket.  So where TLS is optional, an
+ * accepted socket waits here for its first byte.  A TLS client sends at once, so a socket that
+ * stays silent is plain, and is then subject to the usual timeouts and limits. */
+#include "first_byte.h"
+
+#include <holdfast/panic.h>
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { TLS_HANDSHAKE_RECORD = 22 };
+
+struct silent_socket {
+    LIST_ENTRY(silent_socket) entry;
+    struct http_server *server;
+    struct event *readable;
+    struct sockaddr_storage address;
+    int address_size;
+};
+
+static void hand_over(struct http_server *server, int fd, struct sockaddr *address, int size,
+                      bool secure)
+{
+    server->accepts_secure = secure;
+    server->evhttp_accept.call(NULL, fd, address, size, server->evhttp_accept.arg);
+}
+
+static void forget(struct silent_socket *silent)
+{
+    LIST_REMOVE(silent, entry);
+    silent->server->n_silent--;
+    event_free(silent->readable);
+    free(silent);
+}
+
+static void decide(evutil_socket_t fd, short what, void *arg)
+{
+    struct silent_socket silent = *(struct silent_socket *)arg;
+    unsigned char first = 0;
+    (void)what;
+    forget(arg);
+    (void)!recv(fd, &first, 1, MSG_PEEK | MSG_DONTWAIT);
+    hand_over(silent.server, fd, (struct sockaddr *)&silent.address, silent.address_size,
+              first == TLS_HANDSHAKE_RECORD);
+}
+
+void first_byte_on_accept(struct evconnlistener *listener, evutil_socket_t fd,
+                          struct sockaddr *address, int size, void *arg)
+{
+    struct http_server *server = arg;
+    struct silent_socket *silent;
+    uint32_t ms = server->config.headers_timeout_ms;
+    (void)listener;
+    if (!tls_is_optional(server->config.tls)) {
+        hand_over(server, fd, address, size, server->config.tls != NULL);
+        return;
+    }
+    /* At the limit, silent sockets must become connections, which can be evicted. */
+    if (server->stats.connections_open + server->n_silent >= server->config.connections_max)
+        while ((silent = LIST_FIRST(&server->silent)) != NULL)
+            decide(event_get_fd(silent->readable), 0, silent);
+    silent = memory_new(sizeof *silent);
+    silent->server = server;
+    memcpy(&silent->address, address, (size_t)size);
+    silent->address_size = size;
+    silent->readable = http_event_new(server->base, server->priority, fd, EV_READ, decide, silent);
+    event_add(silent->readable, &(struct timeval){ ms / 1000, ms % 1000 * 1000 });
+    LIST_INSERT_HEAD(&server->silent, silent, entry);
+    server->n_silent++;
+}
+
+void first_byte_close_all(struct http_server *server)
+{
+    for (struct silent_socket *silent; (silent = LIST_FIRST(&server->silent)) != NULL;) {
+        int fd = event_get_fd(silent->readable);
+        forget(silent);
+        close(fd);
+    }
+}
