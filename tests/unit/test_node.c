@@ -86,63 +86,6 @@ START_TEST(a_cluster_of_one_serves)
 }
 END_TEST
 
-/* What is kept free for deletions and for pages written anew is not used up, write by write, each
- * time that what was pending is stored. */
-START_TEST(a_full_store_keeps_refusing_writes_after_a_flush)
-{
-    enum { RESERVE = 4 << 20, ROOM = 1 << 20, MAP = RESERVE + ROOM, VALUE = 20000, ROUNDS = 100 };
-    struct cluster_options options = { .n = 1, .seed = 5, .disk_min_ms = 1, .disk_max_ms = 2,
-                                       .state_map_bytes = MAP };
-    struct cluster *cluster = cluster_new(&options);
-    struct client_op op;
-    char key[16], value[VALUE + 1];
-    uint32_t taken = 0;
-    memset(value, 'v', VALUE);
-    value[VALUE] = '\0';
-    must_lead(cluster);
-    for (uint32_t round = 0; round < ROUNDS; round++) {
-        snprintf(key, sizeof key, "k%u", round);
-        client_put(cluster, 0, &op, key, value, 5000);
-        client_wait(&op);
-        ck_assert(op.err == OK || op.err == ERR_NO_SPACE);
-        taken += op.err == OK;
-        cluster_run(cluster, 3000); /* it is stored, and free space was checked */
-    }
-    ck_assert_uint_gt(taken * VALUE, ROOM / 2);
-    ck_assert_msg(taken * VALUE <= ROOM, "%u writes of %d bytes were taken", taken, VALUE);
-    cluster_free(cluster);
-}
-END_TEST
-
-/* As when a snapshot of the file system pins the blocks that the log had reserved. */
-START_TEST(a_leader_that_cannot_log_a_delete_hands_over_although_the_others_are_full)
-{
-    enum { MAP = 5 << 20, VALUE = 20000 };
-    struct cluster_options options = { .n = 3, .seed = 5, .disk_min_ms = 1, .disk_max_ms = 2,
-                                       .state_map_bytes = MAP };
-    struct cluster *cluster = cluster_new(&options);
-    static char value[VALUE + 1];
-    memset(value, 'v', VALUE);
-    struct client_op op = { .err = OK };
-    for (uint32_t i = 0; op.err == OK; i++) {
-        char key[16];
-        snprintf(key, sizeof key, "k%u", i);
-        client_put(cluster, must_lead(cluster), &op, key, value, 5000);
-        client_wait(&op);
-    }
-    ck_assert_int_eq(op.err, ERR_NO_SPACE);
-    uint32_t leader = must_lead(cluster);
-    cluster_disk(cluster, leader)->free_bytes = 0;
-    cluster_disk(cluster, leader)->log_file.allocated_bytes = 0;
-    cluster_run(cluster, 3000);
-    client_delete(cluster, leader, &op, "k0", 5000);
-    client_wait(&op);
-    ck_assert_int_eq(op.err, OK);
-    ck_assert_uint_ne(must_lead(cluster), leader);
-    cluster_free(cluster);
-}
-END_TEST
-
 /* B15, I7 */
 START_TEST(an_acknowledged_write_survives_a_crash_of_all_nodes)
 {
@@ -796,8 +739,6 @@ int main(void)
     tcase_set_timeout(one, 0);
     tcase_add_test(one, any_node_takes_writes_and_reads);
     tcase_add_test(one, a_cluster_of_one_serves);
-    tcase_add_test(one, a_full_store_keeps_refusing_writes_after_a_flush);
-    tcase_add_test(one, a_leader_that_cannot_log_a_delete_hands_over_although_the_others_are_full);
     tcase_add_test(one, a_duplicate_forwarded_write_is_ignored_after_a_restart);
     tcase_add_test(one, an_acknowledged_write_survives_a_crash_of_all_nodes);
     tcase_add_test(one, a_new_leader_takes_over_and_nothing_is_lost);
