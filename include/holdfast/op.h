@@ -128,6 +128,7 @@ struct read_point {
     /* request */
     enum consistency consistency;
     uint64_t min_revision; /* wait until the store has it; 0: none */
+    uint64_t min_swept;    /* sweep up to this compaction, and wait until that is flushed; 0: no */
     uint64_t max_stale_ms; /* if stale; UINT64_MAX: any age */
     /* GET, LIST: */
     uint64_t revision; /* wait for this revision and read at it; 0: the latest */

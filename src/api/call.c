@@ -266,7 +266,7 @@ struct op *call_prepare(struct call *call, enum op_type type)
     if (op->done != NULL) /* it has been used */
         op_clear(op);
     op->type = type;
-    op->read.revision = op->read.sub = 0;
+    op->read.min_swept = op->read.revision = op->read.sub = 0;
     op->read.at = call->parameters.at;
     op->read.resumed = false;
     if (call->trace.sampled && op_is_write(op))

@@ -161,6 +161,15 @@ class Maintenance(unittest.TestCase):
             self.assertNotEqual(watch.wait_end(), 0)
             self.assertIn("required revision has been compacted", "".join(watch.lines))
 
+    def test_a_physical_compaction_is_in_the_file_when_it_returns(self):
+        with single_node("--timeout=60s") as node, channel_to(node) as channel:
+            for value in b"old", b"new":
+                revision = channel.call(PUT, key=b"k", value=value)["header"]["revision"]
+            channel.call(COMPACT, revision=revision, physical=True)
+            meta = subprocess.check_output([PROGRAM, "inspect", "meta", f"--data-dir={os.path.dirname(node.data)}",
+                                            f"--id={os.path.basename(node.data)}"], text=True)
+            self.assertRegex(meta, rf"\bswept\W+{revision}\b")
+
     def test_jobs_that_collide_all_complete(self):
         with single_node("--timeout=60s") as node, channel_to(node, window=1000) as channel:
             backups, others = [], []

@@ -233,6 +233,39 @@ START_TEST(a_read_that_has_stopped_loses_its_hold_within_a_minute)
 }
 END_TEST
 
+/* ---- when a sweep begins */
+
+START_TEST(a_read_can_wait_for_the_sweep_which_then_begins_at_once)
+{
+    start((struct cluster_options){ 0 });
+    uint64_t latest = overwrite(10), began_ms = cluster_now(cluster);
+    uint32_t follower = (leader + 1) % NODES;
+    must_apply(command_encode_compact(latest));
+    struct op op = { .type = OP_BARRIER, .read.min_swept = latest };
+    submit(follower, &op);
+    ck_assert_int_eq(finish(&op), OK);
+    ck_assert_uint_eq(statemachine_durable_swept(state_of(follower)), latest);
+    ck_assert_uint_lt(cluster_now(cluster) - began_ms, 500);
+    ck_assert_uint_lt(statemachine_swept(state_of(leader)), latest);
+    cluster_free(cluster);
+}
+END_TEST
+
+START_TEST(a_large_compaction_is_not_swept_later_because_a_small_one_came_first)
+{
+    start((struct cluster_options){ 0 });
+    uint64_t latest = overwrite(1000);
+    cluster_run(cluster, MINUTE_MS);
+    must_apply(command_encode_compact(3));
+    cluster_run(cluster, 2000);
+    ck_assert_uint_eq(statemachine_horizon(state_of(leader)), 0);
+    must_apply(command_encode_compact(latest));
+    cluster_run(cluster, 2000);
+    ck_assert_uint_eq(statemachine_swept(state_of(leader)), latest);
+    cluster_free(cluster);
+}
+END_TEST
+
 /* ---- a delete that is much larger than the cache */
 
 enum { CACHE = 512 * 1024, KEYS = 20 * 1000, BATCH = 500 };
@@ -386,7 +419,7 @@ static void run_measured(uint64_t ms)
 }
 
 /* With a disk that stalls; through the delete, its rollback after a crash, and its sweep. */
-START_TEST(the_write_buffer_stays_within_the_cache_size)
+START_TEST(the_write_buffer_stays_within_its_limit)
 {
     struct op delete;
     start_with_many_keys();
@@ -427,11 +460,13 @@ int main(void)
     tcase_add_test(all, the_history_shrinks_for_a_majority_that_is_short_of_space_but_not_for_a_minority);
     tcase_add_test(all, a_read_that_makes_progress_holds_back_the_sweep_for_five_minutes);
     tcase_add_test(all, a_read_that_has_stopped_loses_its_hold_within_a_minute);
+    tcase_add_test(all, a_read_can_wait_for_the_sweep_which_then_begins_at_once);
+    tcase_add_test(all, a_large_compaction_is_not_swept_later_because_a_small_one_came_first);
     tcase_add_test(all, linearizable_reads_continue_during_a_long_delete);
     tcase_add_test(all, no_read_sees_a_long_delete_that_fails_in_the_end);
     tcase_add_test(all, a_lease_does_not_expire_while_a_long_entry_delays_its_keepalives);
     tcase_add_test(all, a_recent_change_is_delivered_before_long_searches_of_the_history_end);
-    tcase_add_test(all, the_write_buffer_stays_within_the_cache_size);
+    tcase_add_test(all, the_write_buffer_stays_within_its_limit);
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -33,6 +33,7 @@ struct retention {
     uint64_t held[2];   /* the oldest revision read in this period and the last; UINT64_MAX: none */
     uint64_t period_ms; /* when this one ends */
     uint64_t target, target_ms; /* the compaction revision to sweep to, and since when */
+    bool is_worthwhile;         /* sweeping to `target` frees a step */
     bool needs_space;           /* the sweep under way began because space is short */
 };
 
@@ -179,13 +180,15 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
     const struct space_sample *space = space_last_sample(node);
     uint64_t free_bytes = excess(space->report.free_bytes, space->report.wanted_bytes);
     uint64_t unswept = statemachine_unswept_bytes(node->sm);
-    if (retention->target <= statemachine_horizon(node->sm)) {
+    bool is_worthwhile = unswept >= space->state.used_bytes / STEPS;
+    if (retention->target <= statemachine_horizon(node->sm) ||
+        (is_worthwhile && !retention->is_worthwhile)) {
         retention->target = statemachine_compacted(node->sm);
         retention->target_ms = now_ms;
+        retention->is_worthwhile = is_worthwhile;
     }
     uint64_t waited_ms = now_ms - retention->target_ms;
     uint64_t held = min_u64(retention->held[0], retention->held[1]);
-    bool is_worthwhile = unswept >= space->state.used_bytes / STEPS;
     retention->needs_space = free_bytes / 2 <= unswept;
     if (free_bytes <= unswept / 2) /* soon writes would be refused */
         statemachine_begin_sweep(node->sm, UINT64_MAX);

@@ -31,7 +31,7 @@ struct reads {
     struct op_list asking; /* wait for a round */
     struct round rounds[ROUNDS_MAX];
     struct op_list applying; /* have their index, wait until it is applied */
-    struct op_list behind;   /* wait for a revision */
+    struct op_list behind;   /* wait for a revision, or for a sweep */
     uint32_t n_behind;
     uint32_t n_rechecks;      /* ops in READ_AUTH_RECHECK, in any list */
     struct fair_queue large;  /* large reads waiting for their turn */
@@ -101,6 +101,12 @@ static uint64_t staleness_of(struct node *node)
 
 /* ---- serving */
 
+static bool is_behind(const struct node *node, const struct op *op)
+{
+    return op->read.min_revision > statemachine_revision(node->sm) ||
+           op->read.min_swept > statemachine_durable_swept(node->sm);
+}
+
 static void stop_revision_wait(struct node *node, struct op *op)
 {
     TAILQ_REMOVE(&node->reads->behind, op, link);
@@ -153,7 +159,9 @@ static void serve(struct node *node, struct op *op)
         node->on_admission(node, op);
         return;
     }
-    if (op->read.min_revision > statemachine_revision(node->sm)) {
+    if (is_behind(node, op)) {
+        if (op->read.min_swept > 0)
+            node_demand_flush(node, 0, op->read.min_swept);
         TAILQ_INSERT_TAIL(&node->reads->behind, op, link);
         node->reads->n_behind++;
         return;
@@ -363,6 +371,17 @@ void reads_on_reply(struct node *node, raft_id from, const struct frame *frame)
     reads_on_index(node, frame->request, frame->read_index_reply.ok, frame->read_index_reply.index);
 }
 
+static void serve_caught_up(struct node *node)
+{
+    struct op *op, *next;
+    TAILQ_FOREACH_SAFE (op, &node->reads->behind, link, next) {
+        if (is_behind(node, op))
+            continue;
+        stop_revision_wait(node, op);
+        serve(node, op);
+    }
+}
+
 void reads_applied(struct node *node)
 {
     raft_index applied = statemachine_applied(node->sm);
@@ -377,12 +396,7 @@ void reads_applied(struct node *node)
         TAILQ_REMOVE(&node->reads->applying, op, link);
         serve(node, op);
     }
-    TAILQ_FOREACH_SAFE (op, &node->reads->behind, link, next) {
-        if (op->read.min_revision > statemachine_revision(node->sm))
-            continue;
-        stop_revision_wait(node, op);
-        serve(node, op);
-    }
+    serve_caught_up(node);
 }
 
 /* Requests to the old leader are sent to the new one. */
@@ -473,6 +487,8 @@ void reads_sweep(struct node *node, uint64_t now_ms)
     }
     bool stuck = space_is_stalled(node);
     expire(node, &r->applying, stuck ? UINT64_MAX : now_ms, stuck ? ERR_NO_SPACE : waiting);
+    if (now_ms != UINT64_MAX)
+        serve_caught_up(node);
     expire(node, &r->behind, now_ms, waiting);
     expire_large(node, now_ms, waiting);
     evict_oldest_waiters(node);

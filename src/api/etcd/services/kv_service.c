@@ -68,13 +68,20 @@ void etcd_delete(struct call *call)
 }
 
 /* A compaction makes no revision that a later serializable read could wait for
- * (range_allow_stale), so the response waits until this node has applied it. */
+ * (range_allow_stale), so the response waits until this node has applied it.  With `physical`
+ * it also waits for this node's sweep, which may take longer than the default timeout. */
 static void on_compacted(struct call *call)
 {
+    const Etcd__CompactRequest *request = call->rpc->request;
     if (rpc_failed(call, 0))
         return;
     call->parameters.consistency = CONSISTENCY_LINEARIZABLE;
-    call_submit(call, OP_BARRIER, rpc_reply_done);
+    struct op *op = call_prepare(call, OP_BARRIER);
+    if (request->physical) {
+        op->read.min_swept = (uint64_t)request->revision;
+        call->parameters.timeout_ms = call->worker->api->defaults.timeout_max_ms;
+    }
+    call_submit_op(call, rpc_reply_done);
 }
 
 void etcd_compact(struct call *call)
