@@ -2,6 +2,7 @@
 #ifndef HOLDFAST_COMMAND_LINE_H
 #define HOLDFAST_COMMAND_LINE_H
 
+#include <holdfast/blob.h>
 #include <holdfast/panic.h>
 #include <holdfast/values.h>
 
@@ -36,6 +37,8 @@ struct flag {
     uint64_t min, max;        /* of counts, durations (ms) and sizes (bytes) */
     const char *const *words; /* of choices; ends with NULL */
     unsigned groups;          /* a bit for each command, or kind of command, that takes it */
+    const char *former_name;  /* still accepted; NULL: none */
+    bool is_hidden;           /* few users need it: only --help-all lists it */
 };
 
 flag_read_fn flag_text;     /* const char *, borrowed from argv */
@@ -47,7 +50,7 @@ flag_read_fn flag_size;     /* uint64_t, bytes */
 flag_read_fn flag_when;     /* const char *, borrowed from argv, that when_parse accepts */
 flag_read_fn flag_choice;   /* size_t: the index in `words` */
 
-enum flags_end { FLAGS_INVALID, FLAGS_READ, FLAGS_HELP };
+enum flags_end { FLAGS_INVALID, FLAGS_READ, FLAGS_HELP, FLAGS_HELP_ALL };
 
 /* Reads the flags of any of `groups` (0: all of the table) after argv[0], the command's name.  The
  * other arguments move to the front of argv, *argc of them.  A flag may have one dash or two, and
@@ -57,13 +60,14 @@ enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, 
 /* The flag that a word means, with or without dashes, and its value after '=', or NULL. */
 const struct flag *flags_find(const struct flag *flags, unsigned groups, const char *word,
                               const char **value);
+bool flag_has_name(const struct flag *flag, struct slice name); /* in full, or its former one */
 /* The name that was probably meant, or NULL. */
 const char *flags_nearest(const struct flag *flags, unsigned groups, const char *name);
 /* `names` are separated by spaces. */
 bool flags_list_has(const char *names, const char *name);
 void flags_set_defaults(const struct flag *flags, unsigned groups, void *out);
-/* One line each.  Returns the width of the first column. */
-int flags_print(FILE *out, const struct flag *flags, unsigned groups);
+/* One line each; the hidden ones only with `all`.  Returns the width of the first column. */
+int flags_print(FILE *out, const struct flag *flags, unsigned groups, bool all);
 
 /* ---- whole command lines */
 

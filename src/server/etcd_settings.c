@@ -63,7 +63,7 @@ static const struct {
     { "snapshot-count snapshot-catchup-entries max-snapshots max-wals",
       "not needed: the log is trimmed continuously, down to --log-keep entries" },
     { "wal-dir", "not available: the log is in the data directory" },
-    { "backend-batch-interval backend-batch-limit", "use --flush-interval and --cache-size" },
+    { "backend-batch-interval backend-batch-limit", "use --flush-interval and --write-buffer" },
     { "unsafe-no-fsync", "for tests, use --storage=memory" },
     { "initial-corrupt-check corrupt-check-time compact-hash-check-enabled",
       "not needed: members always compare their data, and check their files every "

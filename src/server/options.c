@@ -20,7 +20,7 @@ static bool set_option(struct options *out, const char *where, const char *name,
     char reason[WHY_MAX];
     const char *value;
     const struct flag *flag = flags_find(options_table, 0, name, &value);
-    if (flag == NULL || strcmp(flag->name, name) != 0) {
+    if (flag == NULL || !flag_has_name(flag, slice_text(name))) {
         const char *advice = etcd_settings_advice(name);
         if (advice != NULL)
             return reject(why, "%.200s: etcd's %.60s: %s", where, name, advice);
@@ -50,17 +50,22 @@ bool options_load_file(const char *path, struct options *out, char *why)
 
 /* ---- the environment */
 
+static bool set_from_variable(struct options *out, const char *name, char *why)
+{
+    char variable[64];
+    snprintf(variable, sizeof variable, "HOLDFAST_%s", name);
+    for (char *c = variable; *c != '\0'; c++)
+        *c = *c == '-' ? '_' : (char)toupper((unsigned char)*c);
+    const char *text = getenv(variable);
+    return text == NULL || set_option(out, variable, name, text, why);
+}
+
 static bool set_from_environment(struct options *out, char *why)
 {
-    for (const struct flag *flag = options_table; flag->name != NULL; flag++) {
-        char variable[64];
-        snprintf(variable, sizeof variable, "HOLDFAST_%s", flag->name);
-        for (char *c = variable; *c != '\0'; c++)
-            *c = *c == '-' ? '_' : (char)toupper((unsigned char)*c);
-        const char *text = getenv(variable);
-        if (text != NULL && !set_option(out, variable, flag->name, text, why))
+    for (const struct flag *flag = options_table; flag->name != NULL; flag++)
+        if ((flag->former_name != NULL && !set_from_variable(out, flag->former_name, why)) ||
+            !set_from_variable(out, flag->name, why))
             return false;
-    }
     return true;
 }
 
@@ -153,8 +158,9 @@ static bool check_together(struct options *out, char *why)
         return reject(why, "a quota above state-map-size is never reached: make it smaller, or the "
                            "map larger");
     if (out->memory_bytes > 0 && out->cache_bytes > out->memory_bytes)
-        return reject(why, "cache-size is above memory, of which it is a part: make it smaller, or "
-                           "leave it out");
+        return reject(why,
+                      "write-buffer is above memory, of which it is a part: make it smaller, or "
+                      "leave it out");
     if (strcmp(out->http_addr, out->raft_addr) == 0)
         return reject(why, "http-addr and raft-addr are both %s: give each its own port",
                       out->http_addr);

@@ -572,11 +572,11 @@ static void run(struct process *process)
              identity->raft_addr, process->options.raft_listen, identity->cluster,
              server_has_joined(identity) ? strchr(identity->members, ' ') + 1 : identity->members);
     log_info("resources",
-             "memory=%" PRIu64 " cache_size=%" PRIu64 " max_connections=%u http_threads=%" PRIu64,
+             "memory=%" PRIu64 " write_buffer=%" PRIu64 " max_connections=%u http_threads=%" PRIu64,
              process->memory_bytes, process->config.cache_bytes, process->descriptors.clients,
              process->options.http_threads);
     if (process->config.cache_bytes > process->memory_bytes)
-        log_warn("--cache-size is above the available memory: the node may be killed under load",
+        log_warn("--write-buffer is above the available memory: the node may be killed under load",
                  "advice=\"make it smaller, or leave it out\"");
     server_warn_if_alone(process);
     warn_of_insecure_settings(process);

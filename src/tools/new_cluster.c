@@ -63,7 +63,7 @@ int new_cluster_read_flags(const struct usage *usage, int *argc, char **argv,
     int status = options_read(usage, argc, argv, options);
     if (status == COMMAND_OK) { /* after --help */
         putchar('\n');
-        flags_print(stdout, own_flags, usage->groups);
+        flags_print(stdout, own_flags, usage->groups, true);
     }
     return status;
 }

@@ -42,7 +42,7 @@ class Server(unittest.TestCase):
                  for name in names.split(", ")}
         names = " ".join(re.findall(r'(?m)^    \{ "(.*?)",', read("src/server/etcd_settings.c"))).split()
         self.assertEqual(self.advice(names), guide)
-        own = set(re.findall(r"(?m)^  (--[a-z-]+)", run("help", "server").stdout))
+        own = set(re.findall(r"(?m)^  (--[a-z-]+)", run("server", "--help-all").stdout))
         self.assertEqual(set(re.findall(r"--[a-z-]+", " ".join(guide.values()))) - own, set())
 
     def test_all_flags_of_kubeadm_are_explained_at_once(self):

@@ -116,8 +116,8 @@ END_TEST
 START_TEST(errors_for_invalid_values_name_the_valid_ones)
 {
     ck_refused("did you mean --election-timeout?", "--election-timeot=1s", NULL);
-    ck_refused("cache-size is above memory", "--memory=64MiB", "--cache-size=65MiB", NULL);
-    ck_assert_msg(load("--memory=64MiB", "--cache-size=64MiB", NULL), "%s", why);
+    ck_refused("write-buffer is above memory", "--memory=64MiB", "--write-buffer=65MiB", NULL);
+    ck_assert_msg(load("--memory=64MiB", "--write-buffer=64MiB", NULL), "%s", why);
     ck_refused("server has no flag --colour", "--colour=red", NULL);
     ck_refused("server has no flag -name; did you mean --id?", "-name=a", NULL);
     ck_refused("--id needs a value", "--id", NULL);
@@ -257,6 +257,22 @@ START_TEST(flags_override_the_environment_which_overrides_the_file)
 }
 END_TEST
 
+START_TEST(a_former_name_is_accepted_everywhere)
+{
+    char flag[80];
+    with_config("cache-size = 9MiB\n");
+    snprintf(flag, sizeof flag, "--config=%s", config_path);
+    ck_assert_msg(load(flag, NULL), "%s", why);
+    ck_assert_uint_eq(options.cache_bytes, 9 << 20);
+    setenv("HOLDFAST_CACHE_SIZE", "10MiB", 1);
+    ck_assert_msg(load(flag, NULL), "%s", why);
+    ck_assert_uint_eq(options.cache_bytes, 10 << 20);
+    ck_assert_msg(load(flag, "--cache-size=11MiB", NULL), "%s", why);
+    ck_assert_uint_eq(options.cache_bytes, 11 << 20);
+    unsetenv("HOLDFAST_CACHE_SIZE");
+}
+END_TEST
+
 START_TEST(the_join_flag_overrides_lower_priority_peers_and_discover_flags)
 {
     with_config(_i == 0 ? "peers = a:1, b:1\n"
@@ -361,6 +377,7 @@ int main(void)
     tcase_add_test(tests, units_of_sizes_mean_the_same_however_written);
     tcase_add_test(tests, http_threads_follow_the_processors);
     tcase_add_test(tests, flags_override_the_environment_which_overrides_the_file);
+    tcase_add_test(tests, a_former_name_is_accepted_everywhere);
     tcase_add_loop_test(tests, the_join_flag_overrides_lower_priority_peers_and_discover_flags, 0,
                         2);
     tcase_add_test(tests, a_configuration_file_may_have_comments_and_blank_lines);

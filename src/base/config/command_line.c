@@ -17,12 +17,12 @@ int usage_error(const char *format, ...)
     return COMMAND_USAGE;
 }
 
-static void print_usage(const char *name, const struct usage *usage)
+static void print_usage(const char *name, const struct usage *usage, bool all)
 {
     const char *arguments = usage->arguments;
     printf("usage: holdfast %s [FLAGS]%s%s\n\n%s\n\n", name, arguments[0] != '\0' ? " " : "",
            arguments, usage->summary);
-    printf("  %-*s  this text\n", flags_print(stdout, usage->flags, usage->groups), "--help");
+    printf("  %-*s  this text\n", flags_print(stdout, usage->flags, usage->groups, all), "--help");
     if (usage->exit_status != NULL)
         printf("\nexit status: %s\n", usage->exit_status);
 }
@@ -34,7 +34,8 @@ int command_check(const struct usage *usage, const char *name, enum flags_end en
     case FLAGS_INVALID:
         return usage_error("%s", why);
     case FLAGS_HELP:
-        print_usage(name, usage);
+    case FLAGS_HELP_ALL:
+        print_usage(name, usage, end == FLAGS_HELP_ALL);
         return COMMAND_OK;
     case FLAGS_READ:
         break;

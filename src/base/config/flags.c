@@ -143,6 +143,12 @@ static const char *advice_for(const char *command, const char *name)
     return NULL;
 }
 
+bool flag_has_name(const struct flag *flag, struct slice name)
+{
+    return slice_equal(name, slice_text(flag->name)) ||
+           (flag->former_name != NULL && slice_equal(name, slice_text(flag->former_name)));
+}
+
 const struct flag *flags_find(const struct flag *flags, unsigned groups, const char *word,
                               const char **value)
 {
@@ -153,10 +159,10 @@ const struct flag *flags_find(const struct flag *flags, unsigned groups, const c
     *value = name[size] == '=' ? name + size + 1 : NULL;
     FOR_EACH_FLAG(flag, flags, groups)
     {
+        if (flag_has_name(flag, slice_of(name, size)))
+            return flag;
         if (size == 0 || strncmp(flag->name, name, size) != 0)
             continue;
-        if (flag->name[size] == '\0')
-            return flag;
         found = flag;
         n++;
     }
@@ -233,6 +239,8 @@ enum flags_end flags_read(const struct flag *flags, unsigned groups, int *argc, 
         }
         if (asks_for_help(argv[i]))
             return FLAGS_HELP;
+        if (strcmp(argv[i] + strspn(argv[i], "-"), "help-all") == 0)
+            return FLAGS_HELP_ALL;
         const struct flag *flag = flags_find(flags, groups, argv[i], &value);
         if (flag == NULL)
             return unknown(flags, groups, command, argv[i], why);
@@ -278,10 +286,10 @@ static size_t write_flag(const struct flag *flag, char out[HELP_FLAG_MAX])
                             flag->argument != NULL ? flag->argument : "");
 }
 
-int flags_print(FILE *out, const struct flag *flags, unsigned groups)
+int flags_print(FILE *out, const struct flag *flags, unsigned groups, bool all)
 {
     char text[HELP_FLAG_MAX];
-    size_t width = sizeof "--help" - 1;
+    size_t width = sizeof "--help" - 1, hidden = 0;
     FOR_EACH_FLAG(flag, flags, groups)
     {
         size_t size = write_flag(flag, text);
@@ -291,9 +299,16 @@ int flags_print(FILE *out, const struct flag *flags, unsigned groups)
     {
         const char *fallback = flag->argument != NULL ? flag->fallback : NULL;
         bool shown = fallback != NULL && fallback[0] != '\0';
+        if (flag->is_hidden && !all) {
+            hidden++;
+            continue;
+        }
         write_flag(flag, text);
         fprintf(out, "  %-*s  %s%s%s%s\n", (int)width, text, flag->help, shown ? " (" : "",
                 shown ? fallback : "", shown ? ")" : "");
     }
+    if (hidden > 0)
+        fprintf(out, "  %-*s  also list the flags for tuning and testing\n", (int)width,
+                "--help-all");
     return (int)width;
 }

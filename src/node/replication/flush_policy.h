@@ -1,4 +1,4 @@
-/* flush_policy.h - how large the write buffer may become.  --cache-size covers both of its parts,
+/* flush_policy.h - how large the write buffer may become.  --write-buffer covers both of its parts,
  * and the pages of the flush. */
 #ifndef NODE_REPLICATION_FLUSH_POLICY_H
 #define NODE_REPLICATION_FLUSH_POLICY_H

@@ -53,7 +53,7 @@ def history(_cluster, _cleanup):
 
 def cache(_cluster, _cleanup):
     """The smallest write buffer: large entries are flushed in parts."""
-    return ["--cache-size=8MiB"]
+    return ["--write-buffer=8MiB"]
 
 
 ALL = {option.__name__: option for option in (tls, auth, audit, tracing, threads, history, cache)}

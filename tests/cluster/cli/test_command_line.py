@@ -101,8 +101,14 @@ class Commands(unittest.TestCase):
         self.assertEqual(code, 0)
         self.assertRegex(out, r"holdfast \d+\.\d+\.\d+\nlmdb \d.*\nlibevent \d.*\nlibcurl \d")
 
+    def test_help_leaves_out_the_flags_for_tuning(self):
+        short, full = (set(re.findall(r"(?m)^  (--[a-z-]+)", run("server", way)[1])) for way in ("--help", "--help-all"))
+        self.assertEqual(short - full, {"--help-all"})
+        self.assertIn("--linger", full - short)
+        self.assertIn("--peers", short)
+
     def test_the_manual_names_every_flag(self):
-        _, out, _ = run("help", "server")
+        _, out, _ = run("server", "--help-all")
         flags = [flag for flag in re.findall(r"(?m)^  --([a-z-]+)", out) if flag != "help"]
         self.assertGreater(len(flags), 15)
         pages = manual("holdfast-server.8"), manual("holdfast.conf.5")

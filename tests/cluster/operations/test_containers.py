@@ -287,9 +287,9 @@ class Mounts(unittest.TestCase):
             self.skipTest("needs cgroups")
         # The node sees these files in place of the kernel's.
         wrapper = self.after(f"mount -t tmpfs none {mounts[0]}; echo {128 * MIB} > {mounts[0]}/memory.max")
-        for flags, expected in (((), f"memory={128 * MIB} cache_size={16 * MIB} max_connections=512"),
-                                (("--memory=192MiB", "--cache-size=8MiB"),
-                                 f"memory={192 * MIB} cache_size={8 * MIB} max_connections=768")):
+        for flags, expected in (((), f"memory={128 * MIB} write_buffer={16 * MIB} max_connections=512"),
+                                (("--memory=192MiB", "--write-buffer=8MiB"),
+                                 f"memory={192 * MIB} write_buffer={8 * MIB} max_connections=768")):
             with Cluster(1, *flags, wrapper=wrapper) as cluster:
                 node = cluster.wait_ready()
                 wait_for("the sizes are logged", lambda: "max_connections=" in node.log())

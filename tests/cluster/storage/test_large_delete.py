@@ -22,7 +22,7 @@ from support.overload import put_leased
 KEYS = env_int("HOLDFAST_DELETE_KEYS", 150_000)
 SECONDS = 60 + KEYS // 2000
 MEMORY = 128 << 20
-FLAGS = (f"--memory={MEMORY}", "--max-timeout=1h", *(["--cache-size=8MiB"] if KEYS < 1_000_000 else []))
+FLAGS = (f"--memory={MEMORY}", "--max-timeout=1h", *(["--write-buffer=8MiB"] if KEYS < 1_000_000 else []))
 LONG = f"timeout={SECONDS}s"
 with open(PROGRAM, "rb") as program:
     SANITIZED = re.search(b"__[at]san_init", program.read()) is not None

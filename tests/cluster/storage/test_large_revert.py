@@ -110,7 +110,7 @@ class LargeRevert(unittest.TestCase):
             self.assertEqual(db.revert(prefix="many/", to=done["revision"] - 1).deleted, KEYS)
 
     def test_a_revert_larger_than_the_cache_and_the_history_survives_a_crash(self):
-        with ChaosCluster(3, "--cache-size=8MiB", f"--history-size={KEYS * 700}", NO_ELECTIONS) as cluster, \
+        with ChaosCluster(3, "--write-buffer=8MiB", f"--history-size={KEYS * 700}", NO_ELECTIONS) as cluster, \
                 cluster.client(timeout=SECONDS) as db, ThreadPoolExecutor() as pool:
             cluster.wait_ready(SECONDS)
             before = fill(db)
