@@ -39,9 +39,9 @@ enum err {
     ERR_KEYS_FULL,  /* no further idempotency key can be stored */
     /* the history does not reach back to that revision */
     ERR_COMPACTED,
-    /* it needs a higher cluster version; or a member does not support that one */
-    ERR_NOT_FINALIZED,
-    ERR_MEMBER_OUTDATED,
+    /* during an upgrade */
+    ERR_NOT_FINALIZED,   /* the write needs a higher cluster version */
+    ERR_MEMBER_OUTDATED, /* a member does not support the next version */
     /* the cluster could not serve it */
     ERR_OVERLOADED,
     ERR_NO_LEADER,

@@ -1,9 +1,10 @@
 /* formats.h - the versions of the log, the state, peer frames and backups that this program reads.
  *
- * Each has its own range, so that one can change without the others.  A released version stays in
- * its range.  Files and backups are written in the version that belongs to the cluster's version,
- * so the previous release reads them until `holdfast upgrade finalize`.  Frames are sent in a
- * version that the receiver has announced.  HACKING.md, "Change a format", has the rules. */
+ * Each has its own range, so that one can change without the others.  A version stays in its
+ * range for at least the next release.  Files and backups are written in the version that belongs
+ * to the cluster's version, so the previous release reads them until `holdfast upgrade finalize`.
+ * Frames are sent in a version that the receiver has announced.  HACKING.md, "Change a format", has
+ * the rules. */
 #ifndef HOLDFAST_FORMATS_H
 #define HOLDFAST_FORMATS_H
 

@@ -217,7 +217,7 @@ void http_server_set_cancel(struct http_server *server,
 
 /* Adds headers to the errors that the server itself reports.  Fills at most `max` elements and
  * returns their number; the strings are valid until the next call.  None by default. */
-typedef size_t http_error_headers_fn(void *arg, struct http_header *out, size_t max);
+typedef size_t http_error_headers_fn(void *arg, bool secure, struct http_header *out, size_t max);
 void http_server_set_error_headers(struct http_server *server, http_error_headers_fn *headers);
 
 /* A pointer for the handler's own use while the request is pending. */

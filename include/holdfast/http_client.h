@@ -26,7 +26,7 @@ struct http_client_hint {
 struct http_client_request {
     const char *address; /* host:port; all addresses of the host are tried */
     struct http_client_hint hint;
-    struct tls *tls; /* NULL: plain HTTP; if optional, also when the other side has no TLS */
+    struct tls *tls; /* NULL: plain HTTP.  Optional TLS falls back to that if the server has none */
     unsigned key;    /* as for tls_connect */
     bool any_host;   /* the caller checks the certificate, with tls_matches_host */
     /* Otherwise both sides send small packets, which also pass a link with a wrong MTU. */

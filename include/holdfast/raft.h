@@ -222,7 +222,7 @@ struct raft_latency {
 struct raft_event {
     enum raft_event_type type;
     raft_msec now;          /* never less than in the event before */
-    uint16_t first_version; /* the least version of the first entry, if this event leads to it */
+    uint16_t first_version; /* if this event bootstraps the cluster: its version, at least */
     union {
         struct {
             const struct raft_msg *msg;

@@ -54,12 +54,12 @@ static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_
     return may_end;
 }
 
-static size_t on_error_headers(void *arg, struct http_header *out, size_t max)
+static size_t on_error_headers(void *arg, bool secure, struct http_header *out, size_t max)
 {
     struct worker *worker = arg;
 
     worker->error_headers.n = 0;
-    reply_common_headers(worker, false, worker_node_status(worker), &worker->error_headers);
+    reply_common_headers(worker, secure, worker_node_status(worker), &worker->error_headers);
     size_t n = worker->error_headers.n < max ? worker->error_headers.n : max;
     memcpy(out, worker->error_headers.at, n * sizeof *out);
     return n;

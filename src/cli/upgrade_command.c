@@ -40,8 +40,7 @@ static void print_status(const cJSON *info)
     if (!cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(info, "from_leader")))
         puts("No leader answered, so what the members support is unknown; see: holdfast doctor");
     else if (next[0] == '\0')
-        printf("No upgrade is pending.  No node can go back to a program without version %s.\n",
-               version);
+        puts("No upgrade is pending.");
     else if (waits_for[0] != '\0')
         printf("The upgrade to version %s waits for %s.  Every node can still go back.\n", next,
                waits_for);
@@ -58,7 +57,7 @@ static void print_finalized(cJSON *json)
     printf("the cluster version is %s\n", version);
 }
 
-/* The leader decides what the request does; the preview only words the question. */
+/* The leader decides what the request does; the preview is only for the confirmation. */
 static int finalize(struct session *session, const struct client_flags *flags,
                     const struct holdfast_result *preview, const cJSON *info)
 {

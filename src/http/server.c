@@ -84,7 +84,7 @@ static void on_request(struct evhttp_request *ev, void *arg)
     struct http_request *request = request_new(connection, ev, &refusal);
     if (refusal.status != 0) {
         struct error_response error;
-        refuse_describe(server, &refusal, &error);
+        refuse_describe(connection, &refusal, &error);
         connection->head.close = true;
         http_reply(request, refusal.status, "application/json", error.headers,
                    error.response.n_headers, slice_of(error.body, error.response.body_size));

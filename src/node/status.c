@@ -117,7 +117,8 @@ void node_status(const struct node *node, struct node_status *out)
     out->leader_commit = node->role == RAFT_LEADER ? node->commit : node->leader_commit;
     out->compacted = statemachine_compacted(node->sm);
     out->compacted_early = retention_compacted_early(node);
-    out->cluster_version = configs_current(node)->members.version;
+    /* Not the log's latest: another leader may replace the entry that raises it. */
+    out->cluster_version = node->configs->at[0].configuration.members.version;
     out->bootstrapping = configs_bootstrapping(node);
     out->voter = configs_is_voter(node, out->id);
     out->learner = !out->voter && configuration_slot(configs_current(node), out->id) >= 0;

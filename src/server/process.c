@@ -543,7 +543,7 @@ static void warn_of_insecure_settings(const struct process *process)
     uint16_t port;
     bool has_roots = options->root_token_file[0] != '\0';
     if (options->optional.peer_tls || options->optional.client_tls || options->optional.auth)
-        log_warn("this node does not require what --optional names",
+        log_warn("some protections are optional, because of --optional",
                  "advice=\"remove that option when holdfast doctor shows that nothing needs it\"");
     if (options->auth && !has_roots)
         log_warn("without --root-token-file this node has no administrator to create tokens",

@@ -45,8 +45,9 @@ void alarms_of(const struct api *api, const struct node_status *status, bool rai
     raised[ALARM_STATE_UNDECIDED] = status->divergence == DIVERGENCE_UNDECIDED;
     raised[ALARM_CERTIFICATE_EXPIRES] =
         tls_status_days_left(api, status->wall_ms) < CERTIFICATE_WARN_DAYS;
-    raised[ALARM_AUTH_OPEN] = status->has_identities && !status->auth_enabled &&
-                              (admission == NULL || !admission_requires_auth(admission));
+    raised[ALARM_AUTH_OPEN] =
+        status->has_identities && !status->auth_enabled &&
+        (admission == NULL || !admission_requires_auth(admission) || api->config.auth_is_optional);
     raised[ALARM_IMPORTING] = status->importing;
     raised[ALARM_SPLIT] = status->split;
     raised[ALARM_UNKNOWN_ENTRY] = status->unknown_entry != 0;

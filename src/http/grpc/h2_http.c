@@ -132,7 +132,7 @@ static const char *header(const struct h2_stream *stream, const char *name)
 static void refuse_request(struct h2_stream *stream, const struct refusal *refusal)
 {
     struct error_response error;
-    refuse_describe(h2_server_of(stream), refusal, &error);
+    refuse_describe(stream->h2->connection, refusal, &error);
     bool is_head = strcmp(header(stream, ":method"), "HEAD") == 0;
     h2_http_reply(stream, &error.response,
                   slice_of(error.body, is_head ? 0 : error.response.body_size));

@@ -5,16 +5,17 @@
 #include "../connection.h"
 #include "response_writer.h"
 
-void refuse_describe(struct http_server *server, const struct refusal *refusal,
+void refuse_describe(const struct connection *connection, const struct refusal *refusal,
                      struct error_response *out)
 {
+    struct http_server *server = connection->server;
     server->stats.rejected_requests++;
     size_t n = 0, size = 0;
     if (server->error_body != NULL)
         size = server->error_body(server->arg, refusal->status, refusal->code, refusal->message,
                                   out->body, ERROR_BODY_MAX);
     if (server->error_headers != NULL)
-        n = server->error_headers(server->arg, out->headers, ERROR_HEADERS_MAX);
+        n = server->error_headers(server->arg, connection->secure, out->headers, ERROR_HEADERS_MAX);
     if (refusal->status == 429 && n < ERROR_HEADERS_MAX)
         out->headers[n++] = (struct http_header){ "Retry-After", "1" };
     out->response = (struct response){ .status = refusal->status,
@@ -56,7 +57,7 @@ void refuse(struct connection *connection, const struct refusal *refusal)
     struct evbuffer *out = bufferevent_get_output(connection->bev);
     size_t before = evbuffer_get_length(out);
     struct error_response error;
-    refuse_describe(server, refusal, &error);
+    refuse_describe(connection, refusal, &error);
     error.response.close = true;
     size_t size = asks_for_head(connection) ? 0 : error.response.body_size;
     if (!refuse_wants_silence(refusal, unparsed_head(connection)))

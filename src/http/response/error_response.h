@@ -14,7 +14,7 @@ struct error_response {
 };
 
 /* Counts the refusal and lets the server's owner format it. */
-void refuse_describe(struct http_server *server, const struct refusal *refusal,
+void refuse_describe(const struct connection *connection, const struct refusal *refusal,
                      struct error_response *out);
 /* Whether to close the connection or stream without a response.  A browser's EventSource retries
  * after that, but gives up on any status other than 200.  Only the handler can send the error as an

@@ -328,7 +328,8 @@ enum err configs_boot(struct node *node, raft_index first, raft_index last, char
     if (collection.unknown != NULL) {
         snprintf(message, STORAGE_MESSAGE_MAX,
                  "log entry %" PRIu64 " has %s, and this program supports only cluster version %u; "
-                 "keep the data, and install the version that the other nodes run",
+                 "keep the data, and use the version that wrote it.  If the upgrade was not "
+                 "finalized, this node can go back once it has caught up",
                  collection.next, collection.unknown, cluster_version_supported());
         return ERR_FOREIGN;
     }

@@ -176,7 +176,8 @@ struct observed_cluster {
     bool from_leader;  /* the leader's view is available */
     uint64_t may_fail; /* in that view, like the next two */
     char must_not_fail[256], weaknesses[512];
-    uint64_t version, upgrade_to; /* 0, UINT64_MAX: unknown, and no upgrade is pending */
+    uint64_t version;    /* 0: unknown */
+    uint64_t upgrade_to; /* UINT64_MAX: no upgrade is pending */
     char upgrade_waits_for[256];
     char id[20];                  /* of the members' cluster; "": unknown */
     char refused[512], hint[512]; /* why access was denied; "": it was not */

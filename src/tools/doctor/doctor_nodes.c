@@ -74,6 +74,8 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
             continue; /* the quota raises both */
         if (strcmp(alarm, "split") == 0)
             continue; /* doctor_check_split_alarms */
+        if (strcmp(alarm, "auth_open") == 0 && node->auth.is_optional)
+            continue; /* check_optional */
         if (strcmp(alarm, "state_undecided") == 0 && doctor_rejects_leader(cluster, node))
             continue; /* reported with the member */
         for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)

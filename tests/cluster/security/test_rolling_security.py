@@ -140,11 +140,15 @@ class Rolling(unittest.TestCase):
                                           for each in self.cluster.nodes)), None)
             self.assertRegex(wait_for("a follower redirects", redirect), f"^{scheme}")
             self.assertRegex(wait_for("it has a leader", lambda https=https: self.request(node, "/status", https).json()["leader_url"]), f"^{scheme}")
+            def refusal(https=https):
+                return self.request(node, "/kv/k", https, {"Content-Length": str(1 << 30)}).headers["Holdfast-Leader"]
+            self.assertRegex(wait_for("a refusal names the leader", refusal), f"^{scheme}")
             with self.channel(node, https) as channel:
                 self.assertEqual(channel.call(RANGE, key=b"direct", serializable=True)["count"], 1)
         stale = "/kv/direct?consistency=stale"
         limited = {"Authorization": f"Bearer {self.token('app.token')}"}
         wait_for("a token's permissions are checked", lambda: self.request(node, stale, True, limited).status == 403, every=0.2)
+        self.assertIn("auth_open", node.status()["alarms"])
         self.assertEqual(self.request(node, stale, True, {"Authorization": "Bearer " + "x" * 40}).status, 401)
         self.assertEqual(self.request(node, stale, False, {"Host": "rebound.example"}).status, 403, "as on an open node")
 
