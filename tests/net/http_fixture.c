@@ -79,7 +79,7 @@ void fixture_handle(void *arg, struct http_request *request)
     }
 }
 
-static void open_server(size_t buffered_max, uint32_t patience)
+static void open_server(size_t buffered_max, uint32_t headers_patience, uint32_t patience)
 {
     struct http_config config = { .address = "127.0.0.1:0",
                                   .headers_max = HEADERS_MAX,
@@ -87,7 +87,7 @@ static void open_server(size_t buffered_max, uint32_t patience)
                                   .connections_max = CONNECTIONS,
                                   .evict_after_ms = STILL_MS,
                                   .buffered_max = buffered_max,
-                                  .headers_timeout_ms = HEADERS_MS,
+                                  .headers_timeout_ms = HEADERS_MS * headers_patience,
                                   .body_timeout_ms = BODY_MS * patience,
                                   .idle_timeout_ms = IDLE_MS * patience,
                                   .write_timeout_ms = WRITE_MS * patience,
@@ -106,13 +106,20 @@ void fixture_setup(void)
     tls = secure_server();
     n_handled = n_held = 0;
     last_path[0] = '\0';
-    open_server(HELD, 1);
+    open_server(HELD, 1, 1);
 }
 
 void fixture_restart(size_t buffered_max)
 {
     http_server_free(server);
-    open_server(buffered_max, 20);
+    open_server(buffered_max, 1, 20);
+}
+
+void fixture_setup_patient(void)
+{
+    fixture_setup();
+    http_server_free(server);
+    open_server(HELD, 100, 100);
 }
 
 void fixture_teardown(void)

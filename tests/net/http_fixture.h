@@ -37,6 +37,7 @@ extern uint32_t n_held;
 extern char got[256 * 1024];           /* what was read last */
 
 void fixture_setup(void);
+void fixture_setup_patient(void); /* for tests that are not about timeouts */
 void fixture_restart(size_t buffered_max); /* with another limit and longer timeouts */
 void fixture_teardown(void);
 http_handler_fn fixture_handle;

@@ -482,7 +482,7 @@ int main(void)
     Suite *suite = suite_create("http");
     TCase *tcase = tcase_create("server");
     suite_add_tcase(suite, tcase);
-    tcase_add_checked_fixture(tcase, fixture_setup, fixture_teardown);
+    tcase_add_checked_fixture(tcase, fixture_setup_patient, fixture_teardown);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, a_request_is_answered_and_the_connection_kept);
     tcase_add_test(tcase, http_1_0_and_connection_close_are_honoured);
