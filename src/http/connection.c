@@ -146,8 +146,8 @@ struct connection *connection_new(struct http_server *server)
     connection->secure = connection->opening = server->accepts_secure;
     if (connection->secure)
         connection->bev = tls_accept(server->config.tls, server->base);
-    else
-        connection->bev = bufferevent_socket_new(server->base, -1, 0);
+    else /* since libevent 2.2, evhttp leaves closing the socket to the bufferevent */
+        connection->bev = bufferevent_socket_new(server->base, -1, BEV_OPT_CLOSE_ON_FREE);
     require_memory(connection->bev != NULL);
     if (connection->secure)
         connection->tls_version = tls_version(server->config.tls);

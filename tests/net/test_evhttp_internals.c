@@ -19,7 +19,7 @@ static int client;
 static struct bufferevent *on_accepted(struct event_base *unused, void *arg)
 {
     (void)unused, (void)arg;
-    return bev = bufferevent_socket_new(base, -1, 0);
+    return bev = bufferevent_socket_new(base, -1, BEV_OPT_CLOSE_ON_FREE);
 }
 
 static void on_request(struct evhttp_request *received, void *arg)
