@@ -20,19 +20,24 @@ static void set_common_options(int fd)
 {
     /* Without it a second small write waits 40 ms for a delayed acknowledgement. */
     set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
+#ifdef TCP_KEEPIDLE
     /* An unanswered probe is repeated every second, so a lossy link does not end a connection. */
     set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, TCP_PROBE_MS / 1000);
     set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, 1);
     set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, (TCP_SILENCE_MS - TCP_PROBE_MS) / 1000);
+#endif
     set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
 }
 
 void tcp_setup_client(int fd)
 {
     set_common_options(fd);
+#ifdef TCP_USER_TIMEOUT
     set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, TCP_SILENCE_MS);
+#endif
 }
 
+#ifdef __linux__ /* only the server has the rest */
 void tcp_setup_listener(int fd)
 {
     set_common_options(fd);
@@ -47,3 +52,4 @@ void tcp_prepare_close(int fd)
 {
     set_option(fd, IPPROTO_TCP, TCP_RTO_MAX_MS, LINUX_RTO_MAX_MS);
 }
+#endif

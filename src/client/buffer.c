@@ -131,3 +131,9 @@ void buffer_json_bytes(struct buffer *buffer, const char *name, struct holdfast_
         buffer_text(buffer, "\"");
     }
 }
+
+void wipe_secret(void *secret, size_t size)
+{
+    static void *(*const volatile fill)(void *, int, size_t) = memset;
+    fill(secret, 0, size);
+}

@@ -3,6 +3,10 @@
 
 #include <time.h>
 
+#ifndef CLOCK_BOOTTIME
+#define CLOCK_BOOTTIME CLOCK_MONOTONIC
+#endif
+
 uint64_t monotonic_ms(void)
 {
     struct timespec now;

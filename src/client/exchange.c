@@ -176,7 +176,7 @@ static struct curl_slist *make_headers(struct holdfast *db, const struct request
         }
         list = longer;
     }
-    explicit_bzero(identity, sizeof(identity));
+    wipe_secret(identity, sizeof(identity));
     return list;
 }
 

@@ -17,29 +17,31 @@
 
 enum { POLL_MS = 1000 }; /* the longest wait before `cancel` is asked again */
 
-static pthread_rwlock_t in_curl = PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
+/* A fork holds `gate` while it waits for `in_curl`, so that new readers cannot starve it. */
+static pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER;
+static pthread_rwlock_t in_curl = PTHREAD_RWLOCK_INITIALIZER;
 static unsigned generation;          /* written only in a child that still has one thread */
 static struct connection *abandoned; /* keeps them reachable for leak checkers */
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* for the next two */
-static LIST_HEAD(, holdfast) handles;
+static struct holdfast *handles;
 static struct buffer sockets; /* a byte for each descriptor: whether it is one of our sockets */
 
 static void before_fork(void)
 {
-    struct holdfast *db;
+    pthread_mutex_lock(&gate);
     pthread_rwlock_wrlock(&in_curl);
     pthread_mutex_lock(&lock);
-    LIST_FOREACH (db, &handles, link)
+    for (struct holdfast *db = handles; db != NULL; db = db->next)
         pthread_mutex_lock(&db->lock);
 }
 
 static void unlock_handles(void)
 {
-    struct holdfast *db;
-    LIST_FOREACH (db, &handles, link)
+    for (struct holdfast *db = handles; db != NULL; db = db->next)
         pthread_mutex_unlock(&db->lock);
     pthread_mutex_unlock(&lock);
+    pthread_mutex_unlock(&gate);
 }
 
 static void in_parent(void)
@@ -48,25 +50,27 @@ static void in_parent(void)
     pthread_rwlock_unlock(&in_curl);
 }
 
+/* The child has one thread, so no exec can come between the calls. */
 static void disconnect(int fd)
 {
     close(fd); /* first, in case the process has no descriptor to spare */
-    int dead = socket(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int dead = socket(AF_UNIX, SOCK_DGRAM, 0);
     if (dead >= 0 && dead != fd) {
-        dup3(dead, fd, O_CLOEXEC);
+        dup2(dead, fd);
         close(dead);
     }
+    fcntl(fd, F_SETFD, FD_CLOEXEC);
+    fcntl(fd, F_SETFL, O_NONBLOCK);
 }
 
 static void in_child(void)
 {
-    struct holdfast *db;
     generation++;
     for (size_t fd = 0; fd < sockets.size; fd++)
         if (sockets.data[fd])
             disconnect((int)fd);
     sockets.size = 0;
-    LIST_FOREACH (db, &handles, link) {
+    for (struct holdfast *db = handles; db != NULL; db = db->next) {
         for (struct connection *idle; (idle = db->idle) != NULL; abandoned = idle) {
             db->idle = idle->next;
             idle->next = abandoned;
@@ -75,7 +79,7 @@ static void in_child(void)
     }
     unlock_handles();
     /* Unlocking would need the thread id that locked it. */
-    in_curl = (pthread_rwlock_t)PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
+    in_curl = (pthread_rwlock_t)PTHREAD_RWLOCK_INITIALIZER;
 }
 
 bool fork_init(void)
@@ -90,7 +94,9 @@ unsigned fork_generation(void)
 
 void fork_block(void)
 {
+    pthread_mutex_lock(&gate);
     pthread_rwlock_rdlock(&in_curl);
+    pthread_mutex_unlock(&gate);
 }
 
 void fork_allow(void)
@@ -101,14 +107,18 @@ void fork_allow(void)
 void fork_add_handle(struct holdfast *db)
 {
     pthread_mutex_lock(&lock);
-    LIST_INSERT_HEAD(&handles, db, link);
+    db->next = handles;
+    handles = db;
     pthread_mutex_unlock(&lock);
 }
 
 void fork_remove_handle(struct holdfast *db)
 {
     pthread_mutex_lock(&lock);
-    LIST_REMOVE(db, link);
+    struct holdfast **link = &handles;
+    while (*link != db)
+        link = &(*link)->next;
+    *link = db->next;
     pthread_mutex_unlock(&lock);
 }
 
@@ -128,7 +138,12 @@ static bool mark_socket(int fd, bool ours)
 static curl_socket_t open_socket(void *arg, curlsocktype purpose, struct curl_sockaddr *address)
 {
     (void)arg, (void)purpose;
+#ifdef SOCK_CLOEXEC
     int fd = socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+#else
+    int fd = socket(address->family, address->socktype, address->protocol);
+    fcntl(fd, F_SETFD, FD_CLOEXEC);
+#endif
     if (fd < 0)
         return CURL_SOCKET_BAD;
     tcp_setup_client(fd);

@@ -21,7 +21,7 @@ static void handle_free(struct holdfast *db)
     if (db == NULL)
         return;
     pthread_mutex_destroy(&db->lock);
-    explicit_bzero(db->token, sizeof(db->token));
+    wipe_secret(db->token, sizeof(db->token));
     free(db->user_agent);
     free(db->cacert);
     free(db->cert);

@@ -5,7 +5,8 @@
 #include "internal.h"
 
 #include <stdio.h>
-#include <sys/random.h>
+
+int getentropy(void *buffer, size_t size); /* POSIX.1-2024; older systems differ in its header */
 
 enum {
     /* The first attempt asks for the call's timeout plus this margin, since a short-lived process
@@ -35,7 +36,7 @@ static bool takes_key(const struct request *request)
 static void generate_key(char key[OWN_KEY_SIZE + 1])
 {
     unsigned long long bits[2];
-    if (getrandom(bits, sizeof(bits), GRND_NONBLOCK) == sizeof(bits))
+    if (getentropy(bits, sizeof(bits)) == 0)
         snprintf(key, OWN_KEY_SIZE + 1, "%016llx%016llx", bits[0], bits[1]);
 }
 
@@ -89,7 +90,7 @@ static bool is_final(const struct holdfast_result *r)
 
 void idempotency_end(struct holdfast *db, struct write_key *key, struct holdfast_result *r)
 {
-    explicit_bzero(key->token, strlen(key->token));
+    wipe_secret(key->token, strlen(key->token));
     if (key->outcome_unknown && !is_final(r))
         r->outcome = HOLDFAST_UNKNOWN;
     if (key->key[0] == '\0' || !key->own || key->outcome_unknown)

@@ -7,7 +7,6 @@
 
 #include <curl/curl.h>
 #include <pthread.h>
-#include <sys/queue.h>
 
 enum {
     DEFAULT_TIMEOUT_MS = 5000,
@@ -53,6 +52,8 @@ void buffer_percent(struct buffer *buffer, struct holdfast_bytes bytes, bool kee
 /* A JSON member `,"name":"..."`, or `,"name_b64":"..."` for what JSON text cannot carry. */
 void buffer_json_bytes(struct buffer *buffer, const char *name, struct holdfast_bytes bytes);
 void buffer_base64(struct buffer *buffer, struct holdfast_bytes bytes);
+/* Zeroes a secret; unlike memset, the compiler cannot leave it out. */
+void wipe_secret(void *secret, size_t size);
 
 /* ---- result_memory.c: a result and all memory that it points to */
 
@@ -226,7 +227,7 @@ struct holdfast {
     char done[DONE_MAX][OWN_KEY_SIZE + 1];
     uint32_t n_done;
 
-    LIST_ENTRY(holdfast) link; /* fork.c's */
+    struct holdfast *next; /* in fork.c's list */
 
     /* constant */
     uint32_t timeout_ms;

@@ -67,6 +67,13 @@ static bool parse_port(const char *p, const char *end, unsigned *port)
     return value >= 1 && value <= 65535;
 }
 
+static bool has_scheme(const char *p, const char *end)
+{
+    while (end - p >= 3 && memcmp(p, "://", 3) != 0)
+        p++;
+    return end - p >= 3;
+}
+
 static bool url_read(const char *text, size_t size, struct url *url, char *why)
 {
     const char *p = text, *end = text + size;
@@ -76,7 +83,7 @@ static bool url_read(const char *text, size_t size, struct url *url, char *why)
     } else if (size >= 8 && strncmp(p, "https://", 8) == 0) {
         url->https = true;
         p += 8;
-    } else if (memmem(p, size, "://", 3) != NULL) {
+    } else if (has_scheme(p, end)) {
         return url_fail(why, text, size, "is neither http nor https");
     }
     if (p < end && end[-1] == '/')

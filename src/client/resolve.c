@@ -39,7 +39,7 @@ struct curl_slist *resolve_forget(const char *node)
 
 CURLcode resolve_node(const char *node, struct curl_slist **out, char *error, size_t error_size)
 {
-    char host[HOLDFAST_URL_MAX], number[NI_MAXHOST];
+    char host[HOLDFAST_URL_MAX], number[INET6_ADDRSTRLEN];
     struct addrinfo hints = { .ai_socktype = SOCK_STREAM }, *found;
     struct buffer entry = { 0 };
     const char *separator = ":";

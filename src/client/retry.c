@@ -526,7 +526,7 @@ static void withdraw(struct call *call)
                          .deadline_ms = monotonic_ms() + call->db->timeout_ms };
     last.last_resort_ms = last.deadline_ms - call->db->timeout_ms / 4;
     run(&last);
-    explicit_bzero(last.key.token, sizeof(last.key.token));
+    wipe_secret(last.key.token, sizeof(last.key.token));
 }
 
 void call_run(struct holdfast *db, const struct request *request, const struct holdfast_call *asked,
@@ -545,7 +545,7 @@ void call_run(struct holdfast *db, const struct request *request, const struct h
     if (is_inherited(&call)) { /* abandons the connection, and leaves the key to the parent */
         result_error(result, HOLDFAST_FORKED, "the call continues in the parent process only");
         result->public.outcome = request->is_write ? HOLDFAST_UNKNOWN : HOLDFAST_NOT_APPLIED;
-        explicit_bzero(call.key.token, sizeof(call.key.token));
+        wipe_secret(call.key.token, sizeof(call.key.token));
         return;
     }
     idempotency_end(db, &call.key, &result->public);
