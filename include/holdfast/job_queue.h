@@ -9,7 +9,7 @@
 #include <holdfast/blob.h>
 
 #include <pthread.h>
-#include <sys/queue.h>
+#include <bsd/sys/queue.h>
 
 /* The first member of every job. */
 struct job_link {

@@ -27,7 +27,7 @@
 #include <holdfast/wire.h>
 
 #include <stdatomic.h>
-#include <sys/queue.h>
+#include <bsd/sys/queue.h>
 
 /* The member of the union is in parentheses. */
 enum op_type {

@@ -26,7 +26,7 @@
 #include <event2/bufferevent.h>
 #include <event2/event.h>
 #include <event2/http.h>
-#include <sys/queue.h>
+#include <bsd/sys/queue.h>
 
 enum phase {
     PHASE_IDLE, /* nothing of a request has arrived; or the TLS handshake is under way */

@@ -11,7 +11,7 @@
 
 #include <event2/buffer.h>
 #include <event2/event.h>
-#include <sys/queue.h>
+#include <bsd/sys/queue.h>
 
 #define STREAM_PROTOCOL "holdfast" /* in the Upgrade header of greetings */
 #define PROCESS_HEADER "Holdfast-Process" /* tells apart processes that have one identity */

@@ -25,12 +25,43 @@ struct dns_client {
     char *why;
 };
 
+#ifdef __GLIBC__
+static bool resolver_open(struct dns_client *client, const char *server)
+{
+    char host[256], why[ADDRESS_WHY_MAX];
+    struct sockaddr_in *address = &client->resolver.nsaddr_list[0];
+    uint16_t port = 0;
+    if (res_ninit(&client->resolver) != 0)
+        return false;
+    client->resolver.retrans = DNS_TIMEOUT_S;
+    client->resolver.retry = DNS_TRIES;
+    if (server[0] == '\0')
+        return true;
+    ASSERT(address_parse(server, false, host, &port, why)); /* read_dns_server */
+    *address = (struct sockaddr_in){ .sin_family = AF_INET, .sin_port = htons(port) };
+    ASSERT(inet_pton(AF_INET, host, &address->sin_addr) == 1);
+    client->resolver.nscount = 1;
+    /* Without this flag the resolver reads resolv.conf again when the file changes. */
+    client->resolver.options |= RES_NORELOAD;
+    return true;
+}
+#else
+/* musl's resolver has no state: it reads resolv.conf for each query, and has no search list. */
+static bool resolver_open(struct dns_client *client, const char *server)
+{
+    (void)client;
+    return server[0] == '\0'; /* read_dns_server */
+}
+#define res_nsearch(resolver, ...) res_search(__VA_ARGS__)
+#define res_nclose(resolver) ((void)(resolver))
+#endif
+
 /* The number of records in the answer; 0 as well if there is no such name; -1: see `why`. */
 static int query(struct dns_client *client, const char *name, ns_type type)
 {
     int size =
         res_nsearch(&client->resolver, name, ns_c_in, (int)type, client->reply, DNS_ANSWER_MAX);
-    int problem = client->resolver.res_h_errno;
+    int problem = h_errno;
     if (size < 0 && (problem == HOST_NOT_FOUND || problem == NO_DATA))
         return 0;
     if (size < 0) {
@@ -110,34 +141,17 @@ static bool add_services(struct dns_client *client, const char *name, struct con
     return n >= 0;
 }
 
-static void use_server(struct dns_client *client, const char *server)
-{
-    char host[256], why[ADDRESS_WHY_MAX];
-    struct sockaddr_in *address = &client->resolver.nsaddr_list[0];
-    uint16_t port = 0;
-    ASSERT(address_parse(server, false, host, &port, why)); /* read_dns_server */
-    *address = (struct sockaddr_in){ .sin_family = AF_INET, .sin_port = htons(port) };
-    ASSERT(inet_pton(AF_INET, host, &address->sin_addr) == 1);
-    client->resolver.nscount = 1;
-    /* Without this flag the resolver reads resolv.conf again when the file changes. */
-    client->resolver.options |= RES_NORELOAD;
-}
-
 bool discover_resolve(const struct discover_source *source, const char *server,
                       struct contacts *out, char *why)
 {
     struct dns_client *client = calloc(1, sizeof *client);
     memset(out, 0, sizeof *out);
-    if (client == NULL || res_ninit(&client->resolver) != 0) {
+    if (client == NULL || !resolver_open(client, server)) {
         snprintf(why, WHY_MAX, "cannot set up the resolver");
         free(client);
         return false;
     }
     client->why = why;
-    client->resolver.retrans = DNS_TIMEOUT_S;
-    client->resolver.retry = DNS_TRIES;
-    if (server[0] != '\0')
-        use_server(client, server);
     bool good = source->kind == DISCOVER_SRV
                     ? add_services(client, source->name, out)
                     : add_addresses(client, source->name, source->port, UINT32_MAX, out);
