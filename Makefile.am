@@ -37,6 +37,8 @@ EMBED = $(AM_V_GEN)$(MKDIR_P) $(@D) && { echo '\#include <stddef.h>'; for file i
 	echo "const unsigned char $$name[] = {"; od -An -v -tx1 $$file | sed 's/ \(..\)/0x\1,/g'; echo '};'; \
 	echo "const size_t $${name}_size = sizeof $$name;"; done; } >$@.new && mv $@.new $@
 
+include src/client/include.am
+if SERVER
 include src/base/include.am
 include src/raft/include.am
 include src/auth/include.am
@@ -53,12 +55,15 @@ include src/api/include.am
 include src/server/include.am
 include src/tools/include.am
 include src/cli/include.am
-include src/client/include.am
+endif
 include tests/include.am
 
 # ---- documentation
-dist_man_MANS = man/holdfast.1 man/holdfast-api.7 man/holdfast-metrics.7 man/holdfast-server.8 man/holdfast.conf.5 man/libholdfast.3
+dist_man_MANS = man/libholdfast.3
+if SERVER
+dist_man_MANS += man/holdfast.1 man/holdfast-api.7 man/holdfast-metrics.7 man/holdfast-server.8 man/holdfast.conf.5
 dist_bashcompletion_DATA = completion/holdfast
+endif
 # With their folders, so that the links between the pages work.
 nobase_dist_doc_DATA = README.md HACKING.md NEWS docs/console.png docs/usage.png docs/growth.png docs/playground.png \
 	docs/BACKUP_FORMAT.md docs/CLIENTS.md docs/ETCD.md docs/INSTALL.md docs/OPERATIONS.md docs/PERFORMANCE.md docs/UNDO.md docs/SECURITY.md \
@@ -75,6 +80,7 @@ EXTRA_DIST += clients/python/README.md clients/python/pyproject.toml \
 
 EXTRA_DIST += autogen.sh .clang-format .ci/run scripts/bench scripts/check scripts/demo scripts/fuzz scripts/upgrade-from \
 	scripts/arm64.sh scripts/conformance.sh scripts/lib.sh scripts/packages scripts/packages.sh tests/sim/mutants.txt \
+	scripts/libevent_probe.c scripts/static scripts/static_program.c scripts/systems.sh \
 	$(wildcard $(srcdir)/src/*/.may_include) $(wildcard $(srcdir)/tests/*/*.[psl][yhu]*) \
 	$(wildcard $(srcdir)/tests/script/*.script) $(wildcard $(srcdir)/tests/golden/*.txt) tests/run tests/timed \
 	$(wildcard $(srcdir)/tests/cluster/*/*.py) tests/cluster/cli/test_completion.bash tests/fuzz/corpus debian \

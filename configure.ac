@@ -8,7 +8,13 @@ AM_SILENT_RULES([yes])
 AC_PROG_CC
 AC_USE_SYSTEM_EXTENSIONS
 
+AC_ARG_ENABLE([server],
+  [AS_HELP_STRING([--disable-server], [build only libholdfast, the client library])],
+  [], [enable_server=yes])
+AM_CONDITIONAL([SERVER], [test "x$enable_server" = xyes])
+
 # ---- src/storage/pages knows one layout of LMDB's pages and structures
+AM_COND_IF([SERVER], [
 AC_COMPILE_IFELSE([AC_LANG_SOURCE([[_Static_assert(__SIZEOF_POINTER__ == 8, "");]])], [],
   [AC_MSG_ERROR([Holdfast needs a 64-bit machine, because it maps its whole data into memory])])
 AC_CHECK_HEADER([lmdb.h], [],
@@ -20,6 +26,7 @@ _Static_assert(LMDB_IS_KNOWN(MDB_VERSION_MAJOR, MDB_VERSION_MINOR, MDB_VERSION_P
 ]])], [],
   [AC_MSG_ERROR([Holdfast does not know the layout of this LMDB: it needs a release of LMDB 0.9 (Debian: liblmdb-dev).
 For one in another folder: ./configure CPPFLAGS=-IDIR/include LDFLAGS="-LDIR/lib -Wl,-rpath,DIR/lib"])])
+])
 
 AM_PROG_AR
 AC_PROG_LN_S
@@ -44,7 +51,9 @@ AC_ARG_ENABLE([libevent-check],
 HOLDFAST_CFLAGS="-Wall -Wextra -Wno-format-zero-length"
 HOLDFAST_LDFLAGS=
 AS_IF([test "x$enable_developer" = xyes],
-  [HOLDFAST_CFLAGS="$HOLDFAST_CFLAGS -Wpedantic -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Werror"])
+  [HOLDFAST_CFLAGS="$HOLDFAST_CFLAGS -Wpedantic -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Werror"
+   POSIX_ONLY="-U_GNU_SOURCE -D_POSIX_C_SOURCE=200809L"])
+AC_SUBST([POSIX_ONLY])
 AS_CASE([$enable_sanitizer],
   [no], [],
   [address], [HOLDFAST_CFLAGS="$HOLDFAST_CFLAGS -g -O1 -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=all"
@@ -85,19 +94,29 @@ AS_IF([test "x$enable_hardening" != xno && test "x$enable_sanitizer" = xno &&
 # How much more time the tests of whole processes get.
 AS_CASE([$enable_sanitizer$enable_coverage], [no], [TEST_PATIENCE=1], [TEST_PATIENCE=4])
 AC_SUBST([TEST_PATIENCE])
-HOLDFAST_LDFLAGS="$HOLDFAST_LDFLAGS -Wl,--as-needed"
+# musl takes the size of a thread's stack from the program; its default is 128 KiB, glibc's 8 MiB.
+HOLDFAST_LDFLAGS="$HOLDFAST_LDFLAGS -Wl,--as-needed -Wl,-z,stack-size=8388608"
 AC_SUBST([HOLDFAST_CFLAGS])
 # A shared library is linked without -pie.
 AC_SUBST([HOLDFAST_LIB_LDFLAGS])
 AC_SUBST([HOLDFAST_LDFLAGS])
 
 # ---- libraries; each message names the Debian package
-PKG_CHECK_MODULES([EVENT], [libevent >= 2.1.12 libevent_pthreads libevent_openssl], [],
-  [AC_MSG_ERROR([libevent 2.1.12 or newer is needed (Debian: libevent-dev)])])
 PKG_CHECK_MODULES([CJSON], [libcjson >= 1.7.15], [],
   [AC_MSG_ERROR([cJSON 1.7.15 or newer is needed (Debian: libcjson-dev)])])
 PKG_CHECK_MODULES([CURL], [libcurl >= 7.80], [],
   [AC_MSG_ERROR([libcurl 7.80 or newer is needed (Debian: libcurl4-openssl-dev)])])
+AC_CHECK_HEADER([unistr.h], [],
+  [AC_MSG_ERROR([libunistring is needed (Debian: libunistring-dev)])])
+AC_CHECK_LIB([unistring], [u8_check], [UNISTRING_LIBS=-lunistring],
+  [AC_MSG_ERROR([libunistring is needed (Debian: libunistring-dev)])])
+AC_SUBST([UNISTRING_LIBS])
+AC_SEARCH_LIBS([pthread_create], [pthread])
+
+have_check=no
+AM_COND_IF([SERVER], [
+PKG_CHECK_MODULES([EVENT], [libevent >= 2.1.12 libevent_pthreads libevent_openssl], [],
+  [AC_MSG_ERROR([libevent 2.1.12 or newer is needed (Debian: libevent-dev)])])
 PKG_CHECK_MODULES([XXHASH], [libxxhash >= 0.8.0], [],
   [AC_MSG_ERROR([xxHash 0.8 or newer is needed (Debian: libxxhash-dev)])])
 AC_CHECK_LIB([xxhash], [XXH3_64bits_withSeed_dispatch],
@@ -120,45 +139,44 @@ AS_IF([test -n "$PROTOC_C" && $PROTOC_C --c_out=. conftest.proto >&AS_MESSAGE_LO
    AC_MSG_ERROR([protoc-c, or protoc with the plugin protoc-gen-c, is needed (Debian: protobuf-c-compiler)])])
 rm -f conftest.proto conftest.pb-c.c conftest.pb-c.h
 PKG_CHECK_MODULES([CHECK], [check >= 0.15], [have_check=yes], [have_check=no])
-AM_CONDITIONAL([HAVE_CHECK], [test "x$have_check" = xyes])
 
-# LMDB, libunistring and libbsd's tree.h come without pkg-config files.
+# LMDB and libbsd's tree.h come without pkg-config files.
 AC_CHECK_LIB([lmdb], [mdb_env_create], [LMDB_LIBS=-llmdb],
   [AC_MSG_ERROR([LMDB is needed (Debian: liblmdb-dev)])])
 AC_SUBST([LMDB_LIBS])
-AC_CHECK_HEADER([unistr.h], [],
-  [AC_MSG_ERROR([libunistring is needed (Debian: libunistring-dev)])])
-AC_CHECK_LIB([unistring], [u8_check], [UNISTRING_LIBS=-lunistring],
-  [AC_MSG_ERROR([libunistring is needed (Debian: libunistring-dev)])])
-AC_SUBST([UNISTRING_LIBS])
 AC_CHECK_HEADER([bsd/sys/tree.h], [],
   [AC_MSG_ERROR([libbsd's tree.h is needed (Debian: libbsd-dev)])])
 
 # evhttp before the fixes of September 2026 (CVE-2026-63379 and seven more) can be abused by any
-# client.  Debian's fixed 2.1.12 is told from the older one by a symbol that came with them.
-AC_MSG_CHECKING([whether libevent has the security fixes of 2026])
+# client.  Distributions add the fixes without changing the version, so a probe tries them.  A cross
+# build cannot run it, and goes by the version, or by a symbol that came with the fixes.
 save_CFLAGS=$CFLAGS save_LIBS=$LIBS
 CFLAGS="$CFLAGS $EVENT_CFLAGS" LIBS="$LIBS $EVENT_LIBS"
-AC_LINK_IFELSE([AC_LANG_SOURCE([[
+AC_MSG_CHECKING([whether libevent has the security fixes of 2026])
+AC_RUN_IFELSE([AC_LANG_SOURCE([[#include "$srcdir/scripts/libevent_probe.c"]])],
+  [libevent_fixed=yes], [libevent_fixed=no],
+  [AC_LINK_IFELSE([AC_LANG_SOURCE([[
 #include <event2/event.h>
-#if LIBEVENT_VERSION_NUMBER > 0x02010cff
+#if LIBEVENT_VERSION_NUMBER >= 0x02010d00 && LIBEVENT_VERSION_NUMBER < 0x02020000
 int main(void) { return 0; }
 #else
 int evhttp_check_transfer_encoding_(void);
 int main(void) { return evhttp_check_transfer_encoding_(); }
 #endif
-]])], [AC_MSG_RESULT([yes])],
-  [AC_MSG_RESULT([no])
-   AS_IF([test "x$enable_libevent_check" = xno],
-     [AC_MSG_WARN([this libevent may lack the security fixes of 2026: do not expose this build to untrusted clients])],
-     [AC_MSG_ERROR([this libevent lacks the security fixes of 2026: update it (Debian 12: libevent-dev 2.1.12-stable-8+deb12u1 or newer).
-If it has them in another form, or all clients are trusted: ./configure --disable-libevent-check,
-or for the scripts: export HOLDFAST_CONFIGURE_FLAGS=--disable-libevent-check])])])
+]])], [libevent_fixed=yes], [libevent_fixed=no])])
+AC_MSG_RESULT([$libevent_fixed])
 CFLAGS=$save_CFLAGS LIBS=$save_LIBS
+AS_CASE([$libevent_fixed:$enable_libevent_check],
+  [no:no], [AC_MSG_WARN([this libevent may lack the security fixes of 2026: do not expose this build to untrusted clients])],
+  [no:*], [AC_MSG_ERROR([this libevent does not show the security fixes of 2026 (config.log has the details): update it to 2.1.13
+(Debian 12: libevent-dev 2.1.12-stable-8+deb12u1 or newer).
+If you know that it has them, or all clients are trusted: ./configure --disable-libevent-check,
+or for the scripts: export HOLDFAST_CONFIGURE_FLAGS=--disable-libevent-check])])
 
-AC_SEARCH_LIBS([pthread_create], [pthread])
 AC_SEARCH_LIBS([dlsym], [dl])
 AC_SEARCH_LIBS([ns_parserr], [resolv])
+])
+AM_CONDITIONAL([HAVE_CHECK], [test "x$have_check" = xyes])
 # One list for all: --as-needed drops what a program does not use.
 AC_SUBST([LIBRARY_CFLAGS], ["$EVENT_CFLAGS $CJSON_CFLAGS $CURL_CFLAGS $XXHASH_CFLAGS $EDIT_CFLAGS $MD_CFLAGS $OPENSSL_CFLAGS $GRPC_CFLAGS $CHECK_CFLAGS"])
 AC_SUBST([LIBRARY_LIBS], ["$LMDB_LIBS $EVENT_LIBS $CJSON_LIBS $CURL_LIBS $XXHASH_LIBS $UNISTRING_LIBS $EDIT_LIBS $MD_LIBS $OPENSSL_LIBS $GRPC_LIBS"])
