@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154 # lib.sh sets the variables
-# Provides the libraries for a cross build; sourced by scripts/check, after conformance.sh.
+# Provides the libraries for a cross build; sourced by scripts/check.
 #
 # They are unpacked in the build folder, so the system needs no second architecture.
 

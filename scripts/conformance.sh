@@ -5,25 +5,12 @@
 # listed in scripts/packages.  Nothing is installed: all of it is unpacked in one folder, about 6 GB
 # with Go's build cache, and fetched again only if its list changes.
 
-# fetch_once FOLDER FUNCTION PACKAGE...: runs FUNCTION FOLDER PACKAGE..., unless that has been done.
-fetch_once() {
-    local folder=$1 fetch=$2
-    shift 2
-    [ "$(cat "$folder.packages" 2>/dev/null)" != "$*" ] || return 0
-    say "unpacking in $folder, without installing: $*"
-    rm -rf "$folder" "$folder.packages"
-    "$fetch" "$folder" "$@"
-    echo "$*" >"$folder.packages"
-}
-
 # The packages, and the Go libraries that they depend on, from the mirror that this machine uses.
 fetch_unstable() {
     local folder=$1 mirror libraries file
     shift
     apt_open
-    # shellcheck disable=SC2016 # apt expands it
-    mirror=$(apt-get -c "$apt/apt.conf" indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1)
-    [ -n "$mirror" ] || die "apt's sources have no mirror of Debian, from which to fetch: $*"
+    mirror=$(debian_mirror)
     echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror unstable main" \
         >"$apt/unstable.list"
     cat >>"$apt/apt.conf" <<END

@@ -12,11 +12,11 @@ terminal nothing is asked: root goes ahead, and other users need --yes.
   --yes         do not ask
   --no-install  install nothing: the dependencies are provided in another way
 HOLDFAST_CONFIGURE_FLAGS holds more flags for ./configure.'
-agreed=no install=yes arguments=()
+agreed=no install=yes arguments=() common_flags=()
 for argument in "$@"; do
     case $argument in
-    --yes) agreed=yes ;;
-    --no-install) install=no ;;
+    --yes) agreed=yes common_flags+=("$argument") ;;
+    --no-install) install=no common_flags+=("$argument") ;;
     *) arguments+=("$argument") ;;
     esac
 done

@@ -74,6 +74,24 @@ apt_must() {
         "and run this again with --no-install"
 }
 
+# After apt_open: the mirror of Debian that this machine uses.
+debian_mirror() {
+    # shellcheck disable=SC2016 # apt expands it
+    apt-get -c "$apt/apt.conf" indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1 | grep . ||
+        die "apt's sources have no mirror of Debian"
+}
+
+# fetch_once FOLDER FUNCTION PACKAGE...: runs FUNCTION FOLDER PACKAGE..., unless that has been done.
+fetch_once() {
+    local folder=$1 fetch=$2
+    shift 2
+    [ "$(cat "$folder.packages" 2>/dev/null)" != "$*" ] || return 0
+    say "unpacking in $folder, without installing: $*"
+    rm -rf "$folder" "$folder.packages"
+    "$fetch" "$folder" "$@"
+    echo "$*" >"$folder.packages"
+}
+
 # The packages among the downloaded ones that are new here and would enable a service.
 packages_with_services() {
     local file name

@@ -5,6 +5,7 @@ import errno
 import mmap
 import os
 import struct
+import unittest
 
 BUILD = os.environ.get("top_builddir", ".")
 FAULTS = os.path.join(BUILD, "tests", "faults", ".libs", "faults.so")
@@ -23,6 +24,8 @@ class Faults:
     """One node's fault settings and counters, in a shared file that outlives its process."""
 
     def __init__(self, folder):
+        if "HOLDFAST_STATIC" in os.environ:
+            raise unittest.SkipTest("a static program cannot preload the library for faults")
         self.folder = folder
         os.makedirs(folder, exist_ok=True)
         self.path = os.path.join(folder, "orders")

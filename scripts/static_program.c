@@ -1,0 +1,34 @@
+/* static_program.c - makes the program of scripts/static independent of the system it runs on. */
+#include <nss.h>
+#include <stddef.h>
+#include <unistd.h>
+
+/* nsswitch.conf may name modules, which are built for the system's own C library.  These two
+ * sources are built into glibc. */
+__attribute__((constructor)) static void use_built_in_name_services(void)
+{
+    __nss_configure_lookup("hosts", "files dns");
+    __nss_configure_lookup("passwd", "files");
+    __nss_configure_lookup("group", "files");
+}
+
+/* The same holds for the providers and engines that an openssl.cnf may name. */
+void *__wrap_dlopen(const char *file, int mode)
+{
+    (void)file, (void)mode;
+    return NULL;
+}
+
+/* The authorities that the system trusts, unless SSL_CERT_FILE names others. */
+const char *__wrap_X509_get_default_cert_file(void)
+{
+    static const char *const bundles[] = {
+        "/etc/ssl/certs/ca-certificates.crt",                /* Debian, Ubuntu, Alpine, Arch */
+        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", /* Fedora, Red Hat */
+        "/etc/ssl/ca-bundle.pem",                            /* SUSE */
+    };
+    for (size_t i = 0; i < sizeof bundles / sizeof bundles[0]; i++)
+        if (access(bundles[i], R_OK) == 0)
+            return bundles[i];
+    return "/etc/ssl/cert.pem";
+}

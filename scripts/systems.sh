@@ -1,0 +1,102 @@
+# shellcheck shell=bash disable=SC2154 # lib.sh sets the variables
+# The parts of scripts/check --systems; sourced by scripts/check.
+
+# in_root ROOT COMMAND...: as root, and with mounts that end with the command.
+in_root() {
+    local root=$1
+    shift
+    # shellcheck disable=SC2016 # the inner shell expands them
+    as_root unshare --mount sh -ec '
+        mount --bind "$0" "$0" # tests that make namespaces need a mount point as their root
+        for folder in proc sys dev; do mount --rbind /$folder "$0/$folder"; done
+        cp /etc/hosts /etc/resolv.conf "$0/etc"
+        exec chroot "$0" env -i HOME=/root PATH=/usr/sbin:/usr/bin "$@"' "$root" "$@" </dev/null
+}
+
+# check_unstable FOLDER MAKE-ARGUMENTS...: scripts/check in a Debian unstable, which is kept and updated.
+check_unstable() {
+    local folder=$1 root=$1/root mirror variables results
+    shift
+    mkdir -p "$folder"
+    if [ ! -f "$folder/complete" ]; then
+        apt_open
+        mirror=$(debian_mirror)
+        apt_close
+        say "unpacking Debian unstable in $root"
+        as_root rm -rf --one-file-system "$root"
+        as_root unshare --mount debootstrap --variant=minbase unstable "$root" "$mirror" >"$folder/debootstrap.log" ||
+            die "debootstrap failed; see $folder/debootstrap.log"
+        touch "$folder/complete"
+    fi
+    if [ "$install" = yes ]; then
+        apt-config dump Acquire::http::Proxy | as_root tee "$root/etc/apt/apt.conf.d/proxy" >/dev/null
+        in_root "$root" DEBIAN_FRONTEND=noninteractive sh -c 'apt-get update && apt-get -y dist-upgrade' \
+            >"$folder/upgrade.log" 2>&1 || die "the update of Debian unstable failed; see $folder/upgrade.log"
+    fi
+    # By content, and with new times, so that make rebuilds what has changed.
+    as_root rsync --recursive --links --perms --checksum --delete --exclude=.git --filter=':- .gitignore' \
+        "$top/" "$root/root/holdfast"
+    mapfile -t variables < <(env | grep -E '^HOLDFAST_(SEED|PATIENCE|CONFIGURE_FLAGS)=')
+    in_root "$root" "${variables[@]}" /root/holdfast/scripts/check -- "$@" | tee "$folder/check.log" |
+        sed -u 's/^/unstable: /'
+    results=$(tail -n 1 "$folder/check.log")
+    if [[ $results =~ ^([0-9]+)\ passed,\ ([0-9]+)\ failed$ ]]; then
+        passed=$((passed + BASH_REMATCH[1])) failed=$((failed + BASH_REMATCH[2]))
+    else
+        failed=$((failed + 1))
+    fi
+}
+
+# link_libraries FOLDER PACKAGE...: the packages' headers and shared libraries, without those of glibc.
+link_libraries() {
+    local folder=$1 file name triplet
+    shift
+    triplet=$(gcc -print-multiarch)
+    rm -rf "$folder"/{include,lib}
+    while read -r file; do
+        name=${file#/usr/} name=${name/\/$triplet/}
+        mkdir -p "$folder/${name%/*}"
+        ln -s "$file" "$folder/$name"
+    done < <(dpkg-query --listfiles "$@" | grep -E '^/usr/(include/.*\.h|lib/.*\.so)$')
+}
+
+# build_with_musl NAME CONFIGURE-ARGUMENTS...: compiles and links.  The result cannot run, because
+# Debian's libraries are built for glibc.
+build_with_musl() {
+    local name=$1
+    shift
+    CC=musl-gcc configure_in "$name" --enable-developer --disable-hardening CFLAGS=-O0 \
+        CPPFLAGS="-isystem include -isystem include/cjson" LDFLAGS="-Llib -Wl,--allow-shlib-undefined" \
+        {CJSON,CURL,EDIT,EVENT,GRPC,MD,OPENSSL,XXHASH,CHECK}_CFLAGS=" " "$@" ||
+        { failed=$((failed + 1)); return 0; }
+    say "building"
+    if make_in "$top/$name"; then passed=$((passed + 1)); fi
+}
+
+check_musl() {
+    local names
+    mapfile -t names < <(rows install build | grep -oE 'lib[a-z0-9-]+-dev' | grep -vx libc6-dev)
+    link_libraries "$1" linux-libc-dev "${names[@]}"
+    build_with_musl build-musl --disable-libevent-check
+}
+
+# libholdfast alone: no header of Linux, LMDB or libevent is in sight.
+check_library() {
+    link_libraries "$1" libcjson-dev libcurl4-openssl-dev libunistring-dev
+    build_with_musl build-library --disable-server
+}
+
+# check_static FOLDER MAKE-ARGUMENTS...: the tests' own programs come from build-gcc.
+check_static() {
+    local folder=$1
+    shift
+    if ! "$top/scripts/static" "${common_flags[@]}" || ! configure_in build-gcc --enable-developer; then
+        failed=$((failed + 1))
+        return 0
+    fi
+    [ "$(id -u)" = 0 ] || die "the tests of the static program need root, to give it an empty root directory"
+    make_in "$top/build-gcc" || return 0
+    say "testing"
+    HOLDFAST_STATIC=$folder/release/holdfast HOLDFAST=$top/tests/systems/holdfast \
+        test_in "$top/build-gcc" check "TESTS=\$(STATIC_RUN)" "$@"
+}
