@@ -51,9 +51,7 @@ AC_ARG_ENABLE([libevent-check],
 HOLDFAST_CFLAGS="-Wall -Wextra -Wno-format-zero-length"
 HOLDFAST_LDFLAGS=
 AS_IF([test "x$enable_developer" = xyes],
-  [HOLDFAST_CFLAGS="$HOLDFAST_CFLAGS -Wpedantic -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Werror"
-   POSIX_ONLY="-U_GNU_SOURCE -D_POSIX_C_SOURCE=200809L"])
-AC_SUBST([POSIX_ONLY])
+  [HOLDFAST_CFLAGS="$HOLDFAST_CFLAGS -Wpedantic -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Werror"])
 AS_CASE([$enable_sanitizer],
   [no], [],
   [address], [HOLDFAST_CFLAGS="$HOLDFAST_CFLAGS -g -O1 -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=all"

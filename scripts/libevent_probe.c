@@ -1,7 +1,7 @@
 /* libevent_probe.c - run by configure: does evhttp have the security fixes of 2026?
  *
- * It tries the three fixes that a client can observe, and prints each that is missing.  The other
- * five came in the same release.  The exit status is 0 if none is missing. */
+ * It tries the three fixes that a client can observe, and prints each that is missing to
+ * config.log.  The other five came in the same release.  Exits with 0 if none is missing. */
 #include <event2/event.h>
 #include <event2/http.h>
 #include <event2/keyvalq_struct.h>
@@ -43,7 +43,7 @@ static void send_request(struct event_base *base, int listener, const char *requ
 static int missing(int is_missing, const char *what)
 {
     if (is_missing)
-        puts(what);
+        fprintf(stderr, "%s\n", what);
     return is_missing;
 }
 

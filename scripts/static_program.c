@@ -1,6 +1,8 @@
 /* static_program.c - makes the program of scripts/static independent of the system it runs on. */
+#include <netdb.h>
 #include <nss.h>
 #include <stddef.h>
+#include <string.h>
 #include <unistd.h>
 
 /* nsswitch.conf may name modules, which are built for the system's own C library.  These two
@@ -10,6 +12,8 @@ __attribute__((constructor)) static void use_built_in_name_services(void)
     __nss_configure_lookup("hosts", "files dns");
     __nss_configure_lookup("passwd", "files");
     __nss_configure_lookup("group", "files");
+    __nss_configure_lookup("services", "files");
+    __nss_configure_lookup("protocols", "files");
 }
 
 /* The same holds for the providers and engines that an openssl.cnf may name. */
@@ -17,6 +21,19 @@ void *__wrap_dlopen(const char *file, int mode)
 {
     (void)file, (void)mode;
     return NULL;
+}
+
+int __real_getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
+                       struct addrinfo **found);
+
+/* Some systems know "localhost" only through such a module, and an empty root has no /etc/hosts. */
+int __wrap_getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
+                       struct addrinfo **found)
+{
+    int error = __real_getaddrinfo(name, service, hints, found);
+    if (error != 0 && name != NULL && strcmp(name, "localhost") == 0)
+        return __real_getaddrinfo("127.0.0.1", service, hints, found);
+    return error;
 }
 
 /* The authorities that the system trusts, unless SSL_CERT_FILE names others. */

@@ -29,15 +29,17 @@ check_unstable() {
         touch "$folder/complete"
     fi
     if [ "$install" = yes ]; then
-        apt-config dump Acquire::http::Proxy | as_root tee "$root/etc/apt/apt.conf.d/proxy" >/dev/null
+        # The same mirror needs the same settings.
+        apt-config dump Acquire::http::Proxy Acquire::Check-Valid-Until |
+            as_root tee "$root/etc/apt/apt.conf.d/mirror" >/dev/null
         in_root "$root" DEBIAN_FRONTEND=noninteractive sh -c 'apt-get update && apt-get -y dist-upgrade' \
             >"$folder/upgrade.log" 2>&1 || die "the update of Debian unstable failed; see $folder/upgrade.log"
     fi
     # By content, and with new times, so that make rebuilds what has changed.
     as_root rsync --recursive --links --perms --checksum --delete --exclude=.git --filter=':- .gitignore' \
         "$top/" "$root/root/holdfast"
-    mapfile -t variables < <(env | grep -E '^HOLDFAST_(SEED|PATIENCE|CONFIGURE_FLAGS)=')
-    in_root "$root" "${variables[@]}" /root/holdfast/scripts/check -- "$@" | tee "$folder/check.log" |
+    mapfile -t variables < <(env | grep -E '^(HOLDFAST_(SEED|PATIENCE|CONFIGURE_FLAGS)|OMP_NUM_THREADS)=') # nproc obeys the last)
+    in_root "$root" "${variables[@]}" MAKEFLAGS=-k /root/holdfast/scripts/check -- "$@" | tee "$folder/check.log" |
         sed -u 's/^/unstable: /'
     results=$(tail -n 1 "$folder/check.log")
     if [[ $results =~ ^([0-9]+)\ passed,\ ([0-9]+)\ failed$ ]]; then
@@ -65,12 +67,14 @@ link_libraries() {
 build_with_musl() {
     local name=$1
     shift
-    CC=musl-gcc configure_in "$name" --enable-developer --disable-hardening CFLAGS=-O0 \
+    # False alarms: two without optimization, and two where musl's prototypes have int and glibc's unsigned.
+    local quiet="-Wno-restrict -Wno-maybe-uninitialized -Wno-overflow -Wno-sign-conversion"
+    CC=musl-gcc configure_in "$name" --enable-developer --disable-hardening CFLAGS="-O0 $quiet" \
         CPPFLAGS="-isystem include -isystem include/cjson" LDFLAGS="-Llib -Wl,--allow-shlib-undefined" \
         {CJSON,CURL,EDIT,EVENT,GRPC,MD,OPENSSL,XXHASH,CHECK}_CFLAGS=" " "$@" ||
         { failed=$((failed + 1)); return 0; }
     say "building"
-    if make_in "$top/$name"; then passed=$((passed + 1)); fi
+    if make_in "$top/$name" -k; then passed=$((passed + 1)); fi
 }
 
 check_musl() {
@@ -83,18 +87,18 @@ check_musl() {
 # libholdfast alone: no header of Linux, LMDB or libevent is in sight.
 check_library() {
     link_libraries "$1" libcjson-dev libcurl4-openssl-dev libunistring-dev
-    build_with_musl build-library --disable-server
+    POSIX_ONLY="-U_GNU_SOURCE -D_POSIX_C_SOURCE=200809L" build_with_musl build-library --disable-server
 }
 
 # check_static FOLDER MAKE-ARGUMENTS...: the tests' own programs come from build-gcc.
 check_static() {
     local folder=$1
     shift
+    [ "$(id -u)" = 0 ] || die "the tests of the static program need root, to give it an empty root directory"
     if ! "$top/scripts/static" "${common_flags[@]}" || ! configure_in build-gcc --enable-developer; then
         failed=$((failed + 1))
         return 0
     fi
-    [ "$(id -u)" = 0 ] || die "the tests of the static program need root, to give it an empty root directory"
     make_in "$top/build-gcc" || return 0
     say "testing"
     HOLDFAST_STATIC=$folder/release/holdfast HOLDFAST=$top/tests/systems/holdfast \

@@ -4,6 +4,10 @@
 #include <stdlib.h>
 #include <time.h>
 
+#ifndef __GLIBC__ /* musl uses the clock that job_queue_init has set */
+#define pthread_cond_clockwait(cond, mutex, clock, until) pthread_cond_timedwait(cond, mutex, until)
+#endif
+
 void *job_list_pop(struct job_list *list)
 {
     struct job_link *job = STAILQ_FIRST(list);
@@ -16,7 +20,11 @@ void job_queue_init(struct job_queue *queue)
 {
     *queue = (struct job_queue){ .jobs = STAILQ_HEAD_INITIALIZER(queue->jobs) };
     pthread_mutex_init(&queue->mutex, NULL);
-    pthread_cond_init(&queue->changed, NULL);
+    pthread_condattr_t monotonic;
+    pthread_condattr_init(&monotonic);
+    pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
+    pthread_cond_init(&queue->changed, &monotonic);
+    pthread_condattr_destroy(&monotonic);
 }
 
 void job_queue_fini(struct job_queue *queue)

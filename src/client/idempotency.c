@@ -6,8 +6,6 @@
 
 #include <stdio.h>
 
-int getentropy(void *buffer, size_t size); /* POSIX.1-2024; older systems differ in its header */
-
 enum {
     /* The first attempt asks for the call's timeout plus this margin, since a short-lived process
      * never acknowledges. */

@@ -8,6 +8,8 @@
 #include <curl/curl.h>
 #include <pthread.h>
 
+int getentropy(void *buffer, size_t size); /* POSIX.1-2024; older systems differ in its header */
+
 enum {
     DEFAULT_TIMEOUT_MS = 5000,
     DEFAULT_PORT = 8001,

@@ -9,7 +9,6 @@
 #include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/random.h>
 
 struct call {
     struct holdfast *db;
@@ -314,7 +313,7 @@ static enum verdict try_node(struct call *call, const char *node, uint64_t now)
 static uint32_t random_below(uint32_t n)
 {
     uint32_t x;
-    if (getrandom(&x, sizeof(x), GRND_NONBLOCK) != sizeof(x))
+    if (getentropy(&x, sizeof(x)) != 0)
         x = (uint32_t)monotonic_ms();
     return x % n;
 }

@@ -22,7 +22,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { ADDRESSES_MAX = 16, ATTEMPT_DELAY_MS = 250 };
+enum { ADDRESSES_MAX = 16, ATTEMPT_DELAY_MS = 250, SAFE_SEGMENT = 536 };
 
 struct query {
     char host[256], port[8];
@@ -187,7 +187,7 @@ static bool start_attempt(struct dial *dial, struct attempt *attempt)
     struct timeval timeout = { dial->timeout_ms / 1000, dial->timeout_ms % 1000 * 1000 };
     int fd = socket(remote->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd >= 0 && !dial->full_segments) /* the size that every host must accept, RFC 9293 3.7.1 */
-        (void)setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &(int){ TCP_MSS_DEFAULT }, sizeof(int));
+        (void)setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &(int){ SAFE_SEGMENT }, sizeof(int));
     if (fd < 0 || (connect(fd, remote, attempt->remote.size) != 0 && errno != EINPROGRESS)) {
         /* A missing route, typically for IPv6, says less than another address's answer. */
         if (dial->result.failure != HTTP_CLIENT_CONNECT)

@@ -3,6 +3,7 @@
  * operator knows whether it does, so no command deletes anything.  A command that moves data fails
  * when it is repeated, because its target exists. */
 #include "process.h"
+#include "statx.h"
 
 #include <holdfast/readonly.h>
 #include <holdfast/text.h>
@@ -12,7 +13,6 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 void server_print_word(FILE *out, const char *word)

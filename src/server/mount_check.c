@@ -1,6 +1,7 @@
 /* mount_check.c - keeps a node from starting empty below a mount point whose disk comes late. Alone
  * it would serve no data, and a cluster would refuse it for good. */
 #include "process.h"
+#include "statx.h"
 
 #include <fcntl.h>
 #include <libgen.h>
@@ -8,7 +9,6 @@
 #include <mntent.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 /* The real path of the longest part of `path` that exists. */
 static bool resolve_existing(char *path, char out[PATH_MAX])

@@ -17,6 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -188,7 +189,7 @@ uint64_t files_own_bytes(const char *file)
             query.map.fm_start = extent->fe_logical + extent->fe_length;
         }
     }
-    uint64_t all = fstat(fd, &status) == 0 ? (uint64_t)status.st_blocks * S_BLKSIZE : 0;
+    uint64_t all = fstat(fd, &status) == 0 ? (uint64_t)status.st_blocks * DEV_BSIZE : 0;
     close(fd);
     return excess(all, shared);
 }

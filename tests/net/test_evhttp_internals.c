@@ -14,6 +14,7 @@ static struct evhttp *server;
 static struct bufferevent *bev;
 static struct evhttp_connection *evcon;
 static struct evhttp_request *request;
+static struct accept_callback evhttp_accept;
 static int client;
 
 static struct bufferevent *on_accepted(struct event_base *unused, void *arg)
@@ -28,6 +29,19 @@ static void on_request(struct evhttp_request *received, void *arg)
     request = received;
 }
 
+static void on_accept_error(struct evconnlistener *listener, void *arg)
+{
+    (void)listener, (void)arg;
+    ck_abort_msg("accept failed");
+}
+
+static void pass_to_evhttp(struct evconnlistener *listener, evutil_socket_t fd,
+                           struct sockaddr *address, int size, void *arg)
+{
+    (void)listener, (void)arg;
+    evhttp_accept.call(NULL, fd, address, size, evhttp_accept.arg);
+}
+
 static void set_up(void)
 {
     struct sockaddr_in address;
@@ -36,7 +50,11 @@ static void set_up(void)
     server = evhttp_new(base);
     evhttp_set_bevcb(server, on_accepted, NULL);
     evhttp_set_gencb(server, on_request, NULL);
-    int fd = evhttp_bound_socket_get_fd(evhttp_bind_socket_with_handle(server, "127.0.0.1", 0));
+    struct evhttp_bound_socket *bound = evhttp_bind_socket_with_handle(server, "127.0.0.1", 0);
+    struct evconnlistener *listener = evhttp_bound_socket_get_listener(bound);
+    evhttp_accept = evhttp_internals_accept(listener, on_accept_error);
+    evconnlistener_set_cb(listener, pass_to_evhttp, NULL);
+    int fd = evhttp_bound_socket_get_fd(bound);
     ck_assert_int_eq(getsockname(fd, (struct sockaddr *)&address, &size), 0);
     client = socket(AF_INET, SOCK_STREAM, 0);
     ck_assert_int_eq(connect(client, (struct sockaddr *)&address, size), 0);
@@ -94,6 +112,15 @@ START_TEST(the_close_callback_can_keep_a_pending_request)
 }
 END_TEST
 
+START_TEST(freeing_a_connection_closes_its_socket)
+{
+    char byte;
+    evhttp_connection_free(evcon);
+    event_base_loop(base, EVLOOP_NONBLOCK); /* a bufferevent is freed in a callback */
+    ck_assert_int_eq(read(client, &byte, 1), 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("evhttp_internals");
@@ -102,6 +129,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, finishing_writes_nothing_and_restores_the_callbacks);
     tcase_add_test(tcase, the_close_callback_can_keep_a_pending_request);
+    tcase_add_test(tcase, freeing_a_connection_closes_its_socket);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);

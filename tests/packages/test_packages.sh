@@ -63,12 +63,6 @@ service() {
     serve holdfast /var/lib/holdfast $command
 }
 
-# crun, podman's default, refuses machines that still have cgroups of version 1.
-pod() {
-    podman --root "$folder/podman" --runroot "$podman_run" --storage-driver vfs \
-        --cgroup-manager cgroupfs --events-backend none --runtime runc "$@"
-}
-
 # retry WHAT COMMAND...
 retry() {
     local what=$1 deadline=$((SECONDS + 120))
@@ -77,25 +71,6 @@ retry() {
         [ "$SECONDS" -lt "$deadline" ] || fail "$what: $(cat "$folder/status")"
         sleep 0.5
     done
-}
-
-# The example's image, built on the fresh Debian.
-container() {
-    local limits=(--ulimit nofile=1024:1024 --ulimit nproc=1024:1024)
-    local run=(run --rm --network none "${limits[@]}")
-    tar -c --one-file-system -C "$root" . | pod import -q - localhost/base >/dev/null
-    mkdir -p "$folder/context"
-    cp "$folder"/holdfast_*.deb "$folder/context"
-    pod build --isolation chroot "${limits[@]}" --layers=false --build-arg BASE=localhost/base \
-        -t holdfast -f "$top/examples/kubernetes/Containerfile" "$folder/context" \
-        >"$folder/podman.log" 2>&1 || fail "podman build failed, see $folder/podman.log"
-    if ! pod "${run[@]}" localhost/base true 2>"$folder/status"; then
-        echo "SKIPPED: podman cannot run the image here: $(tail -n 1 "$folder/status")"
-        return
-    fi
-    pod "${run[@]}" -d --name node holdfast >/dev/null
-    retry "the container does not serve" pod exec node holdfast put greeting hello
-    pod stop node >/dev/null
 }
 
 booted() {
@@ -164,12 +139,10 @@ stop() {
 clean_up() {
     set +e
     [ -z "$node" ] || kill "$node"
-    [ -z "$(ls "$podman_run")" ] || pod rm --force --ignore node >/dev/null
     umount "$root/proc" 2>/dev/null
-    rm -rf "$podman_run"
 }
 
-node='' podman_run=$(mktemp -d) # podman needs a short path
+node=
 trap clean_up EXIT
 build
 check_packages
@@ -177,7 +150,7 @@ mirror=$(awk '/^deb /{for (i = 2; i <= NF; i++) if ($i ~ /^http/) {print $i; exi
     /etc/apt/sources.list /etc/apt/sources.list.d/* 2>/dev/null || true)
 [ -x "$folder/base/usr/bin/curl" ] || debootstrap --variant=minbase --include=systemd,dbus,curl \
     bookworm "$folder/base" ${mirror:+"$mirror"} >"$folder/debootstrap.log"
-rm -rf --one-file-system "$root" "$folder/podman" "$folder/context"
+rm -rf --one-file-system "$root"
 cp -a "$folder/base" "$root"
 # The fixed libevent comes from the security archive: use what this machine uses.
 rm -f "$root/etc/apt/sources.list"
@@ -186,7 +159,6 @@ echo "127.0.0.1 localhost" >"$root/etc/hosts"
 mount -t proc proc "$root/proc"
 inside apt-get -q -y update >"$folder/install.log" 2>&1 || fail "apt-get update failed, see $folder/install.log"
 
-container
 install_packages
 service
 client put greeting hello >/dev/null

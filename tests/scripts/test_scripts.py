@@ -87,11 +87,12 @@ class Building(InACopy):
             self.shell(f"TMPDIR={tempfile.gettempdir()} HOLDFAST_ELECTION_TIMEOUT=2s-3s scripts/demo --tour")
         self.assertTrue(os.path.exists(f"{self.top}/holdfast"))
 
-        # libevent_core lacks the function by which configure recognizes the fixes of 2.1.12.
-        if subprocess.call(["pkg-config", "--exact-version=2.1.12-stable", "libevent"]) == 0:
-            unfixed = "configure_in build EVENT_LIBS=-levent_core"
-            self.assertIn("--disable-libevent-check", self.shell(unfixed, "--yes", status=1))
-            self.assertIn("WARNING", self.shell(f"HOLDFAST_CONFIGURE_FLAGS=--disable-libevent-check {unfixed}"))
+        # A libevent that accepts a line break in a header, as before the security fixes.
+        self.shell("echo 'int evhttp_add_header(void) { return 0; }' | gcc -x c -c -o other/unfixed.o -")
+        unfixed = "configure_in build EVENT_LIBS='../other/unfixed.o -levent'"
+        self.assertIn("--disable-libevent-check", self.shell(unfixed, "--yes", status=1))
+        self.assertIn("CVE-2026-63385", self.shell("grep ^CVE build/config.log"))
+        self.assertIn("WARNING", self.shell(f"HOLDFAST_CONFIGURE_FLAGS=--disable-libevent-check {unfixed}"))
         self.shell("configure_in build && make -C build libraft.a", "--yes")
 
 

@@ -16,12 +16,14 @@ void unprotected_calls_begin(struct call *call, enum protection protection)
 {
     struct unprotected_calls *calls = &call->worker->api->unprotected;
     struct unprotected_record *record = &calls->without[protection];
+    char from[HTTP_PEER_MAX] = "";
+    http_request_peer(call->http, from);
     call->lacks[protection] = true;
     pthread_mutex_lock(&calls->lock);
     record->total++;
     record->open++;
     record->last_ms = now_ms(call);
-    http_request_peer(call->http, record->last_from);
+    memcpy(record->last_from, from, sizeof from);
     pthread_mutex_unlock(&calls->lock);
 }
 

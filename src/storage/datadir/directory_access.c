@@ -18,6 +18,7 @@
 #include <fcntl.h>
 #include <pwd.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -45,10 +46,21 @@ bool directory_uses_name(const char *name)
     return false;
 }
 
+static bool is_supplementary_group(gid_t group)
+{
+    int n = getgroups(0, NULL);
+    gid_t *groups = memory_grow(NULL, (size_t)n + 1, sizeof *groups);
+    n = getgroups(n, groups);
+    while (n > 0 && groups[n - 1] != group)
+        n--;
+    free(groups);
+    return n > 0;
+}
+
 static bool our_group_may_write(const struct stat *folder)
 {
     return (folder->st_mode & (S_IRWXG | S_ISVTX)) == S_IRWXG &&
-           (folder->st_gid == file_user_group() || group_member(folder->st_gid));
+           (folder->st_gid == file_user_group() || is_supplementary_group(folder->st_gid));
 }
 
 bool directory_is_group_volume(const char *path)

@@ -39,7 +39,7 @@ static struct data_file file_of(MDB_env *env)
     int fd = -1;
     if (mdb_env_get_fd(env, &fd) != 0 || fstat(fd, &file) != 0)
         panic(EXIT_STATUS_IO, "cannot measure a data file: %s", mdb_strerror(errno));
-    return (struct data_file){ fd, (uint64_t)file.st_size, (uint64_t)file.st_blocks * S_BLKSIZE };
+    return (struct data_file){ fd, (uint64_t)file.st_size, (uint64_t)file.st_blocks * DEV_BSIZE };
 }
 
 static uint64_t step_bytes(const struct allocation *allocation, MDB_env *env)
@@ -326,7 +326,7 @@ int allocation_prepare(int fd, uint64_t bytes)
     int code = 0;
     if (fstat(fd, &file) != 0)
         return errno;
-    if (excess(bytes, (uint64_t)file.st_blocks * S_BLKSIZE) > files_disk(fd).free_bytes)
+    if (excess(bytes, (uint64_t)file.st_blocks * DEV_BSIZE) > files_disk(fd).free_bytes)
         return ENOSPC;
     for (uint64_t at = 0; code == 0 && at < bytes; at += STEP_BYTES)
         code = allocate(fd, at, at + STEP_BYTES);

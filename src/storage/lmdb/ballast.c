@@ -9,13 +9,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 static uint64_t block_bytes(int fd)
 {
     struct stat file;
-    return fstat(fd, &file) == 0 ? (uint64_t)file.st_blocks * S_BLKSIZE : 0;
+    return fstat(fd, &file) == 0 ? (uint64_t)file.st_blocks * DEV_BSIZE : 0;
 }
 
 int ballast_open(const char *path, bool create)

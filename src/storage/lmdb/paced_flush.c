@@ -10,6 +10,7 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 enum {
@@ -55,11 +56,16 @@ static int write_in_steps(int fd)
     return 0;
 }
 
+static int kernel_fdatasync(int fd)
+{
+    return (int)syscall(SYS_fdatasync, fd);
+}
+
 static void find_system_fdatasync(void)
 {
     *(void **)&system_fdatasync = dlsym(RTLD_NEXT, "fdatasync");
     if (system_fdatasync == NULL)
-        system_fdatasync = fsync; /* linked statically */
+        system_fdatasync = kernel_fdatasync; /* linked statically */
 }
 
 /* Weak, because the crash tests bring their own. */
