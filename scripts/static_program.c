@@ -1,7 +1,7 @@
 /* static_program.c - makes the program of scripts/static independent of the system it runs on. */
 #include <netdb.h>
 #include <nss.h>
-#include <stddef.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -14,6 +14,7 @@ __attribute__((constructor)) static void use_built_in_name_services(void)
     __nss_configure_lookup("group", "files");
     __nss_configure_lookup("services", "files");
     __nss_configure_lookup("protocols", "files");
+    setenv("RESOLV_MULTI", "on", 0); /* without a host.conf, only a name's first line would count */
 }
 
 /* The same holds for the providers and engines that an openssl.cnf may name. */

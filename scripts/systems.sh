@@ -36,8 +36,10 @@ check_unstable() {
             >"$folder/upgrade.log" 2>&1 || die "the update of Debian unstable failed; see $folder/upgrade.log"
     fi
     # By content, and with new times, so that make rebuilds what has changed.
-    as_root rsync --recursive --links --perms --checksum --delete --exclude=.git --filter=':- .gitignore' \
-        "$top/" "$root/root/holdfast"
+    # rsync does not understand the exceptions in .gitignore.
+    sed -n 's/^!//p' "$top/.gitignore" |
+        as_root rsync --recursive --links --perms --checksum --delete --exclude=.git --include-from=- \
+            --filter=':- .gitignore' "$top/" "$root/root/holdfast"
     mapfile -t variables < <(env | grep -E '^(HOLDFAST_(SEED|PATIENCE|CONFIGURE_FLAGS)|OMP_NUM_THREADS)=') # nproc obeys the last)
     in_root "$root" "${variables[@]}" MAKEFLAGS=-k /root/holdfast/scripts/check -- "$@" | tee "$folder/check.log" |
         sed -u 's/^/unstable: /'

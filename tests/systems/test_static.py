@@ -47,7 +47,7 @@ class EmptyRoot(Commands):
         self.addCleanup(self.cluster.close_and_check_logs)
         self.node, self.root = self.cluster.nodes[0], pathlib.Path(self.cluster.directory)
         shutil.copy(RELEASE / "holdfast", self.root)
-        self.program = ["chroot", self.root, "/holdfast"]
+        self.program = ["env", "-u", "SSL_CERT_FILE", "chroot", self.root, "/holdfast"]
 
     def write(self, path, text):
         (self.root / path).parent.mkdir(parents=True, exist_ok=True)
