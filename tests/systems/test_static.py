@@ -95,7 +95,7 @@ class Image(Commands):
         self.addCleanup(run, *podman, "rm", "--force", "--ignore", "node")
         self.succeeds(*start, "--detach", "--name=node", "holdfast")
         self.succeeds(*podman, "exec", "node", "holdfast", "put", "greeting", "hello", "--timeout=60s")
-        self.succeeds(*podman, "exec", "--interactive", "node", "holdfast", "import", "-", input='{"key":"a","value":"b"}\n')
+        self.succeeds(*podman, "exec", "--interactive", "node", "holdfast", "import", "--partial", "-", input='{"key":"a","value":"b"}\n')
 
 
 if __name__ == "__main__":

@@ -117,7 +117,8 @@ def event_loop():
                     thread = threading.Thread(target=asyncio.run, args=[own_request()])
                     thread.start()
                     thread.join()
-                    sys.exit()
+                    # Since 3.12, asyncio itself cannot end a loop that a child has inherited.
+                    (sys.exit if sys.version_info < (3, 12) else os._exit)(0)
                 wait(child)
                 assert (await watch.next(60)).events[0].text == "child"
                 assert await client.list("python-queue/") == queue and before <= ports()
