@@ -74,7 +74,8 @@ exampledir = $(docdir)/examples
 dist_example_DATA = examples/holdfast-example.c
 pythonexampledir = $(exampledir)/python
 dist_pythonexample_DATA = examples/python/configuration.py examples/python/election.py \
-	examples/python/jobs.py examples/python/read_backup.py examples/python/registry.py
+	examples/python/jobs.py examples/python/read_backup.py examples/python/registry.py \
+	examples/python/rate_limit.py examples/python/semaphore.py
 EXTRA_DIST += clients/python/README.md clients/python/pyproject.toml \
 	clients/python/holdfast/py.typed $(wildcard $(srcdir)/clients/python/holdfast/*.py)
 

@@ -94,7 +94,7 @@ enum holdfast_error {
     HOLDFAST_SERVER_ERROR,  /* 500, or an error that this library does not know; see `code` */
     HOLDFAST_NO_MEMORY,
     HOLDFAST_CONFLICT, /* 409: a membership change that is invalid or not possible now; or an add to
-                        * a value that is not an integer or would overflow */
+                        * a value that is not an integer, or beyond its bounds */
     /* authentication and authorization */
     HOLDFAST_UNAUTHENTICATED, /* 401: no valid token or client certificate */
     HOLDFAST_FORBIDDEN,       /* 403: the identity may not do this; the message names what is
@@ -263,17 +263,19 @@ enum holdfast_op_type {
     HOLDFAST_OP_DELETE_PREFIX, /* the key is the prefix */
     HOLDFAST_OP_ADD,           /* to a decimal 64-bit integer; an absent key counts as 0 */
     HOLDFAST_OP_LIST,          /* the key is the prefix */
+    HOLDFAST_OP_APPEND,        /* creates a key that sorts after those appended to this prefix */
+    HOLDFAST_OP_POP,           /* deletes or claims the first key of a prefix, and returns it */
 };
 
 struct holdfast_op_result {
     enum holdfast_op_type type;
-    bool ok;               /* set, add, list: always; get: found; delete: there was something to
-                            * delete */
-    struct holdfast_kv kv; /* get: what was found; add: the new value; else key and revision */
+    bool ok;               /* get, pop: found; delete: there was something to delete; else true */
+    struct holdfast_kv kv; /* get, pop: what was found; add: the new value; else key and revision */
     uint64_t deleted;      /* delete and delete by prefix: keys removed */
     bool created;          /* set, add: the key is new */
     bool more;             /* list: there are further keys */
     uint32_t n_kvs;        /* list: its number of items in the result's `kvs`, in list order */
+    struct holdfast_bytes claim; /* pop with `to`: the new key; it has the result's revision */
 };
 
 struct holdfast_member {
@@ -386,12 +388,14 @@ struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast
 struct holdfast_op {
     enum holdfast_op_type type;
     struct holdfast_bytes key;
-    struct holdfast_bytes value; /* set: the value; add: what is added, as text (none: "1"); list:
-                                  * how many keys at most, as text (none: 1,000) */
+    struct holdfast_bytes value; /* set, append: the value; pop: that of the claim.  As text: what
+                                  * an add adds (none: "1"), the limit of a list (none: 1,000) */
     bool conditional;            /* not with a prefix, nor in a transaction */
     uint64_t if_revision;
-    uint64_t ttl_ms; /* set: as in `holdfast_call`, like the next */
+    uint64_t ttl_ms; /* as in `holdfast_call`, like the next: for a set, or a key that is created */
     const char *lease;
+    const char *min, *max;    /* add: bounds of the sum, as text; NULL: none */
+    struct holdfast_bytes to; /* pop: the prefix of claims, which need `ttl_ms` or `lease` */
 };
 
 /* All or nothing, in order, as one entry of the log; gets see the sets before them.  One failed
@@ -458,6 +462,8 @@ enum holdfast_aspect {
     HOLDFAST_HAS_CREATE_REVISION,
     HOLDFAST_HAS_VERSION,
     HOLDFAST_IS_UNLEASED, /* it is absent, or has neither a lease nor a time to live */
+    HOLDFAST_HAS_NUMBER,  /* its value as an integer; 0 if it is absent */
+    HOLDFAST_HAS_COUNT,   /* of the keys with a prefix; needs `is_prefix` */
 };
 
 enum holdfast_relation {
@@ -475,7 +481,7 @@ struct holdfast_comparison {
     enum holdfast_aspect aspect;
     enum holdfast_relation relation;
     struct holdfast_bytes value; /* with HOLDFAST_HAS_VALUE; */
-    uint64_t number;             /* with revisions and versions */
+    uint64_t number;             /* with the others; for HOLDFAST_HAS_NUMBER, an int64_t */
 };
 
 struct holdfast_txn {

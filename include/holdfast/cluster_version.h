@@ -27,7 +27,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { CLUSTER_VERSION_FIRST = 1, CLUSTER_VERSION_NEWEST = 1 };
+enum { CLUSTER_VERSION_FIRST = 1, CLUSTER_VERSION_NEWEST = 2 };
 
 /* The highest version that this program supports: CLUSTER_VERSION_NEWEST.  Tests link their own
  * function, to get an older program, or a newer one, which has COMMAND_NEXT. */
@@ -36,6 +36,7 @@ uint16_t cluster_version_supported(void);
 /* Each version states all of these, also those that it does not change. */
 struct version_rules {
     uint32_t steps_max; /* of a program; at most PROGRAM_OPS_MAX */
+    bool counts_trials; /* the searches of a trial's deletes count against the limit on reads */
 };
 
 /* `version` is at least CLUSTER_VERSION_FIRST. */

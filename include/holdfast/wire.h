@@ -137,7 +137,10 @@ enum kv_op_type {
     KV_SKIP = 6,   /* always skips.  Also the result of an operation that was skipped */
     KV_REVERT = 7, /* makes the keys what they were at `as_of`; the only operation of its program */
     KV_IMPORT = 8, /* not an operation: the type of an import step's result */
+    KV_APPEND = 9, /* creates a key: the prefix, then the revision and the operation's index */
+    KV_POP = 10,   /* deletes and returns the first key of a prefix; or claims one, see `to` */
 };
+enum { APPEND_SUFFIX_SIZE = 26 }; /* "00000000000000000064-00002" */
 
 /* A revert's action for a key that differs.  Keys with a lease, then or now, are skipped. */
 enum revert_action { REVERT_PUT = 1, REVERT_DELETE, REVERT_SKIP };
@@ -165,6 +168,8 @@ enum kv_aspect {
     ASPECT_CREATE_REVISION,
     ASPECT_VERSION,
     ASPECT_LEASE,
+    ASPECT_NUMBER, /* the value as an integer, 0 if absent; any other value fails the program */
+    ASPECT_COUNT,  /* of the keys in a prefix or range */
 };
 enum kv_relation {
     RELATION_EQ = 1,
@@ -179,18 +184,26 @@ enum kv_relation {
 struct kv_op {
     enum kv_op_type type;
     enum kv_scope scope;
-    struct slice key;   /* at most KEY_SIZE_MAX bytes; not empty with SCOPE_KEY */
-    struct slice end;   /* SCOPE_RANGE: excluded; size 0: no bound */
-    struct slice value; /* KV_SET, and guards with ASPECT_VALUE; 0..VALUE_SIZE_MAX bytes */
+    struct slice key; /* at most KEY_SIZE_MAX bytes; not empty with SCOPE_KEY */
+    union {
+        struct slice end; /* SCOPE_RANGE: excluded; size 0: no bound */
+        struct slice to;  /* KV_POP, if not empty: the prefix of claims.  The claim of "jobs/7" is
+                           * "running/7".  Returns the first key without one, and creates it */
+    };
+    struct slice value; /* of the key that is put, or for ASPECT_VALUE; 0..VALUE_SIZE_MAX bytes */
     uint64_t number;    /* KV_ADD: the increment, an int64_t.  Other guards: the operand.  KV_GET of
                          * a prefix or range, unless `deferrable`: the limit, 1..PAGE_KEYS_MAX */
     enum kv_condition condition;
     uint64_t revision; /* for CONDITION_REVISION */
 
-    /* KV_SET */
+    /* KV_SET.  A lease is also for a key that KV_ADD or KV_APPEND creates; a claim needs one. */
     uint64_t lease;              /* 0: none */
     uint64_t ttl_ms;             /* grants a new lease for this key alone; 0: the lease exists */
     bool keep_value, keep_lease; /* these stay as they are; need CONDITION_EXISTS */
+
+    /* KV_ADD: a sum beyond these fails with ERR_OUT_OF_RANGE. */
+    bool has_min, has_max;
+    int64_t min, max;
 
     /* KV_GET */
     bool deferrable; /* the result may be a view to read at, in place of items; a prefix or range
@@ -213,7 +226,13 @@ struct kv_op {
 static inline bool kv_op_writes(const struct kv_op *op)
 {
     return op->type == KV_SET || op->type == KV_ADD || op->type == KV_DELETE ||
-           (op->type == KV_REVERT && !op->dry_run);
+           op->type == KV_APPEND || op->type == KV_POP || (op->type == KV_REVERT && !op->dry_run);
+}
+
+/* Claims must not be mistaken for the keys that they claim. */
+static inline bool kv_op_overlaps_claims(const struct kv_op *op)
+{
+    return slice_has_prefix(op->key, op->to) || slice_has_prefix(op->to, op->key);
 }
 
 struct member_info {
@@ -411,8 +430,9 @@ struct kv_result {
     struct kv_position view; /* get, if deferred */
     struct slice value;      /* add: the sum.  Get: its items, for kv_items_next; none if the key
                               * is absent.  Revert: the first keys of each enum revert_action,
-                              * which is their `version`.  At most BATCH_RESULT_MAX bytes in all
-                              * results */
+                              * which is their `version`.  Append: the new key.  Pop: the new
+                              * claim, if any, and the item.  New keys come without values.  At
+                              * most BATCH_RESULT_MAX bytes in all results */
 };
 
 struct command_result {

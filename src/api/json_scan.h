@@ -11,7 +11,7 @@ struct cJSON;
 
 enum {
     JSON_DEPTH_MAX = 16,
-    JSON_VALUES_MAX = 16 * 1024, /* a full batch needs half of it */
+    JSON_VALUES_MAX = 96 * 1024, /* enough for a full batch with all members */
 };
 
 /* Validates a body of exactly one value, with only white space around it. */

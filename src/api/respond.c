@@ -257,7 +257,7 @@ static const char *const hints[ERR_COUNT] = {
     [ERR_TOO_LARGE] = "holdfast-api(7) lists the limits",
     [ERR_KEY_NOT_FOUND] = "GET /kv?prefix= lists all keys",
     [ERR_NO_INTEGER] =
-        "add works only on integers such as 42 or -7; set the key to an integer first",
+        "add and number work only on integers such as 42 or -7; set the key to an integer first",
     [ERR_NO_ROLE] = "GET /auth/roles lists them",
     [ERR_NO_TOKEN] = "GET /auth/tokens lists them",
     [ERR_TOKEN_EXISTS] = "GET /auth/tokens lists them",
@@ -473,7 +473,17 @@ static void fail_result(struct call *call)
     if (call->route->class == CLASS_BATCH && op != NULL)
         find_operation(call, &command, result->failed_op, &failure, where);
     problem_set(&problem, result->err, "", "%s%s", where, err_text(public_err(result->err)));
-    if (result->err == ERR_CONDITION_FAILED && op != NULL) {
+    if (result->err == ERR_OUT_OF_RANGE && op != NULL && (op->has_min || op->has_max)) {
+        problem_set(&problem, result->err,
+                    "nothing was changed; try again when the key has another value",
+                    "%sthe sum would not be from %" PRId64 " to %" PRId64, where,
+                    op->has_min ? op->min : INT64_MIN, op->has_max ? op->max : INT64_MAX);
+    } else if (result->err == ERR_CONDITION_FAILED && op != NULL && op->type == KV_APPEND) {
+        problem_set(
+            &problem, result->err,
+            "try again after any other write, and create keys under this prefix only with append",
+            "%sthe next key in the sequence exists already", where);
+    } else if (result->err == ERR_CONDITION_FAILED && op != NULL) {
         struct problem_quote quote = problem_quote(op->key);
         unsigned long long now = result->failed_revision;
         failure.has_revision = true;

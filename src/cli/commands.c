@@ -31,7 +31,7 @@ const struct client_command client_commands[] = {
       FLAG_COMMON | FLAG_CONNECTION | FLAG_TO | FLAG_CONFIRM, 0, 0, .run = client_compact },
     { "batch",
       "[set KEY VALUE | get KEY | delete KEY | delete-prefix PREFIX | add KEY NUMBER | "
-      "list PREFIX]...",
+      "list PREFIX | append PREFIX VALUE | pop PREFIX]...",
       "apply several operations atomically, from arguments or standard input",
       FLAG_COMMON | FLAG_CONNECTION | FLAG_WRITE | FLAG_PERCENT | FLAG_FILE, 0, WORDS_MAX,
       .run = client_batch },

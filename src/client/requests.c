@@ -381,15 +381,23 @@ struct holdfast_result *holdfast_txn_json(struct holdfast *db, struct holdfast_b
 
 static bool has_prefix(const struct holdfast_op *op)
 {
-    return op->type == HOLDFAST_OP_DELETE_PREFIX || op->type == HOLDFAST_OP_LIST;
+    return op->type == HOLDFAST_OP_DELETE_PREFIX || op->type == HOLDFAST_OP_LIST ||
+           op->type == HOLDFAST_OP_APPEND || op->type == HOLDFAST_OP_POP;
 }
 
 static void add_op(struct buffer *body, const struct holdfast_op *op, bool first)
 {
     buffer_format(body, "%s{\"type\":\"%s\"", first ? "" : ",", op_type_names[op->type]);
     buffer_json_bytes(body, has_prefix(op) ? "prefix" : "key", op->key);
-    if (op->type == HOLDFAST_OP_SET)
+    if (op->type == HOLDFAST_OP_SET || op->type == HOLDFAST_OP_APPEND ||
+        (op->type == HOLDFAST_OP_POP && op->value.size > 0))
         buffer_json_bytes(body, "value", op->value);
+    if (op->to.data != NULL) /* an empty one by mistake must not delete the key */
+        buffer_json_bytes(body, "to", op->to);
+    if (op->min != NULL)
+        buffer_json_bytes(body, "min", holdfast_text(op->min));
+    if (op->max != NULL)
+        buffer_json_bytes(body, "max", holdfast_text(op->max));
     if (op->type == HOLDFAST_OP_ADD && op->value.size > 0)
         buffer_json_bytes(body, "by", op->value);
     if (op->type == HOLDFAST_OP_LIST && op->value.size > 0)
@@ -417,7 +425,7 @@ static bool op_is_valid(const struct holdfast_op *op, bool of_txn)
 {
     bool any_prefix = op->type == HOLDFAST_OP_LIST && op->key.size == 0;
     return (any_prefix || key_is_valid(op->key)) && (int)op->type >= HOLDFAST_OP_SET &&
-           op->type <= HOLDFAST_OP_LIST && (op->value.size == 0 || op->value.data != NULL) &&
+           op->type <= HOLDFAST_OP_POP && (op->value.size == 0 || op->value.data != NULL) &&
            !(op->conditional && (has_prefix(op) || of_txn)) &&
            (op->type != HOLDFAST_OP_LIST || is_count(op->value));
 }
@@ -462,12 +470,12 @@ static bool add_comparison(struct buffer *body, const struct holdfast_comparison
                            bool first)
 {
     static const char *const aspects[] = { "exists",   "exists",          "value",
-                                           "revision", "create_revision", "version" };
+                                           "revision", "create_revision", "version",
+                                           "leased",   "number",          "count" };
     static const char *const relations[] = { "eq", "ne", "lt", "lte", "gt", "gte" };
     enum holdfast_aspect aspect = comparison->aspect;
     bool any_prefix = comparison->is_prefix && comparison->key.size == 0;
-    if ((!any_prefix && !key_is_valid(comparison->key)) ||
-        (unsigned)aspect > HOLDFAST_IS_UNLEASED ||
+    if ((!any_prefix && !key_is_valid(comparison->key)) || (unsigned)aspect > HOLDFAST_HAS_COUNT ||
         (unsigned)comparison->relation > HOLDFAST_GREATER_OR_EQUAL ||
         (comparison->value.size > 0 && comparison->value.data == NULL))
         return false;
@@ -483,6 +491,9 @@ static bool add_comparison(struct buffer *body, const struct holdfast_comparison
         buffer_text(body, "\":\"");
         buffer_base64(body, comparison->value);
         buffer_text(body, "\"}");
+    } else if (aspect == HOLDFAST_HAS_NUMBER) {
+        buffer_format(body, "number\":{\"%s\":\"%lld\"}", relations[comparison->relation],
+                      (long long)comparison->number);
     } else {
         buffer_format(body, "%s\":{\"%s\":%llu}", aspects[aspect], relations[comparison->relation],
                       (unsigned long long)comparison->number);

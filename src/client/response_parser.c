@@ -179,6 +179,7 @@ const char *const op_type_names[] = {
     [HOLDFAST_OP_SET] = "set",       [HOLDFAST_OP_GET] = "get",
     [HOLDFAST_OP_DELETE] = "delete", [HOLDFAST_OP_DELETE_PREFIX] = "delete_prefix",
     [HOLDFAST_OP_ADD] = "add",       [HOLDFAST_OP_LIST] = "list",
+    [HOLDFAST_OP_APPEND] = "append", [HOLDFAST_OP_POP] = "pop",
 };
 
 static bool read_kv(struct result *result, const cJSON *json, struct holdfast_kv *kv)
@@ -318,7 +319,7 @@ static bool fill_compact(struct result *result, const cJSON *json)
 static bool read_op_type(const cJSON *json, enum holdfast_op_type *type)
 {
     const char *name = cJSON_GetStringValue(member(json, "type"));
-    for (int i = HOLDFAST_OP_SET; name != NULL && i <= HOLDFAST_OP_LIST; i++) {
+    for (int i = HOLDFAST_OP_SET; name != NULL && i <= HOLDFAST_OP_POP; i++) {
         if (strcmp(op_type_names[i], name) == 0) {
             *type = (enum holdfast_op_type)i;
             return true;
@@ -354,12 +355,15 @@ static bool read_op(struct result *result, const cJSON *json, struct holdfast_op
     if (op->type == HOLDFAST_OP_DELETE_PREFIX)
         return read_bytes(result, json, "prefix", &op->kv.key) &&
                read_number(json, "deleted", &op->deleted);
+    if (op->type == HOLDFAST_OP_POP && !read_bool(json, "found"))
+        return read_bytes(result, json, "prefix", &op->kv.key);
     if (!read_kv(result, json, &op->kv))
         return false;
+    read_bytes(result, json, "claim", &op->claim);
     read_number(json, "deleted", &op->deleted);
     op->created = read_bool(json, "created");
-    op->ok = op->type == HOLDFAST_OP_SET || op->type == HOLDFAST_OP_ADD ||
-             (op->type == HOLDFAST_OP_GET ? op->kv.value.data != NULL : op->deleted > 0);
+    op->ok = op->type == HOLDFAST_OP_GET ? op->kv.value.data != NULL
+                                         : op->type != HOLDFAST_OP_DELETE || op->deleted > 0;
     return true;
 }
 

@@ -70,7 +70,7 @@ static const struct {
       "--scrub-interval" },
     { "feature-gates", "not needed: there are none, and members always compare their data" },
     { "max-request-bytes", "use --max-request-size" },
-    { "max-txn-ops", "not available: a transaction has up to 1,024 steps" },
+    { "max-txn-ops", "not available: a transaction has up to 10,240 steps" },
     { "watch-progress-notify-interval",
       "use --watch-progress-interval; the default is kubeadm's 5s" },
     { "enable-grpc-gateway", "not needed: the JSON gateway is always on" },

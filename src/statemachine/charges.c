@@ -49,6 +49,10 @@ static struct growth growth_of(uint16_t rule, const struct command *command)
     for (const struct kv_op *op = command->ops; op != NULL && op < command->ops + command->n; op++)
         if (op->type == KV_SET || op->type == KV_ADD)
             growth_add_put(&all, rule, op->key.size, NULL, op->value.size, op->lease != 0);
+        else if (op->type == KV_APPEND || (op->type == KV_POP && op->to.size > 0))
+            growth_add_put(&all, rule,
+                           (op->type == KV_POP ? op->to : op->key).size + APPEND_SUFFIX_SIZE, NULL,
+                           op->value.size, op->lease != 0);
     if (command->type != COMMAND_IMPORT || command->import.action == IMPORT_SET_LEASES)
         return all;
     for (struct slice items = command->import.items; kv_items_next(&items, &item);) {

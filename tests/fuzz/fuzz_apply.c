@@ -207,7 +207,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct fuzz_input in = { data, size };
     struct slice raw[RAW_MAX];
     size_t n_raw = 0;
-    kv_random_init(&choices, fuzz_u8(&in));
+    uint8_t seed = fuzz_u8(&in);
+    kv_random_init(&choices, seed);
+    choices.queues = seed % 4 == 3;
     model_init(&model);
     machine_init(&busy);
     machine_init(&calm);

@@ -9,11 +9,12 @@
 static void check_op(const struct kv_op *op, uint32_t left)
 {
     bool single = op->scope == SCOPE_KEY, guards = op->type == KV_GUARD;
-    FUZZ_MUST(op->type >= KV_SET && op->type <= KV_REVERT && op->scope <= SCOPE_RANGE);
+    bool claims = op->type == KV_POP && op->to.size > 0, puts = op->type == KV_SET || op->type == KV_APPEND || claims;
+    FUZZ_MUST(op->type >= KV_SET && op->type <= KV_POP && op->type != KV_IMPORT && op->scope <= SCOPE_RANGE);
     FUZZ_MUST(op->key.size <= KEY_SIZE_MAX);
     FUZZ_MUST(op->key.size > 0 || !single || op->type == KV_SKIP);
-    FUZZ_MUST(op->end.size <= (op->scope == SCOPE_RANGE ? KEY_SIZE_MAX + 1 : 0));
-    FUZZ_MUST(op->value.size <= (op->type == KV_SET || op->aspect == ASPECT_VALUE ? VALUE_SIZE_MAX : 0));
+    FUZZ_MUST(op->end.size <= (op->scope == SCOPE_RANGE ? KEY_SIZE_MAX + 1 : claims ? KEY_SIZE_MAX : 0));
+    FUZZ_MUST(op->value.size <= (puts || op->aspect == ASPECT_VALUE ? VALUE_SIZE_MAX : 0));
     FUZZ_MUST(op->condition <= CONDITION_EXISTS);
     FUZZ_MUST(op->condition == CONDITION_NONE || (single && op->type < KV_GUARD));
     FUZZ_MUST(op->type != KV_GET || single || op->deferrable ||
@@ -21,7 +22,8 @@ static void check_op(const struct kv_op *op, uint32_t left)
     FUZZ_MUST(guards == (op->aspect != 0) && guards == (op->relation != 0));
     FUZZ_MUST(op->skip <= (guards || op->type == KV_SKIP ? left : 0));
     FUZZ_MUST(op->condition == CONDITION_REVISION || op->type == KV_REVERT || op->revision == 0);
-    FUZZ_MUST(op->lease == 0 || op->type == KV_SET);
+    FUZZ_MUST(op->lease == 0 ? !claims : puts || op->type == KV_ADD);
+    FUZZ_MUST(op->type == KV_ADD || (!op->has_min && !op->has_max));
     FUZZ_MUST(op->type == KV_REVERT ? op->as_of != 0 && left == 0 : op->as_of == 0 || op->deferrable);
 }
 

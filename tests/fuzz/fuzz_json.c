@@ -55,7 +55,15 @@ static void write_op(struct buffer *text, const struct kv_op *op)
     buffer_format(text, "%s{\"type\":\"%s\"", text->data[text->size - 1] == '[' ? "" : ",",
                   batch_type_name(op));
     buffer_json_bytes(text, batch_key_member(op), holdfast_bytes(op->key.data, op->key.size));
-    if (op->type == KV_SET)
+    if (op->to.size > 0) {
+        buffer_json_bytes(text, "to", holdfast_bytes(op->to.data, op->to.size));
+        buffer_text(text, ",\"ttl\":\"1s\"");
+    }
+    if (op->has_min)
+        buffer_format(text, ",\"min\":\"%lld\"", (long long)op->min);
+    if (op->has_max)
+        buffer_format(text, ",\"max\":\"%lld\"", (long long)op->max);
+    if (op->type == KV_SET || op->type == KV_APPEND || op->value.size > 0)
         buffer_json_bytes(text, "value", holdfast_bytes(op->value.data, op->value.size));
     if (op->type == KV_ADD)
         buffer_format(text, ",\"by\":\"%lld\"", (long long)op->number);
@@ -75,6 +83,7 @@ static void check_same(const struct kv_op *a, const struct kv_op *b, uint32_t n)
     for (uint32_t i = 0; i < n; i++) {
         FUZZ_MUST(a[i].type == b[i].type && a[i].scope == b[i].scope && a[i].condition == b[i].condition);
         FUZZ_MUST(a[i].revision == b[i].revision && a[i].number == b[i].number);
+        FUZZ_MUST(a[i].min == b[i].min && a[i].max == b[i].max && slice_equal(a[i].to, b[i].to));
         FUZZ_MUST(a[i].aspect == b[i].aspect && a[i].relation == b[i].relation);
         FUZZ_MUST(slice_equal(a[i].key, b[i].key) && slice_equal(a[i].value, b[i].value));
     }

@@ -76,6 +76,21 @@ static void write_commands(const struct samples *samples)
     blob_unref(bad);
 }
 
+static void write_queue_commands(void)
+{
+    struct slice jobs = slice_text("jobs/");
+    const struct kv_op ops[] = {
+        { KV_GUARD, SCOPE_PREFIX, jobs, .aspect = ASPECT_COUNT, .relation = RELATION_LT, .number = 3, .skip = 1 },
+        { KV_APPEND, SCOPE_PREFIX, jobs, .value = jobs },
+        { KV_GUARD, .key = jobs, .aspect = ASPECT_NUMBER, .relation = RELATION_GT, .number = UINT64_MAX },
+        { KV_ADD, .key = jobs, .has_min = true, .has_max = true, .max = 5, .lease = 1, .ttl_ms = 5000 },
+        { KV_POP, SCOPE_PREFIX, jobs, .to = slice_text("running/"), .lease = 1 },
+    };
+    struct blob *command = command_encode_program(ops, sizeof ops / sizeof ops[0]);
+    write_seed("command", "seed-queue", (struct slice[]){ slice_of("\0", 1), blob_slice(command) }, 2);
+    blob_unref(command);
+}
+
 static void write_auth_commands(void)
 {
     struct auth_role role = { .name = slice_text("app"), .n = 3,
@@ -124,6 +139,7 @@ int main(int argc, char **argv)
     write_frames(&samples);
     write_records(&samples);
     write_commands(&samples);
+    write_queue_commands();
     write_auth_commands();
     samples_fini(&samples);
     return EXIT_SUCCESS;

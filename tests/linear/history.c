@@ -121,6 +121,7 @@ void linear_add(struct linear_history *history, const struct linear_op *op)
                                         .key = names_number(&history->keys, from->key),
                                         .expected = from->expected, .found = from->found,
                                         .found_known = from->found_known, .by = from->by,
+                                        .bounded = from->bounded, .bound = from->bound,
                                         .value = value_of(history, from->value),
                                         .revision = from->revision, .version = from->version };
     }

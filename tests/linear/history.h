@@ -20,7 +20,8 @@ struct step {
     enum linear_condition condition;
     uint32_t key, slot; /* number of the key; its slot in its component */
     struct value value;
-    int64_t by;
+    enum linear_bound bounded;
+    int64_t by, bound;
     uint64_t expected, revision, version;
     bool found, found_known;
 };

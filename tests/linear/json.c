@@ -53,8 +53,12 @@ static bool read_kind(const cJSON *object, struct linear_step *step, char *messa
         step->kind = LINEAR_ADD;
     else if (strcmp(op, "compare") == 0)
         step->kind = LINEAR_COMPARE;
+    else if (strcmp(op, "append") == 0)
+        step->kind = LINEAR_APPEND;
+    else if (strcmp(op, "pop") == 0)
+        step->kind = LINEAR_POP;
     else
-        return reject_line(message, "\"op\" is none of get, set, delete, cas, add, compare, batch, txn");
+        return reject_line(message, "\"op\" is none of get, set, delete, cas, add, compare, append, pop, batch, txn");
     if (strcmp(op, "cas") == 0 && cJSON_GetObjectItemCaseSensitive(object, "expected") == NULL)
         return reject_line(message, "a cas needs \"expected\", a revision (0: the key does not exist)");
     return true;
@@ -65,7 +69,7 @@ static bool read_step(const cJSON *object, struct linear_step *step, char *messa
     *step = (struct linear_step){ .revision = LINEAR_NOT_KNOWN };
     if (!read_kind(object, step, message))
         return false;
-    step->key = text_of(object, "key");
+    step->key = text_of(object, cJSON_HasObjectItem(object, "prefix") ? "prefix" : "key");
     if (step->key == NULL)
         return reject_line(message, "no \"key\"");
     step->value = text_of(object, "value");
@@ -75,6 +79,9 @@ static bool read_step(const cJSON *object, struct linear_step *step, char *messa
     if (step->kind == LINEAR_ADD && by == NULL)
         return reject_line(message, "an add needs \"by\", an integer as text");
     step->by = by != NULL ? strtoll(by, NULL, 10) : 0;
+    const char *number = text_of(object, "number_below"), *count = text_of(object, "count_below");
+    step->bounded = number != NULL ? LINEAR_NUMBER : count != NULL ? LINEAR_COUNT : LINEAR_UNBOUNDED;
+    step->bound = strtoll(number != NULL ? number : count != NULL ? count : "0", NULL, 10);
     uint64_t expected;
     if (!number_of(object, "expected", LINEAR_NOT_KNOWN, &expected) ||
         !number_of(object, "revision", LINEAR_NOT_KNOWN, &step->revision) ||

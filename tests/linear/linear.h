@@ -25,6 +25,18 @@ enum linear_kind {
     LINEAR_DELETE,
     LINEAR_ADD,     /* to a 64-bit integer; an absent key counts as 0 */
     LINEAR_COMPARE, /* only as comparison of a transaction */
+    /* The key of these is a prefix, whose state is a queue of values from 1 to LINEAR_ITEMS - 1.  It
+     * holds at most LINEAR_QUEUE_MAX, so each append must depend on a comparison of the count. */
+    LINEAR_APPEND,
+    LINEAR_POP,
+};
+enum { LINEAR_QUEUE_MAX = 4, LINEAR_ITEMS = 1 << 15 };
+
+/* What must be below a step's `bound`. */
+enum linear_bound {
+    LINEAR_UNBOUNDED,
+    LINEAR_NUMBER, /* compare: the key's integer; add: the sum, or its outcome is LINEAR_CONDITION */
+    LINEAR_COUNT,  /* compare: the length of the queue */
 };
 
 enum linear_condition {
@@ -46,9 +58,11 @@ enum linear_outcome {
 struct linear_step {
     enum linear_kind kind;
     const char *key;
-    const char *value;     /* set: what is written; get: what was read, NULL: absent; add: the sum, NULL: not reported;
+    const char *value;     /* set: what is written; get, pop: what was read, NULL: absent; add: the sum, NULL: not reported;
                               compare: what it must be, NULL: anything */
     int64_t by;            /* add */
+    enum linear_bound bounded;
+    int64_t bound;
     enum linear_condition condition;
     uint64_t expected;
     bool found;            /* delete, OK: the key was there; compare: it must be there, or must not */

@@ -55,13 +55,15 @@ static bool changes_something(const struct operation *op)
 static void print_step(const struct linear_history *history, const struct step *step, bool reported,
                        FILE *out)
 {
-    static const char *const kinds[] = { "get", "set", "delete", "add", "if" };
+    static const char *const kinds[] = { "get", "set", "delete", "add", "if", "append", "pop" };
     const char *value = history_value(history, step->value);
     fprintf(out, " %s %s", kinds[step->kind], history->keys.text[step->key]);
-    if (step->kind == LINEAR_SET)
+    if (step->kind == LINEAR_SET || step->kind == LINEAR_APPEND)
         fprintf(out, "=%s", value);
     if (step->kind == LINEAR_ADD)
         fprintf(out, " %+" PRId64, step->by);
+    if (step->bounded != LINEAR_UNBOUNDED)
+        fprintf(out, " %s below %" PRId64, step->bounded == LINEAR_COUNT ? "count" : "number", step->bound);
     if (step->kind == LINEAR_COMPARE) {
         if (value != NULL)
             fprintf(out, " is %s", value);
@@ -77,7 +79,7 @@ static void print_step(const struct linear_history *history, const struct step *
         fprintf(out, " if it exists");
     if (!reported)
         return;
-    if (step->kind == LINEAR_GET || step->kind == LINEAR_ADD)
+    if (step->kind == LINEAR_GET || step->kind == LINEAR_ADD || step->kind == LINEAR_POP)
         fprintf(out, " -> %s", value != NULL ? value : "absent");
     if (step->kind == LINEAR_DELETE && step->found_known)
         fprintf(out, " -> %s", step->found ? "was there" : "was absent");

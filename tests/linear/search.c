@@ -12,8 +12,22 @@ enum { MEMO_BYTES_MAX = 16 * 1024 * 1024 };
 
 /* ---- the model */
 
+/* A queue is an integer in base LINEAR_ITEMS, whose lowest digit is the first item. */
+static int64_t queue_length(int64_t queue)
+{
+    return queue == 0 ? 0 : 1 + queue_length(queue / LINEAR_ITEMS);
+}
+
+static bool is_within_bound(const struct step *step, const struct key_state *key)
+{
+    return step->bounded == LINEAR_UNBOUNDED ||
+           (step->bounded == LINEAR_COUNT ? queue_length(key->integer) : key->integer + step->by) < step->bound;
+}
+
 static bool condition_may_hold(const struct step *step, const struct key_state *key)
 {
+    if (!is_within_bound(step, key))
+        return false;
     if (step->condition == LINEAR_IF_EXISTS)
         return key->value != ABSENT;
     if (step->condition != LINEAR_IF_REVISION)
@@ -28,6 +42,8 @@ static bool condition_may_fail(const struct operation *op, const struct step *st
                                const struct key_state *key)
 {
     uint64_t now = key->value == ABSENT ? 0 : key->revision;
+    if (!is_within_bound(step, key))
+        return true;
     if (op->failed_revision != LINEAR_NOT_KNOWN && now != LINEAR_NOT_KNOWN &&
         now != op->failed_revision)
         return false;
@@ -88,10 +104,28 @@ static bool apply_add(const struct step *step, bool open, struct key_state *key)
     return apply_set(step, sum, open, key);
 }
 
+static bool apply_append(const struct step *step, bool open, struct key_state *key)
+{
+    int64_t length = queue_length(key->integer), item = step->value.integer;
+    if (length == LINEAR_QUEUE_MAX || item < 1 || item >= LINEAR_ITEMS)
+        return false;
+    while (length-- > 0)
+        item *= LINEAR_ITEMS;
+    return apply_set(step, (struct value){ key->integer + item, INTEGER }, open, key);
+}
+
+static bool apply_pop(const struct step *step, bool open, struct key_state *key)
+{
+    if (!open && step->value.integer != key->integer % LINEAR_ITEMS)
+        return false;
+    return key->integer == 0 || apply_set(step, (struct value){ key->integer / LINEAR_ITEMS, INTEGER }, open, key);
+}
+
 static bool comparison_holds(const struct step *step, const struct key_state *key)
 {
     bool exists = key->value != ABSENT;
-    return (step->value.what == ABSENT || is_value(step, key)) && (!step->found_known || step->found == exists) &&
+    return is_within_bound(step, key) &&
+           (step->value.what == ABSENT || is_value(step, key)) && (!step->found_known || step->found == exists) &&
            (step->version == LINEAR_NOT_KNOWN || step->version == (exists ? key->version : 0));
 }
 
@@ -105,6 +139,10 @@ static bool apply_step(const struct step *step, bool open, struct key_state *key
         return apply_set(step, step->value, open, key);
     if (step->kind == LINEAR_ADD)
         return apply_add(step, open, key);
+    if (step->kind == LINEAR_APPEND)
+        return apply_append(step, open, key);
+    if (step->kind == LINEAR_POP)
+        return apply_pop(step, open, key);
     if (!open && step->found_known && step->found != (key->value != ABSENT))
         return false;
     *key = (struct key_state){ 0 };

@@ -334,6 +334,34 @@ START_TEST(a_history_round_trips_through_json)
 }
 END_TEST
 
+#define APPEND(value) "\"op\":\"append\",\"prefix\":\"q\",\"value\":\"" #value "\""
+#define POP(value) "\"op\":\"pop\",\"prefix\":\"q\",\"value\":" #value
+#define BELOW(what, name, bound, holds) \
+    "\"op\":\"txn\",\"if\":[{\"op\":\"compare\",\"key\":\"" #name "\",\"" #what "_below\":\"" #bound "\"}],\"succeeded\":" #holds
+#define ADD_BELOW(bound) "\"op\":\"add\",\"key\":\"n\",\"by\":\"2\",\"number_below\":\"" #bound "\""
+
+START_TEST(a_queue_returns_each_item_once_and_in_order)
+{
+#define TWO OP(1, APPEND(7), 1, 2, ok) OP(1, APPEND(8), 3, 4, ok)
+    good(TWO OP(2, POP("7"), 5, 6, ok) OP(2, POP("8"), 7, 8, ok) OP(2, POP(null), 9, 10, ok));
+    good(TWO OPEN(3, POP(null), 5) OP(2, POP("8"), 7, 8, ok));
+    bad(TWO OP(2, POP("8"), 5, 6, ok));
+    bad(TWO OP(2, POP("7"), 5, 8, ok) OP(3, POP("7"), 5, 8, ok));
+    bad(TWO OP(2, POP(null), 5, 6, ok));
+    good(TWO OP(2, BELOW(count, q, 3, true), 5, 6, ok) OP(2, BELOW(count, q, 2, false), 5, 6, ok));
+    bad(TWO OP(2, BELOW(count, q, 2, true), 5, 6, ok));
+}
+END_TEST
+
+START_TEST(a_counter_is_refused_exactly_at_its_bound)
+{
+    good(OP(1, ADD_BELOW(4), 1, 2, ok) OP(1, ADD_BELOW(4), 3, 4, condition) OP(1, BELOW(number, n, 3, true), 5, 6, ok));
+    bad(OP(1, ADD_BELOW(4), 1, 2, ok) OP(1, ADD_BELOW(4), 3, 4, ok));
+    bad(OP(1, ADD_BELOW(4), 1, 2, condition));
+    bad(OP(1, ADD_BELOW(4), 1, 2, ok) OP(1, BELOW(number, n, 2, true), 3, 4, ok));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("linearizability");
@@ -352,6 +380,8 @@ int main(void)
     tcase_add_test(tc, batches_are_all_or_nothing_over_their_keys);
     tcase_add_test(tc, the_checker_verifies_the_results_of_increments);
     tcase_add_test(tc, transactions_apply_exactly_one_branch);
+    tcase_add_test(tc, a_queue_returns_each_item_once_and_in_order);
+    tcase_add_test(tc, a_counter_is_refused_exactly_at_its_bound);
     tcase_add_test(tc, many_concurrent_writes_are_checked_quickly);
     tcase_add_test(tc, each_change_takes_a_revision_of_its_own);
     tcase_add_test(tc, open_writes_that_are_read_late_are_checked_quickly);

@@ -390,12 +390,12 @@ END_TEST
 
 START_TEST(limit_errors_name_the_limit)
 {
-    struct holdfast_op *ops = calloc(1025, sizeof *ops);
-    for (int i = 0; i < 1025; i++)
+    struct holdfast_op *ops = calloc(10241, sizeof *ops);
+    for (int i = 0; i < 10241; i++)
         ops[i] = (struct holdfast_op) { .type = HOLDFAST_OP_GET, .key = holdfast_text("k") };
-    struct holdfast_result *r = holdfast_batch(db, ops, 1025, NULL);
+    struct holdfast_result *r = holdfast_batch(db, ops, 10241, NULL);
     expect(r, HOLDFAST_TOO_LARGE);
-    ck_assert_ptr_nonnull(strstr(r->message, "1024"));
+    ck_assert_ptr_nonnull(strstr(r->message, "10240"));
     holdfast_result_free(r);
     r = holdfast_batch(db, ops, 0, NULL);
     expect(r, HOLDFAST_BAD_REQUEST);

@@ -495,9 +495,9 @@ START_TEST(a_transaction_error_names_the_operation)
 }
 END_TEST
 
-START_TEST(a_batch_holds_1024_operations)
+START_TEST(a_batch_holds_10240_operations)
 {
-    char *body = malloc(200 * 1024), *at = body;
+    char *body = malloc(64 * BATCH_OPS_MAX), *at = body;
     at += sprintf(at, "{\"operations\":[");
     for (unsigned i = 0; i < BATCH_OPS_MAX; i++)
         at += sprintf(at, "%s{\"type\":\"set\",\"key\":\"k%u\",\"value\":\"v\"}", i > 0 ? "," : "",
@@ -508,7 +508,7 @@ START_TEST(a_batch_holds_1024_operations)
     ck_assert_int_eq(cJSON_GetArraySize(rest_member(response, "results")), BATCH_OPS_MAX);
     strcpy(at, ",{\"type\":\"get\",\"key\":\"k\"}]}");
     rest_expect_error(rest_post(&rest, "/batch", body), 413, "too_large", "not_applied",
-                      "more than 1024 operations", NULL);
+                      "more than 10240 operations", NULL);
     free(body);
 }
 END_TEST
@@ -758,7 +758,7 @@ int main(void)
     tcase_add_test(tcase, a_batch_supports_increments_and_lists);
     tcase_add_test(tcase, the_documented_transaction_example_works);
     tcase_add_test(tcase, a_transaction_error_names_the_operation);
-    tcase_add_test(tcase, a_batch_holds_1024_operations);
+    tcase_add_test(tcase, a_batch_holds_10240_operations);
     tcase_add_test(tcase, reads_report_their_consistency);
     tcase_add_test(tcase, a_read_waits_for_its_revision);
     tcase_add_test(tcase, a_write_that_is_not_durable_in_time_has_an_unknown_outcome);

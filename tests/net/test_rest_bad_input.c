@@ -276,12 +276,12 @@ START_TEST(an_invalid_transaction_is_refused)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         expect_bad(rest_post(&rest, "/txn", rows[i].body), rows[i].message);
 
-    static char body[80 * 1024];
+    static char body[32 * BATCH_OPS_MAX];
     size_t used = (size_t)sprintf(body, "{\"if\":[{\"key\":\"a\",\"exists\":true}],\"then\":[");
-    for (int i = 0; i < 1024; i++)
+    for (int i = 0; i < BATCH_OPS_MAX; i++)
         used += (size_t)sprintf(body + used, "%s{\"type\":\"get\",\"key\":\"a\"}", i > 0 ? "," : "");
     strcpy(body + used, "]}");
-    rest_expect_error(rest_post(&rest, "/txn", body), 413, "too_large", "not_applied", "more than 1024", NULL);
+    rest_expect_error(rest_post(&rest, "/txn", body), 413, "too_large", "not_applied", "more than 10240", NULL);
 }
 END_TEST
 

@@ -252,8 +252,7 @@ static void return_value(struct run *run, struct slice value, struct kv_result *
     result->value = blob_slice(run->values[result - run->results] = blob_copy(value));
 }
 
-static enum err run_set(struct run *run, const struct kv_op *op, const struct kv_item *old,
-                        struct kv_result *result)
+static enum err prepare_lease(struct run *run, const struct kv_op *op)
 {
     const struct lease_info *lease = find_lease(run->model, op->lease);
     if (op->ttl_ms != 0 && lease != NULL)
@@ -262,6 +261,15 @@ static enum err run_set(struct run *run, const struct kv_op *op, const struct kv
         add_lease(run->model, (struct lease_info){ op->lease, op->ttl_ms, .single = true });
     else if (op->lease != 0 && (lease == NULL || lease->single))
         return ERR_NO_LEASE;
+    return OK;
+}
+
+static enum err run_set(struct run *run, const struct kv_op *op, const struct kv_item *old,
+                        struct kv_result *result)
+{
+    enum err err = prepare_lease(run, op);
+    if (err != OK)
+        return err;
     result->put_bytes = op->keep_value ? old->value.size : 0;
     put(run, op->key, op->keep_value ? old->value : op->value,
         op->keep_lease ? old->lease : op->lease, result);
@@ -270,27 +278,87 @@ static enum err run_set(struct run *run, const struct kv_op *op, const struct kv
 
 __extension__ typedef __int128 wide; /* a sum that cannot overflow */
 
-/* A value is an integer if printing what was parsed gives the same text. */
+/* A value is an integer if printing what was parsed gives the same text.  An absent key is 0. */
+static bool integer_of(const struct kv_item *item, wide *out)
+{
+    char text[24] = "";
+    if (item != NULL && item->value.size < sizeof text)
+        slice_copy(text, item->value);
+    *out = strtoll(text, NULL, 10);
+    snprintf(text, sizeof text, "%lld", (long long)*out);
+    return item == NULL || slice_equal(item->value, slice_text(text));
+}
+
 static enum err run_add(struct run *run, const struct kv_op *op, const struct kv_item *old,
                         struct kv_result *result)
 {
-    wide sum = (int64_t)op->number;
-    char text[24] = "";
-    if (old != NULL) {
-        if (old->value.size < sizeof text)
-            slice_copy(text, old->value);
-        long long number = strtoll(text, NULL, 10);
-        snprintf(text, sizeof text, "%lld", number);
-        if (!slice_equal(old->value, slice_text(text)))
-            return ERR_NO_INTEGER;
-        sum += number;
-    }
-    if (sum > INT64_MAX || sum < INT64_MIN)
+    wide sum;
+    char text[24];
+    if (!integer_of(old, &sum))
+        return ERR_NO_INTEGER;
+    sum += (int64_t)op->number;
+    if (sum > (op->has_max ? op->max : INT64_MAX) || sum < (op->has_min ? op->min : INT64_MIN))
         return ERR_OUT_OF_RANGE;
+    enum err err = old == NULL ? prepare_lease(run, op) : OK;
+    if (err != OK)
+        return err;
     snprintf(text, sizeof text, "%" PRId64, (int64_t)sum);
-    put(run, op->key, slice_text(text), old != NULL ? old->lease : 0, result);
+    put(run, op->key, slice_text(text), old != NULL ? old->lease : op->lease, result);
     return_value(run, slice_text(text), result);
     return OK;
+}
+
+/* Puts the operation's value under a new key, and adds that key to `items`. */
+static enum err create(struct run *run, const struct kv_op *op, struct slice prefix, struct slice suffix,
+                       struct kv_page *items)
+{
+    static char name[2 * KEY_SIZE_MAX];
+    struct slice key = slice_of(name, prefix.size + suffix.size);
+    slice_copy(slice_copy(name, prefix), suffix);
+    enum err err = key.size > KEY_SIZE_MAX                        ? ERR_TOO_LARGE
+                   : model_get(run->model, run->now, key) != NULL ? ERR_CONDITION_FAILED
+                                                                  : prepare_lease(run, op);
+    if (err != OK)
+        return err;
+    const struct kv_item *item = change(run, key, &op->value, op->lease);
+    kv_page_add(items, &(struct kv_item){ key, .revision = item->revision, .create_revision = item->revision,
+                                          .version = 1, .lease = op->lease });
+    return OK;
+}
+
+static enum err run_append(struct run *run, const struct kv_op *op, struct kv_page *items)
+{
+    char suffix[48];
+    snprintf(suffix, sizeof suffix, "%020" PRIu64 "-%05d", run->now.revision, (int)(op - run->ops));
+    return create(run, op, op->key, slice_text(suffix), items);
+}
+
+static enum err run_pop(struct run *run, const struct kv_op *op, struct kv_page *items)
+{
+    for (size_t i = 0; i < run->model->n_keys; i++) {
+        const struct kv_item *found = item_at(run->model, run->now, i);
+        if (found == NULL || !in_scope(op, found->key))
+            continue;
+        const struct kv_item item = *found;
+        struct slice suffix = slice_of((const char *)item.key.data + op->key.size, item.key.size - op->key.size);
+        enum err err = op->to.size > 0 ? create(run, op, op->to, suffix, items) : OK;
+        if (err == ERR_CONDITION_FAILED)
+            continue;
+        if (op->to.size == 0)
+            change(run, item.key, NULL, 0);
+        kv_page_add(items, &item);
+        return err;
+    }
+    return OK;
+}
+
+static enum err run_queue_op(struct run *run, const struct kv_op *op, struct kv_result *result)
+{
+    struct kv_page items = { 0 };
+    enum err err = op->type == KV_APPEND ? run_append(run, op, &items) : run_pop(run, op, &items);
+    return_value(run, kv_page_slice(&items), result);
+    kv_page_clear(&items);
+    return err;
 }
 
 static void run_delete(struct run *run, const struct kv_op *op, struct kv_result *result)
@@ -329,39 +397,50 @@ static enum err run_get(struct run *run, const struct kv_op *op, const struct kv
     return OK;
 }
 
-/* `item` NULL: the key is absent. */
-static bool compares(const struct kv_op *op, const struct kv_item *item)
+static bool is_related(const struct kv_op *op, wide order)
 {
     static const struct { bool less, equal, greater; } holds[] = {
         [RELATION_EQ] = { 0, 1, 0 }, [RELATION_NE] = { 1, 0, 1 }, [RELATION_LT] = { 1, 0, 0 },
         [RELATION_LTE] = { 1, 1, 0 }, [RELATION_GT] = { 0, 0, 1 }, [RELATION_GTE] = { 0, 1, 1 },
     };
-    const struct kv_item is = item != NULL ? *item : (struct kv_item){ 0 };
-    const uint64_t numbers[] = { [ASPECT_EXISTS] = item != NULL, [ASPECT_REVISION] = is.revision,
-                                 [ASPECT_CREATE_REVISION] = is.create_revision,
-                                 [ASPECT_VERSION] = is.version, [ASPECT_LEASE] = is.lease };
-    wide order = (wide)(int64_t)numbers[op->aspect] - (int64_t)op->number;
-    if (op->aspect == ASPECT_VALUE && item == NULL)
-        return false;
-    if (op->aspect == ASPECT_VALUE)
-        order = slice_compare(is.value, op->value);
     return order < 0   ? holds[op->relation].less
            : order > 0 ? holds[op->relation].greater
                        : holds[op->relation].equal;
 }
 
-static bool guard_holds(const struct run *run, const struct kv_op *op)
+/* `item` NULL: the key is absent. */
+static enum err compare(const struct kv_op *op, const struct kv_item *item, bool *holds)
 {
-    bool empty = true;
-    for (size_t i = 0; i < run->model->n_keys; i++) {
+    const struct kv_item is = item != NULL ? *item : (struct kv_item){ 0 };
+    const uint64_t numbers[] = { [ASPECT_EXISTS] = item != NULL, [ASPECT_REVISION] = is.revision,
+                                 [ASPECT_CREATE_REVISION] = is.create_revision,
+                                 [ASPECT_VERSION] = is.version, [ASPECT_LEASE] = is.lease, [ASPECT_NUMBER] = 0 };
+    wide number = (int64_t)numbers[op->aspect];
+    if (op->aspect == ASPECT_NUMBER && !integer_of(item, &number))
+        return ERR_NO_INTEGER;
+    *holds = op->aspect == ASPECT_VALUE ? item != NULL && is_related(op, slice_compare(is.value, op->value))
+                                        : is_related(op, number - (int64_t)op->number);
+    return OK;
+}
+
+static enum err run_guard(const struct run *run, const struct kv_op *op, bool *holds)
+{
+    wide count = 0;
+    enum err err = OK;
+    *holds = true;
+    for (size_t i = 0; err == OK && *holds && i < run->model->n_keys; i++) {
         if (!in_scope(op, blob_slice(run->model->keys[i].key)))
             continue;
         const struct kv_item *item = item_at(run->model, run->before, i);
-        if (item != NULL && !compares(op, item))
-            return false;
-        empty &= item == NULL;
+        count += item != NULL;
+        if (item != NULL && op->aspect != ASPECT_COUNT)
+            err = compare(op, item, holds);
     }
-    return !empty || op->holds_if_empty || compares(op, NULL);
+    if (op->aspect == ASPECT_COUNT)
+        *holds = is_related(op, count - (int64_t)op->number);
+    else if (count == 0 && !op->holds_if_empty)
+        err = compare(op, NULL, holds);
+    return err;
 }
 
 static bool is_left_alone(const struct kv_item *then, const struct kv_item *now)
@@ -437,11 +516,11 @@ static enum err run_op(struct run *run, const struct kv_op *op, struct kv_result
         return run_revert(run, op, result);
     if (op->type == KV_DELETE)
         run_delete(run, op, result);
-    if (op->type == KV_GUARD) {
-        result->holds = guard_holds(run, op);
-        run->result.otherwise |= !result->holds;
-    }
-    return OK;
+    if (op->type == KV_APPEND || op->type == KV_POP)
+        return run_queue_op(run, op, result);
+    enum err err = op->type == KV_GUARD ? run_guard(run, op, &result->holds) : OK;
+    run->result.otherwise |= op->type == KV_GUARD && !result->holds;
+    return err;
 }
 
 /* ---- commands */
@@ -483,12 +562,26 @@ static bool checks_quota_last(const struct run *run)
     return false;
 }
 
+/* The failure of a guard takes precedence over all others. */
+static enum err check_guards(struct run *run)
+{
+    for (uint32_t i = 0; i < run->command.n; i++) {
+        bool holds = false;
+        if (run->ops[i].type == KV_GUARD && run_guard(run, &run->ops[i], &holds) != OK) {
+            run->result.failed_op = i;
+            return ERR_NO_INTEGER;
+        }
+        i += holds ? 0 : run->ops[i].skip;
+    }
+    return OK;
+}
+
 static enum err run_program(struct run *run)
 {
     struct model *model = run->model;
     const struct model_leases leases = model->leases;
-    enum err err = OK;
-    if (model->quota > 0 && checks_quota_last(run)) {
+    enum err err = check_guards(run);
+    if (err == OK && model->quota > 0 && checks_quota_last(run)) {
         err = run_ops(run, 0);
         undo(run, &leases);
     }

@@ -200,6 +200,52 @@ static void choose_guard(struct kv_random *random, const struct model *model, st
     }
 }
 
+static void choose_expiry(struct kv_random *random, const struct model *model, struct kv_op *op)
+{
+    bool is_own = model->leases.n < MODEL_LEASES_MAX / 4 && random_one_in(random, 2);
+    op->lease = is_own ? random->next_lease++ : random_lease(random, model);
+    op->ttl_ms = is_own ? TTL_MS : 0;
+}
+
+static struct slice random_prefix(struct kv_random *random)
+{
+    static const char *const prefixes[] = { "a", "b", "\xff", "ab" };
+    return random_one_in(random, 4) ? random_bound(random) : slice_text(PICK(random, prefixes));
+}
+
+/* An append, a pop, a bounded add, or a comparison of a number or a count. */
+static struct kv_op random_queue_op(struct kv_random *random, const struct model *model, bool reads, uint32_t left)
+{
+    static const enum kv_op_type types[] = { KV_APPEND, KV_POP, KV_POP, KV_ADD, KV_GUARD, KV_GUARD };
+    struct kv_op op = { reads ? KV_GUARD : PICK(random, types), SCOPE_PREFIX, .key = random_prefix(random) };
+    if (op.type == KV_GUARD) {
+        op.aspect = random_one_in(random, 3) ? ASPECT_NUMBER : ASPECT_COUNT;
+        op.relation = (enum kv_relation)(RELATION_EQ + random_below(random, 6));
+        op.number = random_below(random, 8) - 2;
+        op.skip = (uint16_t)random_below(random, MIN(left, 4) + 1);
+    }
+    if (op.type == KV_ADD || (op.aspect == ASPECT_NUMBER && !random_one_in(random, 4))) {
+        op.scope = SCOPE_KEY;
+        op.key = random_one_in(random, 4) ? random_key(random) : slice_text("bn");
+    }
+    if (op.type == KV_ADD) {
+        op.number = random_below(random, 7) - 3;
+        op.min = (op.has_min = random_one_in(random, 2)) ? -(int64_t)random_below(random, 4) : 0;
+        op.max = (op.has_max = random_one_in(random, 2)) ? (int64_t)random_below(random, 4) : 0;
+    }
+    if (op.type == KV_APPEND)
+        op.key.size = MIN(op.key.size, KEY_SIZE_MAX - APPEND_SUFFIX_SIZE);
+    if (op.type == KV_POP && random_one_in(random, 2))
+        op.to = random_prefix(random);
+    if (op.type == KV_POP && kv_op_overlaps_claims(&op))
+        op.to.size = 0;
+    if (op.type == KV_APPEND || op.to.size > 0)
+        op.value = random_value(random);
+    if (op.to.size > 0 || ((op.type == KV_APPEND || op.type == KV_ADD) && random_one_in(random, 4)))
+        choose_expiry(random, model, &op);
+    return op;
+}
+
 enum mix { MIX_ALL, MIX_READS, MIX_WRITES /* that cannot fail */ };
 
 /* `left`: how many operations follow. */
@@ -212,6 +258,8 @@ static struct kv_op random_op(struct kv_random *random, const struct model *mode
         [MIX_READS] = { KV_GET, KV_GET, KV_GET, KV_GUARD, KV_GUARD, KV_SKIP },
         [MIX_WRITES] = { KV_SET, KV_SET, KV_SET, KV_SET, KV_SET, KV_DELETE },
     };
+    if (random->queues && mix != MIX_WRITES && random_one_in(random, 3))
+        return random_queue_op(random, model, mix == MIX_READS, left);
     struct kv_op op = { .type = types[mix][random_below(random, mix == MIX_ALL ? 16 : 6)] };
     if (op.type != KV_SKIP)
         op.key = random_key(random);

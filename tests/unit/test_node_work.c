@@ -5,7 +5,7 @@
 #include "tests/support/one_node.h"
 
 enum {
-    KEYS = 50 * BATCH_OPS_MAX,
+    KEYS = 50 * BATCH_OPS_PORTABLE,
     RANGES = PROGRAM_RANGES_MAX - 1,
     LEASE = 7,
     TOKEN = 9,
@@ -101,9 +101,9 @@ static enum err run(struct blob *command)
 
 static struct slice key_of(uint32_t i)
 {
-    static char keys[BATCH_OPS_MAX][16];
-    sprintf(keys[i % BATCH_OPS_MAX], "k%07u", i);
-    return slice_text(keys[i % BATCH_OPS_MAX]);
+    static char keys[BATCH_OPS_PORTABLE][16];
+    sprintf(keys[i % BATCH_OPS_PORTABLE], "k%07u", i);
+    return slice_text(keys[i % BATCH_OPS_PORTABLE]);
 }
 
 static void fill(uint32_t n, uint64_t lease)
@@ -111,9 +111,9 @@ static void fill(uint32_t n, uint64_t lease)
     if (lease != 0)
         run(command_encode_lease(&(struct lease_info){ .id = lease, .ttl_ms = INT32_MAX }));
     for (uint32_t i = 0; i < n; i++) {
-        ops[i % BATCH_OPS_MAX] = (struct kv_op){ KV_SET, .key = key_of(i), .lease = lease };
-        if ((i + 1) % BATCH_OPS_MAX == 0)
-            ck_assert_int_eq(run(batch_of(ops, BATCH_OPS_MAX)), OK);
+        ops[i % BATCH_OPS_PORTABLE] = (struct kv_op){ KV_SET, .key = key_of(i), .value = { "0", 1 }, .lease = lease };
+        if ((i + 1) % BATCH_OPS_PORTABLE == 0)
+            ck_assert_int_eq(run(batch_of(ops, BATCH_OPS_PORTABLE)), OK);
     }
     flush();
 }
@@ -150,13 +150,52 @@ START_TEST(comparisons_and_lists_of_many_keys_end_at_a_limit)
 }
 END_TEST
 
+START_TEST(counts_numbers_and_claims_end_at_the_limit)
+{
+    struct kv_op count = guard(SCOPE_PREFIX, ASPECT_COUNT);
+    struct kv_op claim = { KV_POP, SCOPE_PREFIX, slice_text("k"), .to = slice_text("c"), .lease = LEASE };
+    start();
+    fill(KEYS, LEASE);
+    EXPECT_WRITE(repeat(op_set("x", ""), count, 1), OK, KEYS / 8); /* decided by the first key */
+    count.number = KEYS;
+    EXPECT_WRITE(repeat(op_set("x", ""), count, RANGES), ERR_TOO_LARGE, PROGRAM_READ_MAX);
+    EXPECT_WRITE(repeat(op_set("x", ""), guard(SCOPE_PREFIX, ASPECT_NUMBER), RANGES), ERR_TOO_LARGE, PROGRAM_READ_MAX);
+    EXPECT_WRITE(program_of(claim), OK, PER_KEY);
+    for (uint32_t i = 0; i < 4 * BATCH_OPS_PORTABLE; i++) {
+        static char names[4 * BATCH_OPS_PORTABLE][16];
+        sprintf(names[i], "c%07u", i);
+        ops[i] = op_set(names[i], "");
+    }
+    ck_assert_int_eq(run(batch_of(ops, 4 * BATCH_OPS_PORTABLE)), OK);
+    flush();
+    EXPECT_WRITE(repeat(claim, claim, RANGES), ERR_TOO_LARGE, PROGRAM_READ_MAX);
+    one_node_free(one);
+}
+END_TEST
+
+START_TEST(the_longest_programs_cost_in_proportion_to_their_steps)
+{
+    const struct kv_op append = { KV_APPEND, SCOPE_PREFIX, .key = slice_text("q") };
+    const struct kv_op add = { KV_ADD, .key = slice_text("n"), .number = 1, .has_max = true, .max = BATCH_OPS_MAX - 1 };
+    start();
+    EXPECT_WRITE(repeat(append, append, BATCH_OPS_MAX - 1), OK, BATCH_OPS_MAX * PER_KEY);
+    EXPECT_WRITE(repeat(add, add, BATCH_OPS_MAX - 1), ERR_OUT_OF_RANGE, BATCH_OPS_MAX * PER_KEY);
+    ck_assert_uint_eq(statemachine_keys(node->sm), BATCH_OPS_MAX);
+    /* In the trial, each delete searches for each key that the program names. */
+    for (uint32_t i = 0; i < BATCH_OPS_MAX; i++)
+        ops[i] = i < RANGES ? op_delete_prefix("k") : op_get("k");
+    EXPECT_WRITE(batch_of(ops, BATCH_OPS_MAX), ERR_TOO_LARGE, 2 * PROGRAM_READ_MAX);
+    one_node_free(one);
+}
+END_TEST
+
 START_TEST(comparisons_of_the_largest_value_end_at_the_limit)
 {
     static char value[VALUE_SIZE_MAX + 1];
     start();
     ck_assert_int_eq(run(program_of(op_set("k", memset(value, 'v', VALUE_SIZE_MAX)))), OK);
     flush();
-    EXPECT_WRITE(repeat(op_set("x", ""), guard(SCOPE_KEY, ASPECT_VALUE), BATCH_OPS_MAX - 1),
+    EXPECT_WRITE(repeat(op_set("x", ""), guard(SCOPE_KEY, ASPECT_VALUE), BATCH_OPS_PORTABLE - 1),
                  ERR_TOO_LARGE, PROGRAM_READ_MAX + WORK_SLICE);
     one_node_free(one);
 }
@@ -198,7 +237,7 @@ START_TEST(a_program_authorizes_a_lease_once)
     struct auth_token token = { TOKEN, slice_text("user"), .certificate = true,
                                 .n_roles = TOKEN_ROLES_MAX };
     start();
-    fill(BATCH_OPS_MAX, LEASE);
+    fill(BATCH_OPS_PORTABLE, LEASE);
     for (uint32_t i = 0; i < TOKEN_ROLES_MAX; i++) {
         role.name = token.roles[i] = key_of(i);
         for (uint32_t j = 0; j < role.n; j++)
@@ -207,8 +246,8 @@ START_TEST(a_program_authorizes_a_lease_once)
         ck_assert_int_eq(run(command_encode_role(&role)), OK);
     }
     ck_assert_int_eq(run(command_encode_token(&token)), OK);
-    struct blob *puts = batch_of(ops, BATCH_OPS_MAX);
-    EXPECT_WRITE(command_encode_as_user(TOKEN, 0, blob_slice(puts)), OK, BATCH_OPS_MAX * PER_KEY);
+    struct blob *puts = batch_of(ops, BATCH_OPS_PORTABLE);
+    EXPECT_WRITE(command_encode_as_user(TOKEN, 0, blob_slice(puts)), OK, BATCH_OPS_PORTABLE * PER_KEY);
     blob_unref(puts);
     one_node_free(one);
 }
@@ -272,7 +311,7 @@ START_TEST(all_kinds_of_work_together_share_one_budget)
     start();
     fill(KEYS, 0);
     fill(KEYS, LEASE);
-    uint64_t revision = statemachine_revision(node->sm) - KEYS / BATCH_OPS_MAX / 2;
+    uint64_t revision = statemachine_revision(node->sm) - KEYS / BATCH_OPS_PORTABLE / 2;
     ck_assert_int_eq(run(command_encode_compact(revision)), OK);
     node_demand_flush(node, 0, revision);
     for (int i = 0; i < EACH; i++) {
@@ -305,6 +344,8 @@ int main(void)
     const TTest *const tests[] = {
         comparisons_and_lists_of_many_keys_end_at_a_limit,
         comparisons_of_the_largest_value_end_at_the_limit,
+        counts_numbers_and_claims_end_at_the_limit,
+        the_longest_programs_cost_in_proportion_to_their_steps,
         deleted_keys_are_not_visited_for_each_range,
         reverts_and_revocations_cost_in_proportion_to_their_keys,
         a_program_authorizes_a_lease_once,

@@ -62,7 +62,7 @@ static struct {
     uint64_t installs, reads_across_loads, reads_compacted, reads_in_entry, reads_ahead;
     uint64_t reads_deferred, rollbacks, retries_after_compaction, hot_keys;
     uint64_t clocks_behind, histories_compacted;
-    uint64_t reverted, reverts_skipped, over_quota, over_window;
+    uint64_t reverted, reverts_skipped, over_quota, over_window, claims, pops;
 } seen;
 
 static bool one_in(struct world *world, uint64_t n)
@@ -314,6 +314,12 @@ static void apply_part(struct world *world, struct replica *replica)
             seen.reverted += result.results[0].put > 0 && result.results[0].deleted > 0;
             seen.reverts_skipped += result.results[0].skipped;
         }
+        for (uint32_t i = 0; i < result.n; i++) {
+            struct slice items = result.results[i].value;
+            struct kv_item item;
+            if (result.results[i].type == KV_POP && kv_items_next(&items, &item))
+                ++*(items.size > 0 ? &seen.claims : &seen.pops);
+        }
         seen.over_quota += result.err == ERR_NO_SPACE && result.needed_bytes == 0;
         seen.over_window += result.needed_bytes > 0;
         seen.retries_after_compaction += result.replayed && result.revision < entry->compacted;
@@ -547,6 +553,7 @@ static struct world *world_new(uint64_t seed, enum kind kind, bool tiny_budgets)
     world->seed = seed;
     kv_random_init(&world->random, seed);
     world->random.reverts = seed % 2 == 1;
+    world->random.queues = seed % 3 == 2;
     model_init(&world->model);
     for (int i = 0; i < REPLICAS; i++) {
         struct replica *replica = &world->replicas[i];
@@ -622,7 +629,7 @@ static void run_seeds(enum kind kind, bool tiny_budgets, uint64_t share)
     EXPECT(seen.installs > 0 && seen.reads_across_loads > 0 && seen.reads_compacted > 0);
     EXPECT(seen.reads_in_entry > 0 && seen.reads_ahead > 0 && seen.reads_deferred > 0);
     EXPECT(seen.rollbacks > 0 && seen.retries_after_compaction > 0 && seen.hot_keys > 0);
-    EXPECT(seen.reverted > 0 && seen.reverts_skipped > 0);
+    EXPECT(seen.reverted > 0 && seen.reverts_skipped > 0 && seen.claims > 0 && seen.pops > 0);
     EXPECT(seen.over_quota > 0 && seen.over_window > 0);
 }
 

@@ -120,7 +120,7 @@ START_TEST(the_largest_programs_round_trip)
     expect_ops(ops, 2);
     for (int i = 0; i < PROGRAM_OPS_MAX; i++)
         ops[i] = (struct kv_op){ .type = KV_SET, .key = slice_of(key, 500),
-                                 .value = slice_of(value, 1024) };
+                                 .value = slice_of(value, 500) };
     expect_ops(ops, PROGRAM_OPS_MAX);
 }
 END_TEST
@@ -181,7 +181,16 @@ START_TEST(unused_fields_and_invalid_operands_are_refused)
         { .type = KV_SET, .key = a, .keep_lease = true },
         { .type = KV_SET, .key = a, .condition = CONDITION_EXISTS, .keep_value = true, .value = a },
         { .type = KV_SET, .key = a, .condition = CONDITION_EXISTS, .keep_lease = true, .lease = 1 },
-        { .type = KV_ADD, .key = a, .lease = 1 },
+        { .type = KV_ADD, .key = a, .ttl_ms = 5000 },
+        { .type = KV_SET, .key = a, .has_max = true },
+        { .type = KV_IMPORT, .key = a },
+        { .type = KV_APPEND, .key = a },
+        { .type = KV_APPEND, .scope = SCOPE_PREFIX, .to = a },
+        { .type = KV_POP, .scope = SCOPE_RANGE },
+        { .type = KV_POP, .scope = SCOPE_PREFIX, .key = a, .lease = 1 },
+        { .type = KV_POP, .scope = SCOPE_PREFIX, .key = a, .to = slice_text("b") },
+        { .type = KV_POP, .scope = SCOPE_PREFIX, .key = a, .to = slice_text("ab"), .lease = 1 },
+        { .type = KV_GUARD, .key = a, .aspect = ASPECT_COUNT, .relation = RELATION_EQ },
         { .type = KV_DELETE, .scope = SCOPE_PREFIX, .end = a },
         { .type = KV_DELETE, .scope = SCOPE_PREFIX, .condition = CONDITION_EXISTS },
         { .type = KV_DELETE, .key = a, .relation = RELATION_EQ },
@@ -192,7 +201,7 @@ START_TEST(unused_fields_and_invalid_operands_are_refused)
         { .type = KV_GET, .scope = SCOPE_PREFIX, .number = PAGE_KEYS_MAX + 1 },
         { .type = KV_GET, .scope = SCOPE_PREFIX, .number = 1, .deferrable = true },
         { .type = KV_GUARD, .key = a, .relation = RELATION_EQ },
-        { .type = KV_GUARD, .key = a, .aspect = ASPECT_LEASE + 1, .relation = RELATION_EQ },
+        { .type = KV_GUARD, .key = a, .aspect = ASPECT_COUNT + 1, .relation = RELATION_EQ },
         { .type = KV_GUARD, .key = a, .aspect = ASPECT_LEASE, .relation = RELATION_GTE + 1 },
         { .type = KV_GUARD, .key = a, .aspect = ASPECT_EXISTS, .relation = RELATION_LT },
         { .type = KV_GUARD, .key = a, .aspect = ASPECT_EXISTS, .relation = RELATION_EQ, .number = 2 },

@@ -6,7 +6,7 @@
 from . import op
 from ._blocking import Client, Lease, Lock, Watch
 from ._client import AsyncClient
-from ._errors import Compacted, ConditionFailed, Error, LeaseLost, Locked, Unavailable
+from ._errors import Compacted, ConditionFailed, Error, LeaseLost, Locked, OutOfRange, Unavailable
 from ._lease import AsyncLease, AsyncLock
 from ._values import Change, Event, Item, Listing, PastChange, Result, Reverted, TxnResult
 from ._watch import AsyncWatch
@@ -14,5 +14,5 @@ from ._watch import AsyncWatch
 __all__ = [
     "AsyncClient", "AsyncLease", "AsyncLock", "AsyncWatch", "Change", "Client", "Compacted",
     "ConditionFailed", "Error", "Event", "Item", "Lease", "LeaseLost", "Listing", "Lock", "Locked",
-    "PastChange", "Result", "Reverted", "TxnResult", "Unavailable", "Watch", "op",
+    "OutOfRange", "PastChange", "Result", "Reverted", "TxnResult", "Unavailable", "Watch", "op",
 ]

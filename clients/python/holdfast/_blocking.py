@@ -130,6 +130,8 @@ class Client(BaseClient):
     delete = _blocking(AsyncClient.delete)
     delete_prefix = _blocking(AsyncClient.delete_prefix)
     add = _blocking(AsyncClient.add)
+    append = _blocking(AsyncClient.append)
+    pop = _blocking(AsyncClient.pop)
     list = _blocking(AsyncClient.list)
     count = _blocking(AsyncClient.count)
     history = _blocking(AsyncClient.history)

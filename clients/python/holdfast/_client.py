@@ -13,8 +13,8 @@ from ._fork import in_tls, this_process
 from ._io import AsyncIo, Io
 from ._lease import AsyncLease, AsyncLock
 from ._nodes import Nodes
-from ._values import (Consistency, Data, Item, Json, Listing, PastChange, Reverted, TxnResult, When,
-                      duration, member, read_item, read_past_change, read_reverted, read_txn,
+from ._values import (Consistency, Data, Item, Json, Listing, PastChange, Result, Reverted, TxnResult,
+                      When, duration, member, read_item, read_past_change, read_reverted, read_txn,
                       to_bytes, when_text)
 from ._watch import AsyncWatch
 
@@ -77,6 +77,9 @@ class BaseClient:
         request = Request("POST", path, {}, body, keyed=keyed, key=key)
         return read_txn(await self._caller.call(request))
 
+    async def _run_one(self, operation: Json, key: str | None) -> Result:
+        return (await self._run("/batch", {"operations": [operation]}, [operation], key)).results[0]
+
 
 class AsyncClient(BaseClient):
     """The client for asyncio. The tasks of one event loop can share it."""
@@ -127,11 +130,26 @@ class AsyncClient(BaseClient):
         response = await self._write("DELETE", "/kv", {"prefix": prefix}, None, idempotency_key)
         return int(response["deleted"])
 
-    async def add(self, key: Data, by: int = 1, *, idempotency_key: str | None = None) -> int:
-        """Adds to a counter, and returns its new value."""
-        body = {"operations": [op.add(key, by)]}
-        response = await self._write("POST", "/batch", {}, body, idempotency_key)
-        return int(response["results"][0]["value"])
+    async def add(self, key: Data, by: int = 1, *, min: int | None = None, max: int | None = None,
+                  ttl: float | None = None, lease: str | None = None,
+                  idempotency_key: str | None = None) -> int:
+        """Adds to a counter, and returns its new value. See `op.add`."""
+        operation = op.add(key, by, min=min, max=max, ttl=ttl, lease=lease)
+        return int((await self._run_one(operation, idempotency_key)).text)
+
+    async def append(self, prefix: Data, value: Data, *, ttl: float | None = None,
+                     lease: str | None = None, idempotency_key: str | None = None) -> str:
+        """Creates the next key of a queue, and returns its name."""
+        operation = op.append(prefix, value, ttl=ttl, lease=lease)
+        return (await self._run_one(operation, idempotency_key)).key
+
+    async def pop(self, prefix: Data, *, to: Data | None = None, value: Data | None = None,
+                  ttl: float | None = None, lease: str | None = None,
+                  idempotency_key: str | None = None) -> Result | None:
+        """Deletes or claims the first key of a queue; None if there is none. See `op.pop`."""
+        operation = op.pop(prefix, to=to, value=value, ttl=ttl, lease=lease)
+        result = await self._run_one(operation, idempotency_key)
+        return None if result.value is None else result
 
     async def list(self, prefix: Data | None = None, *, start: Data | None = None,
                    end: Data | None = None, limit: int | None = None, reverse: bool = False,

@@ -31,6 +31,10 @@ class ConditionFailed(Error):
     """The key is not at `if_revision`; it is at `details["revision"]`."""
 
 
+class OutOfRange(Error):
+    """A sum is beyond its bounds or beyond 64 bits, or a revision does not exist yet."""
+
+
 class Compacted(Error):
     """The revision is older than the history, which begins at `details["oldest_revision"]`."""
 
@@ -45,7 +49,7 @@ class LeaseLost(Error):
 
 _CLASSES: dict[str, type[Error]] = {
     "condition_failed": ConditionFailed, "compacted": Compacted, "locked": Locked,
-    "no_such_lease": LeaseLost,
+    "no_such_lease": LeaseLost, "out_of_range": OutOfRange,
     **dict.fromkeys(("importing", "no_leader", "overloaded", "request_timeout", "shutting_down",
                      "state_differs", "timeout", "too_many_idempotency_keys", "too_stale",
                      "witness"), Unavailable),

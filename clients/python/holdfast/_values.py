@@ -51,8 +51,8 @@ def _bytes(json: Json, name: str) -> bytes | None:
     return None if json.get(name) is None else to_bytes(json[name])
 
 
-def read_key(json: Json) -> str:
-    return (_bytes(json, "key") or _bytes(json, "prefix") or b"").decode("utf-8", "surrogateescape")
+def read_key(json: Json, name: str = "key") -> str:
+    return (_bytes(json, name) or _bytes(json, "prefix") or b"").decode("utf-8", "surrogateescape")
 
 
 @dataclass(frozen=True)
@@ -136,7 +136,7 @@ class Change:
 
 @dataclass(frozen=True)
 class Result:
-    """Of one operation: `value` for get (None: absent) and add, `items` for list."""
+    """Of one operation: `value` for add, get and pop (None: absent), `items` for list."""
     type: str
     key: str
     value: bytes | None
@@ -144,7 +144,13 @@ class Result:
     version: int
     deleted: int
     items: Listing
-    lease: str | None = None  # get: of a key that expires
+    lease: str | None = None  # get, pop: of a key that expires
+    claim: str = ""  # pop with `to`: the key that it created,
+    claim_revision: int = 0  # and its revision
+
+    @property
+    def text(self) -> str:
+        return (self.value or b"").decode()
 
 
 @dataclass(frozen=True)
@@ -184,7 +190,9 @@ def read_reverted(json: Json) -> Reverted:
 def _read_result(json: Json, revision: int) -> Result:
     items = Listing(map(read_item, json.get("kvs", ())), revision, json.get("more", False))
     return Result(json["type"], read_key(json), _bytes(json, "value"), json.get("revision", 0),
-                  json.get("version", 0), json.get("deleted", 0), items, json.get("lease"))
+                  json.get("version", 0), json.get("deleted", 0), items, json.get("lease"),
+                  read_key(json, "claim") if "claim_revision" in json else "",
+                  json.get("claim_revision", 0))
 
 
 def read_txn(json: Json) -> TxnResult:

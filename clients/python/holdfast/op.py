@@ -15,18 +15,24 @@ def _given(**members: object) -> Json:
 
 def compare(key: Data, *, prefix: bool = False, exists: bool | None = None,
             value: Data | Mapping[Relation, Data] | None = None, revision: Number = None,
-            create_revision: Number = None, version: Number = None) -> Json:
+            create_revision: Number = None, version: Number = None, number: Number = None,
+            count: Number = None) -> Json:
     """What must hold for the key, or with `prefix` for each key under it.
 
-    A bare value means equal; other relations are written as `revision={"lte": 60}`.
+    A bare value means equal; other relations are written as `revision={"lte": 60}`. `number` is the
+    value as an integer, 0 if it is absent. `count` is the number of keys with `key` as their prefix.
     """
-    json = member("prefix" if prefix else "key", key)
+    json = member("prefix" if prefix or count is not None else "key", key)
+    if isinstance(number, Mapping):
+        json["number"] = {relation: str(operand) for relation, operand in number.items()}
+    elif number is not None:
+        json["number"] = str(number)
     if isinstance(value, Mapping):
         json["value_b64"] = {relation: to_base64(data) for relation, data in value.items()}
     elif value is not None:
         json |= member("value", value)
     return json | _given(exists=exists, revision=revision, create_revision=create_revision,
-                         version=version)
+                         version=version, count=count)
 
 
 def put(key: Data, value: Data, *, if_revision: int | None = None, ttl: float | None = None,
@@ -51,9 +57,33 @@ def delete_prefix(prefix: Data) -> Json:
     return {"type": "delete_prefix"} | member("prefix", prefix)
 
 
-def add(key: Data, by: int = 1) -> Json:
-    """Adds to a decimal 64-bit integer. An absent key counts as 0."""
-    return {"type": "add", "by": str(by)} | member("key", key)
+def add(key: Data, by: int = 1, *, min: int | None = None, max: int | None = None,
+        ttl: float | None = None, lease: str | None = None) -> Json:
+    """Adds to a decimal 64-bit integer. An absent key counts as 0, and gets the `ttl` or `lease`.
+
+    A sum below `min` or above `max` raises OutOfRange, and nothing is applied.
+    """
+    numbers = {name: str(number) for name, number in _given(by=by, min=min, max=max).items()}
+    return _given(type="add", ttl=duration(ttl), lease=lease) | numbers | member("key", key)
+
+
+def append(prefix: Data, value: Data, *, ttl: float | None = None, lease: str | None = None) -> Json:
+    """Creates a key that sorts after all that were appended to the prefix before."""
+    return (_given(type="append", ttl=duration(ttl), lease=lease)
+            | member("prefix", prefix) | member("value", value))
+
+
+def pop(prefix: Data, *, to: Data | None = None, value: Data | None = None,
+        ttl: float | None = None, lease: str | None = None) -> Json:
+    """Deletes and returns the first key of a prefix.
+
+    With `to`, and `lease` or `ttl`, it instead returns the first key that has no claim, and creates
+    the claim: a key of the same name under `to`, with `value`.
+    """
+    json = _given(type="pop", ttl=duration(ttl), lease=lease) | member("prefix", prefix)
+    for name, data in ("to", to), ("value", value):
+        json |= {} if data is None else member(name, data)
+    return json
 
 
 def list(prefix: Data, *, limit: int | None = None) -> Json:

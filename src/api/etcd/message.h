@@ -12,7 +12,7 @@
 
 #include <src/api/etcd/etcd.pb-c.h>
 
-enum { MESSAGE_DEPTH_MAX = 32, MESSAGE_FIELDS_MAX = 16 * 1024 };
+enum { MESSAGE_DEPTH_MAX = 32, MESSAGE_FIELDS_MAX = 96 * 1024 };
 
 /* With all fields at their defaults. */
 void *message_new(struct arena *arena, const ProtobufCMessageDescriptor *type);

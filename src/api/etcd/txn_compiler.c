@@ -12,6 +12,8 @@
 
 #include "response_tree.h"
 
+#include <stdlib.h>
+
 #define RETURN_ON_ERROR(expression)                                                                \
     do {                                                                                           \
         struct rpc_error error_ = (expression);                                                    \
@@ -103,7 +105,94 @@ static struct rpc_error compile_guard(struct program *program, const Etcd__Compa
     return op.value.size > VALUE_SIZE_MAX ? ETCD_TOO_LARGE : ETCD_OK;
 }
 
+/* ---- In etcd a key changes at most once in a revision.  So no two requests of a branch may put
+ * the same key, or put and delete it.  A nested transaction is one request: its branches never
+ * meet. */
+
+struct write {
+    const struct kv_op *op;
+    size_t request; /* its index in the branch */
+};
+
+/* By first key; deletes before puts. */
+static int by_key(const void *a, const void *b)
+{
+    const struct kv_op *x = ((const struct write *)a)->op, *y = ((const struct write *)b)->op;
+    int order = slice_compare(x->key, y->key);
+    return order != 0 ? order : (x->type == KV_SET) - (y->type == KV_SET);
+}
+
+static bool covers(const struct write *write, struct slice key)
+{
+    return write->op->scope == SCOPE_RANGE ? kv_range_contains(write->op->key, write->op->end, key)
+                                           : slice_equal(write->op->key, key);
+}
+
+/* `write` begins at or after `other`.  True: it covers all later keys that `other` covers. */
+static bool supersedes(const struct write *write, const struct write *other)
+{
+    const struct kv_op *op = write->op;
+    if (other == NULL || !covers(other, op->key))
+        return true;
+    if (op->scope == SCOPE_KEY || !covers(write, op->key))
+        return false;
+    return op->end.size == 0 || !covers(other, op->end);
+}
+
+static bool writes_twice(struct write *writes, size_t n)
+{
+    const struct write *furthest[2] = { NULL, NULL }; /* so far, of two different requests */
+    qsort(writes, n, sizeof *writes, by_key);
+    for (const struct write *write = writes; write < writes + n; write++) {
+        bool is_own = furthest[0] != NULL && furthest[0]->request == write->request;
+        const struct write *other = furthest[is_own];
+        if (write->op->type == KV_SET && other != NULL && covers(other, write->op->key))
+            return true;
+        if (supersedes(write, furthest[0])) {
+            furthest[1] = other;
+            furthest[0] = write;
+        } else if (!is_own && supersedes(write, furthest[1])) {
+            furthest[1] = write;
+        }
+    }
+    return false;
+}
+
+/* `ends`: for each request of the branch that begins at `first`, the index after its last
+ * operation. */
+static bool branch_writes_twice(const struct program *program, size_t first, const size_t *ends)
+{
+    struct write *writes = memory_new_array(1 + program->n_ops - first, sizeof *writes);
+    size_t n = 0;
+    for (size_t i = first, request = 0; i < program->n_ops; i++) {
+        request += i == ends[request];
+        if (kv_op_writes(&program->ops[i]))
+            writes[n++] = (struct write){ &program->ops[i], request };
+    }
+    bool twice = writes_twice(writes, n);
+    free(writes);
+    return twice;
+}
+
+/* ---- transactions */
+
+#define TOO_MANY_OPS ETCD_ERROR(INVALID_ARGUMENT, "too many operations in txn request")
+
 static struct rpc_error compile(struct program *program, const Etcd__RequestOp *request);
+
+static struct rpc_error compile_branch(struct program *program, Etcd__RequestOp *const *requests,
+                                       size_t n)
+{
+    size_t first = program->n_ops, *ends = arena_take(program->arena, n * sizeof *ends);
+    for (size_t i = 0; i < n; i++) {
+        RETURN_ON_ERROR(program->n_ops > BATCH_OPS_MAX ? TOO_MANY_OPS
+                                                       : compile(program, requests[i]));
+        ends[i] = program->n_ops;
+    }
+    program->writes_twice =
+        program->writes_twice || (n > 1 && branch_writes_twice(program, first, ends));
+    return ETCD_OK;
+}
 
 static void skip_to_here(struct program *program, size_t from)
 {
@@ -113,16 +202,16 @@ static void skip_to_here(struct program *program, size_t from)
 static struct rpc_error compile_txn(struct program *program, const Etcd__TxnRequest *txn)
 {
     size_t first_guard = program->n_ops;
+    if (first_guard + txn->n_compare > BATCH_OPS_MAX)
+        return TOO_MANY_OPS;
     for (size_t i = 0; i < txn->n_compare; i++)
         RETURN_ON_ERROR(compile_guard(program, txn->compare[i]));
-    for (size_t i = 0; i < txn->n_success; i++)
-        RETURN_ON_ERROR(compile(program, txn->success[i]));
+    RETURN_ON_ERROR(compile_branch(program, txn->success, txn->n_success));
     size_t skip = program->n_ops;
     emit(program, (struct kv_op){ .type = KV_SKIP });
     for (size_t i = 0; i < txn->n_compare; i++)
         skip_to_here(program, first_guard + i);
-    for (size_t i = 0; i < txn->n_failure; i++)
-        RETURN_ON_ERROR(compile(program, txn->failure[i]));
+    RETURN_ON_ERROR(compile_branch(program, txn->failure, txn->n_failure));
     skip_to_here(program, skip);
     return ETCD_OK;
 }
@@ -140,37 +229,12 @@ static struct rpc_error compile(struct program *program, const Etcd__RequestOp *
     return ETCD_ERROR(INVALID_ARGUMENT, "key not found"); /* as in etcd */
 }
 
-static bool overwrites(const struct kv_op *write, const struct kv_op *set)
-{
-    return set->type == KV_SET && kv_op_writes(write) &&
-           (write->scope == SCOPE_RANGE ? kv_range_contains(write->key, write->end, set->key)
-                                        : slice_equal(write->key, set->key));
-}
-
-/* In etcd a key changes at most once in a revision.  Writes in opposite branches never meet. */
-static bool writes_twice(const struct program *program)
-{
-    const struct kv_op *ops = program->ops;
-    for (size_t i = 0; i < program->n_ops; i++) {
-        size_t reach = i + 1; /* guards after i can lead up to here */
-        for (size_t j = i + 1; kv_op_writes(&ops[i]) && j < program->n_ops; j++) {
-            if (overwrites(&ops[i], &ops[j]) || overwrites(&ops[j], &ops[i]))
-                return true;
-            if (ops[j].type == KV_GUARD && j + ops[j].skip + 1 > reach)
-                reach = j + ops[j].skip + 1;
-            if (ops[j].type == KV_SKIP && reach <= j)
-                j += ops[j].skip;
-        }
-    }
-    return false;
-}
-
 struct rpc_error txn_compile(struct program *program, const Etcd__RequestOp *request)
 {
     RETURN_ON_ERROR(compile(program, request));
     if (program->n_ops > BATCH_OPS_MAX)
-        return ETCD_ERROR(INVALID_ARGUMENT, "too many operations in txn request");
-    if (writes_twice(program))
+        return TOO_MANY_OPS;
+    if (program->writes_twice)
         return ETCD_ERROR(INVALID_ARGUMENT, "duplicate key given in txn request");
     return ETCD_OK;
 }

@@ -11,6 +11,7 @@ struct program {
     size_t n_ops;
     bool has_serializable; /* one of its ranges is */
     bool needs_latest;     /* has a linearizable range or a write */
+    bool writes_twice;     /* to one key, which etcd refuses */
 };
 
 /* Fills a program that has only its arena.  It borrows from the request. */

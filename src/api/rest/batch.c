@@ -25,16 +25,24 @@ static void write_listed(struct json *out, const struct kv_result *result)
     json_bool(out, "more", result->more);
 }
 
-static void write_found(struct json *out, const struct kv_result *result)
+/* The one key that a get, an append or a pop returns. */
+static void write_item(struct json *out, const struct kv_op *op, const struct kv_result *result)
 {
     struct slice items = result->value;
     struct kv_item item;
-    bool found = kv_items_next(&items, &item);
 
-    json_bool(out, "found", found);
+    if (op->type == KV_POP && op->to.size > 0 && kv_items_next(&items, &item)) {
+        json_bytes(out, "claim", item.key);
+        json_u64(out, "claim_revision", item.revision);
+    }
+    bool found = kv_items_next(&items, &item);
+    json_bool(out, op->type == KV_APPEND ? "created" : "found", found);
     if (!found)
         return;
-    json_bytes(out, "value", item.value);
+    if (op->type != KV_GET)
+        json_bytes(out, "key", item.key);
+    if (op->type != KV_APPEND)
+        json_bytes(out, "value", item.value);
     json_u64(out, "revision", item.revision);
     json_u64(out, "create_revision", item.create_revision);
     json_u64(out, "version", item.version);
@@ -60,9 +68,13 @@ static void write_result(struct json *out, const struct kv_op *op, const struct 
         break;
     case KV_GET:
         if (op->scope == SCOPE_KEY)
-            write_found(out, result);
+            write_item(out, op, result);
         else
             write_listed(out, result);
+        break;
+    case KV_APPEND:
+    case KV_POP:
+        write_item(out, op, result);
         break;
     case KV_DELETE:
         json_u64(out, "deleted", result->deleted);
@@ -106,8 +118,8 @@ static void batch_reply(struct call *call)
 static bool operations_fit(const struct call *call, uint32_t n, struct problem *problem)
 {
     size_t size = 0;
-    for (uint32_t i = 0; i < n; i++)
-        size += call->worker->ops[i].key.size + call->worker->ops[i].value.size;
+    for (const struct kv_op *op = call->worker->ops; op < call->worker->ops + n; op++)
+        size += op->key.size + op->to.size + op->value.size;
     return kv_request_fits(call, "the keys and values have", size, problem);
 }
 

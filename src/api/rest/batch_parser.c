@@ -27,6 +27,10 @@ enum {
     MEMBER_LIMIT,
     MEMBER_TTL,
     MEMBER_LEASE,
+    MEMBER_MIN,
+    MEMBER_MAX,
+    MEMBER_TO,
+    MEMBER_TO_B64,
     MEMBERS
 };
 
@@ -45,6 +49,10 @@ static const struct json_member_spec members[MEMBERS] = {
     [MEMBER_LIMIT] = { "limit", JSON_COUNT },
     [MEMBER_TTL] = { "ttl", JSON_STRING },
     [MEMBER_LEASE] = { "lease", JSON_STRING },
+    [MEMBER_MIN] = { "min", JSON_INTEGER },
+    [MEMBER_MAX] = { "max", JSON_INTEGER },
+    [MEMBER_TO] = { "to", JSON_STRING },
+    [MEMBER_TO_B64] = { "to_b64", JSON_BASE64 },
 };
 
 #define BIT(member) (1u << (member))
@@ -62,8 +70,13 @@ static const struct {
     { "get", KV_GET, MEMBER_KEY, EITHER(MEMBER_KEY) | CONDITIONS },
     { "delete", KV_DELETE, MEMBER_KEY, EITHER(MEMBER_KEY) | CONDITIONS },
     { "delete_prefix", KV_DELETE, MEMBER_PREFIX, EITHER(MEMBER_PREFIX) },
-    { "add", KV_ADD, MEMBER_KEY, EITHER(MEMBER_KEY) | BIT(MEMBER_BY) | CONDITIONS },
+    { "add", KV_ADD, MEMBER_KEY,
+      EITHER(MEMBER_KEY) | BIT(MEMBER_BY) | BIT(MEMBER_MIN) | BIT(MEMBER_MAX) | CONDITIONS |
+          EXPIRY },
     { "list", KV_GET, MEMBER_PREFIX, EITHER(MEMBER_PREFIX) | BIT(MEMBER_LIMIT) },
+    { "append", KV_APPEND, MEMBER_PREFIX, EITHER(MEMBER_PREFIX) | EITHER(MEMBER_VALUE) | EXPIRY },
+    { "pop", KV_POP, MEMBER_PREFIX,
+      EITHER(MEMBER_PREFIX) | EITHER(MEMBER_TO) | EITHER(MEMBER_VALUE) | EXPIRY },
     /* another name for "set" */
     { "put", KV_SET, MEMBER_KEY, EITHER(MEMBER_KEY) | EITHER(MEMBER_VALUE) | CONDITIONS | EXPIRY },
 };
@@ -76,6 +89,11 @@ struct reading {
     struct json_value values[MEMBERS];
     struct problem *problem;
 };
+
+static bool has_either(const struct reading *r, unsigned member)
+{
+    return r->values[member].present || r->values[member + 1].present;
+}
 
 /* Requires either the member or its _b64 variant, but not both. */
 static bool read_either(struct reading *r, unsigned member, struct slice *bytes)
@@ -150,12 +168,36 @@ static bool read_number(struct reading *r, struct kv_op *op)
     const struct json_value *by = &r->values[MEMBER_BY], *limit = &r->values[MEMBER_LIMIT];
     if (op->type == KV_ADD)
         op->number = by->present ? (uint64_t)by->integer : 1;
+    op->has_min = r->values[MEMBER_MIN].present;
+    op->has_max = r->values[MEMBER_MAX].present;
+    op->min = r->values[MEMBER_MIN].integer;
+    op->max = r->values[MEMBER_MAX].integer;
+    if (op->has_min && op->has_max && op->min > op->max)
+        return problem_invalid(r->problem, "%smember \"min\" is above \"max\"", r->where);
     if (op->type != KV_GET || op->scope == SCOPE_KEY)
         return true;
     op->number = limit->present ? limit->count : PAGE_KEYS_MAX;
     return (op->number >= 1 && op->number <= PAGE_KEYS_MAX) ||
            problem_invalid(r->problem, "%smember \"limit\" must be from 1 to %d", r->where,
                            PAGE_KEYS_MAX);
+}
+
+/* The members with which a pop claims a key, after read_expiry. */
+static bool read_claim(struct reading *r, struct kv_op *op)
+{
+    static const char hint[] =
+        "as in {\"type\":\"pop\",\"prefix\":\"jobs/\",\"to\":\"running/\",\"ttl\":\"30s\"}";
+    if (!has_either(r, MEMBER_TO) && !has_either(r, MEMBER_VALUE) && op->lease == 0)
+        return true;
+    if (!has_either(r, MEMBER_TO) || op->lease == 0)
+        return problem_set(r->problem, ERR_BAD_REQUEST, hint,
+                           "%sa claim needs \"to\", and \"lease\" or \"ttl\"", r->where);
+    if (!read_either(r, MEMBER_TO, &op->to) ||
+        !problem_check_key(r->problem, r->where, op->to, true))
+        return false;
+    return !kv_op_overlaps_claims(op) ||
+           problem_set(r->problem, ERR_BAD_REQUEST, hint,
+                       "%sneither of \"prefix\" and \"to\" may begin with the other", r->where);
 }
 
 /* The index in `types`; TYPES: `problem` says what is wrong. */
@@ -170,8 +212,8 @@ static unsigned read_type(struct reading *r)
         i++;
     if (i == TYPES)
         problem_set(r->problem, ERR_BAD_REQUEST,
-                    "known types: set, get, delete, delete_prefix, add, list", "%sunknown type %s",
-                    r->where, problem_quote(r->values[MEMBER_TYPE].text).text);
+                    "known types: set, get, delete, delete_prefix, add, list, append, pop",
+                    "%sunknown type %s", r->where, problem_quote(r->values[MEMBER_TYPE].text).text);
     return i;
 }
 
@@ -196,7 +238,7 @@ bool batch_read_operation(const struct cJSON *element, const char *where, bool o
                                members[member].name);
         if ((types[i].allowed & BIT(member)) == 0)
             return problem_invalid(problem, "%sa%s %s does not accept member \"%s\"", where,
-                                   types[i].type == KV_ADD ? "n" : "", types[i].name,
+                                   types[i].name[0] == 'a' ? "n" : "", types[i].name,
                                    members[member].name);
     }
     memset(op, 0, sizeof *op);
@@ -204,9 +246,14 @@ bool batch_read_operation(const struct cJSON *element, const char *where, bool o
     op->scope = types[i].key == MEMBER_PREFIX ? SCOPE_PREFIX : SCOPE_KEY;
     if (!read_either(r, types[i].key, &op->key))
         return false;
-    if (op->type == KV_SET && !read_either(r, MEMBER_VALUE, &op->value))
+    bool needs_value = op->type == KV_SET || op->type == KV_APPEND || has_either(r, MEMBER_VALUE);
+    if (needs_value && !read_either(r, MEMBER_VALUE, &op->value))
+        return false;
+    if (op->type == KV_APPEND && !problem_check_size(problem, where, "prefix", op->key.size,
+                                                     KEY_SIZE_MAX - APPEND_SUFFIX_SIZE))
         return false;
     return read_conditions(r, op) && read_number(r, op) && read_expiry(r, op) &&
+           (op->type != KV_POP || read_claim(r, op)) &&
            problem_check_key(problem, where, op->key, op->scope == SCOPE_PREFIX) &&
            problem_check_size(problem, where, "value", op->value.size, VALUE_SIZE_MAX);
 }

@@ -24,7 +24,7 @@ struct json_member_spec {
     enum json_type type;
 };
 
-enum { JSON_MEMBERS_MAX = 16 };
+enum { JSON_MEMBERS_MAX = 24 };
 
 struct json_value {
     bool present;

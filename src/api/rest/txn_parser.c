@@ -21,6 +21,8 @@ enum {
     MEMBER_REVISION,
     MEMBER_CREATE_REVISION,
     MEMBER_VERSION,
+    MEMBER_NUMBER,
+    MEMBER_COUNT,
     MEMBERS
 };
 
@@ -36,6 +38,8 @@ static const struct json_member_spec members[MEMBERS] = {
     [MEMBER_REVISION] = { "revision", JSON_ANY },
     [MEMBER_CREATE_REVISION] = { "create_revision", JSON_ANY },
     [MEMBER_VERSION] = { "version", JSON_ANY },
+    [MEMBER_NUMBER] = { "number", JSON_ANY },
+    [MEMBER_COUNT] = { "count", JSON_ANY },
 };
 
 /* The compared aspect and the type of each member, starting at VALUE. */
@@ -48,6 +52,8 @@ static const struct {
     [MEMBER_REVISION] = { ASPECT_REVISION, JSON_COUNT },
     [MEMBER_CREATE_REVISION] = { ASPECT_CREATE_REVISION, JSON_COUNT },
     [MEMBER_VERSION] = { ASPECT_VERSION, JSON_COUNT },
+    [MEMBER_NUMBER] = { ASPECT_NUMBER, JSON_INTEGER },
+    [MEMBER_COUNT] = { ASPECT_COUNT, JSON_COUNT },
 };
 
 /* from RELATION_EQ on */
@@ -85,7 +91,8 @@ static bool add_comparison(struct reading *r, enum kv_aspect aspect, enum kv_rel
     op->aspect = aspect;
     op->relation = relation;
     op->value = value->text;
-    op->number = value->count;
+    op->number = aspect == ASPECT_NUMBER ? (uint64_t)value->integer : value->count;
+    op->holds_if_empty &= aspect != ASPECT_COUNT;
     return true;
 }
 
@@ -145,6 +152,10 @@ static bool read_comparison(struct reading *r, const struct cJSON *element)
     if (!json_read_object(element, members, MEMBERS, r->where, values, r->problem) ||
         !read_key(r, values))
         return false;
+    if (values[MEMBER_COUNT].present && r->op.scope == SCOPE_KEY)
+        return problem_set(r->problem, ERR_BAD_REQUEST,
+                           "as in {\"prefix\":\"slots/\",\"count\":{\"lt\":3}}",
+                           "%smember \"count\" needs a prefix, not a key", r->where);
     if (values[MEMBER_EXISTS].present &&
         !add_comparison(r, ASPECT_EXISTS, RELATION_EQ, &values[MEMBER_EXISTS]))
         return false;
@@ -158,7 +169,7 @@ static bool read_comparison(struct reading *r, const struct cJSON *element)
     return r->txn->n_if > before ||
            problem_set(r->problem, ERR_BAD_REQUEST, "as in {\"key\":\"a\",\"revision\":58}",
                        "%snothing to compare; specify exists, leased, value, revision, "
-                       "create_revision or version",
+                       "create_revision, version, number or count",
                        r->where);
 }
 

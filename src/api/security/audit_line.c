@@ -95,8 +95,10 @@ static void write_range(struct audit_line *line, struct slice start, struct slic
 
 /* ---- from the command */
 
-static void write_operation(struct audit_line *line, const struct kv_op *op)
+/* `items`: its result, if it has one. */
+static void write_operation(struct audit_line *line, const struct kv_op *op, struct slice items)
 {
+    struct kv_item item;
     bool is_range = op->scope == SCOPE_RANGE;
     const char *type = !kv_op_writes(op) ? "read" : is_range ? "delete_range" : batch_type_name(op);
     json_open(&line->json, NULL, '{');
@@ -105,6 +107,13 @@ static void write_operation(struct audit_line *line, const struct kv_op *op)
         write_range(line, op->key, op->end);
     else
         audit_bytes(line, batch_key_member(op), op->key);
+    if (op->type == KV_POP && op->to.size > 0) {
+        audit_bytes(line, "to", op->to);
+        if (kv_items_next(&items, &item))
+            audit_bytes(line, "claim", item.key);
+    }
+    if ((op->type == KV_APPEND || op->type == KV_POP) && kv_items_next(&items, &item))
+        audit_bytes(line, "key", item.key);
     if (op->lease != 0)
         json_id(&line->json, "lease", op->lease);
     json_close(&line->json, '}');
@@ -120,14 +129,15 @@ static void write_operations(struct audit_line *line, const struct op *op,
     json_open(&line->json, "operations", '[');
     for (uint32_t i = 0; i < command->n; i++) {
         const struct kv_op *step = &command->ops[i];
-        bool skipped = result != NULL && i < result->n && result->results[i].type == KV_SKIP;
+        const struct kv_result *own = result != NULL && i < result->n ? &result->results[i] : NULL;
+        bool skipped = own != NULL && own->type == KV_SKIP;
         if (skipped || step->type == KV_SKIP || !(line->refused || kv_op_writes(step)))
             continue;
         if (line->refused && listed++ == TRUNCATED_OPERATIONS) {
             line->cut = true;
             break;
         }
-        write_operation(line, step);
+        write_operation(line, step, own != NULL ? own->value : slice_of(NULL, 0));
     }
     json_close(&line->json, ']');
 }

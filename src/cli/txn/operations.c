@@ -1,6 +1,9 @@
 /* operations.c - operations from arguments, from lines, or as JSON; and their results. */
 #include "operations.h"
 
+#include <holdfast/blob.h>
+#include <holdfast/values.h>
+
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -20,6 +23,36 @@ static bool takes_prefix(struct holdfast_op *op, char **word)
     return true;
 }
 
+/* A word such as ttl=30s after an operation.  The node checks that the operation takes it. */
+static bool read_option(char *word, bool percent, struct holdfast_op *op)
+{
+    char *text = strchr(word, '=') + 1, why[WHY_MAX];
+    const struct slice name = slice_of(word, (size_t)(text - word) - 1);
+    if (slice_equal(name, slice_text("to")))
+        return client_key(text, percent, &op->to);
+    if (slice_equal(name, slice_text("ttl"))) {
+        if (value_duration(text, LEASE_TTL_MIN_MS, LEASE_TTL_MAX_MS, &op->ttl_ms, why))
+            return true;
+        usage_error("ttl: %s", why);
+        return false;
+    }
+    if (slice_equal(name, slice_text("lease"))) {
+        op->lease = text;
+    } else if (slice_equal(name, slice_text("min"))) {
+        op->min = text;
+    } else if (slice_equal(name, slice_text("max"))) {
+        op->max = text;
+    } else if (slice_equal(name, slice_text("value")) && op->type == HOLDFAST_OP_POP) {
+        op->value = holdfast_text(text);
+    } else {
+        usage_error("unexpected \"%.100s\": an operation may end with ttl=, lease=, min= or max=, "
+                    "and a pop with to= or value=",
+                    word);
+        return false;
+    }
+    return true;
+}
+
 int operation_read(int n, char **words, const char *where, bool percent, struct holdfast_op *op)
 {
     static const struct {
@@ -34,6 +67,8 @@ int operation_read(int n, char **words, const char *where, bool percent, struct 
         { "delete-prefix", "a prefix", HOLDFAST_OP_DELETE_PREFIX, 2 },
         { "add", "a key and a number", HOLDFAST_OP_ADD, 3 },
         { "list", "a prefix", HOLDFAST_OP_LIST, 2 },
+        { "append", "a prefix and a value", HOLDFAST_OP_APPEND, 3 },
+        { "pop", "a prefix", HOLDFAST_OP_POP, 2 },
     };
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         if (strcmp(kinds[i].name, words[0]) != 0)
@@ -50,10 +85,14 @@ int operation_read(int n, char **words, const char *where, bool percent, struct 
             return 0;
         if (kinds[i].words == 3)
             op->value = holdfast_text(words[2]);
-        return kinds[i].words;
+        int taken = kinds[i].words;
+        for (; taken < n && strchr(words[taken], '=') != NULL; taken++)
+            if (!read_option(words[taken], percent, op))
+                return 0;
+        return taken;
     }
-    usage_error("there is no operation \"%.100s\" %s: use set, get, delete, delete-prefix, add or "
-                "list",
+    usage_error("there is no operation \"%.100s\" %s: use set, get, delete, delete-prefix, add, "
+                "list, append or pop",
                 words[0], where);
     return 0;
 }
@@ -72,15 +111,22 @@ static void print_kv(const struct holdfast_kv *kv, bool percent)
 static void print_op(const struct holdfast_op_result *op, const struct holdfast_kv *kvs,
                      bool percent)
 {
-    static const char *const names[] = { "set", "get", "delete", "delete-prefix", "add", "list" };
+    static const char *const names[] = { "set", "get",  "delete", "delete-prefix",
+                                         "add", "list", "append", "pop" };
     printf("%s ", names[op->type]);
     client_print_bytes(op->kv.key, percent);
     switch (op->type) {
     case HOLDFAST_OP_SET:
+    case HOLDFAST_OP_APPEND:
         puts(op->created ? ": created" : ": updated");
         break;
     case HOLDFAST_OP_GET:
     case HOLDFAST_OP_ADD:
+    case HOLDFAST_OP_POP:
+        if (op->claim.size > 0) {
+            fputs(" to ", stdout);
+            client_print_bytes(op->claim, percent);
+        }
         fputs(op->ok ? ": " : ": not found\n", stdout);
         if (op->ok) {
             client_print_bytes(op->kv.value, false);

@@ -40,10 +40,16 @@ static bool read_relation(const char *word, enum holdfast_relation *out)
 
 static bool read_aspect(const char *word, enum holdfast_aspect *out)
 {
-    static const char *const names[] = { "exists",   "absent",          "value",
-                                         "revision", "create_revision", "version" };
+    static const char *const names[] = { "exists",
+                                         "absent",
+                                         "value",
+                                         "revision",
+                                         "create_revision",
+                                         "version",
+                                         [HOLDFAST_HAS_NUMBER] = "number",
+                                         "count" };
     for (unsigned i = 0; i < sizeof names / sizeof names[0]; i++) {
-        if (strcmp(word, names[i]) == 0) {
+        if (names[i] != NULL && strcmp(word, names[i]) == 0) {
             *out = (enum holdfast_aspect)i;
             return true;
         }
@@ -54,8 +60,8 @@ static bool read_aspect(const char *word, enum holdfast_aspect *out)
 static int refuse_comparison(const char *key)
 {
     usage_error("invalid comparison for the key \"%.100s\"; write \"KEY exists\", \"KEY absent\", "
-                "or \"KEY revision = 58\" with value, revision, create_revision or version, and "
-                "one of = != lt lte gt gte",
+                "or \"KEY revision = 58\" with value, revision, create_revision, version, "
+                "number or count, and one of = != lt lte gt gte",
                 key);
     return 0;
 }
@@ -71,9 +77,9 @@ static int read_comparison(int n, char **words, bool percent, struct holdfast_co
     }
     int each = strcmp(words[0], "each") == 0 && n > 2, taken = each + 2;
     memset(out, 0, sizeof *out);
-    out->is_prefix = each;
     if (n < taken || !read_aspect(words[each + 1], &out->aspect))
         return refuse_comparison(words[n > each ? each : 0]);
+    out->is_prefix = each || out->aspect == HOLDFAST_HAS_COUNT;
     if (out->aspect >= HOLDFAST_HAS_VALUE) {
         taken += 2;
         if (n < taken || !read_relation(words[each + 2], &out->relation))
@@ -81,12 +87,15 @@ static int read_comparison(int n, char **words, bool percent, struct holdfast_co
         out->value = holdfast_text(words[each + 3]);
     }
     if (out->aspect > HOLDFAST_HAS_VALUE) {
-        struct slice text = slice_text(words[each + 3]);
-        if (!slice_number(text, &out->number)) {
+        bool is_signed = out->aspect == HOLDFAST_HAS_NUMBER;
+        bool negative = is_signed && words[each + 3][0] == '-';
+        if (!slice_number(slice_text(words[each + 3] + negative), &out->number) ||
+            (is_signed && out->number > (uint64_t)INT64_MAX + negative)) {
             usage_error("\"%.100s\" is not a number and cannot be compared with a %s",
                         words[each + 3], words[each + 1]);
             return 0;
         }
+        out->number = negative ? 0 - out->number : out->number;
         out->value = holdfast_bytes(NULL, 0);
     }
     return client_key(words[each], percent, &out->key) ? taken : 0;

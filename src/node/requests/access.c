@@ -199,8 +199,10 @@ void access_explain(struct op *op, uint32_t failed_op)
     else
         auth_describe_key(access, failed->key, why);
     bool binds = failed_op < command.n && failed->lease != 0 && failed->ttl_ms == 0;
-    char all[AUTH_WHY_MAX + 64];
-    snprintf(all, sizeof all, "%s%s%s", reverts ? "read and " : "", why,
+    bool pops = failed_op < command.n && failed->type == KV_POP;
+    char all[AUTH_WHY_MAX + 96];
+    snprintf(all, sizeof all, "%s%s%s%s", reverts || pops ? "read and " : "", why,
+             pops && failed->to.size > 0 ? " and on the prefix of its claims" : "",
              binds ? " and on all keys of the lease" : "");
     op_set_why(op, all);
 }

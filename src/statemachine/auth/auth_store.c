@@ -583,7 +583,11 @@ static bool may_op(const struct auth_rights *rights, const struct kv_op *op)
     bool writes = kv_op_writes(op) || op->type == KV_REVERT; /* a preview foresees the refusal */
     if (op->type == KV_SKIP)
         return true;
-    bool reveals = op->type == KV_ADD || op->type == KV_REVERT || op->condition != CONDITION_NONE;
+    if (op->type == KV_POP && op->to.size > 0 &&
+        !may_op(rights, &(struct kv_op){ .type = KV_POP, .scope = SCOPE_PREFIX, .key = op->to }))
+        return false;
+    bool reveals = op->type == KV_ADD || op->type == KV_POP || op->type == KV_REVERT ||
+                   op->condition != CONDITION_NONE;
     if (reveals && !may_access(rights, ACCESS_READ, op))
         return false;
     return may_access(rights, writes ? ACCESS_WRITE : ACCESS_READ, op);

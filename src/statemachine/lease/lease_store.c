@@ -36,7 +36,7 @@ struct leases {
     uint64_t n_keys;
 };
 
-enum { DROPPED_PER_ENTRY = BATCH_OPS_MAX, TIMED_PER_ENTRY = 4096 };
+enum { TIMED_PER_ENTRY = 4096 };
 
 static int compare_ids(const struct entry *a, const struct entry *b)
 {
@@ -301,7 +301,8 @@ void leases_undo_past_move(void *arg, struct slice key, uint64_t had, uint64_t h
 
 void leases_applied(struct statemachine *sm)
 {
-    for (int i = 0; i < DROPPED_PER_ENTRY && !RB_EMPTY(&sm->leases->unused); i++)
+    uint32_t max = version_rules(statemachine_version(sm))->steps_max - 1; /* as in a batch */
+    for (uint32_t i = 0; i < max && !RB_EMPTY(&sm->leases->unused); i++)
         leases_drop(sm, RB_MIN(unused_entries, &sm->leases->unused)->lease.info.id);
 }
 

@@ -4,6 +4,36 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+/* ---- integers */
+
+/* Accepts only the canonical form: an optional minus, then digits without leading zeros. */
+static bool read_integer(struct slice text, int64_t *out)
+{
+    uint64_t number;
+    const char *digits = text.data;
+    bool negative = text.size > 0 && digits[0] == '-';
+    if (negative)
+        text = slice_of(++digits, text.size - 1);
+    if (!slice_number(text, &number) || (digits[0] == '0' && (negative || text.size > 1)) ||
+        number > (uint64_t)INT64_MAX + negative)
+        return false;
+    *out = negative ? (int64_t)(0 - number) : (int64_t)number;
+    return true;
+}
+
+enum err integer_add(const struct slice *value, const struct kv_op *add,
+                     char out[INTEGER_TEXT_MAX + 1])
+{
+    int64_t number = 0;
+    if (value != NULL && !read_integer(*value, &number))
+        return ERR_NO_INTEGER;
+    if (__builtin_add_overflow(number, (int64_t)add->number, &number) ||
+        (add->has_min && number < add->min) || (add->has_max && number > add->max))
+        return ERR_OUT_OF_RANGE;
+    snprintf(out, INTEGER_TEXT_MAX + 1, "%" PRId64, number);
+    return OK;
+}
+
 /* ---- comparisons */
 
 /* `order`: of the stored value relative to the operand. */
@@ -42,40 +72,20 @@ static uint64_t number_of(const struct kv_item *item, enum kv_aspect aspect)
     }
 }
 
-bool guard_holds(const struct kv_op *guard, const struct kv_item *item)
+bool guard_holds_for_number(const struct kv_op *guard, int64_t number)
 {
-    if (guard->aspect == ASPECT_VALUE)
-        return item != NULL &&
-               is_related(guard->relation, slice_compare(item->value, guard->value));
-    int64_t number = item != NULL ? (int64_t)number_of(item, guard->aspect) : 0;
     int64_t operand = (int64_t)guard->number;
     return is_related(guard->relation, (number > operand) - (number < operand));
 }
 
-/* ---- integers */
-
-/* Accepts only the canonical form: an optional minus, then digits without leading zeros. */
-static bool read_integer(struct slice text, int64_t *out)
+enum err guard_test(const struct kv_op *guard, const struct kv_item *item, bool *holds)
 {
-    uint64_t number;
-    const char *digits = text.data;
-    bool negative = text.size > 0 && digits[0] == '-';
-    if (negative)
-        text = slice_of(++digits, text.size - 1);
-    if (!slice_number(text, &number) || (digits[0] == '0' && (negative || text.size > 1)) ||
-        number > (uint64_t)INT64_MAX + negative)
-        return false;
-    *out = negative ? (int64_t)(0 - number) : (int64_t)number;
-    return true;
-}
-
-enum err integer_add(const struct slice *value, int64_t by, char out[INTEGER_TEXT_MAX + 1])
-{
-    int64_t number = 0;
-    if (value != NULL && !read_integer(*value, &number))
+    int64_t number = item != NULL ? (int64_t)number_of(item, guard->aspect) : 0;
+    if (guard->aspect == ASPECT_NUMBER && item != NULL && !read_integer(item->value, &number))
         return ERR_NO_INTEGER;
-    if (__builtin_add_overflow(number, by, &number))
-        return ERR_OUT_OF_RANGE;
-    snprintf(out, INTEGER_TEXT_MAX + 1, "%" PRId64, number);
+    *holds =
+        guard->aspect != ASPECT_VALUE
+            ? guard_holds_for_number(guard, number)
+            : item != NULL && is_related(guard->relation, slice_compare(item->value, guard->value));
     return OK;
 }

@@ -174,7 +174,8 @@ static enum write_cost needed_cost(const struct program_run *run)
     enum kv_op_type type = run->outcome.results[run->next].type;
     if (run->read_left < 0 || type == KV_GUARD)
         return EXPENSIVE_READS;
-    return type == KV_GET && run->cost == NOT_EXPENSIVE ? EXPENSIVE_RESULTS : run->cost;
+    return (type == KV_GET || type == KV_POP) && run->cost == NOT_EXPENSIVE ? EXPENSIVE_RESULTS
+                                                                            : run->cost;
 }
 
 static void finish(struct program_run *run, struct command_result *result)

@@ -1,10 +1,15 @@
-/* steps.c - sets, adds, deletes, gets and guards, on one key or on a range.
+/* steps.c - sets, adds, deletes, gets and guards, on one key or on a range; appends and pops.
  *
  * Ranges are read from the range engine, a page at a time.  Limits count only what every node sees
  * alike: live keys and their values, not the work, which depends on flushes and sweeps. */
 #include "steps.h"
 
 #include "evaluate.h"
+
+#include <holdfast/arithmetic.h>
+
+#include <inttypes.h>
+#include <stdio.h>
 
 enum {
     INLINE_BYTES_MAX = 64 * 1024, /* of results; further gets are deferred, or expensive */
@@ -54,7 +59,7 @@ static enum err read_page(const struct step *step, bool keys_only)
 static enum err add_value(const struct step *step, size_t before)
 {
     const struct program_run *run = step->run;
-    step->result->value.size = run->values.size - before;
+    step->result->value.size += run->values.size - before;
     if (run->values.size > BATCH_RESULT_MAX)
         return ERR_TOO_LARGE;
     bool is_logged = run == step->sm->run;
@@ -63,22 +68,21 @@ static enum err add_value(const struct step *step, size_t before)
 
 /* ---- writes.  `before`: the key's latest version, or NULL. */
 
-static enum err put(const struct step *step, const struct version *before, struct slice value,
-                    uint64_t lease)
+static enum err put(const struct step *step, struct slice key, const struct version *before,
+                    struct slice value, uint64_t lease)
 {
     struct index_row row;
     const struct index_row *old = before != NULL ? &before->row : NULL;
     struct growth growth = { 0 };
-    growth_add_put(&growth, step->sm->mvcc.charge_rule, step->op->key.size, old, value.size,
-                   lease != 0);
+    growth_add_put(&growth, step->sm->mvcc.charge_rule, key.size, old, value.size, lease != 0);
     if (step->run->is_trial) /* it has not freed the quota of its range */
         growth.data_bytes = 0;
     enum err err = charges_check(step->sm, growth);
     if (err == OK)
-        err = mvcc_put(&step->sm->mvcc, step->op->key, old, value, lease, &row, step->work);
+        err = mvcc_put(&step->sm->mvcc, key, old, value, lease, &row, step->work);
     if (err != OK)
         return err;
-    leases_move(step->sm, step->op->key, before != NULL ? before->row.lease : 0, lease);
+    leases_move(step->sm, key, before != NULL ? before->row.lease : 0, lease);
     step->run->changes++;
     step->result->created = before == NULL;
     step->result->revision = row.at.revision;
@@ -87,20 +91,30 @@ static enum err put(const struct step *step, const struct version *before, struc
     return OK;
 }
 
-/* Since an earlier put's check, the lease has gained only keys that the program may write. */
+/* Since an earlier put's check, the lease has gained only keys that the program may write.  The
+ * search is bounded, so that it does not take quadratic time in a long program. */
 static bool lease_is_authorized(const struct step *step)
 {
-    for (uint32_t i = step->run->next; step->op->ttl_ms == 0 && i-- > 0;)
+    const struct program_run *run = step->run;
+    uint32_t first = run->next > BATCH_OPS_PORTABLE ? run->next - BATCH_OPS_PORTABLE : 0;
+    for (uint32_t i = run->next; i-- > first;) {
+        const struct kv_result *result = &run->outcome.results[i];
         if (step->command->ops[i].lease == step->op->lease &&
-            step->run->outcome.results[i].type == KV_SET)
+            (result->type == KV_SET || result->type == KV_APPEND || result->created))
             return true;
+    }
+    work_spend(step->work, first > 0 ? BATCH_OPS_PORTABLE / WORK_LOOKUP : 0);
     return false;
 }
 
-static enum err set(const struct step *step, struct version *before)
+/* Puts the key as the operation says: with its lease, and keeping what it keeps. */
+static enum err set(const struct step *step, struct slice key, struct version *before,
+                    struct slice value)
 {
     const struct kv_op *op = step->op;
-    uint64_t as = op->lease == 0 || lease_is_authorized(step) ? 0 : step->command->as;
+    uint64_t as = step->command->as;
+    if (as != 0 && op->lease != 0 && op->ttl_ms == 0 && lease_is_authorized(step))
+        as = 0;
     enum err err =
         op->lease != 0 ? leases_prepare(step->sm, op, as, step->work, &step->run->read_left) : OK;
     if (err != OK)
@@ -111,27 +125,29 @@ static enum err set(const struct step *step, struct version *before)
         err = read_value(step, before);
     step->result->put_bytes = op->keep_value ? before->value.size : 0;
     if (err == OK)
-        err = put(step, before, op->keep_value ? before->value : op->value,
+        err = put(step, key, before, op->keep_value ? before->value : value,
                   op->keep_lease ? before->row.lease : op->lease);
     if (err != OK && op->ttl_ms > 0) /* no change names the new lease, so a rollback misses it */
         leases_drop(step->sm, op->lease);
     return err;
 }
 
-/* The key keeps its lease. */
+/* An existing key keeps its lease. */
 static enum err add(const struct step *step, struct version *before)
 {
     char text[INTEGER_TEXT_MAX + 1];
     size_t size = step->run->values.size;
     enum err err = read_value(step, before);
     if (err == OK)
-        err = integer_add(before != NULL ? &before->value : NULL, (int64_t)step->op->number, text);
+        err = integer_add(before != NULL ? &before->value : NULL, step->op, text);
     if (err != OK)
         return err;
     kv_page_append(&step->run->values, slice_text(text));
     err = add_value(step, size);
-    return err == OK ? put(step, before, slice_text(text), before != NULL ? before->row.lease : 0)
-                     : err;
+    if (err != OK)
+        return err;
+    return before != NULL ? put(step, step->op->key, before, slice_text(text), before->row.lease)
+                          : set(step, step->op->key, NULL, slice_text(text));
 }
 
 static void delete_key(const struct step *step, struct slice key, const struct version *before)
@@ -171,24 +187,53 @@ static bool covers(const struct kv_op *range, struct slice key)
                                         : kv_range_contains(range->key, range->end, key);
 }
 
-/* A trial deletes only the keys that other operations name, and hides the rest from lists. */
+/* True: a trial has left this key in a deleted range. */
+static bool is_hidden(const struct step *step, struct slice key, uint64_t revision)
+{
+    const struct program_run *run = step->run;
+    for (uint32_t i = 0; i < run->n_hidden; i++)
+        if (revision <= run->revision && covers(&step->command->ops[run->hidden[i]], key))
+            return true;
+    return false;
+}
+
+static enum err delete_if_covered(const struct step *step, struct slice key)
+{
+    struct mvcc *mvcc = &step->sm->mvcc;
+    struct version before;
+    if (!covers(step->op, key))
+        return OK;
+    if (version_rules(statemachine_version(step->sm))->counts_trials &&
+        count_read(step, WORK_LOOKUP + key_extra_work(key)) != OK)
+        return ERR_TOO_LARGE;
+    enum err err = mvcc_find(mvcc, mvcc_end(mvcc), key, &before, step->work);
+    if (err == OK)
+        delete_key(step, key, &before);
+    return err == ERR_KEY_NOT_FOUND ? OK : err;
+}
+
+/* A trial deletes only the keys that other operations name, or that appends and pops have returned.
+ * It hides the rest from lists. */
 static enum err delete_named_keys(const struct step *step)
 {
-    const struct command *command = step->command;
-    struct mvcc *mvcc = &step->sm->mvcc;
-    step->run->hidden[step->run->n_hidden++] = step->run->next;
-    for (const struct kv_op *op = command->ops; op < command->ops + command->n; op++) {
-        struct version before;
-        if (op->type == KV_SKIP || op->scope != SCOPE_KEY || !covers(step->op, op->key))
-            continue;
-        enum err err = mvcc_find(mvcc, mvcc_end(mvcc), op->key, &before, step->work);
-        if (err == OK)
-            delete_key(step, op->key, &before);
-        else if (err != ERR_KEY_NOT_FOUND)
-            return err;
+    struct program_run *run = step->run;
+    enum err err = OK;
+    size_t at = 0;
+    run->hidden[run->n_hidden++] = run->next;
+    for (uint32_t i = 0; err == OK && i < step->command->n; i++) {
+        const struct kv_op *op = &step->command->ops[i];
+        size_t size = i < run->next ? run->outcome.results[i].value.size : 0;
+        struct kv_item item;
+        if (op->type != KV_SKIP && op->scope == SCOPE_KEY)
+            err = delete_if_covered(step, op->key);
+        if ((op->type == KV_APPEND || op->type == KV_POP) && size > 0)
+            for (struct slice items = slice_of(run->values.bytes + at, size);
+                 err == OK && kv_items_next(&items, &item);)
+                err = delete_if_covered(step, item.key);
+        at += size;
     }
-    work_spend(step->work, command->n);
-    return OK;
+    work_spend(step->work, step->command->n);
+    return err;
 }
 
 enum err operation_end_lease(const struct step *step, uint64_t lease)
@@ -220,9 +265,8 @@ static enum err defer(const struct step *step)
     return OK;
 }
 
-static enum err get(const struct step *step, struct version *version)
+static enum err get(const struct step *step, struct slice key, struct version *version)
 {
-    struct slice key = step->op->key;
     size_t size = step->run->values.size;
     bool is_large = size + key.size + version->row.value_size > INLINE_BYTES_MAX;
     if (is_large && (step->op->deferrable || step->run->cost == NOT_EXPENSIVE))
@@ -235,17 +279,25 @@ static enum err get(const struct step *step, struct version *version)
     return add_value(step, size);
 }
 
-/* Counts each key that a list visits.  True: a trial has left it in a deleted range. */
+/* Counts each key that a list visits.  True: it is hidden. */
 static bool on_listed_key(const void *arg, struct slice key, uint64_t revision)
 {
     const struct step *step = arg;
     const struct program_run *run = step->run;
     work_spend(step->work, WORK_ITEM + run->n_hidden);
     (void)count_read(step, 1 + WORK_ITEM + key_extra_work(key) + run->n_hidden);
-    for (uint32_t i = 0; i < run->n_hidden; i++)
-        if (revision <= run->revision && covers(&step->command->ops[run->hidden[i]], key))
-            return true;
-    return false;
+    return is_hidden(step, key, revision);
+}
+
+/* Continues to fill run->page, which is complete once run->in_range is false. */
+static enum err list_visible(const struct step *step, struct list_query query)
+{
+    struct program_run *run = step->run;
+    query.hides = on_listed_key;
+    query.arg = step;
+    enum err err = mvcc_list(&step->sm->mvcc, current_view(run), &query, &run->page, step->work);
+    run->in_range = !run->page.complete;
+    return err == OK ? count_read(step, 0) : err;
 }
 
 static enum err get_range(const struct step *step)
@@ -255,12 +307,7 @@ static enum err get_range(const struct step *step)
     size_t size = run->values.size;
     query.limit = (uint32_t)step->op->number;
     query.value_max = run->cost == NOT_EXPENSIVE ? INLINE_BYTES_MAX : 0;
-    query.hides = on_listed_key;
-    query.arg = step;
-    enum err err = mvcc_list(&step->sm->mvcc, current_view(run), &query, &run->page, step->work);
-    run->in_range = !run->page.complete;
-    if (err == OK)
-        err = count_read(step, 0);
+    enum err err = list_visible(step, query);
     if (err != OK || run->in_range)
         return err;
     if (run->cost == NOT_EXPENSIVE && size + run->page.items.size > INLINE_BYTES_MAX)
@@ -270,38 +317,123 @@ static enum err get_range(const struct step *step)
     return add_value(step, size);
 }
 
+/* ---- queues */
+
+/* Creates the key `prefix` + `suffix` with the operation's value, and adds it to the result.
+ * ERR_CONDITION_FAILED: it exists. */
+static enum err create(const struct step *step, struct slice prefix, struct slice suffix)
+{
+    struct program_run *run = step->run;
+    unsigned char buf[KEY_SIZE_MAX];
+    const struct slice key = slice_of(buf, prefix.size + suffix.size);
+    struct version old;
+    if (key.size > KEY_SIZE_MAX || count_read(step, WORK_LOOKUP + key_extra_work(key)) != OK)
+        return ERR_TOO_LARGE;
+    slice_copy(slice_copy(buf, prefix), suffix);
+    enum err err = mvcc_find(&step->sm->mvcc, current_view(run), key, &old, step->work);
+    if (err == OK && !is_hidden(step, key, old.row.at.revision))
+        return ERR_CONDITION_FAILED;
+    if (err == OK)
+        delete_key(step, key, &old);
+    if (err == OK || err == ERR_KEY_NOT_FOUND)
+        err = set(step, key, NULL, step->op->value);
+    if (err != OK)
+        return err;
+    *step->result = (struct kv_result){ .type = step->op->type }; /* the item has the numbers */
+    size_t before = run->values.size;
+    kv_page_add(&run->values, &(struct kv_item){ .key = key,
+                                                 .revision = run->revision + 1,
+                                                 .create_revision = run->revision + 1,
+                                                 .version = 1,
+                                                 .lease = step->op->lease });
+    return add_value(step, before);
+}
+
+static enum err append(const struct step *step)
+{
+    char suffix[APPEND_SUFFIX_SIZE + 1];
+    snprintf(suffix, sizeof suffix, "%020" PRIu64 "-%05u", step->run->revision + 1,
+             (uint16_t)step->run->next);
+    return create(step, step->op->key, slice_text(suffix));
+}
+
+/* Claims or deletes a listed key, and returns it.  ERR_CONDITION_FAILED: it has a claim. */
+static enum err take(const struct step *step, struct slice key)
+{
+    const struct kv_op *op = step->op;
+    struct mvcc *mvcc = &step->sm->mvcc;
+    struct version version;
+    enum err err = OK;
+    if (op->to.size > 0)
+        err = create(step, op->to,
+                     slice_of((const char *)key.data + op->key.size, key.size - op->key.size));
+    if (err == OK)
+        err = mvcc_find(mvcc, mvcc_end(mvcc), key, &version, step->work);
+    if (err == OK)
+        err = get(step, key, &version);
+    if (err == OK && op->to.size == 0)
+        delete_key(step, key, &version);
+    step->result->deleted = 0; /* the item says so */
+    return err == ERR_KEY_NOT_FOUND ? ERR_CORRUPT : err;
+}
+
+/* Pages double in size while their keys are claimed. */
+static enum err pop(const struct step *step)
+{
+    struct program_run *run = step->run;
+    struct list_query query = list_query_of(step->op);
+    struct kv_item item;
+    query.keys_only = true;
+    query.limit = (uint32_t)min_u64(1 + run->range_keys, PAGE_KEYS_MAX);
+    query.bytes_max = STEP_LIST_BYTES;
+    if (run->page.complete)
+        list_result_continue(&run->page);
+    enum err err = list_visible(step, query);
+    if (err != OK || run->in_range)
+        return err;
+    for (size_t at = 0; kv_page_next(&run->page.items, &at, &item); run->range_keys++)
+        if ((err = take(step, item.key)) != ERR_CONDITION_FAILED)
+            return err;
+    run->in_range = run->page.more;
+    return OK;
+}
+
 /* ---- guards */
 
 static enum err guard(const struct step *step, struct version *version)
 {
-    bool with_value = step->op->aspect == ASPECT_VALUE;
+    bool with_value = guard_reads_value(step->op);
     enum err err = with_value ? read_value(step, version) : OK;
     struct kv_item item;
     if (err == OK && version != NULL)
         item = version_item(step->op->key, version, with_value);
-    step->result->holds = err == OK && guard_holds(step->op, version != NULL ? &item : NULL);
-    return err;
+    return err == OK ? guard_test(step->op, version != NULL ? &item : NULL, &step->result->holds)
+                     : err;
 }
 
-/* For a delete, only counts the keys. */
+/* For a delete, only counts the keys.  A comparison of their number stops once it is decided. */
 static enum err scan_range(const struct step *step)
 {
     struct program_run *run = step->run;
+    const struct kv_op *op = step->op;
     struct kv_item item;
-    bool is_guard = step->op->type == KV_GUARD;
-    enum err err = read_page(step, step->op->aspect != ASPECT_VALUE);
-    if (err != OK)
-        return err;
-    for (size_t at = 0; kv_page_next(&run->page.items, &at, &item); run->range_keys++) {
-        err = count_item(step, item.key, item.value.size, step->op->aspect == ASPECT_VALUE);
-        if (err != OK || (is_guard && !guard_holds(step->op, &item))) {
-            run->in_range = false;
-            return err;
-        }
+    bool counts = op->aspect == ASPECT_COUNT, tests = op->type == KV_GUARD && !counts;
+    bool goes_on = true;
+    enum err err = read_page(step, !guard_reads_value(op));
+    for (size_t at = 0; err == OK && goes_on && kv_page_next(&run->page.items, &at, &item);) {
+        run->range_keys++;
+        goes_on = !counts || (int64_t)run->range_keys <= (int64_t)op->number;
+        err = count_item(step, item.key, item.value.size, guard_reads_value(op));
+        if (err == OK && tests)
+            err = guard_test(op, &item, &goes_on);
     }
+    run->in_range &= err == OK && goes_on;
+    if (err != OK || run->in_range)
+        return err;
+    if (tests && run->range_keys == 0 && !op->holds_if_empty)
+        return guard_test(op, NULL, &step->result->holds);
     step->result->holds =
-        is_guard && !run->in_range &&
-        (run->range_keys > 0 || step->op->holds_if_empty || guard_holds(step->op, NULL));
+        counts ? guard_holds_for_number(op, (int64_t)run->range_keys) : tests && goes_on;
     return OK;
 }
 
@@ -331,13 +463,13 @@ static enum err run_on_key(const struct step *step)
         return err;
     switch (op->type) {
     case KV_SET:
-        return set(step, version);
+        return set(step, op->key, version, op->value);
     case KV_ADD:
         return add(step, version);
     case KV_GUARD:
         return guard(step, version);
     case KV_GET:
-        return version != NULL ? get(step, version) : OK;
+        return version != NULL ? get(step, op->key, version) : OK;
     default:
         if (version != NULL)
             delete_key(step, op->key, version);
@@ -352,12 +484,16 @@ enum err operation_run(const struct step *step)
         return defer(step);
     if (op->scope == SCOPE_KEY)
         return run_on_key(step);
+    if (op->type == KV_APPEND)
+        return append(step);
     if (!step->run->in_range && ++step->run->ranges > PROGRAM_RANGES_MAX)
         return ERR_TOO_LARGE;
     if (op->type == KV_GUARD)
         return scan_range(step);
     if (op->type == KV_GET)
         return get_range(step);
+    if (op->type == KV_POP)
+        return pop(step);
     return step->run->is_trial ? delete_named_keys(step) : delete_range(step);
 }
 

@@ -20,6 +20,8 @@ static const char *op_name(const struct kv_op *op)
         [KV_GUARD] = { "guard", "guard", "guard" },
         [KV_SKIP] = { "skip" },
         [KV_REVERT] = { "revert", "revert-prefix", "revert-range" },
+        [KV_APPEND] = { [SCOPE_PREFIX] = "append" },
+        [KV_POP] = { [SCOPE_PREFIX] = "pop" },
     };
     return names[op->type][op->scope];
 }
@@ -27,7 +29,8 @@ static const char *op_name(const struct kv_op *op)
 static const char *const aspects[] = {
     [ASPECT_EXISTS] = "exists",     [ASPECT_VALUE] = "value",
     [ASPECT_REVISION] = "revision", [ASPECT_CREATE_REVISION] = "create_revision",
-    [ASPECT_VERSION] = "version",   [ASPECT_LEASE] = "lease"
+    [ASPECT_VERSION] = "version",   [ASPECT_LEASE] = "lease",
+    [ASPECT_NUMBER] = "number",     [ASPECT_COUNT] = "count"
 };
 static const char *const relations[] = {
     [RELATION_EQ] = "=",   [RELATION_NE] = "!=", [RELATION_LT] = "<",
@@ -37,14 +40,14 @@ static const char *const relations[] = {
 static void write_keys(FILE *out, const struct kv_op *op)
 {
     text_quote(out, op->key, PREVIEW_MAX);
-    fputs(op->scope == SCOPE_RANGE ? ".." : "", out);
+    fputs(op->scope == SCOPE_RANGE ? ".." : op->to.size > 0 ? " to " : "", out);
     if (op->end.size > 0)
         text_quote(out, op->end, PREVIEW_MAX);
 }
 
 static void write_comparison(FILE *out, const struct kv_op *op)
 {
-    fputs(op->scope != SCOPE_KEY ? "each " : "", out);
+    fputs(op->scope != SCOPE_KEY && op->aspect != ASPECT_COUNT ? "each " : "", out);
     write_keys(out, op);
     if (op->aspect == ASPECT_EXISTS) {
         fputs(op->number != 0 ? " exists" : " is absent", out);
@@ -72,7 +75,11 @@ static void write_op(FILE *out, const struct kv_op *op)
     write_keys(out, op);
     if (op->type == KV_ADD)
         fprintf(out, " %+" PRId64, (int64_t)op->number);
-    if (op->type == KV_SET) {
+    if (op->has_min)
+        fprintf(out, " min %" PRId64, op->min);
+    if (op->has_max)
+        fprintf(out, " max %" PRId64, op->max);
+    if (op->type == KV_SET || op->value.size > 0) {
         text_size(op->value.size, size);
         fprintf(out, " = %s ", size);
         text_quote(out, op->value, PREVIEW_MAX);
@@ -113,14 +120,18 @@ static void write_op_json(struct json *json, const struct kv_op *op)
         json_bytes(json, op->scope == SCOPE_PREFIX ? "prefix" : "key", op->key);
     if (op->type == KV_ADD)
         write_signed(json, "by", op->number);
+    if (op->has_min)
+        write_signed(json, "min", (uint64_t)op->min);
+    if (op->has_max)
+        write_signed(json, "max", (uint64_t)op->max);
     if (op->type == KV_GET && op->number != 0)
         json_u64(json, "limit", op->number);
     if (op->as_of != 0)
         json_u64(json, "revision", op->as_of);
     if (op->type == KV_REVERT && op->revision != 0)
         json_u64(json, "if_unchanged_since", op->revision);
-    if (op->scope == SCOPE_RANGE)
-        json_bytes(json, "end", op->end);
+    if (op->scope == SCOPE_RANGE || op->to.size > 0)
+        json_bytes(json, op->type == KV_POP ? "to" : "end", op->end);
     if (op->type == KV_GUARD || op->type == KV_SKIP)
         json_u64(json, "skip", op->skip);
     if (op->aspect != 0) {
@@ -129,7 +140,7 @@ static void write_op_json(struct json *json, const struct kv_op *op)
         if (op->aspect != ASPECT_VALUE)
             write_signed(json, "number", op->number);
     }
-    if (op->type == KV_SET || op->aspect == ASPECT_VALUE)
+    if (op->type == KV_SET || op->aspect == ASPECT_VALUE || op->value.size > 0)
         json_bytes(json, "value", op->value);
     if (op->keep_value)
         json_bool(json, "keep_value", true);

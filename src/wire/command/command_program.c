@@ -24,7 +24,8 @@ static unsigned fields_of(const struct kv_op *op)
     unsigned options =
         field_if(op->keep_value, FIELD_KEEP_VALUE) | field_if(op->keep_lease, FIELD_KEEP_LEASE) |
         field_if(op->deferrable, FIELD_DEFERRABLE) | field_if(op->dry_run, FIELD_DRY_RUN) |
-        field_if(op->holds_if_empty, FIELD_HOLDS_IF_EMPTY) |
+        field_if(op->holds_if_empty, FIELD_HOLDS_IF_EMPTY) | field_if(op->has_min, FIELD_MIN) |
+        field_if(op->has_max, FIELD_MAX) |
         field_if(op->aspect != 0 || op->relation != 0, FIELD_COMPARISON);
     return options | field_if(options != 0, FIELD_OPTIONS) |
            field_if(op->number != 0, FIELD_NUMBER) | field_if(op->revision != 0, FIELD_REVISION) |
@@ -50,6 +51,7 @@ static unsigned fields_allowed(const struct kv_op *op)
     unsigned keys = FIELD_KEY | FIELD_SCOPE | field_if(op->scope == SCOPE_RANGE, FIELD_END);
     unsigned condition = field_if(single, FIELD_CONDITION) |
                          field_if(op->condition == CONDITION_REVISION, FIELD_REVISION);
+    unsigned expiry = FIELD_LEASE | field_if(op->lease != 0, FIELD_TTL);
 
     switch (op->type) {
     case KV_SET:
@@ -57,19 +59,24 @@ static unsigned fields_allowed(const struct kv_op *op)
                field_if(!op->keep_lease, FIELD_LEASE) | field_if(op->lease != 0, FIELD_TTL) |
                field_if(op->condition == CONDITION_EXISTS, FIELD_KEEP_VALUE | FIELD_KEEP_LEASE);
     case KV_ADD:
-        return FIELD_KEY | condition | FIELD_NUMBER;
+        return FIELD_KEY | condition | FIELD_NUMBER | FIELD_MIN | FIELD_MAX | expiry;
     case KV_DELETE:
         return keys | condition;
     case KV_GET:
         return keys | (op->deferrable ? FIELD_DEFERRABLE | FIELD_AS_OF
                                       : condition | field_if(!single, FIELD_NUMBER));
     case KV_GUARD:
-        return keys | FIELD_COMPARISON | FIELD_SKIP | field_if(!single, FIELD_HOLDS_IF_EMPTY) |
+        return keys | FIELD_COMPARISON | FIELD_SKIP |
+               field_if(!single && op->aspect != ASPECT_COUNT, FIELD_HOLDS_IF_EMPTY) |
                (op->aspect == ASPECT_VALUE ? FIELD_VALUE : FIELD_NUMBER);
     case KV_SKIP:
         return FIELD_SKIP;
     case KV_REVERT:
         return keys | FIELD_AS_OF | FIELD_REVISION | FIELD_DRY_RUN;
+    case KV_APPEND:
+        return keys | FIELD_VALUE | expiry;
+    case KV_POP:
+        return keys | field_if(op->to.size > 0, FIELD_END | FIELD_VALUE | expiry);
     case KV_IMPORT:
         break;
     }
@@ -78,22 +85,36 @@ static unsigned fields_allowed(const struct kv_op *op)
 
 static bool comparison_valid(const struct kv_op *op)
 {
-    if (op->aspect < ASPECT_EXISTS || op->aspect > ASPECT_LEASE || op->relation < RELATION_EQ ||
+    if (op->aspect < ASPECT_EXISTS || op->aspect > ASPECT_COUNT || op->relation < RELATION_EQ ||
         op->relation > RELATION_GTE)
         return false;
+    if (op->aspect == ASPECT_COUNT)
+        return op->scope != SCOPE_KEY;
     return op->aspect != ASPECT_EXISTS || (op->relation == RELATION_EQ && op->number <= 1);
+}
+
+static bool queue_op_valid(const struct kv_op *op)
+{
+    if (op->scope != SCOPE_PREFIX)
+        return false;
+    if (op->type == KV_APPEND)
+        return op->key.size <= KEY_SIZE_MAX - APPEND_SUFFIX_SIZE;
+    return op->to.size == 0 ||
+           (op->to.size <= KEY_SIZE_MAX && op->lease != 0 && !kv_op_overlaps_claims(op));
 }
 
 /* `left` of the program's `n` operations follow it. */
 static bool op_valid(const struct kv_op *op, unsigned fields, uint32_t left, uint32_t n)
 {
     bool single = op->scope == SCOPE_KEY;
-    if (op->type < KV_SET || op->type > KV_REVERT || op->scope > SCOPE_RANGE ||
+    if (op->type < KV_SET || op->type > KV_POP || op->scope > SCOPE_RANGE ||
         op->condition > CONDITION_EXISTS)
         return false;
     if ((fields & ~(fields_allowed(op) | FIELD_OPTIONS)) != 0)
         return false;
     if (op->type == KV_GUARD && !comparison_valid(op))
+        return false;
+    if ((op->type == KV_APPEND || op->type == KV_POP) && !queue_op_valid(op))
         return false;
     if (op->type == KV_REVERT && (n > 1 || op->as_of == 0))
         return false;
@@ -120,7 +141,7 @@ static size_t op_size(const struct kv_op *op, unsigned fields)
     size_t size = OP_HEADER_SIZE + op->key.size + op->end.size + op->value.size;
     for (unsigned field = FIELD_NUMBER; field <= (fields & FIELDS_IN_MASK); field <<= 1)
         size += width(fields, field, field <= FIELD_AS_OF ? 8 : 2);
-    return size;
+    return size + width(fields, FIELD_MIN, 8) + width(fields, FIELD_MAX, 8);
 }
 
 static unsigned options_of(const struct kv_op *op, unsigned fields)
@@ -144,6 +165,8 @@ static void write_op(struct writer *writer, const struct kv_op *op)
         write_number(writer, op->end.size, width(fields, FIELD_END, 2));
         write_number(writer, op->skip, width(fields, FIELD_SKIP, 2));
         write_number(writer, options_of(op, fields), width(fields, FIELD_OPTIONS, 2));
+        write_number(writer, (uint64_t)op->min, width(fields, FIELD_MIN, 8));
+        write_number(writer, (uint64_t)op->max, width(fields, FIELD_MAX, 8));
     }
     write_slice(writer, op->key);
     write_slice(writer, op->end);
@@ -173,6 +196,10 @@ static bool read_op(struct reader *reader, struct kv_op *op, uint32_t left, uint
     op->deferrable = options & FIELD_DEFERRABLE;
     op->dry_run = options & FIELD_DRY_RUN;
     op->holds_if_empty = options & FIELD_HOLDS_IF_EMPTY;
+    op->has_min = options & FIELD_MIN;
+    op->has_max = options & FIELD_MAX;
+    op->min = op->has_min ? (int64_t)read_u64(reader) : 0;
+    op->max = op->has_max ? (int64_t)read_u64(reader) : 0;
     op->key = read_slice(reader, key_size);
     op->end = read_slice(reader, end_size);
     op->value = read_slice(reader, value_size);

@@ -20,6 +20,8 @@ enum field {
     FIELD_DEFERRABLE = 1 << 10,
     FIELD_HOLDS_IF_EMPTY = 1 << 11,
     FIELD_DRY_RUN = 1 << 12,
+    FIELD_MIN = 1 << 13, /* these two numbers follow the options */
+    FIELD_MAX = 1 << 14,
     /* Always encoded: */
     FIELD_KEY = 1 << 16,
     FIELD_VALUE = 1 << 17,
@@ -28,7 +30,7 @@ enum field {
     FIELD_COMPARISON = 1 << 20,
 
     FIELDS_IN_MASK = 0xff,
-    FIELDS_IN_OPTIONS = 0x1f00,
+    FIELDS_IN_OPTIONS = 0x7f00,
 };
 
 unsigned command_op_fields(const struct kv_op *op); /* those that are not zero */

@@ -20,7 +20,7 @@ enum {
 /* ---- the result of one operation */
 
 /* The flags that a type of result may have. */
-static const uint8_t flags_of[KV_IMPORT + 1] = {
+static const uint8_t flags_of[KV_POP + 1] = {
     [KV_SET] = FLAG_CREATED | FLAG_COPIED,
     [KV_ADD] = FLAG_CREATED,
     [KV_GET] = FLAG_MORE | FLAG_DEFERRED,
@@ -30,7 +30,7 @@ static const uint8_t flags_of[KV_IMPORT + 1] = {
 
 static bool type_valid(unsigned type)
 {
-    return type >= KV_SET && type <= KV_IMPORT;
+    return type >= KV_SET && type <= KV_POP;
 }
 
 static bool has_revisions(const struct kv_result *result)
@@ -50,7 +50,8 @@ static bool has_view(const struct kv_result *result)
 
 static bool has_items(const struct kv_result *result)
 {
-    return (result->type == KV_GET && !result->deferred) || result->type == KV_REVERT;
+    return (result->type == KV_GET && !result->deferred) || result->type == KV_REVERT ||
+           result->type == KV_APPEND || result->type == KV_POP;
 }
 
 static bool has_value(const struct kv_result *result)

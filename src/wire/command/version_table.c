@@ -51,6 +51,16 @@ static const struct version versions[CLUSTER_VERSION_NEWEST + 1] = {
                    BIT(ASPECT_CREATE_REVISION) | BIT(ASPECT_VERSION) | BIT(ASPECT_LEASE),
         .rules = { .steps_max = 1025 },
     },
+    [2] = {
+        .fields = {
+            [KV_ADD] = FIELD_MIN | FIELD_MAX | FIELD_LEASE | FIELD_TTL,
+            [KV_APPEND] = OPERATION | FIELD_KEY | FIELD_SCOPE | FIELD_VALUE | FIELD_LEASE |
+                          FIELD_TTL,
+            [KV_POP] = OPERATION | KEYS | FIELD_VALUE | FIELD_LEASE | FIELD_TTL,
+        },
+        .aspects = BIT(ASPECT_NUMBER) | BIT(ASPECT_COUNT),
+        .rules = { .steps_max = 10241, .counts_trials = true },
+    },
 };
 
 const struct version_rules *version_rules(uint16_t version)

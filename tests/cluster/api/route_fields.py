@@ -111,6 +111,7 @@ VERSION = choice(refused=["", -1, 0, 2**53], others=[2**53 - 1]) # must match th
 REVISION = choice([2**64 - 2], ["", 2**64], [0, 1, 2**64 - 1], query={"timeout": "10ms"})
 WHEN = choice(["now", "1", str(2**63 - 1), "0s", f"{2**63 - 1}ms", "9999-12-31T23:59:59." + "9" * 43 + "Z"],
               ["", "0", str(2**63), f"{2**63}ms", "9999-12-31T23:59:59." + "9" * 44 + "Z", "\0"])
+INTEGER = choice([0, str(2**63 - 1), str(-2**63)], ["", str(2**63), str(-2**63 - 1)])
 OPERATIONS = count(MAX["BATCH_OPS_MAX"])
 IDEMPOTENCY_KEY = "k" * MAX["IDEMPOTENCY_KEY_MAX"]
 
@@ -131,7 +132,8 @@ FIELDS = {
     "query.if_revision": REVISION, "if_match": choice(["*", str(2**64 - 1)], ["", str(2**64)]),
     "query.limit": choice([1, MAX["PAGE_KEYS_MAX"]], ["", 0, MAX["PAGE_KEYS_MAX"] + 1]),
     "Operation.limit": choice([1, MAX["PAGE_KEYS_MAX"]], ["", 0, MAX["PAGE_KEYS_MAX"] + 1]),
-    "by": choice([0, str(2**63 - 1), str(-2**63)], ["", str(2**63), str(-2**63 - 1)]),
+    "by": INTEGER, "min": INTEGER, "max": INTEGER, "IntegerRelation.*": INTEGER, "Comparison.number": INTEGER,
+    "Operation.to": KEY,
     "operations": OPERATIONS, "if": OPERATIONS, "then": OPERATIONS, "else": OPERATIONS,
     "permissions": count(MAX["ROLE_PERMISSIONS_MAX"]), "roles": count(MAX["TOKEN_ROLES_MAX"]),
     "admin": count(64, enforced=False),

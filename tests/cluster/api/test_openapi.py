@@ -97,6 +97,11 @@ class OpenApi(SharedCluster):
         call("batch", {"operations": OPERATIONS}, **{"Idempotency-Key": "k"})
         call("txn", {"if": [{"key": "a", "value": "1", "version": {"gt": 0}}], "then": OPERATIONS})
         call("txn", {"then": [{"type": "add", "key": "b"}]}, 409)
+        call("txn", {"if": [{"key": "m", "number": {"gt": "-1"}}, {"prefix": "q/", "count": 0}],
+                     "then": [{"type": "append", "prefix": "q/", "value": "v"},
+                              {"type": "pop", "prefix": "q/", "to": "r/", "ttl": "1h"}, {"type": "pop", "prefix": "q/"},
+                              {"type": "add", "key": "m", "min": 0, "max": "1"}, {"type": "delete", "key": "m"},
+                              {"type": "delete_prefix", "prefix": "r/"}]})
         call("watch", from_revision=revision, wait="30s", previous=True)
         line = Validator(self.strict({"$ref": "#/components/schemas/WatchLine"}))
         with Watch(self.node, timeout=60, initial=1) as watch:

@@ -5,7 +5,7 @@
 
 Eight clients record their requests and responses while faults are injected, alone and combined.  At the end
 all nodes must have the same content, and holdfast-linear must find the history linearizable.  Meanwhile clients
-watch (chaos_watchers.py) and compete for a lock (chaos_locks.py), and no node's revision may go backwards
+watch (chaos_watchers.py), compete for a lock (chaos_locks.py) and share a semaphore and jobs (chaos_queues.py), and no node's revision may go backwards
 (chaos_revisions.py).  The seed also chooses
 the nodes' options (chaos_options.py) and their machine (support/machine.py); the longer the run, the slower that may
 be.  After healing, writes must commit, leases must end and the term must stop growing.  A run in which too
@@ -35,6 +35,7 @@ import chaos_wipes
 import chaos_witness
 from chaos_clients import ClientPool
 from chaos_locks import Locks
+from chaos_queues import Queues
 from chaos_revisions import Revisions
 from chaos_watchers import Watchers
 from support import disk_faults as disk, machine as machines, namespaces
@@ -236,8 +237,9 @@ class Run:
         return True
 
     def run_clients(self, cluster):
-        with ClientPool(cluster, self.seed, self.rate) as pool, Locks(cluster, self.seed, slowdown(self.rate)) as locks:
-            self.pool = pool
+        with (ClientPool(cluster, self.seed, self.rate) as pool, Locks(cluster, self.seed, slowdown(self.rate)) as locks,
+              Queues(cluster, self.seed, slowdown(self.rate)) as queues):
+            self.pool, pool.shared.uses_queues = pool, True
             wait_for("enough requests are answered before the first fault",
                      lambda: pool.answered() >= BEFORE_FIRST_FAULT / self.request_scale, 60)
             self.log(f"{pool.answered()} requests were answered, the faults begin")
@@ -245,12 +247,15 @@ class Run:
             self.log("all is healed")
             if self.problems:
                 return False
-            healed = time.monotonic()
+            healed, queues.draining = time.monotonic(), True
             cluster.wait_ready(60)
             self.sample_after_healing()
             locks.wait_for_each_api(healed)
+            self.problems += [*queues.problems(lambda query: self.listing(cluster.data_nodes()[0], query))][:5]
         self.problems += pool.shared.problems[:5] + [*locks.problems()][:5]
         self.count("locks held", len(locks.holds))
+        self.count("slots held", len(queues.holds))
+        self.count("jobs finished", len(queues.submitted))
         return True
 
     def sample_after_healing(self):

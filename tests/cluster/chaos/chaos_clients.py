@@ -99,6 +99,7 @@ class Shared:
         self.in_epoch = {"ok": 0, "condition": 0, "failed": 0, "unknown": 0}
         self.outcomes = {"ok": 0, "condition": 0, "failed": 0, "unknown": 0}
         self.kinds = {}
+        self.uses_queues = False # and the other operations of cluster version 2
         self.problems = []
 
     def answered(self):
@@ -161,7 +162,9 @@ class Client(threading.Thread):
 
     def send_random_request(self):
         choice = self.rng.random()
-        if choice < 0.30:
+        if choice < 0.10 and self.shared.uses_queues:
+            self.rng.choice((self.append, self.pop, self.count_to_bound, self.count_down))()
+        elif choice < 0.30:
             self.read()
         elif choice < 0.40:
             self.read("consistency=lease")
@@ -323,6 +326,49 @@ class Client(threading.Thread):
                 self.error(step, status, response)
         self.send(step, "POST", "/batch", self.time_limit(), json.dumps({"operations": [operation]}).encode(), on_response)
 
+    def count_to_bound(self):
+        step = {"op": "add", "key": f"b.{self.shared.epoch}", "by": "3", "number_below": "11"}
+        operation = {"type": "add", "key": step["key"], "by": 3, "max": 10}
+
+        def on_response(status, response):
+            if status == 200:
+                step["outcome"] = "ok"
+                self.record_result(step, response["results"][0])
+            elif response["error"]["code"] == "out_of_range":
+                step["outcome"] = "condition"
+            else:
+                self.error(step, status, response)
+        self.send(step, "POST", "/batch", self.time_limit(), json.dumps({"operations": [operation]}).encode(), on_response)
+
+    def count_down(self):
+        key = f"b.{self.shared.epoch}"
+        step = {"op": "add", "key": key, "by": "-7"}
+        record = {"op": "txn", "if": [{"op": "compare", "key": key, "number_below": "9"}], "else": [step]}
+        body = {"if": [{"key": key, "number": {"lt": 9}}], "else": [{"type": "add", "key": key, "by": -7}]}
+        self.send_txn(record, body, lambda result: self.record_result(step, result))
+
+    def append(self):
+        prefix, value = f"q.{self.shared.epoch}/", str(self.rng.randrange(1, 2**15))
+        step = {"op": "append", "prefix": prefix, "value": value}
+        record = {"op": "txn", "if": [{"op": "compare", "prefix": prefix, "count_below": "4"}], "then": [step]}
+        body = {"if": [{"prefix": prefix, "count": {"lt": 4}}], "then": [{"type": "append", "prefix": prefix, "value": value}]}
+        self.send_txn(record, body, lambda result: step.update(revision=result["revision"]))
+
+    def pop(self):
+        step = {"op": "pop", "prefix": f"q.{self.shared.epoch}/"}
+        self.send_txn({"op": "txn", "then": [step]}, {"then": [{"type": "pop", "prefix": step["prefix"]}]},
+                      lambda result: step.update(value=result.get("value")))
+
+    def send_txn(self, record, body, on_result):
+        def on_response(status, response):
+            if status == 200:
+                record.update(outcome="ok", succeeded=response["succeeded"])
+                for result in response["results"]:
+                    on_result(result)
+            else:
+                self.error(record, status, response)
+        self.send(record, "POST", "/txn", self.time_limit(), json.dumps(body).encode(), on_response)
+
     def txn(self):
         """Creates an absent key or deletes a present one; increments a counter if the comparison fails."""
         i, value = self.rng.randrange(KEYS), self.value()
@@ -333,14 +379,7 @@ class Client(threading.Thread):
         record = {"op": "txn", "if": [{"op": "compare", "key": key, "found": present}], "then": [taken], "else": [step]}
         asked = {"type": "delete", "key": key} if present else {"type": "set", "key": key, "value": value}
         body = {"if": [{"key": key, "exists": present}], "then": [asked], "else": [operation]}
-
-        def on_response(status, response):
-            if status == 200:
-                record.update(outcome="ok", succeeded=response["succeeded"])
-                self.record_result(taken if response["succeeded"] else step, response["results"][0])
-            else:
-                self.error(record, status, response)
-        self.send(record, "POST", "/txn", self.time_limit(), json.dumps(body).encode(), on_response)
+        self.send_txn(record, body, lambda result: self.record_result(taken if record["succeeded"] else step, result))
 
     @staticmethod
     def record_result(step, result):

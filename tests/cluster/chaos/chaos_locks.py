@@ -28,10 +28,10 @@ class Failed(Exception):
     """The client starts again with a new lease."""
 
 
-class Contender(threading.Thread):
-    def __init__(self, pool, api, rng):
+class LeaseHolder(threading.Thread):
+    def __init__(self, pool, rng):
         super().__init__(daemon=True)
-        self.pool, self.api, self.rng, self.lease = pool, api, rng, None
+        self.pool, self.rng = pool, rng
         self.ttl = math.ceil(2 * PATIENCE + 20 * pool.cluster.commit_s)
 
     def send(self, method, path, body=None, headers=None):
@@ -47,6 +47,12 @@ class Contender(threading.Thread):
             if self.pool.ended.wait(0.05):
                 break
         raise Failed
+
+
+class Contender(LeaseHolder):
+    def __init__(self, pool, api, rng):
+        super().__init__(pool, rng)
+        self.api, self.lease = api, None
 
     def etcd(self, path, **fields):
         return self.send("POST", "/v3/" + path, fields)

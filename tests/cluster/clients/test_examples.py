@@ -57,7 +57,7 @@ class Examples(SharedCluster):
     def test_the_jobs_example_runs_each_job_once(self):
         self.assertEqual(self.launch("jobs.py", "submit", "3600", *["0"] * 20).wait(), 0)
         doomed = self.launch("jobs.py", "work", "doomed", TTL)
-        number = doomed.prints(r"claimed (0+1)")[1]
+        number = doomed.prints(r"claimed (\d+-00000)")[1]
         doomed.end()
         self.db.put("jobs/waiting/" + number, "0")
         workers = [self.launch("jobs.py", "work", name, "600") for name in "abc"]
@@ -68,6 +68,23 @@ class Examples(SharedCluster):
         claims = [line for worker in workers for line in worker.lines if "claimed" in line]
         self.assertEqual(len(claims), len(set(claims)))
         self.assertIn("claimed " + number, claims)
+
+    def test_the_semaphore_example_passes_on_the_slot_of_a_dead_holder(self):
+        holders = [self.launch("semaphore.py", "printers", "2", "3600", "600") for _ in range(2)]
+        slot = [holder.prints(r"holding (.*)")[1] for holder in holders][0]
+        third = self.launch("semaphore.py", "printers", "2", "0", "600")
+        third.prints("waiting")
+        holders[0].end()
+        self.db.request("DELETE", "/leases/" + self.db.get(slot).lease) # instead of waiting for its end
+        self.assertEqual(third.wait_end(), 0)
+        self.assertRegex(third.lines[-1], "^holding ")
+        self.assertEqual(self.db.count("semaphores/printers/"), 1)
+
+    def test_the_rate_limit_example_refuses_until_its_key_expires(self):
+        self.assertEqual([self.launch("rate_limit.py", "ann", "2", "600").wait() for _ in range(3)], [0, 0, 1])
+        self.assertEqual(self.db.get("rates/ann").text, "2")
+        self.assertEqual(self.launch("rate_limit.py", "bob", "1", "1").wait(), 0)
+        wait_for("the count expires", lambda: self.db.get("rates/bob") is None, 120)
 
     def test_the_code_in_the_readme_runs(self):
         with open(os.path.join(PYTHON_CLIENT, "README.md"), encoding="utf-8") as file:

@@ -149,7 +149,7 @@ class OneNode(WithChannels, SharedCluster):
         for _ in range(5000):
             nested = g.delimited(2, g.delimited(4, nested))
         for content, code, text in [(g.prefixed(nested), 3, "nested deeper"),
-                                    (g.prefixed(g.delimited(1, b"") * 20_000), 3, "fields"),
+                                    (g.prefixed(g.delimited(1, b"") * 100_000), 3, "fields"),
                                     (g.prefixed(b"\x78\0" * 100), 3, "fields"),
                                     (g.prefixed(g.delimited(1, b"\x08\x63")), 3, "invalid"),
                                     (struct.pack(">BI", 0, 1 << 31), 3, "request is too large"),

@@ -1,0 +1,27 @@
+#!/usr/bin/env python3
+"""A semaphore: at most LIMIT processes hold a slot. That of a dead process ends with its lease.
+
+    semaphore.py NAME LIMIT SECONDS [TTL]       waits for a slot, and holds it for so long
+"""
+import sys
+
+import holdfast
+from holdfast import op
+
+
+def hold(db: holdfast.Client, name: str, limit: str, seconds: str, ttl: str = "10") -> None:
+    slots = f"semaphores/{name}/"
+    with db.lease(float(ttl)) as lease:
+        has_free_slot = op.compare(slots, count={"lt": int(limit)})
+        while not (attempt := db.txn([has_free_slot], [op.append(slots, "", lease=lease.id)])):
+            print("waiting", flush=True)
+            with db.watch(slots, from_revision=attempt.revision + 1) as watch:
+                watch.next()
+        print("holding", attempt.results[0].key, flush=True)
+        lease.wait_lost(float(seconds))
+
+
+if __name__ == "__main__":
+    if len(sys.argv) not in (4, 5):
+        sys.exit(__doc__)
+    hold(holdfast.Client(), *sys.argv[1:])

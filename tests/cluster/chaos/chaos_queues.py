@@ -1,0 +1,87 @@
+"""Workers that share a semaphore and a job queue during chaos.  Some keep a slot or a claim until it expires.
+
+A worker holds a slot from the response until it sends the release, but no longer than the ttl from when it asked.  No more
+than SLOTS such times may overlap.  Finishing a job counts it; in the end, each submitted job must have the count 1."""
+import contextlib
+import itertools
+import time
+
+from chaos_checker import Checker
+from chaos_locks import Failed, LeaseHolder
+from support.chaos_cluster import seeded
+from support.cluster import wait_for
+
+WORKERS, SLOTS = 3, 2
+JOBS, DONE = "jobs/waiting/", "jobs/done/"
+SEMAPHORE, CLAIMS = "leased/slots/", "leased/claims/" # the run waits until the keys under leased/ have expired
+
+
+class Worker(LeaseHolder):
+    def txn(self, when, *then):
+        """The first result; None if a comparison does not hold."""
+        response = self.send("POST", "/txn", {"if": when, "then": then},
+                             {"Idempotency-Key": f"{self.rng.getrandbits(64):x}"})
+        return response["results"][0] if response["succeeded"] else None
+
+    def submit(self):
+        name = str(next(self.pool.names))
+        self.txn([], {"type": "append", "prefix": JOBS, "value": name})
+        self.pool.submitted.add(name)
+
+    def work(self):
+        """Some jobs take longer than their claim."""
+        job = self.txn([], {"type": "pop", "prefix": JOBS, "to": CLAIMS, "ttl": f"{self.ttl}s"})
+        if not job["found"]:
+            return
+        is_late = self.rng.random() < 0.03 and not self.pool.draining
+        deadline = time.monotonic() + 1.5 * self.ttl
+        while is_late and time.monotonic() < deadline and not self.pool.draining and not self.pool.ended.wait(0.1):
+            pass
+        self.txn([{"key": job["claim"], "revision": job["claim_revision"]}], {"type": "add", "key": DONE + job["value"]},
+                 {"type": "delete", "key": job["key"]}, {"type": "delete", "key": job["claim"]})
+
+    def hold_slot(self):
+        asked = time.monotonic()
+        slot = self.txn([{"prefix": SEMAPHORE, "count": {"lt": SLOTS}}],
+                        {"type": "append", "prefix": SEMAPHORE, "value": "", "ttl": f"{self.ttl}s"})
+        begin = time.monotonic()
+        if slot is None:
+            return
+        if self.rng.random() < 0.1: # it counts as held until it expires
+            self.pool.holds.append((begin, asked + self.ttl))
+            return
+        self.pool.ended.wait(self.rng.uniform(0, 0.2))
+        self.pool.holds.append((begin, min(time.monotonic(), asked + self.ttl)))
+        self.txn([], {"type": "delete", "key": slot["key"]})
+
+    def run(self):
+        while not self.pool.ended.wait(self.pool.pause_s):
+            with contextlib.suppress(Failed):
+                self.work()
+                if not self.pool.draining:
+                    self.submit()
+                    self.hold_slot()
+
+
+class Queues(Checker):
+    """with Queues(cluster, seed, slowdown) as queues: ...; queues.draining = True; ...; queues.problems()"""
+
+    def __init__(self, cluster, seed, slowdown):
+        super().__init__(cluster)
+        self.names, self.submitted, self.holds = itertools.count(), set(), []
+        self.draining, self.pause_s = False, 0.1 * slowdown
+        self.threads = [Worker(self, seeded(seed, f"worker {i}")) for i in range(WORKERS)]
+
+    def problems(self, listing):
+        """`listing(query)` reads keys.  A job that is submitted after the queue was empty is not counted."""
+        submitted = set(self.submitted)
+        wait_for("all jobs are finished", lambda: not listing("&prefix=" + JOBS), 60 + 200 * self.cluster.commit_s, 0.1)
+        counts = {key.removeprefix(DONE): kv["value"] for key, kv in listing("&prefix=" + DONE).items()}
+        for name in submitted | counts.keys():
+            if counts.get(name) != "1":
+                yield f"job {name} was finished {counts.get(name, 0)} times"
+        holders = 0
+        for at, change in sorted(edge for begin, end in [*self.holds] if begin < end for edge in ((begin, 1), (end, -1))):
+            holders += change
+            if holders > SLOTS:
+                yield f"the semaphore had {holders} holders at {at}"
