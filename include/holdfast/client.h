@@ -265,6 +265,7 @@ enum holdfast_op_type {
     HOLDFAST_OP_LIST,          /* the key is the prefix */
     HOLDFAST_OP_APPEND,        /* creates a key that sorts after those appended to this prefix */
     HOLDFAST_OP_POP,           /* deletes or claims the first key of a prefix, and returns it */
+    HOLDFAST_OP_ADD_WITHIN,    /* an add with bounds; its result has the type HOLDFAST_OP_ADD */
 };
 
 struct holdfast_op_result {
@@ -274,8 +275,7 @@ struct holdfast_op_result {
     uint64_t deleted;      /* delete and delete by prefix: keys removed */
     bool created;          /* set, add: the key is new */
     bool more;             /* list: there are further keys */
-    uint32_t n_kvs;        /* list: its number of items in the result's `kvs`, in list order */
-    struct holdfast_bytes claim; /* pop with `to`: the new key; it has the result's revision */
+    uint32_t n_kvs; /* its items in the result's `kvs`, in order: a list's, or a pop's claim */
 };
 
 struct holdfast_member {
@@ -385,17 +385,25 @@ struct holdfast_range {
 struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast_range *range,
                                       const struct holdfast_call *call);
 
+struct holdfast_op_extras {
+    const char *min, *max;    /* HOLDFAST_OP_ADD_WITHIN: of the sum, as text; NULL: none */
+    struct holdfast_bytes to; /* HOLDFAST_OP_POP: claims go here, and need `ttl_ms` or `lease` */
+};
+
+/* Programs pass arrays of these, so its size never changes. */
 struct holdfast_op {
     enum holdfast_op_type type;
     struct holdfast_bytes key;
     struct holdfast_bytes value; /* set, append: the value; pop: that of the claim.  As text: what
                                   * an add adds (none: "1"), the limit of a list (none: 1,000) */
     bool conditional;            /* not with a prefix, nor in a transaction */
-    uint64_t if_revision;
+    union {
+        uint64_t if_revision;
+        const struct holdfast_op_extras
+            *extras; /* for its two types, without a condition; or NULL */
+    };
     uint64_t ttl_ms; /* as in `holdfast_call`, like the next: for a set, or a key that is created */
     const char *lease;
-    const char *min, *max;    /* add: bounds of the sum, as text; NULL: none */
-    struct holdfast_bytes to; /* pop: the prefix of claims, which need `ttl_ms` or `lease` */
 };
 
 /* All or nothing, in order, as one entry of the log; gets see the sets before them.  One failed

@@ -385,6 +385,21 @@ static bool has_prefix(const struct holdfast_op *op)
            op->type == HOLDFAST_OP_APPEND || op->type == HOLDFAST_OP_POP;
 }
 
+static bool takes_extras(const struct holdfast_op *op)
+{
+    return op->type == HOLDFAST_OP_POP || op->type == HOLDFAST_OP_ADD_WITHIN;
+}
+
+static void add_extras(struct buffer *body, const struct holdfast_op_extras *extras)
+{
+    if (extras->to.data != NULL) /* an empty one by mistake must not delete the key */
+        buffer_json_bytes(body, "to", extras->to);
+    if (extras->min != NULL)
+        buffer_json_bytes(body, "min", holdfast_text(extras->min));
+    if (extras->max != NULL)
+        buffer_json_bytes(body, "max", holdfast_text(extras->max));
+}
+
 static void add_op(struct buffer *body, const struct holdfast_op *op, bool first)
 {
     buffer_format(body, "%s{\"type\":\"%s\"", first ? "" : ",", op_type_names[op->type]);
@@ -392,13 +407,9 @@ static void add_op(struct buffer *body, const struct holdfast_op *op, bool first
     if (op->type == HOLDFAST_OP_SET || op->type == HOLDFAST_OP_APPEND ||
         (op->type == HOLDFAST_OP_POP && op->value.size > 0))
         buffer_json_bytes(body, "value", op->value);
-    if (op->to.data != NULL) /* an empty one by mistake must not delete the key */
-        buffer_json_bytes(body, "to", op->to);
-    if (op->min != NULL)
-        buffer_json_bytes(body, "min", holdfast_text(op->min));
-    if (op->max != NULL)
-        buffer_json_bytes(body, "max", holdfast_text(op->max));
-    if (op->type == HOLDFAST_OP_ADD && op->value.size > 0)
+    if (takes_extras(op) && op->extras != NULL)
+        add_extras(body, op->extras);
+    if ((op->type == HOLDFAST_OP_ADD || op->type == HOLDFAST_OP_ADD_WITHIN) && op->value.size > 0)
         buffer_json_bytes(body, "by", op->value);
     if (op->type == HOLDFAST_OP_LIST && op->value.size > 0)
         buffer_format(body, ",\"limit\":%.*s", (int)op->value.size, (const char *)op->value.data);
@@ -425,8 +436,8 @@ static bool op_is_valid(const struct holdfast_op *op, bool of_txn)
 {
     bool any_prefix = op->type == HOLDFAST_OP_LIST && op->key.size == 0;
     return (any_prefix || key_is_valid(op->key)) && (int)op->type >= HOLDFAST_OP_SET &&
-           op->type <= HOLDFAST_OP_POP && (op->value.size == 0 || op->value.data != NULL) &&
-           !(op->conditional && (has_prefix(op) || of_txn)) &&
+           op->type <= HOLDFAST_OP_ADD_WITHIN && (op->value.size == 0 || op->value.data != NULL) &&
+           !(op->conditional && (has_prefix(op) || takes_extras(op) || of_txn)) &&
            (op->type != HOLDFAST_OP_LIST || is_count(op->value));
 }
 

@@ -176,10 +176,11 @@ bool response_read_error(struct result *result, const struct cJSON *json, bool *
 /* ---- keys and values */
 
 const char *const op_type_names[] = {
-    [HOLDFAST_OP_SET] = "set",       [HOLDFAST_OP_GET] = "get",
-    [HOLDFAST_OP_DELETE] = "delete", [HOLDFAST_OP_DELETE_PREFIX] = "delete_prefix",
-    [HOLDFAST_OP_ADD] = "add",       [HOLDFAST_OP_LIST] = "list",
-    [HOLDFAST_OP_APPEND] = "append", [HOLDFAST_OP_POP] = "pop",
+    [HOLDFAST_OP_SET] = "set",        [HOLDFAST_OP_GET] = "get",
+    [HOLDFAST_OP_DELETE] = "delete",  [HOLDFAST_OP_DELETE_PREFIX] = "delete_prefix",
+    [HOLDFAST_OP_ADD] = "add",        [HOLDFAST_OP_LIST] = "list",
+    [HOLDFAST_OP_APPEND] = "append",  [HOLDFAST_OP_POP] = "pop",
+    [HOLDFAST_OP_ADD_WITHIN] = "add",
 };
 
 static bool read_kv(struct result *result, const cJSON *json, struct holdfast_kv *kv)
@@ -346,6 +347,14 @@ static bool read_listed(struct result *result, const cJSON *json, struct holdfas
     return true;
 }
 
+static bool read_claim(struct result *result, const cJSON *json, struct holdfast_op_result *op)
+{
+    struct holdfast_kv *kv = (struct holdfast_kv *)&result->public.kvs[result->public.n_kvs++];
+    op->n_kvs = 1;
+    return read_bytes(result, json, "claim", &kv->key) &&
+           read_number(json, "claim_revision", &kv->revision);
+}
+
 static bool read_op(struct result *result, const cJSON *json, struct holdfast_op_result *op)
 {
     if (!read_op_type(json, &op->type))
@@ -359,7 +368,8 @@ static bool read_op(struct result *result, const cJSON *json, struct holdfast_op
         return read_bytes(result, json, "prefix", &op->kv.key);
     if (!read_kv(result, json, &op->kv))
         return false;
-    read_bytes(result, json, "claim", &op->claim);
+    if (member(json, "claim_revision") != NULL && !read_claim(result, json, op))
+        return false;
     read_number(json, "deleted", &op->deleted);
     op->created = read_bool(json, "created");
     op->ok = op->type == HOLDFAST_OP_GET ? op->kv.value.data != NULL
@@ -379,6 +389,7 @@ static bool fill_batch(struct result *result, const cJSON *json)
     {
         const cJSON *kvs = member(item, "kvs"), *kv;
         n++;
+        n_kvs += member(item, "claim_revision") != NULL;
         cJSON_ArrayForEach(kv, kvs) n_kvs++;
     }
     struct holdfast_op_result *ops = result_alloc(result, n, sizeof(*ops));

@@ -5,6 +5,7 @@
 
 struct batch {
     struct holdfast_op ops[BATCH_OPS_MAX];
+    struct holdfast_op_extras extras[BATCH_OPS_MAX];
     size_t n;
     bool percent;
 };
@@ -19,8 +20,8 @@ static bool add(void *arg, int n, char **words, bool is_line)
             usage_error("a batch has at most %d operations", BATCH_OPS_MAX);
             return false;
         }
-        taken =
-            operation_read(n - i, words + i, "in a batch", batch->percent, &batch->ops[batch->n]);
+        taken = operation_read(n - i, words + i, "in a batch", batch->percent,
+                               &batch->ops[batch->n], &batch->extras[batch->n]);
         if (taken > 0 && is_line && taken < n)
             usage_error("one operation per line: unexpected \"%.100s\"", words[taken]);
         if (taken == 0 || (is_line && taken < n)) {

@@ -23,13 +23,18 @@ static bool takes_prefix(struct holdfast_op *op, char **word)
     return true;
 }
 
-/* A word such as ttl=30s after an operation.  The node checks that the operation takes it. */
-static bool read_option(char *word, bool percent, struct holdfast_op *op)
+/* A word such as ttl=30s after an operation. */
+static bool read_option(char *word, bool percent, struct holdfast_op *op,
+                        struct holdfast_op_extras *extras)
 {
     char *text = strchr(word, '=') + 1, why[WHY_MAX];
     const struct slice name = slice_of(word, (size_t)(text - word) - 1);
-    if (slice_equal(name, slice_text("to")))
-        return client_key(text, percent, &op->to);
+    bool pops = op->type == HOLDFAST_OP_POP;
+    bool adds = op->type == HOLDFAST_OP_ADD || op->type == HOLDFAST_OP_ADD_WITHIN;
+    if (pops && slice_equal(name, slice_text("to"))) {
+        op->extras = extras;
+        return client_key(text, percent, &extras->to);
+    }
     if (slice_equal(name, slice_text("ttl"))) {
         if (value_duration(text, LEASE_TTL_MIN_MS, LEASE_TTL_MAX_MS, &op->ttl_ms, why))
             return true;
@@ -38,22 +43,24 @@ static bool read_option(char *word, bool percent, struct holdfast_op *op)
     }
     if (slice_equal(name, slice_text("lease"))) {
         op->lease = text;
-    } else if (slice_equal(name, slice_text("min"))) {
-        op->min = text;
-    } else if (slice_equal(name, slice_text("max"))) {
-        op->max = text;
-    } else if (slice_equal(name, slice_text("value")) && op->type == HOLDFAST_OP_POP) {
+    } else if (adds &&
+               (slice_equal(name, slice_text("min")) || slice_equal(name, slice_text("max")))) {
+        *(word[1] == 'i' ? &extras->min : &extras->max) = text;
+        op->type = HOLDFAST_OP_ADD_WITHIN;
+        op->extras = extras;
+    } else if (pops && slice_equal(name, slice_text("value"))) {
         op->value = holdfast_text(text);
     } else {
-        usage_error("unexpected \"%.100s\": an operation may end with ttl=, lease=, min= or max=, "
-                    "and a pop with to= or value=",
+        usage_error("unexpected \"%.100s\": an operation may end with ttl= or lease=, an add with "
+                    "min= or max=, and a pop with to= or value=",
                     word);
         return false;
     }
     return true;
 }
 
-int operation_read(int n, char **words, const char *where, bool percent, struct holdfast_op *op)
+int operation_read(int n, char **words, const char *where, bool percent, struct holdfast_op *op,
+                   struct holdfast_op_extras *extras)
 {
     static const struct {
         const char *name, *takes;
@@ -78,6 +85,7 @@ int operation_read(int n, char **words, const char *where, bool percent, struct 
             return 0;
         }
         memset(op, 0, sizeof *op);
+        memset(extras, 0, sizeof *extras);
         op->type = kinds[i].type;
         if (takes_prefix(op, &words[1]))
             op->type = HOLDFAST_OP_DELETE_PREFIX;
@@ -87,7 +95,7 @@ int operation_read(int n, char **words, const char *where, bool percent, struct 
             op->value = holdfast_text(words[2]);
         int taken = kinds[i].words;
         for (; taken < n && strchr(words[taken], '=') != NULL; taken++)
-            if (!read_option(words[taken], percent, op))
+            if (!read_option(words[taken], percent, op, extras))
                 return 0;
         return taken;
     }
@@ -122,10 +130,11 @@ static void print_op(const struct holdfast_op_result *op, const struct holdfast_
         break;
     case HOLDFAST_OP_GET:
     case HOLDFAST_OP_ADD:
+    case HOLDFAST_OP_ADD_WITHIN:
     case HOLDFAST_OP_POP:
-        if (op->claim.size > 0) {
+        if (op->n_kvs > 0) {
             fputs(" to ", stdout);
-            client_print_bytes(op->claim, percent);
+            client_print_bytes(kvs->key, percent);
         }
         fputs(op->ok ? ": " : ": not found\n", stdout);
         if (op->ok) {

@@ -6,8 +6,9 @@
 #include "../session.h"
 
 /* Parses one operation from the front of `words`.  Returns the number of words used, or 0 after an
- * error message.  `where` ends the message: "in a batch". */
-int operation_read(int n, char **words, const char *where, bool percent, struct holdfast_op *op);
+ * error message.  `where` ends the message: "in a batch".  `op` may point to `extras`. */
+int operation_read(int n, char **words, const char *where, bool percent, struct holdfast_op *op,
+                   struct holdfast_op_extras *extras);
 
 /* Prints the results, one operation per line, and the revision. */
 void operations_print(const struct client_flags *flags, const struct holdfast_result *result);

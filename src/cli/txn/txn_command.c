@@ -16,6 +16,7 @@ enum section { NONE, IF, THEN, ELSE, SECTIONS };
 struct txn {
     struct holdfast_comparison comparisons[BATCH_OPS_MAX];
     struct holdfast_op ops[BATCH_OPS_MAX]; /* the THEN branch, followed by the ELSE branch */
+    struct holdfast_op_extras extras[BATCH_OPS_MAX];
     size_t n[SECTIONS];
     enum section section;
     bool percent;
@@ -128,7 +129,8 @@ static int add_one(struct txn *txn, int n, char **words)
     }
     int taken = txn->section == IF
                     ? read_comparison(n, words, txn->percent, &txn->comparisons[txn->n[IF]])
-                    : operation_read(n, words, "in a transaction", txn->percent, &txn->ops[n_ops]);
+                    : operation_read(n, words, "in a transaction", txn->percent, &txn->ops[n_ops],
+                                     &txn->extras[n_ops]);
     txn->n[txn->section] += taken > 0;
     return taken;
 }
