@@ -553,7 +553,7 @@ static struct world *world_new(uint64_t seed, enum kind kind, bool tiny_budgets)
     world->seed = seed;
     kv_random_init(&world->random, seed);
     world->random.reverts = seed % 2 == 1;
-    world->random.queues = seed % 4 == 0;
+    world->random.queues = seed % 3 == 0;
     model_init(&world->model);
     for (int i = 0; i < REPLICAS; i++) {
         struct replica *replica = &world->replicas[i];
