@@ -11,7 +11,7 @@
 enum { KIB = 1024, MIB = 1024 * KIB, KEYS = 24, NAMES = 5 };
 
 static char filler[11 * MIB]; /* zeros */
-static struct kv_op ops[1026];
+static struct kv_op ops[10242];
 
 static uint32_t below(uint64_t n)
 {
@@ -527,6 +527,77 @@ static void invalid_commands(void)
     }
 }
 
+/* ---- cluster version 2 */
+
+static struct kv_op any_queue_step(void)
+{
+    struct kv_op op = { .type = PICK(KV_APPEND, KV_POP, KV_POP, KV_ADD) };
+    op.scope = op.type == KV_ADD ? SCOPE_KEY : SCOPE_PREFIX;
+    op.key = op.type == KV_ADD ? any_key() : any_prefix();
+    if (op.type == KV_ADD) {
+        op.number = PICK_OF(uint64_t, 1, 5, UINT64_MAX);
+        op.min = (op.has_min = one_in(2)) ? -3 : 0;
+        op.max = (op.has_max = one_in(2)) ? 10 : 0;
+    }
+    if (op.type == KV_POP && one_in(2))
+        op.to = any_prefix();
+    if (op.type == KV_APPEND || op.to.size > 0)
+        op.value = any_value();
+    if (op.to.size > 0 || (op.type != KV_POP && one_in(3))) {
+        op.ttl_ms = PICK(0, 5000);
+        op.lease = 1 + below(op.ttl_ms > 0 ? 1000 : 4);
+    }
+    return op;
+}
+
+static struct blob *any_queue_program(void)
+{
+    uint32_t n_if = below(2), n = n_if + 1 + below(4);
+    for (uint32_t i = n_if; i < n; i++)
+        ops[i] = one_in(3) ? any_step() : any_queue_step();
+    if (n_if > 0) {
+        ops[0] = (struct kv_op){ .type = KV_GUARD, .aspect = PICK(ASPECT_NUMBER, ASPECT_COUNT) };
+        choose_scope(&ops[0]);
+        ops[0].relation = RELATION_EQ + below(6);
+        ops[0].number = (uint64_t)below(12) - 1;
+    }
+    return command_encode_txn(ops, n_if, n - n_if, 0);
+}
+
+static void queues(void)
+{
+    for (int i = 0; i < 3000; i++) {
+        struct blob *command = one_in(3) ? any_command() : maybe_idempotent(any_queue_program());
+        bool is_program = command != NULL && command->data[0] == COMMAND_PROGRAM;
+        run_command(is_program && one_in(3) ? as_user(1 + below(NAMES), UINT32_MAX, command) : command);
+        if (one_in(10))
+            run_command(one_in(2) ? any_role() : any_token());
+    }
+}
+
+static void long_programs(void)
+{
+    struct kv_op append = { .type = KV_APPEND, .scope = SCOPE_PREFIX, .key = slice_text("k") };
+    struct kv_op claim = { .type = KV_POP, .scope = SCOPE_PREFIX, .key = append.key, .to = slice_text("c"), .lease = 1 };
+    run_repeated(append, 10242);
+    run_repeated(append, 10241);
+    for (size_t size = 8166; size <= 8167; size++)
+        run_op((struct kv_op){ .type = KV_APPEND, .scope = SCOPE_PREFIX, .key = bytes(size) });
+    run_command(grant(1));
+    run.cost = NOT_EXPENSIVE;
+    while (run_op(claim) == OK) /* until it is expensive */
+        ;
+    run.cost = EXPENSIVE_READS;
+    run_repeated(claim, 257);
+    for (uint32_t i = 0; i < 10241; i++) /* each has a lease of its own */
+        ops[i] = (struct kv_op){ .type = KV_APPEND, .scope = SCOPE_PREFIX, .key = slice_text("t"), .lease = 2 + i, .ttl_ms = 1000 };
+    run_command(command_encode_program(ops, 10241));
+    run_op(op_delete_prefix("t"));
+    for (uint32_t i = 0; i < 10241; i++) /* a trial whose searches exceed the limit */
+        ops[i] = i < 256 ? op_delete_prefix("x") : op_get("x");
+    run_command(command_encode_program(ops, 10241));
+}
+
 const struct scene scenes[] = {
     { "keys and leases", keys_and_leases, 1, false },
     { "window and quota", window_and_quota, 1, false },
@@ -539,5 +610,7 @@ const struct scene scenes[] = {
     { "sharing results", sharing_results, 1, true },
     { "sharing result bytes", sharing_result_bytes, 1, true },
     { "invalid commands", invalid_commands, 1, true },
+    { "queues", queues, 2, false },
+    { "long programs", long_programs, 2, true },
 };
 const int n_scenes = sizeof scenes / sizeof *scenes;
