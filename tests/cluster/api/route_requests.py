@@ -27,6 +27,12 @@ def repeatable(request):
     return {**request, **{part: {**request.get(part, {}), **fields} for part, fields in idempotency().items()}}
 
 
+def bounded_and_claiming():
+    """The first is repeated up to the limit, which pops cannot reach."""
+    return [{"type": "add", "key": fresh(), "max": str(2**63 - 1)}, {"type": "add", "key": fresh(), "min": 0},
+            {"type": "pop", "prefix": "q/", "to": "r/", "ttl": "1s"}, {"type": "pop", "prefix": "q/", "to_b64": "r/", "ttl": "1s"}]
+
+
 def lock_release(f):
     name = fresh()
     return {"path": {"lock": name}, "query": {"lease": f.ask("POST", f"/locks/{name}?ttl=10m")["lease"]}}
@@ -59,8 +65,7 @@ REST = {
                                          {"type": "get", "key": "a"}, {"type": "delete", "key": "a"},
                                          {"type": "list", "prefix": "a", "limit": 1},
                                          {"type": "delete_prefix", "prefix_b64": "a"}]),
-              lambda f: body(operations=[{"type": "add", "key": fresh(), "max": str(2**63 - 1)},
-                                         {"type": "pop", "prefix": "q/", "to": "r/", "ttl": "1s"}])],
+              lambda f: body(operations=bounded_and_claiming())],
     "txn": [lambda f: repeatable(body(**{"if": [{"key": "a", "exists": False}], "then": [SET]})),
             lambda f: body(**{"if": [{"key": "none", "version": 0}, # repeated up to the limit, which prefixes cannot reach
                                      {"prefix": "a", "version": {"gte": 1}}, {"prefix_b64": "a", "value": {"ne": ""}},
@@ -68,6 +73,7 @@ REST = {
                               "else": [{"type": "list", "prefix": "a", "limit": 1},
                                        {"type": "delete_prefix", "prefix_b64": "a"},
                                        {"type": "add", "key": fresh(), "by": 1}]}),
+            lambda f: body(then=bounded_and_claiming()),
             # a transaction has comparisons instead
             lambda f: {**body(then=[{"type": "get", "key": "a", "if_revision": 1, "if_match": "*", "if_none_match": "*"}]),
                        "expect": 400}],
