@@ -192,13 +192,13 @@ struct holdfast_call {
     enum holdfast_consistency consistency;
     uint32_t max_stale_ms; /* with HOLDFAST_STALE: the maximum age; 0: any age */
     uint64_t min_revision; /* wait until the node has this revision; 0: do not */
-    /* put and delete of one key */
+    /* put, touch and delete of one key */
     bool conditional;
     uint64_t if_revision; /* apply only if the key is at this revision; 0: only if absent */
     /* Ask only this node (a base URL), once, leader or not; NULL: the library chooses. */
     const char *node;
     /* put: the key expires this long after its last put, or with this lease (a 16-digit id); 0 and
-     * NULL: never */
+     * NULL: never.  HOLDFAST_TTL_KEEP: when it would have without this put */
     uint64_t ttl_ms;
     const char *lease;
     /* writes: 1 to 64 visible characters; all calls with this key are applied once.  NULL: the
@@ -208,6 +208,7 @@ struct holdfast_call {
      * ("2026-12-25T09:30:00Z"), an age ("15m") or "now"; NULL: now */
     const char *at;
 };
+#define HOLDFAST_TTL_KEEP UINT64_MAX
 #define HOLDFAST_CALL_INIT                                                                         \
     {                                                                                              \
         sizeof(struct holdfast_call), 0, HOLDFAST_LINEARIZABLE, 0, 0, false, 0, NULL, 0, NULL,     \
@@ -265,6 +266,7 @@ enum holdfast_op_type {
     HOLDFAST_OP_LIST,          /* the key is the prefix */
     HOLDFAST_OP_APPEND,        /* creates a key that sorts after those appended to this prefix */
     HOLDFAST_OP_POP,           /* deletes or claims the first key of a prefix, and returns it */
+    HOLDFAST_OP_TOUCH,         /* as holdfast_touch, with `ttl_ms` */
     HOLDFAST_OP_ADD_WITHIN,    /* an add with bounds; its result has the type HOLDFAST_OP_ADD */
 };
 
@@ -354,6 +356,11 @@ struct holdfast_result *holdfast_get(struct holdfast *db, struct holdfast_bytes 
 
 struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes key,
                                      struct holdfast_bytes value, const struct holdfast_call *call);
+
+/* The key expires `ttl_ms` from now; its value and revision stay.  NOT_FOUND if there is no such
+ * key, BAD_REQUEST unless it has a time to live of its own. */
+struct holdfast_result *holdfast_touch(struct holdfast *db, struct holdfast_bytes key,
+                                       uint64_t ttl_ms, const struct holdfast_call *call);
 
 /* NOT_FOUND if there is no such key. */
 struct holdfast_result *holdfast_delete(struct holdfast *db, struct holdfast_bytes key,

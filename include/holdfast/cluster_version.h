@@ -37,6 +37,7 @@ uint16_t cluster_version_supported(void);
 struct version_rules {
     uint32_t steps_max; /* of a program; at most PROGRAM_OPS_MAX */
     bool counts_trials; /* the searches of a trial's deletes count against the limit on reads */
+    bool times_grants;  /* the lease clock counts a lease's time from its grant on */
 };
 
 /* `version` is at least CLUSTER_VERSION_FIRST. */

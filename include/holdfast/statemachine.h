@@ -379,14 +379,17 @@ void auth_list_clear(struct auth_list *list); /* drops its references */
  * and keeps their deadlines here.  Deadlines are not replicated state: no command's result depends
  * on them. */
 
+/* As `renewed_term`: it has had no keepalive since its grant, and is not timed yet. */
+#define LEASE_NEW UINT64_MAX
+
 struct lease {
     struct lease_info info;
     uint64_t n_keys;          /* includes the changes of an unfinished entry */
     raft_term renewed_term;   /* no later term has answered a keepalive; 0: see the next */
     uint64_t silent_since_ms; /* it has had none since this time on the lease clock */
     /* the node's: */
-    uint64_t due_ms;  /* 0: not decided yet; see statemachine_lease_due */
-    raft_term term;   /* in which due_ms was set */
+    uint64_t due_ms;  /* see statemachine_lease_due */
+    raft_term term;   /* in which due_ms was set; 0: it was not */
     raft_term ending; /* its end was proposed in this term */
 };
 /* Borrowed until the next apply; NULL if not found. */
@@ -401,16 +404,17 @@ uint64_t statemachine_count_leases(const struct statemachine *sm, uint64_t *keys
 struct lease *statemachine_next_lease(const struct statemachine *sm, uint64_t id); /* next by id */
 /* The lease clock: the time that leaders have counted (src/node/requests/lease_clock.c). */
 uint64_t statemachine_lease_clock(const struct statemachine *sm);
-/* Whether there are leases that were not renewed in this term. */
-enum lease_inheritance {
-    INHERITED_NONE,
-    INHERITED_TIMED,   /* all of them have their `silent_since_ms` */
-    INHERITED_UNTIMED, /* each COMMAND_LEASE_TIME gives it to some thousand more */
-};
-enum lease_inheritance statemachine_inherited_leases(const struct statemachine *sm, raft_term term);
-/* The one with the least due_ms, or NULL. */
+/* The shortest time to live of the leases that were not renewed in this term; UINT64_MAX: there are
+ * none.  0: many wait to be timed, and each COMMAND_LEASE_TIME does that for some thousand. */
+uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm, raft_term term);
+/* Whether leases are timed from their grant, which depends on the cluster version. */
+bool statemachine_times_grants(const struct statemachine *sm);
+/* The `granted` of the lease's expiry.  0 would match even after a touch, so it becomes 1. */
+raft_index statemachine_lease_grant(const struct statemachine *sm, const struct lease *lease);
+/* The one with the least `term` and then `due_ms`, or NULL. */
 struct lease *statemachine_first_due(const struct statemachine *sm);
-void statemachine_lease_due(struct statemachine *sm, struct lease *lease, uint64_t due_ms);
+void statemachine_lease_due(struct statemachine *sm, struct lease *lease, raft_term term,
+                            uint64_t due_ms);
 /* A page of the lease's keys after `after` (size 0: from the first), as statemachine_list returns
  * it, but with nothing in the items except the keys.  While statemachine_is_applying, this shows
  * the unfinished entry. */

@@ -113,6 +113,7 @@ enum command_type {
     COMMAND_JUMP = 17,            /* the revision jumps ahead, after `holdfast recover` */
     COMMAND_IMPORT = 18,          /* a struct import_step */
     COMMAND_WINDOW = 19,          /* the leader sets the window and the quota */
+    COMMAND_LEASE_AGES = 20,      /* COMMAND_LEASE_TIME that also times new leases */
     COMMAND_TYPES,
     /* Stands for the additions of the next release, so only a test's program supports it.  It is
      * encoded and applied as a program. */
@@ -139,6 +140,7 @@ enum kv_op_type {
     KV_IMPORT = 8, /* not an operation: the type of an import step's result */
     KV_APPEND = 9, /* creates a key: the prefix, then the revision and the operation's index */
     KV_POP = 10,   /* deletes and returns the first key of a prefix; or claims one, see `to` */
+    KV_TOUCH = 11, /* restarts a key's own lease with `ttl_ms`; makes no revision */
 };
 enum { APPEND_SUFFIX_SIZE = 26 }; /* "00000000000000000064-00002" */
 
@@ -156,8 +158,8 @@ enum kv_condition {
     CONDITION_REVISION = 1, /* the key's revision equals `revision`; 0: it does not exist */
     CONDITION_EXISTS = 2,
 };
-/* A set, add, delete or get of one key may have a condition.  If it does not hold, the program
- * fails. */
+/* A set, add, delete, touch or get of one key may have a condition.  If it does not hold, the
+ * program fails. */
 
 /* The field that a guard tests.  Numbers are compared as int64_t.  An absent key has revisions,
  * version and lease 0, and fails every value comparison. */
@@ -199,7 +201,7 @@ struct kv_op {
     /* KV_SET.  A lease is also for a key that KV_ADD or KV_APPEND creates; a claim needs one. */
     uint64_t lease;              /* 0: none */
     uint64_t ttl_ms;             /* grants a new lease for this key alone; 0: the lease exists */
-    bool keep_value, keep_lease; /* these stay as they are; need CONDITION_EXISTS */
+    bool keep_value, keep_lease; /* these stay as they are; the first needs CONDITION_EXISTS */
 
     /* KV_ADD: a sum beyond these fails with ERR_OUT_OF_RANGE. */
     bool has_min, has_max;
@@ -226,7 +228,8 @@ struct kv_op {
 static inline bool kv_op_writes(const struct kv_op *op)
 {
     return op->type == KV_SET || op->type == KV_ADD || op->type == KV_DELETE ||
-           op->type == KV_APPEND || op->type == KV_POP || (op->type == KV_REVERT && !op->dry_run);
+           op->type == KV_APPEND || op->type == KV_POP || op->type == KV_TOUCH ||
+           (op->type == KV_REVERT && !op->dry_run);
 }
 
 /* Claims must not be mistaken for the keys that they claim. */
@@ -283,7 +286,7 @@ struct lease_info {
     uint64_t ttl_ms;    /* LEASE_TTL_MIN_MS..LEASE_TTL_MAX_MS */
     uint64_t owner;     /* the token whose share it counts for; 0: none.  Set at apply time */
     bool single;        /* created for one key with a time to live; deleted with that key */
-    raft_index granted; /* the entry that granted it, since an id may be used again; or 0 */
+    raft_index granted; /* the entry that granted or touched it, since an id may be reused; or 0 */
 };
 struct blob *command_encode_lease(const struct lease_info *lease);
 struct blob *command_encode_end_lease(uint64_t id);
@@ -294,8 +297,9 @@ struct blob *command_encode_end_unused_lease(uint64_t id);
 /* `readonly`: reports the remaining time without renewing. */
 struct blob *command_encode_keep_lease(uint64_t id, bool readonly);
 struct blob *command_encode_renew_lease(uint64_t id);
-struct blob *command_encode_jump(uint64_t min_revision);     /* 0..JUMP_REVISION_MAX */
-struct blob *command_encode_lease_time(uint64_t elapsed_ms); /* 1..LEASE_TTL_MAX_MS */
+struct blob *command_encode_jump(uint64_t min_revision); /* 0..JUMP_REVISION_MAX */
+/* 1..LEASE_TTL_MAX_MS.  With `granted`, a COMMAND_LEASE_AGES for the leases up to that entry. */
+struct blob *command_encode_lease_time(uint64_t elapsed_ms, raft_index granted);
 
 /* Decode a COMMAND_SET_ROLE or COMMAND_SET_TOKEN; slices borrow from `bytes`.  False if invalid. */
 bool role_decode(struct slice bytes, struct auth_role *out);
@@ -393,7 +397,7 @@ struct command {
     uint64_t elapsed_ms;       /* lease time */
     uint64_t window, quota;    /* window */
     struct import_step import;
-    struct lease_info lease;        /* set lease; end, keep, renew: only the id */
+    struct lease_info lease;        /* set lease; end, keep, renew: the id; lease ages: `granted` */
     bool readonly;                  /* keep lease: does not renew it */
     bool if_unused;                 /* end lease: only if no key is bound to it */
     struct idempotency idempotency; /* zeros: it has no idempotency key */
@@ -421,12 +425,13 @@ struct kv_result {
     bool deferred;             /* get: there are no items; the requester reads them at `view` */
     bool exact;                /* import: the copy equals the source at this revision */
     uint64_t digest, contents; /* import: see import_digest; the number of keys and leases */
-    uint64_t revision, create_revision, version; /* set, add: the key's, afterwards.  Revert:
+    uint64_t revision, create_revision, version; /* set, add, touch: the key's, afterwards.  Revert:
                                                   * `revision` is its `as_of` */
     uint64_t deleted;                            /* delete, revert: how many keys */
     uint64_t put, skipped;                       /* revert: the same */
     uint64_t put_bytes;      /* revert: of the keys and values put, with KEY_OVERHEAD.
                               * Set: of the value that it kept */
+    uint64_t lease;          /* touch: the key's.  Not encoded */
     struct kv_position view; /* get, if deferred */
     struct slice value;      /* add: the sum.  Get: its items, for kv_items_next; none if the key
                               * is absent.  Revert: the first keys of each enum revert_action,
@@ -438,7 +443,7 @@ struct kv_result {
 struct command_result {
     enum err err;          /* OK, ERR_CONDITION_FAILED, ERR_TOO_LARGE, ERR_BAD_REQUEST,
                             * ERR_NO_INTEGER, ERR_OUT_OF_RANGE (also a future revision),
-                            * ERR_COMPACTED.  With an identity, or on roles and tokens:
+                            * ERR_COMPACTED, ERR_KEY_NOT_FOUND.  With an identity, or on roles and tokens:
                             * ERR_UNAUTHENTICATED, ERR_FORBIDDEN, ERR_NO_ROLE, ERR_NO_TOKEN,
                             * ERR_TOKEN_EXISTS.  With a lease: ERR_NO_LEASE.  Beyond the window
                             * or the quota: ERR_NO_SPACE */

@@ -6,6 +6,7 @@
 
 void kv_get(struct call *call);
 void kv_put(struct call *call);
+void kv_touch(struct call *call);
 void kv_delete(struct call *call);
 void kv_collection_delete(struct call *call); /* DELETE /kv: ?key= or ?prefix= */
 void list_get(struct call *call);             /* GET /kv: one key by ?key=, or a list */

@@ -16,6 +16,7 @@ struct reading {
     struct parameters *out;
     void *to; /* its member of `out` */
     struct problem *problem;
+    bool is_put;
 };
 
 static bool fail_invalid(const struct reading *r, const char *expected)
@@ -89,6 +90,12 @@ static bool read_ttl(const struct reading *r)
     return (text_read_duration(r->value, ms) && *ms >= LEASE_TTL_MIN_MS &&
             *ms <= LEASE_TTL_MAX_MS) ||
            fail_invalid(r, "a duration from 1s to 9000000000s, such as 30s");
+}
+
+static bool read_key_ttl(const struct reading *r)
+{
+    r->out->keep_ttl = r->is_put && slice_equal(r->value, slice_text("keep"));
+    return r->out->keep_ttl || read_ttl(r);
 }
 
 static bool read_lease(const struct reading *r)
@@ -195,7 +202,7 @@ static const struct {
     { "previous", PARAM_PREVIOUS, read_flag, TO(previous) },
     { "heartbeat", PARAM_HEARTBEAT, read_wait, TO(heartbeat_ms) },
     { "wait", PARAM_WAIT, read_wait, TO(wait_ms) },
-    { "ttl", PARAM_TTL, read_ttl, TO(ttl_ms) },
+    { "ttl", PARAM_TTL, read_key_ttl, TO(ttl_ms) },
     { "lease", PARAM_LEASE, read_lease, TO(lease) },
     { "idempotency_window", PARAM_IDEMPOTENCY, read_ttl, TO(idempotency_window_ms) },
 };
@@ -269,9 +276,13 @@ bool parameters_parse(const struct http_request *request, uint32_t accepted,
     if (!refuse_unknown(request, accepted, problem))
         return false;
     for (size_t i = 0; i < PARAMETERS; i++) {
-        struct reading reading = {
-            table[i].name, { NULL, 0 }, defaults, out, (char *)out + table[i].to, problem
-        };
+        struct reading reading = { table[i].name,
+                                   { NULL, 0 },
+                                   defaults,
+                                   out,
+                                   (char *)out + table[i].to,
+                                   problem,
+                                   http_request_method(request) == HTTP_PUT };
         if ((accepted & table[i].bit) == 0 ||
             !http_request_query(request, table[i].name, &reading.value))
             continue;

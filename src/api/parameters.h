@@ -77,6 +77,7 @@ struct parameters {
     uint64_t revision; /* of the state that is read; 0: the latest */
     struct when at;    /* the same; call_prepare passes it on */
     bool previous, initial;
+    bool keep_ttl; /* ttl=keep, on a PUT */
     uint32_t heartbeat_ms, wait_ms;
     uint64_t idempotency_window_ms;
 };

@@ -478,6 +478,15 @@ static void fail_result(struct call *call)
                     "nothing was changed; try again when the key has another value",
                     "%sthe sum would not be from %" PRId64 " to %" PRId64, where,
                     op->has_min ? op->min : INT64_MIN, op->has_max ? op->max : INT64_MAX);
+    } else if (result->err == ERR_KEY_NOT_FOUND && op != NULL) {
+        problem_set(&problem, result->err, "it may have expired; put it again, with a ttl",
+                    "%sthere is no key %s", where, problem_quote(op->key).text);
+    } else if (result->err == ERR_BAD_REQUEST && op != NULL && op->type == KV_TOUCH) {
+        problem_set(&problem, result->err,
+                    "renew a shared lease with POST /leases/{lease}/keepalive; to give the key "
+                    "its own time to live, put it with a ttl",
+                    "%skey %s is on a shared lease, or does not expire", where,
+                    problem_quote(op->key).text);
     } else if (result->err == ERR_CONDITION_FAILED && op != NULL && op->type == KV_APPEND) {
         problem_set(
             &problem, result->err,

@@ -32,6 +32,8 @@ static const struct route table[] = {
     ROUTE(HTTP_DELETE, "/kv", false, "DELETE /kv", CLASS_WRITE,
           PARAMS_WRITE | PARAM_IF_REVISION | PARAM_KEY | PARAM_PREFIX, kv_collection_delete,
           FOR_CLIENTS, KEYS),
+    ROUTE(HTTP_POST, "/touch", false, "POST /touch", CLASS_WRITE,
+          PARAMS_WRITE | PARAM_IF_REVISION | PARAM_KEY | PARAM_TTL, kv_touch, FOR_CLIENTS, KEYS),
     ROUTE(HTTP_POST, "/batch", false, "POST /batch", CLASS_BATCH, PARAMS_WRITE, batch_post,
           FOR_CLIENTS, KEYS),
     ROUTE(HTTP_POST, "/txn", false, "POST /txn", CLASS_BATCH, PARAMS_WRITE, txn_post, FOR_CLIENTS,

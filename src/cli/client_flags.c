@@ -21,6 +21,12 @@ static bool read_wait(const struct flag *flag, const char *text, void *at, char 
     return flag_duration(flag, text, &wait->ms, why);
 }
 
+static bool read_key_ttl(const struct flag *flag, const char *text, void *at, char *why)
+{
+    *(uint64_t *)at = HOLDFAST_TTL_KEEP;
+    return strcmp(text, "keep") == 0 || flag_duration(flag, text, at, why);
+}
+
 /* `at` is all of the flags. */
 static bool read_output(const struct flag *flag, const char *text, void *at, char *why)
 {
@@ -85,8 +91,11 @@ const struct flag client_flags[] = {
       .groups = FLAG_MEMBER },
     { "role", "ROLE", "create: the token's roles, separated by commas", flag_text, AT(role),
       .groups = FLAG_TOKEN },
+    { "ttl", "DURATION", "delete the key after this time, such as 30s; keep: as before",
+      read_key_ttl, AT(key_ttl_ms), .min = LEASE_TTL_MIN_MS, .max = LEASE_TTL_MAX_MS,
+      .groups = FLAG_PUT },
     { "ttl", "DURATION", "delete the key after this time, such as 30s", flag_duration,
-      AT(key_ttl_ms), .min = LEASE_TTL_MIN_MS, .max = LEASE_TTL_MAX_MS, .groups = FLAG_PUT },
+      AT(key_ttl_ms), .min = LEASE_TTL_MIN_MS, .max = LEASE_TTL_MAX_MS, .groups = FLAG_TOUCH },
     { "lease", "LEASE", "delete the key when this lease ends", flag_text, AT(lease),
       .groups = FLAG_PUT },
     { "ttl", "DURATION", "lock: how long it outlives this process (15s)", flag_duration,

@@ -10,6 +10,9 @@ const struct client_command client_commands[] = {
     { "put", "KEY VALUE|-", "write a value; - reads it from standard input",
       FLAG_COMMON | FLAG_CONNECTION | FLAG_WRITE | FLAG_CONDITION | FLAG_PERCENT | FLAG_PUT, 2, 2,
       .run = client_put },
+    { "touch", "KEY --ttl=DURATION", "restart a key's time to live, without changing the key",
+      FLAG_COMMON | FLAG_CONNECTION | FLAG_WRITE | FLAG_CONDITION | FLAG_PERCENT | FLAG_TOUCH, 1, 1,
+      .run = client_touch },
     { "delete", "KEY | --prefix=PREFIX", "delete a key, or all keys with a prefix",
       FLAG_COMMON | FLAG_CONNECTION | FLAG_WRITE | FLAG_CONDITION | FLAG_PERCENT | FLAG_PREFIX |
           FLAG_DRY_RUN,
@@ -31,7 +34,7 @@ const struct client_command client_commands[] = {
       FLAG_COMMON | FLAG_CONNECTION | FLAG_TO | FLAG_CONFIRM, 0, 0, .run = client_compact },
     { "batch",
       "[set KEY VALUE | get KEY | delete KEY | delete-prefix PREFIX | add KEY NUMBER | "
-      "list PREFIX | append PREFIX VALUE | pop PREFIX]...",
+      "list PREFIX | append PREFIX VALUE | pop PREFIX | touch KEY ttl=DURATION]...",
       "apply several operations atomically, from arguments or standard input",
       FLAG_COMMON | FLAG_CONNECTION | FLAG_WRITE | FLAG_PERCENT | FLAG_FILE, 0, WORDS_MAX,
       .run = client_batch },

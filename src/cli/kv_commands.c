@@ -1,5 +1,5 @@
-/* kv_commands.c - the commands get, put, delete and list.  list fetches page after page, and prints
- * each as it arrives. */
+/* kv_commands.c - the commands get, put, touch, delete and list.  list fetches page after page, and
+ * prints each as it arrives. */
 #include "session.h"
 
 #include <holdfast/text.h>
@@ -49,6 +49,25 @@ int client_put(struct session *session, const struct client_flags *flags, int ar
     struct holdfast_result *result = holdfast_put(session->db, key, value, &session->call);
     free(input);
     return client_show(session, flags, result, print_put);
+}
+
+static void print_touched(const struct client_flags *flags, const struct holdfast_result *result)
+{
+    (void)flags;
+    printf("touched, revision %" PRIu64 "\n", result->revision);
+}
+
+int client_touch(struct session *session, const struct client_flags *flags, int argc, char **argv)
+{
+    struct holdfast_bytes key;
+    (void)argc;
+    if (flags->key_ttl_ms == 0)
+        return usage_error("touch needs a time to live, such as --ttl=30s");
+    if (!client_key(argv[0], flags->percent, &key))
+        return COMMAND_USAGE;
+    return client_show(session, flags,
+                       holdfast_touch(session->db, key, flags->key_ttl_ms, &session->call),
+                       print_touched);
 }
 
 static void print_deleted(const struct client_flags *flags, const struct holdfast_result *result)

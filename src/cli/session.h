@@ -53,7 +53,7 @@ struct client_flags {
     bool partial;       /* of an import */
     const char *role;   /* of a token; comma-separated */
     uint64_t ttl_ms;
-    uint64_t key_ttl_ms; /* of a put, as is the next */
+    uint64_t key_ttl_ms; /* of a put or a touch */
     const char *lease;
     uint64_t lock_ttl_ms;
     struct lock_wait wait;
@@ -89,6 +89,7 @@ enum client_flag {
     FLAG_START = 1 << 25,
     FLAG_EXPORT = 1 << 26, /* --backup */
     FLAG_IMPORT = 1 << 27, /* --partial */
+    FLAG_TOUCH = 1 << 30,  /* --ttl */
 };
 
 extern const struct flag client_flags[]; /* into struct client_flags */
@@ -131,6 +132,7 @@ int client_command_run(struct session *session, const struct client_command *com
 
 int client_get(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_put(struct session *session, const struct client_flags *flags, int argc, char **argv);
+int client_touch(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_delete(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_list(struct session *session, const struct client_flags *flags, int argc, char **argv);
 int client_usage(struct session *session, const struct client_flags *flags, int argc, char **argv);

@@ -21,8 +21,8 @@ static bool begins(const char *text, const char *prefix)
 /* test_route_table.py compares this with the routes of the server. */
 static bool takes_key(const struct request *request)
 {
-    static const char *const paths[] = { "/kv",     "/batch", "/txn",    "/leases",
-                                         "/locks/", "/auth/", "/import", "/revert" };
+    static const char *const paths[] = { "/kv",    "/batch",  "/txn",    "/leases", "/locks/",
+                                         "/auth/", "/import", "/revert", "/touch" };
     if (begins(request->target, "/leases/") && strcmp(request->method, "POST") == 0)
         return false; /* a keepalive */
     for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++)

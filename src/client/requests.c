@@ -159,13 +159,34 @@ struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes 
     add_key(&target, key);
     add_param(&target, "raw");
     add_condition(&target, &c);
-    if (c.ttl_ms > 0)
+    if (c.ttl_ms == HOLDFAST_TTL_KEEP)
+        add_param(&target, "ttl=keep");
+    else if (c.ttl_ms > 0)
         add_number(&target, "ttl", c.ttl_ms, "ms");
     if (c.lease != NULL)
         add_bytes(&target, "lease", holdfast_text(c.lease));
     struct request request = { .method = "PUT",
                                .content_type = "application/octet-stream",
                                .body = value,
+                               .has_body = true,
+                               .is_write = true,
+                               .takes_timeout = true,
+                               .wants_leader = true };
+    return finish(db, &request, &target, NULL, &c, RESPONSE_PUT);
+}
+
+struct holdfast_result *holdfast_touch(struct holdfast *db, struct holdfast_bytes key,
+                                       uint64_t ttl_ms, const struct holdfast_call *call)
+{
+    struct holdfast_call c = read_call(call);
+    struct buffer target = { 0 };
+    if (!key_is_valid(key))
+        return refuse_key(key);
+    buffer_text(&target, "/touch");
+    add_bytes(&target, "key", key);
+    add_number(&target, "ttl", ttl_ms, "ms");
+    add_condition(&target, &c);
+    struct request request = { .method = "POST",
                                .has_body = true,
                                .is_write = true,
                                .takes_timeout = true,
@@ -415,7 +436,9 @@ static void add_op(struct buffer *body, const struct holdfast_op *op, bool first
         buffer_format(body, ",\"limit\":%.*s", (int)op->value.size, (const char *)op->value.data);
     if (op->conditional)
         buffer_format(body, ",\"if_revision\":%llu", (unsigned long long)op->if_revision);
-    if (op->ttl_ms > 0)
+    if (op->ttl_ms == HOLDFAST_TTL_KEEP)
+        buffer_text(body, ",\"ttl\":\"keep\"");
+    else if (op->ttl_ms > 0)
         buffer_format(body, ",\"ttl\":\"%llums\"", (unsigned long long)op->ttl_ms);
     if (op->lease != NULL)
         buffer_json_bytes(body, "lease", holdfast_text(op->lease));

@@ -176,11 +176,11 @@ bool response_read_error(struct result *result, const struct cJSON *json, bool *
 /* ---- keys and values */
 
 const char *const op_type_names[] = {
-    [HOLDFAST_OP_SET] = "set",        [HOLDFAST_OP_GET] = "get",
-    [HOLDFAST_OP_DELETE] = "delete",  [HOLDFAST_OP_DELETE_PREFIX] = "delete_prefix",
-    [HOLDFAST_OP_ADD] = "add",        [HOLDFAST_OP_LIST] = "list",
-    [HOLDFAST_OP_APPEND] = "append",  [HOLDFAST_OP_POP] = "pop",
-    [HOLDFAST_OP_ADD_WITHIN] = "add",
+    [HOLDFAST_OP_SET] = "set",       [HOLDFAST_OP_GET] = "get",
+    [HOLDFAST_OP_DELETE] = "delete", [HOLDFAST_OP_DELETE_PREFIX] = "delete_prefix",
+    [HOLDFAST_OP_ADD] = "add",       [HOLDFAST_OP_LIST] = "list",
+    [HOLDFAST_OP_APPEND] = "append", [HOLDFAST_OP_POP] = "pop",
+    [HOLDFAST_OP_TOUCH] = "touch",   [HOLDFAST_OP_ADD_WITHIN] = "add",
 };
 
 static bool read_kv(struct result *result, const cJSON *json, struct holdfast_kv *kv)
@@ -320,7 +320,7 @@ static bool fill_compact(struct result *result, const cJSON *json)
 static bool read_op_type(const cJSON *json, enum holdfast_op_type *type)
 {
     const char *name = cJSON_GetStringValue(member(json, "type"));
-    for (int i = HOLDFAST_OP_SET; name != NULL && i <= HOLDFAST_OP_POP; i++) {
+    for (int i = HOLDFAST_OP_SET; name != NULL && i <= HOLDFAST_OP_TOUCH; i++) {
         if (strcmp(op_type_names[i], name) == 0) {
             *type = (enum holdfast_op_type)i;
             return true;

@@ -55,7 +55,8 @@ struct node {
     raft_term pinned_term; /* an operator has chosen this node to lead that term */
     raft_term boot_term;   /* the term at startup */
     raft_term led_term;    /* the last term in which this node has timed leases, */
-    uint64_t led_since_ms; /* and since when */
+    uint64_t led_since_ms; /* since when, */
+    raft_index led_index;  /* and its last entry at that time */
 
     /* the log's state (log_writer.c) */
     raft_index durable;         /* entries up to here are durable, with no truncation pending */

@@ -65,7 +65,8 @@ static enum err dispatch(struct statemachine *sm, const struct record *entry,
         result->err = leases_renew(sm, command->lease.id);
         return OK;
     case COMMAND_LEASE_TIME:
-        leases_advance_clock(sm, command->elapsed_ms);
+    case COMMAND_LEASE_AGES:
+        leases_advance_clock(sm, command);
         return OK;
     case COMMAND_COMPACT:
         result->err = mvcc_compact(&sm->mvcc, command->revision);
@@ -106,6 +107,8 @@ static enum err apply_command(struct statemachine *sm, const struct record *entr
     enum err err = runs ? dispatch(sm, entry, &command, work, result) : OK;
     if (err == OK && !is_running(sm))
         charges_end(sm, &command, sm->mvcc.revision != revision, result);
+    if (err == OK && !is_running(sm) && runs && result->err == OK)
+        leases_touch(sm, &command, result);
     result->needed_bytes = sm->needed_bytes;
     return err;
 }

@@ -161,7 +161,11 @@ void leases_fini(struct statemachine *sm);
 void leases_grant(struct statemachine *sm, const struct command *command,
                   struct command_result *result);
 enum err leases_renew(struct statemachine *sm, uint64_t id); /* ERR_NO_LEASE */
-void leases_advance_clock(struct statemachine *sm, uint64_t elapsed_ms);
+void leases_advance_clock(struct statemachine *sm, const struct command *command);
+void leases_forget_silence(struct statemachine *sm); /* all count as renewed in this term */
+/* Carries out the touches of a program that has succeeded; they have no undo. */
+void leases_touch(struct statemachine *sm, const struct command *command,
+                  const struct command_result *result);
 /* May this COMMAND_END_LEASE go ahead?  ERR_NO_LEASE, ERR_CONDITION_FAILED. */
 enum err leases_check_end(const struct statemachine *sm, const struct command *command);
 bool leases_is_lock_key(const struct statemachine *sm, struct slice key); /* see locks_only */

@@ -10,13 +10,13 @@ static void check_op(const struct kv_op *op, uint32_t left)
 {
     bool single = op->scope == SCOPE_KEY, guards = op->type == KV_GUARD;
     bool claims = op->type == KV_POP && op->to.size > 0, puts = op->type == KV_SET || op->type == KV_APPEND || claims;
-    FUZZ_MUST(op->type >= KV_SET && op->type <= KV_POP && op->type != KV_IMPORT && op->scope <= SCOPE_RANGE);
+    FUZZ_MUST(op->type >= KV_SET && op->type <= KV_TOUCH && op->type != KV_IMPORT && op->scope <= SCOPE_RANGE);
     FUZZ_MUST(op->key.size <= KEY_SIZE_MAX);
     FUZZ_MUST(op->key.size > 0 || !single || op->type == KV_SKIP);
     FUZZ_MUST(op->end.size <= (op->scope == SCOPE_RANGE ? KEY_SIZE_MAX + 1 : claims ? KEY_SIZE_MAX : 0));
     FUZZ_MUST(op->value.size <= (puts || op->aspect == ASPECT_VALUE ? VALUE_SIZE_MAX : 0));
     FUZZ_MUST(op->condition <= CONDITION_EXISTS);
-    FUZZ_MUST(op->condition == CONDITION_NONE || (single && op->type < KV_GUARD));
+    FUZZ_MUST(op->condition == CONDITION_NONE || (single && (op->type < KV_GUARD || op->type == KV_TOUCH)));
     FUZZ_MUST(op->type != KV_GET || single || op->deferrable ||
               (op->number >= 1 && op->number <= PAGE_KEYS_MAX));
     FUZZ_MUST(guards == (op->aspect != 0) && guards == (op->relation != 0));
@@ -67,7 +67,8 @@ static struct blob *encode_auth(const struct command *command)
     case COMMAND_RENEW_LEASE:
         return command_encode_renew_lease(command->lease.id);
     case COMMAND_LEASE_TIME:
-        return command_encode_lease_time(command->elapsed_ms);
+    case COMMAND_LEASE_AGES:
+        return command_encode_lease_time(command->elapsed_ms, command->lease.granted);
     default:
         FUZZ_MUST(command->type == COMMAND_TIME && command->as == 0);
         return command_encode_time();

@@ -59,6 +59,8 @@ static void write_op(struct buffer *text, const struct kv_op *op)
         buffer_json_bytes(text, "to", holdfast_bytes(op->to.data, op->to.size));
         buffer_text(text, ",\"ttl\":\"1s\"");
     }
+    if (op->type == KV_TOUCH)
+        buffer_text(text, ",\"ttl\":\"1s\"");
     if (op->has_min)
         buffer_format(text, ",\"min\":\"%lld\"", (long long)op->min);
     if (op->has_max)

@@ -192,7 +192,7 @@ static struct blob *any_lease_command(void)
     case 4:
         return command_encode_renew_lease(lease.id);
     case 5:
-        return command_encode_lease_time(1 + below(3000));
+        return command_encode_lease_time(1 + below(3000), 0);
     default:
         lease.ttl_ms = PICK_OF(uint64_t, 1000, 30000, 9000000000000);
         return command_encode_lease(&lease);
@@ -598,6 +598,25 @@ static void long_programs(void)
     run_command(command_encode_program(ops, 10241));
 }
 
+static void times_to_live(void)
+{
+    static const char *const keys[] = { "a", "b", "c", "d" };
+    for (uint64_t i = 0; i < 600; i++) {
+        struct slice key = slice_text(keys[below(4)]);
+        uint64_t ttl_ms = 1000 + below(3000), kind = below(8);
+        if (kind == 0)
+            run_command(command_encode_lease_time(ttl_ms, run.result.index + 1 - one_in(2)));
+        else if (kind == 1)
+            run_command(any_command());
+        else if (kind < 4)
+            run_op((struct kv_op){ .type = KV_SET, .key = key, .value = slice_text("1"), .lease = 1000 + i, .ttl_ms = ttl_ms });
+        else if (kind < 6)
+            run_op((struct kv_op){ .type = KV_TOUCH, .key = key, .ttl_ms = ttl_ms });
+        else
+            run_op((struct kv_op){ .type = kind == 6 ? KV_SET : KV_ADD, .key = key, .keep_lease = true });
+    }
+}
+
 const struct scene scenes[] = {
     { "keys and leases", keys_and_leases, 1, false },
     { "window and quota", window_and_quota, 1, false },
@@ -612,5 +631,6 @@ const struct scene scenes[] = {
     { "invalid commands", invalid_commands, 1, true },
     { "queues", queues, 2, false },
     { "long programs", long_programs, 2, true },
+    { "times to live", times_to_live, 2, false },
 };
 const int n_scenes = sizeof scenes / sizeof *scenes;

@@ -258,7 +258,7 @@ static enum err prepare_lease(struct run *run, const struct kv_op *op)
     if (op->ttl_ms != 0 && lease != NULL)
         return ERR_BAD_REQUEST;
     if (op->ttl_ms != 0)
-        add_lease(run->model, (struct lease_info){ op->lease, op->ttl_ms, .single = true });
+        add_lease(run->model, (struct lease_info){ op->lease, op->ttl_ms, .single = true, .granted = run->result.index });
     else if (op->lease != 0 && (lease == NULL || lease->single))
         return ERR_NO_LEASE;
     return OK;
@@ -272,7 +272,20 @@ static enum err run_set(struct run *run, const struct kv_op *op, const struct kv
         return err;
     result->put_bytes = op->keep_value ? old->value.size : 0;
     put(run, op->key, op->keep_value ? old->value : op->value,
-        op->keep_lease ? old->lease : op->lease, result);
+        op->keep_lease && old != NULL ? old->lease : op->lease, result);
+    return OK;
+}
+
+static enum err run_touch(struct run *run, const struct kv_op *op, const struct kv_item *item, struct kv_result *result)
+{
+    struct lease_info *lease = item != NULL ? find_lease(run->model, item->lease) : NULL;
+    if (lease == NULL || !lease->single)
+        return item == NULL ? ERR_KEY_NOT_FOUND : ERR_BAD_REQUEST;
+    lease->ttl_ms = op->ttl_ms;
+    lease->granted = run->result.index;
+    result->revision = item->revision;
+    result->create_revision = item->create_revision;
+    result->version = item->version;
     return OK;
 }
 
@@ -510,6 +523,8 @@ static enum err run_op(struct run *run, const struct kv_op *op, struct kv_result
         return run_set(run, op, item, result);
     if (op->type == KV_ADD)
         return run_add(run, op, item, result);
+    if (op->type == KV_TOUCH)
+        return run_touch(run, op, item, result);
     if (op->type == KV_GET)
         return run_get(run, op, item, result);
     if (op->type == KV_REVERT)

@@ -246,6 +246,20 @@ static struct kv_op random_queue_op(struct kv_random *random, const struct model
     return op;
 }
 
+/* A touch, or a write that keeps the lease; mostly of a key that has a time to live of its own. */
+static struct kv_op random_ttl_op(struct kv_random *random, const struct model *model)
+{
+    static const enum kv_op_type types[] = { KV_TOUCH, KV_TOUCH, KV_SET, KV_ADD };
+    struct kv_op op = { PICK(random, types), .key = random_key(random) };
+    for (int tries = 0; tries < 8 && (latest(model, op.key) == NULL || latest(model, op.key)->lease <= RANDOM_LEASES); tries++)
+        op.key = random_key(random);
+    op.keep_lease = op.type != KV_TOUCH;
+    op.ttl_ms = op.type == KV_TOUCH ? TTL_MS + random_below(random, 100) : 0;
+    if (op.type == KV_SET)
+        op.value = random_value(random);
+    return op;
+}
+
 enum mix { MIX_ALL, MIX_READS, MIX_WRITES /* that cannot fail */ };
 
 /* `left`: how many operations follow. */
@@ -258,6 +272,8 @@ static struct kv_op random_op(struct kv_random *random, const struct model *mode
         [MIX_READS] = { KV_GET, KV_GET, KV_GET, KV_GUARD, KV_GUARD, KV_SKIP },
         [MIX_WRITES] = { KV_SET, KV_SET, KV_SET, KV_SET, KV_SET, KV_DELETE },
     };
+    if (random->queues && mix == MIX_ALL && random_one_in(random, 12))
+        return random_ttl_op(random, model);
     if (random->queues && mix != MIX_WRITES && random_one_in(random, 3))
         return random_queue_op(random, model, mix == MIX_READS, left);
     struct kv_op op = { .type = types[mix][random_below(random, mix == MIX_ALL ? 16 : 6)] };

@@ -230,6 +230,20 @@ START_TEST(reverts_and_revocations_cost_in_proportion_to_their_keys)
 }
 END_TEST
 
+START_TEST(touches_and_kept_leases_cost_in_proportion_to_their_operations)
+{
+    start();
+    for (int round = 0; round < 3; round++) {
+        for (uint32_t i = 0; i < BATCH_OPS_MAX; i++)
+            ops[i] = (struct kv_op){ round == 1 ? KV_TOUCH : KV_SET, .key = key_of(i), .lease = round == 0 ? 100 + i : 0,
+                                     .ttl_ms = round < 2 ? INT32_MAX : 0, .keep_lease = round == 2 };
+        EXPECT_WRITE(batch_of(ops, BATCH_OPS_MAX), OK, BATCH_OPS_MAX * 4 * SEARCH);
+        flush();
+    }
+    one_node_free(one);
+}
+END_TEST
+
 /* Each key of the lease has a permission of its own. */
 START_TEST(a_program_authorizes_a_lease_once)
 {
@@ -348,6 +362,7 @@ int main(void)
         the_longest_programs_cost_in_proportion_to_their_steps,
         deleted_keys_are_not_visited_for_each_range,
         reverts_and_revocations_cost_in_proportion_to_their_keys,
+        touches_and_kept_leases_cost_in_proportion_to_their_operations,
         a_program_authorizes_a_lease_once,
         a_program_that_fails_late_has_changed_little,
         writes_behind_a_put_in_flight_are_measured_and_applied_once,

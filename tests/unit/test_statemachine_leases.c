@@ -107,6 +107,77 @@ START_TEST(each_put_with_a_ttl_creates_a_new_lease)
 }
 END_TEST
 
+static struct kv_op touch(const char *key, uint64_t ttl_ms)
+{
+    return (struct kv_op){ KV_TOUCH, .key = slice_text(key), .ttl_ms = ttl_ms };
+}
+
+static struct blob *expiry_of(struct machine *m, uint64_t id)
+{
+    raft_index granted = statemachine_lease_grant(m->sm, statemachine_lease(m->sm, id));
+    return command_encode_expiry(&(struct lease_info){ .id = id, .granted = granted });
+}
+
+START_TEST(an_expiry_that_was_proposed_before_a_touch_fails)
+{
+    struct machine m;
+    machine_init(&m);
+    attach(&m, "a", 21, 5000);
+    struct blob *expiry = expiry_of(&m, 21);
+    ck_assert_int_eq(machine_apply(&m, program_of(touch("a", 9000)))->err, OK);
+    ck_assert_int_eq(machine_apply(&m, expiry)->err, ERR_NO_LEASE);
+    ck_assert_int_eq(machine_apply(&m, expiry_of(&m, 21))->err, OK);
+    ck_assert_ptr_null(value_of(&m, "a"));
+    machine_fini(&m);
+}
+END_TEST
+
+/* Its keepalives were not logged, so only the next term can time it.  Nor did a key's own lease record its grant. */
+START_TEST(a_lease_of_cluster_version_1_keeps_the_old_rule_until_it_is_touched)
+{
+    struct configuration members = { .members = { .n = 1, .version = 1, .at = { { .id = 2, .voter = true, .incarnation = 1 } } },
+                                     .raft_addr = { "node:9001" } };
+    struct machine m;
+    machine_init(&m);
+    statemachine_bootstrap(m.sm, &members);
+    grant(&m, 7);
+    attach(&m, "a", 21, 5000);
+    members.members.version = 2;
+    struct blob *finalize = configuration_encode(&members);
+    m.log = memory_grow(m.log, 4, sizeof *m.log);
+    m.log[m.last++] = finalize;
+    ck_assert_int_eq(statemachine_apply(m.sm, &(struct record){ m.last, 1, RAFT_MEMBERS, .payload = blob_slice(finalize) }, &m.result), OK);
+    machine_apply(&m, command_encode_lease_time(100, m.last));
+    ck_assert_uint_eq(statemachine_silent_ttl_ms(m.sm, 1), UINT64_MAX);
+    struct blob *expiry = expiry_of(&m, 21);
+    ck_assert_int_eq(machine_apply(&m, program_of(touch("a", 9000)))->err, OK);
+    ck_assert_int_eq(machine_apply(&m, expiry)->err, ERR_NO_LEASE);
+    ck_assert_uint_eq(statemachine_silent_ttl_ms(m.sm, 1), 9000);
+    machine_fini(&m);
+}
+END_TEST
+
+/* An expensive grant can overtake an entry of the lease clock, whose period ended before it. */
+START_TEST(a_new_lease_is_timed_only_after_its_grant)
+{
+    struct machine m;
+    machine_init(&m);
+    grant(&m, 7);
+    raft_index last = statemachine_applied(m.sm);
+    grant(&m, 8);
+    machine_apply(&m, command_encode_lease_time(100, last));
+    machine_apply(&m, command_encode_lease_time(200, last + 1));
+    machine_flush(&m);
+    machine_crash(&m, 1);
+    ck_assert_uint_eq(statemachine_lease(m.sm, 7)->silent_since_ms, 100);
+    ck_assert_uint_eq(statemachine_lease(m.sm, 8)->silent_since_ms, 300);
+    machine_apply(&m, command_encode_jump(0)); /* the lost cluster may have renewed them */
+    ck_assert_uint_eq(statemachine_silent_ttl_ms(m.sm, statemachine_applied_term(m.sm)), UINT64_MAX);
+    expect_verified(&m);
+    machine_fini(&m);
+}
+END_TEST
+
 START_TEST(a_failed_transaction_attaches_and_detaches_no_key)
 {
     struct machine m;
@@ -335,6 +406,9 @@ int main(void)
         a_lease_and_its_keys_are_deleted_in_one_revision,
         a_plain_put_detaches_a_key_from_its_lease_and_an_increment_does_not,
         each_put_with_a_ttl_creates_a_new_lease,
+        an_expiry_that_was_proposed_before_a_touch_fails,
+        a_lease_of_cluster_version_1_keeps_the_old_rule_until_it_is_touched,
+        a_new_lease_is_timed_only_after_its_grant,
         a_failed_transaction_attaches_and_detaches_no_key,
         a_crash_forgets_no_key_of_a_lease,
         a_lease_has_any_number_of_keys_of_any_size,

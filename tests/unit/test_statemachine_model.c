@@ -21,7 +21,7 @@ enum { REPLICAS = 3, READS = 6, ENTRIES = 400, PARTS_MAX = 1000 * 1000 };
 struct entry {
     struct record record;
     struct blob *payload, *wanted;
-    uint64_t revision, compacted, keys, leases, saved_results, data_bytes, charged;
+    uint64_t revision, compacted, keys, leases, ttls_ms, saved_results, data_bytes, charged;
 
     /* From the first replica that applied it: */
     struct blob *result;
@@ -62,7 +62,7 @@ static struct {
     uint64_t installs, reads_across_loads, reads_compacted, reads_in_entry, reads_ahead;
     uint64_t reads_deferred, rollbacks, retries_after_compaction, hot_keys;
     uint64_t clocks_behind, histories_compacted;
-    uint64_t reverted, reverts_skipped, over_quota, over_window, claims, pops;
+    uint64_t reverted, reverts_skipped, over_quota, over_window, claims, pops, touches;
 } seen;
 
 static bool one_in(struct world *world, uint64_t n)
@@ -112,6 +112,8 @@ static void append(struct world *world, struct blob *payload /* takes; NULL: a n
     entry->compacted = model->compacted;
     entry->keys = model_count(model, model->revision);
     entry->leases = model->leases.n;
+    for (size_t i = 0; i < model->leases.n; i++)
+        entry->ttls_ms += model->leases.at[i].ttl_ms;
     entry->saved_results = model->n_saved;
     entry->data_bytes = model->data_bytes;
     entry->charged = model->charged;
@@ -166,7 +168,7 @@ static void check_counters(struct world *world, struct replica *replica)
     struct statemachine *sm = replica->sm;
     raft_index applied = statemachine_applied(sm), readable = statemachine_readable(sm);
     const struct entry *entry = &world->log[applied];
-    uint64_t leased_keys;
+    uint64_t leased_keys, ttls_ms = 0;
     snprintf(check_context, sizeof check_context,
              "HOLDFAST_MODEL_SEED=%" PRIu64 ", replica %d, after entry %" PRIu64, world->seed,
              (int)(replica - world->replicas), applied);
@@ -184,6 +186,9 @@ static void check_counters(struct world *world, struct replica *replica)
     if (has_windows(world))
         EXPECT_EQ(statemachine_account(sm).charged, entry->charged);
     EXPECT_EQ(statemachine_count_leases(sm, &leased_keys), entry->leases);
+    for (const struct lease *lease = statemachine_next_lease(sm, 0); lease != NULL; lease = statemachine_next_lease(sm, lease->info.id))
+        ttls_ms += lease->info.ttl_ms;
+    EXPECT_EQ(ttls_ms, entry->ttls_ms);
     EXPECT_EQ(statemachine_idempotency_keys(sm), entry->saved_results);
     EXPECT_EQ(statemachine_history_bytes(sm), entry->history_bytes);
 }
@@ -317,6 +322,7 @@ static void apply_part(struct world *world, struct replica *replica)
         for (uint32_t i = 0; i < result.n; i++) {
             struct slice items = result.results[i].value;
             struct kv_item item;
+            seen.touches += result.results[i].type == KV_TOUCH;
             if (result.results[i].type == KV_POP && kv_items_next(&items, &item))
                 ++*(items.size > 0 ? &seen.claims : &seen.pops);
         }
@@ -554,6 +560,10 @@ static struct world *world_new(uint64_t seed, enum kind kind, bool tiny_budgets)
     kv_random_init(&world->random, seed);
     world->random.reverts = seed % 2 == 1;
     world->random.queues = seed % 3 == 0;
+    if (seed == 2) { /* not left to chance: one key gets the changes of both hot keys */
+        blob_unref(world->random.keys[1]);
+        world->random.keys[1] = blob_ref(world->random.keys[0]);
+    }
     model_init(&world->model);
     for (int i = 0; i < REPLICAS; i++) {
         struct replica *replica = &world->replicas[i];
@@ -630,7 +640,7 @@ static void run_seeds(enum kind kind, bool tiny_budgets, uint64_t share)
     EXPECT(seen.reads_in_entry > 0 && seen.reads_ahead > 0 && seen.reads_deferred > 0);
     EXPECT(seen.rollbacks > 0 && seen.retries_after_compaction > 0 && seen.hot_keys > 0);
     EXPECT(seen.reverted > 0 && seen.reverts_skipped > 0 && seen.claims > 0 && seen.pops > 0);
-    EXPECT(seen.over_quota > 0 && seen.over_window > 0);
+    EXPECT(seen.over_quota > 0 && seen.over_window > 0 && seen.touches > 0);
 }
 
 START_TEST(replicas_match_the_model)

@@ -127,6 +127,7 @@ class Client(BaseClient):
 
     get = _blocking(AsyncClient.get)
     put = _blocking(AsyncClient.put)
+    touch = _blocking(AsyncClient.touch)
     delete = _blocking(AsyncClient.delete)
     delete_prefix = _blocking(AsyncClient.delete_prefix)
     add = _blocking(AsyncClient.add)

@@ -13,9 +13,9 @@ from ._fork import in_tls, this_process
 from ._io import AsyncIo, Io
 from ._lease import AsyncLease, AsyncLock
 from ._nodes import Nodes
-from ._values import (Consistency, Data, Item, Json, Listing, PastChange, Result, Reverted, TxnResult,
-                      When, duration, member, read_item, read_past_change, read_reverted, read_txn,
-                      to_bytes, when_text)
+from ._values import (Consistency, Data, Item, Json, Listing, PastChange, Result, Reverted, Ttl,
+                      TxnResult, When, duration, member, read_item, read_past_change, read_reverted,
+                      read_txn, to_bytes, ttl_text, when_text)
 from ._watch import AsyncWatch
 
 _PAGE_KEYS_MAX = 1000
@@ -70,6 +70,16 @@ class BaseClient:
                      key: str | None) -> Any:
         return await self._caller.call(Request(method, path, query, body, keyed=True, key=key))
 
+    async def _write_key(self, method: str, path: str, query: Json, key: str | None) -> bool:
+        """False: there is no such key."""
+        try:
+            await self._write(method, path, query, None, key)
+        except Error as error:
+            if error.code != "key_not_found":
+                raise
+            return False
+        return True
+
     async def _run(self, path: str, body: Json, operations: list[Json],
                    key: str | None) -> TxnResult:
         # Without an idempotency key, a node serves a request that only reads without the log.
@@ -106,24 +116,27 @@ class AsyncClient(BaseClient):
             return None
 
     async def put(self, key: Data, value: Data, *, if_revision: int | None = None,
-                  ttl: float | None = None, lease: str | None = None,
+                  ttl: Ttl = None, lease: str | None = None,
                   idempotency_key: str | None = None) -> int:
-        """Sets a key and returns its revision. `if_revision=0`: only if it is absent."""
-        query = {"key": key, "if_revision": if_revision, "ttl": duration(ttl), "lease": lease}
+        """Sets a key and returns its revision. `if_revision=0`: only if it is absent.
+
+        With `ttl="keep"` the key expires when it would have without this put.
+        """
+        query = {"key": key, "if_revision": if_revision, "ttl": ttl_text(ttl), "lease": lease}
         response = await self._write("PUT", "/kv", query, to_bytes(value), idempotency_key)
         return int(response["revision"])
+
+    async def touch(self, key: Data, ttl: float, *, if_revision: int | None = None,
+                    idempotency_key: str | None = None) -> bool:
+        """Lets a key expire `ttl` seconds from now, without changing it. False: it was absent."""
+        query = {"key": key, "ttl": duration(ttl), "if_revision": if_revision}
+        return await self._write_key("POST", "/touch", query, idempotency_key)
 
     async def delete(self, key: Data, *, if_revision: int | None = None,
                      idempotency_key: str | None = None) -> bool:
         """Deletes a key. False: it was absent."""
         query = {"key": key, "if_revision": if_revision}
-        try:
-            await self._write("DELETE", "/kv", query, None, idempotency_key)
-        except Error as error:
-            if error.code != "key_not_found":
-                raise
-            return False
-        return True
+        return await self._write_key("DELETE", "/kv", query, idempotency_key)
 
     async def delete_prefix(self, prefix: Data, *, idempotency_key: str | None = None) -> int:
         """Deletes all keys under a prefix atomically, and returns their number."""
@@ -131,7 +144,7 @@ class AsyncClient(BaseClient):
         return int(response["deleted"])
 
     async def add(self, key: Data, by: int = 1, *, min: int | None = None, max: int | None = None,
-                  ttl: float | None = None, lease: str | None = None,
+                  ttl: Ttl = None, lease: str | None = None,
                   idempotency_key: str | None = None) -> int:
         """Adds to a counter, and returns its new value. See `op.add`."""
         operation = op.add(key, by, min=min, max=max, ttl=ttl, lease=lease)

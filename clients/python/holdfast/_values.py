@@ -11,6 +11,7 @@ Json = dict[str, Any]
 Data = Union[str, bytes]
 Consistency = Literal["linearizable", "lease", "stale"]
 When = Union[int, str, datetime, timedelta]  # a revision; "15m" or "now"; a time; an age
+Ttl = Union[float, Literal["keep"], None]
 
 
 def to_bytes(data: Data) -> bytes:
@@ -35,6 +36,10 @@ def member(name: str, data: Data) -> Json:
 
 def duration(seconds: float | None) -> str | None:
     return None if seconds is None else f"{math.ceil(seconds * 1000)}ms"
+
+
+def ttl_text(ttl: Ttl) -> str | None:
+    return ttl if isinstance(ttl, str) else duration(ttl)
 
 
 def when_text(when: When | None) -> str | None:

@@ -3,7 +3,7 @@ from __future__ import annotations
 
 from typing import Literal, Mapping, Union
 
-from ._values import Data, Json, duration, member, to_base64
+from ._values import Data, Json, Ttl, duration, member, to_base64, ttl_text
 
 Relation = Literal["eq", "ne", "lt", "lte", "gt", "gte"]
 Number = Union[int, Mapping[Relation, int], None]
@@ -35,11 +35,16 @@ def compare(key: Data, *, prefix: bool = False, exists: bool | None = None,
                          version=version, count=count)
 
 
-def put(key: Data, value: Data, *, if_revision: int | None = None, ttl: float | None = None,
+def put(key: Data, value: Data, *, if_revision: int | None = None, ttl: Ttl = None,
         lease: str | None = None) -> Json:
     """Sets a key, as `Client.put` does. Conditions are for batches only."""
-    return (_given(type="set", if_revision=if_revision, ttl=duration(ttl), lease=lease)
+    return (_given(type="set", if_revision=if_revision, ttl=ttl_text(ttl), lease=lease)
             | member("key", key) | member("value", value))
+
+
+def touch(key: Data, ttl: float, *, if_revision: int | None = None) -> Json:
+    """Restarts a key's time to live. If the key is absent, the request fails."""
+    return _given(type="touch", ttl=duration(ttl), if_revision=if_revision) | member("key", key)
 
 
 def get(key: Data) -> Json:
@@ -58,13 +63,13 @@ def delete_prefix(prefix: Data) -> Json:
 
 
 def add(key: Data, by: int = 1, *, min: int | None = None, max: int | None = None,
-        ttl: float | None = None, lease: str | None = None) -> Json:
+        ttl: Ttl = None, lease: str | None = None) -> Json:
     """Adds to a decimal 64-bit integer. An absent key counts as 0, and gets the `ttl` or `lease`.
 
     A sum below `min` or above `max` raises OutOfRange, and nothing is applied.
     """
     numbers = {name: str(number) for name, number in _given(by=by, min=min, max=max).items()}
-    return _given(type="add", ttl=duration(ttl), lease=lease) | numbers | member("key", key)
+    return _given(type="add", ttl=ttl_text(ttl), lease=lease) | numbers | member("key", key)
 
 
 def append(prefix: Data, value: Data, *, ttl: float | None = None, lease: str | None = None) -> Json:

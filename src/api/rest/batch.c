@@ -62,6 +62,7 @@ static void write_result(struct json *out, const struct kv_op *op, const struct 
         json_string(out, "value", result->value); /* not as a number: most readers keep 53 bits */
         /* fall through */
     case KV_SET:
+    case KV_TOUCH:
         json_u64(out, "revision", result->revision);
         json_u64(out, "version", result->version);
         json_bool(out, "created", result->created);

@@ -77,6 +77,7 @@ static const struct {
     { "append", KV_APPEND, MEMBER_PREFIX, EITHER(MEMBER_PREFIX) | EITHER(MEMBER_VALUE) | EXPIRY },
     { "pop", KV_POP, MEMBER_PREFIX,
       EITHER(MEMBER_PREFIX) | EITHER(MEMBER_TO) | EITHER(MEMBER_VALUE) | EXPIRY },
+    { "touch", KV_TOUCH, MEMBER_KEY, EITHER(MEMBER_KEY) | CONDITIONS | BIT(MEMBER_TTL) },
     /* another name for "set" */
     { "put", KV_SET, MEMBER_KEY, EITHER(MEMBER_KEY) | EITHER(MEMBER_VALUE) | CONDITIONS | EXPIRY },
 };
@@ -154,8 +155,13 @@ static bool read_expiry(struct reading *r, struct kv_op *op)
                                "%smember \"lease\" must be a lease id, as returned by POST /leases",
                                r->where);
     if (!ttl->present)
+        return op->type != KV_TOUCH ||
+               problem_invalid(r->problem, "%smember \"ttl\" is missing", r->where);
+    op->keep_lease =
+        (op->type == KV_SET || op->type == KV_ADD) && slice_equal(ttl->text, slice_text("keep"));
+    if (op->keep_lease)
         return true;
-    op->lease = random_id();
+    op->lease = op->type != KV_TOUCH ? random_id() : 0;
     return (text_read_duration(ttl->text, &op->ttl_ms) && op->ttl_ms >= LEASE_TTL_MIN_MS &&
             op->ttl_ms <= LEASE_TTL_MAX_MS) ||
            problem_invalid(r->problem, "%smember \"ttl\" must be a duration from 1s to 9000000000s",
@@ -212,7 +218,7 @@ static unsigned read_type(struct reading *r)
         i++;
     if (i == TYPES)
         problem_set(r->problem, ERR_BAD_REQUEST,
-                    "known types: set, get, delete, delete_prefix, add, list, append, pop",
+                    "known types: set, get, delete, delete_prefix, add, list, append, pop, touch",
                     "%sunknown type %s", r->where, problem_quote(r->values[MEMBER_TYPE].text).text);
     return i;
 }

@@ -1,5 +1,5 @@
-/* kv.c - the handlers of /kv for one key (GET, HEAD, PUT, DELETE) and for a delete by prefix.
- * Each validates the request and submits one operation. */
+/* kv.c - the handlers of /kv for one key (GET, HEAD, PUT, DELETE), for a delete by prefix, and
+ * of /touch.  Each validates the request and submits one operation. */
 #include "../handlers.h"
 #include "../monitoring/tls_status.h"
 #include "json_reader.h"
@@ -229,6 +229,7 @@ void kv_put(struct call *call)
     op.key = call->key;
     op.lease = call->parameters.lease;
     op.ttl_ms = call->parameters.ttl_ms;
+    op.keep_lease = call->parameters.keep_ttl;
     if (op.ttl_ms != 0)
         op.lease = random_id();
     if (!parameters_condition(call->http, &call->parameters, &op, &problem) ||
@@ -237,6 +238,23 @@ void kv_put(struct call *call)
     else
         call_write(call, command_encode_program(&op, 1), put_done);
     json_free(tree);
+}
+
+/* ---- POST /touch */
+
+void kv_touch(struct call *call)
+{
+    struct kv_op op = { KV_TOUCH, .key = call->parameters.key, .ttl_ms = call->parameters.ttl_ms };
+    struct problem problem;
+
+    call->key = op.key;
+    if (op.key.size == 0 || op.ttl_ms == 0)
+        call_reject(call, ERR_BAD_REQUEST, "put both in the query: POST /touch?key=hello&ttl=30s",
+                    "a touch needs a key and a time to live");
+    else if (!parameters_condition(call->http, &call->parameters, &op, &problem))
+        call_fail(call, &problem);
+    else
+        call_write(call, command_encode_program(&op, 1), put_done);
 }
 
 /* ---- DELETE */

@@ -36,7 +36,9 @@ static bool read_option(char *word, bool percent, struct holdfast_op *op,
         return client_key(text, percent, &extras->to);
     }
     if (slice_equal(name, slice_text("ttl"))) {
-        if (value_duration(text, LEASE_TTL_MIN_MS, LEASE_TTL_MAX_MS, &op->ttl_ms, why))
+        op->ttl_ms = HOLDFAST_TTL_KEEP;
+        if (strcmp(text, "keep") == 0 ||
+            value_duration(text, LEASE_TTL_MIN_MS, LEASE_TTL_MAX_MS, &op->ttl_ms, why))
             return true;
         usage_error("ttl: %s", why);
         return false;
@@ -76,6 +78,7 @@ int operation_read(int n, char **words, const char *where, bool percent, struct 
         { "list", "a prefix", HOLDFAST_OP_LIST, 2 },
         { "append", "a prefix and a value", HOLDFAST_OP_APPEND, 3 },
         { "pop", "a prefix", HOLDFAST_OP_POP, 2 },
+        { "touch", "a key", HOLDFAST_OP_TOUCH, 2 },
     };
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         if (strcmp(kinds[i].name, words[0]) != 0)
@@ -100,7 +103,7 @@ int operation_read(int n, char **words, const char *where, bool percent, struct 
         return taken;
     }
     usage_error("there is no operation \"%.100s\" %s: use set, get, delete, delete-prefix, add, "
-                "list, append or pop",
+                "list, append, pop or touch",
                 words[0], where);
     return 0;
 }
@@ -119,14 +122,17 @@ static void print_kv(const struct holdfast_kv *kv, bool percent)
 static void print_op(const struct holdfast_op_result *op, const struct holdfast_kv *kvs,
                      bool percent)
 {
-    static const char *const names[] = { "set", "get",  "delete", "delete-prefix",
-                                         "add", "list", "append", "pop" };
+    static const char *const names[] = { "set",  "get",    "delete", "delete-prefix", "add",
+                                         "list", "append", "pop",    "touch" };
     printf("%s ", names[op->type]);
     client_print_bytes(op->kv.key, percent);
     switch (op->type) {
     case HOLDFAST_OP_SET:
     case HOLDFAST_OP_APPEND:
         puts(op->created ? ": created" : ": updated");
+        break;
+    case HOLDFAST_OP_TOUCH:
+        puts(": touched");
         break;
     case HOLDFAST_OP_GET:
     case HOLDFAST_OP_ADD:

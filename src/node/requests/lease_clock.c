@@ -1,29 +1,24 @@
-/* lease_clock.c - lets leases expire even if no leader lasts as long as their time to live.
+/* lease_clock.c - lets a new leader continue a lease's time, instead of starting it again.
  *
  * Keepalives are not logged, so a new leader cannot know how much of a lease is left.  But it can
- * know for how long a lease has certainly had none:
+ * know for how long a lease has certainly had none.  While there are leases that were not renewed
+ * in its term, a leader adds the time for which it has led to the *lease clock* in the replicated
+ * state, and each such lease is *timed*: it records the clock's value once.  The first keepalive in
+ * a term is answered only after the log has taken that record back.
  *
- * - The first keepalive of a lease in each term is answered only after the log says "renewed in
- *   this term".  A grant says the same.
- * - A leader that has inherited leases adds the time for which it has led to the *lease clock* in
- *   the replicated state.  These periods do not overlap: an entry that commits was proposed before
- *   the next leader's election.
- * - For a lease that was last renewed in an earlier term, all that time was without a keepalive.
- *
- * The intervals grow with the term, so a stable cluster writes next to nothing, and at least 4/5 of
- * a term are counted.  The term of the last renewal counts for nothing.  So an abandoned lease ends
- * within about 2.25 times its time to live, measured under working leaders. */
+ * docs/internals/REQUESTS.md, "Leases", shows why no lease ends early, and how late it may end. */
 #include "requests.h"
 
 enum {
-    INTERVAL_MIN_MS = 100,
-    INTERVAL_PART = 4, /* of the term so far */
+    INTERVAL_MIN_MS = 20,
+    INTERVAL_PART = 20, /* of the shortest time to live, and of the term so far */
 };
 
 struct lease_clock {
     raft_term term;        /* led by this node, with all earlier entries applied */
     uint64_t inherited_ms; /* the clock's value then */
-    uint64_t counted_ms;   /* up to here its time has been proposed */
+    uint64_t counted_ms;   /* up to here its time has been proposed, or was not needed */
+    bool has_inherited;    /* leases of earlier terms may still be silent */
 };
 
 void lease_clock_start(struct node *node)
@@ -45,31 +40,38 @@ uint64_t lease_clock_silence_ms(const struct node *node, const struct lease *lea
 uint64_t lease_clock_deadline(const struct node *node)
 {
     const struct lease_clock *clock = node->lease_clock;
-    enum lease_inheritance inherited = statemachine_inherited_leases(node->sm, node->term);
-    if (!is_running(node) || node->stopping || inherited == INHERITED_NONE)
+    uint64_t span_ms = statemachine_silent_ttl_ms(node->sm, node->term);
+    if (!is_running(node) || node->stopping || span_ms == UINT64_MAX)
         return UINT64_MAX;
-    uint64_t interval_ms = (clock->counted_ms - node->led_since_ms) / INTERVAL_PART;
-    if (interval_ms < INTERVAL_MIN_MS || inherited == INHERITED_UNTIMED)
-        interval_ms = INTERVAL_MIN_MS;
-    return clock->counted_ms + interval_ms;
+    if (clock->has_inherited) /* they lose an interval at each election, however many follow */
+        span_ms = min_u64(span_ms, clock->counted_ms - node->led_since_ms);
+    return clock->counted_ms + max_u64(span_ms / INTERVAL_PART, INTERVAL_MIN_MS);
 }
 
-bool lease_clock_run(struct node *node, uint64_t now_ms)
+bool lease_clock_run(struct node *node)
 {
     struct lease_clock *clock = node->lease_clock;
-    if (node->led_term != node->term)
+    raft_index last = raft_last_index(node->raft);
+    uint64_t now_ms = node_now(node); /* after every entry up to `last` was requested */
+    if (node->led_term != node->term) {
+        node->led_term = node->term;
         node->led_since_ms = now_ms;
-    node->led_term = node->term;
+        node->led_index = last;
+    }
     if (statemachine_applied_term(node->sm) != node->term)
         return false;
     if (clock->term != node->term)
         *clock = (struct lease_clock){ node->term, statemachine_lease_clock(node->sm),
-                                       node->led_since_ms };
-    if (now_ms >= lease_clock_deadline(node)) {
-        uint64_t elapsed_ms = now_ms - clock->counted_ms;
+                                       node->led_since_ms, true };
+    uint64_t deadline_ms = lease_clock_deadline(node);
+    if (deadline_ms == UINT64_MAX) {
+        clock->has_inherited = false;
         clock->counted_ms = now_ms;
-        writes_submit_own(node, command_encode_lease_time(elapsed_ms), now_ms + node_retry_ms(node),
-                          NULL, NULL);
+    } else if (now_ms >= deadline_ms) {
+        struct blob *command = command_encode_lease_time(
+            now_ms - clock->counted_ms, statemachine_times_grants(node->sm) ? last : 0);
+        clock->counted_ms = now_ms;
+        writes_submit_own(node, command, now_ms + node_retry_ms(node), NULL, NULL);
     }
     return true;
 }

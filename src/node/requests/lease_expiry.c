@@ -35,11 +35,17 @@ static bool is_suspended(struct node *node, uint64_t now_ms)
 
 static void propose_expiry(struct node *node, struct lease *lease, uint64_t now_ms)
 {
+    struct lease_info info = lease->info;
+    info.granted = statemachine_lease_grant(node->sm, lease);
     node->stats.leases_expired += lease->ending != node->term;
     lease->ending = node->term;
-    statemachine_lease_due(node->sm, lease, now_ms + node_retry_ms(node));
-    writes_submit_own(node, command_encode_expiry(&lease->info), now_ms + node_retry_ms(node), NULL,
-                      NULL);
+    statemachine_lease_due(node->sm, lease, node->term, now_ms + node_retry_ms(node));
+    writes_submit_own(node, command_encode_expiry(&info), now_ms + node_retry_ms(node), NULL, NULL);
+}
+
+static uint64_t visit_ms(const struct node *node, const struct lease *lease)
+{
+    return lease->term == node->term ? lease->due_ms : 0;
 }
 
 void leases_run(struct node *node)
@@ -48,15 +54,15 @@ void leases_run(struct node *node)
     struct lease *lease = statemachine_first_due(node->sm);
     bool suspended = is_suspended(node, now_ms);
     if (node->role != RAFT_LEADER || node->stopping || statemachine_is_importing(node->sm) ||
-        !lease_clock_run(node, now_ms) || suspended)
+        !lease_clock_run(node) || suspended)
         return;
-    for (; lease != NULL && lease->due_ms <= now_ms; lease = statemachine_first_due(node->sm)) {
+    for (; lease != NULL && visit_ms(node, lease) <= now_ms;
+         lease = statemachine_first_due(node->sm)) {
         uint64_t due = leases_due_ms(node, lease, now_ms);
         if (!node_spend(node, due > now_ms ? WORK_CHECK : WORK_EXPIRY))
             return;
-        lease->term = node->term;
         if (due > now_ms)
-            statemachine_lease_due(node->sm, lease, due);
+            statemachine_lease_due(node->sm, lease, node->term, due);
         else
             propose_expiry(node, lease, now_ms);
     }
@@ -68,5 +74,6 @@ uint64_t leases_deadline(const struct node *node)
     if (first == NULL || node->role != RAFT_LEADER || node->stopping ||
         statemachine_applied_term(node->sm) != node->term || statemachine_is_importing(node->sm))
         return UINT64_MAX;
-    return min_u64(max_u64(first->due_ms, node->expiry->resume_ms), lease_clock_deadline(node));
+    return min_u64(max_u64(visit_ms(node, first), node->expiry->resume_ms),
+                   lease_clock_deadline(node));
 }

@@ -12,8 +12,8 @@
  *   answers a keepalive.
  * - An end that still waits to be proposed is dropped with its term, even if this node leads again.
  *
- * The state machine keeps the leases sorted by `due_ms`.  After an election each is revisited at
- * its old deadline, so that a change of the leader costs nothing. */
+ * The state machine keeps the leases sorted by `due_ms`.  A deadline holds only for the term that
+ * set it, so those of earlier terms come first, and a new leader revisits them. */
 #include "requests.h"
 
 enum { DRIFT = 1000 }; /* clocks may differ by one part in this many */
@@ -25,12 +25,12 @@ static uint64_t full_ms(const struct lease *lease)
 
 uint64_t leases_due_ms(const struct node *node, const struct lease *lease, uint64_t now_ms)
 {
-    uint64_t silence_ms = min_u64(lease_clock_silence_ms(node, lease), full_ms(lease));
-    uint64_t again_ms = node->led_since_ms + full_ms(lease) - silence_ms;
-    bool is_inherited = lease->renewed_term != node->term && node->led_term == node->term;
-    if (lease->due_ms == 0 && !is_inherited)
-        return now_ms + full_ms(lease);
-    return lease->term != node->term && again_ms > lease->due_ms ? again_ms : lease->due_ms;
+    if (lease->term == node->term)
+        return lease->due_ms;
+    if (lease->renewed_term == node->term || node->led_term != node->term ||
+        lease->info.granted > node->led_index)
+        return now_ms + full_ms(lease); /* it is not inherited */
+    return node->led_since_ms + excess(full_ms(lease), lease_clock_silence_ms(node, lease));
 }
 
 /* ---- keepalives */
@@ -74,8 +74,7 @@ static enum err renew(struct node *node, const struct command *command, struct k
                                                     ACCESS_WRITE, &(uint64_t){ 0 });
         if (err != OK)
             return err;
-        lease->term = node->term;
-        statemachine_lease_due(node->sm, lease, now_ms + full_ms(lease));
+        statemachine_lease_due(node->sm, lease, node->term, now_ms + full_ms(lease));
         node_wake(node);
     }
     uint64_t due = leases_due_ms(node, lease, now_ms);

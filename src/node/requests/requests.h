@@ -54,7 +54,7 @@ bool leases_confirmed(struct node *node, struct op *op);
 
 void lease_clock_start(struct node *node);
 /* On the leader.  False: it has not applied all earlier entries yet. */
-bool lease_clock_run(struct node *node, uint64_t now_ms);
+bool lease_clock_run(struct node *node);
 uint64_t lease_clock_deadline(const struct node *node);
 /* For how long the lease had certainly been without a keepalive when this node was elected. */
 uint64_t lease_clock_silence_ms(const struct node *node, const struct lease *lease);

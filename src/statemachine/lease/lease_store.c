@@ -11,6 +11,7 @@
  * It is dropped only after the entry, because a rollback would need it again. */
 #include "../statemachine_private.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/budget.h>
 #include <holdfast/lock_key.h>
 
@@ -28,10 +29,10 @@ RB_HEAD(unused_entries, entry);
 struct leases {
     struct entries all;
     struct due_entries due;
-    struct term_entries by_term; /* by renewed_term: those that are timed come first */
+    struct term_entries by_term; /* by renewed_term: the timed ones first, the new ones last */
     struct unused_entries unused;
     uint64_t clock_ms;
-    uint32_t n;
+    uint32_t n, n_new;
     struct budget budget;
     uint64_t n_keys;
 };
@@ -45,13 +46,20 @@ static int compare_ids(const struct entry *a, const struct entry *b)
 
 static int compare_due(const struct entry *a, const struct entry *b)
 {
+    if (a->lease.term != b->lease.term)
+        return a->lease.term > b->lease.term ? 1 : -1;
     int order = (a->lease.due_ms > b->lease.due_ms) - (a->lease.due_ms < b->lease.due_ms);
     return order != 0 ? order : compare_ids(a, b);
 }
 
+/* Among the timed leases, and among the new ones, the shortest comes first. */
 static int compare_terms(const struct entry *a, const struct entry *b)
 {
-    raft_term one = a->lease.renewed_term, other = b->lease.renewed_term;
+    uint64_t one = a->lease.renewed_term, other = b->lease.renewed_term;
+    if (one == other && (one == 0 || one == LEASE_NEW)) {
+        one = a->lease.info.ttl_ms;
+        other = b->lease.info.ttl_ms;
+    }
     return one != other ? (one > other) - (one < other) : compare_ids(a, b);
 }
 
@@ -135,6 +143,7 @@ static void keep(struct leases *leases, const struct lease *lease)
     if (is_unused(entry))
         RB_INSERT(unused_entries, &leases->unused, entry);
     leases->n++;
+    leases->n_new += lease->renewed_term == LEASE_NEW;
     leases->n_keys += lease->n_keys;
     budget_add(&leases->budget, CLIENT_IDENTITY | lease->info.owner, 1);
 }
@@ -142,6 +151,7 @@ static void keep(struct leases *leases, const struct lease *lease)
 static void forget(struct leases *leases, struct entry *entry)
 {
     leases->n--;
+    leases->n_new -= entry->lease.renewed_term == LEASE_NEW;
     leases->n_keys -= entry->lease.n_keys;
     budget_add(&leases->budget, CLIENT_IDENTITY | entry->lease.info.owner, -1);
     RB_REMOVE(entries, &leases->all, entry);
@@ -154,10 +164,19 @@ static void forget(struct leases *leases, struct entry *entry)
 
 /* ---- with their rows */
 
+bool statemachine_times_grants(const struct statemachine *sm)
+{
+    return version_rules(statemachine_version(sm))->times_grants;
+}
+
 /* ERR_TOO_LARGE: there are too many. */
 static enum err create(struct statemachine *sm, const struct lease_info *info)
 {
-    const struct lease lease = { .info = *info, .renewed_term = sm->term };
+    struct lease lease = { .info = *info, .renewed_term = sm->term };
+    if (statemachine_times_grants(sm)) {
+        lease.info.granted = sm->applied + 1;
+        lease.renewed_term = LEASE_NEW;
+    }
     if (!budget_allows(&sm->leases->budget, CLIENT_IDENTITY | info->owner, 1))
         return ERR_TOO_LARGE;
     save(sm, NULL, &lease);
@@ -172,6 +191,19 @@ void leases_drop(struct statemachine *sm, uint64_t id)
         return;
     save(sm, &entry->lease, NULL);
     forget(sm->leases, entry);
+}
+
+/* Keeps only its keys. */
+static void replace(struct statemachine *sm, const struct lease_info *info, raft_term renewed_term)
+{
+    struct entry *old = find(sm, info->id);
+    const struct lease lease = { .info = *info,
+                                 .n_keys = old != NULL ? old->lease.n_keys : 0,
+                                 .renewed_term = renewed_term };
+    save(sm, old != NULL ? &old->lease : NULL, &lease);
+    if (old != NULL)
+        forget(sm->leases, old);
+    keep(sm->leases, &lease);
 }
 
 /* Adds the key to the lease (1), or removes it (-1). */
@@ -299,6 +331,20 @@ void leases_undo_past_move(void *arg, struct slice key, uint64_t had, uint64_t h
     leases_undo_move(sm, key, had, has);
 }
 
+/* A touch is a new grant, so an expiry that was proposed before it no longer matches. */
+void leases_touch(struct statemachine *sm, const struct command *command,
+                  const struct command_result *result)
+{
+    for (uint32_t i = 0; i < command->n; i++) {
+        if (result->results[i].type != KV_TOUCH)
+            continue;
+        struct lease_info info = find(sm, result->results[i].lease)->lease.info;
+        info.ttl_ms = command->ops[i].ttl_ms;
+        info.granted = sm->applied + 1;
+        replace(sm, &info, LEASE_NEW);
+    }
+}
+
 void leases_applied(struct statemachine *sm)
 {
     uint32_t max = version_rules(statemachine_version(sm))->steps_max - 1; /* as in a batch */
@@ -374,6 +420,11 @@ void leases_grant(struct statemachine *sm, const struct command *command,
     result->n = 1;
 }
 
+raft_index statemachine_lease_grant(const struct statemachine *sm, const struct lease *lease)
+{
+    return lease->info.granted == 0 && statemachine_times_grants(sm) ? 1 : lease->info.granted;
+}
+
 enum err leases_check_end(const struct statemachine *sm, const struct command *command)
 {
     const struct entry *entry = find(sm, command->lease.id);
@@ -381,29 +432,16 @@ enum err leases_check_end(const struct statemachine *sm, const struct command *c
         return ERR_NO_LEASE;
     if (command->if_unused && entry->lease.n_keys > 0)
         return ERR_CONDITION_FAILED;
-    if (command->lease.granted != 0 && command->lease.granted != entry->lease.info.granted)
-        return ERR_NO_LEASE;
-    return OK;
+    raft_index granted = statemachine_lease_grant(sm, &entry->lease);
+    return command->lease.granted == 0 || command->lease.granted == granted ? OK : ERR_NO_LEASE;
 }
 
 /* ---- imports */
 
-/* Keeps only its keys. */
-static void replace(struct statemachine *sm, const struct lease_info *info)
-{
-    struct entry *old = find(sm, info->id);
-    const struct lease lease = { .info = *info,
-                                 .n_keys = old != NULL ? old->lease.n_keys : 0,
-                                 .renewed_term = sm->term };
-    save(sm, old != NULL ? &old->lease : NULL, &lease);
-    if (old != NULL)
-        forget(sm->leases, old);
-    keep(sm->leases, &lease);
-}
-
 static void set_placeholder(struct statemachine *sm, uint64_t id)
 {
-    replace(sm, &(struct lease_info){ .id = id, .ttl_ms = LEASE_TTL_UNKNOWN_MS, .single = true });
+    replace(sm, &(struct lease_info){ .id = id, .ttl_ms = LEASE_TTL_UNKNOWN_MS, .single = true },
+            sm->term);
 }
 
 void leases_move_imported(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to)
@@ -415,8 +453,10 @@ void leases_move_imported(struct statemachine *sm, struct slice key, uint64_t fr
 
 void leases_set_imported(struct statemachine *sm, const struct lease_info *info)
 {
-    replace(sm, &(struct lease_info){
-                    .id = info->id, .ttl_ms = info->ttl_ms, .granted = sm->applied + 1 });
+    replace(
+        sm,
+        &(struct lease_info){ .id = info->id, .ttl_ms = info->ttl_ms, .granted = sm->applied + 1 },
+        sm->term);
 }
 
 void leases_reset_imported(struct statemachine *sm)
@@ -434,6 +474,7 @@ static void set_renewal(struct statemachine *sm, struct entry *entry, raft_term 
 {
     const struct lease before = entry->lease;
     RB_REMOVE(term_entries, &sm->leases->by_term, entry);
+    sm->leases->n_new -= before.renewed_term == LEASE_NEW;
     entry->lease.renewed_term = term;
     entry->lease.silent_since_ms = silent_since_ms;
     RB_INSERT(term_entries, &sm->leases->by_term, entry);
@@ -449,11 +490,26 @@ enum err leases_renew(struct statemachine *sm, uint64_t id)
     return OK;
 }
 
+void leases_forget_silence(struct statemachine *sm)
+{
+    struct entry *entry;
+    RB_FOREACH (entry, entries, &sm->leases->all) {
+        set_renewal(sm, entry, sm->term, 0);
+        statemachine_lease_due(sm, &entry->lease, 0, 0);
+    }
+}
+
+/* The first with at least this `renewed_term`, or NULL. */
+static struct entry *first_renewed(const struct statemachine *sm, raft_term term)
+{
+    struct entry probe = { .lease.renewed_term = term };
+    return RB_NFIND(term_entries, &sm->leases->by_term, &probe);
+}
+
 /* One that was last renewed before this term, and is not timed yet; or NULL. */
 static struct entry *first_untimed(const struct statemachine *sm, raft_term term)
 {
-    struct entry probe = { .lease.renewed_term = 1 };
-    struct entry *entry = RB_NFIND(term_entries, &sm->leases->by_term, &probe);
+    struct entry *entry = first_renewed(sm, 1);
     return entry != NULL && entry->lease.renewed_term < term ? entry : NULL;
 }
 
@@ -463,14 +519,21 @@ static struct slice clock_row(uint64_t clock_ms, unsigned char out[8])
     return clock_ms != 0 ? slice_of(out, 8) : NO_ROW;
 }
 
-void leases_advance_clock(struct statemachine *sm, uint64_t elapsed_ms)
+/* An inherited lease was silent during the whole period, a new one only from its end on. */
+void leases_advance_clock(struct statemachine *sm, const struct command *command)
 {
     unsigned char key[LEASE_ID_SIZE], old[8], row[8];
     uint64_t clock_ms = sm->leases->clock_ms;
-    struct entry *entry;
-    for (int i = 0; i < TIMED_PER_ENTRY && (entry = first_untimed(sm, sm->term)) != NULL; i++)
+    struct entry *entry, *next = first_renewed(sm, LEASE_NEW);
+    int n = 0;
+    for (; n < TIMED_PER_ENTRY && (entry = first_untimed(sm, sm->term)) != NULL; n++)
         set_renewal(sm, entry, 0, clock_ms);
-    sm->leases->clock_ms += elapsed_ms;
+    sm->leases->clock_ms += command->elapsed_ms;
+    for (; n < TIMED_PER_ENTRY && (entry = next) != NULL; n++) {
+        next = RB_NEXT(term_entries, &sm->leases->by_term, entry);
+        if (entry->lease.info.granted <= command->lease.granted)
+            set_renewal(sm, entry, 0, sm->leases->clock_ms);
+    }
     tables_replace(&sm->mvcc.tables, TABLE_LEASES, row_key(0, NO_ROW, key),
                    clock_row(clock_ms, old), clock_row(sm->leases->clock_ms, row));
 }
@@ -480,12 +543,18 @@ uint64_t statemachine_lease_clock(const struct statemachine *sm)
     return sm->leases->clock_ms;
 }
 
-enum lease_inheritance statemachine_inherited_leases(const struct statemachine *sm, raft_term term)
+static uint64_t shortest_ttl_ms(const struct statemachine *sm, raft_term renewed_term)
 {
-    const struct entry *first = RB_MIN(term_entries, &sm->leases->by_term);
-    if (first == NULL || first->lease.renewed_term >= term)
-        return INHERITED_NONE;
-    return first_untimed(sm, term) != NULL ? INHERITED_UNTIMED : INHERITED_TIMED;
+    const struct entry *first = first_renewed(sm, renewed_term);
+    bool found = first != NULL && first->lease.renewed_term == renewed_term;
+    return found ? first->lease.info.ttl_ms : UINT64_MAX;
+}
+
+uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm, raft_term term)
+{
+    if (sm->leases->n_new >= TIMED_PER_ENTRY || first_untimed(sm, term) != NULL)
+        return 0;
+    return min_u64(shortest_ttl_ms(sm, 0), shortest_ttl_ms(sm, LEASE_NEW));
 }
 
 /* ---- for the node */
@@ -530,10 +599,12 @@ struct lease *statemachine_first_due(const struct statemachine *sm)
     return entry != NULL ? &entry->lease : NULL;
 }
 
-void statemachine_lease_due(struct statemachine *sm, struct lease *lease, uint64_t due_ms)
+void statemachine_lease_due(struct statemachine *sm, struct lease *lease, raft_term term,
+                            uint64_t due_ms)
 {
     struct entry *entry = (struct entry *)lease;
     RB_REMOVE(due_entries, &sm->leases->due, entry);
+    lease->term = term;
     lease->due_ms = due_ms;
     RB_INSERT(due_entries, &sm->leases->due, entry);
 }

@@ -1,4 +1,4 @@
-/* steps.c - sets, adds, deletes, gets and guards, on one key or on a range; appends and pops.
+/* steps.c - sets, adds, deletes, gets and guards, on a key or a range; touches, appends and pops.
  *
  * Ranges are read from the range engine, a page at a time.  Limits count only what every node sees
  * alike: live keys and their values, not the work, which depends on flushes and sweeps. */
@@ -126,7 +126,7 @@ static enum err set(const struct step *step, struct slice key, struct version *b
     step->result->put_bytes = op->keep_value ? before->value.size : 0;
     if (err == OK)
         err = put(step, key, before, op->keep_value ? before->value : value,
-                  op->keep_lease ? before->row.lease : op->lease);
+                  op->keep_lease && before != NULL ? before->row.lease : op->lease);
     if (err != OK && op->ttl_ms > 0) /* no change names the new lease, so a rollback misses it */
         leases_drop(step->sm, op->lease);
     return err;
@@ -148,6 +148,22 @@ static enum err add(const struct step *step, struct version *before)
         return err;
     return before != NULL ? put(step, step->op->key, before, slice_text(text), before->row.lease)
                           : set(step, step->op->key, NULL, slice_text(text));
+}
+
+/* Only checks.  The lease changes once nothing can fail any more (leases_touch). */
+static enum err touch(const struct step *step, const struct version *version)
+{
+    if (version == NULL)
+        return ERR_KEY_NOT_FOUND;
+    const struct lease *lease = statemachine_lease(step->sm, version->row.lease);
+    if (lease == NULL || !lease->info.single || lease->n_keys > 1)
+        return ERR_BAD_REQUEST;
+    work_spend(step->work, WORK_LOOKUP + WORK_ROW_MIN);
+    step->result->lease = version->row.lease;
+    step->result->revision = version->row.at.revision;
+    step->result->create_revision = version->row.create_revision;
+    step->result->version = version->row.version;
+    return OK;
 }
 
 static void delete_key(const struct step *step, struct slice key, const struct version *before)
@@ -466,6 +482,8 @@ static enum err run_on_key(const struct step *step)
         return set(step, op->key, version, op->value);
     case KV_ADD:
         return add(step, version);
+    case KV_TOUCH:
+        return touch(step, version);
     case KV_GUARD:
         return guard(step, version);
     case KV_GET:

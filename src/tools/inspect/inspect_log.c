@@ -15,6 +15,7 @@ static const char *op_name(const struct kv_op *op)
     static const char *const names[][SCOPE_RANGE + 1] = {
         [KV_SET] = { "set" },
         [KV_ADD] = { "add" },
+        [KV_TOUCH] = { "touch" },
         [KV_DELETE] = { "delete", "delete-prefix", "delete-range" },
         [KV_GET] = { "get", "list", "range" },
         [KV_GUARD] = { "guard", "guard", "guard" },
@@ -96,7 +97,7 @@ static void write_op(FILE *out, const struct kv_op *op)
     if (op->lease != 0)
         fprintf(out, " with lease %016" PRIx64, op->lease);
     if (op->ttl_ms != 0)
-        fprintf(out, " of %" PRIu64 " ms", op->ttl_ms);
+        fprintf(out, " %s %" PRIu64 " ms", op->lease != 0 ? "of" : "for", op->ttl_ms);
     if (op->condition == CONDITION_EXISTS)
         fputs(" if it exists", out);
     else if (op->condition == CONDITION_REVISION && op->revision == 0)
@@ -216,7 +217,7 @@ static const char *kind_name(const struct decoded *decoded)
 {
     unsigned type = decoded->kind == OTHER ? decoded->command.type : 0;
     if (type == COMMAND_SET_LEASE || type == COMMAND_END_LEASE || type == COMMAND_RENEW_LEASE ||
-        type == COMMAND_LEASE_TIME)
+        type == COMMAND_LEASE_TIME || type == COMMAND_LEASE_AGES)
         return "lease";
     if (type == COMMAND_BACKUP_VERIFIED)
         return "backup";
@@ -286,6 +287,7 @@ static void write_auth(FILE *out, const struct command *command)
         fputs("first keepalive of a lease in this term", out);
         break;
     case COMMAND_LEASE_TIME:
+    case COMMAND_LEASE_AGES:
         fputs("clock update for lease expiry", out);
         break;
     default:

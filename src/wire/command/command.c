@@ -161,6 +161,7 @@ static enum err decode_body(struct slice body, struct kv_op *ops, struct command
     case COMMAND_IMPORT:
         return command_decode_import(body, out);
     case COMMAND_LEASE_TIME:
+    case COMMAND_LEASE_AGES:
         return command_decode_lease_time(body, out);
     default:
         return command_decode_auth(body, out);

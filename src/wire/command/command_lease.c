@@ -73,20 +73,27 @@ struct blob *command_encode_renew_lease(uint64_t id)
 }
 
 /* The time takes the place of the id. */
-struct blob *command_encode_lease_time(uint64_t elapsed_ms)
+struct blob *command_encode_lease_time(uint64_t elapsed_ms, raft_index granted)
 {
     struct writer writer;
     if (elapsed_ms > LEASE_TTL_MAX_MS)
         return NULL;
-    return encode(COMMAND_LEASE_TIME, false, elapsed_ms, HEADER_SIZE, &writer);
+    if (granted == 0)
+        return encode(COMMAND_LEASE_TIME, false, elapsed_ms, HEADER_SIZE, &writer);
+    struct blob *blob = encode(COMMAND_LEASE_AGES, false, elapsed_ms, END_SIZE, &writer);
+    if (blob != NULL)
+        write_u64(&writer, granted);
+    return blob;
 }
 
 enum err command_decode_lease_time(struct slice bytes, struct command *out)
 {
     struct reader reader = reader_of(bytes);
-    read_u8(&reader);
+    enum command_type type = (enum command_type)read_u8(&reader);
     read_zeros(&reader, 7);
-    *out = (struct command){ .type = COMMAND_LEASE_TIME, .elapsed_ms = read_u64(&reader) };
+    *out = (struct command){ .type = type, .elapsed_ms = read_u64(&reader) };
+    if (type == COMMAND_LEASE_AGES && (out->lease.granted = read_u64(&reader)) == 0)
+        return ERR_CORRUPT;
     bool valid = out->elapsed_ms > 0 && out->elapsed_ms <= LEASE_TTL_MAX_MS;
     return valid && reader_ended(&reader) ? OK : ERR_CORRUPT;
 }

@@ -34,6 +34,7 @@ static unsigned fields_of(const struct kv_op *op)
            field_if(op->skip != 0, FIELD_SKIP) | field_if(op->key.size > 0, FIELD_KEY) |
            field_if(op->value.size > 0, FIELD_VALUE) |
            field_if(op->scope != SCOPE_KEY, FIELD_SCOPE) |
+           field_if(op->keep_lease && op->condition != CONDITION_EXISTS, FIELD_KEEP_IF_ANY) |
            field_if(op->condition != CONDITION_NONE, FIELD_CONDITION);
 }
 
@@ -52,14 +53,18 @@ static unsigned fields_allowed(const struct kv_op *op)
     unsigned condition = field_if(single, FIELD_CONDITION) |
                          field_if(op->condition == CONDITION_REVISION, FIELD_REVISION);
     unsigned expiry = FIELD_LEASE | field_if(op->lease != 0, FIELD_TTL);
+    unsigned keep = FIELD_KEEP_LEASE | FIELD_KEEP_IF_ANY;
 
     switch (op->type) {
     case KV_SET:
         return FIELD_KEY | condition | field_if(!op->keep_value, FIELD_VALUE) |
                field_if(!op->keep_lease, FIELD_LEASE) | field_if(op->lease != 0, FIELD_TTL) |
-               field_if(op->condition == CONDITION_EXISTS, FIELD_KEEP_VALUE | FIELD_KEEP_LEASE);
+               field_if(op->condition == CONDITION_EXISTS, FIELD_KEEP_VALUE) | keep;
+    case KV_TOUCH:
+        return FIELD_KEY | condition | FIELD_TTL;
     case KV_ADD:
-        return FIELD_KEY | condition | FIELD_NUMBER | FIELD_MIN | FIELD_MAX | expiry;
+        return FIELD_KEY | condition | FIELD_NUMBER | FIELD_MIN | FIELD_MAX |
+               (op->keep_lease ? keep : expiry);
     case KV_DELETE:
         return keys | condition;
     case KV_GET:
@@ -107,7 +112,7 @@ static bool queue_op_valid(const struct kv_op *op)
 static bool op_valid(const struct kv_op *op, unsigned fields, uint32_t left, uint32_t n)
 {
     bool single = op->scope == SCOPE_KEY;
-    if (op->type < KV_SET || op->type > KV_POP || op->scope > SCOPE_RANGE ||
+    if (op->type < KV_SET || op->type > KV_TOUCH || op->scope > SCOPE_RANGE ||
         op->condition > CONDITION_EXISTS)
         return false;
     if ((fields & ~(fields_allowed(op) | FIELD_OPTIONS)) != 0)
@@ -118,7 +123,7 @@ static bool op_valid(const struct kv_op *op, unsigned fields, uint32_t left, uin
         return false;
     if (op->type == KV_REVERT && (n > 1 || op->as_of == 0))
         return false;
-    if (op->ttl_ms != 0 && !lease_ttl_valid(op->ttl_ms))
+    if ((op->ttl_ms != 0 || op->type == KV_TOUCH) && !lease_ttl_valid(op->ttl_ms))
         return false;
     if (op->type == KV_GET && !single && !op->deferrable &&
         (op->number < 1 || op->number > PAGE_KEYS_MAX))

@@ -20,7 +20,7 @@ enum {
 /* ---- the result of one operation */
 
 /* The flags that a type of result may have. */
-static const uint8_t flags_of[KV_POP + 1] = {
+static const uint8_t flags_of[KV_TOUCH + 1] = {
     [KV_SET] = FLAG_CREATED | FLAG_COPIED,
     [KV_ADD] = FLAG_CREATED,
     [KV_GET] = FLAG_MORE | FLAG_DEFERRED,
@@ -30,12 +30,12 @@ static const uint8_t flags_of[KV_POP + 1] = {
 
 static bool type_valid(unsigned type)
 {
-    return type >= KV_SET && type <= KV_POP;
+    return type >= KV_SET && type <= KV_TOUCH;
 }
 
 static bool has_revisions(const struct kv_result *result)
 {
-    return result->type == KV_SET || result->type == KV_ADD;
+    return result->type == KV_SET || result->type == KV_ADD || result->type == KV_TOUCH;
 }
 
 static bool has_copied(const struct kv_result *result)
@@ -170,7 +170,8 @@ static bool result_err_valid(enum err err)
            err == ERR_BAD_REQUEST || err == ERR_UNAUTHENTICATED || err == ERR_FORBIDDEN ||
            err == ERR_NO_ROLE || err == ERR_NO_TOKEN || err == ERR_TOKEN_EXISTS ||
            err == ERR_NO_LEASE || err == ERR_KEY_REUSED || err == ERR_KEYS_FULL ||
-           err == ERR_NO_SPACE || err == ERR_IMPORTING || err == ERR_LOCK_HELD;
+           err == ERR_NO_SPACE || err == ERR_IMPORTING || err == ERR_LOCK_HELD ||
+           err == ERR_KEY_NOT_FOUND;
 }
 
 struct blob *result_encode(const struct command_result *result)

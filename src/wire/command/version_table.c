@@ -52,14 +52,18 @@ static const struct version versions[CLUSTER_VERSION_NEWEST + 1] = {
         .rules = { .steps_max = 1025 },
     },
     [2] = {
+        .commands = BIT(COMMAND_LEASE_AGES),
         .fields = {
-            [KV_ADD] = FIELD_MIN | FIELD_MAX | FIELD_LEASE | FIELD_TTL,
+            [KV_SET] = FIELD_KEEP_IF_ANY,
+            [KV_ADD] = FIELD_MIN | FIELD_MAX | FIELD_LEASE | FIELD_TTL | FIELD_KEEP_LEASE |
+                       FIELD_KEEP_IF_ANY,
+            [KV_TOUCH] = OPERATION | FIELD_KEY | CONDITION | FIELD_TTL,
             [KV_APPEND] = OPERATION | FIELD_KEY | FIELD_SCOPE | FIELD_VALUE | FIELD_LEASE |
                           FIELD_TTL,
             [KV_POP] = OPERATION | KEYS | FIELD_VALUE | FIELD_LEASE | FIELD_TTL,
         },
         .aspects = BIT(ASPECT_NUMBER) | BIT(ASPECT_COUNT),
-        .rules = { .steps_max = 10241, .counts_trials = true },
+        .rules = { .steps_max = 10241, .counts_trials = true, .times_grants = true },
     },
 };
 

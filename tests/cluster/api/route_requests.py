@@ -60,6 +60,7 @@ REST = {
     "listKeys": [lambda f: {"query": {"prefix": f.key()}}, lambda f: {"query": {"key": f.key()}}, second_page],
     "putKeyByQuery": [lambda f: repeatable({"query": {"key": fresh()}, "body": JSON_VALUE})],
     "deleteKeys": [lambda f: repeatable({"query": {"key": f.key()}}), lambda f: {"query": {"prefix": f.key()}}],
+    "touch": [lambda f: repeatable({"query": {"key": f.key(query="?ttl=10m"), "ttl": "10m"}})],
     "batch": [lambda f: repeatable(body(operations=[SET])),
               lambda f: body(operations=[{"type": "add", "key": fresh(), "by": 1},
                                          {"type": "get", "key": "a"}, {"type": "delete", "key": "a"},

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A lease never ends before its time, and ends soon after it in a healthy cluster.
 
-Holders renew leases at random nodes, often at the last moment, and note what they were promised.
+Holders renew leases and touch keys at random nodes, often at the last moment, and note what they were promised.
 A watch at each node notes when their keys are deleted. Each round is one fault.
 
 HOLDFAST_LEASE_ROUNDS: the number of faults (4).
@@ -38,19 +38,21 @@ class Holders:
         return None
 
     def hold_one(self, rng):
-        sent = time.monotonic()
-        granted = self.ask(rng, "POST", "/leases", json.dumps({"ttl": f"{TTL * 1000:.0f}ms"}))
-        if not granted:
-            return
-        lease, key = granted["lease"], "held/" + granted["lease"]
-        if not self.ask(rng, "PUT", f"/kv/{key}?raw&lease={lease}", "x"):
+        sent, key, ttl = time.monotonic(), f"held/{rng.getrandbits(64):x}", f"{TTL * 1000:.0f}ms"
+        expiry, renewal = f"ttl={ttl}", f"/touch?key={key}&ttl={ttl}"
+        if rng.random() < 0.6:
+            granted = self.ask(rng, "POST", "/leases", json.dumps({"ttl": ttl}))
+            if not granted:
+                return
+            expiry, renewal = f"lease={granted['lease']}", f"/leases/{granted['lease']}/keepalive"
+        if not self.ask(rng, "PUT", f"/kv/{key}?raw&{expiry}", "x"):
             return
         self.promised[key] = sent + TTL
         while rng.random() < 0.8 and key not in self.ended:
             if self.stopping.wait(TTL * rng.choice([rng.random(), 0.3, rng.uniform(0.99, 1.01)])):
                 return
             sent = time.monotonic()
-            if self.ask(rng, "POST", f"/leases/{lease}/keepalive"):
+            if self.ask(rng, "POST", renewal):
                 self.promised[key] = sent + TTL
                 self.renewals.append(key)
 
@@ -131,6 +133,46 @@ class LeaseTimes(unittest.TestCase):
             margins = Holders(cluster).margins(lambda: time.sleep(20))
             self.assertGreaterEqual(min(margins), 0)
             self.assertLess(max(margins), PATIENCE)
+
+    @unittest.skipUnless(STRICT, "measures time, which needs a quiet machine: make check-long")
+    def test_a_ttl_of_30_s_ends_within_36_s_and_the_time_without_a_leader(self):
+        """The keys have different ages when the leader is killed, and again when all nodes are."""
+        sent, ended, outages = {}, {}, []
+
+        def note_ends(watch):
+            for change in watch:
+                ended.update({event.key: time.monotonic() for event in change.events if event.type == "delete"})
+
+        def put(key):
+            sent[key] = time.monotonic()
+            if len(sent) % 2:
+                db.put(key, "x", ttl=30)
+            else:
+                db.put(key, "x", lease=f"{int(db.request('POST', '/v3/lease/grant', body={'TTL': 30})['ID']):016x}")
+
+        def kill(nodes):
+            begun = time.monotonic()
+            for node in nodes:
+                node.kill()
+            for node in nodes:
+                node.start()
+            db.put("works", "again")
+            outages.append((begun, time.monotonic()))
+
+        with ChaosCluster(3) as cluster, cluster.client() as db, concurrent.futures.ThreadPoolExecutor(1) as pool, \
+                db.watch("ttl/") as watch:
+            pool.submit(note_ends, watch)
+            for second in range(30):
+                put(f"ttl/{second}")
+                time.sleep(1)
+                if second in (14, 24):
+                    kill(cluster.nodes if second == 24 else [cluster.wait_leader(60)])
+            wait_for("all keys expire", lambda: len(ended) == len(sent), 120)
+        lived = {key: ended[key] - sent[key] for key in sent}
+        led = [lived[key] - sum(end - begin for begin, end in outages if sent[key] < begin < ended[key]) for key in sent]
+        print(f"the keys lived {min(lived.values()):.1f} to {max(lived.values()):.1f} s, at most {max(led):.1f} s with a leader")
+        self.assertGreaterEqual(min(lived.values()), 30)
+        self.assertLessEqual(max(led), 36)
 
 
 if __name__ == "__main__":

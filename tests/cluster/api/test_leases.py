@@ -1,9 +1,13 @@
 #!/usr/bin/env python3
 """Leases and keys with a time to live over HTTP. test_lease_expiry.py adds faults."""
+import dataclasses
 import json
 import time
 
-from support.cluster import SharedCluster, main, wait_for
+from support.cluster import SharedCluster, holdfast, main, wait_for
+from support.releases import run
+
+op = holdfast.op
 
 
 def grant(node, ttl):
@@ -45,6 +49,63 @@ class Leases(SharedCluster):
         wait_for("the key is gone", lambda: node.get("put/ends").status == 404)
         self.assertGreater(node.get("put/renewed", "").json()["ttl_ms"], 3500 * 1000)
         self.assertNotIn("ttl_ms", node.get("put/kept", "").json())
+
+    def test_a_touch_restarts_the_ttl_and_changes_nothing_else(self):
+        node = self.cluster.nodes[1]
+        with node.client() as db:
+            revision = db.put("touch/a", "1", ttl=3600)
+            before = db.get("touch/a")
+            self.assertTrue(db.touch("touch/a", 7200, if_revision=revision, idempotency_key="touch-1"))
+            self.assertEqual(db.list("touch/")[0], dataclasses.replace(before, ttl=7200))
+            self.assertEqual(db.batch([op.touch("touch/a", 9000)]).results[0].revision, revision)
+            self.assertTrue(db.touch("touch/a", 7200, if_revision=revision, idempotency_key="touch-1"))
+            self.assertEqual(db.list("touch/")[0].ttl, 9000, "a retry is not applied again")
+            wait_for("the time left has grown", lambda: db.get("touch/a").ttl > 7200)
+            begun = time.monotonic()
+            db.touch("touch/a", 1)
+            with db.watch("touch/", from_revision=revision + 1) as watch:
+                self.assertEqual([event.type for event in next(iter(watch)).events], ["delete"])
+            self.assertGreaterEqual(time.monotonic() - begun, 1)
+            self.assertFalse(db.touch("touch/a", 1))
+
+    def test_only_a_key_with_its_own_ttl_can_be_touched(self):
+        node = self.cluster.nodes[2]
+        bind(node, "untouched/shared", grant(node, "1h"))
+        with node.client() as db:
+            db.put("untouched/permanent", "1")
+            db.put("untouched/own", "1", ttl=3600)
+            for key, code, hint in (("shared", "bad_request", "keepalive"), ("permanent", "bad_request", "put it with a ttl"),
+                                    ("absent", "key_not_found", "expired")):
+                with self.assertRaises(holdfast.Error) as refused:
+                    db.batch([op.touch("untouched/own", 7200), op.touch("untouched/" + key, 60)])
+                self.assertEqual(refused.exception.code, code)
+                self.assertIn(hint, refused.exception.hint)
+            self.assertEqual(db.list("untouched/own")[0].ttl, 3600)
+        for target in "/touch?key=a", "/touch?ttl=1h", "/touch?key=a&ttl=keep", "/locks/a?ttl=keep":
+            self.assertEqual(node.request("POST", target).status, 400, target)
+
+    def test_a_write_can_keep_the_ttl(self):
+        node = self.cluster.nodes[0]
+        bind(node, "keep/shared", grant(node, "1h"))
+        with node.client() as db:
+            db.put("keep/own", "1", ttl=3600)
+            leases = [item.lease for item in db.list("keep/")]
+            for key in "keep/own", "keep/shared", "keep/was-absent":
+                db.put(key, "2", ttl="keep")
+                db.batch([op.put(key, "3", ttl="keep"), op.add(key, ttl="keep")])
+            self.assertEqual([(item.text, item.lease) for item in db.list("keep/")], [("4", lease) for lease in [*leases, None]])
+
+    def test_the_command_line_touches_and_keeps(self):
+        node = self.cluster.nodes[0]
+        for line, status, output, ttl in (
+                ("touch cli/a --ttl=1h", 1, "there is no key", None), ("put cli/a 1 --ttl=1h", 0, "created", 3600),
+                ("touch cli/a --ttl=2h", 0, "touched", 7200), ("put cli/a 2 --ttl=keep", 0, "updated", 7200),
+                ("batch touch cli/a ttl=3h set cli/a 3 ttl=keep", 0, "touch cli/a: touched", 10800),
+                ("touch cli/a", 2, "--ttl=30s", 10800)):
+            got = run(*line.split(), f"--endpoints={node.url}", "--timeout=60s")
+            self.assertEqual((got[0], output in got[1]), (status, True), got)
+            with node.client() as db:
+                self.assertEqual(next((item.ttl for item in db.list("cli/")), None), ttl, line)
 
     def test_keepalives_work_at_every_node(self):
         nodes = self.cluster.nodes

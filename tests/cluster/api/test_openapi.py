@@ -88,6 +88,8 @@ class OpenApi(SharedCluster):
         revision = call("putKey", {"value": "1"}, key="a", ttl="1h")["revision"]
         call("putKeyByQuery", {"value_b64": "/w=="}, key="b")
         call("putKey", {"value": "1"}, 412, key="a", if_revision=0)
+        call("touch", key="a", ttl="2h")
+        call("batch", {"operations": [{"type": "touch", "key": "a", "ttl": "1h"}]})
         call("getKey", key="a")
         call("getKey", key="a", raw=True, consistency="stale")
         call("getKey", status=304, key="a", **{"If-None-Match": f'"{revision}"'})

@@ -132,6 +132,7 @@ class Client(threading.Thread):
         self.connections = [self.connection_class(node) for node in nodes]
         self.revisions = {} # what was last seen of a key
         self.writes = 0
+        self.expiring = set() # keys that it has given a time to live
         self.stretch = 1 # of the timeout
         self.path = f"{shared.directory}/history.{number}.jsonl"
 
@@ -144,6 +145,8 @@ class Client(threading.Thread):
                     self.shared.problems.append(f"client {self.number}: {error!r}")
                     raise
                 time.sleep(self.rng.random() * 2 * self.shared.pause_s())
+            for key in sorted(self.expiring): # or the lease clock would keep the log from coming to rest
+                self.write({"op": "delete", "key": key})
         for connection in self.connections:
             connection.close()
 
@@ -163,7 +166,7 @@ class Client(threading.Thread):
     def send_random_request(self):
         choice = self.rng.random()
         if choice < 0.10 and self.shared.uses_queues:
-            self.rng.choice((self.append, self.pop, self.count_to_bound, self.count_down))()
+            self.rng.choice((self.append, self.pop, self.count_to_bound, self.count_down, self.use_ttl))()
         elif choice < 0.30:
             self.read()
         elif choice < 0.40:
@@ -249,9 +252,9 @@ class Client(threading.Thread):
                 self.error(record, status, response)
         self.send(record, "GET", f"/kv/{record['key']}", self.time_limit() + list(how), None, on_response)
 
-    def write(self, record):
+    def write(self, record, *query):
         key = record["key"]
-        query = self.time_limit()
+        query = self.time_limit() + list(query)
         if "expected" in record:
             query.append(f"if_revision={record['expected']}")
 
@@ -346,6 +349,35 @@ class Client(threading.Thread):
         record = {"op": "txn", "if": [{"op": "compare", "key": key, "number_below": "9"}], "else": [step]}
         body = {"if": [{"key": key, "number": {"lt": 9}}], "else": [{"type": "add", "key": key, "by": -7}]}
         self.send_txn(record, body, lambda result: self.record_result(step, result))
+
+    def use_ttl(self):
+        """The key is created only with a time to live, so a touch may not find it without one."""
+        key, choice = f"t.{self.shared.epoch}", self.rng.random()
+        if choice < 0.2:
+            self.expiring.add(key)
+            self.write({"op": "set", "key": key, "value": self.value()}, "ttl=24h")
+        elif choice < 0.5:
+            self.write({"op": "cas", "key": key, "value": self.value(), "expected": self.expect(key) or 1}, "ttl=keep")
+        elif choice < 0.6:
+            self.write({"op": "delete", "key": key})
+        else:
+            self.touch(key)
+
+    def touch(self, key):
+        """It changes nothing that the checker knows, so it counts as a comparison with what it returns."""
+        seen = {"op": "compare", "key": key}
+        record = {"op": "txn", "if": [seen], "succeeded": True}
+
+        def on_response(status, response):
+            if status == 200:
+                seen.update(found=True, version=response["version"])
+                self.revisions[key] = response["revision"]
+            elif response["error"]["code"] == "key_not_found":
+                seen["found"] = False
+            else:
+                self.error(record, status, response)
+            record.setdefault("outcome", "ok")
+        self.send(record, "POST", "/touch", self.time_limit() + [f"key={key}", "ttl=24h"], b"", on_response)
 
     def append(self):
         prefix, value = f"q.{self.shared.epoch}/", str(self.rng.randrange(1, 2**15))

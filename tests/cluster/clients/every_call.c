@@ -47,6 +47,7 @@ static void call_all(struct holdfast *db, const struct holdfast_call *call)
         holdfast_get(db, slashes, call),
         holdfast_put(db, a, a, call),
         holdfast_put(db, slashes, a, call),
+        holdfast_touch(db, a, 1000, call),
         holdfast_delete(db, a, call),
         holdfast_delete_prefix(db, a, call),
         holdfast_list(db, &range, call),

@@ -34,7 +34,10 @@ NEW_WRITES = {
         {"then": [{"type": "add", "key": "rate", "ttl": "2s"}]},
         {"if": [{"key": "hits", "number": 0}], "then": [{"type": "delete", "key": "none"}]},
         {"if": [{"prefix": "jobs/", "count": 0}], "then": [{"type": "delete", "key": "none"}]},
-        {"then": [{"type": "delete", "key": "none"}] * 1025})],
+        {"then": [{"type": "set", "key": "session", "value": "1", "ttl": "1h"}, {"type": "touch", "key": "session", "ttl": "1h"}]},
+        {"then": [{"type": "add", "key": "session", "ttl": "keep"}]},
+        {"then": [{"type": "delete", "key": "none"}] * 1025})] +
+       [("PUT", "/kv/session?ttl=keep", {"value": "1"}), ("POST", "/touch?key=session&ttl=1h", None)],
     NEWEST + 1: [("PUT", "/kv/next/key", {"value": "1"})],
 }
 

@@ -23,6 +23,7 @@ ALLOWED = {
     "GET /kv": ("GET", "/kv", None, READ),
     "PUT /kv?key=": ("PUT", "/kv?key=a", {"value": "1"}, WRITE),
     "DELETE /kv": ("DELETE", "/kv?prefix=", None, WRITE),
+    "POST /touch": ("POST", "/touch?key=none&ttl=1h", None, WRITE),
     "GET /watch": ("GET", "/watch?wait=100ms", None, READ),
     "POST /watch/cookie": ("POST", "/watch/cookie", None, VALID),
     "DELETE /watch/cookie": ("DELETE", "/watch/cookie", None, EVERYBODY),

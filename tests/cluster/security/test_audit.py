@@ -30,6 +30,7 @@ ROUTES = {
     "GET /kv": (READ, "/kv?start=k&end=l", None, {"start": "k", "end": "l"}),
     "PUT /kv?key=": (WRITE, "/kv?key=k", {"value": SECRET}, {"key": "k"}),
     "DELETE /kv": (WRITE, "/kv?prefix=k", None, {"prefix": "k"}),
+    "POST /touch": (WRITE, "/touch?key=k&ttl=1h", None, {"key": "k"}),
     "POST /batch": (WRITE, "/batch", {"operations": [{"type": "set", "key": "k", "value": SECRET}]}, {}, SET),
     "POST /txn": (WRITE, "/txn", {"then": [{"type": "set", "key": "k", "value": SECRET}]}, {}, SET),
     "POST /revert": (WRITE, "/revert", {"prefix": "k", "to": "now"}, {}, {"prefix": "k"}),

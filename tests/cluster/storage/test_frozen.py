@@ -43,6 +43,7 @@ class Frozen(unittest.TestCase):
             reader = self.start_reader(leader)
             lease = ask(leader, "POST", "/leases", {"ttl": f"{TTL_S:.0f}s"}).json()["lease"]
             self.assertEqual(leader.put("held", b"", f"?lease={lease}").status, 200)
+            self.assertEqual(ask(leader, "POST", f"/leases/{lease}/keepalive").status, 200) # the first one is logged
             with cluster.volume.frozen(at_most_s=60):
                 reader.kill() # clearing its slot is a write, too
                 write = pool.submit(leader.put, "waits", b"")

@@ -491,6 +491,7 @@ void real_programs_next(struct real_world *w, uint32_t client);
 void real_leases_begin(struct real_world *w);
 void real_leases_next(struct real_world *w);
 void real_leases_committed(struct real_world *w, const struct record *record);
+void real_leases_turn(struct real_world *w, const struct real_node *m);
 bool real_leases_remain(const struct real_world *w); /* granted, and not ended */
 uint64_t real_lease_promised_us(const struct real_world *w); /* of LEASE_TTL_MIN_MS */
 

@@ -222,6 +222,7 @@ void real_check_turn(struct real_world *w, uint32_t i)
     check_role(w, m);
     check_lease(w, m);
     check_promise(m);
+    real_leases_turn(w, m);
     real_check_commit(w, m);
     check_state(w, m);
     real_store_turn(w, i);
