@@ -42,7 +42,7 @@ struct route {
     bool prefix;       /* `path` is a prefix */
     const char *label; /* for display: "PUT /kv/{key}" */
     enum route_class class;
-    uint32_t parameters; /* bits of enum parameter_bit */
+    uint64_t parameters; /* PARAM_ bits */
     void (*handle)(struct call *call);
     enum { FOR_CLIENTS, FOR_BOTH, FOR_NODES } callers; /* the ports it is served on */
     enum route_needs needs;

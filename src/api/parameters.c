@@ -170,7 +170,7 @@ static bool read_order(const struct reading *r)
 #define TO(member) offsetof(struct parameters, member)
 static const struct {
     const char *name;
-    enum parameter_bit bit;
+    uint64_t bit;
     bool (*read)(const struct reading *);
     size_t to;
 } table[] = {
@@ -209,7 +209,7 @@ static const struct {
 
 enum { PARAMETERS = sizeof table / sizeof table[0] };
 
-static bool refuse_unknown(const struct http_request *request, uint32_t accepted,
+static bool refuse_unknown(const struct http_request *request, uint64_t accepted,
                            struct problem *problem)
 {
     const char *known[PARAMETERS + 1];
@@ -229,7 +229,7 @@ static bool refuse_unknown(const struct http_request *request, uint32_t accepted
                        "unknown parameter %s", problem_quote(slice_text(unknown)).text);
 }
 
-const char *parameters_name(uint32_t bit)
+const char *parameters_name(uint64_t bit)
 {
     for (size_t i = 0; i < PARAMETERS; i++)
         if (table[i].bit == bit)
@@ -260,7 +260,7 @@ static bool check_combination(struct parameters *o, struct problem *problem)
     return true;
 }
 
-bool parameters_parse(const struct http_request *request, uint32_t accepted,
+bool parameters_parse(const struct http_request *request, uint64_t accepted,
                       const struct parameter_defaults *defaults, struct parameters *out,
                       struct problem *problem)
 {
@@ -293,7 +293,7 @@ bool parameters_parse(const struct http_request *request, uint32_t accepted,
     return check_combination(out, problem);
 }
 
-uint64_t parameters_checksum(const struct http_request *request, uint32_t bits)
+uint64_t parameters_checksum(const struct http_request *request, uint64_t bits)
 {
     uint64_t sum = 0;
     struct slice value;

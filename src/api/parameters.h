@@ -10,51 +10,50 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-/* Each parameter is a bit; a route names those that it takes. */
-enum parameter_bit {
-    PARAM_TIMEOUT = 1 << 0,
-    PARAM_REDIRECT = 1 << 1,
-    PARAM_CONSISTENCY = 1 << 2,
-    PARAM_MAX_STALE = 1 << 3,
-    PARAM_MIN_REVISION = 1 << 4,
-    PARAM_IF_REVISION = 1 << 5,
-    PARAM_KEY = 1 << 6,
-    PARAM_RAW = 1 << 7,
-    PARAM_PREFIX = 1 << 8,
-    PARAM_START = 1 << 9,
-    PARAM_END = 1 << 10,
-    PARAM_LIMIT = 1 << 11,
-    PARAM_CURSOR = 1 << 12,
-    PARAM_KEYS_ONLY = 1 << 13,
-    PARAM_ORDER = 1 << 14,
-    PARAM_COUNT_ONLY = 1 << 15,
-    PARAM_VERBOSE = 1 << 16,
-    PARAM_FORCE = 1 << 17,
-    PARAM_FROM_REVISION = 1 << 18,
-    PARAM_PREVIOUS = 1 << 19,
-    PARAM_HEARTBEAT = 1 << 20,
-    PARAM_WAIT = 1 << 21,
-    PARAM_TTL = 1 << 22,
-    PARAM_LEASE = 1 << 23,
-    PARAM_REVISION = 1 << 24,
-    PARAM_INITIAL = 1 << 25,
-    PARAM_IDEMPOTENCY = 1 << 26, /* idempotency_window; the route takes an Idempotency-Key */
-    PARAM_AT = 1 << 27,
-    PARAM_SERIALIZABLE = 1 << 28,
-    PARAM_EXCLUDE = 1 << 29, /* may be repeated: see http_request_query_has */
-    PARAM_TIMELINE = 1 << 30,
+/* Each parameter is a bit; a route names those that it takes.  An enum would hold only 31. */
+#define PARAM_TIMEOUT (UINT64_C(1) << 0)
+#define PARAM_REDIRECT (UINT64_C(1) << 1)
+#define PARAM_CONSISTENCY (UINT64_C(1) << 2)
+#define PARAM_MAX_STALE (UINT64_C(1) << 3)
+#define PARAM_MIN_REVISION (UINT64_C(1) << 4)
+#define PARAM_IF_REVISION (UINT64_C(1) << 5)
+#define PARAM_KEY (UINT64_C(1) << 6)
+#define PARAM_RAW (UINT64_C(1) << 7)
+#define PARAM_PREFIX (UINT64_C(1) << 8)
+#define PARAM_START (UINT64_C(1) << 9)
+#define PARAM_END (UINT64_C(1) << 10)
+#define PARAM_LIMIT (UINT64_C(1) << 11)
+#define PARAM_CURSOR (UINT64_C(1) << 12)
+#define PARAM_KEYS_ONLY (UINT64_C(1) << 13)
+#define PARAM_ORDER (UINT64_C(1) << 14)
+#define PARAM_COUNT_ONLY (UINT64_C(1) << 15)
+#define PARAM_VERBOSE (UINT64_C(1) << 16)
+#define PARAM_FORCE (UINT64_C(1) << 17)
+#define PARAM_FROM_REVISION (UINT64_C(1) << 18)
+#define PARAM_PREVIOUS (UINT64_C(1) << 19)
+#define PARAM_HEARTBEAT (UINT64_C(1) << 20)
+#define PARAM_WAIT (UINT64_C(1) << 21)
+#define PARAM_TTL (UINT64_C(1) << 22)
+#define PARAM_LEASE (UINT64_C(1) << 23)
+#define PARAM_REVISION (UINT64_C(1) << 24)
+#define PARAM_INITIAL (UINT64_C(1) << 25)
+#define PARAM_IDEMPOTENCY (UINT64_C(1) << 26) /* idempotency_window, and an Idempotency-Key */
+#define PARAM_AT (UINT64_C(1) << 27)
+#define PARAM_SERIALIZABLE (UINT64_C(1) << 28)
+#define PARAM_EXCLUDE (UINT64_C(1) << 29) /* may be repeated: see http_request_query_has */
+#define PARAM_TIMELINE (UINT64_C(1) << 30)
 
-    PARAMS_FORWARDED = PARAM_TIMEOUT | PARAM_REDIRECT,
-    PARAMS_WRITE = PARAMS_FORWARDED | PARAM_IDEMPOTENCY,
-    PARAMS_READ = PARAMS_FORWARDED | PARAM_CONSISTENCY | PARAM_MAX_STALE | PARAM_MIN_REVISION,
-    PARAMS_PAST = PARAM_REVISION | PARAM_AT,
-    PARAMS_LIST = PARAM_PREFIX | PARAM_START | PARAM_END | PARAM_LIMIT | PARAM_CURSOR |
-                  PARAM_KEYS_ONLY | PARAM_ORDER | PARAM_COUNT_ONLY | PARAMS_PAST,
-    PARAMS_HISTORY = PARAM_KEY | PARAM_PREFIX | PARAM_LIMIT | PARAM_CURSOR | PARAM_KEYS_ONLY,
-    PARAMS_WATCH = PARAM_KEY | PARAM_PREFIX | PARAM_START | PARAM_END | PARAM_FROM_REVISION |
-                   PARAM_PREVIOUS | PARAM_HEARTBEAT | PARAM_WAIT | PARAM_INITIAL | PARAM_KEYS_ONLY |
-                   PARAM_TIMELINE,
-};
+#define PARAMS_FORWARDED (PARAM_TIMEOUT | PARAM_REDIRECT)
+#define PARAMS_WRITE (PARAMS_FORWARDED | PARAM_IDEMPOTENCY)
+#define PARAMS_READ (PARAMS_FORWARDED | PARAM_CONSISTENCY | PARAM_MAX_STALE | PARAM_MIN_REVISION)
+#define PARAMS_PAST (PARAM_REVISION | PARAM_AT)
+#define PARAMS_LIST                                                                                \
+    (PARAM_PREFIX | PARAM_START | PARAM_END | PARAM_LIMIT | PARAM_CURSOR | PARAM_KEYS_ONLY |       \
+     PARAM_ORDER | PARAM_COUNT_ONLY | PARAMS_PAST)
+#define PARAMS_HISTORY (PARAM_KEY | PARAM_PREFIX | PARAM_LIMIT | PARAM_CURSOR | PARAM_KEYS_ONLY)
+#define PARAMS_WATCH                                                                               \
+    (PARAM_KEY | PARAM_PREFIX | PARAM_START | PARAM_END | PARAM_FROM_REVISION | PARAM_PREVIOUS |   \
+     PARAM_HEARTBEAT | PARAM_WAIT | PARAM_INITIAL | PARAM_KEYS_ONLY | PARAM_TIMELINE)
 
 struct parameter_defaults {
     atomic_uint timeout_ms, timeout_max_ms; /* may change while other threads read them */
@@ -63,7 +62,7 @@ struct parameter_defaults {
 };
 
 struct parameters {
-    uint32_t given; /* parameter bits */
+    uint64_t given; /* parameter bits */
     uint32_t timeout_ms;
     bool redirect, raw, keys_only, count_only, descending, verbose, force, serializable;
     enum consistency consistency;
@@ -84,7 +83,7 @@ struct parameters {
 
 /* Parses the request's query.  False: an unknown parameter, an invalid value, or two that
  * contradict each other. */
-bool parameters_parse(const struct http_request *request, uint32_t accepted,
+bool parameters_parse(const struct http_request *request, uint64_t accepted,
                       const struct parameter_defaults *defaults, struct parameters *out,
                       struct problem *problem);
 
@@ -97,9 +96,9 @@ bool parameters_condition(const struct http_request *request, const struct param
                           struct kv_op *op, struct problem *problem);
 
 /* A checksum of the values of the parameters in `bits`, independent of their order. */
-uint64_t parameters_checksum(const struct http_request *request, uint32_t bits);
+uint64_t parameters_checksum(const struct http_request *request, uint64_t bits);
 
 /* The name of one parameter bit; NULL if unknown. */
-const char *parameters_name(uint32_t bit);
+const char *parameters_name(uint64_t bit);
 
 #endif

@@ -104,7 +104,7 @@ static void check_cursor(struct slice text)
 static void check_parameters(const struct http_request *request)
 {
     static const struct parameter_defaults defaults = { 5000, 60000, false, 0 };
-    static const uint32_t accepted[] = {
+    static const uint64_t accepted[] = {
         PARAMS_READ | PARAM_RAW,
         PARAMS_FORWARDED | PARAM_IF_REVISION | PARAM_RAW | PARAM_KEY,
         PARAMS_READ | PARAMS_LIST | PARAM_KEY | PARAM_RAW,

@@ -314,7 +314,7 @@ void kv_delete(struct call *call)
 
 void kv_collection_delete(struct call *call)
 {
-    uint32_t given = call->parameters.given & (PARAM_KEY | PARAM_PREFIX);
+    uint64_t given = call->parameters.given & (PARAM_KEY | PARAM_PREFIX);
 
     if (given == PARAM_KEY || given == PARAM_PREFIX)
         kv_delete(call);

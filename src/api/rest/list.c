@@ -80,7 +80,7 @@ void list_get(struct call *call)
     } else if ((call->parameters.given & PARAM_KEY) == 0) {
         call_reject(call, ERR_BAD_REQUEST, "",
                     "parameter \"raw\" is for a single key, not for a list");
-    } else if (call->parameters.given & PARAMS_LIST & ~(uint32_t)PARAMS_PAST) {
+    } else if (call->parameters.given & PARAMS_LIST & ~PARAMS_PAST) {
         call_reject(
             call, ERR_BAD_REQUEST, "",
             "parameter \"key\" selects one key; it cannot be combined with list parameters");

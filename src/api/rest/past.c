@@ -99,7 +99,7 @@ static void on_history(struct call *call)
 void past_history(struct call *call)
 {
     const struct parameters *parameters = &call->parameters;
-    uint32_t given = parameters->given & (PARAM_KEY | PARAM_PREFIX);
+    uint64_t given = parameters->given & (PARAM_KEY | PARAM_PREFIX);
     struct history_query query = { .key = parameters->key,
                                    .prefix = parameters->prefix,
                                    .keys_only = parameters->keys_only,

@@ -383,7 +383,7 @@ static void set_range(struct call *call)
 
 static bool check(const struct parameters *parameters, struct problem *problem)
 {
-    uint32_t given = parameters->given;
+    uint64_t given = parameters->given;
     if ((given & PARAM_KEY) != 0 && (given & (PARAM_PREFIX | PARAM_START | PARAM_END)) != 0)
         return problem_invalid(problem,
                                "parameter \"key\" names one key; prefix, start and end cannot be "

@@ -229,7 +229,7 @@ static void write_body(struct audit_line *line, struct slice body)
 static void write_request(struct audit_line *line, struct call *call)
 {
     static const struct {
-        uint32_t bit;
+        uint64_t bit;
         const char *name;
     } names[] = { { PARAM_KEY, "key" },
                   { PARAM_PREFIX, "prefix" },

@@ -70,7 +70,7 @@ static void add_parameters(cJSON *list, const struct route *route, const cJSON *
         cJSON_AddTrueToObject(parameter, "required");
         cJSON_AddStringToObject(object_in(parameter, "schema"), "type", "string");
     }
-    for (uint32_t bit = 1; bit != 0; bit <<= 1)
+    for (uint64_t bit = 1; bit != 0; bit <<= 1)
         if ((route->parameters & bit) != 0 && parameters_name(bit) != NULL)
             add_reference(append_object(list), "parameters", parameters_name(bit));
     if (route->parameters & PARAM_IDEMPOTENCY) {
