@@ -168,6 +168,11 @@ bool auth_allows_range(const struct auth_rights *rights, enum auth_access access
  * borrows `rights` or `buf`; `key` may be in `buf`.  False: `key` itself is not allowed. */
 bool auth_allows_from(const struct auth_rights *rights, enum auth_access access, struct slice key,
                       unsigned char buf[KEY_SIZE_MAX + 1], struct slice *end);
+/* Narrows a range to its first readable part, or its last if `backward`.  The next part may be
+ * adjacent.  The bounds may then borrow `rights` or `buf`.  False: no key in it is readable. */
+bool auth_narrow_to_readable(const struct auth_rights *rights, bool backward,
+                             unsigned char buf[KEY_SIZE_MAX + 1], struct slice *lower,
+                             struct slice *upper);
 /* All of these areas. */
 bool auth_allows_areas(const struct auth_rights *rights, uint32_t areas);
 

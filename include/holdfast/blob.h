@@ -103,6 +103,9 @@ int slice_compare(struct slice a, struct slice b);
 /* The smallest key above all keys with `prefix`, written to `out` (prefix.size bytes).  Size 0 if
  * no such key exists, as for a prefix of only 0xff bytes. */
 struct slice slice_prefix_end(struct slice prefix, unsigned char *out);
+/* Narrows the range from *lower up to *upper, excluded, to its part from `from` up to `to`.  Size
+ * 0: no bound.  False: that part is empty. */
+bool slice_narrow(struct slice *lower, struct slice *upper, struct slice from, struct slice to);
 /* Parses decimal digits.  False, with *number unchanged, on other input or overflow. */
 bool slice_number(struct slice text, uint64_t *number);
 

@@ -321,7 +321,7 @@ struct holdfast_result {
     size_t n_kvs;
     bool created;     /* put: the key is new */
     uint64_t deleted; /* delete, delete by prefix: keys removed */
-    uint64_t count;   /* list: keys in this page, with count_only in the whole range */
+    uint64_t count;   /* list: keys and prefixes in this page, with count_only in the whole range */
     bool more;        /* list: there is another page; ask with this cursor */
     const char *cursor;
     const struct holdfast_op_result *ops; /* batch, transaction: one for each operation that was
@@ -345,6 +345,9 @@ struct holdfast_result {
     uint64_t oldest_revision;
     const char *oldest_time;
     const struct holdfast_reverted *reverted; /* holdfast_revert; else NULL */
+
+    const struct holdfast_bytes *prefixes; /* list with a delimiter: in the order of the list */
+    size_t n_prefixes;
 };
 
 void holdfast_result_free(struct holdfast_result *result); /* NULL is allowed */
@@ -381,11 +384,15 @@ struct holdfast_range {
     bool keys_only;
     bool count_only;
     bool descending;
+    /* One level: keys that have this after the prefix are returned as `prefixes`, cut after it. */
+    struct holdfast_bytes delimiter;
+    /* Only keys that match: `*` is any bytes but `/`, `**` any bytes, and a backslash quotes. */
+    struct holdfast_bytes match;
 };
 #define HOLDFAST_RANGE_INIT                                                                        \
     {                                                                                              \
         sizeof(struct holdfast_range), { NULL, 0 }, { NULL, 0 }, { NULL, 0 }, NULL, 0, false,      \
-            false, false                                                                           \
+            false, false, { NULL, 0 }, { NULL, 0 }                                                                     \
     }
 
 /* Returns one page.  A short page need not be the last: check `more`. */
@@ -620,12 +627,13 @@ struct holdfast_watch {
      * watching. */
     bool (*changed)(void *arg, const struct holdfast_change *change);
     void *arg;
-    uint64_t timeline; /* with `from_revision`: that of the last change; 0: not known */
+    uint64_t timeline;           /* with `from_revision`: that of the last change; 0: not known */
+    struct holdfast_bytes match; /* as in `holdfast_range` */
 };
 #define HOLDFAST_WATCH_INIT                                                                        \
     {                                                                                              \
         sizeof(struct holdfast_watch), { NULL, 0 }, { NULL, 0 }, { NULL, 0 }, { NULL, 0 }, 0,      \
-            false, false, 0, NULL, NULL, 0                                                         \
+            false, false, 0, NULL, NULL, 0, { NULL, 0 }                                                         \
     }
 
 /* Returns OK when `changed` returns false, or an error when no node can continue the watch.  If a

@@ -19,6 +19,7 @@ enum {
     PROGRAM_RANGES_MAX = 256,            /* ranges that one program compares, lists or deletes */
     PROGRAM_READ_MAX = 10 * 1000 * 1000, /* units of work (docs/internals/WORK.md) */
     KEY_SEGMENT_SIZE = 448,       /* a longer key is stored in segments, and costs more to reach */
+    PATTERN_SIZE_MAX = 1024,      /* of a pattern, and of a delimiter */
     PAGE_KEYS_MAX = 1000,         /* keys in one page of a list */
     PAGE_BYTES_MAX = 1024 * 1024, /* per page, which has at least one key */
     COMMAND_SIZE_MAX = REQUEST_SIZE_MAX + 1024 * 1024, /* one encoded command */

@@ -224,6 +224,7 @@ struct lease_list_op {
  * that revision itself lack their previous versions.  Later ops go on until this node has swept. */
 struct watch_cursor {
     struct slice lower, upper; /* see kv_range_contains */
+    struct slice match;        /* as in list_query */
     struct kv_position next;   /* the first change that was not examined yet */
     bool previous;             /* include the replaced versions */
     bool keys_only;            /* leave out all values */

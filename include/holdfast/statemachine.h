@@ -156,6 +156,12 @@ struct list_query {
     struct slice end;    /* end, excluded; size 0: no bound */
     struct slice prefix; /* only keys with this prefix; size 0: all */
     struct slice after;  /* a cursor: continue after this key (before it, descending) */
+    struct slice match;  /* only keys that match this valid pattern (pattern.h); size 0: all */
+    /* Size 0: none.  A key that has it after the prefix is in a *folder*: the key up to and
+     * including the first such delimiter.  One item with revision 0 stands for all keys of a
+     * folder, and a cursor in a folder continues beyond it. */
+    struct slice delimiter;
+    const struct auth_rights *reader; /* only keys that it may read are visited; NULL: all */
     bool descending;
     bool keys_only;     /* items come without value; reads only the index */
     bool count_only;    /* no items, just the count of all; the limits below do not apply */
@@ -183,6 +189,7 @@ struct list_result { /* zeros: not begun */
     bool complete;      /* else the work ran out: call again with the same view and query */
     bool more;          /* if complete: the range has another key, */
     struct blob *last;  /* after this one */
+    struct blob *bound; /* private: where the rest of the range begins, after a leap */
 };
 void list_result_clear(struct list_result *result); /* frees what it holds, and zeroes it */
 
@@ -198,6 +205,7 @@ struct changes_query {
     bool keys_only;
     size_t bytes_max;          /* stops between two revisions once `out` has this size, */
     size_t revision_bytes_max; /* and inside one after examining this much of it */
+    struct slice match;        /* as in list_query */
 };
 /* Appends the changes in the range from *at on, and advances *at, at most to
  * kv_view_at(statemachine_applied_revision).  The budget is checked only between revisions.

@@ -3,6 +3,7 @@
 #include "parameters.h"
 
 #include <holdfast/limits.h>
+#include <holdfast/pattern.h>
 #include <holdfast/text.h>
 
 #include <stddef.h>
@@ -49,6 +50,21 @@ static bool read_bytes(const struct reading *r)
 static bool read_key(const struct reading *r)
 {
     return read_bytes(r) && problem_check_key(r->problem, "", r->value, false);
+}
+
+static bool read_delimiter(const struct reading *r)
+{
+    r->out->delimiter = r->value;
+    return (r->value.size > 0 && r->value.size <= PATTERN_SIZE_MAX) ||
+           fail_invalid(r, "1 to 1024 bytes, such as /");
+}
+
+static bool read_match(const struct reading *r)
+{
+    r->out->match = r->value;
+    return pattern_is_valid(r->value) ||
+           fail_invalid(r, "a pattern of 1 to 1024 bytes, such as services/*/health, in which each "
+                           "backslash is followed by the byte that it quotes");
 }
 
 static bool read_cursor(const struct reading *r)
@@ -185,6 +201,8 @@ static const struct {
     { "prefix", PARAM_PREFIX, read_bytes, TO(prefix) },
     { "start", PARAM_START, read_bytes, TO(start) },
     { "end", PARAM_END, read_bytes, TO(end) },
+    { "delimiter", PARAM_DELIMITER, read_delimiter, TO(delimiter) },
+    { "match", PARAM_MATCH, read_match, TO(match) },
     { "limit", PARAM_LIMIT, read_limit, TO(limit) },
     { "cursor", PARAM_CURSOR, read_cursor, TO(cursor) },
     { "keys_only", PARAM_KEYS_ONLY, read_flag, TO(keys_only) },

@@ -42,6 +42,8 @@
 #define PARAM_SERIALIZABLE (UINT64_C(1) << 28)
 #define PARAM_EXCLUDE (UINT64_C(1) << 29) /* may be repeated: see http_request_query_has */
 #define PARAM_TIMELINE (UINT64_C(1) << 30)
+#define PARAM_DELIMITER (UINT64_C(1) << 40)
+#define PARAM_MATCH (UINT64_C(1) << 41)
 
 #define PARAMS_FORWARDED (PARAM_TIMEOUT | PARAM_REDIRECT)
 #define PARAMS_WRITE (PARAMS_FORWARDED | PARAM_IDEMPOTENCY)
@@ -49,11 +51,11 @@
 #define PARAMS_PAST (PARAM_REVISION | PARAM_AT)
 #define PARAMS_LIST                                                                                \
     (PARAM_PREFIX | PARAM_START | PARAM_END | PARAM_LIMIT | PARAM_CURSOR | PARAM_KEYS_ONLY |       \
-     PARAM_ORDER | PARAM_COUNT_ONLY | PARAMS_PAST)
+     PARAM_ORDER | PARAM_COUNT_ONLY | PARAM_DELIMITER | PARAM_MATCH | PARAMS_PAST)
 #define PARAMS_HISTORY (PARAM_KEY | PARAM_PREFIX | PARAM_LIMIT | PARAM_CURSOR | PARAM_KEYS_ONLY)
 #define PARAMS_WATCH                                                                               \
     (PARAM_KEY | PARAM_PREFIX | PARAM_START | PARAM_END | PARAM_FROM_REVISION | PARAM_PREVIOUS |   \
-     PARAM_HEARTBEAT | PARAM_WAIT | PARAM_INITIAL | PARAM_KEYS_ONLY | PARAM_TIMELINE)
+     PARAM_HEARTBEAT | PARAM_WAIT | PARAM_INITIAL | PARAM_KEYS_ONLY | PARAM_TIMELINE | PARAM_MATCH)
 
 struct parameter_defaults {
     atomic_uint timeout_ms, timeout_max_ms; /* may change while other threads read them */
@@ -71,6 +73,7 @@ struct parameters {
     uint64_t if_revision;
     uint64_t ttl_ms, lease;                       /* 0: not given */
     struct slice key, prefix, start, end, cursor; /* borrowed from the request */
+    struct slice delimiter, match;                /* the same; size 0: not given */
     uint32_t limit;
     uint64_t from_revision, timeline;
     uint64_t revision; /* of the state that is read; 0: the latest */

@@ -75,6 +75,30 @@ bool auth_allows_from(const struct auth_rights *rights, enum auth_access access,
     return permission != NULL;
 }
 
+bool auth_narrow_to_readable(const struct auth_rights *rights, bool backward,
+                             unsigned char buf[KEY_SIZE_MAX + 1], struct slice *lower,
+                             struct slice *upper)
+{
+    const struct auth_permission *best = NULL;
+    unsigned char ends[2][KEY_SIZE_MAX + 1], *spare = ends[0]; /* the other may hold `best_to` */
+    struct slice best_to = { 0 };
+    for (uint32_t i = 0; i < rights->n; i++)
+        for (uint32_t j = 0; j < rights->roles[i]->n; j++) {
+            const struct auth_permission *p = &rights->roles[i]->permissions[j];
+            struct slice from = *lower, to = *upper;
+            if (!covers_key(p, ACCESS_READ, p->key) ||
+                !slice_narrow(&from, &to, p->key, end_of(p, spare)))
+                continue;
+            if (best != NULL && (backward ? to.size > 0 && is_within(slice_of(NULL, 0), best_to, to)
+                                          : slice_compare(p->key, best->key) >= 0))
+                continue;
+            best = p;
+            best_to = to;
+            spare = ends[spare == ends[0]];
+        }
+    return best != NULL && slice_narrow(lower, upper, best->key, end_of(best, buf));
+}
+
 static int by_first_key(const void *a, const void *b)
 {
     const struct auth_permission *const *x = a, *const *y = b;

@@ -41,3 +41,12 @@ struct slice slice_prefix_end(struct slice prefix, unsigned char *out)
     out[size - 1]++;
     return slice_of(out, size);
 }
+
+bool slice_narrow(struct slice *lower, struct slice *upper, struct slice from, struct slice to)
+{
+    if (slice_compare(from, *lower) > 0)
+        *lower = from;
+    if (to.size > 0 && (upper->size == 0 || slice_compare(to, *upper) < 0))
+        *upper = to;
+    return upper->size == 0 || slice_compare(*lower, *upper) < 0;
+}

@@ -2,6 +2,7 @@
  * prints each as it arrives. */
 #include "session.h"
 
+#include <holdfast/json.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>
@@ -139,21 +140,55 @@ bool client_range(const struct client_flags *flags, int argc, char **argv,
     range->keys_only = flags->keys_only;
     range->count_only = flags->count;
     range->descending = flags->reverse;
-    return (prefix == NULL || client_key(prefix, flags->percent, &range->prefix)) &&
-           (flags->start == NULL || client_key(flags->start, flags->percent, &range->start)) &&
-           (flags->end == NULL || client_key(flags->end, flags->percent, &range->end));
+    char *texts[] = { prefix, flags->start, flags->end, flags->delimiter, flags->match };
+    struct holdfast_bytes *to[] = { &range->prefix, &range->start, &range->end, &range->delimiter,
+                                    &range->match };
+    for (size_t i = 0; i < sizeof to / sizeof to[0]; i++)
+        if (texts[i] != NULL && !client_key(texts[i], flags->percent, to[i]))
+            return false;
+    return true;
 }
 
+static struct slice slice_from(struct holdfast_bytes bytes)
+{
+    return slice_of(bytes.data, bytes.size);
+}
+
+/* Keys and prefixes, merged in the order of the list. */
 static void print_lines(const struct client_flags *flags, const struct holdfast_result *page)
 {
-    for (size_t i = 0; i < page->n_kvs; i++) {
-        client_print_bytes(page->kvs[i].key, flags->percent);
+    for (size_t k = 0, p = 0; k < page->n_kvs || p < page->n_prefixes; putchar('\n')) {
+        if (k == page->n_kvs ||
+            (p < page->n_prefixes &&
+             (slice_compare(slice_from(page->prefixes[p]), slice_from(page->kvs[k].key)) > 0) ==
+                 flags->reverse)) {
+            client_print_bytes(page->prefixes[p++], flags->percent);
+            continue;
+        }
+        const struct holdfast_kv *kv = &page->kvs[k++];
+        client_print_bytes(kv->key, flags->percent);
         if (!flags->keys_only) {
             putchar('\t');
-            client_print_bytes(page->kvs[i].value, false);
+            client_print_bytes(kv->value, false);
         }
-        putchar('\n');
     }
+}
+
+/* The document's "prefixes" and "prefixes_b64" follow the keys of all pages. */
+static void keep_prefixes(struct json arrays[2], const struct holdfast_result *page)
+{
+    for (size_t i = 0; i < page->n_prefixes; i++) {
+        struct slice prefix = slice_from(page->prefixes[i]);
+        json_bytes(&arrays[!json_is_text(prefix)], NULL, prefix);
+    }
+}
+
+static void print_prefixes(const struct json arrays[2])
+{
+    struct slice text = json_slice(&arrays[0]), other = json_slice(&arrays[1]);
+    printf(",\"prefixes\":[%.*s]", (int)text.size, text.size > 0 ? (const char *)text.data : "");
+    if (other.size > 0)
+        printf(",\"prefixes_b64\":[%.*s]", (int)other.size, (const char *)other.data);
 }
 
 static void print_count(const struct client_flags *flags, const struct holdfast_result *result)
@@ -185,6 +220,9 @@ int client_list(struct session *session, const struct client_flags *flags, int a
     if (flags->count)
         return client_show(session, flags, holdfast_list(session->db, &range, &session->call),
                            print_count);
+    struct json prefixes[2];
+    json_init(&prefixes[0]);
+    json_init(&prefixes[1]);
     while (more) {
         range.limit = flags->limit == 0 || left > 1000 ? 0 : left;
         next = holdfast_list(session->db, &range, &session->call);
@@ -199,18 +237,24 @@ int client_list(struct session *session, const struct client_flags *flags, int a
         holdfast_result_free(page); /* its cursor was needed until now */
         page = next;
         client_note(session, page);
-        if (flags->json)
+        if (flags->json) {
             json_pages_add(&listing, page);
-        else
+            keep_prefixes(prefixes, page);
+        } else {
             print_lines(flags, page);
-        left -= page->n_kvs < left ? (uint32_t)page->n_kvs : left;
+        }
+        left -= page->count < left ? (uint32_t)page->count : left;
         range.cursor = page->more ? page->cursor : NULL;
         more = page->more && (flags->limit == 0 || left > 0) && !ferror(stdout);
     }
     if (listing.begun) {
         json_pages_end(&listing, range.cursor);
+        if (range.delimiter.size > 0)
+            print_prefixes(prefixes);
         puts("}");
     }
+    json_fini(&prefixes[0]);
+    json_fini(&prefixes[1]);
     holdfast_result_free(page);
     return status;
 }

@@ -236,11 +236,12 @@ void json_pages_add(struct json_pages *pages, const struct holdfast_result *page
     struct holdfast_bytes items = items_of(page->json);
     if (!pages->begun)
         printf("{\"%s\":[", pages->name);
-    else if (items.size > 0 && pages->count > 0)
+    else if (items.size > 0 && pages->has_items)
         putchar(',');
     fwrite(items.data, 1, items.size, stdout);
     pages->revision = pages->begun ? pages->revision : page->revision;
     pages->count += page->count;
+    pages->has_items |= items.size > 0;
     pages->begun = true;
 }
 

@@ -44,7 +44,7 @@ struct client_flags {
     bool raw, percent, keys_only, count, reverse, force, learner, certificate;
     bool exact, initial, previous;
     uint64_t from_revision; /* 0: from now on */
-    char *prefix, *start, *end;
+    char *prefix, *start, *end, *delimiter, *match;
     uint64_t limit;      /* 0: all */
     const char *at, *to; /* a WHEN; or NULL */
     bool dry_run, yes;
@@ -70,7 +70,7 @@ enum client_flag {
     FLAG_RAW = 1 << 4,
     FLAG_PERCENT = 1 << 5,
     FLAG_PREFIX = 1 << 6,
-    FLAG_RANGE = 1 << 7, /* --start, --end, --limit, --keys-only, --count, --reverse */
+    FLAG_RANGE = 1 << 7, /* --start, --end, --limit, --keys-only, --count, --reverse, ... */
     FLAG_FILE = 1 << 8,
     FLAG_MEMBER = 1 << 9,   /* --force, --learner */
     FLAG_REPLACE = 1 << 10, /* --force, --keep */
@@ -204,7 +204,7 @@ void client_print_json(const struct holdfast_result *result);
 struct json_pages {
     const char *name;         /* of the array, the first one in each page */
     uint64_t count, revision; /* of the first page: all earlier writes are included */
-    bool begun;
+    bool begun, has_items;
 };
 void json_pages_add(struct json_pages *pages, const struct holdfast_result *page);
 /* Leaves the document open, for other members. */

@@ -76,7 +76,7 @@ static char *next_command(const char *text, int state)
     }
 }
 
-/* Completes the cluster's keys, except keys that need quotes. */
+/* Completes the cluster's keys up to the next slash, except those that need quotes. */
 static char *next_key(const char *text, int state)
 {
     static size_t next;
@@ -87,19 +87,24 @@ static char *next_key(const char *text, int state)
         call.timeout_ms = COMPLETION_TIMEOUT_MS;
         call.consistency = HOLDFAST_STALE;
         range.prefix = holdfast_text(text);
+        range.delimiter = holdfast_text("/");
         range.limit = COMPLETION_KEYS_MAX;
         range.keys_only = true;
         holdfast_result_free(completion_keys);
         completion_keys = holdfast_list(completing->db, &range, &call);
     }
-    while (next < completion_keys->n_kvs) {
-        struct holdfast_bytes key = completion_keys->kvs[next++].key;
+    for (size_t n_kvs = completion_keys->n_kvs; next < n_kvs + completion_keys->n_prefixes;) {
+        size_t at = next++;
+        struct holdfast_bytes key =
+            at < n_kvs ? completion_keys->kvs[at].key : completion_keys->prefixes[at - n_kvs];
         const char *p = key.data;
         bool plain = true;
         for (size_t i = 0; i < key.size && plain; i++)
             plain = p[i] > ' ' && p[i] != 0x7f && strchr("\"'\\#", p[i]) == NULL;
-        if (plain)
-            return strndup(p, key.size);
+        if (!plain)
+            continue;
+        rl_completion_append_character = at < n_kvs ? ' ' : '\0';
+        return strndup(p, key.size);
     }
     return NULL;
 }
@@ -108,6 +113,7 @@ static char **complete(const char *text, int start, int end)
 {
     (void)end;
     rl_attempted_completion_over = 1; /* no file names */
+    rl_completion_append_character = ' ';
     if (strspn(rl_line_buffer, " \t") >= (size_t)start)
         return rl_completion_matches(text, next_command);
     if (strncmp(rl_line_buffer + strspn(rl_line_buffer, " \t"), "help", 4) == 0)

@@ -89,6 +89,7 @@ int client_watch(struct session *session, const struct client_flags *flags, int 
     if (!client_range(flags, argc, argv, &range))
         return COMMAND_USAGE;
     *(flags->exact ? &watch.key : &watch.prefix) = range.prefix;
+    watch.match = range.match;
     struct holdfast_result *result = watch_on(session, &watch, &session->call);
     if (result->error == HOLDFAST_COMPACTED && !watch.initial)
         return client_fail_with(session, flags, result,

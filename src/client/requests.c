@@ -4,6 +4,7 @@
 
 #include <cjson/cJSON.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 /* ---- what the calls share */
 
@@ -224,6 +225,18 @@ struct holdfast_result *holdfast_delete_prefix(struct holdfast *db, struct holdf
     return finish(db, &request, &target, NULL, &c, RESPONSE_DELETE);
 }
 
+static int ascending(const void *a, const void *b)
+{
+    const struct holdfast_bytes *x = a, *y = b;
+    int order = memcmp(x->data, y->data, x->size < y->size ? x->size : y->size);
+    return order != 0 ? order : (x->size > y->size) - (x->size < y->size);
+}
+
+static int descending(const void *a, const void *b)
+{
+    return ascending(b, a);
+}
+
 struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast_range *range,
                                       const struct holdfast_call *call)
 {
@@ -239,6 +252,10 @@ struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast
         add_bytes(&target, "start", all.start);
     if (all.end.size > 0)
         add_bytes(&target, "end", all.end);
+    if (all.delimiter.size > 0)
+        add_bytes(&target, "delimiter", all.delimiter);
+    if (all.match.size > 0)
+        add_bytes(&target, "match", all.match);
     if (all.cursor != NULL && all.cursor[0] != '\0')
         add_bytes(&target, "cursor", holdfast_text(all.cursor));
     if (all.limit != 0)
@@ -251,7 +268,11 @@ struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast
         add_param(&target, "order");
         buffer_text(&target, "=desc");
     }
-    return finish_read(db, &target, &c, RESPONSE_LIST);
+    struct holdfast_result *result = finish_read(db, &target, &c, RESPONSE_LIST);
+    if (result->n_prefixes > 1) /* those in base64 have come separately */
+        qsort((void *)result->prefixes, result->n_prefixes, sizeof(*result->prefixes),
+              all.descending ? descending : ascending);
+    return result;
 }
 
 struct holdfast_result *holdfast_usage(struct holdfast *db, struct holdfast_bytes prefix,

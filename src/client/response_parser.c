@@ -55,27 +55,34 @@ static const char *read_text(struct result *result, const cJSON *json, const cha
     return result_text(result, cJSON_GetStringValue(item));
 }
 
+/* False unless the item is a valid string. */
+static bool decode_bytes(struct result *result, const cJSON *item, bool is_base64,
+                         struct holdfast_bytes *out)
+{
+    const char *text = cJSON_GetStringValue(item);
+    if (text == NULL)
+        return false;
+    size_t size = strlen(text);
+    if (!is_base64) {
+        *out = holdfast_bytes(result_copy(result, text, size), size);
+        return true;
+    }
+    unsigned char *bytes = result_alloc(result, BASE64_DECODED_MAX(size) + 1, 1);
+    if (bytes == NULL || !base64_decode(BASE64_STANDARD, slice_text(text), bytes, &size))
+        return false;
+    *out = holdfast_bytes(bytes, size);
+    return true;
+}
+
 /* `name` as text or `name`_b64; false if neither is present and valid. */
 static bool read_bytes(struct result *result, const cJSON *json, const char *name,
                        struct holdfast_bytes *out)
 {
     char b64[32];
-    const char *text = cJSON_GetStringValue(member(json, name));
-    if (text != NULL) {
-        size_t size = strlen(text);
-        *out = holdfast_bytes(result_copy(result, text, size), size);
+    if (decode_bytes(result, member(json, name), false, out))
         return true;
-    }
     snprintf(b64, sizeof(b64), "%s_b64", name);
-    text = cJSON_GetStringValue(member(json, b64));
-    if (text == NULL)
-        return false;
-    size_t decoded = 0;
-    unsigned char *bytes = result_alloc(result, BASE64_DECODED_MAX(strlen(text)) + 1, 1);
-    if (bytes == NULL || !base64_decode(BASE64_STANDARD, slice_text(text), bytes, &decoded))
-        return false;
-    *out = holdfast_bytes(bytes, decoded);
-    return true;
+    return decode_bytes(result, member(json, b64), true, out);
 }
 
 bool response_read_key(struct result *result, const cJSON *json, struct holdfast_bytes *out)
@@ -227,6 +234,23 @@ static bool fill_delete(struct result *result, const cJSON *json)
     return read_number(json, "revision", &r->revision) && read_number(json, "deleted", &r->deleted);
 }
 
+static bool read_prefixes(struct result *result, const cJSON *json)
+{
+    const cJSON *lists[] = { member(json, "prefixes"), member(json, "prefixes_b64") }, *item;
+    size_t n = (size_t)cJSON_GetArraySize(lists[0]) + (size_t)cJSON_GetArraySize(lists[1]);
+    struct holdfast_bytes *prefixes = result_alloc(result, n, sizeof(*prefixes));
+    if (prefixes == NULL)
+        return false;
+    n = 0;
+    for (int i = 0; i < 2; i++)
+        for (item = lists[i] != NULL ? lists[i]->child : NULL; item != NULL; item = item->next)
+            if (!decode_bytes(result, item, i == 1, &prefixes[n]) || prefixes[n++].data == NULL)
+                return false;
+    result->public.prefixes = prefixes;
+    result->public.n_prefixes = n;
+    return true;
+}
+
 static bool fill_list(struct result *result, const cJSON *json)
 {
     struct holdfast_result *r = &result->public;
@@ -250,7 +274,7 @@ static bool fill_list(struct result *result, const cJSON *json)
     }
     r->more = read_bool(json, "more");
     r->cursor = read_text(result, json, "cursor");
-    return !r->more || r->cursor[0] != '\0';
+    return read_prefixes(result, json) && (!r->more || r->cursor[0] != '\0');
 }
 
 static bool fill_history(struct result *result, const cJSON *json)

@@ -136,6 +136,7 @@ static void write_target(const struct watching *w, struct buffer *target)
     add_bytes(target, "prefix", watch->prefix);
     add_bytes(target, "start", watch->start);
     add_bytes(target, "end", watch->end);
+    add_bytes(target, "match", watch->match);
     if (watch->previous)
         buffer_text(target, "&previous");
     if (!w->synced)

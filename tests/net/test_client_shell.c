@@ -176,16 +176,18 @@ START_TEST(tab_completes_commands_and_keys)
 {
     respond_to_greeting();
     fake_respond(fake, 200, NULL,
+                "{\"kvs\":[],\"prefixes\":[\"app/\"],\"count\":1,\"more\":false,\"revision\":61}");
+    fake_respond(fake, 200, NULL,
                 "{\"kvs\":[{\"key\":\"app/one\",\"revision\":4}],\"count\":1,"
                 "\"more\":false,\"revision\":61}");
     fake_respond(fake, 200, NULL, "{\"key\":\"app/one\",\"value\":\"found it\",\"revision\":58}");
     start_shell();
     expect("> ");
-    type("ge\tapp/\t\n");
+    type("ge\ta\t\t\n");
     expect("found it");
-    struct fake_request asked = fake_request(fake, 1);
-    ck_assert_ptr_nonnull(strstr(asked.target, "prefix=app/&"));
-    ck_assert_ptr_nonnull(strstr(fake_request(fake, 2).target, "/kv/app/one?"));
+    struct fake_request asked = fake_request(fake, 2);
+    ck_assert_ptr_nonnull(strstr(asked.target, "prefix=app/&delimiter=/&"));
+    ck_assert_ptr_nonnull(strstr(fake_request(fake, 3).target, "/kv/app/one?"));
     expect("> ");
     type("quit\n");
     ck_assert_int_eq(wait_for_end(), 0);

@@ -202,7 +202,8 @@ static void add_change(const struct model *model, const struct model_change *cha
 {
     struct kv_change out = { .item = change->item, .deleted = change->deleted };
     uint64_t revision = change->at.revision;
-    if (!kv_range_contains(query->lower, query->upper, change->item.key))
+    if (!kv_range_contains(query->lower, query->upper, change->item.key) ||
+        !model_matches(query->match, change->item.key))
         return;
     out.has_previous = query->previous_from != 0 && revision >= query->previous_from &&
                        revision > horizon && change->previous != 0 &&

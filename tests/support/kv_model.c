@@ -62,12 +62,49 @@ const struct kv_item *model_get(const struct model *model, struct kv_position vi
     return has_key(model, i, key) ? item_at(model, view, i) : NULL;
 }
 
+/* ends[i]: the pattern so far matches the first i bytes. */
+bool model_matches(struct slice pattern, struct slice key)
+{
+    const char *text = pattern.data, *bytes = key.data;
+    if (pattern.size == 0)
+        return true;
+    bool ends[KEY_SIZE_MAX + 1] = { true };
+    for (size_t at = 0; at < pattern.size; at++) {
+        if (text[at] == '*') {
+            bool is_double = at + 1 < pattern.size && text[at + 1] == '*';
+            at += is_double;
+            for (size_t i = 1; i <= key.size; i++)
+                ends[i] |= ends[i - 1] && (is_double || bytes[i - 1] != '/');
+            continue;
+        }
+        at += text[at] == '\\';
+        for (size_t i = key.size; i > 0; i--)
+            ends[i] = ends[i - 1] && bytes[i - 1] == text[at];
+        ends[0] = false;
+    }
+    return ends[key.size];
+}
+
+/* The key's folder, or else the key. */
+static struct slice entry_of(const struct list_query *query, struct slice key, bool *is_folder)
+{
+    *is_folder = query->delimiter.size > 0 && slice_has_prefix(key, query->prefix);
+    for (size_t at = query->prefix.size; *is_folder && at < key.size; at++)
+        if (slice_has_prefix(slice_of((const char *)key.data + at, key.size - at), query->delimiter))
+            return slice_of(key.data, at + query->delimiter.size);
+    *is_folder = false;
+    return key;
+}
+
 static bool query_selects(const struct list_query *query, struct slice key)
 {
+    bool is_folder;
     if (!slice_has_prefix(key, query->prefix) || !kv_range_contains(query->start, query->end, key))
         return false;
-    int order = slice_compare(key, query->after);
-    return query->after.size == 0 || (query->descending ? order < 0 : order > 0);
+    int order = slice_compare(entry_of(query, key, &is_folder), entry_of(query, query->after, &is_folder));
+    return (query->after.size == 0 || (query->descending ? order < 0 : order > 0)) &&
+           (query->reader == NULL || auth_allows_key(query->reader, ACCESS_READ, key)) &&
+           model_matches(query->match, key);
 }
 
 struct list_result model_list(const struct model *model, struct kv_position view,
@@ -75,28 +112,30 @@ struct list_result model_list(const struct model *model, struct kv_position view
 {
     struct list_result result = { .complete = true };
     size_t bytes_max = query->bytes_max > 0 ? query->bytes_max : PAGE_BYTES_MAX;
-    struct blob *last = NULL;
+    struct slice last = { 0 };
     for (size_t n = 0; n < model->n_keys && !result.more; n++) {
         size_t i = query->descending ? model->n_keys - 1 - n : n;
         if (!query_selects(query, blob_slice(model->keys[i].key)))
             continue;
         const struct kv_item *found = item_at(model, view, i);
-        result.n += found != NULL && query->count_only;
-        if (found == NULL || query->count_only)
+        bool is_folder;
+        struct slice entry = entry_of(query, blob_slice(model->keys[i].key), &is_folder);
+        if (found == NULL || slice_equal(entry, last))
             continue;
-        struct kv_item item = *found;
+        struct kv_item item = is_folder ? (struct kv_item){ .key = entry } : *found;
         if (query->keys_only)
             item.value = slice_of(NULL, 0);
         size_t size = result.items.size + KV_ITEM_OVERHEAD + item.key.size + item.value.size;
-        result.more = result.n > 0 && (result.n == query->limit || size > bytes_max);
-        if (!result.more) {
+        result.more = !query->count_only && result.n > 0 && (result.n == query->limit || size > bytes_max);
+        if (result.more)
+            break;
+        if (!query->count_only)
             kv_page_add(&result.items, &item);
-            result.n++;
-            last = model->keys[i].key;
-        }
+        result.n++;
+        last = entry;
     }
     if (result.more)
-        result.last = blob_ref(last);
+        result.last = blob_copy(last);
     return result;
 }
 

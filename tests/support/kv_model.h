@@ -57,6 +57,7 @@ struct blob *model_query(struct model *model, struct slice command, uint64_t rev
 /* NULL: the key is absent.  Borrowed until the next apply. */
 const struct kv_item *model_get(const struct model *model, struct kv_position view,
                                 struct slice key);
+bool model_matches(struct slice pattern, struct slice key); /* size 0: every key does */
 /* The complete result, for list_result_clear. */
 struct list_result model_list(const struct model *model, struct kv_position view,
                               const struct list_query *query);

@@ -4,6 +4,8 @@
 #include "test_statemachine_support.h"
 #include "tests/support/one_node.h"
 
+#include <stdlib.h>
+
 enum {
     KEYS = 50 * BATCH_OPS_PORTABLE,
     RANGES = PROGRAM_RANGES_MAX - 1,
@@ -244,14 +246,12 @@ START_TEST(touches_and_kept_leases_cost_in_proportion_to_their_operations)
 }
 END_TEST
 
-/* Each key of the lease has a permission of its own. */
-START_TEST(a_program_authorizes_a_lease_once)
+/* Gives "user" the most permissions, each for one of the first keys. */
+static void permit_each_key(void)
 {
     static struct auth_role role = { .n = ROLE_PERMISSIONS_MAX };
     struct auth_token token = { TOKEN, slice_text("user"), .certificate = true,
                                 .n_roles = TOKEN_ROLES_MAX };
-    start();
-    fill(BATCH_OPS_PORTABLE, LEASE);
     for (uint32_t i = 0; i < TOKEN_ROLES_MAX; i++) {
         role.name = token.roles[i] = key_of(i);
         for (uint32_t j = 0; j < role.n; j++)
@@ -260,6 +260,13 @@ START_TEST(a_program_authorizes_a_lease_once)
         ck_assert_int_eq(run(command_encode_role(&role)), OK);
     }
     ck_assert_int_eq(run(command_encode_token(&token)), OK);
+}
+
+START_TEST(a_program_authorizes_a_lease_once)
+{
+    start();
+    fill(BATCH_OPS_PORTABLE, LEASE);
+    permit_each_key();
     struct blob *puts = batch_of(ops, BATCH_OPS_PORTABLE);
     EXPECT_WRITE(command_encode_as_user(TOKEN, 0, blob_slice(puts)), OK, BATCH_OPS_PORTABLE * PER_KEY);
     blob_unref(puts);
@@ -353,6 +360,146 @@ START_TEST(all_kinds_of_work_together_share_one_budget)
 }
 END_TEST
 
+/* ---- levels and patterns */
+
+/* Returns the iterations that it took.  The caller clears the op. */
+static uint64_t read_all(struct op *op)
+{
+    uint64_t iterations = 0;
+    work = 0;
+    for (submit(op); pending > 0; iterations++)
+        iterate();
+    ck_assert_int_eq(op->err, OK);
+    return iterations;
+}
+
+static void expect_level(struct list_query query, uint64_t revision, uint64_t n, uint64_t work_max)
+{
+    struct op op = { .type = OP_LIST, .list.query = query, .read.revision = revision };
+    op.list.query.delimiter = slice_text("/");
+    read_all(&op);
+    printf("a level of %llu entries took %llu units\n", (unsigned long long)n, (unsigned long long)work);
+    ck_assert_uint_eq(op.list.page.n, n);
+    ck_assert_uint_le(work, work_max);
+    op_clear(&op);
+}
+
+/* HOLDFAST_TREE_KEYS sets the size of the tree. */
+START_TEST(one_level_of_ten_folders_costs_about_ten_gets)
+{
+    enum { FOLDERS = 10, BATCH = 1000 };
+    static char keys[BATCH][24];
+    const char *text = getenv("HOLDFAST_TREE_KEYS");
+    uint32_t n = text != NULL ? (uint32_t)atoi(text) : 20 * BATCH;
+    start();
+    for (uint32_t i = 0; i < n; i++) {
+        sprintf(keys[i % BATCH], "%u/%u%07u", i / (n / FOLDERS), i % 2, i);
+        ops[i % BATCH] = op_set(keys[i % BATCH], "");
+        if ((i + 1) % BATCH == 0)
+            ck_assert_int_eq(run(batch_of(ops, BATCH)), OK);
+    }
+    flush();
+    struct op one_get = { .type = OP_GET, .get.key = slice_text(keys[0]) };
+    read_all(&one_get);
+    op_clear(&one_get);
+    uint64_t gets = FOLDERS * work;
+    printf("%u keys: ten gets took %llu units\n", n, (unsigned long long)gets);
+    expect_level((struct list_query){ 0 }, 0, FOLDERS, gets);
+    expect_level((struct list_query){ .descending = true }, 0, FOLDERS, gets);
+    expect_level((struct list_query){ .count_only = true }, 0, FOLDERS, gets);
+    expect_level((struct list_query){ .after = slice_text("4/") }, 0, FOLDERS / 2, gets);
+
+    /* Deleted keys lie in front of the live ones of a folder, as in a queue. */
+    run(program_of(op_delete_prefix("3/0")));
+    uint64_t past = statemachine_revision(node->sm);
+    run(program_of(op_delete_prefix("5/")));
+    flush();
+    expect_level((struct list_query){ 0 }, 0, FOLDERS - 1, gets);
+    expect_level((struct list_query){ 0 }, past, FOLDERS, 2 * gets);
+    one_node_free(one);
+}
+END_TEST
+
+/* Matching reads nothing from the store, so the iterations show whether it is charged. */
+START_TEST(the_slowest_pattern_is_matched_in_slices)
+{
+    enum { LONG_KEYS = 128, UNITS = LONG_KEYS * KEY_SIZE_MAX / 16 * (PATTERN_SIZE_MAX / 64) };
+    static char keys[LONG_KEYS][KEY_SIZE_MAX + 1], text[PATTERN_SIZE_MAX];
+    start();
+    for (int i = 0; i < LONG_KEYS; i++) {
+        sprintf((char *)memset(keys[i], 'a', KEY_SIZE_MAX) + KEY_SIZE_MAX - 3, "%03d", i);
+        ops[i] = op_set(keys[i], "");
+    }
+    ck_assert_int_eq(run(batch_of(ops, LONG_KEYS)), OK);
+    flush();
+    for (int i = 0; i < PATTERN_SIZE_MAX; i++)
+        text[i] = "*a"[i % 2];
+    struct slice match = slice_of(text, sizeof text);
+    struct watch_cursor cursor = { .match = match, .next = { 1, 0 }, .no_wait = true };
+    struct op reads[] = {
+        { .type = OP_LIST, .list.query = { .match = match } },
+        { .type = OP_LIST, .list.query = { .match = match, .count_only = true } },
+        { .type = OP_LIST, .list.query = { .match = match, .delimiter = slice_text("aa") } },
+        { .type = OP_WATCH, .watch.cursor = &cursor },
+    };
+    for (int i = 0; i < 4; i++) {
+        ck_assert_uint_ge(read_all(&reads[i]), UNITS / WORK_PER_ITERATION);
+        ck_assert_uint_eq(i < 3 ? reads[i].list.page.n : reads[i].watch.changes.size, 0);
+        op_clear(&reads[i]);
+    }
+    one_node_free(one);
+}
+END_TEST
+
+/* Each permission is a leap, and each leap examines all permissions. */
+START_TEST(a_level_visits_only_what_the_most_permissions_allow)
+{
+    enum { PERMISSIONS = TOKEN_ROLES_MAX * ROLE_PERMISSIONS_MAX };
+    start();
+    fill(4 * BATCH_OPS_MAX, 0);
+    permit_each_key();
+    struct op op = { .type = OP_LIST,
+                     .credential = { CREDENTIAL_CERTIFICATE, .name = "user" },
+                     .list.query = { .delimiter = slice_text("/"), .count_only = true } };
+    ck_assert_uint_ge(read_all(&op), PERMISSIONS * PERMISSIONS / WORK_PER_ITERATION);
+    ck_assert_uint_eq(op.list.page.n, PERMISSIONS);
+    ck_assert_uint_le(work, PERMISSIONS * 3 * SEARCH);
+    op_clear(&op);
+    one_node_free(one);
+}
+END_TEST
+
+/* More watches are woken than an iteration serves, so sweeps find most of them awake. */
+START_TEST(watches_end_on_time_while_their_pattern_rejects_every_change)
+{
+    enum { WATCHES = 2000, WRITES_MAX = 100 };
+    static struct op watches[WATCHES];
+    static struct watch_cursor cursors[WATCHES];
+    start();
+    uint64_t first = statemachine_revision(node->sm) + 1;
+    for (int i = 0; i < WATCHES; i++) {
+        cursors[i] = (struct watch_cursor){ .match = slice_text("*z"), .next = { first, 0 } };
+        watches[i] = (struct op){ .type = OP_WATCH, .watch.cursor = &cursors[i] };
+        submit(&watches[i]);
+    }
+    for (int i = 0; i < WRITES_MAX && pending > 0; i++) {
+        struct op put = { .type = OP_WRITE, .write.command = program_of(op_set("k", "")) };
+        for (submit(&put); put.write.result == NULL;)
+            iterate();
+        op_clear(&put);
+        for (int j = 0; j < WATCHES && i == 0; j++)
+            watches[j].deadline_ms = node_now(node);
+    }
+    ck_assert_uint_eq(pending, 0);
+    for (int i = 0; i < WATCHES; i++) {
+        ck_assert(watches[i].err == OK && watches[i].watch.changes.size == 0);
+        ck_assert_uint_gt(cursors[i].next.revision, first);
+        op_clear(&watches[i]);
+    }
+    one_node_free(one);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
@@ -367,6 +514,10 @@ int main(void)
         a_program_that_fails_late_has_changed_little,
         writes_behind_a_put_in_flight_are_measured_and_applied_once,
         all_kinds_of_work_together_share_one_budget,
+        one_level_of_ten_folders_costs_about_ten_gets,
+        the_slowest_pattern_is_matched_in_slices,
+        a_level_visits_only_what_the_most_permissions_allow,
+        watches_end_on_time_while_their_pattern_rejects_every_change,
     };
     return run_tests("work", tests, sizeof tests / sizeof tests[0], 300);
 }

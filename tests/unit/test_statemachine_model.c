@@ -12,6 +12,7 @@
 
 #include <holdfast/log.h>
 #include <holdfast/node.h>
+#include <holdfast/pattern.h>
 
 #include <inttypes.h>
 
@@ -31,6 +32,9 @@ struct entry {
 struct read_in_progress {
     struct checked_read read;
     raft_index applied, readable; /* after a restart it waits until the replica is there again */
+    unsigned char pattern[16];    /* the read may borrow these */
+    struct auth_role role;
+    struct auth_rights rights;
 };
 
 struct replica {
@@ -63,6 +67,7 @@ static struct {
     uint64_t reads_deferred, rollbacks, retries_after_compaction, hot_keys;
     uint64_t clocks_behind, histories_compacted;
     uint64_t reverted, reverts_skipped, over_quota, over_window, claims, pops, touches;
+    uint64_t levels, patterns, readers;
 } seen;
 
 static bool one_in(struct world *world, uint64_t n)
@@ -236,15 +241,63 @@ static void begin_read(struct world *world, struct replica *replica, struct read
     continue_read(world, replica, slot);
 }
 
+static struct slice random_pattern(struct world *world, unsigned char *buf)
+{
+    static const struct slice parts[] = { { "*", 1 }, { "**", 2 }, { "**", 2 },   { "a", 1 },
+                                          { "/", 1 }, { "\0", 1 }, { "\xff", 1 }, { "\\a", 2 } };
+    unsigned char *end = buf;
+    for (uint64_t n = 1 + random_below(&world->random, 4); n > 0; n--)
+        end = slice_copy(end, parts[random_below(&world->random, 8)]);
+    return slice_of(buf, (size_t)(end - buf));
+}
+
+static void choose_rights(struct world *world, struct read_in_progress *slot)
+{
+    static const enum auth_scope scopes[] = { GRANT_KEY, GRANT_PREFIX, GRANT_RANGE };
+    slot->rights = (struct auth_rights){ 1, { &slot->role } };
+    slot->role.n = (uint32_t)random_below(&world->random, 7);
+    for (uint32_t i = 0; i < slot->role.n; i++) {
+        struct auth_permission *p = &slot->role.permissions[i];
+        p->scope = scopes[random_below(&world->random, 3)];
+        p->access = (enum auth_access)(ACCESS_READ + random_below(&world->random, 3));
+        p->key = p->scope == GRANT_KEY ? random_key(&world->random) : random_bound(&world->random);
+        if (p->scope == GRANT_RANGE)
+            p->end = random_bound(&world->random);
+    }
+}
+
+/* A pattern, a delimiter and a reader, each at times. */
+static void add_filters(struct world *world, struct read_in_progress *slot)
+{
+    static const struct slice delimiters[] = { { "/", 1 },    { "a", 1 },  { "\0", 1 },
+                                               { "\xff", 1 }, { "aa", 2 }, { "a/", 2 } };
+    struct list_query *query = &slot->read.query;
+    if (one_in(world, 3))
+        query->match = slot->read.changes.match = random_pattern(world, slot->pattern);
+    if (slot->read.type != READ_LIST)
+        return;
+    if (one_in(world, 2))
+        query->delimiter = delimiters[random_below(&world->random, 6)];
+    if (one_in(world, 4)) {
+        choose_rights(world, slot);
+        query->reader = &slot->rights;
+    }
+    seen.levels += query->delimiter.size > 0;
+    seen.patterns += query->match.size > 0;
+    seen.readers += query->reader != NULL;
+}
+
 static void read_something(struct world *world, struct replica *replica)
 {
     struct read_in_progress *slot = &replica->reads[random_below(&world->random, READS)];
     struct statemachine *sm = replica->sm;
-    if (slot->read.type != READ_NONE)
-        continue_read(world, replica, slot);
-    else
-        begin_read(world, replica, slot,
-                   read_random(&world->random, &world->model, sm, statemachine_revision(sm)));
+    if (slot->read.type == READ_NONE) {
+        *slot = (struct read_in_progress){
+            .read = read_random(&world->random, &world->model, sm, statemachine_revision(sm))
+        };
+        add_filters(world, slot);
+    }
+    continue_read(world, replica, slot);
 }
 
 /* Takes one step, or all; begins another history if the last has ended. */
@@ -558,6 +611,9 @@ static struct world *world_new(uint64_t seed, enum kind kind, bool tiny_budgets)
     struct world *world = memory_new(sizeof *world);
     world->seed = seed;
     kv_random_init(&world->random, seed);
+    for (uint32_t i = 0; i < world->random.n_keys; i++) /* patterns treat a slash specially */
+        for (unsigned char *b; (b = memchr(world->random.keys[i]->data, 'b', world->random.keys[i]->size));)
+            *b = '/';
     world->random.reverts = seed % 2 == 1;
     world->random.queues = seed % 3 == 0;
     if (seed == 2) { /* not left to chance: one key gets the changes of both hot keys */
@@ -641,6 +697,7 @@ static void run_seeds(enum kind kind, bool tiny_budgets, uint64_t share)
     EXPECT(seen.rollbacks > 0 && seen.retries_after_compaction > 0 && seen.hot_keys > 0);
     EXPECT(seen.reverted > 0 && seen.reverts_skipped > 0 && seen.claims > 0 && seen.pops > 0);
     EXPECT(seen.over_quota > 0 && seen.over_window > 0 && seen.touches > 0);
+    EXPECT(seen.levels > 0 && seen.patterns > 0 && seen.readers > 0);
 }
 
 START_TEST(replicas_match_the_model)
@@ -661,12 +718,46 @@ START_TEST(replicas_match_the_model_on_lmdb)
 }
 END_TEST
 
+/* The patterns are made from their keys, so that many match, and have states in several words. */
+START_TEST(patterns_of_any_length_match_as_in_the_model)
+{
+    enum { TRIALS = 2000 };
+    static struct pattern pattern;
+    struct kv_random random = { .state = 1 };
+    unsigned char key[PATTERN_SIZE_MAX / 2], text[PATTERN_SIZE_MAX], buf[PATTERN_BOUNDS_SIZE];
+    unsigned matched = 0;
+    for (int trial = 0; trial < TRIALS; trial++) {
+        size_t size = 1 + random_below(&random, trial % 16 == 0 ? sizeof key : 8), n = 0;
+        for (size_t i = 0; i < size; i++)
+            key[i] = (unsigned char)"aa/*\\\xff"[random_below(&random, 6)];
+        for (size_t i = 0; i < size; i++) {
+            bool is_star = random_one_in(&random, 1 + size / 3);
+            if (is_star ? random_one_in(&random, 2) : key[i] == '*' || key[i] == '\\')
+                text[n++] = is_star ? '*' : '\\';
+            text[n++] = is_star ? '*' : key[i];
+        }
+        struct slice match = slice_of(text, n), lower = { 0 }, upper = { 0 };
+        struct slice tried = slice_of(key, size - (size > 1 && random_one_in(&random, 4)));
+        uint64_t steps = 0;
+        EXPECT(pattern_is_valid(match));
+        pattern_compile(&pattern, match);
+        pattern_narrow(match, buf, &lower, &upper);
+        bool matches = pattern_matches(&pattern, tried, &steps);
+        EXPECT_EQ(matches, model_matches(match, tried));
+        EXPECT(!matches || kv_range_contains(lower, upper, tried));
+        matched += matches;
+    }
+    EXPECT(matched > TRIALS / 4 && matched < TRIALS * 9 / 10);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
         replicas_match_the_model,
         replicas_match_the_model_with_a_budget_of_one,
         replicas_match_the_model_on_lmdb,
+        patterns_of_any_length_match_as_in_the_model,
     };
     log_set_level(LOG_LEVEL_ERROR);
     double timeout = 300 + 5 * (double)number_from("HOLDFAST_MODEL_SEEDS", 0);

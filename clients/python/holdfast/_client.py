@@ -14,8 +14,8 @@ from ._io import AsyncIo, Io
 from ._lease import AsyncLease, AsyncLock
 from ._nodes import Nodes
 from ._values import (Consistency, Data, Item, Json, Listing, PastChange, Result, Reverted, Ttl,
-                      TxnResult, When, duration, member, read_item, read_past_change, read_reverted,
-                      read_txn, to_bytes, ttl_text, when_text)
+                      TxnResult, When, duration, member, read_item, read_past_change, read_prefixes,
+                      read_reverted, read_txn, to_bytes, ttl_text, when_text)
 from ._watch import AsyncWatch
 
 _PAGE_KEYS_MAX = 1000
@@ -167,24 +167,31 @@ class AsyncClient(BaseClient):
     async def list(self, prefix: Data | None = None, *, start: Data | None = None,
                    end: Data | None = None, limit: int | None = None, reverse: bool = False,
                    keys_only: bool = False, revision: int | None = None, at: When | None = None,
-                   consistency: Consistency | None = None) -> Listing:
-        """The keys of a range at one revision, from as many pages as it takes."""
+                   consistency: Consistency | None = None, delimiter: Data | None = None,
+                   match: Data | None = None) -> Listing:
+        """The keys of a range at one revision, from as many pages as it takes.
+
+        delimiter: lists one level; deeper keys become `prefixes`, which count against `limit`.
+        match: a pattern; `*` is any bytes but "/", `**` is any bytes, and a backslash quotes.
+        """
         query: Json = {"prefix": prefix, "start": start, "end": end, "keys_only": keys_only,
                        "order": "desc" if reverse else None, "revision": revision,
-                       "at": when_text(at), "consistency": consistency}
+                       "at": when_text(at), "consistency": consistency,
+                       "delimiter": delimiter, "match": match}
         items = Listing(more=True)
-        while items.more and len(items) != limit:
+        while items.more and (count := len(items) + len(items.prefixes)) != limit:
             if limit is not None:
-                query["limit"] = min(limit - len(items), _PAGE_KEYS_MAX)
+                query["limit"] = min(limit - count, _PAGE_KEYS_MAX)
             page = await self._caller.call(Request("GET", "/kv", query))
             items.extend(map(read_item, page["kvs"]))
+            items.prefixes += sorted(read_prefixes(page), key=to_bytes, reverse=reverse)
             items.revision, items.more = page["revision"], page["more"]
             query["cursor"] = page.get("cursor")
         return items
 
-    async def count(self, prefix: Data | None = None) -> int:
-        """The number of keys under a prefix."""
-        request = Request("GET", "/kv", {"prefix": prefix, "count_only": True})
+    async def count(self, prefix: Data | None = None, *, match: Data | None = None) -> int:
+        """The number of keys under a prefix. `match`: as for `list`."""
+        request = Request("GET", "/kv", {"prefix": prefix, "match": match, "count_only": True})
         return int((await self._caller.call(request))["count"])
 
     async def history(self, key: Data | None = None, *, prefix: Data | None = None,
@@ -249,9 +256,14 @@ class AsyncClient(BaseClient):
 
     def watch(self, prefix: Data | None = None, *, key: Data | None = None,
               start: Data | None = None, end: Data | None = None, from_revision: int | None = None,
-              initial: bool = False, previous: bool = False, heartbeat: float = 3.0) -> AsyncWatch:
-        """The changes of a prefix, a key or a range. `initial`: first the keys that exist."""
-        query = {"prefix": prefix, "key": key, "start": start, "end": end, "previous": previous}
+              initial: bool = False, previous: bool = False, heartbeat: float = 3.0,
+              match: Data | None = None) -> AsyncWatch:
+        """The changes of a prefix, a key or a range. `initial`: first the keys that exist.
+
+        match: as for `list`.
+        """
+        query = {"prefix": prefix, "key": key, "start": start, "end": end, "previous": previous,
+                 "match": match}
         return AsyncWatch(self._caller, query, from_revision, initial, heartbeat)
 
     def lease(self, ttl: float = 15.0) -> AsyncLease:

@@ -81,11 +81,15 @@ class Item:
 
 
 class Listing(list[Item]):
-    """Items in the order of their keys, all as of `revision`. `more`: a limit cut it short."""
+    """Items in the order of their keys, all as of `revision`. `more`: a limit cut it short.
+
+    `prefixes`: in a list with a delimiter, the beginnings of the deeper keys.
+    """
 
     def __init__(self, items: Iterable[Item] = (), revision: int = 0, more: bool = False) -> None:
         super().__init__(items)
         self.revision, self.more = revision, more
+        self.prefixes: list[str] = []
 
 
 @dataclass(frozen=True)
@@ -173,6 +177,11 @@ def read_item(json: Json) -> Item:
     ttl_ms = json.get("ttl_ms", json.get("lease_ttl_ms", math.nan))
     return Item(read_key(json), _bytes(json, "value") or b"", json["revision"], json["create_revision"],
                 json["version"], ttl_ms / 1000 if "lease" in json else None, json.get("lease"))
+
+
+def read_prefixes(page: Json) -> list[str]:
+    others = (read_key({"prefix_b64": text}) for text in page.get("prefixes_b64", ()))
+    return [*page.get("prefixes", ()), *others]
 
 
 def read_event(json: Json, revision: int) -> Event:

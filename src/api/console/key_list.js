@@ -1,7 +1,7 @@
 // The list of keys under a prefix, one page at a time, with "/" as the separator of folders.
 import { ACCESS_NAMES, allowedParts, may, ownPermissions } from "./access.js";
 import { get, live } from "./api.js";
-import { display, folderOf, keyRange, member, parseKey, prefixRange } from "./bytes.js";
+import { display, folderOf, fromText, keyRange, member, parseKey, prefixRange } from "./bytes.js";
 import { $, address, badge, counted, empty, failureNote, folderPath, h, icon, render, size, table, unseen } from "./dom.js";
 import { newKey } from "./editor.js";
 import { showDeleted } from "./history.js";
@@ -10,53 +10,29 @@ import { showMatches } from "./search.js";
 
 const PAGE = 100;
 
-// Adds the folders and keys of a range to `found`, until it has more than a page.  A folder costs
-// at most two requests, however many keys it has.  Returns the revision of the first response.
-async function scan(found, { start, end }, folder, descending, signal) {
-  let revision;
-  while (found.length <= PAGE && start !== null && (end === null || start < end)) {
-    const order = descending ? "desc" : null;
-    const page = await get("kv", { start, end, order, keys_only: true, limit: PAGE + 1 }, signal);
-    revision ??= page.revision;
-    for (const item of page.kvs) {
-      const key = member(item, "key"), slash = key.indexOf("/", folder.length);
-      const entry = slash < 0 ? { ...item, path: key } : { path: key.slice(0, slash + 1), isFolder: true, keys: 0 };
-      if (found.at(-1)?.path !== entry.path) found.push(entry);
-      if (entry.isFolder) found.at(-1).keys++;
-    }
-    if (!page.more) break;
-    if (page.kvs.length === 0) { // many keys were just deleted: only the cursor gets past them
-      let next = page;
-      while (next.more && next.kvs.length === 0)
-        next = await get("kv", { start, end, order, keys_only: true, limit: 1, cursor: next.cursor }, signal);
-      if (next.kvs.length === 0) break;
-      const first = keyRange(member(next.kvs[0], "key"));
-      [start, end] = descending ? [start, first.end] : [first.start, end];
-      continue;
-    }
-    const last = found.at(-1), passed = (last.isFolder ? prefixRange : keyRange)(last.path);
-    if (last.isFolder) { // the page may have ended inside it
-      const key = member(page.kvs.at(-1), "key"), rest = descending ? { start, end: key } : { start: key, end };
-      const { count } = await get("kv", { ...rest, prefix: last.path, count_only: true }, signal);
-      last.keys += descending ? count : count - 1;
-    }
-    [start, end] = descending ? [start, passed.start] : [passed.end, end];
-  }
-  return revision;
-}
+const countKeys = async (prefix, signal) =>
+  (await Promise.all(allowedParts("read", prefixRange(prefix)).map(part => get("kv", { ...part, count_only: true }, signal))))
+    .reduce((sum, { count }) => sum + count, 0);
 
 // The page that begins at `from`, or ends in front of `before`.
 async function readPage({ prefix, from, before }, signal) {
-  const whole = prefixRange(prefix), descending = before !== undefined, found = [], revisions = [];
+  const whole = prefixRange(prefix), descending = before !== undefined, found = [];
   const inside = key => key?.startsWith(prefix) ? key : undefined;
-  const parts = allowedParts("read", { start: inside(from) ?? whole.start, end: inside(before) ?? whole.end });
-  for (const part of descending ? parts.reverse() : parts)
-    revisions.push(await scan(found, part, folderOf(prefix), descending, signal));
+  const range = { start: inside(from) ?? whole.start, end: inside(before) ?? whole.end };
+  const query = { ...range, prefix, delimiter: "/", order: descending ? "desc" : null, keys_only: true, limit: PAGE + 1 };
+  let page = { more: allowedParts("read", range).length > 0 };
+  while (page.more && found.length <= PAGE) {
+    page = await get("kv", { ...query, cursor: page.cursor }, signal);
+    const folders = [...page.prefixes.map(fromText), ...(page.prefixes_b64 ?? []).map(text => atob(text))];
+    found.push(...page.kvs.map(item => ({ ...item, path: member(item, "key") })), ...folders.map(path => ({ path, isFolder: true })));
+  }
+  found.sort((a, b) => (a.path < b.path) === descending ? 1 : -1);
   const entries = found.slice(0, PAGE), beyond = found[PAGE]?.path;
+  await Promise.all(entries.filter(entry => entry.isFolder).map(async entry => { entry.keys = await countKeys(entry.path, signal); }));
   if (descending) entries.reverse();
   return {
     entries,
-    revision: revisions[0],
+    revision: page.revision,
     previous: descending ? beyond && entries[0].path : from,
     next: descending ? before : beyond,
   };
@@ -89,13 +65,13 @@ function showList(place, signal) {
   let seen = Infinity;
   live(signal, async () => {
     const page = await readPage(place, signal), changedAfter = seen;
-    const counts = await Promise.all(parts.map(part => get("kv", { ...part, count_only: true }, signal)));
+    const count = await countKeys(place.prefix, signal);
     signal.throwIfAborted();
     seen = page.revision;
     render($("list"), page.entries.length === 0 ? nothing(place, parts)
       : table(["Name", "Size.number", "Version.number.wide", "Revision.number.wide"],
         page.entries.map(entry => row(entry, place, changedAfter))));
-    render($("count"), !(place.find && page.entries.length === 0) && counted(counts.reduce((sum, { count }) => sum + count, 0), "key"));
+    render($("count"), !(place.find && page.entries.length === 0) && counted(count, "key"));
     render($("pages"), page.previous && turn("Previous", { before: page.previous }), page.next && turn("Next", { from: page.next }));
     return parts.length === 1 && page.revision ? { range: parts[0], revision: page.revision } : {};
   }, failure => render($("list"), failureNote(failure)));

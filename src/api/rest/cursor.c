@@ -15,6 +15,8 @@ uint64_t cursor_digest(uint64_t cluster, const struct list_query *query)
 
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
         digest = checksum(digest + parts[i].size, parts[i].size > 0 ? parts[i] : slice_of("", 0));
+    if (query->delimiter.size > 0 || query->match.size > 0) /* other cursors suit older nodes too */
+        digest = checksum(checksum(digest + query->delimiter.size, query->delimiter), query->match);
     return digest;
 }
 
@@ -55,10 +57,10 @@ bool cursor_decode(uint64_t digest, struct slice text, unsigned char *key, struc
             "pass the previous page's \"cursor\" unchanged, or omit it to start over",
             "parameter \"cursor\" is not a valid cursor for this store");
     if (little_endian_get(bytes + 1, 8) != digest)
-        return problem_set(
-            problem, ERR_BAD_REQUEST,
-            "use the same prefix, start, end and order as the request that returned the cursor",
-            "parameter \"cursor\" belongs to another list");
+        return problem_set(problem, ERR_BAD_REQUEST,
+                           "use the same prefix, start, end, delimiter, match and order as the "
+                           "request that returned the cursor",
+                           "parameter \"cursor\" belongs to another list");
     *revision = little_endian_get(bytes + 1 + 8, 8);
     memcpy(key, bytes + CURSOR_HEAD, size - CURSOR_OVERHEAD);
     *after = slice_of(key, size - CURSOR_OVERHEAD);

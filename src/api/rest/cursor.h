@@ -15,8 +15,8 @@ enum {
     CURSOR_TEXT_MAX = (CURSOR_BYTES_MAX + 2) / 3 * 4,
 };
 
-/* Binds a cursor to its list: the cluster, and the prefix, start, end and order of `query`.  The
- * page size and `keys_only` may change between pages. */
+/* Binds a cursor to its list: the cluster, and the prefix, start, end, delimiter, match and order
+ * of `query`.  The page size and `keys_only` may change between pages. */
 uint64_t cursor_digest(uint64_t cluster, const struct list_query *query);
 
 /* Returns the characters written to `out`; no NUL. */

@@ -3,10 +3,32 @@
 
 #include "cursor.h"
 
+#include <holdfast/pattern.h>
+
 struct list {
-    uint64_t digest;       /* of the query, for cursors */
+    uint64_t digest; /* of the query, for cursors */
+    unsigned char bounds[PATTERN_BOUNDS_SIZE];
     unsigned char after[]; /* a key is shorter than its cursor */
 };
+
+/* "prefixes" has the folders that are text.  "prefixes_b64" has the others, if there are any. */
+static void write_folders(struct json *out, const struct kv_page *items, bool as_text)
+{
+    struct kv_item item;
+    bool is_open = as_text;
+    if (as_text)
+        json_open(out, "prefixes", '[');
+    for (size_t at = 0; kv_page_next(items, &at, &item);) {
+        if (item.revision != 0 || json_is_text(item.key) != as_text)
+            continue;
+        if (!is_open)
+            json_open(out, "prefixes_b64", '[');
+        is_open = true;
+        json_bytes(out, NULL, item.key);
+    }
+    if (is_open)
+        json_close(out, ']');
+}
 
 static void on_listed(struct call *call)
 {
@@ -23,9 +45,14 @@ static void on_listed(struct call *call)
     json_init_object(&out);
     json_open(&out, "kvs", '[');
     for (size_t at = 0, i = 0; kv_page_next(&page->items, &at, &item); i++)
-        kv_write_item(&out, &item, !call->op.list.query.keys_only,
-                      item.lease != 0 ? &call->op.list.leases[i] : NULL);
+        if (item.revision != 0)
+            kv_write_item(&out, &item, !call->op.list.query.keys_only,
+                          item.lease != 0 ? &call->op.list.leases[i] : NULL);
     json_close(&out, ']');
+    if (call->op.list.query.delimiter.size > 0) {
+        write_folders(&out, &page->items, true);
+        write_folders(&out, &page->items, false);
+    }
     json_u64(&out, "count", page->n);
     json_bool(&out, "more", page->more);
     if (page->more)
@@ -40,7 +67,8 @@ static bool check_cursor(const struct list_query *query, struct problem *problem
     unsigned char buf[KEY_SIZE_MAX];
     struct slice lower, upper;
     list_query_range(query, buf, &lower, &upper);
-    if (kv_range_contains(lower, upper, query->after))
+    if (kv_range_contains(lower, upper, query->after) ||
+        (query->delimiter.size > 0 && slice_has_prefix(lower, query->after))) /* its first folder */
         return true;
     return problem_set(problem, ERR_BAD_REQUEST,
                        "pass the previous page's \"cursor\" unchanged, or omit it to start over",
@@ -57,11 +85,15 @@ static void get_page(struct call *call)
         .prefix = parameters->prefix,
         .start = parameters->start,
         .end = parameters->end,
+        .match = parameters->match,
+        .delimiter = parameters->delimiter,
         .descending = parameters->descending,
         .keys_only = parameters->keys_only,
         .count_only = parameters->count_only,
         .limit = parameters->limit,
     };
+    if (query.match.size > 0)
+        pattern_narrow(query.match, list->bounds, &query.start, &query.end);
     list->digest = cursor_digest(call->worker->api->identity.cluster, &query);
     if ((parameters->given & PARAM_CURSOR) != 0 &&
         (!cursor_decode(list->digest, parameters->cursor, list->after, &query.after, &revision,

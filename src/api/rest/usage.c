@@ -63,37 +63,17 @@ static void reply(struct call *call, uint64_t revision, const struct slice *next
 
 /* ---- the readable ranges */
 
-/* Advances *key to the first readable key.  False: there is none. */
-static bool skip_unreadable(const struct auth_rights *rights, struct slice *key)
-{
-    const struct slice *first = NULL;
-    if (auth_allows_key(rights, ACCESS_READ, *key))
-        return true;
-    for (uint32_t i = 0; i < rights->n; i++)
-        for (uint32_t j = 0; j < rights->roles[i]->n; j++) {
-            const struct auth_permission *p = &rights->roles[i]->permissions[j];
-            if (p->scope != GRANT_ADMIN && p->access != ACCESS_WRITE_ONLY &&
-                !auth_covers_no_key(p) && slice_compare(p->key, *key) > 0 &&
-                (first == NULL || slice_compare(p->key, *first) < 0))
-                first = &p->key;
-        }
-    if (first != NULL)
-        *key = *first;
-    return first != NULL;
-}
-
 /* The query for the first readable range at or after `from`.  False: the prefix has none. */
 static bool find_range(struct call *call, struct slice from, struct list_query *query)
 {
     struct usage *usage = call->ctx;
-    if (!skip_unreadable(&usage->rights, &from) || !slice_has_prefix(from, call->parameters.prefix))
-        return false;
     slice_copy(usage->start, from);
     *query = (struct list_query){ .prefix = call->parameters.prefix,
                                   .start = slice_of(usage->start, from.size),
                                   .keys_only = true,
                                   .bytes_max = USAGE_PAGE_BYTES };
-    return auth_allows_from(&usage->rights, ACCESS_READ, query->start, usage->end, &query->end);
+    return auth_narrow_to_readable(&usage->rights, false, usage->end, &query->start, &query->end) &&
+           slice_has_prefix(query->start, query->prefix);
 }
 
 /* Turns the op into the request for the next page.  False: all ranges are read. */

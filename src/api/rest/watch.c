@@ -7,6 +7,7 @@
 #include "watch_format.h"
 
 #include <holdfast/memory_limit.h>
+#include <holdfast/pattern.h>
 #include <holdfast/text.h>
 
 enum { HEARTBEAT_MS = 15 * 1000 };
@@ -24,7 +25,7 @@ struct watching {
     struct watch_format text;
     struct http_stream *stream; /* NULL: not started, or finished */
     uint64_t open;              /* this revision was sent in part; 0: none */
-    unsigned char bounds[];
+    unsigned char bounds[];     /* and the pattern */
 };
 
 /* ---- the stream */
@@ -346,6 +347,7 @@ static void start_with_listing(struct call *call)
     struct watching *watching = call->ctx;
     struct list_query query = { .start = watching->watch.lower,
                                 .end = watching->watch.upper,
+                                .match = watching->watch.match,
                                 .keys_only = watching->watch.keys_only,
                                 .limit = PAGE_KEYS_MAX };
     watching->stage = STAGE_KEYS;
@@ -360,23 +362,26 @@ static void start_from_now(struct call *call)
     start_watch(call);
 }
 
-/* The keys that the parameters name, as a range; copied, since the request ends before the
- * response. */
+/* The keys that the parameters name, as a range and a pattern; copied, since the request ends
+ * before the response. */
 static void set_range(struct call *call)
 {
     const struct parameters *parameters = &call->parameters;
     const struct list_query query = { .prefix = parameters->prefix,
                                       .start = parameters->start,
                                       .end = parameters->end };
-    unsigned char buf[KEY_SIZE_MAX];
-    struct slice lower = parameters->key, upper = parameters->key;
+    unsigned char buf[KEY_SIZE_MAX], narrowed[PATTERN_BOUNDS_SIZE];
+    struct slice lower = parameters->key, upper = parameters->key, match = parameters->match;
     bool is_key = (parameters->given & PARAM_KEY) != 0;
     if (!is_key)
         list_query_range(&query, buf, &lower, &upper);
+    if (match.size > 0)
+        pattern_narrow(match, narrowed, &lower, &upper);
     struct watching *watching = call->ctx =
-        memory_new(sizeof *watching + lower.size + upper.size + is_key);
+        memory_new(sizeof *watching + lower.size + upper.size + is_key + match.size);
     /* A single key's upper bound is the key plus a zero byte. */
-    slice_copy(slice_copy(watching->bounds, lower), upper);
+    slice_copy(slice_copy(slice_copy(watching->bounds, lower), upper), match);
+    watching->watch.match = slice_of(watching->bounds + lower.size + upper.size, match.size);
     watching->watch.lower = slice_of(watching->bounds, lower.size);
     watching->watch.upper = slice_of(watching->bounds + lower.size, upper.size + is_key);
 }
@@ -384,10 +389,11 @@ static void set_range(struct call *call)
 static bool check(const struct parameters *parameters, struct problem *problem)
 {
     uint64_t given = parameters->given;
-    if ((given & PARAM_KEY) != 0 && (given & (PARAM_PREFIX | PARAM_START | PARAM_END)) != 0)
-        return problem_invalid(problem,
-                               "parameter \"key\" names one key; prefix, start and end cannot be "
-                               "combined with it");
+    if ((given & PARAM_KEY) != 0 &&
+        (given & (PARAM_PREFIX | PARAM_START | PARAM_END | PARAM_MATCH)) != 0)
+        return problem_invalid(
+            problem, "parameter \"key\" names one key; prefix, start, end and match cannot be "
+                     "combined with it");
     if ((given & PARAM_WAIT) != 0 && (given & PARAM_HEARTBEAT) != 0)
         return problem_invalid(
             problem, "parameter \"wait\" asks for a single response, which has no heartbeat");

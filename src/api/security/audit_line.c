@@ -231,11 +231,8 @@ static void write_request(struct audit_line *line, struct call *call)
     static const struct {
         uint64_t bit;
         const char *name;
-    } names[] = { { PARAM_KEY, "key" },
-                  { PARAM_PREFIX, "prefix" },
-                  { PARAM_START, "start" },
-                  { PARAM_END, "end" },
-                  { PARAM_LEASE, "lease" } };
+    } names[] = { { PARAM_KEY, "key" }, { PARAM_PREFIX, "prefix" }, { PARAM_START, "start" },
+                  { PARAM_END, "end" }, { PARAM_MATCH, "match" },   { PARAM_LEASE, "lease" } };
     const struct route *route = call->route;
     struct slice value;
     if (route->prefix)

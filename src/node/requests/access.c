@@ -68,6 +68,10 @@ static enum err authorize_keys(const struct auth_rights *rights, const struct op
                                slice_prefix_end(op->history.query.prefix, buf), why);
     if (op->type == OP_LIST) {
         list_query_range(&op->list.query, buf, &lower, &upper);
+        unsigned char part[KEY_SIZE_MAX + 1];
+        if (op->list.query.delimiter.size > 0 && /* it shows only readable keys: see queries.c */
+            auth_narrow_to_readable(rights, false, part, &lower, &upper))
+            return OK;
         return authorize_range(rights, lower, upper, why);
     }
     if (op->type == OP_WATCH)

@@ -10,6 +10,13 @@
 
 enum { LARGE_VALUE = 64 * 1024, WORK_NEXT_LEASE = 2 };
 
+/* The caller's token; 0 if it may see everything. */
+static uint64_t token_of(const struct op *op)
+{
+    enum credential_kind kind = op->credential.kind;
+    return kind == CREDENTIAL_TOKEN || kind == CREDENTIAL_CERTIFICATE ? op->credential.id : 0;
+}
+
 /* ---- keys */
 
 static void set_seen(struct read_point *read, struct moment moment)
@@ -68,7 +75,13 @@ static void add_leases(struct node *node, struct list_op *list)
 
 static bool list(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
-    *err = statemachine_list(node->sm, op->read.view, &op->list.query, &op->list.page, work);
+    struct list_query query = op->list.query;
+    struct auth_identity identity = { 0 };
+    if (query.delimiter.size > 0 && token_of(op) != 0) { /* it may have only a part of the range */
+        statemachine_identify(node->sm, &op->credential, &identity);
+        query.reader = &identity.rights;
+    }
+    *err = statemachine_list(node->sm, op->read.view, &query, &op->list.page, work);
     if (*err == OK && op->list.page.complete)
         add_leases(node, &op->list);
     return *err != OK || op->list.page.complete;
@@ -122,13 +135,6 @@ static bool run_program(struct node *node, struct op *op, uint64_t *work, enum e
 }
 
 /* ---- roles, tokens and leases */
-
-/* The caller's token; 0 if it may see everything. */
-static uint64_t token_of(const struct op *op)
-{
-    enum credential_kind kind = op->credential.kind;
-    return kind == CREDENTIAL_TOKEN || kind == CREDENTIAL_CERTIFICATE ? op->credential.id : 0;
-}
 
 /* Other identities may have bound keys to the lease, so the page is authorized once it is read. */
 static bool get_lease(struct node *node, struct op *op, uint64_t *work, enum err *err)

@@ -166,12 +166,21 @@ static bool is_at_end(const struct node *node, const struct watch_cursor *cursor
     return cursor->no_wait && cursor->next.revision > statemachine_revision(node->sm);
 }
 
+/* Changes that a pattern rejects can keep its topic awake, where no sweep expires the watch. */
+static bool is_overdue(struct node *node, const struct op *op)
+{
+    return op->watch.cursor->match.size > 0 &&
+           (node_now(node) >= op->deadline_ms ||
+            atomic_load_explicit(&op->cancelled, memory_order_relaxed));
+}
+
 static void take_turn(struct node *node, struct op *op, uint64_t budget)
 {
     struct watch_cursor *cursor = op->watch.cursor;
     const struct changes_query query = {
         .lower = cursor->lower,
         .upper = cursor->upper,
+        .match = cursor->match,
         .keys_only = cursor->keys_only,
         .previous_from = cursor->previous ? cursor->previous_from : 0,
         .bytes_max = WATCH_BYTES,
@@ -185,7 +194,7 @@ static void take_turn(struct node *node, struct op *op, uint64_t budget)
     node->work = excess(node->work, spent);
     if (err == OK && is_behind)
         retention_hold(node, cursor->next.revision - 1);
-    if (err != OK || op->watch.changes.size > 0 || is_at_end(node, cursor))
+    if (err != OK || op->watch.changes.size > 0 || is_at_end(node, cursor) || is_overdue(node, op))
         done(node, op, err);
     else if (is_behind)
         TAILQ_INSERT_TAIL(&node->watches->behind, op, watch.link);

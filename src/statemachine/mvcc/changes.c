@@ -35,6 +35,8 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
 {
     uint64_t revision = 0, examined = 0; /* bytes of that revision */
     uint64_t next_offset = 0;
+    struct pattern buf;
+    const struct pattern *pattern = mvcc_compile(query->match, &buf, work);
     enum err err;
     while ((err = walk_skip_tombstones(walk)) == OK && !walk->ended) {
         struct change_row row;
@@ -53,9 +55,13 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
         if (row.at.revision != revision)
             examined = 0;
         revision = row.at.revision;
-        examined += change_row_weight(&row);
-        mvcc_spend(mvcc, work, WORK_CHANGE + walk->row.size / WORK_READ_BYTES);
-        if (kv_range_contains(query->lower, query->upper, row.key))
+        uint64_t steps = 0; /* they count as bytes, so that a turn inside a revision stays short */
+        bool is_wanted = kv_range_contains(query->lower, query->upper, row.key) &&
+                         (pattern == NULL || pattern_matches(pattern, row.key, &steps));
+        examined += change_row_weight(&row) + steps;
+        mvcc_spend(mvcc, work,
+                   WORK_CHANGE + walk->row.size / WORK_READ_BYTES + steps / WORK_MATCH_STEPS);
+        if (is_wanted)
             err = add_change(mvcc, query, &row, out, &examined, work);
         if (err != OK || (err = walk_next(walk)) != OK)
             return err;

@@ -22,6 +22,8 @@
 #include "sweep_queue.h"
 #include "tables.h"
 
+#include <holdfast/pattern.h>
+
 struct mvcc {
     struct tables tables;
 
@@ -53,6 +55,7 @@ enum {
     WORK_ITEM = 3,                  /* to verify, decode and copy an index row */
     WORK_LOOKUP = 16,               /* one search in a table */
     WORK_READ_BYTES = 256,          /* verified and copied in one unit */
+    WORK_MATCH_STEPS = 16,          /* steps of pattern_matches in one unit */
     WORK_SEGMENT = 4 * WORK_LOOKUP, /* to enter one segment of a long key, and to leave it */
 };
 
@@ -78,6 +81,17 @@ static inline void mvcc_spend(struct mvcc *mvcc, uint64_t *work, uint64_t amount
     uint64_t waited_us = mvcc->tables.store->waited_us;
     work_spend(work, amount + WORK_PER_US * (waited_us - mvcc->spent_us));
     mvcc->spent_us = waited_us;
+}
+
+/* Returns `buf`, or NULL if there is no pattern. */
+static inline const struct pattern *mvcc_compile(struct slice match, struct pattern *buf,
+                                                 uint64_t *work)
+{
+    if (match.size == 0)
+        return NULL;
+    pattern_compile(buf, match);
+    work_spend(work, WORK_LOOKUP * buf->words);
+    return buf;
 }
 
 static inline void mvcc_spend_step(struct mvcc *mvcc, const struct walk *walk, uint64_t *work)

@@ -2,7 +2,8 @@
  *
  * It walks the index of live keys.  Only if a key has been deleted since the view does it merge in
  * the index of deleted keys, so the tombstones of a queue do not lie in front of its first entry.
- * Values are read only for the items that are returned. */
+ * Values are read only for the items that are returned.  It *leaps* over the rest of a folder, and
+ * over keys that the reader may not read, by starting a new walk behind them. */
 #include "mvcc.h"
 
 #include <holdfast/panic.h>
@@ -13,7 +14,9 @@ struct listing {
     const struct list_query *query;
     struct list_result *result;
     uint64_t *work;
+    const struct pattern *pattern; /* or NULL */
     struct walk live, deleted;
+    bool has_leapt; /* the walks are obsolete */
 };
 
 /* ---- queries and results */
@@ -23,10 +26,9 @@ void list_query_range(const struct list_query *query, unsigned char *buf, struct
 {
     ASSERT(query->start.size <= KEY_SIZE_MAX && query->end.size <= KEY_SIZE_MAX + 1 &&
            query->prefix.size <= KEY_SIZE_MAX && query->after.size <= KEY_SIZE_MAX);
-    *lower = slice_compare(query->prefix, query->start) > 0 ? query->prefix : query->start;
-    *upper = slice_prefix_end(query->prefix, buf);
-    if (query->end.size > 0 && kv_range_contains(NO_ROW, *upper, query->end))
-        *upper = query->end;
+    *lower = query->start;
+    *upper = query->end;
+    slice_narrow(lower, upper, query->prefix, slice_prefix_end(query->prefix, buf));
 }
 
 struct list_query list_query_of(const struct kv_op *op)
@@ -40,6 +42,7 @@ void list_result_clear(struct list_result *result)
 {
     kv_page_clear(&result->items);
     blob_unref(result->last);
+    blob_unref(result->bound);
     *result = (struct list_result){ 0 };
 }
 
@@ -65,6 +68,35 @@ void list_result_end_with_more(struct list_result *result)
         ;
     list_result_set_last(result, item.key);
     result->complete = result->more = true;
+}
+
+/* ---- folders and leaps */
+
+/* Size 0: the key is in no folder. */
+static struct slice folder_of(const struct list_query *query, struct slice key)
+{
+    struct slice delimiter = query->delimiter;
+    const char *bytes = key.data, *found = NULL;
+    size_t skip = query->prefix.size;
+    if (delimiter.size > 0 && key.size > skip && slice_has_prefix(key, query->prefix))
+        found = memmem(bytes + skip, key.size - skip, delimiter.data, delimiter.size);
+    return slice_of(bytes, found != NULL ? (size_t)(found - bytes) + delimiter.size : 0);
+}
+
+/* Continues beyond this range of keys. */
+static void leap_over(struct listing *listing, struct slice lower, struct slice upper)
+{
+    struct blob *bound = blob_copy(listing->query->descending ? lower : upper);
+    blob_unref(listing->result->bound);
+    listing->result->bound = bound;
+    listing->result->complete = bound->size == 0;
+    listing->has_leapt = true;
+}
+
+static void leap_over_folder(struct listing *listing, struct slice folder)
+{
+    unsigned char buf[KEY_SIZE_MAX];
+    leap_over(listing, folder, slice_prefix_end(folder, buf));
 }
 
 /* ---- one key */
@@ -115,12 +147,38 @@ static enum err add_if_changed(struct listing *listing, struct slice key,
     return changed ? add_item(listing, key, &(struct version){ 0 }) : OK;
 }
 
+/* Adds a key of the view, or its folder. */
+static enum err add_entry(struct listing *listing, struct slice key, struct version *version)
+{
+    struct slice folder = folder_of(listing->query, key);
+    enum err err = OK;
+    if (listing->query->count_only)
+        listing->result->n++;
+    else if (folder.size > 0)
+        err = add_item(listing, folder, &(struct version){ .value = slice_text("") });
+    else
+        err = add_item(listing, key, version);
+    if (folder.size > 0 && !listing->result->complete)
+        leap_over_folder(listing, folder);
+    return err;
+}
+
+static bool matches(struct listing *listing, struct slice key)
+{
+    uint64_t steps = 0;
+    bool is_match = pattern_matches(listing->pattern, key, &steps);
+    work_spend(listing->work, WORK_ITEM + steps / WORK_MATCH_STEPS);
+    return is_match;
+}
+
 static enum err visit(struct listing *listing, const struct walk *walk)
 {
     struct version version = { .value = NO_ROW };
     bool is_live = walk == &listing->live;
     enum err err = OK;
     if (walk->is_tombstone || mvcc_is_doomed(listing->mvcc, listing->view, walk->key))
+        return OK;
+    if (listing->pattern != NULL && !matches(listing, walk->key))
         return OK;
     if (walk->range.keys_only) {
         listing->result->n++;
@@ -140,10 +198,7 @@ static enum err visit(struct listing *listing, const struct walk *walk)
         return OK;
     if (err != OK)
         return err == ERR_KEY_NOT_FOUND ? OK : err;
-    if (!listing->query->count_only)
-        return add_item(listing, walk->key, &version);
-    listing->result->n++;
-    return OK;
+    return add_entry(listing, walk->key, &version);
 }
 
 /* ---- the range */
@@ -161,12 +216,22 @@ static int merge_order(const struct listing *listing)
 static enum err count_many(struct listing *listing)
 {
     uint64_t n = *listing->work;
-    if (!listing->live.range.keys_only || listing->mvcc->doomed_lower != NULL || n == 0)
+    if (!listing->live.range.keys_only || listing->mvcc->doomed_lower != NULL || n == 0 ||
+        listing->pattern != NULL)
         return OK;
     enum err err = walk_skip_keys(&listing->live, &n);
     listing->result->n += n;
     work_spend(listing->work, n);
     return err;
+}
+
+/* Any key shows that its folder exists, so a live key need not wait behind the deleted ones. */
+static enum err try_live_key_first(struct listing *listing)
+{
+    struct slice folder = folder_of(listing->query, listing->deleted.key);
+    bool is_in_folder =
+        folder.size > 0 && !listing->live.ended && slice_has_prefix(listing->live.key, folder);
+    return is_in_folder ? visit(listing, &listing->live) : OK;
 }
 
 static enum err merge(struct listing *listing)
@@ -180,9 +245,11 @@ static enum err merge(struct listing *listing)
         int order = merge_order(listing);
         struct walk *walk = order < 0 || (order == 0 && !live->is_tombstone) ? live : deleted;
         struct slice key = walk->key;
-        err = visit(listing, walk);
+        err = walk == deleted ? try_live_key_first(listing) : OK;
+        if (err == OK && !result->complete && !listing->has_leapt)
+            err = visit(listing, walk);
         mvcc_spend_step(listing->mvcc, walk, listing->work);
-        if (err != OK || result->complete)
+        if (err != OK || result->complete || listing->has_leapt)
             return err;
         if (order <= 0)
             err = walk_next(live);
@@ -195,32 +262,81 @@ static enum err merge(struct listing *listing)
             return OK;
         }
     }
-    result->complete = true;
+    if (listing->query->reader != NULL)
+        leap_over(listing, live->range.lower, live->range.upper);
+    else
+        result->complete = true;
     return OK;
+}
+
+/* Narrows the range to what the next walk covers.  False: nothing is left. */
+static bool find_rest(struct listing *listing, unsigned char *buf, struct walk_range *range)
+{
+    const struct auth_rights *reader = listing->query->reader;
+    const struct blob *bound = listing->result->bound;
+    if (bound != NULL &&
+        !slice_narrow(&range->lower, &range->upper, range->backward ? NO_ROW : blob_slice(bound),
+                      range->backward ? blob_slice(bound) : NO_ROW))
+        return false;
+    if (reader == NULL)
+        return true;
+    for (uint32_t i = 0; i < reader->n; i++)
+        for (uint32_t j = 0; j < reader->roles[i]->n; j++)
+            work_spend(listing->work,
+                       1 + reader->roles[i]->permissions[j].key.size / WORK_READ_BYTES);
+    return auth_narrow_to_readable(reader, range->backward, buf, &range->lower, &range->upper);
+}
+
+/* Reads up to the next leap, or until the work runs out. */
+static enum err walk_rest(struct listing *listing)
+{
+    unsigned char bufs[2][KEY_SIZE_MAX + 1];
+    struct mvcc *mvcc = listing->mvcc;
+    const struct list_query *query = listing->query;
+    bool is_latest = !kv_position_before(listing->view, mvcc_end(mvcc));
+    struct walk_range range = {
+        .after = listing->result->last != NULL ? blob_slice(listing->result->last) : query->after,
+        .backward = query->descending,
+        .keys_only =
+            query->count_only && is_latest && mvcc->doomed_lease == 0 && query->delimiter.size == 0,
+    };
+    list_query_range(query, bufs[0], &range.lower, &range.upper);
+    if (!find_rest(listing, bufs[1], &range)) {
+        listing->result->complete = true;
+        return OK;
+    }
+    listing->has_leapt = false;
+    work_spend(listing->work,
+               WORK_LOOKUP + key_extra_work(range.after) + key_extra_work(range.lower));
+    enum err err = walk_open(&listing->live, &mvcc->tables, TABLE_KEYS, &range);
+    if (err == OK && !is_latest && !kv_position_before(mvcc->last_delete, listing->view)) {
+        work_spend(listing->work, query->delimiter.size > 0 ? WORK_LOOKUP : 0);
+        err = walk_open(&listing->deleted, &mvcc->tables, TABLE_DELETED, &range);
+    }
+    if (err == OK)
+        err = merge(listing);
+    walk_close(&listing->live);
+    walk_close(&listing->deleted);
+    return err;
 }
 
 enum err mvcc_list(struct mvcc *mvcc, struct kv_position view, const struct list_query *query,
                    struct list_result *result, uint64_t *work)
 {
-    unsigned char buf[KEY_SIZE_MAX];
+    struct pattern pattern;
     struct listing listing = { mvcc, view, query, result, work, .deleted.ended = true };
-    bool is_latest = !kv_position_before(view, mvcc_end(mvcc));
-    struct walk_range range = {
-        .after = result->last != NULL ? blob_slice(result->last) : query->after,
-        .backward = query->descending,
-        .keys_only = query->count_only && is_latest && mvcc->doomed_lease == 0,
-    };
+    struct slice folder = folder_of(query, query->after);
     enum err err = mvcc_check_view(mvcc, view);
     if (err != OK)
         return err;
-    list_query_range(query, buf, &range.lower, &range.upper);
-    work_spend(work, WORK_LOOKUP + key_extra_work(range.after) + key_extra_work(range.lower));
-    err = walk_open(&listing.live, &mvcc->tables, TABLE_KEYS, &range);
-    if (err == OK && !is_latest && !kv_position_before(mvcc->last_delete, view))
-        err = walk_open(&listing.deleted, &mvcc->tables, TABLE_DELETED, &range);
-    if (err == OK)
-        err = merge(&listing);
-    walk_close(&listing.live);
-    walk_close(&listing.deleted);
+    listing.pattern = mvcc_compile(query->match, &pattern, work);
+    if (folder.size > 0 && result->bound == NULL) {
+        leap_over_folder(&listing, folder);
+        if (result->complete)
+            return OK;
+    }
+    do
+        err = walk_rest(&listing);
+    while (err == OK && !result->complete && *work > 0);
     return err;
 }

@@ -118,6 +118,7 @@ IDEMPOTENCY_KEY = "k" * MAX["IDEMPOTENCY_KEY_MAX"]
 # The first of OPERATION.FIELD, TYPE.FIELD, TYPE.* and FIELD applies.  FIELD[] is an array's element.
 FIELDS = {
     "key": KEY, "prefix": KEY, "start": KEY, "end": KEY, "value": VALUE, "TextRelation.*": VALUE,
+    "delimiter": text(MAX["PATTERN_SIZE_MAX"]), "match": text(MAX["PATTERN_SIZE_MAX"]),
     "lock": text(MAX["LOCK_NAME_MAX"]),
     "name": NAME, "role": NAME, "user": NAME, "token": NAME, "roles[]": NAME,
     "member": ANY_NAME, "to": ANY_NAME, "replace": ANY_NAME, "file": ANY_NAME, "check": ANY_NAME, "exclude": ANY_NAME, "cursor": ANY_KEY, "step": ANY_KEY,

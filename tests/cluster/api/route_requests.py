@@ -79,7 +79,7 @@ REST = {
             lambda f: {**body(then=[{"type": "get", "key": "a", "if_revision": 1, "if_match": "*", "if_none_match": "*"}]),
                        "expect": 400}],
     "watch": [long_poll, lambda f: {"query": {"key": f.key(), "initial": "1", "heartbeat": "1s"}},
-              lambda f: {"query": {"start": "a", "end": "z"},
+              lambda f: {"query": {"start": "a", "end": "z", "match": "**"},
                          "headers": {"Accept": "text/event-stream", "Last-Event-ID": f.revision()}}],
     "history": [lambda f: {"query": {"key": f.key()}}, lambda f: {"query": {"prefix": f.key(), "limit": 1}}],
     "usage": [lambda f: {"query": {"prefix": f.key(), "start": "a"}}],

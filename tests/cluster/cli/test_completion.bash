@@ -59,7 +59,7 @@ END
 chmod +x "$dir/fake"
 expect "app/1 app/2 " "$dir/fake" get --endpoints = db1:80 app/
 asked=$(cat "$dir/asked")
-[[ $asked == "list --keys-only "*" --endpoints=db1:80 -- app/" ]] || { echo "asked: $asked"; failed=1; }
+[[ $asked == "list --keys-only "*" --delimiter=/ --endpoints=db1:80 -- app/" ]] || { echo "asked: $asked"; failed=1; }
 expect "app/1 app/2 " "$dir/fake" put ""
 expect "app/1 app/2 " "$dir/fake" --timeout=1s set ""
 expect " " "$dir/fake" put app/1 "" # the value

@@ -34,12 +34,13 @@ static void call_all(struct holdfast *db, const struct holdfast_call *call)
     const struct holdfast_op set = { .type = HOLDFAST_OP_SET, .key = a, .value = a };
     const struct holdfast_txn txn = { .size = sizeof txn, .then_ops = &set, .n_then = 1 };
     const struct holdfast_revert revert = { .size = sizeof revert, .key = a, .to = "1" };
-    const struct holdfast_range range = { sizeof range, a, a, a, "c", 1, true, true, true };
+    const struct holdfast_range range = { sizeof range, a, a, a, "c", 1, true, true, true, a, a };
     const struct holdfast_history history = {
         .size = sizeof history, .key = a, .cursor = "c", .limit = 1, .keys_only = true
     };
     const struct holdfast_watch watch = {
-        .size = sizeof watch, .prefix = a, .initial = true, .previous = true, .changed = on_change
+        .size = sizeof watch, .prefix = a, .initial = true, .previous = true, .changed = on_change,
+        .match = a
     };
     const struct holdfast_sink sink = { sizeof sink, on_begin, on_data, NULL };
     struct holdfast_result *results[] = {

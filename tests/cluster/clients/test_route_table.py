@@ -25,10 +25,11 @@ PYTHON_CALLS = {
     "append": {"prefix": "a", "value": "1"}, "pop": {"prefix": "a"},
     "touch": {"key": "a", "ttl": 1, "if_revision": 1},
     "delete": {"key": "a", "if_revision": 1}, "delete_prefix": {"prefix": "a"}, "add": {"key": "a"},
-    "list": {"prefix": "a", "start": "a", "end": "b", "limit": 1, "reverse": True, "keys_only": True, "revision": 1, "at": 1},
-    "count": {"prefix": "a"}, "history": {"key": "a", "prefix": "a", "limit": 1, "keys_only": True},
+    "list": {"prefix": "a", "start": "a", "end": "b", "limit": 1, "reverse": True, "keys_only": True, "revision": 1, "at": 1,
+             "delimiter": "/", "match": "*"},
+    "count": {"prefix": "a", "match": "*"}, "history": {"key": "a", "prefix": "a", "limit": 1, "keys_only": True},
     "revert": {"key": "a", "to": 1}, "compact": {"to": 1}, "batch": {"operations": [PUT]}, "txn": {"then": [PUT]},
-    "watch": {"prefix": "a", "key": "a", "start": "a", "end": "b", "initial": True, "previous": True},
+    "watch": {"prefix": "a", "key": "a", "start": "a", "end": "b", "initial": True, "previous": True, "match": "*"},
     "lease": {}, "lock": {"name": "a", "wait": 1}, "defrag": {}, "backup_verified": {},
 }
 

@@ -1,0 +1,69 @@
+/* pattern.c - matches keys against a pattern, without backtracking.
+ *
+ * All states that the key's bytes so far can lead to are kept as bits (the Shift-And algorithm).  A
+ * literal byte moves a bit up by one, and a star lets it stay.  So each byte is read once. */
+#include <holdfast/pattern.h>
+
+bool pattern_is_valid(struct slice text)
+{
+    const char *bytes = text.data;
+    size_t at = 0;
+    while (at < text.size)
+        at += bytes[at] == '\\' ? 2 : 1;
+    return at == text.size && at > 0 && at <= PATTERN_SIZE_MAX;
+}
+
+void pattern_narrow(struct slice text, unsigned char buf[PATTERN_BOUNDS_SIZE], struct slice *lower,
+                    struct slice *upper)
+{
+    const unsigned char *bytes = text.data;
+    struct slice first = { buf, 0 };
+    size_t at = 0;
+    for (; at < text.size && bytes[at] != '*'; at++) {
+        at += bytes[at] == '\\';
+        buf[first.size++] = bytes[at];
+    }
+    buf[first.size] = '\0'; /* without a star, the range is one key */
+    struct slice end =
+        at == text.size ? slice_of(buf, first.size + 1) : slice_prefix_end(first, buf + first.size);
+    slice_narrow(lower, upper, first, end);
+}
+
+void pattern_compile(struct pattern *pattern, struct slice text)
+{
+    const unsigned char *bytes = text.data;
+    size_t words = pattern->words = text.size / 64 + 1, state = 0;
+    memset(pattern->stays, 0, sizeof pattern->stays);
+    memset(pattern->enters, 0, 256 * words * sizeof pattern->enters[0]);
+    for (size_t at = 0; at < text.size; at++) {
+        if (bytes[at] == '*') {
+            bool is_double = at + 1 < text.size && bytes[at + 1] == '*';
+            pattern->stays[0][state / 64] |= UINT64_C(1) << state % 64;
+            pattern->stays[1][state / 64] |= (uint64_t)is_double << state % 64;
+            continue;
+        }
+        at += bytes[at] == '\\';
+        state++;
+        pattern->enters[bytes[at] * words + state / 64] |= UINT64_C(1) << state % 64;
+    }
+    pattern->last_state = state;
+}
+
+bool pattern_matches(const struct pattern *pattern, struct slice key, uint64_t *steps)
+{
+    const unsigned char *bytes = key.data;
+    uint64_t states[PATTERN_WORDS_MAX] = { 1 }, any = 1;
+    size_t at = 0;
+    for (; at < key.size && any != 0; at++) {
+        const uint64_t *enters = &pattern->enters[bytes[at] * pattern->words];
+        const uint64_t *stays = pattern->stays[bytes[at] == '/'];
+        uint64_t carry = any = 0;
+        for (size_t i = 0; i < pattern->words; i++) {
+            uint64_t before = states[i];
+            any |= states[i] = ((before << 1 | carry) & enters[i]) | (before & stays[i]);
+            carry = before >> 63;
+        }
+    }
+    *steps += at * pattern->words;
+    return (states[pattern->last_state / 64] >> pattern->last_state % 64 & 1) != 0;
+}
