@@ -476,6 +476,7 @@ START_TEST(watches_end_on_time_while_their_pattern_rejects_every_change)
     static struct op watches[WATCHES];
     static struct watch_cursor cursors[WATCHES];
     start();
+    read_all(&(struct op){ .type = OP_BARRIER }); /* the node has caught up */
     uint64_t first = statemachine_revision(node->sm) + 1;
     for (int i = 0; i < WATCHES; i++) {
         cursors[i] = (struct watch_cursor){ .match = slice_text("*z"), .next = { first, 0 } };
@@ -487,7 +488,7 @@ START_TEST(watches_end_on_time_while_their_pattern_rejects_every_change)
         for (submit(&put); put.write.result == NULL;)
             iterate();
         op_clear(&put);
-        for (int j = 0; j < WATCHES && i == 0; j++)
+        for (int j = 0; j < WATCHES && i == 1; j++) /* the first change is dispatched */
             watches[j].deadline_ms = node_now(node);
     }
     ck_assert_uint_eq(pending, 0);
