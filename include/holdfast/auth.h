@@ -173,6 +173,19 @@ bool auth_allows_from(const struct auth_rights *rights, enum auth_access access,
 bool auth_narrow_to_readable(const struct auth_rights *rights, bool backward,
                              unsigned char buf[KEY_SIZE_MAX + 1], struct slice *lower,
                              struct slice *upper);
+
+/* The keys with one kind of access, as sorted ranges that do not touch.  Borrows the roles. */
+struct auth_index {
+    size_t n;
+    /* A range extends from the beginning of one permission to the end of another. */
+    const struct auth_permission *first[TOKEN_ROLES_MAX * ROLE_PERMISSIONS_MAX],
+        *last[TOKEN_ROLES_MAX * ROLE_PERMISSIONS_MAX];
+};
+void auth_index_init(struct auth_index *index, const struct auth_rights *rights,
+                     enum auth_access access);
+/* As auth_allows_range, by a binary search.  For one key, pass it as both bounds. */
+bool auth_index_allows(const struct auth_index *index, struct slice lower, struct slice upper);
+
 /* All of these areas. */
 bool auth_allows_areas(const struct auth_rights *rights, uint32_t areas);
 

@@ -105,27 +105,64 @@ static int by_first_key(const void *a, const void *b)
     return slice_compare((*x)->key, (*y)->key);
 }
 
-/* Adjacent permissions add up.  Once they are sorted, one pass follows a chain of any length. */
-bool auth_allows_range(const struct auth_rights *rights, enum auth_access access,
-                       struct slice lower, struct slice upper)
+static bool reaches(const struct auth_permission *permission, struct slice upper)
 {
-    const struct auth_permission *chain[TOKEN_ROLES_MAX * ROLE_PERMISSIONS_MAX];
+    unsigned char buf[KEY_SIZE_MAX + 1];
+    struct slice end = end_of(permission, buf);
+    return end.size == 0 || (upper.size > 0 && slice_compare(end, upper) >= 0);
+}
+
+/* Adjacent permissions add up.  Takes only those that matter for the given range. */
+static void build_index(struct auth_index *index, const struct auth_rights *rights,
+                        enum auth_access access, struct slice lower, struct slice upper)
+{
     unsigned char buf[KEY_SIZE_MAX + 1];
     size_t n = 0;
     for (uint32_t i = 0; i < rights->n; i++)
         for (uint32_t j = 0; j < rights->roles[i]->n; j++) {
-            const struct auth_permission *p = chain[n] = &rights->roles[i]->permissions[j];
-            n += covers_key(p, access, lower) || is_within(lower, upper, p->key);
+            const struct auth_permission *p = index->first[n] = &rights->roles[i]->permissions[j];
+            n += covers_key(p, access, is_within(lower, upper, p->key) ? p->key : lower);
         }
-    qsort(chain, n, sizeof chain[0], by_first_key);
+    qsort(index->first, n, sizeof index->first[0], by_first_key);
+    index->n = 0;
     for (size_t i = 0; i < n; i++) {
-        if (!covers_key(chain[i], access, lower))
-            continue;
-        lower = end_of(chain[i], buf);
-        if (lower.size == 0 || (upper.size > 0 && slice_compare(lower, upper) >= 0))
-            return true;
+        const struct auth_permission *p = index->first[i];
+        if (i == 0 || (p->key.size > 0 && !reaches(index->last[index->n - 1], p->key))) {
+            index->first[index->n] = p;
+            index->last[index->n++] = p;
+        } else if (!reaches(index->last[index->n - 1], end_of(p, buf))) {
+            index->last[index->n - 1] = p;
+        }
     }
-    return false;
+}
+
+void auth_index_init(struct auth_index *index, const struct auth_rights *rights,
+                     enum auth_access access)
+{
+    build_index(index, rights, access, slice_of(NULL, 0), slice_of(NULL, 0));
+}
+
+bool auth_index_allows(const struct auth_index *index, struct slice lower, struct slice upper)
+{
+    unsigned char buf[KEY_SIZE_MAX + 1];
+    size_t n = 0; /* the ranges that begin at or before `lower` */
+    for (size_t beyond = index->n; n < beyond;) {
+        size_t middle = (n + beyond) / 2;
+        if (slice_compare(index->first[middle]->key, lower) <= 0)
+            n = middle + 1;
+        else
+            beyond = middle;
+    }
+    return n > 0 && is_within(lower, end_of(index->last[n - 1], buf), lower) &&
+           reaches(index->last[n - 1], upper);
+}
+
+bool auth_allows_range(const struct auth_rights *rights, enum auth_access access,
+                       struct slice lower, struct slice upper)
+{
+    struct auth_index index;
+    build_index(&index, rights, access, lower, upper);
+    return auth_index_allows(&index, lower, upper);
 }
 
 bool auth_allows_areas(const struct auth_rights *rights, uint32_t areas)

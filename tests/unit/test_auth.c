@@ -2,6 +2,8 @@
 #include "src/storage/memory/memory_disk.h"
 #include "test_statemachine_support.h"
 
+#include <stdlib.h>
+
 /* Of permissions on keys, written as "r app/" (prefix), "w =key". */
 static struct auth_rights rights_of(const char *const *permissions)
 {
@@ -58,6 +60,55 @@ START_TEST(a_range_may_be_covered_by_several_permissions)
     ck_assert(may_read(&rights, "", "") && may_read(&rights, "x", "") && may_read(&rights, "", "x"));
     rights = RIGHTS("r \xff");
     ck_assert(may_read(&rights, "\xff", "") && !may_read(&rights, "\xfe", ""));
+}
+END_TEST
+
+/* The keys of up to three of these bytes, in order.  Permissions name those of up to two. */
+static size_t list_keys(struct slice *keys, size_t n, struct slice prefix)
+{
+    static unsigned char bytes[85][3];
+    keys[n] = slice_of(bytes[n], prefix.size);
+    slice_copy(bytes[n++], prefix);
+    for (int i = 0; i < 4 && prefix.size < 3; i++) {
+        unsigned char longer[3];
+        *(char *)slice_copy(longer, prefix) = "\0\1\2\xff"[i];
+        n = list_keys(keys, n, slice_of(longer, prefix.size + 1));
+    }
+    return n;
+}
+
+START_TEST(a_range_and_the_index_allow_what_each_key_allows)
+{
+    static struct auth_role role = { .n = 6 };
+    static const enum auth_scope scopes[] = { GRANT_KEY, GRANT_PREFIX, GRANT_RANGE };
+    const struct auth_rights rights = { .n = 1, .roles = { &role } };
+    struct slice keys[85], named[85];
+    size_t n = list_keys(keys, 0, slice_text("")), n_named = 0;
+    unsigned seed = 1, allowed = 0;
+    struct auth_index index;
+    for (size_t i = 0; i < n; i++) /* a permission must not end where only longer keys would show it */
+        if (keys[i].size < 3 && (keys[i].size == 0 || memchr(keys[i].data, 2, keys[i].size) == NULL))
+            named[n_named++] = keys[i];
+    for (int round = 0; round < 400; round++) {
+        enum auth_access access = round % 2 ? ACCESS_READ : ACCESS_WRITE;
+        for (uint32_t i = 0; i < role.n; i++)
+            role.permissions[i] = (struct auth_permission){ .scope = scopes[rand_r(&seed) % 3], .access = 1 + rand_r(&seed) % 3,
+                .key = named[(size_t)rand_r(&seed) % n_named], .end = named[(size_t)rand_r(&seed) % n_named] };
+        auth_index_init(&index, &rights, access);
+        for (size_t from = 1; from < n; from++) {
+            bool all = auth_allows_key(&rights, access, keys[from]);
+            if (auth_index_allows(&index, keys[from], keys[from]) != all)
+                ck_abort_msg("round %d: the index is wrong for key %zu", round, from);
+            for (size_t to = from + 1; to <= n && to < from + 24; to++) {
+                struct slice upper = to < n ? keys[to] : slice_text("");
+                all = all && auth_allows_key(&rights, access, keys[to - 1]);
+                allowed += all;
+                if (auth_index_allows(&index, keys[from], upper) != all || auth_allows_range(&rights, access, keys[from], upper) != all)
+                    ck_abort_msg("round %d: keys %zu to %zu should be %s", round, from, to, all ? "allowed" : "refused");
+            }
+        }
+    }
+    ck_assert_uint_gt(allowed, 10000);
 }
 END_TEST
 
@@ -172,7 +223,8 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
-        permissions_cover_keys_and_prefixes, a_range_may_be_covered_by_several_permissions, the_root_role_may_do_everything,
+        permissions_cover_keys_and_prefixes, a_range_may_be_covered_by_several_permissions,
+        a_range_and_the_index_allow_what_each_key_allows, the_root_role_may_do_everything,
         the_missing_permission_is_described, role_and_token_names_are_validated, auth_commands_round_trip_and_invalid_ones_are_refused,
         an_identity_cannot_impersonate_another_or_a_member,
     };

@@ -5,6 +5,7 @@
 #include "tests/support/one_node.h"
 
 #include <stdlib.h>
+#include <time.h>
 
 enum {
     KEYS = 50 * BATCH_OPS_PORTABLE,
@@ -262,6 +263,37 @@ static void permit_each_key(void)
     ck_assert_int_eq(run(command_encode_token(&token)), OK);
 }
 
+/* The least processor time in which the longest program on one key is authorized. */
+static clock_t time_to_authorize(uint32_t key)
+{
+    struct command command = { .type = COMMAND_PROGRAM, .as = TOKEN, .generation = GENERATION_ANY, .n = BATCH_OPS_MAX, .ops = ops };
+    clock_t least = 0;
+    ops[0] = (struct kv_op){ KV_ADD, .key = key_of(key) };
+    for (uint32_t i = 1; i < BATCH_OPS_MAX; i++)
+        ops[i] = ops[0];
+    for (int round = 0; round < 5; round++) {
+        clock_t begun = clock();
+        ck_assert(statemachine_permits(node->sm, &command));
+        clock_t taken = clock() - begun;
+        least = round == 0 || taken < least ? taken : least;
+    }
+    ops[BATCH_OPS_MAX - 1].key = slice_text("k");
+    ck_assert(!statemachine_permits(node->sm, &command));
+    return least;
+}
+
+/* Permissions are in memory, so the store cannot count this.  A scan for each step makes the factor several hundred. */
+START_TEST(the_longest_program_finds_the_last_permission_as_fast_as_the_first)
+{
+    start();
+    permit_each_key();
+    clock_t first = time_to_authorize(0), last = time_to_authorize(TOKEN_ROLES_MAX * ROLE_PERMISSIONS_MAX - 1);
+    printf("authorizing the longest program took %ld and %ld us\n", (long)first, (long)last);
+    ck_assert_int_le(last, 20 * first + CLOCKS_PER_SEC / 100);
+    one_node_free(one);
+}
+END_TEST
+
 START_TEST(a_program_authorizes_a_lease_once)
 {
     start();
@@ -511,6 +543,7 @@ int main(void)
         deleted_keys_are_not_visited_for_each_range,
         reverts_and_revocations_cost_in_proportion_to_their_keys,
         touches_and_kept_leases_cost_in_proportion_to_their_operations,
+        the_longest_program_finds_the_last_permission_as_fast_as_the_first,
         a_program_authorizes_a_lease_once,
         a_program_that_fails_late_has_changed_little,
         writes_behind_a_put_in_flight_are_measured_and_applied_once,

@@ -569,16 +569,31 @@ bool statemachine_admits(const struct statemachine *sm, const struct command *co
            command->generation == all->tokens[i]->token.generation;
 }
 
-static bool may_access(const struct auth_rights *rights, enum auth_access access,
+/* A long program searches an index of the permissions, so it does not cost steps times permissions.
+ * For a short one, sorting them would cost more than it saves. */
+enum { INDEXED_STEPS_MIN = 16 };
+
+struct program_rights {
+    const struct auth_rights *all;
+    bool is_indexed;
+    struct auth_index read, write;
+};
+
+static bool may_access(const struct program_rights *rights, enum auth_access access,
                        const struct kv_op *op)
 {
-    if (op->scope == SCOPE_RANGE)
-        return auth_allows_range(rights, access, op->key, op->end);
-    return op->scope == SCOPE_PREFIX ? auth_allows_prefix(rights, access, op->key)
-                                     : auth_allows_key(rights, access, op->key);
+    unsigned char buf[KEY_SIZE_MAX];
+    struct slice upper = op->scope == SCOPE_PREFIX  ? slice_prefix_end(op->key, buf)
+                         : op->scope == SCOPE_RANGE ? op->end
+                                                    : op->key;
+    if (rights->is_indexed)
+        return auth_index_allows(access == ACCESS_READ ? &rights->read : &rights->write, op->key,
+                                 upper);
+    return op->scope == SCOPE_KEY ? auth_allows_key(rights->all, access, op->key)
+                                  : auth_allows_range(rights->all, access, op->key, upper);
 }
 
-static bool may_op(const struct auth_rights *rights, const struct kv_op *op)
+static bool may_op(const struct program_rights *rights, const struct kv_op *op)
 {
     bool writes = kv_op_writes(op) || op->type == KV_REVERT; /* a preview foresees the refusal */
     if (op->type == KV_SKIP)
@@ -591,6 +606,26 @@ static bool may_op(const struct auth_rights *rights, const struct kv_op *op)
     if (reveals && !may_access(rights, ACCESS_READ, op))
         return false;
     return may_access(rights, writes ? ACCESS_WRITE : ACCESS_READ, op);
+}
+
+/* Checks the comparisons and both branches: the branch taken reveals what the keys hold. */
+static enum err authorize_program(const struct auth_rights *all, const struct command *command,
+                                  uint32_t *failed_op)
+{
+    struct program_rights rights; /* too large to zero for every put */
+    rights.all = all;
+    rights.is_indexed = command->n >= INDEXED_STEPS_MIN;
+    if (rights.is_indexed) {
+        auth_index_init(&rights.read, all, ACCESS_READ);
+        auth_index_init(&rights.write, all, ACCESS_WRITE);
+    }
+    for (uint32_t i = 0; i < command->n; i++) {
+        if (may_op(&rights, &command->ops[i]))
+            continue;
+        *failed_op = i;
+        return ERR_FORBIDDEN;
+    }
+    return OK;
 }
 
 bool statemachine_permits(const struct statemachine *sm, const struct command *command)
@@ -625,14 +660,7 @@ enum err auth_store_authorize(const struct statemachine *sm, uint64_t time_ms,
         return auth_allows_areas(&identity.rights, AREA_OPERATE) ? OK : ERR_FORBIDDEN;
     if (command->type != COMMAND_PROGRAM)
         return auth_allows_areas(&identity.rights, AREA_AUTH) ? OK : ERR_FORBIDDEN;
-    /* Check the comparisons and both branches: the branch taken reveals what the keys hold. */
-    for (uint32_t i = 0; i < command->n; i++) {
-        if (may_op(&identity.rights, &command->ops[i]))
-            continue;
-        *failed_op = i;
-        return ERR_FORBIDDEN;
-    }
-    return OK;
+    return authorize_program(&identity.rights, command, failed_op);
 }
 
 /* ---- listing */
