@@ -57,8 +57,10 @@ static bool read_kind(const cJSON *object, struct linear_step *step, char *messa
         step->kind = LINEAR_APPEND;
     else if (strcmp(op, "pop") == 0)
         step->kind = LINEAR_POP;
+    else if (strcmp(op, "claim") == 0)
+        step->kind = LINEAR_CLAIM;
     else
-        return reject_line(message, "\"op\" is none of get, set, delete, cas, add, compare, append, pop, batch, txn");
+        return reject_line(message, "\"op\" is none of get, set, delete, cas, add, compare, append, pop, claim, batch, txn");
     if (strcmp(op, "cas") == 0 && cJSON_GetObjectItemCaseSensitive(object, "expected") == NULL)
         return reject_line(message, "a cas needs \"expected\", a revision (0: the key does not exist)");
     return true;

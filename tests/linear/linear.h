@@ -29,8 +29,9 @@ enum linear_kind {
      * holds at most LINEAR_QUEUE_MAX, so each append must depend on a comparison of the count. */
     LINEAR_APPEND,
     LINEAR_POP,
+    LINEAR_CLAIM, /* a pop with "to"; its claim outlasts the history */
 };
-enum { LINEAR_QUEUE_MAX = 4, LINEAR_ITEMS = 1 << 15 };
+enum { LINEAR_QUEUE_MAX = 4, LINEAR_ITEMS = 1 << 14 };
 
 /* What must be below a step's `bound`. */
 enum linear_bound {
@@ -58,7 +59,7 @@ enum linear_outcome {
 struct linear_step {
     enum linear_kind kind;
     const char *key;
-    const char *value;     /* set: what is written; get, pop: what was read, NULL: absent; add: the sum, NULL: not reported;
+    const char *value;     /* set: what is written; get, pop, claim: what was read, NULL: absent; add: the sum, NULL: not reported;
                               compare: what it must be, NULL: anything */
     int64_t by;            /* add */
     enum linear_bound bounded;

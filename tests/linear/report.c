@@ -55,7 +55,7 @@ static bool changes_something(const struct operation *op)
 static void print_step(const struct linear_history *history, const struct step *step, bool reported,
                        FILE *out)
 {
-    static const char *const kinds[] = { "get", "set", "delete", "add", "if", "append", "pop" };
+    static const char *const kinds[] = { "get", "set", "delete", "add", "if", "append", "pop", "claim" };
     const char *value = history_value(history, step->value);
     fprintf(out, " %s %s", kinds[step->kind], history->keys.text[step->key]);
     if (step->kind == LINEAR_SET || step->kind == LINEAR_APPEND)
@@ -79,7 +79,7 @@ static void print_step(const struct linear_history *history, const struct step *
         fprintf(out, " if it exists");
     if (!reported)
         return;
-    if (step->kind == LINEAR_GET || step->kind == LINEAR_ADD || step->kind == LINEAR_POP)
+    if (step->kind == LINEAR_GET || step->kind == LINEAR_ADD || step->kind == LINEAR_POP || step->kind == LINEAR_CLAIM)
         fprintf(out, " -> %s", value != NULL ? value : "absent");
     if (step->kind == LINEAR_DELETE && step->found_known)
         fprintf(out, " -> %s", step->found ? "was there" : "was absent");

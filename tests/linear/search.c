@@ -12,10 +12,12 @@ enum { MEMO_BYTES_MAX = 16 * 1024 * 1024 };
 
 /* ---- the model */
 
-/* A queue is an integer in base LINEAR_ITEMS, whose lowest digit is the first item. */
+/* A queue is an integer in base DIGITS, whose lowest digit is the first item.  A claim adds LINEAR_ITEMS to its digit. */
+enum { DIGITS = 2 * LINEAR_ITEMS };
+
 static int64_t queue_length(int64_t queue)
 {
-    return queue == 0 ? 0 : 1 + queue_length(queue / LINEAR_ITEMS);
+    return queue == 0 ? 0 : 1 + queue_length(queue / DIGITS);
 }
 
 static bool is_within_bound(const struct step *step, const struct key_state *key)
@@ -110,7 +112,7 @@ static bool apply_append(const struct step *step, bool open, struct key_state *k
     if (length == LINEAR_QUEUE_MAX || item < 1 || item >= LINEAR_ITEMS)
         return false;
     while (length-- > 0)
-        item *= LINEAR_ITEMS;
+        item *= DIGITS;
     return apply_set(step, (struct value){ key->integer + item, INTEGER }, open, key);
 }
 
@@ -118,7 +120,18 @@ static bool apply_pop(const struct step *step, bool open, struct key_state *key)
 {
     if (!open && step->value.integer != key->integer % LINEAR_ITEMS)
         return false;
-    return key->integer == 0 || apply_set(step, (struct value){ key->integer / LINEAR_ITEMS, INTEGER }, open, key);
+    return key->integer == 0 || apply_set(step, (struct value){ key->integer / DIGITS, INTEGER }, open, key);
+}
+
+static bool apply_claim(const struct step *step, bool open, struct key_state *key)
+{
+    int64_t place = 1;
+    while (key->integer / place % DIGITS >= LINEAR_ITEMS)
+        place *= DIGITS;
+    int64_t item = key->integer / place % DIGITS;
+    if (!open && step->value.integer != item)
+        return false;
+    return item == 0 || apply_set(step, (struct value){ key->integer + LINEAR_ITEMS * place, INTEGER }, open, key);
 }
 
 static bool comparison_holds(const struct step *step, const struct key_state *key)
@@ -143,6 +156,8 @@ static bool apply_step(const struct step *step, bool open, struct key_state *key
         return apply_append(step, open, key);
     if (step->kind == LINEAR_POP)
         return apply_pop(step, open, key);
+    if (step->kind == LINEAR_CLAIM)
+        return apply_claim(step, open, key);
     if (!open && step->found_known && step->found != (key->value != ABSENT))
         return false;
     *key = (struct key_state){ 0 };

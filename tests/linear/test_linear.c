@@ -336,6 +336,7 @@ END_TEST
 
 #define APPEND(value) "\"op\":\"append\",\"prefix\":\"q\",\"value\":\"" #value "\""
 #define POP(value) "\"op\":\"pop\",\"prefix\":\"q\",\"value\":" #value
+#define CLAIM(value) "\"op\":\"claim\",\"prefix\":\"q\",\"value\":" #value
 #define BELOW(what, name, bound, holds) \
     "\"op\":\"txn\",\"if\":[{\"op\":\"compare\",\"key\":\"" #name "\",\"" #what "_below\":\"" #bound "\"}],\"succeeded\":" #holds
 #define ADD_BELOW(bound) "\"op\":\"add\",\"key\":\"n\",\"by\":\"2\",\"number_below\":\"" #bound "\""
@@ -350,6 +351,17 @@ START_TEST(a_queue_returns_each_item_once_and_in_order)
     bad(TWO OP(2, POP(null), 5, 6, ok));
     good(TWO OP(2, BELOW(count, q, 3, true), 5, 6, ok) OP(2, BELOW(count, q, 2, false), 5, 6, ok));
     bad(TWO OP(2, BELOW(count, q, 2, true), 5, 6, ok));
+}
+END_TEST
+
+START_TEST(an_item_is_claimed_once_and_stays_in_its_queue)
+{
+    good(TWO OP(2, CLAIM("7"), 5, 6, ok) OP(2, CLAIM("8"), 7, 8, ok) OP(2, CLAIM(null), 9, 10, ok) OP(2, POP("7"), 11, 12, ok));
+    good(TWO OPEN(3, CLAIM(null), 5) OP(2, CLAIM("8"), 7, 8, ok) OP(2, BELOW(count, q, 2, false), 9, 10, ok));
+    bad(TWO OP(2, CLAIM("8"), 5, 6, ok));
+    bad(TWO OP(2, CLAIM("7"), 5, 8, ok) OP(3, CLAIM("7"), 5, 8, ok));
+    bad(TWO OP(2, CLAIM("7"), 5, 6, ok) OP(2, CLAIM(null), 7, 8, ok));
+    bad(TWO OP(2, CLAIM("7"), 5, 6, ok) OP(2, POP("8"), 7, 8, ok));
 }
 END_TEST
 
@@ -381,6 +393,7 @@ int main(void)
     tcase_add_test(tc, the_checker_verifies_the_results_of_increments);
     tcase_add_test(tc, transactions_apply_exactly_one_branch);
     tcase_add_test(tc, a_queue_returns_each_item_once_and_in_order);
+    tcase_add_test(tc, an_item_is_claimed_once_and_stays_in_its_queue);
     tcase_add_test(tc, a_counter_is_refused_exactly_at_its_bound);
     tcase_add_test(tc, many_concurrent_writes_are_checked_quickly);
     tcase_add_test(tc, each_change_takes_a_revision_of_its_own);

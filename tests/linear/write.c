@@ -26,7 +26,7 @@ static void put_number(const char *name, uint64_t value, FILE *out)
 
 static void put_step(const struct linear_history *history, const struct step *step, FILE *out)
 {
-    static const char *const kinds[] = { "get", "set", "delete", "add", "compare", "append", "pop" };
+    static const char *const kinds[] = { "get", "set", "delete", "add", "compare", "append", "pop", "claim" };
     fprintf(out, "\"op\":\"%s\",\"key\":", kinds[step->kind]);
     put_text(history->keys.text[step->key], out);
     if (step->kind == LINEAR_ADD)

@@ -33,7 +33,7 @@ import chaos_options
 import chaos_split
 import chaos_wipes
 import chaos_witness
-from chaos_clients import ClientPool
+from chaos_clients import CLAIMS, ClientPool
 from chaos_locks import Locks
 from chaos_queues import Queues
 from chaos_revisions import Revisions
@@ -279,6 +279,7 @@ class Run:
         return self.healed >= 0.8 * self.all_healed and self.healed >= 100 / self.request_scale
 
     def last_write(self):
+        ask(self.cluster.data_nodes()[0], "DELETE", "/kv?prefix=" + CLAIMS) # so that the lease clock comes to rest
         for node in self.cluster.data_nodes():
             response = ask(node, "PUT", "/kv/the-last-write", {"value": node.name})
             if response.status != 200:

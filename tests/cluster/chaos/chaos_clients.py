@@ -13,6 +13,7 @@ from support.cluster import PATIENCE
 
 TIMEOUT_S, STRETCH_MAX = 0.2, 10
 KEYS = 10
+CLAIMS = "claims/" # they must stay until all clients have stopped
 CLIENTS, PAUSE_S = 8, 0.004
 # Operations with an unknown outcome stay open forever, and the checker must try each at every position. So the
 # clients move to fresh keys after this many operations.
@@ -166,7 +167,7 @@ class Client(threading.Thread):
     def send_random_request(self):
         choice = self.rng.random()
         if choice < 0.10 and self.shared.uses_queues:
-            self.rng.choice((self.append, self.pop, self.count_to_bound, self.count_down, self.use_ttl))()
+            self.rng.choice((self.append, self.pop, self.claim, self.count_to_bound, self.count_down, self.use_ttl))()
         elif choice < 0.30:
             self.read()
         elif choice < 0.40:
@@ -380,7 +381,7 @@ class Client(threading.Thread):
         self.send(record, "POST", "/touch", self.time_limit() + [f"key={key}", "ttl=24h"], b"", on_response)
 
     def append(self):
-        prefix, value = f"q.{self.shared.epoch}/", str(self.rng.randrange(1, 2**15))
+        prefix, value = f"q.{self.shared.epoch}/", str(self.rng.randrange(1, 2**14))
         step = {"op": "append", "prefix": prefix, "value": value}
         record = {"op": "txn", "if": [{"op": "compare", "prefix": prefix, "count_below": "4"}], "then": [step]}
         body = {"if": [{"prefix": prefix, "count": {"lt": 4}}], "then": [{"type": "append", "prefix": prefix, "value": value}]}
@@ -389,6 +390,11 @@ class Client(threading.Thread):
     def pop(self):
         step = {"op": "pop", "prefix": f"q.{self.shared.epoch}/"}
         self.send_txn({"op": "txn", "then": [step]}, {"then": [{"type": "pop", "prefix": step["prefix"]}]},
+                      lambda result: step.update(value=result.get("value")))
+
+    def claim(self):
+        step = {"op": "claim", "prefix": f"q.{self.shared.epoch}/"}
+        self.send_txn({"op": "txn", "then": [step]}, {"then": [{"type": "pop", "prefix": step["prefix"], "to": CLAIMS + step["prefix"], "ttl": "24h"}]},
                       lambda result: step.update(value=result.get("value")))
 
     def send_txn(self, record, body, on_result):
