@@ -25,6 +25,11 @@ def run(db: holdfast.Client, name: str, job: holdfast.Result) -> None:
     print("finished" if recorded else "lost", number, flush=True)
 
 
+def frees_a_job(change: holdfast.Change) -> bool:
+    """A new job, or an expired claim. Other changes are not worth a pop, which is a write."""
+    return change.events[0].key.startswith(WAITING) or change.events[0].type == "delete"
+
+
 def work(db: holdfast.Client, name: str, ttl: str = "10") -> None:
     while True:
         try:
@@ -35,7 +40,7 @@ def work(db: holdfast.Client, name: str, ttl: str = "10") -> None:
                         run(db, name, popped.results[0])
                         continue
                     with db.watch("jobs/", from_revision=popped.revision + 1) as watch:
-                        watch.next()
+                        next(filter(frees_a_job, watch))
         except (holdfast.LeaseLost, holdfast.Unavailable, holdfast.Compacted) as error:
             print(f"starting again: {error}", file=sys.stderr)
 

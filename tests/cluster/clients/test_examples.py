@@ -6,7 +6,7 @@ import signal
 import subprocess
 import sys
 
-from support.cluster import PATIENCE, PYTHON_CLIENT, SharedCluster, holdfast, main, wait_for
+from support.cluster import PATIENCE, PYTHON_CLIENT, Cluster, SharedCluster, holdfast, main, wait_for
 from support.commands import Program
 
 op = holdfast.op
@@ -68,6 +68,21 @@ class Examples(SharedCluster):
         claims = [line for worker in workers for line in worker.lines if "claimed" in line]
         self.assertEqual(len(claims), len(set(claims)))
         self.assertIn("claimed " + number, claims)
+
+    def test_a_job_takes_three_log_entries(self):
+        jobs, workers = 100, "abc"
+        with Cluster(1) as cluster, cluster.client() as db: # without elections, or the leases of other tests
+            node = cluster.wait_ready()
+            before = wait_for("the node answers", node.status)["applied_index"]
+            for _ in range(jobs):
+                db.append("jobs/waiting/", "0")
+            programs = [Program.example(cluster.client_environment(), "jobs.py", "work", name, "600") for name in workers]
+            for program in programs:
+                self.addCleanup(program.end)
+            wait_for("all jobs are done", lambda: db.count("jobs/done/") == jobs, 120)
+            entries = wait_for("the node answers", node.status)["applied_index"] - before
+        print(f"{jobs} jobs and {len(workers)} workers took {entries} log entries")
+        self.assertLess(entries, 3.5 * jobs) # each worker also has a lease, and a last pop that finds nothing
 
     def test_the_semaphore_example_passes_on_the_slot_of_a_dead_holder(self):
         holders = [self.launch("semaphore.py", "printers", "2", "3600", "600") for _ in range(2)]
