@@ -413,8 +413,7 @@ struct holdfast_op {
     bool conditional;            /* not with a prefix, nor in a transaction */
     union {
         uint64_t if_revision;
-        const struct holdfast_op_extras
-            *extras; /* for its two types, without a condition; or NULL */
+        const struct holdfast_op_extras *extras; /* pop, add within; or NULL */
     };
     uint64_t ttl_ms; /* as in `holdfast_call`, like the next: for a set, or a key that is created */
     const char *lease;

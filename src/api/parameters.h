@@ -42,8 +42,8 @@
 #define PARAM_SERIALIZABLE (UINT64_C(1) << 28)
 #define PARAM_EXCLUDE (UINT64_C(1) << 29) /* may be repeated: see http_request_query_has */
 #define PARAM_TIMELINE (UINT64_C(1) << 30)
-#define PARAM_DELIMITER (UINT64_C(1) << 40)
-#define PARAM_MATCH (UINT64_C(1) << 41)
+#define PARAM_DELIMITER (UINT64_C(1) << 31)
+#define PARAM_MATCH (UINT64_C(1) << 32)
 
 #define PARAMS_FORWARDED (PARAM_TIMEOUT | PARAM_REDIRECT)
 #define PARAMS_WRITE (PARAMS_FORWARDED | PARAM_IDEMPOTENCY)

@@ -89,7 +89,7 @@ enum client_flag {
     FLAG_START = 1 << 25,
     FLAG_EXPORT = 1 << 26, /* --backup */
     FLAG_IMPORT = 1 << 27, /* --partial */
-    FLAG_TOUCH = 1 << 30,  /* --ttl */
+    FLAG_TOUCH = 1 << 28,  /* --ttl */
 };
 
 extern const struct flag client_flags[]; /* into struct client_flags */

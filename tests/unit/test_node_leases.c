@@ -195,6 +195,8 @@ START_TEST(a_lease_that_is_never_renewed_ends_within_a_fifth_however_often_leade
         has_lease(cluster, (uint32_t)cluster_await_leader(cluster));
         leaderless_ms += cluster_now(cluster) - crashed_ms;
     }
+    printf("with elections every %u ms, a ttl of 30 s lived %u ms, %u of them without a leader\n", (unsigned)tenures_ms[_i],
+           (unsigned)(cluster_now(cluster) - sent_ms), (unsigned)leaderless_ms);
     ck_assert_uint_ge(cluster_now(cluster) - sent_ms, LONG_TTL_MS);
     ck_assert_uint_le(cluster_now(cluster) - sent_ms - leaderless_ms, LONG_TTL_MS * 6 / 5);
     cluster_free(cluster);

@@ -149,6 +149,8 @@ class UpgradeAndBack(unittest.TestCase):
                 response = ask(node, *write)
                 expected = (200, None) if self.version == self.new_version else (409, "not_finalized")
                 self.assertEqual((response.status, response.code()), expected, str(write)[:200])
+                if response.status != 200:
+                    self.assertIn("holdfast upgrade finalize", response.json()["error"]["message"])
 
     def transfer_snapshot(self, node):
         cluster = self.cluster
