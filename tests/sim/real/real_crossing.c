@@ -720,8 +720,11 @@ static void form_cluster(void)
     EXPECT(transfer(id_of(LEADER)) == OK, "the first node leads");
     if (the.action->adds == LEARNER || id_of(VICTIM) == id_of(LEARNER))
         EXPECT(change(add, the.node[LEARNER]) == OK, "a learner is added");
-    if (!the.action->harms_victim) /* with a lease, the cluster is never idle for long */
+    if (!the.action->harms_victim) { /* with a lease, the cluster is never idle for long */
         EXPECT(commits(0, command_encode_lease(&lease)), "a lease is granted");
+        EXPECT(call((struct op){ .type = OP_KEEPALIVE, .keepalive.lease = LEASE }, PROMPT_MS) == OK,
+               "it is renewed"); /* the first keepalive in a term needs the log */
+    }
     pass(1200); /* all have reported and flushed */
     EXPECT(all_are_healthy(), "all members start healthy");
 }
