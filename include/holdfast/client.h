@@ -392,7 +392,7 @@ struct holdfast_range {
 #define HOLDFAST_RANGE_INIT                                                                        \
     {                                                                                              \
         sizeof(struct holdfast_range), { NULL, 0 }, { NULL, 0 }, { NULL, 0 }, NULL, 0, false,      \
-            false, false, { NULL, 0 }, { NULL, 0 }                                                                     \
+            false, false, { NULL, 0 }, { NULL, 0 }                                                 \
     }
 
 /* Returns one page.  A short page need not be the last: check `more`. */
@@ -632,7 +632,7 @@ struct holdfast_watch {
 #define HOLDFAST_WATCH_INIT                                                                        \
     {                                                                                              \
         sizeof(struct holdfast_watch), { NULL, 0 }, { NULL, 0 }, { NULL, 0 }, { NULL, 0 }, 0,      \
-            false, false, 0, NULL, NULL, 0, { NULL, 0 }                                                         \
+            false, false, 0, NULL, NULL, 0, { NULL, 0 }                                            \
     }
 
 /* Returns OK when `changed` returns false, or an error when no node can continue the watch.  If a

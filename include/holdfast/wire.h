@@ -158,8 +158,7 @@ enum kv_condition {
     CONDITION_REVISION = 1, /* the key's revision equals `revision`; 0: it does not exist */
     CONDITION_EXISTS = 2,
 };
-/* A set, add, delete, touch or get of one key may have a condition.  If it does not hold, the
- * program fails. */
+/* A set, add, delete, touch or get of one key may have a condition; if unmet, the program fails. */
 
 /* The field that a guard tests.  Numbers are compared as int64_t.  An absent key has revisions,
  * version and lease 0, and fails every value comparison. */
@@ -189,8 +188,7 @@ struct kv_op {
     struct slice key; /* at most KEY_SIZE_MAX bytes; not empty with SCOPE_KEY */
     union {
         struct slice end; /* SCOPE_RANGE: excluded; size 0: no bound */
-        struct slice to;  /* KV_POP, if not empty: the prefix of claims.  The claim of "jobs/7" is
-                           * "running/7".  Returns the first key without one, and creates it */
+        struct slice to;  /* KV_POP, if not empty: claims the first unclaimed key, under this */
     };
     struct slice value; /* of the key that is put, or for ASPECT_VALUE; 0..VALUE_SIZE_MAX bytes */
     uint64_t number;    /* KV_ADD: the increment, an int64_t.  Other guards: the operand.  KV_GET of
@@ -203,8 +201,7 @@ struct kv_op {
     uint64_t ttl_ms;             /* grants a new lease for this key alone; 0: the lease exists */
     bool keep_value, keep_lease; /* these stay as they are; the first needs CONDITION_EXISTS */
 
-    /* KV_ADD: a sum beyond these fails with ERR_OUT_OF_RANGE. */
-    bool has_min, has_max;
+    bool has_min, has_max; /* KV_ADD: a sum beyond the bounds fails with ERR_OUT_OF_RANGE */
     int64_t min, max;
 
     /* KV_GET */
@@ -443,8 +440,8 @@ struct kv_result {
 struct command_result {
     enum err err;          /* OK, ERR_CONDITION_FAILED, ERR_TOO_LARGE, ERR_BAD_REQUEST,
                             * ERR_NO_INTEGER, ERR_OUT_OF_RANGE (also a future revision),
-                            * ERR_COMPACTED, ERR_KEY_NOT_FOUND.  With an identity, or on roles and tokens:
-                            * ERR_UNAUTHENTICATED, ERR_FORBIDDEN, ERR_NO_ROLE, ERR_NO_TOKEN,
+                            * ERR_COMPACTED, ERR_KEY_NOT_FOUND.  With an identity, or on roles and
+                            * tokens: ERR_UNAUTHENTICATED, ERR_FORBIDDEN, ERR_NO_ROLE, ERR_NO_TOKEN,
                             * ERR_TOKEN_EXISTS.  With a lease: ERR_NO_LEASE.  Beyond the window
                             * or the quota: ERR_NO_SPACE */
     uint64_t needed_bytes; /* beyond the window: its charge is at least this.  Not encoded */
