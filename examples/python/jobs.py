@@ -4,7 +4,7 @@
     jobs.py submit SECONDS...       each job sleeps for so long
     jobs.py work NAME [TTL]
 
-A job takes three log entries: to append, to claim and to finish it. A claim is a key bound to the
+A job usually takes three log entries: to append, claim and finish it. A claim is a key bound to the
 worker's lease. If the worker dies, the claim ends and another worker runs the job again.
 """
 import sys
@@ -47,7 +47,7 @@ def work(db: holdfast.Client, name: str, ttl: str = "10") -> None:
 
 if __name__ == "__main__":
     if len(sys.argv) > 2 and sys.argv[1] == "submit":
-        holdfast.Client().batch(op.append(WAITING, seconds) for seconds in sys.argv[2:])
+        holdfast.Client().batch(op.append(WAITING, str(float(text))) for text in sys.argv[2:])
     elif len(sys.argv) in (3, 4) and sys.argv[1] == "work":
         work(holdfast.Client(), *sys.argv[2:])
     else:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A semaphore: at most LIMIT processes hold a slot. That of a dead process ends with its lease.
+"""A semaphore: at most LIMIT processes hold a slot. A dead one loses it with its lease.
 
     semaphore.py NAME LIMIT SECONDS [TTL]       waits for a slot, and holds it for so long
 """
@@ -10,7 +10,7 @@ from holdfast import op
 
 
 def hold(db: holdfast.Client, name: str, limit: str, seconds: str, ttl: str = "10") -> None:
-    slots = f"semaphores/{name}/"
+    slots = "semaphores/" + name.replace("/", "%2F") + "/"
     with db.lease(float(ttl)) as lease:
         has_free_slot = op.compare(slots, count={"lt": int(limit)})
         while not (attempt := db.txn([has_free_slot], [op.append(slots, "", lease=lease.id)])):

@@ -8,8 +8,8 @@
 
 #include <holdfast/blob.h>
 
-#include <pthread.h>
 #include <bsd/sys/queue.h>
+#include <pthread.h>
 
 /* The first member of every job. */
 struct job_link {

@@ -26,8 +26,8 @@
 #include <holdfast/statemachine.h>
 #include <holdfast/wire.h>
 
-#include <stdatomic.h>
 #include <bsd/sys/queue.h>
+#include <stdatomic.h>
 
 /* The member of the union is in parentheses. */
 enum op_type {

@@ -417,8 +417,9 @@ uint64_t statemachine_lease_clock(const struct statemachine *sm);
 uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm, raft_term term);
 /* Whether leases are timed from their grant, which depends on the cluster version. */
 bool statemachine_times_grants(const struct statemachine *sm);
-/* The `granted` of the lease's expiry.  0 would match even after a touch, so it becomes 1. */
-raft_index statemachine_lease_grant(const struct statemachine *sm, const struct lease *lease);
+/* The `granted` of the lease's expiry, at the cluster version under which that will be applied.
+ * 0 would match even after a touch, so it becomes 1 once there are touches. */
+raft_index lease_grant_index(const struct lease *lease, uint16_t version);
 /* The one with the least `term` and then `due_ms`, or NULL. */
 struct lease *statemachine_first_due(const struct statemachine *sm);
 void statemachine_lease_due(struct statemachine *sm, struct lease *lease, raft_term term,

@@ -261,7 +261,9 @@ static const char *const hints[ERR_COUNT] = {
     [ERR_NO_ROLE] = "GET /auth/roles lists them",
     [ERR_NO_TOKEN] = "GET /auth/tokens lists them",
     [ERR_TOKEN_EXISTS] = "GET /auth/tokens lists them",
-    [ERR_NO_LEASE] = "POST /leases creates a new one; GET /leases lists yours",
+    [ERR_NO_LEASE] =
+        "POST /leases creates a new one; GET /leases lists yours; a key with a ttl has "
+        "a lease of its own, which only POST /touch?key=KEY&ttl=30s renews",
     [ERR_KEY_REUSED] = "use a new key for each request; reuse a key only to retry the same request",
     [ERR_KEYS_FULL] =
         "acknowledge responses with Idempotency-Done, or shorten --idempotency-window",
@@ -269,7 +271,7 @@ static const char *const hints[ERR_COUNT] = {
     [ERR_QUORUM_AT_RISK] = "holdfast member lists the voters and when each was last heard from",
     [ERR_NOT_FINALIZED] = "holdfast upgrade status shows which members are ready",
     [ERR_MEMBER_OUTDATED] =
-        "start it with the new program, or remove it; see holdfast upgrade status",
+        "start each with the new program, or remove it; see holdfast upgrade status",
     [ERR_NO_ROUTE] = "GET / lists the available paths",
     [ERR_CONDITION_FAILED] =
         "read the key again and, if the write still applies, retry with its current "
@@ -474,19 +476,23 @@ static void fail_result(struct call *call)
         find_operation(call, &command, result->failed_op, &failure, where);
     problem_set(&problem, result->err, "", "%s%s", where, err_text(public_err(result->err)));
     if (result->err == ERR_OUT_OF_RANGE && op != NULL && (op->has_min || op->has_max)) {
+        char min[40] = "", max[40] = "";
+        if (op->has_min)
+            snprintf(min, sizeof min, "below %" PRId64 "%s", op->min, op->has_max ? " or " : "");
+        if (op->has_max)
+            snprintf(max, sizeof max, "above %" PRId64, op->max);
         problem_set(&problem, result->err,
                     "nothing was changed; try again when the key has another value",
-                    "%sthe sum would not be from %" PRId64 " to %" PRId64, where,
-                    op->has_min ? op->min : INT64_MIN, op->has_max ? op->max : INT64_MAX);
+                    "%sadding %" PRId64 " would leave key %s %s%s", where, (int64_t)op->number,
+                    problem_quote(op->key).text, min, max);
     } else if (result->err == ERR_KEY_NOT_FOUND && op != NULL) {
         problem_set(&problem, result->err, "it may have expired; put it again, with a ttl",
                     "%sthere is no key %s", where, problem_quote(op->key).text);
     } else if (result->err == ERR_BAD_REQUEST && op != NULL && op->type == KV_TOUCH) {
         problem_set(&problem, result->err,
-                    "renew a shared lease with POST /leases/{lease}/keepalive; to give the key "
-                    "its own time to live, put it with a ttl",
-                    "%skey %s is on a shared lease, or does not expire", where,
-                    problem_quote(op->key).text);
+                    "to give it one, put it again with a ttl; if it is bound to a shared lease, "
+                    "renew that with a keepalive",
+                    "%skey %s has no time to live of its own", where, problem_quote(op->key).text);
     } else if (result->err == ERR_CONDITION_FAILED && op != NULL && op->type == KV_APPEND) {
         problem_set(
             &problem, result->err,

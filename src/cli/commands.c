@@ -33,8 +33,9 @@ const struct client_command client_commands[] = {
     { "compact", "--to=WHEN", "forget the values that were replaced or deleted up to then",
       FLAG_COMMON | FLAG_CONNECTION | FLAG_TO | FLAG_CONFIRM, 0, 0, .run = client_compact },
     { "batch",
-      "[set KEY VALUE | get KEY | delete KEY | delete-prefix PREFIX | add KEY NUMBER | "
-      "list PREFIX | append PREFIX VALUE | pop PREFIX | touch KEY ttl=DURATION]...",
+      "[set KEY VALUE | get KEY | delete KEY | delete-prefix PREFIX | "
+      "add KEY NUMBER [min=N] [max=N] | list PREFIX | append PREFIX VALUE | "
+      "pop PREFIX [to=CLAIMS ttl=DURATION] | touch KEY ttl=DURATION]...",
       "apply several operations atomically, from arguments or standard input",
       FLAG_COMMON | FLAG_CONNECTION | FLAG_WRITE | FLAG_PERCENT | FLAG_FILE, 0, WORDS_MAX,
       .run = client_batch },

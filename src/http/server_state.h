@@ -22,11 +22,11 @@
 #include <holdfast/http.h>
 #include <holdfast/tls.h>
 
+#include <bsd/sys/queue.h>
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
 #include <event2/event.h>
 #include <event2/http.h>
-#include <bsd/sys/queue.h>
 
 enum phase {
     PHASE_IDLE, /* nothing of a request has arrived; or the TLS handshake is under way */

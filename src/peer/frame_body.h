@@ -9,9 +9,9 @@
 #include <holdfast/http.h>
 #include <holdfast/peer.h>
 
+#include <bsd/sys/queue.h>
 #include <event2/buffer.h>
 #include <event2/event.h>
-#include <bsd/sys/queue.h>
 
 #define STREAM_PROTOCOL "holdfast" /* in the Upgrade header of greetings */
 #define PROCESS_HEADER "Holdfast-Process" /* tells apart processes that have one identity */

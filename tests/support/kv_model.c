@@ -394,7 +394,7 @@ static enum err run_pop(struct run *run, const struct kv_op *op, struct kv_page 
         const struct kv_item item = *found;
         struct slice suffix = slice_of((const char *)item.key.data + op->key.size, item.key.size - op->key.size);
         enum err err = op->to.size > 0 ? create(run, op, op->to, suffix, items) : OK;
-        if (err == ERR_CONDITION_FAILED)
+        if (err == ERR_CONDITION_FAILED || op->to.size + suffix.size > KEY_SIZE_MAX)
             continue;
         if (op->to.size == 0)
             change(run, item.key, NULL, 0);

@@ -276,6 +276,23 @@ START_TEST(a_flood_of_expensive_deletes_does_not_starve_other_writes)
 }
 END_TEST
 
+START_TEST(long_programs_do_not_starve_other_writes)
+{
+    static struct kv_op ops[2000];
+    struct cluster *cluster = flushed_node();
+    uint32_t next = 0, applied = 0;
+    for (int i = 0; i < 2000; i++)
+        ops[i] = (struct kv_op){ .type = KV_SET, .key = slice_text("k") };
+    for (int i = 0; i < 5; i++)
+        submit(cluster, ops, 2000, written, &applied);
+    set_keys(cluster, &next, 1);
+    ck_assert_uint_le(applied, 2);
+    cluster_run(cluster, 1000);
+    ck_assert_uint_eq(applied, 5);
+    cluster_free(cluster);
+}
+END_TEST
+
 START_TEST(comparisons_on_a_large_value_do_not_starve_other_writes)
 {
     static char value[600 * 1000];
@@ -403,6 +420,7 @@ int main(void)
     tcase_add_test(one, other_writes_delay_expensive_deletes_but_the_delays_do_not_add_up);
     tcase_add_test(one, a_new_leader_throttles_the_expensive_writes_that_it_had_forwarded);
     tcase_add_test(one, a_stopping_leader_leaves_expensive_writes_to_its_successor);
+    tcase_add_test(one, long_programs_do_not_starve_other_writes);
     tcase_add_test(one, a_flood_of_expensive_deletes_does_not_starve_other_writes);
     tcase_add_loop_test(one, comparisons_on_a_large_value_do_not_starve_other_writes, 0, 2);
     tcase_add_test(one, gets_of_large_values_in_batches_do_not_starve_other_writes);

@@ -114,7 +114,7 @@ static struct kv_op touch(const char *key, uint64_t ttl_ms)
 
 static struct blob *expiry_of(struct machine *m, uint64_t id)
 {
-    raft_index granted = statemachine_lease_grant(m->sm, statemachine_lease(m->sm, id));
+    raft_index granted = lease_grant_index(statemachine_lease(m->sm, id), 2);
     return command_encode_expiry(&(struct lease_info){ .id = id, .granted = granted });
 }
 
@@ -142,6 +142,7 @@ START_TEST(a_lease_of_cluster_version_1_keeps_the_old_rule_until_it_is_touched)
     statemachine_bootstrap(m.sm, &members);
     grant(&m, 7);
     attach(&m, "a", 21, 5000);
+    struct blob *expiry = expiry_of(&m, 21); /* by a leader that has logged the new version, but not applied it */
     members.members.version = 2;
     struct blob *finalize = configuration_encode(&members);
     m.log = memory_grow(m.log, 4, sizeof *m.log);
@@ -149,7 +150,6 @@ START_TEST(a_lease_of_cluster_version_1_keeps_the_old_rule_until_it_is_touched)
     ck_assert_int_eq(statemachine_apply(m.sm, &(struct record){ m.last, 1, RAFT_MEMBERS, .payload = blob_slice(finalize) }, &m.result), OK);
     machine_apply(&m, command_encode_lease_time(100, m.last));
     ck_assert_uint_eq(statemachine_silent_ttl_ms(m.sm, 1), UINT64_MAX);
-    struct blob *expiry = expiry_of(&m, 21);
     ck_assert_int_eq(machine_apply(&m, program_of(touch("a", 9000)))->err, OK);
     ck_assert_int_eq(machine_apply(&m, expiry)->err, ERR_NO_LEASE);
     ck_assert_uint_eq(statemachine_silent_ttl_ms(m.sm, 1), 9000);

@@ -91,6 +91,9 @@ class Listing(list[Item]):
         self.revision, self.more = revision, more
         self.prefixes: list[str] = []
 
+    def __repr__(self) -> str:
+        return super().__repr__() + (f" and the prefixes {self.prefixes}" if self.prefixes else "")
+
 
 @dataclass(frozen=True)
 class Event:

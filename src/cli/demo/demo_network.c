@@ -6,6 +6,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/thread.h>
 
+#include <bsd/sys/queue.h>
 #include <errno.h>
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
@@ -14,7 +15,6 @@
 #include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <bsd/sys/queue.h>
 
 enum { RELAYS_MAX = 256, HEAD_MAX = 8192, BUFFER_MAX = 1024 * 1024, STOP_POLL_US = 100 * 1000 };
 

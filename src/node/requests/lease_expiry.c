@@ -1,6 +1,8 @@
 /* lease_expiry.c - the leader proposes the revocation of expired leases. */
 #include "requests.h"
 
+#include "../membership/configs.h"
+
 enum {
     WORK_CHECK = 8,
     WORK_EXPIRY = 128,
@@ -36,7 +38,8 @@ static bool is_suspended(struct node *node, uint64_t now_ms)
 static void propose_expiry(struct node *node, struct lease *lease, uint64_t now_ms)
 {
     struct lease_info info = lease->info;
-    info.granted = statemachine_lease_grant(node->sm, lease);
+    /* The version of the log's end, which admits touches; the applied one may be older. */
+    info.granted = lease_grant_index(lease, configs_current(node)->members.version);
     node->stats.leases_expired += lease->ending != node->term;
     lease->ending = node->term;
     statemachine_lease_due(node->sm, lease, node->term, now_ms + node_retry_ms(node));

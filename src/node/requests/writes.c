@@ -169,7 +169,8 @@ static void admit(struct node *node, struct op *op, bool has_waited)
     if (permitted && op->write.charge == 0)
         op->write.charge = statemachine_expected_charge(node->sm, &command);
     op->write.is_revert = command.n > 0 && command.ops[0].type == KV_REVERT;
-    if (op->write.is_revert) /* its reads are not counted */
+    /* A revert's reads are not counted, and a long program's allowance grows with its length. */
+    if (op->write.is_revert || command.n > BATCH_OPS_PORTABLE + 1)
         op->write.cost = EXPENSIVE_READS;
     bool is_next = has_waited || op->write.charge == 0 || TAILQ_EMPTY(&w->queues[NO_SPACE]);
     if (is_next && window_admits(node, op, w->pending_charge))

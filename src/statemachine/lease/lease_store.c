@@ -420,9 +420,9 @@ void leases_grant(struct statemachine *sm, const struct command *command,
     result->n = 1;
 }
 
-raft_index statemachine_lease_grant(const struct statemachine *sm, const struct lease *lease)
+raft_index lease_grant_index(const struct lease *lease, uint16_t version)
 {
-    return lease->info.granted == 0 && statemachine_times_grants(sm) ? 1 : lease->info.granted;
+    return max_u64(lease->info.granted, version_rules(version)->times_grants ? 1 : 0);
 }
 
 enum err leases_check_end(const struct statemachine *sm, const struct command *command)
@@ -432,7 +432,7 @@ enum err leases_check_end(const struct statemachine *sm, const struct command *c
         return ERR_NO_LEASE;
     if (command->if_unused && entry->lease.n_keys > 0)
         return ERR_CONDITION_FAILED;
-    raft_index granted = statemachine_lease_grant(sm, &entry->lease);
+    raft_index granted = lease_grant_index(&entry->lease, statemachine_version(sm));
     return command->lease.granted == 0 || command->lease.granted == granted ? OK : ERR_NO_LEASE;
 }
 

@@ -95,15 +95,16 @@ static enum err put(const struct step *step, struct slice key, const struct vers
  * search is bounded, so that it does not take quadratic time in a long program. */
 static bool lease_is_authorized(const struct step *step)
 {
+    enum { SEARCHED = 1024 }; /* affects what a program reads, so it is a replicated rule */
     const struct program_run *run = step->run;
-    uint32_t first = run->next > BATCH_OPS_PORTABLE ? run->next - BATCH_OPS_PORTABLE : 0;
+    uint32_t first = run->next > SEARCHED ? run->next - SEARCHED : 0;
     for (uint32_t i = run->next; i-- > first;) {
         const struct kv_result *result = &run->outcome.results[i];
         if (step->command->ops[i].lease == step->op->lease &&
             (result->type == KV_SET || result->type == KV_APPEND || result->created))
             return true;
     }
-    work_spend(step->work, first > 0 ? BATCH_OPS_PORTABLE / WORK_LOOKUP : 0);
+    work_spend(step->work, first > 0 ? SEARCHED / WORK_LOOKUP : 0);
     return false;
 }
 
@@ -373,16 +374,17 @@ static enum err append(const struct step *step)
     return create(step, step->op->key, slice_text(suffix));
 }
 
-/* Claims or deletes a listed key, and returns it.  ERR_CONDITION_FAILED: it has a claim. */
+/* Claims or deletes a listed key, and returns it.  ERR_CONDITION_FAILED: it has a claim, or its
+ * claim's name would be too long; such a key must not block the queue. */
 static enum err take(const struct step *step, struct slice key)
 {
     const struct kv_op *op = step->op;
     struct mvcc *mvcc = &step->sm->mvcc;
     struct version version;
-    enum err err = OK;
-    if (op->to.size > 0)
-        err = create(step, op->to,
-                     slice_of((const char *)key.data + op->key.size, key.size - op->key.size));
+    struct slice name = slice_of((const char *)key.data + op->key.size, key.size - op->key.size);
+    if (op->to.size + name.size > KEY_SIZE_MAX)
+        return ERR_CONDITION_FAILED;
+    enum err err = op->to.size > 0 ? create(step, op->to, name) : OK;
     if (err == OK)
         err = mvcc_find(mvcc, mvcc_end(mvcc), key, &version, step->work);
     if (err == OK)

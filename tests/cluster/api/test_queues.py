@@ -63,7 +63,7 @@ class Queues(SharedCluster):
         self.assertEqual(self.db.add("hits", 9, max=10, ttl=600), 9)
         lease = self.db.get("hits").lease
         self.assertEqual(self.db.add("hits", max=10, ttl=1), 10)
-        self.assert_fails("out_of_range", "from 0 to 10", self.db.batch, [op.put("other", ""), op.add("hits", min=0, max=10)])
+        self.assert_fails("out_of_range", 'key "hits" below 0 or above 10', self.db.batch, [op.put("other", ""), op.add("hits", min=0, max=10)])
         self.assertRaises(holdfast.OutOfRange, self.db.add, "hits", -11, min=0)
         self.assertEqual((self.db.get("hits").text, self.db.get("hits").lease, self.db.get("other")), ("10", lease, None))
         self.assertIsNotNone(lease)
@@ -80,6 +80,11 @@ class Queues(SharedCluster):
         self.assert_fails("bad_request", "needs a prefix", self.db.txn, [{"key": "a", "count": 1}])
         self.assert_fails("too_large", "8166", self.db.append, "p" * 8167, "")
         self.assertEqual(len(self.db.append("p" * 8166, "")), 8192)
+
+    def test_a_key_whose_claim_would_be_too_long_blocks_no_queue(self):
+        self.db.put("long/" + "0" * 8187, "")
+        job = self.db.append("long/", "job")
+        self.assertEqual(self.db.batch([op.pop("long/", to="longer/", ttl=600)]).results[0].key, job)
 
     def test_whole_prefixes_need_permissions_and_the_audit_log_names_the_keys(self):
         set_role(self.node, "worker", {"prefix": "own/", "access": "write"}, {"prefix": "seen/", "access": "read"},
@@ -110,7 +115,7 @@ class Queues(SharedCluster):
             cli("txn if cli/ count lt 1 n number gt -1 then append cli/ job ttl=1h", status)
         self.assertRegex(cli("batch pop cli/ to=claims/ ttl=1h value=me pop cli/ pop cli/ add n 2 min=0 max=2"),
                          r"^pop cli/(\S+) to claims/\1: job\npop cli/\1: job\npop cli/: not found\nadd n: 2\n")
-        self.assertIn("would not be", cli("batch add n 1 max=2", 1))
+        self.assertIn("above 2", cli("batch add n 1 max=2", 1))
         self.assertIn("may end with", cli("batch add n 1 most=2", 2))
 
     def etcd(self, **txn):
