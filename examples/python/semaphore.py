@@ -1,16 +1,17 @@
 #!/usr/bin/env python3
-"""A semaphore: at most LIMIT processes hold a slot. A dead one loses it with its lease.
+"""A semaphore: at most LIMIT processes hold a slot. A slot ends with its holder's lease.
 
     semaphore.py NAME LIMIT SECONDS [TTL]       waits for a slot, and holds it for so long
 """
 import sys
+from urllib.parse import quote
 
 import holdfast
 from holdfast import op
 
 
 def hold(db: holdfast.Client, name: str, limit: str, seconds: str, ttl: str = "10") -> None:
-    slots = "semaphores/" + name.replace("/", "%2F") + "/"
+    slots = f"semaphores/{quote(name, safe='')}/"
     with db.lease(float(ttl)) as lease:
         has_free_slot = op.compare(slots, count={"lt": int(limit)})
         while not (attempt := db.txn([has_free_slot], [op.append(slots, "", lease=lease.id)])):

@@ -476,15 +476,15 @@ static void fail_result(struct call *call)
         find_operation(call, &command, result->failed_op, &failure, where);
     problem_set(&problem, result->err, "", "%s%s", where, err_text(public_err(result->err)));
     if (result->err == ERR_OUT_OF_RANGE && op != NULL && (op->has_min || op->has_max)) {
-        char min[40] = "", max[40] = "";
+        char min[32] = "", max[32] = "";
         if (op->has_min)
-            snprintf(min, sizeof min, "below %" PRId64 "%s", op->min, op->has_max ? " or " : "");
+            snprintf(min, sizeof min, " min=%" PRId64, op->min);
         if (op->has_max)
-            snprintf(max, sizeof max, "above %" PRId64, op->max);
+            snprintf(max, sizeof max, " max=%" PRId64, op->max);
         problem_set(&problem, result->err,
                     "nothing was changed; try again when the key has another value",
-                    "%sadding %" PRId64 " would leave key %s %s%s", where, (int64_t)op->number,
-                    problem_quote(op->key).text, min, max);
+                    "%sadding %" PRId64 " would take key %s out of range:%s%s", where,
+                    (int64_t)op->number, problem_quote(op->key).text, min, max);
     } else if (result->err == ERR_KEY_NOT_FOUND && op != NULL) {
         problem_set(&problem, result->err, "it may have expired; put it again, with a ttl",
                     "%sthere is no key %s", where, problem_quote(op->key).text);

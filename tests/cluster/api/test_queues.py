@@ -63,7 +63,7 @@ class Queues(SharedCluster):
         self.assertEqual(self.db.add("hits", 9, max=10, ttl=600), 9)
         lease = self.db.get("hits").lease
         self.assertEqual(self.db.add("hits", max=10, ttl=1), 10)
-        self.assert_fails("out_of_range", 'key "hits" below 0 or above 10', self.db.batch, [op.put("other", ""), op.add("hits", min=0, max=10)])
+        self.assert_fails("out_of_range", 'key "hits" out of range: min=0 max=10', self.db.batch, [op.put("other", ""), op.add("hits", min=0, max=10)])
         self.assertRaises(holdfast.OutOfRange, self.db.add, "hits", -11, min=0)
         self.assertEqual((self.db.get("hits").text, self.db.get("hits").lease, self.db.get("other")), ("10", lease, None))
         self.assertIsNotNone(lease)
@@ -115,7 +115,7 @@ class Queues(SharedCluster):
             cli("txn if cli/ count lt 1 n number gt -1 then append cli/ job ttl=1h", status)
         self.assertRegex(cli("batch pop cli/ to=claims/ ttl=1h value=me pop cli/ pop cli/ add n 2 min=0 max=2"),
                          r"^pop cli/(\S+) to claims/\1: job\npop cli/\1: job\npop cli/: not found\nadd n: 2\n")
-        self.assertIn("above 2", cli("batch add n 1 max=2", 1))
+        self.assertIn("out of range: max=2", cli("batch add n 1 max=2", 1))
         self.assertIn("may end with", cli("batch add n 1 most=2", 2))
 
     def etcd(self, **txn):
