@@ -148,6 +148,8 @@ struct read_point {
     raft_index index;           /* to be applied first */
     struct kv_position view;    /* GET, LIST: chosen when the read begins; until then revision 0 */
     uint64_t saved_deadline_ms; /* the op's own, during a recheck */
+    uint64_t awaited_pages;     /* GET: it waits until pages_fetched has reached this; 0: no */
+    uint32_t page_waits;        /* how often it has done so */
 };
 
 struct get_op {

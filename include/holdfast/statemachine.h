@@ -145,6 +145,9 @@ void statemachine_flushed(struct statemachine *sm, struct state_job *job);
  * to refuse a *new* read before statemachine_compacted, so that no answer depends on the sweep.
  * Inside the revision of an unfinished entry, only the views of its deferred reads are valid. */
 
+/* Requests the pages for the keys of a future entry, as far as `work` lasts. */
+void statemachine_prefetch(struct statemachine *sm, const struct record *entry, uint64_t *work);
+
 /* OK or ERR_KEY_NOT_FOUND.  The item borrows `key`.  Its value is in *buffer, which the caller
  * owns, unless it is larger than `value_max`: then it is left out, and *buffer is NULL. */
 MUST_CHECK enum err statemachine_get(struct statemachine *sm, struct kv_position view,

@@ -276,6 +276,11 @@ struct state_store {
     size_t copies;       /* that the current read holds; see `release` */
     bool exceeds_memory; /* as of the last read: it is too large to stay in the page cache */
     uint64_t waited_us;  /* by all reads so far, for pages that were not in memory */
+
+    /* While its user sets this, a get may fail with ERR_OVERLOADED instead of waiting for the disk.
+     * It has then requested pages.  They arrive in order, and are counted by drain. */
+    bool no_wait;
+    uint64_t pages_requested, pages_fetched;
 };
 
 /* ---- snapshots: the state as a stream of rows, created and verified by the snapshot thread

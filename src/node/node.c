@@ -523,6 +523,7 @@ static const struct node_task {
     { stop, .deadline = stop_deadline, .witness = true },
     { apply_flush, .deadline = apply_deadline, .witness = true },
     { log_writer_flush, .fini = log_writer_stop, STATE(log_writer) },
+    { apply_prefetch, .share = 4 },
     { reads_run_large, .share = 16 }, /* a write waits for several of these slices */
     { .run = probes_report_changes, .witness = true },
 };
@@ -604,6 +605,8 @@ void node_on_storage(struct node *node)
     if (node->snapshots != NULL)
         node->snapshots->ops->drain(node->snapshots, snapshot_done, node);
     space_on_storage(node);
+    if (!node_is_witness(node))
+        reads_on_pages(node);
     node_wake(node);
 }
 

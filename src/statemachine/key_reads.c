@@ -46,6 +46,26 @@ enum err statemachine_get(struct statemachine *sm, struct kv_position view, stru
     return end_read(sm, err);
 }
 
+void statemachine_prefetch(struct statemachine *sm, const struct record *entry, uint64_t *work)
+{
+    struct tables *tables = &sm->mvcc.tables;
+    struct command command;
+    struct slice row;
+    work_spend(work, WORK_LOOKUP + entry->payload.size / WORK_READ_BYTES);
+    if (entry->kind != RAFT_DATA || !command_decode_entry(entry->payload, sm->ops, &command) ||
+        command.type != COMMAND_PROGRAM)
+        return;
+    tables->store->no_wait = true;
+    for (const struct kv_op *op = command.ops; *work > 0 && op < command.ops + command.n; op++) {
+        if (op->scope == SCOPE_KEY && key_extra_segments(op->key) == 0 &&
+            tables_get(tables, TABLE_KEYS, op->key, &row) == ERR_NOT_FOUND)
+            (void)!tables_get(tables, TABLE_DELETED, op->key, &row);
+        mvcc_spend(&sm->mvcc, work, 4 * WORK_LOOKUP); /* with the system calls */
+    }
+    tables->store->no_wait = false;
+    tables_end_read(tables);
+}
+
 static bool is_not_lock_key(const void *sm, struct slice key, uint64_t revision)
 {
     (void)revision;

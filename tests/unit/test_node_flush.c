@@ -1,5 +1,6 @@
 /* test_node_flush.c - when applied changes go to the state store, and that work on many keys is done in parts; one node
  * in virtual time. */
+#include "src/node/node_private.h"
 #include "tests/support/cluster.h"
 
 #include <holdfast/limits.h>
@@ -276,6 +277,42 @@ START_TEST(a_flood_of_expensive_deletes_does_not_starve_other_writes)
 }
 END_TEST
 
+static struct state_store_ops warm_store;
+
+/* Its pages are evicted as soon as they arrive. */
+static enum err cold_get(struct state_store *store, enum state_table table, struct slice key, struct slice *value)
+{
+    store->pages_requested += store->no_wait;
+    return store->no_wait ? ERR_OVERLOADED : warm_store.get(store, table, key, value);
+}
+
+static void note_end(struct op *op)
+{
+    op->user = op;
+}
+
+START_TEST(a_cold_get_waits_for_pages_until_its_deadline_or_eight_times)
+{
+    struct cluster *cluster = flushed_node();
+    struct node *node = cluster_node(cluster, 0);
+    struct op get = { .type = OP_GET, .get.key = slice_text("absent"), .deadline_ms = cluster_now(cluster) + 1000, .done = note_end };
+    struct state_store_ops cold_store = warm_store = *node->state->ops;
+    cold_store.get = cold_get;
+    node->state->ops = &cold_store;
+    node_submit(node, &get);
+    for (int i = 0; i < 200; i++) {
+        cluster_run(cluster, 10);
+        node->state->pages_fetched = _i ? node->state->pages_requested : 0;
+        node_on_storage(node);
+    }
+    ck_assert_ptr_nonnull(get.user);
+    ck_assert_int_eq(get.err, _i ? ERR_KEY_NOT_FOUND : ERR_TIMEOUT);
+    ck_assert_uint_eq(node->state->pages_requested, _i ? 8 : 1);
+    op_clear(&get);
+    cluster_free(cluster);
+}
+END_TEST
+
 START_TEST(long_programs_do_not_starve_other_writes)
 {
     static struct kv_op ops[2000];
@@ -420,6 +457,7 @@ int main(void)
     tcase_add_test(one, other_writes_delay_expensive_deletes_but_the_delays_do_not_add_up);
     tcase_add_test(one, a_new_leader_throttles_the_expensive_writes_that_it_had_forwarded);
     tcase_add_test(one, a_stopping_leader_leaves_expensive_writes_to_its_successor);
+    tcase_add_loop_test(one, a_cold_get_waits_for_pages_until_its_deadline_or_eight_times, 0, 2);
     tcase_add_test(one, long_programs_do_not_starve_other_writes);
     tcase_add_test(one, a_flood_of_expensive_deletes_does_not_starve_other_writes);
     tcase_add_loop_test(one, comparisons_on_a_large_value_do_not_starve_other_writes, 0, 2);

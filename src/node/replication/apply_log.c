@@ -18,6 +18,8 @@ enum {
     /* After a crash, the entries since the last flush are applied again: about a second of work. */
     REPLAY_ENTRIES_MAX = 300 * 1000,
     REPLAY_BYTES_MAX = 256 * 1024 * 1024,
+    PREFETCH_ENTRIES_MAX = 1024, /* ahead of the applied one */
+    PREFETCH_PAGES_MAX = 256,    /* on their way; clients' reads queue behind them */
 };
 
 struct applying {
@@ -30,6 +32,7 @@ struct applying {
     raft_index job_applied;
     bool submitted;
     uint64_t submitted_us;
+    raft_index prefetched; /* the last entry whose keys were looked up ahead */
     uint64_t replay_bytes; /* of entries applied since the last job was sealed */
 };
 
@@ -108,6 +111,31 @@ bool apply_run(struct node *node, apply_fn *fn)
     if (saved)
         applying->unsaved_ms = applying->applied_ms;
     return statemachine_applied(node->sm) > applied || statemachine_readable(node->sm) > readable;
+}
+
+static bool may_prefetch(const struct node *node, raft_index index)
+{
+    return node->work > 0 && index <= statemachine_applied(node->sm) + PREFETCH_ENTRIES_MAX &&
+           node->state->pages_requested - node->state->pages_fetched < PREFETCH_PAGES_MAX;
+}
+
+static bool prefetch_one(void *arg, raft_index index, struct slice bytes)
+{
+    struct node *node = arg;
+    struct record record = record_parse(index, bytes);
+    statemachine_prefetch(node->sm, &record, &node->work);
+    node->applying->prefetched = index;
+    return may_prefetch(node, index + 1) && !log_writer_should_yield(node, index);
+}
+
+void apply_prefetch(struct node *node)
+{
+    if (!node->state->exceeds_memory || node->installing)
+        return;
+    raft_index next = max_u64(node->applying->prefetched, statemachine_applied(node->sm)) + 1;
+    if (next >= raft_first_index(node->raft) && next <= raft_last_index(node->raft) &&
+        may_prefetch(node, next))
+        log_writer_read(node, next, prefetch_one, node);
 }
 
 /* ---- flushing */

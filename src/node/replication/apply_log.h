@@ -10,6 +10,8 @@ void apply_start(struct node *node); /* also when the state was replaced */
 typedef void apply_fn(struct node *node, const struct record *record,
                       const struct command_result *result);
 bool apply_run(struct node *node, apply_fn *fn);
+/* Requests the pages that the next entries need, if the state exceeds memory. */
+void apply_prefetch(struct node *node);
 
 void apply_flush(struct node *node); /* if it is time */
 void apply_flushed(struct node *node, struct state_job *job);

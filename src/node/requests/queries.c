@@ -1,14 +1,18 @@
 /* queries.c - reads the state for a client and copies the result into its op.
  *
- * A small value is read at once, unless the disk has already held up this iteration.  Everything
- * else is read in slices of bounded work, between which entries are applied.  That needs no care,
- * because the op keeps its view. */
+ * A small value is read at once, unless the disk has already held up this iteration, or the store
+ * fetches its pages first.  Everything else is read in slices of bounded work, between which
+ * entries are applied.  That needs no care, because the op keeps its view. */
 #include "requests.h"
 
 #include "access.h"
 #include "history_retention.h"
 
-enum { LARGE_VALUE = 64 * 1024, WORK_NEXT_LEASE = 2 };
+enum {
+    LARGE_VALUE = 64 * 1024,
+    WORK_NEXT_LEASE = 2,
+    PAGE_WAITS_MAX = 8, /* a page may be evicted again before it is used */
+};
 
 /* The caller's token; 0 if it may see everything. */
 static uint64_t token_of(const struct op *op)
@@ -52,8 +56,16 @@ static bool get(struct node *node, struct op *op, uint64_t *work, enum err *err)
     struct get_op *get = &op->get;
     if (work == NULL && node->state->waited_us - node->state_waited_us > ITERATION_WAIT_US_MAX)
         return false;
+    node->state->no_wait = work == NULL && op->read.page_waits < PAGE_WAITS_MAX;
     *err = statemachine_get(node->sm, op->read.view, get->key,
                             work != NULL ? SIZE_MAX : LARGE_VALUE, &get->item, &get->buffer);
+    node->state->no_wait = false;
+    if (*err == ERR_OVERLOADED) {
+        op->read.view.revision = 0; /* it starts again, so it need not hold back a sweep */
+        op->read.awaited_pages = node->state->pages_requested;
+        op->read.page_waits++;
+        return false;
+    }
     get->item.key = slice_of(NULL, 0);
     get->lease = statemachine_key_lease(node->sm, *err == OK ? get->item.lease : 0);
     if (work != NULL)

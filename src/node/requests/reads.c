@@ -32,6 +32,7 @@ struct reads {
     struct round rounds[ROUNDS_MAX];
     struct op_list applying; /* have their index, wait until it is applied */
     struct op_list behind;   /* wait for a revision, or for a sweep */
+    struct op_list cold;     /* wait for pages; ordered by awaited_pages */
     uint32_t n_behind;
     uint32_t n_rechecks;      /* ops in READ_AUTH_RECHECK, in any list */
     struct fair_queue large;  /* large reads waiting for their turn */
@@ -51,6 +52,7 @@ void reads_start(struct node *node)
     TAILQ_INIT(&r->asking);
     TAILQ_INIT(&r->applying);
     TAILQ_INIT(&r->behind);
+    TAILQ_INIT(&r->cold);
     fair_queue_init(&r->large);
     for (int i = 0; i < ROUNDS_MAX; i++)
         TAILQ_INIT(&r->rounds[i].ops);
@@ -187,8 +189,22 @@ static void serve(struct node *node, struct op *op)
     }
     if (query_state(node, op, op->read.stage == READ_LARGE ? &node->work : NULL, &err))
         done(node, op, err, staleness);
+    else if (op->read.awaited_pages != 0)
+        TAILQ_INSERT_TAIL(&node->reads->cold, op, link);
     else
         queue_large(node, op);
+}
+
+void reads_on_pages(struct node *node)
+{
+    struct op_list *cold = &node->reads->cold;
+    struct op *op;
+    while ((op = TAILQ_FIRST(cold)) != NULL &&
+           op->read.awaited_pages <= node->state->pages_fetched) {
+        TAILQ_REMOVE(cold, op, link);
+        op->read.awaited_pages = 0;
+        serve(node, op);
+    }
 }
 
 void reads_run_large(struct node *node)
@@ -218,7 +234,7 @@ void reads_submit(struct node *node, struct op *op)
     node->n_reads++;
     node->stats.reads++;
     op->read.stage = READ_STATE;
-    op->read.view.revision = 0;
+    op->read.view.revision = op->read.awaited_pages = op->read.page_waits = 0;
     op->read.min_revision = max_u64(op->read.min_revision, op->read.revision + (op->read.sub > 0));
     if (node->stopping || node->removed)
         done(node, op, ERR_SHUTTING_DOWN, 0);
@@ -490,6 +506,7 @@ void reads_sweep(struct node *node, uint64_t now_ms)
     if (now_ms != UINT64_MAX)
         serve_caught_up(node);
     expire(node, &r->behind, now_ms, waiting);
+    expire(node, &r->cold, now_ms, waiting);
     expire_large(node, now_ms, waiting);
     evict_oldest_waiters(node);
 }
@@ -502,5 +519,6 @@ void reads_refuse_all(struct node *node, enum err err)
         expire(node, &r->rounds[i].ops, UINT64_MAX, err); /* leaves the round empty */
     expire(node, &r->applying, UINT64_MAX, err);
     expire(node, &r->behind, UINT64_MAX, err);
+    expire(node, &r->cold, UINT64_MAX, err);
     expire_large(node, UINT64_MAX, err);
 }

@@ -77,6 +77,7 @@ void reads_submit_admission(struct node *node, struct op *op);
 void reads_submit_auth_recheck(struct node *node, struct op *op);
 void reads_run(struct node *node);
 void reads_run_large(struct node *node);
+void reads_on_pages(struct node *node);               /* the state store may have fetched some */
 void reads_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
 void reads_refuse_all(struct node *node, enum err err);
 

@@ -13,6 +13,7 @@ struct state_env {
     MDB_dbi dbis[STATE_DATABASES];
     uint64_t used_bytes;        /* when it was opened */
     atomic_bool exceeds_memory; /* see readahead.h */
+    void *_Atomic map;          /* its address, once it has exceeded memory; NULL: not known */
 };
 
 extern const char *const state_table_names[STATE_DATABASES];

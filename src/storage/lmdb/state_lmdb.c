@@ -17,6 +17,7 @@
 #include "paced_flush.h"
 #include "page_waits.h"
 #include "pinned_pages.h"
+#include "prefetch.h"
 #include "state_env.h"
 
 #include <holdfast/log.h>
@@ -53,6 +54,7 @@ struct state_lmdb {
     struct state_env *retired;
 
     MDB_txn *txn; /* while `reading` */
+    struct prefetcher prefetcher;
     struct readahead readahead[STATE_DATABASES];
     struct blob **copies; /* base.copies of them: rows in parts that this read has returned */
     size_t copies_capacity;
@@ -244,6 +246,7 @@ static void state_drain(struct state_store *store, state_done_fn *done, void *ar
 {
     struct done_call call = { self(store), done, arg };
     writer_drain(self(store)->writer, deliver, &call);
+    prefetch_drain(&self(store)->prefetcher);
 }
 
 struct state_env *state_lmdb_env(struct state_store *store)
@@ -383,12 +386,20 @@ static enum err state_get(struct state_store *store, enum state_table table, str
     ASSERT(state->reading);
     if (key.size == 0) /* LMDB would call it an error */
         return ERR_NOT_FOUND;
+    page_waits_begin();
+    if (store->no_wait && store->exceeds_memory) {
+        bool is_cold = prefetch_row(&state->prefetcher, state->env, state->txn, table, key);
+        store->waited_us += page_waits_note(key.data);
+        if (is_cold)
+            return ERR_OVERLOADED;
+    }
     struct slice stored;
     struct blob *copy = NULL;
-    page_waits_begin();
     int code = table_get(state->txn, state->env->dbis, table, key, &stored, &copy, &state->parts);
     if (copy != NULL)
         keep_copy(state, copy);
+    if (code == MDB_BAD_TXN) /* the prefetch has met a damaged page */
+        code = MDB_CORRUPTED;
     enum err err = code == MDB_NOTFOUND ? check_absent(state, table, key) : OK;
     if (code != 0)
         return err != OK ? err : lmdb_err(code);
@@ -522,6 +533,7 @@ static void state_close(struct state_store *store)
 {
     struct state_lmdb *state = self(store);
     ASSERT(!state->reading);
+    prefetch_close(&state->prefetcher);
     if (state->writer != NULL)
         writer_close(state->writer, ignore_job, NULL);
     if (state->writing != state->env) /* installed, but the completion was not delivered */
@@ -555,6 +567,7 @@ enum err state_lmdb_open(struct data_directory *dir, const struct storage_option
 {
     struct state_lmdb *state = memory_new(sizeof *state);
     state->base.ops = &ops;
+    state->prefetcher = (struct prefetcher){ .store = &state->base, .wake = *options };
     state->committer.allocation.is_small = dir->identity.witness;
     state->map_bytes = options->state_map_bytes;
     state->cluster = dir->identity.cluster;

@@ -33,7 +33,11 @@ static void *find_map(MDB_txn *txn, MDB_dbi dbi)
     if (code != 0)
         return NULL;
     const struct page *page = (const void *)page_start((uintptr_t)key.mv_data);
-    return (void *)((uintptr_t)page - page->number * stat.ms_psize);
+    struct page *first = (void *)((uintptr_t)page - page->number * stat.ms_psize);
+    unsigned char resident; /* the number may be damaged */
+    bool is_meta = mincore(first, 1, &resident) == 0 && (resident & 1) &&
+                   memcmp(first->rest, &(uint32_t){ META_MAGIC }, sizeof(uint32_t)) == 0;
+    return is_meta ? first : NULL;
 }
 
 void readahead_adjust(struct state_env *env, MDB_txn *txn, uint64_t used_bytes)
@@ -42,7 +46,7 @@ void readahead_adjust(struct state_env *env, MDB_txn *txn, uint64_t used_bytes)
     bool exceeds = used_bytes > (exceeded ? memory_limit() / 5 * 2 : memory_limit() / 2);
     if (exceeds == exceeded)
         return;
-    void *map = find_map(txn, env->dbis[TABLE_META]);
+    void *map = env->map = find_map(txn, env->dbis[TABLE_META]);
     if (map != NULL)
         madvise(map, lmdb_map_bytes(env->env), exceeds ? MADV_RANDOM : MADV_NORMAL);
     atomic_store(&env->exceeds_memory, exceeds);

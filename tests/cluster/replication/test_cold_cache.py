@@ -1,5 +1,6 @@
 """Nodes whose files are not in the page cache: a leader that the disk holds up stays, and a dead one is replaced.
 A state that is too large for the cache is read without waste."""
+import contextlib
 import glob
 import mmap
 import os
@@ -22,11 +23,26 @@ def loop_metric(node, name):
     return series(metrics(node))[f"holdfast_loop_{name}"]
 
 
+def thread_file(node, thread, name):
+    """Empty if the thread has ended."""
+    with contextlib.suppress(OSError), open(f"/proc/{node.process.pid}/task/{thread}/{name}", encoding="ascii") as file:
+        return file.read()
+    return ""
+
+
+def bytes_read(node, thread):
+    return int(re.search(r"^read_bytes: (\d+)", thread_file(node, thread, "io"), re.M)[1])
+
+
+def prefetched_bytes(node):
+    return sum(bytes_read(node, thread) for thread in os.listdir(f"/proc/{node.process.pid}/task")
+               if thread_file(node, thread, "comm") == "prefetcher\n")
+
+
 def loop_reads(node):
-    """The major page faults of the event loop, and the bytes that it has read from the disk."""
-    task = f"/proc/{node.process.pid}/task/{node.process.pid}"
-    with open(f"{task}/stat", encoding="ascii") as stat, open(f"{task}/io", encoding="ascii") as io:
-        return int(stat.read().rpartition(")")[2].split()[9]), int(re.search(r"^read_bytes: (\d+)", io.read(), re.M)[1])
+    """The major page faults of the event loop, and the bytes that were read from the disk by it or for it."""
+    loop = node.process.pid
+    return int(thread_file(node, loop, "stat").rpartition(")")[2].split()[9]), bytes_read(node, loop) + prefetched_bytes(node)
 
 
 def has_readahead(node):
@@ -43,6 +59,10 @@ class LargerThanMemory(unittest.TestCase):
 
         def get(key, value):
             self.assertEqual(ask(node, "GET", f"/kv/{key}?raw").body.decode(), value)
+
+        def put_all():
+            sets = [{"type": "set", "key": f"small/{batch:03}100", "value": small} for batch in range(180)]
+            self.assertEqual(ask(node, "POST", "/batch", {"operations": sets}).status, 200)
 
         def list_page():
             self.assertEqual(ask(node, "GET", "/kv?prefix=small/&limit=900").body.count(small.encode()), 900)
@@ -71,10 +91,16 @@ class LargerThanMemory(unittest.TestCase):
             self.assertEqual(loop_metric(node, "pause_seconds"), 2)
             _, size = cost(lambda: [get(f"small/{batch:03}100", small) for batch in range(180)])
             self.assertLess(size, 180 * 8 * mmap.PAGESIZE)
+            faults, fetched = loop_reads(node)[0], prefetched_bytes(node)
+            for batch in range(180): # other leaves under the same branches, for which the loop does not wait
+                get(f"small/{batch:03}150", small)
+            self.assertLess(loop_reads(node)[0] - faults, 180 // 4)
+            self.assertGreater(prefetched_bytes(node) - fetched, 180 // 2 * mmap.PAGESIZE)
             faults, _ = cost(lambda: get("large", VALUE))
             self.assertLess(faults, len(VALUE) // 4096 // 2)
             faults, _ = cost(list_page)
             self.assertLess(faults, 900 * len(small) // 4096 // 2)
+            wait_for("the keys of a write are fetched ahead", lambda: cost(put_all) and prefetched_bytes(node) > 0)
 
 
 class ColdCache(unittest.TestCase):

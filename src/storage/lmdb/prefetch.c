@@ -1,0 +1,107 @@
+/* prefetch.c - one thread is enough to keep a disk busy: it asks the kernel for a batch of pages,
+ * and only then waits for each. */
+#include "prefetch.h"
+#include "../pages/cold_pages.h"
+#include "../pages/parts.h"
+#include "../writer_thread.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum { REQUESTS_MAX = 4096, BATCH_MAX = 64 };
+
+struct request {
+    struct job_link link;
+    struct state_env *env; /* a reference, which keeps `fd` open */
+    int fd;
+    off_t offset;
+};
+
+static void read_pages(void *arg, struct job_list *jobs, struct job_list *done)
+{
+    struct request *request;
+    struct job_link *link;
+    (void)arg;
+    for (int n = 0; n < BATCH_MAX && (request = job_list_pop(jobs)) != NULL; n++) {
+        posix_fadvise(request->fd, request->offset, 1, POSIX_FADV_WILLNEED);
+        STAILQ_INSERT_TAIL(done, &request->link, next);
+    }
+    STAILQ_FOREACH(link, done, next)
+    {
+        char byte;
+        request = (struct request *)link;
+        (void)!pread(request->fd, &byte, 1, request->offset); /* the loop will meet any error */
+        state_env_unref(request->env);
+    }
+}
+
+/* True: the page is on its way, or has to wait for space in the queue.  Offset 0 means no page. */
+static bool request_page(struct prefetcher *prefetcher, struct state_env *env, uint64_t offset)
+{
+    struct state_store *store = prefetcher->store;
+    if (offset == 0 || store->pages_requested - store->pages_fetched >= REQUESTS_MAX)
+        return offset != 0;
+    if (prefetcher->thread == NULL)
+        prefetcher->thread = writer_new("prefetcher", read_pages, NULL, NULL, &prefetcher->wake);
+    if (prefetcher->thread == NULL)
+        return false;
+    struct request *request = memory_new(sizeof *request);
+    *request = (struct request){ .env = state_env_ref(env), .offset = (off_t)offset };
+    mdb_env_get_fd(env->env, &request->fd);
+    store->pages_requested++;
+    writer_submit(prefetcher->thread, &request->link);
+    return true;
+}
+
+/* Finding a part does not touch its page.  A record that continues in another leaf may wait. */
+static bool request_parts(struct prefetcher *prefetcher, struct state_env *env, MDB_txn *txn,
+                          struct slice id)
+{
+    struct cold_search search = cold_search_in(env->map, txn, state_table_names[DATABASE_PARTS]);
+    MDB_val key = val_of(id), part;
+    MDB_cursor *cursor;
+    if (request_page(prefetcher, env, cold_page_for_key(&search, id)))
+        return true;
+    if (mdb_cursor_open(txn, env->dbis[DATABASE_PARTS], &cursor) != 0)
+        return false;
+    bool requested = false;
+    for (MDB_cursor_op op = MDB_SET_RANGE;
+         mdb_cursor_get(cursor, &key, &part, op) == 0 && slice_has_prefix(slice_of_val(key), id);
+         op = MDB_NEXT)
+        requested |= request_page(prefetcher, env, cold_page_at(&search, part.mv_data));
+    mdb_cursor_close(cursor);
+    return requested;
+}
+
+/* A long key is elsewhere, and is not prefetched. */
+bool prefetch_row(struct prefetcher *prefetcher, struct state_env *env, MDB_txn *txn,
+                  enum state_table table, struct slice key)
+{
+    struct cold_search search = cold_search_in(env->map, txn, state_table_names[table]);
+    MDB_val name = val_of(key), value;
+    if (key.size > KEY_SEGMENT_SIZE)
+        return false;
+    if (request_page(prefetcher, env, cold_page_for_key(&search, key)))
+        return true;
+    return mdb_get(txn, env->dbis[table], &name, &value) == 0 && parts_is_id(slice_of_val(value)) &&
+           request_parts(prefetcher, env, txn, slice_of_val(value));
+}
+
+static void count_page(void *store, struct job_link *request)
+{
+    ((struct state_store *)store)->pages_fetched++;
+    free(request);
+}
+
+void prefetch_drain(struct prefetcher *prefetcher)
+{
+    if (prefetcher->thread != NULL)
+        writer_drain(prefetcher->thread, count_page, prefetcher->store);
+}
+
+void prefetch_close(struct prefetcher *prefetcher)
+{
+    if (prefetcher->thread != NULL)
+        writer_close(prefetcher->thread, count_page, prefetcher->store);
+}
