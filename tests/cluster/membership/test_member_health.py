@@ -61,6 +61,7 @@ class MemberHealth(unittest.TestCase):
         with ChaosCluster(3, STEADY) as cluster:
             leader = settle(cluster)[0]
             lease = etcd(leader, "lease/grant", TTL=60)["ID"]
+            self.assertEqual(etcd(leader, "lease/keepalive", ID=lease)["result"]["TTL"], "60") # only the first needs the log
             self.assertEqual(leader.put("k", b"v").status, 200)
             settle(cluster)
             for node in cluster.nodes:
