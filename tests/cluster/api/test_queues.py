@@ -82,9 +82,9 @@ class Queues(SharedCluster):
         self.assertEqual(len(self.db.append("p" * 8166, "")), 8192)
 
     def test_a_key_whose_claim_would_be_too_long_blocks_no_queue(self):
-        self.db.put("long/" + "0" * 8187, "")
-        job = self.db.append("long/", "job")
-        self.assertEqual(self.db.batch([op.pop("long/", to="longer/", ttl=600)]).results[0].key, job)
+        self.db.put("wide/" + "0" * 8187, "")
+        job = self.db.append("wide/", "job")
+        self.assertEqual(self.db.batch([op.pop("wide/", to="widest/", ttl=600)]).results[0].key, job)
 
     def test_whole_prefixes_need_permissions_and_the_audit_log_names_the_keys(self):
         set_role(self.node, "worker", {"prefix": "own/", "access": "write"}, {"prefix": "seen/", "access": "read"},
