@@ -18,6 +18,12 @@ struct http_request {
     const char *if_match, *if_none_match;
 };
 
+enum http_method http_request_method(const struct http_request *request)
+{
+    (void)request;
+    return HTTP_GET;
+}
+
 struct slice http_request_target(const struct http_request *request)
 {
     return slice_text(request->query[0].name != NULL ? "/kv?..." : "/kv");
