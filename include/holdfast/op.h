@@ -44,15 +44,15 @@ enum op_type {
     OP_LEASE_GET,  /* (lease) one lease and a page of its keys */
     OP_LEASE_LIST, /* (leases) a page of leases */
 
-    OP_WATCH,         /* (watch) waits for changes; at its deadline it ends with OK and none */
-    OP_SWEEP_WATCHES, /* completes immediately; cancelled watches then end within milliseconds */
-    OP_STATUS,        /* completes immediately: for `status`, `cluster` and `stats` */
-    OP_INFO,          /* (info) the cluster as the leader sees it */
-    OP_CHANGE,        /* (change) changes the members, or transfers leadership */
-    OP_BACKUP_OPEN,   /* (backup_open) makes a snapshot of all applied state */
-    OP_BACKUP_READ,   /* (backup_read) a part of it */
-    OP_BACKUP_CLOSE,  /* (backup_close) releases it; completes immediately */
-    OP_DEFRAG,        /* (defrag) replaces this node's files by copies without free pages */
+    OP_WATCH,        /* (watch) waits for changes; at its deadline it ends with OK and none */
+    OP_SCAN_WATCHES, /* completes immediately; cancelled watches then end within milliseconds */
+    OP_STATUS,       /* completes immediately: for `status`, `cluster` and `stats` */
+    OP_INFO,         /* (info) the cluster as the leader sees it */
+    OP_CHANGE,       /* (change) changes the members, or transfers leadership */
+    OP_BACKUP_OPEN,  /* (backup_open) makes a snapshot of all applied state */
+    OP_BACKUP_READ,  /* (backup_read) a part of it */
+    OP_BACKUP_CLOSE, /* (backup_close) releases it; completes immediately */
+    OP_DEFRAG,       /* (defrag) replaces this node's files by copies without free pages */
 };
 
 /* ---- writes */
@@ -84,7 +84,7 @@ struct write_op {
         uint64_t request;
     } forwarded;
     raft_term confirming_term; /* a keepalive waits for a quorum since this term; else 0 */
-    uint64_t charge;           /* on the leader: the part of the window that it is known to need */
+    uint64_t charge;           /* on the leader: the charge that it is known to have */
     bool is_admitted;          /* that part is set aside for it */
     bool is_revert;
     enum write_cost cost;    /* that its next entry allows */

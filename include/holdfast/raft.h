@@ -32,11 +32,11 @@ typedef uint64_t raft_msec;        /* the caller's monotonic clock, milliseconds
 typedef uint64_t raft_ticket;      /* names one durable write, in order of issue; 0: none */
 
 enum {
-    RAFT_MEMBERS_MAX = 16, /* equals MEMBERS_MAX of limits.h */
-    RAFT_BATCH_MAX = 1024, /* entries in one event or one message */
-    RAFT_RUNS_MAX = 4096,  /* terms that the term index can hold; beyond, it forgets the oldest */
-    RAFT_READS_MAX = 256,  /* read rounds awaiting a leadership check; beyond: RAFT_BUSY */
-    RAFT_WINDOW_MAX = 64,  /* appends in flight to one follower */
+    RAFT_MEMBERS_MAX = 16,  /* equals MEMBERS_MAX of limits.h */
+    RAFT_BATCH_MAX = 1024,  /* entries in one event or one message */
+    RAFT_RUNS_MAX = 4096,   /* terms that the term index can hold; beyond, it forgets the oldest */
+    RAFT_READS_MAX = 256,   /* read rounds awaiting a leadership check; beyond: RAFT_BUSY */
+    RAFT_INFLIGHT_MAX = 64, /* appends in flight to one follower */
     RAFT_OUTBOX_MAX = 4 * RAFT_MEMBERS_MAX + 4,
     RAFT_VOTERS_MAX = 7,           /* equals VOTERS_MAX of limits.h */
     RAFT_MARK_SAVE_MS = 60 * 1000, /* a witness stores the commit index no more often */
@@ -356,7 +356,7 @@ struct raft_config {
                                                  * RAFT_LATENCY may lengthen the wait */
     raft_msec heartbeat_ms;
     uint32_t batch_entries; /* maximum entries in one append, <= RAFT_BATCH_MAX */
-    uint32_t window;        /* appends in flight to one follower, <= RAFT_WINDOW_MAX */
+    uint32_t max_inflight;  /* appends in flight to one follower, <= RAFT_INFLIGHT_MAX */
     bool witness;
     bool pre_vote, check_quorum; /* both on in the product; off only in tests */
     uint64_t seed;               /* of the election timeouts; any number */

@@ -94,14 +94,15 @@ void statemachine_set_divergence(struct statemachine *sm, enum state_divergence 
 /* ---- space (src/statemachine/charges.c).  A *charge* is the most that a change can add to the
  * state's file, in bytes.  A put that creates a key also pays for its delete. */
 
-#define WINDOW_UNSET UINT64_MAX /* until the first COMMAND_WINDOW of a cluster */
+#define CHARGE_LIMIT_UNSET UINT64_MAX /* until the first COMMAND_LIMITS of a cluster */
 
 struct charges {
     uint64_t charged; /* the total of all changes ever made */
     uint64_t prepaid; /* for the deletes of all live keys */
 };
 struct state_account {
-    uint64_t charged, window;   /* a write that would take `charged` beyond `window` is refused, */
+    uint64_t charged;
+    uint64_t charge_limit;      /* a write that would take `charged` beyond it is refused, */
     uint64_t data_bytes, quota; /* and so is one that takes the live data beyond a quota above 0 */
     struct charges durable;     /* as of the last flush */
 };

@@ -319,8 +319,8 @@ enum snapshot_job_type {
     SNAPSHOT_VERIFY,    /* checks the rows against `info` and adopts it.  ERR_CORRUPT: dropped */
     SNAPSHOT_ABORT,     /* drops the incoming one */
     SNAPSHOT_SCRUB,     /* verifies the state, slowly.  ERR_CORRUPT: it is damaged; ERR_OVERLOADED:
-                         * gave way to another job */
-    SNAPSHOT_END_SCRUB, /* does nothing, but a scrub gives way to it */
+                         * was cancelled by another job */
+    SNAPSHOT_END_SCRUB, /* does nothing, but cancels a scrub */
     SNAPSHOT_REWRITE,   /* size -> info.  A copy of the state, which owns `size` more bytes, becomes
                          * the verified incoming snapshot, replacing any other.  Do not flush until
                          * it is installed */

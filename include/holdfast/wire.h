@@ -112,7 +112,7 @@ enum command_type {
     COMMAND_BACKUP_VERIFIED = 16, /* a client has verified a backup, at the entry's time */
     COMMAND_JUMP = 17,            /* the revision jumps ahead, after `holdfast recover` */
     COMMAND_IMPORT = 18,          /* a struct import_step */
-    COMMAND_WINDOW = 19,          /* the leader sets the window and the quota */
+    COMMAND_LIMITS = 19,          /* the leader sets the charge limit and the quota */
     COMMAND_LEASE_AGES = 20,      /* COMMAND_LEASE_TIME that also times new leases */
     COMMAND_TYPES,
     /* Stands for the additions of the next release, so only a test's program supports it.  It is
@@ -253,7 +253,7 @@ struct blob *command_encode_program(const struct kv_op *ops, uint32_t n);
  * The program always has its KV_SKIP, at index n_if + n_then. */
 struct blob *command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then,
                                 uint32_t n_else);
-struct blob *command_encode_window(uint64_t window, uint64_t quota);
+struct blob *command_encode_limits(uint64_t charge_limit, uint64_t quota);
 struct blob *command_encode_compact(uint64_t revision);
 struct blob *command_encode_backup_verified(void);
 struct blob *command_encode_announce(const struct member_info *member);
@@ -382,17 +382,17 @@ bool idempotency_clock_decode(struct slice value, struct idempotency_clock *out)
 
 /* A decoded command. */
 struct command {
-    enum command_type type;    /* of the body */
-    uint16_t version;          /* the cluster version that it needs */
-    uint64_t as;               /* id of the requesting token; 0: no permission check */
-    uint32_t generation;       /* of that token's password, when the command was accepted */
-    bool vouched;              /* it is from a node, or from the holder of its root token */
-    uint32_t n;                /* program: its operations, */
-    struct kv_op *ops;         /* in the caller's array */
-    struct member_info member; /* announce */
-    uint64_t revision;         /* compact; jump: the least one to jump to, or 0 */
-    uint64_t elapsed_ms;       /* lease time */
-    uint64_t window, quota;    /* window */
+    enum command_type type;       /* of the body */
+    uint16_t version;             /* the cluster version that it needs */
+    uint64_t as;                  /* id of the requesting token; 0: no permission check */
+    uint32_t generation;          /* of that token's password, when the command was accepted */
+    bool vouched;                 /* it is from a node, or from the holder of its root token */
+    uint32_t n;                   /* program: its operations, */
+    struct kv_op *ops;            /* in the caller's array */
+    struct member_info member;    /* announce */
+    uint64_t revision;            /* compact; jump: the least one to jump to, or 0 */
+    uint64_t elapsed_ms;          /* lease time */
+    uint64_t charge_limit, quota; /* limits */
     struct import_step import;
     struct lease_info lease;        /* set lease; end, keep, renew: the id; lease ages: `granted` */
     bool readonly;                  /* keep lease: does not renew it */
@@ -442,9 +442,9 @@ struct command_result {
                             * ERR_NO_INTEGER, ERR_OUT_OF_RANGE (also a future revision),
                             * ERR_COMPACTED, ERR_KEY_NOT_FOUND.  With an identity, or on roles and
                             * tokens: ERR_UNAUTHENTICATED, ERR_FORBIDDEN, ERR_NO_ROLE, ERR_NO_TOKEN,
-                            * ERR_TOKEN_EXISTS.  With a lease: ERR_NO_LEASE.  Beyond the window
+                            * ERR_TOKEN_EXISTS.  With a lease: ERR_NO_LEASE.  Beyond the charge limit
                             * or the quota: ERR_NO_SPACE */
-    uint64_t needed_bytes; /* beyond the window: its charge is at least this.  Not encoded */
+    uint64_t needed_bytes; /* beyond the charge limit: its minimum charge.  Not encoded */
     enum write_cost cost;  /* ERR_OVERLOADED: its entry has to allow this.  Not encoded */
     uint64_t revision;     /* the store's, after it */
     raft_index index;      /* of the entry */
@@ -551,7 +551,7 @@ enum { CHANGE_WHY_MAX = 400 };
 
 /* A member's disk space (docs/internals/STORAGE.md, "Space"). */
 struct space_report {
-    uint64_t window;       /* its file has blocks for the charges up to this total */
+    uint64_t charge_limit; /* its file has blocks for the charges up to this total */
     uint64_t free_bytes;   /* the most that it could promise beyond its last flush */
     uint64_t entry_bytes;  /* the largest entry that its log could take; 0: it is stalled */
     uint64_t wanted_bytes; /* from a leader: the charge of a write that waits */

@@ -17,18 +17,18 @@ enum { WAYS = 8 };
 
 struct bucket {
     uint64_t client_key, at_ms;
-    uint64_t fill; /* units * window_ms: `limit` of it leak out each millisecond */
+    uint64_t fill; /* units * period_ms: `limit` of it leak out each millisecond */
 };
 
 struct rate_limiter {
     pthread_mutex_t mutex; /* for the buckets and the limit */
     atomic_bool limited;
-    uint64_t limit, window_ms; /* not 0 once `limited` was set */
+    uint64_t limit, period_ms; /* not 0 once `limited` was set */
     uint32_t sets;
     struct bucket buckets[];
 };
 
-struct rate_limiter *rate_limiter_new(uint64_t limit, uint32_t window_ms, uint32_t n_buckets)
+struct rate_limiter *rate_limiter_new(uint64_t limit, uint32_t period_ms, uint32_t n_buckets)
 {
     uint32_t sets = n_buckets > WAYS ? n_buckets / WAYS : 1;
     struct rate_limiter *limiter =
@@ -36,7 +36,7 @@ struct rate_limiter *rate_limiter_new(uint64_t limit, uint32_t window_ms, uint32
     pthread_mutex_init(&limiter->mutex, NULL);
     limiter->limit = limit;
     limiter->limited = limit > 0;
-    limiter->window_ms = window_ms;
+    limiter->period_ms = period_ms;
     limiter->sets = sets;
     return limiter;
 }
@@ -105,7 +105,7 @@ uint64_t rate_limiter_wait_without_ms(struct rate_limiter *limiter, uint64_t cli
         return 0;
     pthread_mutex_lock(&limiter->mutex);
     const struct bucket *bucket = find(limiter, client_key, now_ms, false);
-    uint64_t full = (limiter->limit + units) * limiter->window_ms;
+    uint64_t full = (limiter->limit + units) * limiter->period_ms;
     if (bucket != NULL && bucket->fill >= full)
         wait_ms = (bucket->fill - full) / limiter->limit + 1;
     pthread_mutex_unlock(&limiter->mutex);
@@ -120,6 +120,6 @@ void rate_limiter_charge(struct rate_limiter *limiter, uint64_t client_key, uint
     pthread_mutex_lock(&limiter->mutex);
     struct bucket *bucket = find(limiter, client_key, now_ms, true);
     uint64_t capacity = FILL_MAX - bucket->fill;
-    bucket->fill += units > capacity / limiter->window_ms ? capacity : units * limiter->window_ms;
+    bucket->fill += units > capacity / limiter->period_ms ? capacity : units * limiter->period_ms;
     pthread_mutex_unlock(&limiter->mutex);
 }

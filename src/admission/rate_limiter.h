@@ -10,10 +10,10 @@
 
 struct rate_limiter;
 
-/* Allows `limit` units per `window_ms` (0: unlimited), as a burst or spread out; the allowance
+/* Allows `limit` units per `period_ms` (0: unlimited), as a burst or spread out; the allowance
  * refills evenly.  `n_buckets` is the table size, a power of two; on overflow the clients with the
  * least usage are evicted. */
-struct rate_limiter *rate_limiter_new(uint64_t limit, uint32_t window_ms, uint32_t n_buckets);
+struct rate_limiter *rate_limiter_new(uint64_t limit, uint32_t period_ms, uint32_t n_buckets);
 void rate_limiter_free(struct rate_limiter *limiter);
 /* Changing the limit resets the usage. */
 void rate_limiter_set_limit(struct rate_limiter *limiter, uint64_t limit);

@@ -55,10 +55,10 @@ static struct line {
 
 void progress_line_print(const char *text)
 {
-    struct winsize window;
-    line.is_shown = ioctl(STDERR_FILENO, TIOCGWINSZ, &window) == 0;
+    struct winsize size;
+    line.is_shown = ioctl(STDERR_FILENO, TIOCGWINSZ, &size) == 0;
     if (line.is_shown) /* a line that wraps could not be overwritten */
-        fprintf(stderr, "\r%.*s\033[K", window.ws_col > 0 ? window.ws_col - 1 : PROGRESS_TEXT_MAX,
+        fprintf(stderr, "\r%.*s\033[K", size.ws_col > 0 ? size.ws_col - 1 : PROGRESS_TEXT_MAX,
                 text);
 }
 

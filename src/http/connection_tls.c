@@ -6,7 +6,7 @@
 
 #include <sys/socket.h>
 
-enum { LOG_AGAIN_MS = 10 * 1000, SWEEPS_PER_CHECK = 4 /* when a certificate expires */ };
+enum { LOG_AGAIN_MS = 10 * 1000, TICKS_PER_CHECK = 4 /* when a certificate expires */ };
 
 /* A client that uses http:// by mistake gets a readable error instead of TLS bytes.  The request is
  * not parsed. */
@@ -61,7 +61,7 @@ bool connection_tls_is_valid(struct connection *connection)
     /* A node whose certificate expires keeps its connections; otherwise the cluster would stop at
      * that moment. */
     if (!connection->trusted &&
-        (connection->server->sweeps + (unsigned)connection->fd) % SWEEPS_PER_CHECK == 0 &&
+        (connection->server->ticks + (unsigned)connection->fd) % TICKS_PER_CHECK == 0 &&
         tls_has_expired(connection->bev))
         return false;
     if (connection->tls_version == version)

@@ -35,7 +35,7 @@ static void on_accept_error(struct evconnlistener *listener, void *arg)
     struct http_server *server = arg;
     int error = EVUTIL_SOCKET_ERROR();
     (void)listener;
-    /* Usually out of descriptors: the next accept would fail, too, in a busy loop.  The next sweep,
+    /* Usually out of descriptors: the next accept would fail, too, in a busy loop.  The next tick,
      * or the next connection that ends, resumes accepting. */
     log_warn("accepting paused", "error=\"%s\" open=%llu", strerror(error),
              (unsigned long long)server->stats.connections_open);
@@ -152,7 +152,7 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
     TAILQ_INIT(&server->deferred);
     /* The highest priority: adoption must precede the connection's own events. */
     server->defer = http_event_new(base, 0, -1, EV_PERSIST, on_deferred, server);
-    server->sweep = http_event_new(base, 0, -1, EV_PERSIST, timeouts_sweep, server);
+    server->tick = http_event_new(base, 0, -1, EV_PERSIST, timeouts_on_tick, server);
     timeouts_tick(server);
     set_up_evhttp(server);
     server->io_size = config->large_io ? IO_SIZE_LARGE : IO_SIZE;
@@ -162,7 +162,7 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
     start_listening(server, &listeners);
     uint32_t interval_ms = timeouts_interval_ms(config);
     struct timeval interval = { interval_ms / 1000, interval_ms % 1000 * 1000 };
-    event_add(server->sweep, &interval);
+    event_add(server->tick, &interval);
     *out = server;
     return OK;
 }
@@ -223,7 +223,7 @@ void http_server_free(struct http_server *server)
     ASSERT(TAILQ_EMPTY(&server->connections));
     evbuffer_free(server->tls_output);
     event_free(server->defer);
-    event_free(server->sweep);
+    event_free(server->tick);
     free(server->writer.head);
     free(server->read_buffer);
     free(server->by_fd);

@@ -66,7 +66,7 @@ struct connection {
     bool shut;          /* CLOSING: the last response is sent */
     bool input_closed;  /* CLOSING: the client sends no more, but may still read */
     size_t input_max;   /* reading pauses at this length of the input */
-    uint64_t unwritten; /* WRITING: output left at the last sweep; TLS: bytes written until then */
+    uint64_t unwritten; /* WRITING: output left at the last tick; TLS: bytes written until then */
 
     unsigned char *partial; /* an incomplete head, hidden from evhttp */
     size_t partial_size;
@@ -117,10 +117,10 @@ struct http_server {
     void *read_buffer;
     struct evbuffer *tls_output; /* empty between calls: a response on its way through TLS */
     struct event *defer;         /* activated manually: handles `deferred` */
-    struct event *sweep;         /* the one timer */
-    uint64_t now_ms;             /* of the last sweep: precise enough for deadlines */
-    unsigned sweeps;
-    struct response_writer writer; /* with the date of the last sweep */
+    struct event *tick;          /* the one timer */
+    uint64_t now_ms;             /* of the last tick: precise enough for deadlines */
+    unsigned ticks;
+    struct response_writer writer; /* with the date of the last tick */
     uint64_t handshake_logged_ms; /* when a failed one was logged last, and how many failed since */
     uint32_t handshakes_failed;
     uint32_t pending;

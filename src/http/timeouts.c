@@ -1,7 +1,7 @@
-/* timeouts.c - the timeouts of all connections, checked by one periodic sweep.
+/* timeouts.c - the timeouts of all connections, checked by one periodic tick.
  *
  * evhttp has only inactivity timeouts, which a client avoids by sending a byte now and then.  Here
- * each phase has a deadline.  Its precision is the interval of the sweep, an eighth of the shortest
+ * each phase has a deadline.  Its precision is the interval of the tick, an eighth of the shortest
  * deadline, so a request needs neither a timer nor the current time. */
 #include "timeouts.h"
 
@@ -25,7 +25,7 @@ enum {
     INTERVAL_MIN_MS = 5,
     INTERVAL_MAX_MS = 500,
     LINGER_MS = 2000,
-    SWEEPS_PER_CHECK = 8 /* whether a client is still there */
+    TICKS_PER_CHECK = 8 /* whether a client is still there */
 };
 
 uint32_t timeouts_interval_ms(const struct http_config *config)
@@ -69,7 +69,7 @@ static bool has_hung_up(const struct connection *connection)
 
 static bool is_check_due(const struct connection *connection)
 {
-    return (connection->server->sweeps + (unsigned)connection->fd) % SWEEPS_PER_CHECK == 0;
+    return (connection->server->ticks + (unsigned)connection->fd) % TICKS_PER_CHECK == 0;
 }
 
 /* The kernel sends no keepalives while data is in flight or waits for the client's window, and
@@ -149,7 +149,7 @@ static void check_deadline(struct connection *connection, uint64_t at_ms)
         check_output(connection);
         break;
     case PHASE_H2:
-        h2_sweep(connection);
+        h2_tick(connection);
         break;
     case PHASE_CLOSING:
         if (passed > LINGER_MS)
@@ -158,7 +158,7 @@ static void check_deadline(struct connection *connection, uint64_t at_ms)
     }
 }
 
-void timeouts_sweep(evutil_socket_t fd, short what, void *arg)
+void timeouts_on_tick(evutil_socket_t fd, short what, void *arg)
 {
     struct http_server *server = arg;
     struct connection *next;
@@ -166,9 +166,9 @@ void timeouts_sweep(evutil_socket_t fd, short what, void *arg)
     (void)fd;
     (void)what;
     timeouts_tick(server);
-    server->sweeps++;
+    server->ticks++;
     /* What arrived while the loop stalled is not read yet: that time counts only from the next
-     * sweep on. */
+     * tick on. */
     bool is_late =
         server->now_ms - previous_ms > 2 * (uint64_t)timeouts_interval_ms(&server->config);
     for (struct connection *c = TAILQ_FIRST(&server->connections); c != NULL; c = next) {

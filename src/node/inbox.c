@@ -4,10 +4,10 @@
  * older program. */
 #include "inbox.h"
 
+#include "health/charge_limit.h"
 #include "health/digest_check.h"
 #include "health/health_probes.h"
 #include "health/space.h"
-#include "health/window.h"
 #include "membership/membership.h"
 #include "peers.h"
 #include "replication/follower_pacing.h"
@@ -164,7 +164,7 @@ static void on_info(struct node *node, raft_id from, const struct frame *frame)
 
 static void on_report(struct node *node, raft_id from, const struct frame *frame)
 {
-    window_on_report(node, from, frame);
+    charge_limit_on_report(node, from, frame);
     probes_on_report(node, from, frame);
 }
 

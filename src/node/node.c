@@ -1,5 +1,6 @@
 /* node.c - the node's lifecycle: startup from the stores, loop iterations and shutdown.  Also
  * passes events between the modules. */
+#include "health/charge_limit.h"
 #include "health/digest_check.h"
 #include "health/health_probes.h"
 #include "health/latency.h"
@@ -8,7 +9,6 @@
 #include "health/repair.h"
 #include "health/scrub_schedule.h"
 #include "health/space.h"
-#include "health/window.h"
 #include "inbox.h"
 #include "membership/ack_receipt.h"
 #include "membership/configs.h"
@@ -36,12 +36,12 @@
 #include <stdlib.h>
 
 enum {
-    APPEND_WINDOW = 64, /* append messages in flight to one follower */
-    SWEEP_MS = 20,      /* resolution of request deadlines */
+    MAX_INFLIGHT = 64, /* append messages in flight to one follower */
+    TICK_MS = 20,      /* resolution of request deadlines */
 };
 
 struct timers {
-    uint64_t sweep_ms, announce_ms, greet_ms;
+    uint64_t tick_ms, announce_ms, greet_ms;
     uint64_t clock_ms; /* no attempt to move the state's clock before this */
     uint64_t stop_ms;  /* the shutdown deadline */
     bool out_of_time;  /* it has passed, and all pending ops were completed */
@@ -161,8 +161,8 @@ static void dispatch(struct node *node, struct op *op)
     case OP_WATCH:
         watches_submit(node, op);
         break;
-    case OP_SWEEP_WATCHES:
-        watches_sweep_soon(node);
+    case OP_SCAN_WATCHES:
+        watches_scan_soon(node);
         status_complete(node, op);
         break;
     case OP_STATUS:
@@ -201,7 +201,7 @@ static void on_admission(struct node *node, struct op *op)
 
 static bool needs_state(const struct op *op)
 {
-    return op->type != OP_STATUS && op->type != OP_INFO && op->type != OP_SWEEP_WATCHES;
+    return op->type != OP_STATUS && op->type != OP_INFO && op->type != OP_SCAN_WATCHES;
 }
 
 void node_submit(struct node *node, struct op *op)
@@ -377,22 +377,22 @@ static void find_leader(struct node *node)
 /* Completes expired requests (UINT64_MAX: all) with their outcome, which may be "unknown". */
 static void end_requests(struct node *node, uint64_t now_ms)
 {
-    writes_sweep(node, now_ms);
-    reads_sweep(node, now_ms);
-    info_sweep(node, now_ms);
-    change_sweep(node, now_ms);
+    writes_expire(node, now_ms);
+    reads_expire(node, now_ms);
+    info_expire(node, now_ms);
+    change_expire(node, now_ms);
 }
 
-static void sweep(struct node *node)
+static void tick(struct node *node)
 {
-    watches_sweep(node, node->now_ms);
-    if (node->now_ms < node->timers->sweep_ms)
+    watches_scan(node, node->now_ms);
+    if (node->now_ms < node->timers->tick_ms)
         return;
-    node->timers->sweep_ms = node->now_ms + SWEEP_MS;
+    node->timers->tick_ms = node->now_ms + TICK_MS;
     end_requests(node, node->now_ms);
-    peers_sweep(node, node->now_ms);
-    promise_sweep(node, node->now_ms);
-    repair_sweep(node);
+    peers_expire(node, node->now_ms);
+    promise_expire(node, node->now_ms);
+    repair_tick(node);
     /* An earlier run's announcement may have been applied since this run checked its own. */
     if (node->timers->announce_ms == UINT64_MAX && !announced(node))
         node->timers->announce_ms = node->now_ms;
@@ -461,9 +461,9 @@ static bool has_requests(const struct node *node)
            node->n_changes > 0;
 }
 
-static uint64_t sweep_deadline(const struct node *node)
+static uint64_t tick_deadline(const struct node *node)
 {
-    return has_requests(node) ? node->timers->sweep_ms : UINT64_MAX;
+    return has_requests(node) ? node->timers->tick_ms : UINT64_MAX;
 }
 
 static uint64_t stop_deadline(const struct node *node)
@@ -496,7 +496,7 @@ static const struct node_task {
     { leadership_run, NULL, leadership_start, STATE(leadership) },
     { apply, NULL, apply_start, STATE(applying), .share = 2 },
     { watches_run, watches_deadline, watches_start, watches_fini, STATE(watches), .share = 2 },
-    { sweep, sweep_deadline, STATE(timers), .witness = true },
+    { tick, tick_deadline, STATE(timers), .witness = true },
     { space_run, space_deadline, space_start, STATE(space) },
     { compare_digests, digest_deadline, digest_start, STATE(digests) },
     { announce, .deadline = announce_deadline, .witness = true },
@@ -517,7 +517,7 @@ static const struct node_task {
     { probation_run, NULL, probation_start, STATE(probation) },
     { probes_run, probes_deadline, probes_start, STATE(probes), .witness = true },
     { .run = leases_take_keepalives },
-    { window_run, NULL, window_start, STATE(window) },
+    { charge_limit_run, NULL, charge_limit_start, STATE(charge_limit) },
     { writes_run, writes_deadline, writes_start, STATE(writes), .share = 4, .witness = true },
     { reads_run, NULL, reads_start, STATE(reads) },
     { stop, .deadline = stop_deadline, .witness = true },
@@ -629,7 +629,7 @@ static void start_raft(struct node *node, const struct log_boot *log)
         .election_max_ms = config->election_max_ms,
         .heartbeat_ms = config->heartbeat_ms,
         .batch_entries = RAFT_BATCH_MAX,
-        .window = APPEND_WINDOW,
+        .max_inflight = MAX_INFLIGHT,
         .witness = config->identity.witness,
         .pre_vote = config->pre_vote,
         .check_quorum = config->check_quorum,

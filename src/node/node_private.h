@@ -64,8 +64,8 @@ struct node {
     uint32_t n_log_writes;      /* unfinished, <= LOG_WRITES_MAX */
 
     /* latency.c */
-    bool disk_stalled; /* it hangs, or a majority does far better */
-    bool disk_hangs;   /* the same, but earlier: the others must know before they give way */
+    bool disk_stalled;              /* it hangs, or a majority does far better */
+    bool disk_hangs;                /* set before that, so that no leader yields to this node */
     atomic_uint request_timeout_ms; /* node_request_timeout_ms */
 
     uint8_t symptoms, degraded; /* health_probes.c; bits by enum degradation: now; lasting */
@@ -123,7 +123,7 @@ struct node {
     struct outbox *outbox;
     struct configs *configs;
     struct space *space;
-    struct window *window;
+    struct charge_limit *charge_limit;
     struct compaction *compaction;
     struct term_history *term_history;
     struct applying *applying;

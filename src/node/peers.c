@@ -108,7 +108,7 @@ static void adopt_announced_addresses(struct node *node)
     }
 }
 
-void peers_sweep(struct node *node, uint64_t now_ms)
+void peers_expire(struct node *node, uint64_t now_ms)
 {
     adopt_announced_addresses(node);
     for (uint32_t i = node->n_peers; i-- > 0;)

@@ -6,7 +6,7 @@
  *   id  member  last_ms
  *   A   yes     -         a voter or learner: never evicted
  *   B   no      10 s ago  was removed, or is in a configuration that has not arrived yet
- *   C   no      60 s ago  dropped by the next peers_sweep */
+ *   C   no      60 s ago  dropped by the next peers_expire */
 #ifndef NODE_PEERS_H
 #define NODE_PEERS_H
 
@@ -101,7 +101,7 @@ void peers_set_address(struct node *node, struct peer *peer, const char *raft_ad
 void peers_note_address(struct node *node, struct peer *peer, const char *raft_addr);
 bool peers_runs_twice(const struct peer *peer, uint64_t now_ms);
 /* Drops inactive non-members, and adopts the addresses announced in the log. */
-void peers_sweep(struct node *node, uint64_t now_ms);
+void peers_expire(struct node *node, uint64_t now_ms);
 
 /* Queues a frame.  `answer`: see struct network_ops. */
 void peers_send(struct node *node, raft_id to, enum lane lane, bool answer,

@@ -1,4 +1,4 @@
-/* progress.c - updates a member's match index, next index and in-flight window.  replication.c
+/* progress.c - updates a member's match index, next index and appends in flight.  replication.c
  * decides what to send. */
 #include "progress.h"
 
@@ -43,9 +43,9 @@ void progress_become_snapshot(struct progress *p)
 
 void progress_sent(struct progress *p, raft_index last)
 {
-    ASSERT(p->state == PROGRESS_REPLICATE && p->inflight_n < RAFT_WINDOW_MAX);
+    ASSERT(p->state == PROGRESS_REPLICATE && p->inflight_n < RAFT_INFLIGHT_MAX);
     ASSERT(last >= p->next);
-    p->inflight[(p->inflight_head + p->inflight_n) % RAFT_WINDOW_MAX] = last;
+    p->inflight[(p->inflight_head + p->inflight_n) % RAFT_INFLIGHT_MAX] = last;
     p->inflight_n++;
     p->next = last + 1;
 }
@@ -58,17 +58,18 @@ void progress_sent_partly(struct progress *p, raft_index last)
         return; /* a probe does not move next; acknowledged entries need not be sent */
     bool shortened = false;
     while (p->inflight_n > 0 &&
-           p->inflight[(p->inflight_head + p->inflight_n - 1) % RAFT_WINDOW_MAX] > last) {
+           p->inflight[(p->inflight_head + p->inflight_n - 1) % RAFT_INFLIGHT_MAX] > last) {
         p->inflight_n--;
         shortened = true;
     }
     p->next = last + 1;
     if (p->heartbeat_next > p->next)
         p->heartbeat_next = p->next;
-    bool ends_there = p->inflight_n > 0 &&
-                      p->inflight[(p->inflight_head + p->inflight_n - 1) % RAFT_WINDOW_MAX] == last;
+    bool ends_there =
+        p->inflight_n > 0 &&
+        p->inflight[(p->inflight_head + p->inflight_n - 1) % RAFT_INFLIGHT_MAX] == last;
     if (shortened && last > p->match && !ends_there) {
-        p->inflight[(p->inflight_head + p->inflight_n) % RAFT_WINDOW_MAX] = last;
+        p->inflight[(p->inflight_head + p->inflight_n) % RAFT_INFLIGHT_MAX] = last;
         p->inflight_n++;
     }
 }
@@ -84,7 +85,7 @@ bool progress_matched(struct progress *p, raft_index match)
     /* An acknowledgement covers everything before it, and may end inside an append that the
      * driver has split: that one stays in flight until its end is acknowledged. */
     while (p->inflight_n > 0 && p->inflight[p->inflight_head] <= match) {
-        p->inflight_head = (p->inflight_head + 1) % RAFT_WINDOW_MAX;
+        p->inflight_head = (p->inflight_head + 1) % RAFT_INFLIGHT_MAX;
         p->inflight_n--;
     }
     return true;

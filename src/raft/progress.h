@@ -9,7 +9,7 @@
 
 enum progress_state {
     PROGRESS_PROBE,     /* it is not known where the logs agree: one append at a time finds out */
-    PROGRESS_REPLICATE, /* appends are pipelined, up to the window */
+    PROGRESS_REPLICATE, /* appends are pipelined, up to max_inflight */
     PROGRESS_SNAPSHOT,  /* its next entry is compacted: no appends until it has a snapshot, §7 */
 };
 
@@ -39,7 +39,7 @@ struct progress {
     raft_msec ping_received;
     raft_index heartbeat_match, heartbeat_next; /* at the last heartbeat */
     uint32_t inflight_head, inflight_n;
-    raft_index inflight[RAFT_WINDOW_MAX]; /* last index of each append in flight, rising */
+    raft_index inflight[RAFT_INFLIGHT_MAX]; /* last index of each append in flight, rising */
 };
 
 void progress_init(struct progress *p, raft_index next);

@@ -23,7 +23,7 @@ static void check_config(const struct raft_config *config)
     ASSERT(config->election_max_ms <= UINT32_MAX);
     ASSERT(config->heartbeat_ms < config->election_min_ms);
     ASSERT(config->batch_entries >= 1 && config->batch_entries <= RAFT_BATCH_MAX);
-    ASSERT(config->window >= 1 && config->window <= RAFT_WINDOW_MAX);
+    ASSERT(config->max_inflight >= 1 && config->max_inflight <= RAFT_INFLIGHT_MAX);
 }
 
 void raft_init(struct raft *r, const struct raft_config *config, const struct raft_boot *boot,

@@ -57,7 +57,7 @@ void replicate_to(struct raft *r, uint32_t slot)
         return;
     }
     for (uint32_t sent = 0; sent < APPENDS_PER_STEP; sent++) {
-        if (p->next > r->log.last || p->inflight_n >= r->config.window)
+        if (p->next > r->log.last || p->inflight_n >= r->config.max_inflight)
             return;
         uint32_t n = batch_from(r, p->next);
         append_message(r, slot, p->next - 1, n);

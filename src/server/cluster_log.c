@@ -104,7 +104,7 @@ static bool log_leader(const struct process *process, const struct node_status *
 }
 
 /* A live voter answers every election, so it is heard at shorter intervals. */
-static uint64_t heard_window_ms(const struct process *process)
+static uint64_t silence_limit_ms(const struct process *process)
 {
     uint64_t elections_ms = 3 * process->options.election.max_ms;
     return elections_ms > WAITING_FIRST_MS ? elections_ms : WAITING_FIRST_MS;
@@ -130,7 +130,7 @@ static void count_voters(const struct process *process, struct voter_count *out)
             continue;
         out->voters++;
         out->witnesses += members[i].witness;
-        bool is_seen = members[i].silence_ms < heard_window_ms(process);
+        bool is_seen = members[i].silence_ms < silence_limit_ms(process);
         out->seen += is_seen;
         if (!is_seen)
             text_append(out->silent, sizeof out->silent, ",", members[i].raft_addr);
@@ -160,7 +160,7 @@ static void log_waiting(struct process *process, uint64_t now)
 {
     struct voter_count e;
     bool had_leader = had_leader_before(process);
-    if (now - process->waiting_since_ms < heard_window_ms(process) || process->quorum_lost ||
+    if (now - process->waiting_since_ms < silence_limit_ms(process) || process->quorum_lost ||
         (!had_leader && process->waiting_logged_ms != 0 &&
          now - process->waiting_logged_ms < WAITING_AGAIN_MS))
         return;
@@ -188,7 +188,7 @@ static void log_waiting(struct process *process, uint64_t now)
 static void log_first_start(struct process *process, uint64_t now)
 {
     struct voter_count count;
-    if (now - process->waiting_since_ms < heard_window_ms(process) || process->refused_by != 0 ||
+    if (now - process->waiting_since_ms < silence_limit_ms(process) || process->refused_by != 0 ||
         process->options.storage != STORAGE_LMDB)
         return;
     count_voters(process, &count);
@@ -204,7 +204,7 @@ static void log_first_start(struct process *process, uint64_t now)
 static void log_witness(struct process *process, const struct node_status *status, uint64_t now)
 {
     struct voter_count count;
-    if (now - process->waiting_since_ms < heard_window_ms(process) ||
+    if (now - process->waiting_since_ms < silence_limit_ms(process) ||
         (process->witness_logged_ms != 0 && now - process->witness_logged_ms < ADVICE_AGAIN_MS))
         return;
     count_voters(process, &count);

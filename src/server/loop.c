@@ -15,7 +15,7 @@
  * Priority 0 could hold it up: as long as every poll finds a peer socket ready, libevent never
  * comes to priority 1.  Therefore a wake also arms the priority-0 timer for a millisecond ahead;
  * peers can delay the end of an iteration by no more than that.  Nor can they hold up clients for
- * long: a peer sends only what its window allows until it is answered, and the answers leave in
+ * long: a peer sends only what flow control allows until it is answered, and the answers leave in
  * node_run. */
 #include "loop.h"
 

@@ -76,8 +76,8 @@ static enum err dispatch(struct statemachine *sm, const struct record *entry,
         return OK;
     case COMMAND_IMPORT:
         return import_apply(sm, &command->import, entry->time_ms, work, result);
-    case COMMAND_WINDOW:
-        sm->window = command->window;
+    case COMMAND_LIMITS:
+        sm->charge_limit = command->charge_limit;
         sm->quota = command->quota;
         return OK;
     case COMMAND_BACKUP_VERIFIED:

@@ -1,4 +1,4 @@
-/* charges.c - enforces the window and the quota (docs/internals/STORAGE.md, "Space").
+/* charges.c - enforces the charge limit and the quota (docs/internals/STORAGE.md, "Space").
  *
  * Everything here is replicated, so each node refuses the same writes.  A program is checked at
  * each put, and rolled back.  Other commands have no undo, and are checked before they begin. */
@@ -11,7 +11,8 @@
 
 enum {
     /* Deletes must work in a full store, and their results are stored for retries.  So results may
-     * exceed the window by this amount, and a short deleting program's result is never refused. */
+     * exceed the charge limit by this amount, and a short deleting program's result is never
+     * refused. */
     OVERDRAFT_BYTES = 512 * 1024,
     SHORT_PROGRAM_OPS = 8,
     RESULT_HEAD_BYTES = 64, /* of a stored result, and of each operation's part in it, at most */
@@ -73,10 +74,10 @@ uint64_t statemachine_expected_charge(const struct statemachine *sm, const struc
 
 /* ---- checks */
 
-static enum err check_window(struct statemachine *sm, uint64_t charge, uint64_t overdraft)
+static enum err check_charge_limit(struct statemachine *sm, uint64_t charge, uint64_t overdraft)
 {
     uint64_t total = sm->mvcc.charged + charge;
-    if (charge == 0 || total <= sm->window || total - sm->window <= overdraft)
+    if (charge == 0 || total <= sm->charge_limit || total - sm->charge_limit <= overdraft)
         return OK;
     sm->needed_bytes = total - sm->applied_charged;
     return ERR_NO_SPACE;
@@ -88,7 +89,7 @@ enum err charges_check(struct statemachine *sm, struct growth growth)
     uint64_t data = sm->mvcc.data_bytes + (uint64_t)growth.data_bytes;
     if (sm->quota > 0 && data > sm->quota && data > sm->applied_data_bytes && growth.data_bytes > 0)
         return ERR_NO_SPACE;
-    return check_window(sm, growth.charge, 0);
+    return check_charge_limit(sm, growth.charge, 0);
 }
 
 enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t value_bytes)
@@ -96,7 +97,7 @@ enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t valu
     if (sm->idempotency.key.size == 0)
         return OK;
     size_t size = (1 + (size_t)ops) * RESULT_HEAD_BYTES + value_bytes;
-    return check_window(
+    return check_charge_limit(
         sm, charge_of_row(sm->mvcc.charge_rule, TABLE_IDEMPOTENCY, IDEMPOTENCY_ROW_KEY_MAX, size),
         OVERDRAFT_BYTES);
 }
@@ -124,7 +125,7 @@ void charges_end(struct statemachine *sm, const struct command *command, bool ch
 struct state_account statemachine_account(const struct statemachine *sm)
 {
     return (struct state_account){ .charged = sm->mvcc.charged,
-                                   .window = sm->window,
+                                   .charge_limit = sm->charge_limit,
                                    .data_bytes = sm->mvcc.data_bytes,
                                    .quota = sm->quota,
                                    .durable = sm->durable_charges };

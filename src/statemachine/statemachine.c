@@ -42,7 +42,7 @@ static void list_numbers(struct statemachine *sm, struct meta_number out[META_NU
         { "data_bytes", &mvcc->data_bytes },
         { "prepaid_bytes", &mvcc->prepaid },
         { "charged_bytes", &mvcc->charged },
-        { "window", &sm->window },
+        { "window", &sm->charge_limit },
         { "quota", &sm->quota },
         { "appended_bytes", &mvcc->offset },
         { "compacted", &mvcc->compacted },
@@ -217,7 +217,7 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
     enum err err = OK;
     sm->mvcc.tables.store = store;
     sm->mvcc.revision = 1;
-    sm->window = WINDOW_UNSET;
+    sm->charge_limit = CHARGE_LIMIT_UNSET;
     sm->mvcc.spent_us = store->waited_us;
     sm->job.owner = sm;
     sm->run = program_run_new();

@@ -2,7 +2,7 @@
  *
  *   apply.c        entries to commands, commands to the modules below
  *   txn/           runs programs
- *   charges.c      enforces the window and the quota
+ *   charges.c      enforces the charge limit and the quota
  *   lease/, auth/, idempotency.c, members.c, configuration.c, revision_jump.c, import_steps.c
  *                  each keeps its state in memory, and as rows in a table of its own
  *   mvcc/          keys and their history; the write buffer under all tables */
@@ -54,7 +54,7 @@ struct statemachine {
     uint64_t jump_min_revision; /* for that jump */
     uint64_t last_backup_ms;
     struct import_state import;
-    uint64_t window, quota;
+    uint64_t charge_limit, quota;
     uint64_t meta_digest; /* meta_digest_of the state at the applied index */
 
     /* local to this node: no result may depend on it */
@@ -102,7 +102,7 @@ static inline uint64_t meta_digest_of(const struct statemachine *sm)
         mvcc->prepaid,      mvcc->offset,
         mvcc->puts_sum,     mvcc->compacted_offset,
         mvcc->revision_ms,  mvcc->compacted_ms,
-        sm->window,         sm->quota,
+        sm->charge_limit,   sm->quota,
         sm->last_backup_ms, sm->configuration_checksum,
         import->session,    import->source,
         import->digest,     import->loaded_revision,

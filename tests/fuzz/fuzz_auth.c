@@ -88,7 +88,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         FUZZ_MUST(write(fd, data, size) == (ssize_t)size);
     rest_server_settle(fd);
     (void)shutdown(fd, SHUT_WR);
-    (void)rest_server_settle(fd); /* a watch stays open until the next sweep */
+    (void)rest_server_settle(fd); /* a watch stays open until the next scan */
     close(fd);
     rest_server_turn();
     FUZZ_MUST(memmem(rest_responses, rest_answers_size, hidden, sizeof hidden - 1) == NULL);

@@ -55,8 +55,8 @@ static struct blob *encode_auth(const struct command *command)
         return command_encode_lease(&command->lease);
     case COMMAND_IMPORT:
         return command_encode_import(&command->import);
-    case COMMAND_WINDOW:
-        return command_encode_window(command->window, command->quota);
+    case COMMAND_LIMITS:
+        return command_encode_limits(command->charge_limit, command->quota);
     case COMMAND_JUMP:
         return command_encode_jump(command->revision);
     case COMMAND_END_LEASE:

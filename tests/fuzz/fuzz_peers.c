@@ -231,7 +231,7 @@ static void run_event(struct fuzz_input *in)
 static void boot(struct fuzz_input *in)
 {
     struct raft_config config = { .self = SELF, .election_min_ms = 100, .election_max_ms = 200,
-                                  .heartbeat_ms = 20, .batch_entries = 4, .window = 3 };
+                                  .heartbeat_ms = 20, .batch_entries = 4, .max_inflight = 3 };
     struct raft_boot boot = { .members = { .n = PEERS } };
     uint8_t shape = fuzz_u8(in);
     config.pre_vote = shape & 1;

@@ -60,7 +60,7 @@ static void start(struct core_world *w)
     w->options.cut = shape >> 7 & 1 ? 2 : 0;
     config.heartbeat_ms = 20;
     config.batch_entries = 1 + fuzz_below(&choices, CORE_BATCH_MAX);
-    config.window = 1 + fuzz_below(&choices, 6);
+    config.max_inflight = 1 + fuzz_below(&choices, 6);
     w->n = w->members.n = w->options.voters + w->options.learners;
     for (uint32_t i = 0; i < w->n; i++)
         w->members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < w->options.voters,

@@ -112,7 +112,7 @@ static void write_auth_commands(void)
                            command_encode_delete_token(token.name),
                            command_encode_time(),
                            command_encode_compact(7),
-                           command_encode_window(1000, 500),
+                           command_encode_limits(1000, 500),
                            command_encode_lease(&lease),
                            command_encode_expiry(&lease),
                            command_encode_keep_lease(lease.id, true),

@@ -299,17 +299,17 @@ static void keys_and_leases(void)
     }
 }
 
-static void window_and_quota(void)
+static void limits(void)
 {
     for (int i = 0; i < 3000; i++) {
         struct state_account account = statemachine_account(run.m.sm);
-        uint64_t window = account.charged + below(40000), quota = one_in(2) ? account.data_bytes + below(600) : 0;
-        run_command(i % 20 == 0 ? command_encode_window(window, quota) : one_in(10) ? any_role() : any_command());
+        uint64_t charge_limit = account.charged + below(40000), quota = one_in(2) ? account.data_bytes + below(600) : 0;
+        run_command(i % 20 == 0 ? command_encode_limits(charge_limit, quota) : one_in(10) ? any_role() : any_command());
     }
-    /* Stored results may exceed the window by a fixed amount. */
-    run_command(command_encode_window(0, 0));
+    /* Stored results may exceed the charge limit by a fixed amount. */
+    run_command(command_encode_limits(0, 0));
     for (uint32_t i = 0; i < 12; i++) {
-        run_command(command_encode_window(statemachine_account(run.m.sm).charged, 0));
+        run_command(command_encode_limits(statemachine_account(run.m.sm).charged, 0));
         for (uint32_t j = 0; j < 20 * i; j++) {
             for (uint32_t k = 0; k < i; k++)
                 ops[k] = op_delete("absent");
@@ -508,7 +508,7 @@ static void invalid_commands(void)
 {
     struct kv_page items = { 0 };
     for (int i = 0; i < 400; i++) {
-        struct blob *command = i == 0       ? command_encode_window(1, 1)
+        struct blob *command = i == 0       ? command_encode_limits(1, 1)
                                : i == 1     ? command_encode_import(&(struct import_step){ IMPORT_BEGIN, 1, 1, 1, kv_page_slice(&items) })
                                : i % 4 == 0 ? any_auth_command()
                                : i % 8 == 1 ? any_other_command()
@@ -619,7 +619,7 @@ static void times_to_live(void)
 
 const struct scene scenes[] = {
     { "keys and leases", keys_and_leases, 1, false },
-    { "window and quota", window_and_quota, 1, false },
+    { "window and quota", limits, 1, false },
     { "permissions", permissions, 1, false },
     { "imports", imports, 1, false },
     { "sizes", sizes, 1, true },

@@ -173,7 +173,7 @@ static uint64_t drip(int fd, char byte)
     return clock_monotonic_ms() - start;
 }
 
-/* A deadline counts from the last sweep, so it has a certain lower bound only from this time. */
+/* A deadline counts from the last tick, so it has a certain lower bound only from this time. */
 static uint64_t restart_ms(void)
 {
     fixture_teardown();

@@ -22,7 +22,7 @@ void fixture_init(struct fixture *f, uint32_t voters, uint32_t learners)
         f->members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < voters };
     f->config = (struct raft_config){ .self = FIXTURE_SELF, .election_min_ms = 100,
                                       .election_max_ms = 200, .heartbeat_ms = 10,
-                                      .batch_entries = 16, .window = 4, .seed = 7 };
+                                      .batch_entries = 16, .max_inflight = 4, .seed = 7 };
     f->raft = memory_new(raft_size());
 }
 

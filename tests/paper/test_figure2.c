@@ -76,7 +76,7 @@ START_TEST(a_new_term_clears_the_vote)
 }
 END_TEST
 
-/* the same, for a candidate that gives way to the leader of its term */
+/* the same, for a candidate that steps down for the leader of its term */
 START_TEST(a_candidate_that_steps_down_keeps_its_vote)
 {
     setup(1, 0, 0, TERMS(1));

@@ -1,5 +1,5 @@
 /* test_replication.c - details of replication beyond Figure 2: conflict hints (§5.3), the in-flight
- * window, lost and stale messages, and limits on resending. */
+ * limit, lost and stale messages, and limits on resending. */
 #include "raft_fixture.h"
 
 #include <stdlib.h>
@@ -72,10 +72,10 @@ START_TEST(stale_rejections_are_ignored)
 }
 END_TEST
 
-START_TEST(the_flow_control_window_limits_appends_in_flight)
+START_TEST(flow_control_limits_appends_in_flight)
 {
     fixture_init(&f, 3, 0);
-    f.config.window = 2;
+    f.config.max_inflight = 2;
     f.config.batch_entries = 2;
     fixture_boot(&f, 1, 0, 0, TERMS(1));
     fixture_become_leader(&f);
@@ -97,7 +97,7 @@ START_TEST(the_flow_control_window_limits_appends_in_flight)
 }
 END_TEST
 
-/* B26: what was lost is found by the next heartbeats, without sending whole windows again */
+/* B26: what was lost is found by the next heartbeats, without resending all that are in flight */
 START_TEST(a_lost_append_is_detected)
 {
     lead_and_commit(3);
@@ -236,7 +236,7 @@ START_TEST(stale_rejections_cause_only_one_resend)
 {
     fixture_init(&f, 3, 0);
     f.config.batch_entries = 1;
-    f.config.window = 8;
+    f.config.max_inflight = 8;
     fixture_boot(&f, 1, 0, 0, TERMS(1));
     fixture_become_leader(&f);
     fixture_accept(&f, 2, 2);
@@ -293,7 +293,7 @@ int main(void)
     const TTest *tests[] = {
         conflict_hints_skip_whole_terms,
         stale_rejections_are_ignored,
-        the_flow_control_window_limits_appends_in_flight,
+        flow_control_limits_appends_in_flight,
         a_lost_append_is_detected,
         an_unreachable_peer_is_probed_when_it_replies_again,
         a_partly_sent_append_resumes_where_it_ended,

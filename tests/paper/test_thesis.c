@@ -202,7 +202,7 @@ START_TEST(leaders_ignore_vote_requests)
     fixture_vote(&f, 2, 5, 9, 4);
     ck_assert_int_eq(f.u.role, RAFT_LEADER);
     ck_assert_uint_eq(f.u.term, 2);
-    /* but it sees that a follower's term has passed its own, and gives way */
+    /* but it sees that a follower's term has passed its own, and steps down */
     struct raft_msg msg = { .type = RAFT_HEARTBEAT_REPLY, .from = 2, .term = 5 };
     fixture_recv(&f, msg, NO_TERMS);
     ck_assert_int_eq(f.u.role, RAFT_FOLLOWER);

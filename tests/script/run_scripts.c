@@ -2,7 +2,7 @@
  * says.  A script is a list of commands, each followed by what it causes, indented.  With
  * HOLDFAST_REWRITE=1 the files are written anew: read the difference before you commit it.
  *
- *   cluster voters=3 learners=0 spares=0 window=4 batch=4 prevote=1 checkquorum=1 split=0
+ *   cluster voters=3 learners=0 spares=0 inflight=4 batch=4 prevote=1 checkquorum=1 split=0
  *   log N term=T vote=V terms...      node N starts with this log
  *   timeout N      it is time for N's next tick         wait MS      time passes, nobody ticks
  *   propose N K    read N    transfer N TO    unreachable N PEER    stall N    recover N
@@ -257,7 +257,7 @@ static void command_cluster(void)
     struct raft_config config = { .election_min_ms = 100, .election_max_ms = 200,
                                   .heartbeat_ms = 10,
                                   .batch_entries = (uint32_t)option("batch", 4),
-                                  .window = (uint32_t)option("window", 4),
+                                  .max_inflight = (uint32_t)option("inflight", 4),
                                   .pre_vote = option("prevote", 1) != 0,
                                   .check_quorum = option("checkquorum", 1) != 0, .seed = 42 };
     script.c = cluster_new((uint32_t)option("voters", 3), (uint32_t)option("learners", 0),

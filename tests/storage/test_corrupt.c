@@ -370,7 +370,7 @@ START_TEST(a_damaged_transaction_number_does_not_drop_the_last_commit)
         off_t at = i / 64 * getpagesize() + NUMBER_AT;
         ck_assert_int_eq(pread(fd, &number, 8, at), 8);
         damaged = number ^ (uint64_t)1 << i % 64;
-        if (i % 64 == 1) /* STORAGE.md, "The window" */
+        if (i % 64 == 1) /* STORAGE.md, "Undetected damage" */
             continue;
         ck_assert_int_eq(pwrite(fd, &damaged, 8, at), 8);
         ck_assert_int_eq(data_directory_open(h.dir, &h.identity, &h.data_directory, h.message),

@@ -200,8 +200,8 @@ static struct blob *a_command(struct hostile *h)
 {
     uint64_t dice = hostile_random(h, 8);
     if (dice == 3) {
-        uint64_t window = about(h, 100000);
-        return command_encode_window(window, about(h, 1000));
+        uint64_t charge_limit = about(h, 100000);
+        return command_encode_limits(charge_limit, about(h, 1000));
     }
     return dice == 0 ? noise(h, 200) : dice == 1 ? an_announcement(h) : dice == 2 ? a_txn(h) : a_batch(h);
 }
@@ -494,7 +494,7 @@ static void fill_other_small(struct hostile *h, struct frame *frame)
         frame->acknowledged.index = 1 + about(h, h->last) / 2;
     } else if (frame->type == FRAME_REPORT) {
         frame->report.space.free_bytes = about(h, 100000);
-        frame->report.space.window = about(h, 100000);
+        frame->report.space.charge_limit = about(h, 100000);
         frame->report.space.entry_bytes = about(h, 100000);
         frame->report.space.wanted_bytes = about(h, 1000);
         frame->report.write_ms = (uint32_t)about(h, 2);

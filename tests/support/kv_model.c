@@ -14,7 +14,7 @@
 
 void model_init(struct model *model)
 {
-    *model = (struct model) { .revision = 1, .window = WINDOW_UNSET };
+    *model = (struct model) { .revision = 1, .charge_limit = CHARGE_LIMIT_UNSET };
 }
 
 void model_fini(struct model *model)
@@ -588,7 +588,7 @@ static enum err run_ops(struct run *run, uint64_t quota)
         uint64_t charged = model->charged;
         enum err err = run_op(run, &run->ops[i], &run->results[i]);
         bool exceeds_quota = quota > 0 && model->data_bytes > MAX(quota, run->data_bytes);
-        if (err == OK && (exceeds_quota || model->charged > MAX(model->window, charged)))
+        if (err == OK && (exceeds_quota || model->charged > MAX(model->charge_limit, charged)))
             err = ERR_NO_SPACE;
         if (err != OK) {
             run->result.failed_op = i;
@@ -652,7 +652,7 @@ static enum err run_grant(struct run *run)
 {
     const struct lease_info *asked = &run->command.lease, *old = find_lease(run->model, asked->id);
     uint64_t charge = state_row_charge(TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);
-    if (run->model->charged + charge > run->model->window)
+    if (run->model->charged + charge > run->model->charge_limit)
         return ERR_NO_SPACE;
     if (old != NULL && old->ttl_ms != asked->ttl_ms)
         return ERR_BAD_REQUEST;
@@ -730,8 +730,8 @@ static enum err run_command(struct run *run)
         return run_revoke(run);
     case COMMAND_COMPACT:
         return run_compact(run->model, run->command.revision);
-    case COMMAND_WINDOW:
-        run->model->window = run->command.window;
+    case COMMAND_LIMITS:
+        run->model->charge_limit = run->command.charge_limit;
         run->model->quota = run->command.quota;
         return OK;
     default:

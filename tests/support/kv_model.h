@@ -1,7 +1,7 @@
 /* kv_model.h - the meaning of commands and reads, in the simplest form: a list of all changes.
  *
  * The model never forgets a version, so one model answers for replicas at any index and any view.
- * It knows programs, leases, compactions, idempotency keys, the window and the quota.  It does not
+ * It knows programs, leases, compactions, idempotency keys, the charge limit and the quota.  It does not
  * know permissions, size limits of results, the end of an idempotency window, or the charges of
  * stored results, roles and tokens. */
 #ifndef HOLDFAST_TESTS_KV_MODEL_H
@@ -39,7 +39,7 @@ struct model {
     struct model_key *keys;       /* all that ever existed, in order */
     size_t n_changes, n_keys;
     uint64_t revision, compacted;
-    uint64_t charged, window, data_bytes, quota;
+    uint64_t charged, charge_limit, data_bytes, quota;
     struct model_leases leases;
     struct model_saved saved[MODEL_SAVED_MAX];
     size_t n_saved;

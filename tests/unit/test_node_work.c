@@ -501,7 +501,7 @@ START_TEST(a_level_visits_only_what_the_most_permissions_allow)
 }
 END_TEST
 
-/* More watches are woken than an iteration serves, so sweeps find most of them awake. */
+/* More watches are woken than an iteration serves, so scans find most of them awake. */
 START_TEST(watches_end_on_time_while_their_pattern_rejects_every_change)
 {
     enum { WATCHES = 2000, WRITES_MAX = 100 };

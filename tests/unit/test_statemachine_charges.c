@@ -1,4 +1,4 @@
-/* test_statemachine_charges.c - both sides of each rule of the window and the quota. */
+/* test_statemachine_charges.c - both sides of each rule of the charge limit and the quota. */
 #include "test_statemachine_support.h"
 
 enum { OVERDRAFT = 512 * 1024, SHORT_OPS = 8, ONE_KEY = KEY_OVERHEAD + 2 };
@@ -14,12 +14,12 @@ static uint64_t charged(void)
 
 static void leave_room(int64_t bytes)
 {
-    expect(command_encode_window(charged() + (uint64_t)bytes, 0), OK);
+    expect(command_encode_limits(charged() + (uint64_t)bytes, 0), OK);
 }
 
 static void set_quota(uint64_t bytes)
 {
-    expect(command_encode_window(WINDOW_UNSET, bytes), OK);
+    expect(command_encode_limits(CHARGE_LIMIT_UNSET, bytes), OK);
 }
 
 static struct blob *put(const char *key, const char *value)
@@ -146,7 +146,7 @@ START_TEST(a_value_is_charged_even_if_the_command_does_not_carry_it)
 }
 END_TEST
 
-START_TEST(whatever_frees_space_works_beyond_the_window_and_the_quota)
+START_TEST(whatever_frees_space_works_beyond_the_charge_limit_and_the_quota)
 {
     struct kv_op leased = op_set("a", "1");
     leased.lease = 7;
@@ -155,7 +155,7 @@ START_TEST(whatever_frees_space_works_beyond_the_window_and_the_quota)
     expect(program_of(leased), OK);
     set_many(&m, "b", 3);
     set_many(&m, "c", 3);
-    expect(command_encode_window(0, 1), OK);
+    expect(command_encode_limits(0, 1), OK);
     uint64_t before = charged();
     expect(revert(3), OK);
     expect(program_of(op_delete("b0000000")), OK);
@@ -165,7 +165,7 @@ START_TEST(whatever_frees_space_works_beyond_the_window_and_the_quota)
     machine_flush(&m);
     machine_crash(&m, 0);
     struct state_account account = statemachine_account(m.sm);
-    ck_assert(account.charged == before && account.window == 0 && account.quota == 1);
+    ck_assert(account.charged == before && account.charge_limit == 0 && account.quota == 1);
     ck_assert(account.data_bytes == 0 && account.durable.prepaid == 0);
     machine_fini(&m);
 }
@@ -177,7 +177,7 @@ START_TEST(the_quota_limits_live_data)
     set_quota(2 * ONE_KEY);
     expect(put("a", "1"), OK);
     expect(put("b", "12"), ERR_NO_SPACE);
-    ck_assert_uint_eq(m.result.needed_bytes, 0); /* no window would help */
+    ck_assert_uint_eq(m.result.needed_bytes, 0); /* no charge limit would help */
     expect(put("b", "1"), OK);
     expect(grant(7), OK);
     expect(program_of(op_delete("a")), OK);
@@ -296,7 +296,7 @@ int main(void)
     const TTest *tests[] = { a_command_needs_exactly_its_charge,
                              a_step_of_an_import_needs_exactly_its_charge,
                              a_value_is_charged_even_if_the_command_does_not_carry_it,
-                             whatever_frees_space_works_beyond_the_window_and_the_quota,
+                             whatever_frees_space_works_beyond_the_charge_limit_and_the_quota,
                              the_quota_limits_live_data,
                              the_retry_of_an_applied_write_needs_no_space,
                              a_refusal_is_the_same_after_a_crash_at_any_point,

@@ -309,7 +309,7 @@ START_TEST(rolling_back_a_large_delete_needs_a_bounded_write_buffer)
     begin_large(&m);
     static char value[VALUE_SIZE_MAX];
     memset(value, 'v', sizeof value - 1);
-    machine_apply(&m, command_encode_window(WINDOW_UNSET, 1));
+    machine_apply(&m, command_encode_limits(CHARGE_LIMIT_UNSET, 1));
     uint64_t digest = statemachine_digest(m.sm);
     /* The one failure that a trial does not foresee: the quota. */
     const struct kv_op ops[] = { op_delete_prefix("k00"), op_set("v", value) };

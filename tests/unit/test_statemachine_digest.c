@@ -376,7 +376,7 @@ static void apply_each_type_of_command(struct machine *m)
         command_encode_delete_token(token.name),
         command_encode_delete_role(role.name),
         command_encode_time(),
-        command_encode_window(1 << 30, 1 << 20),
+        command_encode_limits(1 << 30, 1 << 20),
         command_encode_backup_verified(),
         NULL, /* finishes the import */
         command_encode_lease(&(struct lease_info){ .id = 7, .ttl_ms = 60000 }),

@@ -269,10 +269,10 @@ START_TEST(a_revert_pauses_between_large_values_and_stays_within_the_quota)
     m.part = 100;
     m.between = note_and_flush;
 
-    machine_apply(&m, command_encode_window(WINDOW_UNSET, BYTES - 1));
+    machine_apply(&m, command_encode_limits(CHARGE_LIMIT_UNSET, BYTES - 1));
     ck_assert_int_eq(apply_one(&m, op_revert("k", KEYS + 1))->err, ERR_NO_SPACE);
     ck_assert_uint_eq(most_unsaved, 0); /* nothing was written and rolled back */
-    machine_apply(&m, command_encode_window(WINDOW_UNSET, BYTES));
+    machine_apply(&m, command_encode_limits(CHARGE_LIMIT_UNSET, BYTES));
     ck_assert_int_eq(apply_one(&m, op_revert("k", KEYS + 1))->err, OK);
     ck_assert(m.result.results[0].put == KEYS && m.result.revision == KEYS + 3);
     ck_assert(most_unsaved > SIZE && most_unsaved < 2 * SIZE);

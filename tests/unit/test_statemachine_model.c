@@ -66,7 +66,7 @@ static struct {
     uint64_t installs, reads_across_loads, reads_compacted, reads_in_entry, reads_ahead;
     uint64_t reads_deferred, rollbacks, retries_after_compaction, hot_keys;
     uint64_t clocks_behind, histories_compacted;
-    uint64_t reverted, reverts_skipped, over_quota, over_window, claims, pops, touches;
+    uint64_t reverted, reverts_skipped, over_quota, over_charge_limit, claims, pops, touches;
     uint64_t levels, patterns, readers;
 } seen;
 
@@ -139,16 +139,16 @@ static struct blob *with_idempotency_key(struct world *world, struct blob *comma
 }
 
 /* Such a run stores no results, because the model does not know their charge. */
-static bool has_windows(const struct world *world)
+static bool has_limits(const struct world *world)
 {
     return world->seed % 3 == 0;
 }
 
-static struct blob *random_window(struct world *world)
+static struct blob *random_limits(struct world *world)
 {
-    uint64_t window = world->model.charged + random_below(&world->random, 200 * 1000);
+    uint64_t charge_limit = world->model.charged + random_below(&world->random, 200 * 1000);
     uint64_t quota = random_below(&world->random, 2 * world->model.data_bytes + 1);
-    return command_encode_window(has_windows(world) && one_in(world, 2) ? window : WINDOW_UNSET,
+    return command_encode_limits(has_limits(world) && one_in(world, 2) ? charge_limit : CHARGE_LIMIT_UNSET,
                                  one_in(world, 3) ? quota : 0);
 }
 
@@ -159,10 +159,10 @@ static struct blob *next_command(struct world *world)
         return blob_ref(earlier);
     if (one_in(world, 100))
         return NULL;
-    if ((has_windows(world) || world->seed % 10 == 0) && one_in(world, 30))
-        return random_window(world);
+    if ((has_limits(world) || world->seed % 10 == 0) && one_in(world, 30))
+        return random_limits(world);
     struct blob *command = random_command(&world->random, &world->model);
-    return !has_windows(world) && one_in(world, 10) ? with_idempotency_key(world, command)
+    return !has_limits(world) && one_in(world, 10) ? with_idempotency_key(world, command)
                                                     : command;
 }
 
@@ -188,7 +188,7 @@ static void check_counters(struct world *world, struct replica *replica)
         return;
     EXPECT_EQ(statemachine_keys(sm), entry->keys);
     EXPECT_EQ(statemachine_account(sm).data_bytes, entry->data_bytes);
-    if (has_windows(world))
+    if (has_limits(world))
         EXPECT_EQ(statemachine_account(sm).charged, entry->charged);
     EXPECT_EQ(statemachine_count_leases(sm, &leased_keys), entry->leases);
     for (const struct lease *lease = statemachine_next_lease(sm, 0); lease != NULL; lease = statemachine_next_lease(sm, lease->info.id))
@@ -380,7 +380,7 @@ static void apply_part(struct world *world, struct replica *replica)
                 ++*(items.size > 0 ? &seen.claims : &seen.pops);
         }
         seen.over_quota += result.err == ERR_NO_SPACE && result.needed_bytes == 0;
-        seen.over_window += result.needed_bytes > 0;
+        seen.over_charge_limit += result.needed_bytes > 0;
         seen.retries_after_compaction += result.replayed && result.revision < entry->compacted;
     }
     EXPECT(slice_equal(blob_slice(encoded), blob_slice(entry->result)));
@@ -588,7 +588,7 @@ static void settle(struct world *world)
 /* The compaction revision keeps its own changes; here that is one, of a live key. */
 static void expect_only_live_rows(struct world *world)
 {
-    append(world, command_encode_window(WINDOW_UNSET, 0));
+    append(world, command_encode_limits(CHARGE_LIMIT_UNSET, 0));
     append(world, program_of(op_set("last", "1")));
     append(world, command_encode_compact(world->model.revision));
     settle(world);
@@ -696,7 +696,7 @@ static void run_seeds(enum kind kind, bool tiny_budgets, uint64_t share)
     EXPECT(seen.reads_in_entry > 0 && seen.reads_ahead > 0 && seen.reads_deferred > 0);
     EXPECT(seen.rollbacks > 0 && seen.retries_after_compaction > 0 && seen.hot_keys > 0);
     EXPECT(seen.reverted > 0 && seen.reverts_skipped > 0 && seen.claims > 0 && seen.pops > 0);
-    EXPECT(seen.over_quota > 0 && seen.over_window > 0 && seen.touches > 0);
+    EXPECT(seen.over_quota > 0 && seen.over_charge_limit > 0 && seen.touches > 0);
     EXPECT(seen.levels > 0 && seen.patterns > 0 && seen.readers > 0);
 }
 

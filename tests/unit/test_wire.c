@@ -352,13 +352,13 @@ static void expect_corrupt(struct blob *command)
     blob_unref(command);
 }
 
-START_TEST(a_window_has_two_numbers_and_nothing_else)
+START_TEST(a_limits_command_has_two_numbers_and_nothing_else)
 {
-    struct blob *command = command_encode_window(UINT64_MAX - 1, UINT64_C(8) << 30);
+    struct blob *command = command_encode_limits(UINT64_MAX - 1, UINT64_C(8) << 30);
     struct command back;
     ck_assert_int_eq(command_decode(blob_slice(command), ops_out, &back), OK);
-    ck_assert_int_eq(back.type, COMMAND_WINDOW);
-    ck_assert(back.window == UINT64_MAX - 1 && back.quota == UINT64_C(8) << 30);
+    ck_assert_int_eq(back.type, COMMAND_LIMITS);
+    ck_assert(back.charge_limit == UINT64_MAX - 1 && back.quota == UINT64_C(8) << 30);
     for (size_t size = 1; size < command->size; size++)
         expect_corrupt(blob_copy(slice_of(command->data, size)));
     command->data[7] = 1;
@@ -762,7 +762,7 @@ int main(void)
     tcase_add_test(tcase, transactions_compile_to_guards_and_a_skip);
     tcase_add_test(tcase, each_part_of_the_header_is_set_without_changing_the_other);
     tcase_add_test(tcase, invalid_headers_are_refused);
-    tcase_add_test(tcase, a_window_has_two_numbers_and_nothing_else);
+    tcase_add_test(tcase, a_limits_command_has_two_numbers_and_nothing_else);
     tcase_add_test(tcase, an_idempotency_key_sends_a_read_through_the_log);
     tcase_add_test(tcase, lease_commands_have_fixed_sizes);
     tcase_add_test(tcase, published_member_attributes_round_trip);

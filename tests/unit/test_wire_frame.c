@@ -143,7 +143,7 @@ START_TEST(non_raft_frames_keep_their_fields)
     ck_assert_uint_eq(back[17].acknowledged.term, 9);
     ck_assert_uint_eq(back[17].acknowledged.index, 103);
     ck_assert_uint_eq(back[18].report.space.free_bytes, 1 << 20);
-    ck_assert_uint_eq(back[18].report.space.window, UINT64_C(5) << 32);
+    ck_assert_uint_eq(back[18].report.space.charge_limit, UINT64_C(5) << 32);
     ck_assert_uint_eq(back[18].report.space.entry_bytes, 70000);
     ck_assert_uint_eq(back[18].report.space.wanted_bytes, 103);
     for (int i = SAMPLE_RAFT_FRAMES; i < SAMPLE_FRAMES; i++)

@@ -1,7 +1,7 @@
 // Charts of this node's requests and latency in the last minute, from the counters of /stats.
 import { $, h, number, render, svg } from "./dom.js";
 
-const WINDOW_MS = 60e3, WIDTH = 600, HEIGHT = 100;
+const SPAN_MS = 60e3, WIDTH = 600, HEIGHT = 100;
 const SERIES = { Reads: ["read", "list"], Writes: ["write", "batch"] };
 
 let samples = [], before = null;
@@ -18,7 +18,7 @@ export function addSample(stats) {
       sample.rate[name] = count * 1000 / elapsed;
       sample.latency[name] = count > 0 ? growth(classes, "total") / count / 1000 : null;
     }
-    samples = [...samples.filter(({ at }) => at >= sample.at - WINDOW_MS), sample];
+    samples = [...samples.filter(({ at }) => at >= sample.at - SPAN_MS), sample];
   }
   before = stats;
 }
@@ -32,7 +32,7 @@ function roundUp(value) {
 // A sample without a value interrupts the line; one that stands alone is a dot.
 function path(values, top) {
   return values.map((value, i) => {
-    const x = WIDTH * (1 - (samples.at(-1).at - samples[i].at) / WINDOW_MS), y = HEIGHT * (1 - value / top);
+    const x = WIDTH * (1 - (samples.at(-1).at - samples[i].at) / SPAN_MS), y = HEIGHT * (1 - value / top);
     return value === null ? "" : `${values[i - 1] == null ? "M" : "L"}${x.toFixed(1)} ${y.toFixed(1)}h0`;
   }).join("");
 }

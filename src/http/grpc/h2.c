@@ -224,7 +224,7 @@ void h2_stop(struct connection *connection)
     event_active(connection->h2->run_event, EV_TIMEOUT, 0);
 }
 
-void h2_sweep(struct connection *connection)
+void h2_tick(struct connection *connection)
 {
     struct http_server *server = connection->server;
     struct h2 *h2 = connection->h2;
@@ -236,7 +236,7 @@ void h2_sweep(struct connection *connection)
     /* For eviction, its idle time is that of its longest-stalled stream. */
     connection->since_ms = h2->last_active_ms;
     TAILQ_FOREACH (stream, &h2->streams, link) {
-        uint64_t since_ms = h2_stream_sweep(stream);
+        uint64_t since_ms = h2_stream_tick(stream);
         may_pause |= stream->may_pause && !stream->ended;
         if (since_ms < connection->since_ms)
             connection->since_ms = since_ms;

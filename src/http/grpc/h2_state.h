@@ -100,6 +100,6 @@ bool h2_stream_fits(struct h2_stream *stream, size_t more);
  * callbacks. */
 void h2_stream_dispatch(struct h2_stream *stream);
 /* Enforces the deadlines.  Returns since when the client has kept the stream waiting. */
-uint64_t h2_stream_sweep(struct h2_stream *stream);
+uint64_t h2_stream_tick(struct h2_stream *stream);
 
 #endif

@@ -178,7 +178,7 @@ void h2_stream_allow_pause(struct h2_stream *stream)
     stream->may_pause = true;
 }
 
-uint64_t h2_stream_sweep(struct h2_stream *stream)
+uint64_t h2_stream_tick(struct h2_stream *stream)
 {
     struct http_server *server = h2_server_of(stream);
     bool sends = stream->ended || evbuffer_get_length(stream->output) > 0;

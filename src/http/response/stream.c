@@ -2,7 +2,7 @@
  *
  * A part goes to the socket immediately, so an idle stream has no event and an empty buffer.
  * Output accumulates only if the client lags; the sender must then wait until it has drained below
- * the stream's window.  Meanwhile the connection has our callbacks: evhttp would take empty output
+ * the stream's limit.  Meanwhile the connection has our callbacks: evhttp would take empty output
  * for the end of the response.
  *
  * With HTTP/2, h2_http.c queues the parts instead. */
@@ -18,14 +18,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { LIVE_WINDOW = 16 * 1024 }; /* small, because there may be thousands of live streams */
+enum { LIVE_UNSENT_MAX = 16 * 1024 }; /* small, because there may be thousands of live streams */
 
 struct http_stream {
     struct http_request *request;
     struct h2_stream *h2; /* NULL: HTTP/1 */
     struct http_stream_events events;
-    uint64_t missing; /* of the announced size */
-    size_t window;    /* a client with more unsent bytes is lagging */
+    uint64_t missing;  /* of the announced size */
+    size_t unsent_max; /* a client with more unsent bytes is lagging */
     bool chunked;
     bool lagging; /* `ready` is due */
 };
@@ -37,7 +37,7 @@ static void on_written(struct bufferevent *bev, void *arg)
     size_t left = evbuffer_get_length(bufferevent_get_output(bev));
     if (left == 0)
         bufferevent_disable(bev, EV_WRITE);
-    if (!stream->lagging || left > stream->window)
+    if (!stream->lagging || left > stream->unsent_max)
         return;
     stream->lagging = false;
     connection_release(connection);
@@ -106,14 +106,14 @@ struct http_stream *http_reply_stream(struct http_request *request, const char *
     connection->streaming = size == HTTP_STREAM_LIVE;
     stream->events = *events;
     stream->missing = size;
-    stream->window = connection->streaming ? LIVE_WINDOW : HTTP_STREAM_PART;
+    stream->unsent_max = connection->streaming ? LIVE_UNSENT_MAX : HTTP_STREAM_PART;
     if (connection->streaming) {
         stream->chunked = !connection->head.http10;
         connection->head.close = connection->head.close || !stream->chunked;
         response.body_size = stream->chunked ? BODY_CHUNKED : BODY_TO_CLOSE;
     }
     reply_write(connection, &response, slice_of(NULL, 0));
-    bufferevent_setwatermark(connection->bev, EV_WRITE, stream->window, 0);
+    bufferevent_setwatermark(connection->bev, EV_WRITE, stream->unsent_max, 0);
     connection_take_over(connection, NULL, on_written);
     bufferevent_disable(connection->bev, EV_WRITE);
     http_write_now(connection->bev);
@@ -164,7 +164,7 @@ bool http_stream_send(struct http_stream *stream, struct blob *bytes)
         add(out, "\r\n", 2);
     if (!writing)
         http_write_now(connection->bev);
-    stream->lagging = stream->lagging || evbuffer_get_length(out) > stream->window;
+    stream->lagging = stream->lagging || evbuffer_get_length(out) > stream->unsent_max;
     if (stream->lagging)
         connection_reserve(connection, size);
     return !stream->lagging;

@@ -248,7 +248,7 @@ uint32_t probes_majority_us(const struct node *node, raft_id id)
     return us > 0 ? us : UINT32_MAX;
 }
 
-/* The leader needs each follower's window, and the followers need to know what it waits for. */
+/* The leader needs each follower's charge limit; the followers need to know what it waits for. */
 static void report_space(struct node *node)
 {
     struct probes *probes = node->probes;

@@ -207,7 +207,7 @@ raft_id leadership_yield(struct node *node, struct yield yield)
 
 /* A node whose entries would reach no majority leaves one election to the others.  Then it
  * campaigns, because it may be the only one that a witness admits. */
-static bool gives_way_for_links(struct node *node)
+static bool yields_for_links(struct node *node)
 {
     struct backoff *backoff = &node->leadership->step_down;
     if (!blocked_links_update(node) || !blocked_has_successor(node))
@@ -226,7 +226,7 @@ static bool gives_way_for_links(struct node *node)
 static void check_fitness(struct node *node)
 {
     bool is_unfit =
-        gives_way_for_links(node) || statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED ||
+        yields_for_links(node) || statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED ||
         (node->disk_stalled && node->role != RAFT_LEADER && !configs_is_sole_voter(node));
     if (is_unfit != node->leadership->is_unfit)
         core_step(node, &(struct raft_event){ .type = RAFT_DISK, .disk.stalled = is_unfit }, NULL);

@@ -1,4 +1,4 @@
-/* leadership.h - the one place where a leader gives way (docs/internals/HEALTH.md). */
+/* leadership.h - the one place where a leader yields (docs/internals/HEALTH.md). */
 #ifndef NODE_HEALTH_LEADERSHIP_H
 #define NODE_HEALTH_LEADERSHIP_H
 

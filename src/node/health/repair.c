@@ -93,7 +93,7 @@ static void save_peers(struct node *node, uint32_t n_members)
     log_writer_submit(node, job);
 }
 
-void repair_sweep(struct node *node)
+void repair_tick(struct node *node)
 {
     struct repair *repair = node->repair;
     uint64_t hash = 0;

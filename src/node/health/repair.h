@@ -14,7 +14,7 @@
 MUST_CHECK enum err repair_boot(struct node *node, char *message);
 void repair_start(struct node *node); /* after the other modules */
 /* Keeps in the log what a repair would need. */
-void repair_sweep(struct node *node);
+void repair_tick(struct node *node);
 void repair_run(struct node *node);
 uint64_t repair_deadline(const struct node *node);
 void repair_saved(struct node *node, const struct log_job *job); /* any finished write of the log */

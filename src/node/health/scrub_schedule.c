@@ -9,7 +9,7 @@
 
 enum {
     FIRST_AFTER_MS = 10 * 60 * 1000, /* up to twice as long */
-    RETRY_MS = 60 * 1000,            /* after it gave way to a snapshot, or to writes */
+    RETRY_MS = 60 * 1000,            /* after a snapshot or writes cancelled it */
 };
 
 struct scrub {

@@ -4,7 +4,7 @@
  * file is divided like this:
  *
  *     | in use | pinned | reserve | prepaid deletes | charged, not flushed | ahead |  disk ...
- *                                                   |<------- the window -------->|
+ *                                                   |<---- the charge limit ----->|
  *                                                   |<-------------- free ----------------->| */
 #include "space.h"
 
@@ -126,11 +126,12 @@ static void measure_state(struct node *node)
     space->flushes = node->stats.flushes;
     space->flushable_bytes =
         excess(state->allocated_bytes + growable(state, DISK_RESERVE_BYTES / 2), taken);
-    sample->report.window = excess(account.durable.charged + state->allocated_bytes, bound);
+    sample->report.charge_limit = excess(account.durable.charged + state->allocated_bytes, bound);
     sample->report.free_bytes = excess(capacity, bound);
     if (state->copies_on_write) { /* a snapshot may pin the ballast, so puts must fit without it */
         uint64_t left = excess(min_u64(state->disk_bytes, INT64_MAX), DISK_RESERVE_BYTES / 2);
-        sample->report.window = min_u64(sample->report.window, account.durable.charged + left);
+        sample->report.charge_limit =
+            min_u64(sample->report.charge_limit, account.durable.charged + left);
         sample->report.free_bytes = min_u64(sample->report.free_bytes, left);
     }
     sample->report.wanted_bytes = space->state.wanted_bytes;
@@ -193,7 +194,7 @@ const struct space_sample *space_sample_now(struct node *node)
     if ((space_is_stalled(node) || node->snapshot_too_large) && !node->logs_only)
         sample->report.entry_bytes = 0;
     update_alarm(node);
-    if (now->window != last->window || now->wanted_bytes > last->wanted_bytes ||
+    if (now->charge_limit != last->charge_limit || now->wanted_bytes > last->wanted_bytes ||
         (sample->is_tight && now->free_bytes != last->free_bytes) ||
         (min_u64(now->entry_bytes, last->entry_bytes) < COMMAND_SIZE_MAX &&
          now->entry_bytes != last->entry_bytes)) {
@@ -257,7 +258,7 @@ uint64_t space_limit_work(const struct node *node, uint64_t work, uint64_t entry
     struct buffer_usage open, sealed;
     statemachine_buffer_usage(node->sm, &open, &sealed);
     uint64_t taken = flush_bound(state, &open) + flush_bound(state, &sealed) +
-                     min_u64(entry_bytes, excess(account.window, account.charged)) +
+                     min_u64(entry_bytes, excess(account.charge_limit, account.charged)) +
                      pages(&state->space, STATE_RESERVE_PAGES) / (entry_bytes > 0 ? 2u : 4u);
     uint64_t rows =
         excess(node->space->flushable_bytes, taken) / pages(&state->space, STATE_ROW_REWRITE_PAGES);
@@ -358,7 +359,7 @@ static void warn_if_low(struct node *node)
 static void warn_if_quotas_differ(struct node *node)
 {
     struct state_account logged = statemachine_account(node->sm);
-    bool differ = logged.window != WINDOW_UNSET && logged.quota != node->config.quota &&
+    bool differ = logged.charge_limit != CHARGE_LIMIT_UNSET && logged.quota != node->config.quota &&
                   node->role != RAFT_LEADER && statemachine_applied_term(node->sm) == node->term;
     if (differ && !node->space->quotas_differ)
         log_warn("this node's --quota differs from the leader's, and applies once it leads",
@@ -438,7 +439,7 @@ void space_status(const struct node *node, struct node_status *out)
         excess(space->sample.report.free_bytes, excess(account.charged, account.durable.charged));
     out->file_bytes = log->space.file_bytes + state->space.file_bytes;
     out->unused_bytes = excess(out->file_bytes, log->used_bytes + state->used_bytes);
-    out->quota = account.window != WINDOW_UNSET ? account.quota : node->config.quota;
+    out->quota = account.charge_limit != CHARGE_LIMIT_UNSET ? account.quota : node->config.quota;
     out->at_quota = space->refused_quota > 0 || (out->quota > 0 && out->data_bytes >= out->quota);
     out->no_space = space->alarm || out->at_quota;
     uint64_t low_bytes = (out->data_bytes + account.durable.prepaid) / (LOW_PART - 1);

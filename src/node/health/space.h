@@ -1,5 +1,5 @@
 /* space.h - this node's disk space: measures it, allocates ahead, and says what the node can
- * promise (docs/internals/STORAGE.md, "Space").  window.h combines the members' promises. */
+ * promise (docs/internals/STORAGE.md, "Space").  charge_limit.h combines the members' promises. */
 #ifndef NODE_HEALTH_SPACE_H
 #define NODE_HEALTH_SPACE_H
 
@@ -15,7 +15,7 @@ struct space_sample {
     struct state_stats state; /* `used_bytes` leaves out a flush that is in flight */
     uint64_t reserve_bytes;   /* that the state must own beyond its pages, for deletes */
     uint64_t log_free_bytes;  /* that the log may use for old entries */
-    uint64_t step_bytes;      /* a smaller change of the window is not worth a message */
+    uint64_t step_bytes;      /* a smaller change of the charge limit is not worth a message */
     bool is_log_short;        /* it should keep no old entries */
     bool is_tight;            /* a sweep should free at once whatever it can */
 };
@@ -31,7 +31,7 @@ void space_refresh(struct node *node);
 const struct space_sample *space_last_sample(const struct node *node);
 const struct space_sample *space_sample_now(struct node *node);
 
-/* A write with this charge waits for the window to grow. */
+/* A write with this charge waits for the charge limit to grow. */
 void space_want(struct node *node, uint64_t charge);
 void space_note_refusal(struct node *node); /* raises the alarm for a while */
 

@@ -287,7 +287,7 @@ void change_run(struct node *node)
     }
 }
 
-void change_sweep(struct node *node, uint64_t now_ms)
+void change_expire(struct node *node, uint64_t now_ms)
 {
     struct op *op, *next;
     TAILQ_FOREACH_SAFE (op, &node->changes, link, next) {

@@ -99,7 +99,7 @@ enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proo
 /* A voter without space for the data and its deletes could stop the cluster. */
 bool plan_is_promotable(const struct node *node, raft_id id)
 {
-    return health_of(node, id) <= HEALTH_FULL && peers_find(node, id)->report.space.window >=
+    return health_of(node, id) <= HEALTH_FULL && peers_find(node, id)->report.space.charge_limit >=
                                                      statemachine_account(node->sm).durable.charged;
 }
 

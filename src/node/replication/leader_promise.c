@@ -45,7 +45,7 @@ void promise_save_again(struct node *node)
         save(node, node->promise->longest_ms);
 }
 
-void promise_sweep(struct node *node, uint64_t now_ms)
+void promise_expire(struct node *node, uint64_t now_ms)
 {
     uint32_t wanted = node->config.election_min_ms;
     bool ended = now_ms >= node->promise->started_ms + node->promise->longest_ms;

@@ -8,7 +8,7 @@
 void promise_start(struct node *node);
 /* The longest promise that this node may send, or may have sent before it restarted. */
 uint32_t promise_longest_ms(const struct node *node);
-void promise_sweep(struct node *node, uint64_t now_ms);
+void promise_expire(struct node *node, uint64_t now_ms);
 /* A log write that changes nothing, unless the row is being written anyway. */
 void promise_save_again(struct node *node);
 void promise_saved(struct node *node, const struct log_job *job);

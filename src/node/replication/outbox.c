@@ -90,9 +90,9 @@ static bool append_add(void *arg, raft_index index, struct slice record)
     return append->left > 0;
 }
 
-/* The core's window counts messages, not bytes.  On a slow link the queue would overflow, and all
- * that follows a dropped frame would be sent in vain.  So entries wait in the log until the link
- * has caught up.  (truncated_at cannot hold back the first entry.) */
+/* The core's max_inflight counts messages, not bytes.  On a slow link the queue would overflow, and
+ * all that follows a dropped frame would be sent in vain.  So entries wait in the log until the
+ * link has caught up.  (truncated_at cannot hold back the first entry.) */
 static bool is_congested(const struct node *node, const struct raft_msg *msg)
 {
     return msg->append.prev > 0 &&

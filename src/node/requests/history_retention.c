@@ -4,8 +4,8 @@
  * write, but not for a minority, which falls behind instead. */
 #include "history_retention.h"
 
+#include "../health/charge_limit.h"
 #include "../health/space.h"
-#include "../health/window.h"
 #include "../replication/flush_policy.h"
 #include "requests.h"
 
@@ -95,7 +95,7 @@ static uint64_t spare_last_seconds(struct node *node, uint64_t revision, uint64_
 static uint64_t limit_for_writes(struct node *node, uint64_t history, uint64_t now_ms)
 {
     struct retention *retention = node->retention;
-    uint64_t lacking = window_lacking_bytes(node);
+    uint64_t lacking = charge_limit_lacking_bytes(node);
     if (lacking == 0) {
         retention->cut_bytes = 0;
         return UINT64_MAX;
@@ -114,7 +114,7 @@ static uint64_t limit_for_writes(struct node *node, uint64_t history, uint64_t n
 static uint64_t limit_for_copies(struct node *node, uint64_t history)
 {
     uint64_t *frozen = &node->retention->frozen_bytes;
-    if (window_copies_free_bytes(node) >= history / 2)
+    if (charge_limit_copies_free_bytes(node) >= history / 2)
         *frozen = 0;
     else if (*frozen == 0)
         *frozen = history;

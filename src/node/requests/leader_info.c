@@ -113,7 +113,7 @@ void info_applied(struct node *node)
     }
 }
 
-void info_sweep(struct node *node, uint64_t now_ms)
+void info_expire(struct node *node, uint64_t now_ms)
 {
     struct op_list over;
     op_list_expire(&node->infos, now_ms, false, &over);

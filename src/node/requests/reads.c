@@ -15,7 +15,7 @@ enum {
     RESULT_BYTES_MAX = 64 * 1024, /* of an unfinished read that goes to the back of the queue */
     LARGE_RESULTS_MAX = 4,        /* unfinished reads with more than that, which take turns */
     WORK_PER_READ = 2048,         /* to complete a large read, besides reading the state */
-    EVICTIONS_PER_SWEEP = 16,     /* in each sweep, while more than WAITS_MAX wait */
+    EVICTIONS_PER_TICK = 16,      /* in each tick, while more than WAITS_MAX wait */
 };
 
 /* One read index request to the core (or to the leader) that many reads share. */
@@ -461,7 +461,7 @@ static void expire_large(struct node *node, uint64_t now_ms, enum err err)
  * few at a time, because a refused client may retry immediately. */
 static void evict_oldest_waiters(struct node *node)
 {
-    for (int n = 0; n < EVICTIONS_PER_SWEEP && node->reads->n_behind > WAITS_MAX; n++) {
+    for (int n = 0; n < EVICTIONS_PER_TICK && node->reads->n_behind > WAITS_MAX; n++) {
         struct op *op = TAILQ_FIRST(&node->reads->behind);
         stop_revision_wait(node, op);
         done(node, op, ERR_OVERLOADED, 0);
@@ -481,7 +481,7 @@ static void serve_available(struct node *node, struct op_list *list)
     }
 }
 
-void reads_sweep(struct node *node, uint64_t now_ms)
+void reads_expire(struct node *node, uint64_t now_ms)
 {
     struct reads *r = node->reads;
     enum err waiting = node->stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;

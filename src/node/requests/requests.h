@@ -26,7 +26,7 @@ void writes_run(struct node *node); /* proposes what was gathered, or sends it t
 struct op *writes_take_keepalive(struct node *node);
 uint64_t writes_deadline(const struct node *node);
 bool writes_are_proposed(const struct node *node);       /* nothing is left to propose */
-void writes_sweep(struct node *node, uint64_t now_ms);   /* UINT64_MAX: ends all */
+void writes_expire(struct node *node, uint64_t now_ms);  /* UINT64_MAX: ends all */
 void writes_refuse_all(struct node *node, enum err err); /* what was not proposed */
 
 void writes_applied(struct node *node, const struct record *record,
@@ -77,8 +77,8 @@ void reads_submit_admission(struct node *node, struct op *op);
 void reads_submit_auth_recheck(struct node *node, struct op *op);
 void reads_run(struct node *node);
 void reads_run_large(struct node *node);
-void reads_on_pages(struct node *node);               /* the state store may have fetched some */
-void reads_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
+void reads_on_pages(struct node *node);                /* the state store may have fetched some */
+void reads_expire(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
 void reads_refuse_all(struct node *node, enum err err);
 
 /* The index for a round has come (or ok is false: ask again). */
@@ -104,7 +104,7 @@ size_t query_bytes(const struct op *op); /* of the result of one that is not don
 
 void info_submit(struct node *node, struct op *op);
 void info_applied(struct node *node);
-void info_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
+void info_expire(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
 void info_on_request(struct node *node, raft_id from, const struct frame *frame);
 void info_on_reply(struct node *node, raft_id from, const struct frame *frame);
 

@@ -13,9 +13,9 @@
 #include <stdlib.h>
 
 enum {
-    SWEEP_MS = 200,      /* deadline resolution; a sweep scans all watches */
-    SWEPT_PER_MS = 1000, /* a sweep that is asked for waits 1 ms for this many watches */
-    CUT_OFF_RETRIES = 3, /* without a leader: longer than an election takes */
+    SCAN_MS = 200,         /* deadline resolution; a scan visits all watches */
+    SCANNED_PER_MS = 1000, /* a scan that is asked for waits 1 ms for this many watches */
+    CUT_OFF_RETRIES = 3,   /* without a leader: longer than an election takes */
     WORK_FIRST_TURN = WORK_SLICE / 8,
     WORK_COMPLETE = 256, /* to complete a watch, */
     SENT_PER_WORK = 8,   /* and bytes that it takes one unit to format and send */
@@ -39,7 +39,7 @@ struct watches {
     struct op_list ops;                   /* of all watches */
     uint32_t n;
     struct kv_position dispatched; /* idle topics have seen every change before this */
-    uint64_t sweep_ms;
+    uint64_t scan_ms;
     uint64_t cut_off_ms;   /* when watches end, unless there is a leader by then */
     uint64_t auth_version; /* at the last permission check of all watches */
 };
@@ -166,7 +166,7 @@ static bool is_at_end(const struct node *node, const struct watch_cursor *cursor
     return cursor->no_wait && cursor->next.revision > statemachine_revision(node->sm);
 }
 
-/* Changes that a pattern rejects can keep its topic awake, where no sweep expires the watch. */
+/* Changes that a pattern rejects can keep its topic awake, where no scan expires the watch. */
 static bool is_overdue(struct node *node, const struct op *op)
 {
     return op->watch.cursor->match.size > 0 &&
@@ -311,28 +311,28 @@ static void check_watch(struct node *node, struct op *op, uint64_t now_ms, bool 
         expire(node, op, OK);
 }
 
-void watches_sweep(struct node *node, uint64_t now_ms)
+void watches_scan(struct node *node, uint64_t now_ms)
 {
     struct watches *all = node->watches;
     uint64_t version = statemachine_auth_version(node->sm);
     bool reauthorize = version != all->auth_version;
     struct op *op, *next;
-    if (now_ms < all->sweep_ms && !reauthorize && !node->stopping)
+    if (now_ms < all->scan_ms && !reauthorize && !node->stopping)
         return;
-    /* After a gap between sweeps, it is not known since when there is no leader. */
+    /* After a gap between scans, it is not known since when there is no leader. */
     uint64_t patience_ms = CUT_OFF_RETRIES * node_retry_ms(node);
-    if (node->leader != 0 || all->cut_off_ms == 0 || now_ms > all->sweep_ms + patience_ms)
+    if (node->leader != 0 || all->cut_off_ms == 0 || now_ms > all->scan_ms + patience_ms)
         all->cut_off_ms = now_ms + patience_ms;
-    all->sweep_ms = now_ms == UINT64_MAX ? 0 : now_ms + SWEEP_MS;
+    all->scan_ms = now_ms == UINT64_MAX ? 0 : now_ms + SCAN_MS;
     all->auth_version = version;
     TAILQ_FOREACH_SAFE (op, &all->ops, link, next)
         check_watch(node, op, now_ms, reauthorize);
 }
 
-void watches_sweep_soon(struct node *node)
+void watches_scan_soon(struct node *node)
 {
     struct watches *all = node->watches;
-    all->sweep_ms = min_u64(all->sweep_ms, node_now(node) + 1 + all->n / SWEPT_PER_MS);
+    all->scan_ms = min_u64(all->scan_ms, node_now(node) + 1 + all->n / SCANNED_PER_MS);
     node_wake(node);
 }
 
@@ -345,10 +345,10 @@ void watches_refuse_all(struct node *node, enum err err)
 
 uint64_t watches_deadline(const struct node *node)
 {
-    return TAILQ_EMPTY(&node->watches->ops) ? UINT64_MAX : node->watches->sweep_ms;
+    return TAILQ_EMPTY(&node->watches->ops) ? UINT64_MAX : node->watches->scan_ms;
 }
 
 void watches_fini(struct node *node)
 {
-    watches_sweep(node, UINT64_MAX);
+    watches_scan(node, UINT64_MAX);
 }

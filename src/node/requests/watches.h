@@ -17,8 +17,8 @@ void watches_fini(struct node *node);
 void watches_submit(struct node *node, struct op *op);
 void watches_on_snapshot(struct node *node); /* a snapshot has replaced the state */
 void watches_run(struct node *node);
-void watches_sweep(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
-void watches_sweep_soon(struct node *node);             /* brings the next sweep forward */
+void watches_scan(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
+void watches_scan_soon(struct node *node);             /* brings the next scan forward */
 void watches_refuse_all(struct node *node, enum err err);
 uint32_t watches_count(const struct node *node);
 uint64_t watches_deadline(const struct node *node);

@@ -7,8 +7,8 @@
  * deadline. */
 #include "requests.h"
 
+#include "../health/charge_limit.h"
 #include "../health/space.h"
-#include "../health/window.h"
 #include "../membership/configs.h"
 #include "../peers.h"
 #include "../replication/flush_policy.h"
@@ -36,7 +36,7 @@ struct writes {
     struct batching batching;
     bool waits_for_more;
     uint64_t pending_charge; /* of the admitted writes */
-    uint64_t window_ms;      /* no window is proposed before this */
+    uint64_t limits_ms;      /* no charge limit is proposed before this */
     struct {
         struct fair_queue queue;
         struct budget budget; /* they leave slowly, and must not fill the limit for all writes */
@@ -122,9 +122,9 @@ static enum err check(const struct node *node, const struct op *op)
         return ERR_TOO_LARGE;
     bool at_limit =
         node->n_writes >= PROPOSALS_MAX || node->writes_bytes >= memory_budget(PROPOSALS_BYTES_MAX);
-    /* The queued writes may all be waiting for the next window. */
+    /* The queued writes may all be waiting for the next charge limit. */
     if (at_limit &&
-        !(op->write.local_only && command_has_type(blob_slice(op->write.command), COMMAND_WINDOW)))
+        !(op->write.local_only && command_has_type(blob_slice(op->write.command), COMMAND_LIMITS)))
         return ERR_OVERLOADED;
     return op->write.local_only && node->role != RAFT_LEADER ? ERR_NO_LEADER : OK;
 }
@@ -173,7 +173,7 @@ static void admit(struct node *node, struct op *op, bool has_waited)
     if (op->write.is_revert || command.n > BATCH_OPS_PORTABLE + 1)
         op->write.cost = EXPENSIVE_READS;
     bool is_next = has_waited || op->write.charge == 0 || TAILQ_EMPTY(&w->queues[NO_SPACE]);
-    if (is_next && window_admits(node, op, w->pending_charge))
+    if (is_next && charge_limit_admits(node, op, w->pending_charge))
         enqueue(node, op);
     else
         TAILQ_INSERT_TAIL(&w->queues[NO_SPACE], op, link);
@@ -288,7 +288,7 @@ static void propose(struct node *node, struct op_list *from, enum write_cost cos
     if (!fits || core_step(node, &event, &(struct source){ .ops = &batch }) != RAFT_OK) {
         TAILQ_CONCAT(&batch, from, link);
         TAILQ_CONCAT(from, &batch, link);
-        if (!fits && !window_admits(node, TAILQ_FIRST(from), 0)) /* the log has lost space */
+        if (!fits && !charge_limit_admits(node, TAILQ_FIRST(from), 0)) /* the log has lost space */
             wait_for_space(node, op_list_pop(from), 0);
         return;
     }
@@ -401,21 +401,22 @@ static void refuse_expensive(struct node *node, enum err err)
             done(node, op, err, OUTCOME_NOT_APPLIED);
 }
 
-static void on_window_logged(struct op *op)
+static void on_limits_logged(struct op *op)
 {
     struct node *node = op->user;
-    node->writes->window_ms = op->err == OK ? 0 : node_now(node) + node->config.heartbeat_ms;
+    node->writes->limits_ms = op->err == OK ? 0 : node_now(node) + node->config.heartbeat_ms;
     internal_write_done(op);
 }
 
-static void propose_window(struct node *node)
+static void propose_limits(struct node *node)
 {
     uint64_t now_ms = node_now(node);
-    struct blob *command = now_ms >= node->writes->window_ms ? window_next_command(node) : NULL;
+    struct blob *command =
+        now_ms >= node->writes->limits_ms ? charge_limit_next_command(node) : NULL;
     if (command == NULL)
         return;
-    node->writes->window_ms = UINT64_MAX;
-    writes_submit_own(node, command, now_ms + node_retry_ms(node), on_window_logged, node);
+    node->writes->limits_ms = UINT64_MAX;
+    writes_submit_own(node, command, now_ms + node_retry_ms(node), on_limits_logged, node);
 }
 
 /* In the order of arrival, so that small writes cannot starve a large one. */
@@ -423,9 +424,9 @@ static void admit_as_space_allows(struct node *node)
 {
     struct op_list *waiting = &node->writes->queues[NO_SPACE];
     while (!TAILQ_EMPTY(waiting) && node_spend(node, WORK_ADMISSION)) {
-        if (window_admits(node, TAILQ_FIRST(waiting), node->writes->pending_charge))
+        if (charge_limit_admits(node, TAILQ_FIRST(waiting), node->writes->pending_charge))
             admit(node, op_list_pop(waiting), true);
-        else if (window_request_space(node, TAILQ_FIRST(waiting)))
+        else if (charge_limit_request_space(node, TAILQ_FIRST(waiting)))
             return;
         else
             done(node, op_list_pop(waiting), ERR_NO_SPACE, OUTCOME_NOT_APPLIED);
@@ -438,10 +439,10 @@ static void run_as_leader(struct node *node)
     while (!TAILQ_EMPTY(waiting) && node_spend(node, WORK_ADMISSION))
         admit(node, op_list_pop(waiting), false);
     admit_as_space_allows(node);
-    if (node->stopping) /* it logs no more windows */
+    if (node->stopping) /* it logs no more charge limits */
         refuse_queue(node, NO_SPACE, ERR_SHUTTING_DOWN);
     else
-        propose_window(node);
+        propose_limits(node);
     if (node->stopping) /* they would delay the transfer */
         refuse_expensive(node, ERR_SHUTTING_DOWN);
     /* Group commit: while the log writes, proposals gather, and the next batch takes them all. */
@@ -512,7 +513,7 @@ static void complete_applied(struct node *node, struct op *op, const struct comm
     if (result->err == ERR_OVERLOADED || result->needed_bytes > 0) { /* nothing was applied */
         if (result->term != node->term)
             retry(node, op);
-        else if (result->needed_bytes > 0) /* the window may grow */
+        else if (result->needed_bytes > 0) /* the charge limit may grow */
             wait_for_space(node, op, result->needed_bytes);
         else
             defer(node, op);
@@ -682,7 +683,7 @@ static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enu
         done(node, op, err, outcome);
 }
 
-void writes_sweep(struct node *node, uint64_t now_ms)
+void writes_expire(struct node *node, uint64_t now_ms)
 {
     struct writes *w = node->writes;
     struct op *op;

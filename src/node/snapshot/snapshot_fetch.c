@@ -31,7 +31,7 @@
 
 enum {
     CHUNK_BYTES = 256 * 1024, /* asked for at a time, unless configured */
-    WINDOW = 8,               /* chunks asked for and not yet stored */
+    CHUNKS_AHEAD = 8,         /* chunks asked for and not yet stored */
     /* in election timeouts: */
     RETRY_TIMEOUTS = 4,       /* before a request is retried */
     LOST_TIMEOUTS = 10,       /* without progress before the fetch restarts */
@@ -69,10 +69,10 @@ struct fetch {
     uint64_t stored;  /* bytes of the file written so far */
     bool lacks_space; /* the last snapshot did not fit, so the next request has a size limit */
     enum shortage shortage; /* why it did not fit */
-    struct window_slot {    /* the chunks that follow */
+    struct chunk_slot {     /* the chunks that follow */
         uint64_t asked_ms;  /* 0: not yet */
         struct blob *bytes; /* NULL: not here yet */
-    } window[WINDOW];
+    } chunks[CHUNKS_AHEAD];
     struct snapshot_job job;
     bool job_in_flight;
     raft_ticket ticket; /* SAVING: of the log's write */
@@ -117,16 +117,16 @@ static void check_need(struct node *node)
 
 /* ---- aborting and restarting */
 
-static void clear_window(struct fetch *fetch)
+static void clear_chunks(struct fetch *fetch)
 {
-    for (int i = 0; i < WINDOW; i++)
-        blob_unref(fetch->window[i].bytes);
-    memset(fetch->window, 0, sizeof fetch->window);
+    for (int i = 0; i < CHUNKS_AHEAD; i++)
+        blob_unref(fetch->chunks[i].bytes);
+    memset(fetch->chunks, 0, sizeof fetch->chunks);
 }
 
 static void reset(struct node *node)
 {
-    clear_window(node->fetch);
+    clear_chunks(node->fetch);
     node->fetch->phase = IDLE;
     node->fetch->request = node->fetch->file = 0;
 }
@@ -224,7 +224,7 @@ static void store_next(struct node *node)
                                             .checks = &node_state_checks });
         return;
     }
-    struct blob *next = fetch->window[0].bytes;
+    struct blob *next = fetch->chunks[0].bytes;
     if (next != NULL)
         submit(node, (struct snapshot_job){ .type = SNAPSHOT_WRITE,
                                             .info = fetch->info,
@@ -247,7 +247,7 @@ static void request_chunk(struct node *node, uint64_t offset, uint64_t size)
 }
 
 /* On a slow link a chunk waits behind the others.  It counts as lost only when nothing arrives. */
-static uint64_t retry_deadline(const struct node *node, const struct window_slot *slot)
+static uint64_t retry_deadline(const struct node *node, const struct chunk_slot *slot)
 {
     uint64_t progress_ms = node->fetch->progress_ms;
     return (slot->asked_ms > progress_ms ? slot->asked_ms : progress_ms) +
@@ -258,8 +258,9 @@ static void request_chunks(struct node *node)
 {
     struct fetch *fetch = node->fetch;
     uint64_t now = node_now(node), offset = fetch->stored;
-    for (int i = 0; i < WINDOW && offset < fetch->info.size; i++, offset += chunk_size(node)) {
-        struct window_slot *slot = &fetch->window[i];
+    for (int i = 0; i < CHUNKS_AHEAD && offset < fetch->info.size;
+         i++, offset += chunk_size(node)) {
+        struct chunk_slot *slot = &fetch->chunks[i];
         bool asked = slot->asked_ms != 0;
         if (slot->bytes != NULL || (asked && now < retry_deadline(node, slot)))
             continue;
@@ -332,11 +333,11 @@ void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame)
     }
     uint64_t ahead = frame->snapshot_chunk.offset - fetch->stored, slot = ahead / chunk_size(node);
     if (frame->snapshot_chunk.offset < fetch->stored || ahead % chunk_size(node) != 0 ||
-        slot >= WINDOW || fetch->window[slot].bytes != NULL ||
+        slot >= CHUNKS_AHEAD || fetch->chunks[slot].bytes != NULL ||
         frame->snapshot_chunk.total != fetch->info.size ||
         bytes.size != min_u64(chunk_size(node), fetch->info.size - frame->snapshot_chunk.offset))
         return;
-    fetch->window[slot].bytes = blob_copy(bytes);
+    fetch->chunks[slot].bytes = blob_copy(bytes);
     fetch->progress_ms = node_now(node);
     node->stats.snapshot_chunks_in++;
     node->stats.snapshot_bytes_in += bytes.size;
@@ -441,9 +442,9 @@ static void on_written(struct node *node, const struct snapshot_job *job)
     fetch->stored += job->size;
     log_progress(node);
     fetch->progress_ms = node_now(node);
-    blob_unref(fetch->window[0].bytes);
-    memmove(fetch->window, fetch->window + 1, sizeof fetch->window - sizeof fetch->window[0]);
-    fetch->window[WINDOW - 1] = (struct window_slot){ 0 };
+    blob_unref(fetch->chunks[0].bytes);
+    memmove(fetch->chunks, fetch->chunks + 1, sizeof fetch->chunks - sizeof fetch->chunks[0]);
+    fetch->chunks[CHUNKS_AHEAD - 1] = (struct chunk_slot){ 0 };
     request_chunks(node);
     store_next(node);
 }
@@ -571,8 +572,8 @@ uint64_t fetch_deadline(const struct node *node)
     if (fetch->phase != READING)
         return fetch->asked_ms + late;
     uint64_t due = fetch->progress_ms + progress_timeout_ms(node);
-    for (int i = 0; i < WINDOW; i++) {
-        const struct window_slot *slot = &fetch->window[i];
+    for (int i = 0; i < CHUNKS_AHEAD; i++) {
+        const struct chunk_slot *slot = &fetch->chunks[i];
         if (slot->asked_ms != 0 && slot->bytes == NULL)
             due = min_u64(due, retry_deadline(node, slot));
     }
@@ -639,5 +640,5 @@ raft_id fetch_sender(const struct node *node)
 
 void fetch_fini(struct node *node)
 {
-    clear_window(node->fetch); /* what a job holds was the store's to drop */
+    clear_chunks(node->fetch); /* what a job holds was the store's to drop */
 }

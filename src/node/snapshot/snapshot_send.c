@@ -24,7 +24,7 @@ enum {
     RECEIVERS_MAX = FOLLOWERS_MAX + BACKUPS_MAX,           /* followers' slots come first */
     FOLLOWER_CHUNKS_MAX = 16, /* outstanding per follower; more are ignored and must be retried */
     CHUNKS_MAX = FOLLOWERS_MAX * FOLLOWER_CHUNKS_MAX + 2 * BACKUPS_MAX,
-    BURST_US = 125 * 1000,         /* burst window of the rate limit */
+    BURST_US = 125 * 1000,         /* longest burst of the rate limit */
     IDLE_TIMEOUTS = 20,            /* election timeouts without a request: the follower is gone */
     STALL_MS = 30 * 1000,          /* without a read: a backup gives way to others, and to writes */
     ABANDONED_MS = 60 * 60 * 1000, /* without a read: it ends in any case */
@@ -77,7 +77,7 @@ struct snapshot_sender {
     uint32_t first_chunk; /* the chunk that is looked at first */
     uint64_t next_us;     /* when a follower's next chunk may be read; up to BURST_US in the past */
     struct transfer_pace pace;
-    uint64_t sweep_ms;
+    uint64_t check_ms;
     /* a follower that rejects every snapshot must not keep the disk busy */
     uint64_t next_snapshot_ms;
 };
@@ -180,7 +180,7 @@ static void drop_backup(struct node *node, struct receiver *receiver)
     node->sender->n_backups--;
     if (snapshot == NULL)
         return;
-    snapshot->used_ms = 0; /* if a chunk is still being read, the next sweep drops the snapshot */
+    snapshot->used_ms = 0; /* if a chunk is still being read, the next check drops the snapshot */
     drop_if_unused(node, snapshot);
 }
 
@@ -685,7 +685,7 @@ static void run_backup(struct node *node, struct receiver *backup)
         evict_backup(node, backup, ERR_OVERLOADED, "its client has read nothing for an hour");
 }
 
-static void sweep(struct node *node, uint64_t now)
+static void drop_idle(struct node *node, uint64_t now)
 {
     struct snapshot_sender *s = node->sender;
     for (int i = 0; i < FOLLOWERS_MAX; i++)
@@ -717,9 +717,9 @@ void sender_run(struct node *node)
                          log_us->total + quorum_us->total, has_snapshots(s));
     if (!has_snapshots(s))
         return;
-    if (now >= s->sweep_ms || space_last_sample(node)->is_tight) {
-        s->sweep_ms = now + idle_ms(node) / 8;
-        sweep(node, now);
+    if (now >= s->check_ms || space_last_sample(node)->is_tight) {
+        s->check_ms = now + idle_ms(node) / 8;
+        drop_idle(node, now);
     }
     for (int i = 0; i < SNAPSHOT_FILES_MAX; i++)
         if (s->files[i].state == FILE_READY)
@@ -732,7 +732,7 @@ uint64_t sender_deadline(const struct node *node)
     struct snapshot_sender *s = node->sender;
     if (!has_snapshots(s))
         return UINT64_MAX;
-    uint64_t due_ms = s->sweep_ms;
+    uint64_t due_ms = s->check_ms;
     for (int i = 0; i < CHUNKS_MAX; i++)
         if (s->chunks[i].state == CHUNK_WAITING)
             due_ms = min_u64(due_ms, chunk_due_us(node, &s->chunks[i]) / 1000 + 1);

@@ -647,7 +647,7 @@ enum err auth_store_authorize(const struct statemachine *sm, uint64_t time_ms,
     fill_identity(all, &all->tokens[at]->token, &identity);
     if (command->type == COMMAND_SET_LEASE || command->type == COMMAND_END_LEASE)
         return OK;
-    if (command->type == COMMAND_JUMP || command->type == COMMAND_WINDOW)
+    if (command->type == COMMAND_JUMP || command->type == COMMAND_LIMITS)
         return ERR_FORBIDDEN;
     if (command->type == COMMAND_BACKUP_VERIFIED)
         return auth_allows_areas(&identity.rights, AREA_BACKUP) ? OK : ERR_FORBIDDEN;

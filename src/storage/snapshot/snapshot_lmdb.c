@@ -26,7 +26,7 @@ struct snapshot_lmdb {
     struct state_store *state; /* borrowed; the loop's */
     struct writer *writer;
     atomic_bool closing; /* cancels the job in progress, and those queued */
-    atomic_uint waiting; /* queued jobs, and the closing: a scrub gives way to them */
+    atomic_uint waiting; /* queued jobs, and the closing: they cancel a scrub */
 
     uint64_t last_number; /* the snapshot thread's, like all below */
     struct slot {

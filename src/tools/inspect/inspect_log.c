@@ -223,7 +223,7 @@ static const char *kind_name(const struct decoded *decoded)
         return "backup";
     if (type == COMMAND_IMPORT)
         return "import";
-    if (type == COMMAND_WINDOW)
+    if (type == COMMAND_LIMITS)
         return "window";
     if (type == COMMAND_COMPACT || type == COMMAND_TIME)
         return type == COMMAND_TIME ? "time" : "compact";
@@ -277,8 +277,8 @@ static void write_auth(FILE *out, const struct command *command)
     case COMMAND_COMPACT:
         fprintf(out, "compact at revision %" PRIu64, command->revision);
         break;
-    case COMMAND_WINDOW:
-        fprintf(out, "window %" PRIu64 ", quota %" PRIu64, command->window, command->quota);
+    case COMMAND_LIMITS:
+        fprintf(out, "window %" PRIu64 ", quota %" PRIu64, command->charge_limit, command->quota);
         break;
     case COMMAND_BACKUP_VERIFIED:
         fputs("a backup was verified", out);
@@ -301,8 +301,8 @@ static void write_auth_json(struct json *json, const struct command *command)
         json_u64(json, "compact", command->revision);
     else if (command->type == COMMAND_IMPORT)
         json_u64(json, "import_bytes", command->import.items.size);
-    else if (command->type == COMMAND_WINDOW)
-        json_u64(json, "window", command->window);
+    else if (command->type == COMMAND_LIMITS)
+        json_u64(json, "window", command->charge_limit);
     else if (command->type == COMMAND_JUMP)
         json_u64(json, "min_revision", command->revision);
     else if (command->type == COMMAND_DELETE_ROLE || command->type == COMMAND_DELETE_TOKEN)

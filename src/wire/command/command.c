@@ -16,7 +16,7 @@ enum {
     ANNOUNCE_HEADER_SIZE = 16,
     REVISION_COMMAND_SIZE = 16,
     BACKUP_VERIFIED_SIZE = 8,
-    WINDOW_SIZE = 24
+    LIMITS_SIZE = 24
 };
 
 /* ---- compactions and jumps */
@@ -50,23 +50,23 @@ static enum err decode_revision(struct reader *reader, enum command_type type, u
     return reader_ended(reader) && out->revision <= max ? OK : ERR_CORRUPT;
 }
 
-/* ---- windows */
+/* ---- the charge limit and the quota */
 
-struct blob *command_encode_window(uint64_t window, uint64_t quota)
+struct blob *command_encode_limits(uint64_t charge_limit, uint64_t quota)
 {
-    struct blob *blob = blob_new(WINDOW_SIZE);
+    struct blob *blob = blob_new(LIMITS_SIZE);
     struct writer writer = writer_of(blob->data, blob->size);
-    write_u8(&writer, COMMAND_WINDOW);
+    write_u8(&writer, COMMAND_LIMITS);
     write_zeros(&writer, 7);
-    write_u64(&writer, window);
+    write_u64(&writer, charge_limit);
     write_u64(&writer, quota);
     return blob;
 }
 
-static enum err decode_window(struct reader *reader, struct command *out)
+static enum err decode_limits(struct reader *reader, struct command *out)
 {
     read_zeros(reader, 7);
-    *out = (struct command){ .type = COMMAND_WINDOW, .window = read_u64(reader) };
+    *out = (struct command){ .type = COMMAND_LIMITS, .charge_limit = read_u64(reader) };
     out->quota = read_u64(reader);
     return reader_ended(reader) ? OK : ERR_CORRUPT;
 }
@@ -149,8 +149,8 @@ static enum err decode_body(struct slice body, struct kv_op *ops, struct command
         return decode_revision(&reader, COMMAND_COMPACT, UINT64_MAX, out);
     case COMMAND_JUMP:
         return decode_revision(&reader, COMMAND_JUMP, JUMP_REVISION_MAX, out);
-    case COMMAND_WINDOW:
-        return decode_window(&reader, out);
+    case COMMAND_LIMITS:
+        return decode_limits(&reader, out);
     case COMMAND_BACKUP_VERIFIED:
         return decode_backup_verified(&reader, out);
     case COMMAND_SET_LEASE:

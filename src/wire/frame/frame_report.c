@@ -12,7 +12,7 @@ void frame_report_write(struct writer *writer, const struct frame *frame)
 {
     const struct measurements *measured = &frame->report.measured;
     ASSERT(measured->n <= MEMBERS_MAX && frame->report.pause_ms / PAUSE_STEP_MS <= UINT8_MAX);
-    write_u64(writer, frame->report.space.window);
+    write_u64(writer, frame->report.space.charge_limit);
     write_u64(writer, frame->report.space.free_bytes);
     write_u64(writer, frame->report.space.entry_bytes);
     write_u64(writer, frame->report.space.wanted_bytes);
@@ -38,7 +38,7 @@ void frame_report_write(struct writer *writer, const struct frame *frame)
 bool frame_report_read(struct reader *reader, struct frame *out)
 {
     struct measurements *measured = &out->report.measured;
-    out->report.space.window = read_u64(reader);
+    out->report.space.charge_limit = read_u64(reader);
     out->report.space.free_bytes = read_u64(reader);
     out->report.space.entry_bytes = read_u64(reader);
     out->report.space.wanted_bytes = read_u64(reader);

@@ -215,11 +215,11 @@ class Defrag(unittest.TestCase):
                     wait_for(outcome, lambda: outcome in node.log())
                     self.assertNotIn("ended a backup", node.log())
 
-                    def gives_way():
+                    def is_cancelled():
                         with open(node.data + "/filler", "ab", buffering=0) as filler, contextlib.suppress(OSError):
                             filler.write(bytes(32 * MIB))
                         return "ended a backup" in node.log()
-                    wait_for("it gives way on a full disk", gives_way)
+                    wait_for("it is cancelled on a full disk", is_cancelled)
                     self.assertRaises((http.client.IncompleteRead, ConnectionError), response.read)
 
     def test_a_stalled_backup_is_ended_before_it_fills_the_disk(self):

@@ -105,7 +105,7 @@ static void start_nodes(struct core_world *w)
                                   .election_max_ms = ELECTION_MAX_MS };
     config.heartbeat_ms = sim_between(r, 10, 30); /* one draw a statement: their order is fixed */
     config.batch_entries = sim_between(r, 1, CORE_BATCH_MAX);
-    config.window = sim_between(r, 1, 6);
+    config.max_inflight = sim_between(r, 1, 6);
     config.pre_vote = sim_below(r, 4) != 0 || machine_needs_pre_vote(&w->machine);
     config.check_quorum = sim_below(r, 4) != 0;
     w->coverage[CORE_NO_PRE_VOTE] += !config.pre_vote;
@@ -119,9 +119,9 @@ static void start_nodes(struct core_world *w)
     w->members.bootstrapping = o->incarnations;
     w->n = w->wiped = w->members.n + o->spares;
     TRACE("seed=%" PRIu64 " voters=%u learners=%u loss=%u duplicate=%u late=%u delay_us=%u disk_us=%u "
-          "pre_vote=%d check_quorum=%d batch=%u window=%u heartbeat_ms=%u wild_clocks=%d",
+          "pre_vote=%d check_quorum=%d batch=%u inflight=%u heartbeat_ms=%u wild_clocks=%d",
           w->seed, o->voters, o->learners, o->loss, o->duplicate, o->late, o->delay_us, o->disk_us,
-          config.pre_vote, config.check_quorum, config.batch_entries, config.window,
+          config.pre_vote, config.check_quorum, config.batch_entries, config.max_inflight,
           (unsigned)config.heartbeat_ms, o->skewed_clocks);
     for (uint32_t i = 0; i < w->members.n; i++)
         w->members.at[i] = (struct raft_member){ .id = i + 1, .voter = i < o->voters,

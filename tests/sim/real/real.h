@@ -230,7 +230,7 @@ enum real_counter {
     REAL_UNFINISHED_LOADS,
     REAL_SHOWN_EARLY,
     REAL_AUTH_EDITS,
-    REAL_WINDOWS,
+    REAL_CHARGE_LIMITS,
     REAL_SPACE_REFUSALS,
     REAL_SPACE_STALLS,
     REAL_REFILLS,
@@ -509,7 +509,7 @@ void real_space_next(struct real_world *w);
 const struct real_filler *real_space_write(struct real_world *w, uint32_t value_bytes);
 void real_space_heal(struct real_world *w);
 void real_space_started(uint32_t i);
-void real_space_promised(uint32_t i, uint64_t window);
+void real_space_promised(uint32_t i, uint64_t charge_limit);
 void real_space_committed(struct real_world *w, const struct record *record);
 void real_space_turn(struct real_world *w, uint32_t i);
 

@@ -18,7 +18,7 @@
 enum {
     PROMPT_MS = 4000,    /* for all that does not wait for a disk to count as stalled */
     STALL_MS = 12000,    /* by then it does */
-    LARGE_BYTES = 40000, /* more than a window of the small pages */
+    LARGE_BYTES = 40000, /* more than the small pages that may be in flight */
     SIZE_LIMIT = 1400,
     RESUME_MS = 10000, /* after links have begun to drop larger bodies */
     RARE_MS = 30000,     /* between the writes of a quiet cluster */

@@ -367,7 +367,7 @@ void real_check_frame(struct real_world *w, uint32_t from, uint32_t to, const st
     if (real_is_witness(w, to))
         real_witness_check_frame(w, w->node[from].node, &decoded);
     if (decoded.type == FRAME_REPORT)
-        real_space_promised(from, decoded.report.space.window);
+        real_space_promised(from, decoded.report.space.charge_limit);
     if (decoded.type == FRAME_RAFT && w->node[from].node != NULL)
         check_message(w, &w->node[from], &decoded.raft.msg);
 }

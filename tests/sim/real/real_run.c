@@ -680,7 +680,7 @@ static void must_refill(struct real_world *w)
     must_fill_up(w, 500);
     must_fill_up(w, 1);
     must_empty(w);
-    /* A preferred leader with a smaller disk returns, and does not yield again for the last 8 KiB (window.c). */
+    /* A preferred leader with a smaller disk returns, and does not yield again for the last 8 KiB (charge_limit.c). */
     bool has_preference = false;
     for (uint32_t i = 1; i < w->options.n; i++)
         has_preference |= w->node[i].priority != w->node[0].priority;

@@ -20,7 +20,7 @@ enum {
 
 /* What holds for one state, until a restart or a snapshot. */
 struct bounds {
-    uint64_t window;  /* the highest that the node has promised */
+    uint64_t charge_limit;  /* the highest that the node has promised */
     uint64_t bytes;   /* the most that it may need, */
     uint64_t charged; /* at this total; 0: not known yet */
     bool cannot_grow; /* the node has known that since before it made its unsaved changes */
@@ -29,7 +29,7 @@ struct bounds {
 static struct {
     struct sim_random dice;
     uint64_t taken[SIM_NODES_MAX];    /* by the other program */
-    uint64_t promised[SIM_NODES_MAX]; /* the highest window ever */
+    uint64_t promised[SIM_NODES_MAX]; /* the highest charge limit ever */
     struct bounds bounds[SIM_NODES_MAX];
     uint64_t stalled_us; /* when a node last was */
     bool stalled[SIM_NODES_MAX];
@@ -179,9 +179,9 @@ void real_space_started(uint32_t i)
     all.bounds[i] = (struct bounds) { 0 };
 }
 
-void real_space_promised(uint32_t i, uint64_t window)
+void real_space_promised(uint32_t i, uint64_t charge_limit)
 {
-    all.promised[i] = max_u64(all.promised[i], window);
+    all.promised[i] = max_u64(all.promised[i], charge_limit);
 }
 
 void real_space_committed(struct real_world *w, const struct record *record)
@@ -189,21 +189,21 @@ void real_space_committed(struct real_world *w, const struct record *record)
     static struct kv_op ops[PROGRAM_OPS_MAX];
     struct command command;
     uint32_t promises = 0;
-    if (record->kind != RAFT_DATA || !command_has_type(record->payload, COMMAND_WINDOW))
+    if (record->kind != RAFT_DATA || !command_has_type(record->payload, COMMAND_LIMITS))
         return;
-    MUST(command_decode(record->payload, ops, &command) == OK, "a window cannot be decoded");
+    MUST(command_decode(record->payload, ops, &command) == OK, "a charge limit cannot be decoded");
     for (uint32_t i = 0; i < w->options.n; i++)
-        promises += all.promised[i] >= command.window;
-    w->coverage[REAL_WINDOWS]++;
+        promises += all.promised[i] >= command.charge_limit;
+    w->coverage[REAL_CHARGE_LIMITS]++;
     MUST(promises > (w->options.churn > 0 ? 0 : w->options.n / 2),
-         "I25: only %u nodes have promised the window of entry %" PRIu64, promises, record->index);
+         "I25: only %u nodes have promised the charge limit of entry %" PRIu64, promises, record->index);
 }
 
 static void check_account(struct real_world *w, uint32_t i)
 {
     const struct statemachine *sm = w->node[i].node->sm;
     struct state_account account = statemachine_account(sm);
-    const uint64_t numbers[] = { account.charged, account.window, account.data_bytes,
+    const uint64_t numbers[] = { account.charged, account.charge_limit, account.data_bytes,
                                  account.quota };
     uint64_t sum = checksum(1, slice_of(numbers, sizeof numbers));
     uint64_t *agreed = &w->account[statemachine_applied(sm)];
@@ -224,7 +224,7 @@ static void check_file(struct real_world *w, uint32_t i)
         bounds->charged == 0 ? needed : bounds->bytes + durable.charged - bounds->charged;
     MUST(needed <= paid + UNCHARGED_BYTES, "I25: the state of n%u grows by more than was charged",
          i + 1);
-    MUST(needed <= owned || durable.charged > bounds->window || bounds->window == 0,
+    MUST(needed <= owned || durable.charged > bounds->charge_limit || bounds->charge_limit == 0,
          "I25: n%u has promised more than its file holds", i + 1);
     MUST(disk->state_bytes <= owned || !bounds->cannot_grow,
          "I25: n%u applies more than its file holds", i + 1);
@@ -232,7 +232,7 @@ static void check_file(struct real_world *w, uint32_t i)
     bounds->charged = durable.charged;
 }
 
-/* Beyond its own window a real node takes the disk's reserve, or its flush waits until the other
+/* Beyond its own charge limit a real node takes the disk's reserve, or its flush waits until the other
  * program has made room. */
 static void grow_file(struct memory_disk *disk, uint64_t *taken)
 {
@@ -277,7 +277,7 @@ void real_space_turn(struct real_world *w, uint32_t i)
     const struct statemachine *sm = m->node->sm;
     const struct space_sample *sample = space_last_sample(m->node);
     struct bounds *bounds = &all.bounds[i];
-    real_space_promised(i, sample->report.window);
+    real_space_promised(i, sample->report.charge_limit);
     if (!statemachine_is_applying(sm) && !mutant("applied-differently"))
         check_account(w, i);
     if (!w->options.small_disks || real_is_witness(w, i))
@@ -292,7 +292,7 @@ void real_space_turn(struct real_world *w, uint32_t i)
         real_space_started(i);
         return;
     }
-    bounds->window = max_u64(bounds->window, sample->report.window);
+    bounds->charge_limit = max_u64(bounds->charge_limit, sample->report.charge_limit);
     if (statemachine_sealed(sm) || real_has_unfinished_entry(m->disk))
         return;
     check_file(w, i);

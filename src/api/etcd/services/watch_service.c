@@ -499,7 +499,7 @@ static void begin_progress(struct call *call)
         atomic_store_explicit(&watcher->call->op.cancelled, true, memory_order_relaxed);
     }
     if (watching->n_lagging > 0)
-        call_submit(call_new(call->worker, NULL), OP_SWEEP_WATCHES, call_end);
+        call_submit(call_new(call->worker, NULL), OP_SCAN_WATCHES, call_end);
     stream_wake(call);
 }
 

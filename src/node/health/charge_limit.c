@@ -1,8 +1,8 @@
-/* window.c - the window is what the leader and a majority with it have promised.
+/* charge_limit.c - the charge limit is what the leader and a majority with it have promised.
  *
  * Applying enforces it, so nothing here affects safety.  The leader holds a write back only to keep
  * an entry that would be refused out of the log. */
-#include "window.h"
+#include "charge_limit.h"
 
 #include "../membership/configs.h"
 #include "../peers.h"
@@ -14,12 +14,12 @@ enum {
     COMPACTION_WAIT_US = 1000 * 1000, /* a write waits this long for the history's space */
 };
 
-struct window {
+struct charge_limit {
     bool is_known;              /* a majority has reported */
     struct space_report quorum; /* what this node and a majority have */
     struct space_report others; /* what a majority without this node has */
     bool is_complete;           /* every voter has reported, or is down */
-    uint64_t copies_free_bytes; /* see window_copies_free_bytes */
+    uint64_t copies_free_bytes; /* see charge_limit_copies_free_bytes */
     uint32_t changes;           /* of this node's own report, when these were computed; */
     uint64_t valid_until_ms;    /* 0: a report has arrived since */
 
@@ -32,9 +32,9 @@ struct window {
     uint64_t waiting_bytes; /* needed by a write that waits for a compaction */
 };
 
-void window_start(struct node *node)
+void charge_limit_start(struct node *node)
 {
-    node->window = memory_new(sizeof *node->window);
+    node->charge_limit = memory_new(sizeof *node->charge_limit);
 }
 
 /* A write stores what it carries, or copies what is stored.  Files never shrink, so a faulty leader
@@ -45,9 +45,9 @@ static uint64_t largest_charge(const struct node *node)
                  statemachine_unsaved_bytes(node->sm));
 }
 
-void window_on_report(struct node *node, raft_id from, const struct frame *frame)
+void charge_limit_on_report(struct node *node, raft_id from, const struct frame *frame)
 {
-    node->window->valid_until_ms = 0;
+    node->charge_limit->valid_until_ms = 0;
     if (from == node->leader)
         space_want(node, min_u64(frame->report.space.wanted_bytes, largest_charge(node)));
     if (node->role == RAFT_LEADER)
@@ -73,52 +73,53 @@ static bool is_down(const struct node *node, raft_id id)
 
 static void combine_reports(struct node *node)
 {
-    struct window *w = node->window;
+    struct charge_limit *c = node->charge_limit;
     const struct raft_members *members = &configs_current(node)->members;
     const struct space_report *own = &space_last_sample(node)->report;
     /* [i]: what i of the other voters have */
-    uint64_t window[MEMBERS_MAX + 1] = { UINT64_MAX }, free_bytes[MEMBERS_MAX + 1] = { UINT64_MAX },
-                                  entry_bytes[MEMBERS_MAX + 1] = { UINT64_MAX };
+    uint64_t limit[MEMBERS_MAX + 1] = { UINT64_MAX }, free_bytes[MEMBERS_MAX + 1] = { UINT64_MAX },
+                                 entry_bytes[MEMBERS_MAX + 1] = { UINT64_MAX };
     uint32_t n = 1, half = configs_voters(configs_current(node)) / 2;
     bool has_two_copies =
         configs_copies(configs_current(node)) == 2 && configs_voters(configs_current(node)) == 3;
-    w->is_complete = true;
-    w->copies_free_bytes = UINT64_MAX;
+    c->is_complete = true;
+    c->copies_free_bytes = UINT64_MAX;
     for (uint32_t i = 0; i < members->n; i++) {
         const struct peer *peer = peers_find(node, members->at[i].id);
         if (peer == NULL || !members->at[i].voter)
             continue;
         if (node_now(node) >= peer->report_valid_until_ms) {
-            w->is_complete = w->is_complete && is_down(node, peer->id);
+            c->is_complete = c->is_complete && is_down(node, peer->id);
             continue;
         }
         const struct space_report *report = &peer->report.space;
         if (has_two_copies && !peer->witness && health_of(node, peer->id) < HEALTH_BEHIND)
-            w->copies_free_bytes = min_u64(own->free_bytes, report->free_bytes);
-        insert_sorted(window, n, report->window);
+            c->copies_free_bytes = min_u64(own->free_bytes, report->free_bytes);
+        insert_sorted(limit, n, report->charge_limit);
         insert_sorted(free_bytes, n, report->free_bytes);
         insert_sorted(entry_bytes, n++, report->entry_bytes);
     }
-    w->is_known = n > half;
-    w->quorum =
-        (struct space_report){ .window = min_u64(own->window, window[half]),
+    c->is_known = n > half;
+    c->quorum =
+        (struct space_report){ .charge_limit = min_u64(own->charge_limit, limit[half]),
                                .free_bytes = min_u64(own->free_bytes, free_bytes[half]),
                                .entry_bytes = min_u64(own->entry_bytes, entry_bytes[half]) };
-    w->others = (struct space_report){ .free_bytes = free_bytes[half + 1],
+    c->others = (struct space_report){ .free_bytes = free_bytes[half + 1],
                                        .entry_bytes = entry_bytes[half + 1] };
 }
 
-struct blob *window_next_command(const struct node *node)
+struct blob *charge_limit_next_command(const struct node *node)
 {
-    const struct window *w = node->window;
+    const struct charge_limit *c = node->charge_limit;
     struct state_account logged = statemachine_account(node->sm);
-    uint64_t step = space_last_sample(node)->step_bytes, window = w->quorum.window;
-    if (!w->is_known || statemachine_applied_term(node->sm) != node->term)
+    uint64_t step = space_last_sample(node)->step_bytes, limit = c->quorum.charge_limit;
+    if (!c->is_known || statemachine_applied_term(node->sm) != node->term)
         return NULL;
-    uint64_t growth = excess(window, logged.window), left = excess(logged.window, logged.charged);
-    bool is_due = excess(logged.window, window) > step || logged.quota != node->config.quota ||
-                  growth > (w->has_waiter ? 0 : max_u64(step, left));
-    return is_due ? command_encode_window(window, node->config.quota) : NULL;
+    uint64_t growth = excess(limit, logged.charge_limit),
+             left = excess(logged.charge_limit, logged.charged);
+    bool is_due = excess(logged.charge_limit, limit) > step || logged.quota != node->config.quota ||
+                  growth > (c->has_waiter ? 0 : max_u64(step, left));
+    return is_due ? command_encode_limits(limit, node->config.quota) : NULL;
 }
 
 /* ---- writes */
@@ -139,7 +140,7 @@ static bool may_fit_after_compaction(const struct node *node, const struct op *o
     uint64_t old_bytes = excess(stored, statemachine_account(node->sm).data_bytes);
     return !op->write.is_revert && node_now_us(node) < op->write.since_us + COMPACTION_WAIT_US &&
            statemachine_durable_swept(node->sm) < statemachine_revision(node->sm) &&
-           bytes <= node->window->quorum.free_bytes + old_bytes;
+           bytes <= node->charge_limit->quorum.free_bytes + old_bytes;
 }
 
 /* The alarm begins with less than one step. */
@@ -158,19 +159,20 @@ static uint64_t needed_by(const struct node *node, const struct op *op)
                : op->write.charge;
 }
 
-bool window_admits(const struct node *node, const struct op *op, uint64_t pending)
+bool charge_limit_admits(const struct node *node, const struct op *op, uint64_t pending)
 {
-    const struct window *w = node->window;
+    const struct charge_limit *c = node->charge_limit;
     struct state_account logged = statemachine_account(node->sm);
-    uint64_t window = w->is_known ? min_u64(logged.window, w->quorum.window) : logged.window;
-    if (w->is_known && !fits_log(node, &w->quorum, op))
+    uint64_t limit =
+        c->is_known ? min_u64(logged.charge_limit, c->quorum.charge_limit) : logged.charge_limit;
+    if (c->is_known && !fits_log(node, &c->quorum, op))
         return false;
-    uint64_t left = excess(w->quorum.window, logged.charged + pending);
-    if (w->is_known && left < op->write.charge + margin_bytes(node) && left < needed_by(node, op))
+    uint64_t left = excess(c->quorum.charge_limit, logged.charged + pending);
+    if (c->is_known && left < op->write.charge + margin_bytes(node) && left < needed_by(node, op))
         return false;
     return op->write.charge == 0 ||
-           (logged.window != WINDOW_UNSET && logged.quota == node->config.quota &&
-            logged.charged + pending + op->write.charge <= window);
+           (logged.charge_limit != CHARGE_LIMIT_UNSET && logged.quota == node->config.quota &&
+            logged.charged + pending + op->write.charge <= limit);
 }
 
 /* Members with equal disks differ a little at any moment, so the others must have clearly more. */
@@ -182,7 +184,7 @@ static uint64_t successor_free_bytes(const struct node *node, uint64_t charge)
 /* True while a transfer is in progress.  If its own log is the obstacle, even full members help. */
 static bool yields_for(struct node *node, const struct op *op)
 {
-    const struct space_report *others = &node->window->others;
+    const struct space_report *others = &node->charge_limit->others;
     struct yield yield = { .reason = YIELD_SPACE };
     if (!space_is_stalled(node)) {
         bool can_log = fits_log(node, &space_last_sample(node)->report, op);
@@ -194,48 +196,48 @@ static bool yields_for(struct node *node, const struct op *op)
     return leadership_yield(node, yield) != 0;
 }
 
-bool window_request_space(struct node *node, const struct op *op)
+bool charge_limit_request_space(struct node *node, const struct op *op)
 {
-    struct window *w = node->window;
-    bool is_loggable = fits_log(node, &w->quorum, op);
+    struct charge_limit *c = node->charge_limit;
+    bool is_loggable = fits_log(node, &c->quorum, op);
     uint64_t needed = needed_by(node, op);
-    bool is_free = !w->is_known || (is_loggable && needed <= w->quorum.free_bytes);
+    bool is_free = !c->is_known || (is_loggable && needed <= c->quorum.free_bytes);
     if (!is_free && yields_for(node, op))
         return true;
     if (is_free || (is_loggable && may_fit_after_compaction(node, op, needed))) {
-        w->has_waiter = true;
-        w->waiting_bytes = is_free ? 0 : needed;
+        c->has_waiter = true;
+        c->waiting_bytes = is_free ? 0 : needed;
         space_want(node, needed);
         return true;
     }
-    if (is_loggable && w->quorum.free_bytes >= COMMAND_SIZE_MAX) /* the write is just huge */
+    if (is_loggable && c->quorum.free_bytes >= COMMAND_SIZE_MAX) /* the write is just huge */
         return false;
     space_note_refusal(node);
     if (is_loggable && !op->write.is_revert) { /* its client will try again */
         needed = max_u64(margin_bytes(node), min_u64(op->write.charge, COMMAND_SIZE_MAX));
-        w->needed_bytes = max_u64(w->needed_bytes, needed);
-        w->refused_revision = statemachine_revision(node->sm);
+        c->needed_bytes = max_u64(c->needed_bytes, needed);
+        c->refused_revision = statemachine_revision(node->sm);
     }
     return false;
 }
 
 /* ---- the history */
 
-uint64_t window_lacking_bytes(const struct node *node)
+uint64_t charge_limit_lacking_bytes(const struct node *node)
 {
-    const struct window *w = node->window;
-    uint64_t needed = max_u64(w->needed_bytes, w->waiting_bytes);
-    if (!w->is_known || !w->is_complete || needed <= w->quorum.free_bytes)
+    const struct charge_limit *c = node->charge_limit;
+    uint64_t needed = max_u64(c->needed_bytes, c->waiting_bytes);
+    if (!c->is_known || !c->is_complete || needed <= c->quorum.free_bytes)
         return 0;
-    if (w->others.free_bytes >= successor_free_bytes(node, needed) &&
+    if (c->others.free_bytes >= successor_free_bytes(node, needed) &&
         leadership_has_successor(node))
         return 0; /* only this node is full */
-    return needed - w->quorum.free_bytes;
+    return needed - c->quorum.free_bytes;
 }
 
-uint64_t window_copies_free_bytes(const struct node *node)
+uint64_t charge_limit_copies_free_bytes(const struct node *node)
 {
-    return node->window->is_known ? node->window->copies_free_bytes : UINT64_MAX;
+    return node->charge_limit->is_known ? node->charge_limit->copies_free_bytes : UINT64_MAX;
 }
 
 /* A refused write may cost the history up to that moment; later history goes only while there is
@@ -243,31 +245,31 @@ uint64_t window_copies_free_bytes(const struct node *node)
  * space. */
 static void update_need(struct node *node)
 {
-    struct window *w = node->window;
+    struct charge_limit *c = node->charge_limit;
     uint64_t data = statemachine_account(node->sm).data_bytes, margin = margin_bytes(node);
-    if (statemachine_compacted(node->sm) >= w->refused_revision)
-        w->needed_bytes = min_u64(w->needed_bytes, margin);
-    if (data + margin <= w->peak_data_bytes)
-        w->needed_bytes = max_u64(w->needed_bytes, margin);
-    w->peak_data_bytes = w->quorum.free_bytes >= margin ? data : max_u64(data, w->peak_data_bytes);
-    if (w->needed_bytes <= max_u64(w->quorum.free_bytes, w->others.free_bytes))
-        w->needed_bytes = 0;
+    if (statemachine_compacted(node->sm) >= c->refused_revision)
+        c->needed_bytes = min_u64(c->needed_bytes, margin);
+    if (data + margin <= c->peak_data_bytes)
+        c->needed_bytes = max_u64(c->needed_bytes, margin);
+    c->peak_data_bytes = c->quorum.free_bytes >= margin ? data : max_u64(data, c->peak_data_bytes);
+    if (c->needed_bytes <= max_u64(c->quorum.free_bytes, c->others.free_bytes))
+        c->needed_bytes = 0;
 }
 
-void window_run(struct node *node)
+void charge_limit_run(struct node *node)
 {
-    struct window *w = node->window;
+    struct charge_limit *c = node->charge_limit;
     const struct space_sample *own = space_last_sample(node);
     if (node->role != RAFT_LEADER) {
-        *w = (struct window){ 0 };
+        *c = (struct charge_limit){ 0 };
         return;
     }
-    if (node_now(node) >= w->valid_until_ms || w->changes != own->changes) {
-        w->valid_until_ms = node_now(node) + node->config.heartbeat_ms;
-        w->changes = own->changes;
+    if (node_now(node) >= c->valid_until_ms || c->changes != own->changes) {
+        c->valid_until_ms = node_now(node) + node->config.heartbeat_ms;
+        c->changes = own->changes;
         combine_reports(node);
     }
     update_need(node);
-    w->has_waiter = false;
-    w->waiting_bytes = 0;
+    c->has_waiter = false;
+    c->waiting_bytes = 0;
 }
