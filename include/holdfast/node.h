@@ -54,7 +54,7 @@ struct node_config {
     uint8_t leader_priority;    /* a healthy voter with a higher one takes over */
     uint64_t seed;
     unsigned char
-        secret[RECEIPT_KEY_SIZE]; /* random; a new data directory keeps it (ack_receipt.h) */
+        secret[RECEIPT_KEY_SIZE]; /* random; a new data directory keeps it (lost_writes.c) */
     bool pre_vote, check_quorum;
 };
 

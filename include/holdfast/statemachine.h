@@ -265,9 +265,6 @@ size_t program_run_bytes(const struct program_run *run);      /* of its results 
  * and not compacted.  These functions cover statemachine_oldest to statemachine_revision. */
 
 struct moment statemachine_oldest(const struct statemachine *sm); /* that a new read can see */
-/* ERR_COMPACTED: before the oldest; ERR_OUT_OF_RANGE: a future one. */
-MUST_CHECK enum err statemachine_revision_time(struct statemachine *sm, uint64_t revision,
-                                               uint64_t *time_ms);
 /* The revision that `when` means: for a time the last one at or before it.  An age counts back from
  * `now_ms`.  ERR_COMPACTED: *out is the oldest instead.  ERR_OUT_OF_RANGE: `when` is a future
  * revision, and *out is the latest. */
@@ -391,14 +388,18 @@ void auth_list_clear(struct auth_list *list); /* drops its references */
  * and keeps their deadlines here.  Deadlines are not replicated state: no command's result depends
  * on them. */
 
-/* As `renewed_term`: it has had no keepalive since its grant, and is not timed yet. */
+/* A lease's row has one number for its `renewal`, by which the leases are also sorted:
+ *
+ *   LEASE_TIMED   it has had no keepalive since `silent_since_ms` on the lease clock
+ *   a term        that term's leader may have answered keepalives, but no later one has
+ *   LEASE_NEW     it has had no keepalive since its grant, and is not timed yet */
+#define LEASE_TIMED 0
 #define LEASE_NEW UINT64_MAX
 
 struct lease {
     struct lease_info info;
-    uint64_t n_keys;          /* includes the changes of an unfinished entry */
-    raft_term renewed_term;   /* no later term has answered a keepalive; 0: see the next */
-    uint64_t silent_since_ms; /* it has had none since this time on the lease clock */
+    uint64_t n_keys; /* includes the changes of an unfinished entry */
+    uint64_t renewal, silent_since_ms;
     /* the node's: */
     uint64_t due_ms;  /* see statemachine_lease_due */
     raft_term term;   /* in which due_ms was set; 0: it was not */
@@ -466,8 +467,9 @@ bool statemachine_was_removed(const struct statemachine *sm, raft_id id);
 /* Something waits to be sealed. */
 bool statemachine_unsaved(const struct statemachine *sm);
 
-/* The members that have announced themselves; slices live until the next apply. Returns how many of
- * `out` (MEMBERS_MAX elements) were filled. */
+/* What a member has announced, or NULL.  Borrowed until the next apply. */
+const struct member_info *statemachine_member(const struct statemachine *sm, raft_id id);
+/* The same for all members.  Returns how many of `out` (MEMBERS_MAX elements) were filled. */
 uint32_t statemachine_members(const struct statemachine *sm, struct member_info *out);
 
 #endif

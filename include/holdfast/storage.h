@@ -415,12 +415,6 @@ struct data_directory {
     bool discarded;                   /* see state_store */
 };
 
-/* Opens or creates.  `identity` describes this node; its incarnation is filled in.  On failure
- * (ERR_LOCKED, ERR_FOREIGN, ERR_IO, ERR_NO_SPACE, ERR_CORRUPT) `message` (STORAGE_MESSAGE_MAX)
- * holds a message for the operator that names the directory and what to do. */
-MUST_CHECK enum err data_directory_open(const char *path, struct identity *identity,
-                                        struct data_directory **out, char *message);
-
 /* Verifying a directory at startup, before LMDB trusts its pages. */
 enum startup_check {
     CHECK_NONE,      /* it is too large for a check at every start */
@@ -431,11 +425,13 @@ enum startup_check data_directory_check_due(const char *path);
 /* Requests a check, which each start repeats until the directory is sound.  Safe in a signal
  * handler.  False: the request could not be stored. */
 bool data_directory_request_check(const char *path);
-/* Like data_directory_open.  A damaged log is ERR_CORRUPT.  A damaged state is not an error: see
- * `damage`, and state_store.damaged. */
-MUST_CHECK enum err data_directory_open_checked(const char *path, struct identity *identity,
-                                                enum startup_check check,
-                                                struct data_directory **out, char *message);
+/* Opens or creates.  `identity` describes this node; its incarnation is filled in.  On failure
+ * (ERR_LOCKED, ERR_FOREIGN, ERR_IO, ERR_NO_SPACE, ERR_CORRUPT) `message` (STORAGE_MESSAGE_MAX)
+ * names the directory and says what to do.  A damaged log is ERR_CORRUPT.  A damaged state is not
+ * an error: see `damage`, and state_store.damaged. */
+MUST_CHECK enum err data_directory_open(const char *path, struct identity *identity,
+                                        enum startup_check check, struct data_directory **out,
+                                        char *message);
 void data_directory_close(struct data_directory *dir);
 /* Makes root access files as the directory's owner (file_user.h), or as the parent's owner for a
  * new directory.  Call it before using the directory or starting a thread. */

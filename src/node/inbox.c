@@ -4,17 +4,12 @@
  * older program. */
 #include "inbox.h"
 
-#include "health/charge_limit.h"
-#include "health/digest_check.h"
-#include "health/health_probes.h"
+#include "health/health.h"
 #include "health/space.h"
 #include "membership/membership.h"
-#include "peers.h"
-#include "replication/follower_pacing.h"
 #include "replication/log_writer.h"
-#include "replication/raft_core.h"
+#include "replication/replication.h"
 #include "requests/requests.h"
-#include "requests/watches.h"
 #include "snapshot/snapshots.h"
 
 #include <inttypes.h>

@@ -1,33 +1,17 @@
 /* node.c - the node's lifecycle: startup from the stores, loop iterations and shutdown.  Also
  * passes events between the modules. */
-#include "health/charge_limit.h"
-#include "health/digest_check.h"
-#include "health/health_probes.h"
+#include "health/health.h"
 #include "health/latency.h"
-#include "health/leadership.h"
-#include "health/probation.h"
-#include "health/repair.h"
-#include "health/scrub_schedule.h"
 #include "health/space.h"
 #include "inbox.h"
-#include "membership/ack_receipt.h"
 #include "membership/configs.h"
 #include "membership/membership.h"
 #include "membership/split_guard.h"
-#include "peers.h"
-#include "replication/apply_log.h"
-#include "replication/entry_timestamp.h"
-#include "replication/follower_pacing.h"
-#include "replication/leader_promise.h"
-#include "replication/log_compaction.h"
 #include "replication/log_writer.h"
-#include "replication/outbox.h"
-#include "replication/raft_core.h"
+#include "replication/replication.h"
 #include "replication/term_history.h"
 #include "requests/access.h"
-#include "requests/history_retention.h"
 #include "requests/requests.h"
-#include "requests/watches.h"
 #include "snapshot/snapshots.h"
 #include "status.h"
 
@@ -204,6 +188,22 @@ static bool needs_state(const struct op *op)
     return op->type != OP_STATUS && op->type != OP_INFO && op->type != OP_SCAN_WATCHES;
 }
 
+static void authorize(struct node *node, struct op *op, bool catching_up)
+{
+    enum access access = access_submit(node, op);
+    if (access == ACCESS_GRANTED && op->type == OP_WATCH && catching_up &&
+        op->read.consistency != CONSISTENCY_STALE)
+        access = ACCESS_RECHECK; /* waits briefly, however distant the watch's deadline is */
+    if (access == ACCESS_GRANTED)
+        dispatch(node, op);
+    else if (access == ACCESS_LATER)
+        reads_submit_admission(node, op);
+    else if (access == ACCESS_RECHECK)
+        reads_submit_auth_recheck(node, op);
+    else
+        status_complete(node, op);
+}
+
 void node_submit(struct node *node, struct op *op)
 {
     bool catching_up = node_is_catching_up(node);
@@ -219,35 +219,16 @@ void node_submit(struct node *node, struct op *op)
     if (node_awaits_jump(node))
         op->read.consistency = CONSISTENCY_LINEARIZABLE;
     if (node_is_witness(node) && op->type != OP_STATUS && op->type != OP_INFO &&
-        op->type != OP_CHANGE) {
-        op->err = ERR_WITNESS;
-        status_complete(node, op);
+        op->type != OP_CHANGE)
+        node_complete(node, op, ERR_WITNESS);
+    else if (needs_state(op) && (repair_is_in_progress(node) || node->unknown.index != 0))
+        node_complete(node, op, ERR_SHUTTING_DOWN);
+    else if (op->at_leader && status_redirect_to_leader(node, op))
         return;
-    }
-    if (needs_state(op) && (repair_is_in_progress(node) || node->unknown.index != 0)) {
-        op->err = ERR_SHUTTING_DOWN;
-        status_complete(node, op);
-        return;
-    }
-    if (op->at_leader && status_redirect_to_leader(node, op))
-        return;
-    if (op_is_write(op) && op->write.command == NULL) {
-        op->err = ERR_TOO_LARGE;
-        status_complete(node, op);
-        return;
-    }
-    enum access access = access_submit(node, op);
-    if (access == ACCESS_GRANTED && op->type == OP_WATCH && catching_up &&
-        op->read.consistency != CONSISTENCY_STALE)
-        access = ACCESS_RECHECK; /* waits briefly, however distant the watch's deadline is */
-    if (access == ACCESS_GRANTED)
-        dispatch(node, op);
-    else if (access == ACCESS_LATER)
-        reads_submit_admission(node, op);
-    else if (access == ACCESS_RECHECK)
-        reads_submit_auth_recheck(node, op);
+    else if (op_is_write(op) && op->write.command == NULL)
+        node_complete(node, op, ERR_TOO_LARGE);
     else
-        status_complete(node, op);
+        authorize(node, op, catching_up);
 }
 
 struct statemachine *node_statemachine(struct node *node)
@@ -274,15 +255,11 @@ const struct identity *node_identity(const struct node *node)
 
 static bool announced(struct node *node)
 {
-    struct member_info members[MEMBERS_MAX];
-    uint32_t n = statemachine_members(node->sm, members);
     const struct identity *own = &node->config.identity;
-    for (uint32_t i = 0; i < n; i++)
-        if (members[i].id == own->id)
-            return slice_equal(members[i].name, slice_text(own->name)) &&
-                   slice_equal(members[i].raft_addr, slice_text(own->raft_addr)) &&
-                   slice_equal(members[i].http_addr, slice_text(node->config.http_addr));
-    return false;
+    const struct member_info *member = statemachine_member(node->sm, own->id);
+    return member != NULL && slice_equal(member->name, slice_text(own->name)) &&
+           slice_equal(member->raft_addr, slice_text(own->raft_addr)) &&
+           slice_equal(member->http_addr, slice_text(node->config.http_addr));
 }
 
 static uint64_t announce_deadline(const struct node *node)
@@ -307,7 +284,7 @@ static void announce(struct node *node)
     *op = (struct op){ .type = OP_WRITE,
                        .deadline_ms = node->timers->announce_ms,
                        .write.command = command_encode_announce(&member),
-                       .done = internal_write_done };
+                       .done = internal_op_done };
     writes_submit(node, op);
 }
 
@@ -321,7 +298,7 @@ static uint64_t clock_deadline(const struct node *node)
     uint64_t expiry_ms = statemachine_next_expiry(node->sm);
     if (expiry_ms == 0 || node->role != RAFT_LEADER || node->stopping)
         return UINT64_MAX;
-    uint64_t stamp_ms = timestamp_now(node);
+    uint64_t stamp_ms = core_timestamp(node);
     if (stamp_ms < expiry_ms) /* the clock may be set meanwhile */
         return node_now(node) + min_u64(expiry_ms - stamp_ms, CLOCK_CHECK_MS);
     return node->timers->clock_ms;
@@ -488,8 +465,7 @@ static const struct node_task {
     bool witness;   /* a witness runs it too */
 } TASKS[] = {
     { .start = outbox_start, STATE(outbox) },
-    { .start = timestamp_start, STATE(stamp) },
-    { .start = receipt_start, STATE(receipts) },
+    { .start = lost_start, STATE(receipts) },
     { latency_run, NULL, latency_start, STATE(latency), .witness = true },
     { core_run, core_deadline, STATE(core), .witness = true },
     { split_run, NULL, split_start, STATE(split), .witness = true },
@@ -572,7 +548,6 @@ static void log_done(void *arg, struct log_job *job)
     lost_saved(node, job);
     split_saved(node, job);
     promise_saved(node, job);
-    receipt_saved(node, job);
     repair_saved(node, job);
     defrag_saved(node, job);
     if (removed != NULL)
@@ -734,7 +709,6 @@ enum err node_new(const struct node_config *config, const struct node_host *host
         return err;
     }
     lost_load(node);
-    receipt_load(node);
     peers_greet_all(node);
     check_removed(node);
     log_info("started",

@@ -18,7 +18,6 @@
 #define NODE_NODE_PRIVATE_H
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/node.h>
 #include <holdfast/panic.h>
@@ -142,7 +141,6 @@ struct node {
     struct lease_clock *lease_clock;
     struct expiry *expiry;
     struct retention *retention;
-    struct stamp *stamp;
     struct promise *promise;
     struct probation *probation;
     struct receipts *receipts;
@@ -170,8 +168,7 @@ static inline uint64_t node_now_us(const struct node *node)
 
 static inline uint64_t node_ms_ago(const struct node *node, uint64_t ms)
 {
-    uint64_t now_ms = node_now(node);
-    return now_ms > ms ? now_ms - ms : 0;
+    return excess(node_now(node), ms);
 }
 
 /* How long a running peer may take to answer, if it needs no disk for that. */
@@ -196,6 +193,12 @@ static inline uint64_t node_election_ms(const struct node *node)
 static inline void node_wake(const struct node *node)
 {
     node->host.wake(node->host.arg);
+}
+
+static inline void node_complete(struct node *node, struct op *op, enum err err)
+{
+    op->err = err;
+    node->complete(node, op);
 }
 
 /* Pays for the running task's next step.  False: the step must wait for the next iteration. */

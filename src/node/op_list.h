@@ -2,6 +2,7 @@
 #ifndef NODE_OP_LIST_H
 #define NODE_OP_LIST_H
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/node.h>
 
 TAILQ_HEAD(op_list, op);
@@ -21,8 +22,7 @@ static inline void op_list_expire(struct op_list *list, uint64_t now_ms, bool ca
 {
     TAILQ_INIT(over);
     struct op *op, *next;
-    for (op = TAILQ_FIRST(list); op != NULL; op = next) {
-        next = TAILQ_NEXT(op, link);
+    TAILQ_FOREACH_SAFE (op, list, link, next) {
         if (op->deadline_ms > now_ms &&
             !(cancelled && atomic_load_explicit(&op->cancelled, memory_order_relaxed)))
             continue;
@@ -34,8 +34,7 @@ static inline void op_list_expire(struct op_list *list, uint64_t now_ms, bool ca
 /* The timeout to send with a forwarded request. */
 static inline uint32_t op_time_left(const struct op *op, uint64_t now_ms)
 {
-    uint64_t left = op->deadline_ms > now_ms ? op->deadline_ms - now_ms : 0;
-    return left < 600000 ? (uint32_t)left : 600000;
+    return (uint32_t)min_u64(excess(op->deadline_ms, now_ms), 600000);
 }
 
 #endif

@@ -102,8 +102,7 @@ static void adopt_announced_addresses(struct node *node)
         char raft_addr[ADDRESS_MAX + 1];
         if (peer == NULL || peer->moved || announced[i].raft_addr.size > ADDRESS_MAX)
             continue;
-        memcpy(raft_addr, announced[i].raft_addr.data, announced[i].raft_addr.size);
-        raft_addr[announced[i].raft_addr.size] = '\0';
+        *(char *)slice_copy(raft_addr, announced[i].raft_addr) = '\0';
         peers_set_address(node, peer, raft_addr);
     }
 }

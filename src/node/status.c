@@ -1,20 +1,14 @@
 /* status.c - builds the node's status, statistics and member list, and completes ops with them. */
 #include "status.h"
 
-#include "health/blocked_links.h"
-#include "health/health_probes.h"
+#include "health/health.h"
 #include "health/latency.h"
-#include "health/member_health.h"
-#include "health/repair.h"
-#include "health/scrub_schedule.h"
 #include "health/space.h"
 #include "membership/configs.h"
 #include "membership/split_guard.h"
 #include "peers.h"
 #include "replication/log_writer.h"
-#include "requests/history_retention.h"
 #include "requests/requests.h"
-#include "requests/watches.h"
 #include "snapshot/snapshots.h"
 
 #include <holdfast/text.h>
@@ -28,16 +22,11 @@ static void copy_text(char *out, size_t size, struct slice text)
 
 static void leader_http(const struct node *node, char out[ADDRESS_MAX + 1])
 {
-    out[0] = '\0';
-    if (node->leader == node->config.identity.id) {
+    const struct member_info *leader = statemachine_member(node->sm, node->leader);
+    if (node->leader == node->config.identity.id)
         memcpy(out, node->config.http_addr, ADDRESS_MAX + 1);
-        return;
-    }
-    struct member_info members[MEMBERS_MAX];
-    uint32_t n = statemachine_members(node->sm, members);
-    for (uint32_t i = 0; i < n && node->leader != 0; i++)
-        if (members[i].id == node->leader)
-            copy_text(out, ADDRESS_MAX + 1, members[i].http_addr);
+    else
+        copy_text(out, ADDRESS_MAX + 1, leader != NULL ? leader->http_addr : slice_text(""));
 }
 
 /* If all voters with data can lead, one has the marked entry and is about to be elected. */
@@ -138,8 +127,8 @@ void node_stats(struct node *node, struct node_stats *out)
     out->pending_bytes = statemachine_unsaved_bytes(node->sm);
     out->watches = watches_count(node);
     out->leases = statemachine_count_leases(node->sm, &out->leased_keys);
-    uint64_t compacted = statemachine_compacted(node->sm);
-    out->history_revisions = statemachine_revision(node->sm) - (compacted > 0 ? compacted : 1);
+    out->history_revisions =
+        statemachine_revision(node->sm) - statemachine_oldest(node->sm).revision;
     out->history_bytes = statemachine_history_bytes(node->sm);
     out->page_wait_us = latency_page_wait_us(node);
     out->pause_us = 1000 * (uint64_t)latency_pause_ms(node);
@@ -157,13 +146,10 @@ static uint64_t silence_of(const struct node *node, raft_id id)
 
 static bool find_announcement(const struct node *node, raft_id id, struct member_info *out)
 {
-    struct member_info applied[MEMBERS_MAX];
-    for (uint32_t i = statemachine_members(node->sm, applied); i-- > 0;)
-        if (applied[i].id == id) {
-            *out = applied[i];
-            return true;
-        }
-    return configs_find_announcement(node, id, out);
+    const struct member_info *applied = statemachine_member(node->sm, id);
+    if (applied != NULL)
+        *out = *applied;
+    return applied != NULL || configs_find_announcement(node, id, out);
 }
 
 uint32_t node_members(const struct node *node, struct node_member *out)
@@ -271,8 +257,7 @@ bool status_redirect_to_leader(struct node *node, struct op *op)
      * the client better. */
     if (status.role == RAFT_LEADER || status.leader_http[0] == '\0')
         return false;
-    op->err = ERR_NO_LEADER;
     op->elsewhere = true;
-    status_complete(node, op);
+    node_complete(node, op, ERR_NO_LEADER);
     return true;
 }

@@ -3,7 +3,6 @@
 #include "frame_body.h"
 
 #include <holdfast/clock.h>
-#include <holdfast/http.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 #include <holdfast/tls.h>

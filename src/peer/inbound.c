@@ -3,7 +3,7 @@
  * A peer greets this node with a request, and streams bodies once that is accepted.  A plain POST
  * may carry one body, too.  The response only says whether it was accepted: what the node answers
  * travels on its own connection to that peer, so it reaches the peer even if another program
- * replays the peer's requests.  A greeting with a ticket is a call back (call_back.h): its
+ * replays the peer's requests.  A greeting with a ticket is a call back (inbound.h): its
  * connection goes to the link to that peer. */
 #include "inbound.h"
 
@@ -103,8 +103,7 @@ static void answer(struct stream *stream, const unsigned char *bytes, size_t siz
 static void answer_with_ticket(struct stream *stream, unsigned type, uint64_t ticket)
 {
     unsigned char bytes[TICKET_ANSWER_SIZE] = { (unsigned char)type };
-    ticket = htole64(ticket);
-    memcpy(bytes + 1, &ticket, sizeof ticket);
+    little_endian_put(bytes + 1, ticket, sizeof ticket);
     answer(stream, bytes, sizeof bytes);
 }
 
@@ -132,10 +131,9 @@ static void challenge_rivals(struct stream *added)
 /* Takes the body if it is an echo.  One of an earlier challenge proves nothing. */
 static bool take_echo(struct stream *stream, struct blob *body)
 {
-    uint64_t expected = htole64(stream->challenge);
-    if (stream->challenge == 0 || body->size != sizeof expected)
+    if (stream->challenge == 0 || body->size != sizeof stream->challenge)
         return false;
-    stream->echoed = memcmp(body->data, &expected, sizeof expected) == 0;
+    stream->echoed = little_endian_get(body->data, sizeof stream->challenge) == stream->challenge;
     blob_unref(body);
     return true;
 }
@@ -284,11 +282,9 @@ static void close_stream(struct stream *stream)
 
 void inbound_close_all(struct endpoint *endpoint)
 {
-    struct stream *next;
-    for (struct stream *stream = TAILQ_FIRST(&endpoint->streams); stream != NULL; stream = next) {
-        next = TAILQ_NEXT(stream, link);
+    struct stream *stream, *next;
+    TAILQ_FOREACH_SAFE (stream, &endpoint->streams, link, next)
         close_stream(stream);
-    }
 }
 
 /* A node has one stream per lane, and perhaps stale ones.  At the limit, close the one that buffers
@@ -324,8 +320,8 @@ static struct stream *add_stream(struct endpoint *endpoint, const struct peer_ta
 /* ---- calling back */
 
 /* The oldest stream that is in use: a second process with the peer's identity came later. */
-void inbound_ask_for_call(struct endpoint *endpoint, const struct peer_links *peer, enum lane lane,
-                          uint64_t ticket)
+static void ask_for_call(struct endpoint *endpoint, const struct peer_links *peer, enum lane lane,
+                         uint64_t ticket)
 {
     struct stream *stream;
     TAILQ_FOREACH (stream, &endpoint->streams, link) {
@@ -367,7 +363,9 @@ static void on_called_event(struct bufferevent *bev, short what, void *arg)
     close_stream(arg);
 }
 
-void inbound_adopt(const struct peer_call *call, struct bufferevent *bev, uint64_t process)
+/* Receives a peer's bodies on the connection of a call back.  Takes `bev`. */
+static void adopt_connection(const struct peer_call *call, struct bufferevent *bev,
+                             uint64_t process)
 {
     struct endpoint *endpoint = call->link->endpoint;
     struct sender sender = { .expected = call->link->to->id, .process = process };
@@ -524,4 +522,53 @@ void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
         reply_error(request, 503, "later", "this node does not know the sender yet");
     else
         accept_body(endpoint, peers, request, &sender);
+}
+
+/* ---- asking for calls, and making them.  The node that asks repeats its request after each failed
+ * dial, so a failed call is not retried here. */
+
+/* While two processes share an identity, its address keeps changing, and neither is asked. */
+static void ask_peer(struct endpoint *endpoint, struct peer_links *peer)
+{
+    uint64_t moved_ms = peer->address.moved_ms, ticket;
+    if (moved_ms != 0 && clock_monotonic_ms() < moved_ms + endpoint->config.response_timeout_ms)
+        return;
+    for (int lane = 0; lane < LANES; lane++)
+        if ((ticket = link_ticket(&peer->links[lane])) != 0)
+            ask_for_call(endpoint, peer, (enum lane)lane, ticket);
+}
+
+/* The node checks the sender of each body that arrives on the connection. */
+static void on_response(void *arg, const struct http_client_response *response)
+{
+    struct peer_call *call = arg;
+    call->greeting = NULL;
+    if (response->status == 101)
+        adopt_connection(call, response->connection, link_process_of(response));
+    else if (link_next_key(call->link, response, &call->key))
+        call->greeting = link_greet(call->link, call->key, call->ticket, on_response, call);
+}
+
+static void call_peer(struct peer_table *peers, struct peer_links *peer, enum lane lane)
+{
+    struct peer_call *call = &peer->calls[lane];
+    uint64_t ticket = peer->address.call_tickets[lane];
+    if (ticket == 0 || call->greeting != NULL)
+        return;
+    peer->address.call_tickets[lane] = 0;
+    *call = (struct peer_call){ .link = &peer->links[lane], .peers = peers, .ticket = ticket };
+    call->tls_version = endpoint_tls_version(call->link->endpoint);
+    call->greeting = link_greet(call->link, 0, ticket, on_response, call);
+}
+
+void call_back_run(struct endpoint *endpoint, struct peer_table *peers)
+{
+    for (uint32_t i = 0; i < peers->n; i++) {
+        struct peer_links *peer = peers->at[i];
+        if (peer->address.needs_call)
+            ask_peer(endpoint, peer);
+        peer->address.needs_call = false;
+        for (int lane = 0; lane < LANES; lane++)
+            call_peer(peers, peer, (enum lane)lane);
+    }
 }

@@ -10,16 +10,28 @@
 bool inbound_is_for_peers(const struct http_request *request);
 void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
                      struct http_request *request);
-/* Asks the peer to call back, on one of its streams; does nothing if none is suitable. */
-void inbound_ask_for_call(struct endpoint *endpoint, const struct peer_links *peer, enum lane lane,
-                          uint64_t ticket);
-/* Receives a peer's bodies on the connection of a call back.  Takes `bev`. */
-void inbound_adopt(const struct peer_call *call, struct bufferevent *bev, uint64_t process);
 void inbound_close_all(struct endpoint *endpoint);
 /* A request for another path on a node that serves nothing else. */
 void inbound_refuse(struct http_request *request);
 /* http_error_body_fn. */
 size_t inbound_error_body(void *arg, int status, const char *code, const char *message, char *out,
                           size_t size);
+
+/* ---- calling back connects a pair of nodes of which only one can dial the other.
+ *
+ * Say that B is behind NAT, and A's dial gets no response:
+ *
+ *     B -> A   greeting                          B's own stream, as always
+ *     B <- A   "call back", a lane, a ticket     among the answers on that stream
+ *     B -> A   greeting with the ticket          on a new connection
+ *     B <- A   101, and then A's bodies          A's link uses it like a connection of its own
+ *
+ * The ticket is random and valid once, so a replayed greeting receives nothing.  A keeps probing
+ * B's address, and prefers whatever answers there: a second process that only claims the address
+ * cannot keep the link.  Refusals reach a node only on connections that it has dialled for its own
+ * links. */
+
+/* Asks for the calls that the links need, and starts those that peers have asked for. */
+void call_back_run(struct endpoint *endpoint, struct peer_table *peers);
 
 #endif

@@ -2,7 +2,7 @@
  *
  * Each lane is a connection of this node's own, made when there is something to send and kept from
  * then on.  Replies are sent the same way: no frames come back on it.  If this node cannot dial the
- * peer, the peer opens that connection (call_back.h), and the link is OPEN from then on.
+ * peer, the peer opens that connection (inbound.h), and the link is OPEN from then on.
  *
  *     CLOSED -> CONNECTING -> OPEN -> RENEWING -> CLOSED       (new certificates or keys)
  *                   |          |
@@ -67,7 +67,7 @@ struct address {
     uint64_t unreachable_logged_ms, refused_logged_ms;
     uint64_t moved_ms; /* when `text` replaced another address; 0: never */
     uint64_t process;  /* that has last answered at the address; 0: none */
-    /* For call_back.c, which clears them: */
+    /* For inbound.c, which clears them: */
     bool needs_call;              /* this node should ask the peer to call back */
     uint64_t call_tickets[LANES]; /* the peer has asked this node to; 0: it has not */
 };

@@ -4,7 +4,7 @@
 
 #include "outbound_link.h"
 
-/* This node calls a peer back (call_back.c). */
+/* This node calls a peer back (inbound.c). */
 struct peer_call {
     struct http_client *greeting; /* NULL: no call is under way */
     struct link *link;            /* this node's own, on the same lane */

@@ -2,7 +2,6 @@
  * peer, and the end of the loop iteration, at which queued frames leave. */
 #include "transport.h"
 
-#include "call_back.h"
 #include "inbound.h"
 
 #include <holdfast/clock.h>

@@ -3,7 +3,7 @@
  * Any thread may meet it, in the middle of any work, and nothing that was read from the file can be
  * trusted.  So the process does not unwind: it requests a check of its data directory and executes
  * itself again, which to its peers and clients is a crash and a restart.  The check alone decides
- * what follows: a repair (src/node/health/repair.h), an exit, or a normal start.
+ * what follows: a repair (src/node/health/repair.c), an exit, or a normal start.
  *
  * LMDB may also just crash on a damaged page.  That only requests the check, and ends the process
  * as usual: it may be a bug, whose core dump matters. */

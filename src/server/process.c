@@ -194,8 +194,8 @@ static int open_lmdb(struct process *process, struct storage_options *options)
     process->check = server_watch_damage(process, path);
     if (storage_check_maps(options, message) != OK)
         return refuse_start(message);
-    enum err err = data_directory_open_checked(path, &process->config.identity, process->check,
-                                               &process->directory, message);
+    enum err err = data_directory_open(path, &process->config.identity, process->check,
+                                       &process->directory, message);
     if (err == OK && process->directory->damage[0] != '\0' && !process->directory->discarded)
         log_error("the state is damaged", "path=%s/state why=\"it %s\"", path,
                   process->directory->damage);

@@ -5,9 +5,6 @@
 #include "statemachine_private.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/text.h>
-
-#include <stdio.h>
 
 enum {
     /* Deletes must work in a full store, and their results are stored for retries.  So results may
@@ -137,11 +134,10 @@ static const char RULE_ROW[] = "charge_rule"; /* absent under the first rule */
 
 enum err charges_load(struct statemachine *sm)
 {
-    struct slice text;
     uint64_t rule = CLUSTER_VERSION_FIRST;
-    enum err err = tables_get_text(&sm->mvcc.tables, RULE_ROW, &text);
-    if (err == OK && (!text_read_number(text, &rule) || rule < CLUSTER_VERSION_FIRST ||
-                      rule > cluster_version_supported() || charge_rule_of((uint16_t)rule) != rule))
+    enum err err = tables_get_number(&sm->mvcc.tables, RULE_ROW, &rule);
+    if (err == OK && (rule < CLUSTER_VERSION_FIRST || rule > cluster_version_supported() ||
+                      charge_rule_of((uint16_t)rule) != rule))
         return ERR_CORRUPT;
     sm->mvcc.charge_rule = (uint16_t)rule;
     return err == ERR_NOT_FOUND ? OK : err;
@@ -162,9 +158,7 @@ enum err charges_adopt_rule(struct statemachine *sm, uint16_t rule, uint64_t *wo
     if (err != OK || !page->complete || page->more)
         return err;
 
-    char text[8];
-    snprintf(text, sizeof text, "%u", rule);
-    tables_put_text(&mvcc->tables, RULE_ROW, slice_text(text));
+    tables_put_number(&mvcc->tables, RULE_ROW, rule);
     /* The members have promised no space for the difference yet, so it counts like a write. */
     mvcc->charged += excess(sm->recount.prepaid, mvcc->prepaid);
     mvcc->prepaid = sm->recount.prepaid;

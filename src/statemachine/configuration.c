@@ -71,9 +71,7 @@ static void update_checksum(struct statemachine *sm, struct slice row)
 
 static void put_configuration(struct statemachine *sm)
 {
-    char text[8];
-    size_t size = (size_t)snprintf(text, sizeof text, "%u", sm->configuration.members.version);
-    tables_put_text(&sm->mvcc.tables, META_CLUSTER_VERSION, slice_of(text, size));
+    tables_put_number(&sm->mvcc.tables, META_CLUSTER_VERSION, sm->configuration.members.version);
     update_checksum(sm, put_row(sm, ROW, sm->configuration_index, &sm->configuration));
 }
 
@@ -91,10 +89,8 @@ static void put_removed(struct statemachine *sm)
  * clusters with the same addresses and the same id. */
 static void begin_timeline(struct statemachine *sm, struct slice first_entry)
 {
-    char text[17];
     sm->timeline = checksum(0, first_entry) | 1;
-    snprintf(text, sizeof text, "%016" PRIx64, sm->timeline);
-    tables_put_text(&sm->mvcc.tables, ROW_TIMELINE, slice_text(text));
+    tables_put_id(&sm->mvcc.tables, ROW_TIMELINE, sm->timeline);
 }
 
 /* ---- from text */
@@ -185,15 +181,6 @@ static enum err load_version(struct statemachine *sm, uint16_t *out)
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
-static enum err load_timeline(struct statemachine *sm)
-{
-    struct slice text;
-    enum err err = tables_get_text(&sm->mvcc.tables, ROW_TIMELINE, &text);
-    if (err == OK && !text_read_id(text, &sm->timeline))
-        return ERR_CORRUPT;
-    return err == ERR_NOT_FOUND ? OK : err;
-}
-
 enum err configuration_load(struct statemachine *sm)
 {
     struct slice text;
@@ -201,8 +188,8 @@ enum err configuration_load(struct statemachine *sm)
     enum err err = load_version(sm, &version);
     sm->configuration.members.version = version; /* all that a restored state has of it */
     if (err == OK)
-        err = load_timeline(sm);
-    if (err == OK)
+        err = tables_get_id(&sm->mvcc.tables, ROW_TIMELINE, &sm->timeline);
+    if (err == OK || err == ERR_NOT_FOUND)
         err = tables_get_text(&sm->mvcc.tables, ROW, &text);
     if (err == ERR_NOT_FOUND)
         return OK;
@@ -275,8 +262,7 @@ enum err configuration_move(struct statemachine *sm, raft_id id, struct slice ra
         return ERR_BAD_REQUEST;
     if (slice_equal(slice_text(sm->configuration.raft_addr[i]), raft_addr))
         return OK;
-    memcpy(sm->configuration.raft_addr[i], raft_addr.data, raft_addr.size);
-    sm->configuration.raft_addr[i][raft_addr.size] = '\0';
+    *(char *)slice_copy(sm->configuration.raft_addr[i], raft_addr) = '\0';
     put_configuration(sm);
     return OK;
 }

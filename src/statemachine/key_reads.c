@@ -117,11 +117,6 @@ struct moment statemachine_oldest(const struct statemachine *sm)
     return mvcc_oldest(&sm->mvcc);
 }
 
-enum err statemachine_revision_time(struct statemachine *sm, uint64_t revision, uint64_t *time_ms)
-{
-    return end_read(sm, mvcc_revision_time(&sm->mvcc, revision, time_ms));
-}
-
 enum err statemachine_resolve(struct statemachine *sm, struct when when, uint64_t now_ms,
                               struct moment *out)
 {

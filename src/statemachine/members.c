@@ -6,9 +6,10 @@
 
 enum { MEMBER_KEY_SIZE = 8 };
 
-static void member_key(raft_id id, unsigned char out[MEMBER_KEY_SIZE])
+static struct slice member_key(raft_id id, unsigned char out[MEMBER_KEY_SIZE])
 {
     big_endian_put(out, id, MEMBER_KEY_SIZE);
+    return slice_of(out, MEMBER_KEY_SIZE);
 }
 
 /* The member's index, or its insertion point. */
@@ -18,6 +19,12 @@ static uint32_t member_index(const struct statemachine *sm, raft_id id)
     while (i < sm->n_members && sm->members[i].id < id)
         i++;
     return i;
+}
+
+const struct member_info *statemachine_member(const struct statemachine *sm, raft_id id)
+{
+    uint32_t i = member_index(sm, id);
+    return i < sm->n_members && sm->members[i].id == id ? &sm->members[i].info : NULL;
 }
 
 /* False if the table is full. */
@@ -53,8 +60,7 @@ enum err members_announce(struct statemachine *sm, const struct member_info *mem
         return ERR_TOO_LARGE;
     if (slice_equal(old, command))
         return OK;
-    member_key(member->id, key);
-    tables_replace(&sm->mvcc.tables, TABLE_MEMBERS, slice_of(key, sizeof key), old, command);
+    tables_replace(&sm->mvcc.tables, TABLE_MEMBERS, member_key(member->id, key), old, command);
     remember(sm, member->id, command);
     return OK;
 }
@@ -65,8 +71,7 @@ void members_forget(struct statemachine *sm, raft_id id)
     if (i == sm->n_members || sm->members[i].id != id)
         return;
     unsigned char key[MEMBER_KEY_SIZE];
-    member_key(id, key);
-    tables_replace(&sm->mvcc.tables, TABLE_MEMBERS, slice_of(key, sizeof key),
+    tables_replace(&sm->mvcc.tables, TABLE_MEMBERS, member_key(id, key),
                    blob_slice(sm->members[i].announcement), NO_ROW);
     blob_unref(sm->members[i].announcement);
     sm->n_members--;
@@ -78,10 +83,8 @@ static enum err load_one(void *arg, struct slice key, struct slice value)
     struct statemachine *sm = arg;
     struct command command;
     unsigned char wanted[MEMBER_KEY_SIZE];
-    if (command_decode(value, sm->ops, &command) != OK || command.type != COMMAND_ANNOUNCE)
-        return ERR_CORRUPT;
-    member_key(command.member.id, wanted);
-    if (!slice_equal(key, slice_of(wanted, sizeof wanted)))
+    if (command_decode(value, sm->ops, &command) != OK || command.type != COMMAND_ANNOUNCE ||
+        !slice_equal(key, member_key(command.member.id, wanted)))
         return ERR_CORRUPT;
     return remember(sm, command.member.id, value) ? OK : ERR_CORRUPT;
 }

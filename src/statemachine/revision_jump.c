@@ -12,10 +12,6 @@
 #include "statemachine_private.h"
 
 #include <holdfast/arithmetic.h>
-#include <holdfast/text.h>
-
-#include <inttypes.h>
-#include <stdio.h>
 
 #define EPOCH_MS 1767225600000ULL /* 2026-01-01T00:00:00Z */
 enum { REVISIONS_PER_MS = 100, STEP_WITHOUT_CLOCK = 1000 * 1000 * 1000 };
@@ -27,8 +23,7 @@ static const char AWAITED_ROW[] = "awaits_jump";
 /* Saturates above JUMP_REVISION_MAX. */
 static uint64_t revision_clock(uint64_t time_ms)
 {
-    uint64_t elapsed_ms = excess(time_ms, EPOCH_MS);
-    return REVISIONS_PER_MS * (elapsed_ms < JUMP_REVISION_MAX ? elapsed_ms : JUMP_REVISION_MAX);
+    return REVISIONS_PER_MS * min_u64(excess(time_ms, EPOCH_MS), JUMP_REVISION_MAX);
 }
 
 uint64_t jump_target(const struct jump *jump, enum jump_fault *fault)
@@ -66,12 +61,9 @@ bool statemachine_awaits_jump(const struct statemachine *sm)
 
 enum err jump_load(struct statemachine *sm)
 {
-    struct slice text;
-    enum err err = tables_get_text(&sm->mvcc.tables, AWAITED_ROW, &text);
+    enum err err = tables_get_number(&sm->mvcc.tables, AWAITED_ROW, &sm->jump_min_revision);
     sm->awaits_jump = err == OK;
-    if (err != OK)
-        return err == ERR_NOT_FOUND ? OK : err;
-    return text_read_number(text, &sm->jump_min_revision) ? OK : ERR_CORRUPT;
+    return err == ERR_NOT_FOUND ? OK : err;
 }
 
 /* ---- restoring */
@@ -106,9 +98,7 @@ enum err statemachine_restore(struct statemachine *sm, const struct restore_poin
         idempotency_drop_after(sm, point->revision);
         mvcc_jump(mvcc, point->latest.revision, point->latest.time_ms);
     }
-    char text[24];
-    snprintf(text, sizeof text, "%" PRIu64, point->min_revision);
-    tables_put_text(&mvcc->tables, AWAITED_ROW, slice_text(text));
+    tables_put_number(&mvcc->tables, AWAITED_ROW, point->min_revision);
     sm->jump_min_revision = point->min_revision;
     sm->awaits_jump = true;
     return OK;

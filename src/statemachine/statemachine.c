@@ -12,12 +12,7 @@
 
 /* ---- meta: readable text; numbers are decimal, the digest is hexadecimal */
 
-enum { META_TEXT_SIZE = 48, META_NUMBERS = 16 };
-
-struct meta_number {
-    const char *name;
-    uint64_t *number;
-};
+enum { META_TEXT_SIZE = 48 };
 
 static const char *const divergence_names[] = {
     [DIVERGENCE_UNDECIDED] = "undecided ", [DIVERGENCE_CONFIRMED] = "differs "
@@ -30,48 +25,39 @@ static const char CHANGES_ROW[] = "unfinished_changes";
 static const char BACKUP_ROW[] = "last_backup_ms"; /* absent before the first */
 static const char PUTS_ROW[] = "puts_digest";
 
-static void list_numbers(struct statemachine *sm, struct meta_number out[META_NUMBERS])
-{
-    struct mvcc *mvcc = &sm->mvcc;
-    const struct meta_number all[META_NUMBERS] = {
-        { "applied_index", &sm->applied },
-        { "applied_term", &sm->applied_term },
-        { "revision", &mvcc->revision },
-        { "revision_time_ms", &mvcc->revision_ms },
-        { KEYS_ROW, &sm->applied_keys },
-        { "data_bytes", &mvcc->data_bytes },
-        { "prepaid_bytes", &mvcc->prepaid },
-        { "charged_bytes", &mvcc->charged },
-        { "window", &sm->charge_limit },
-        { "quota", &sm->quota },
-        { "appended_bytes", &mvcc->offset },
-        { "compacted", &mvcc->compacted },
-        { "compacted_bytes", &mvcc->compacted_offset },
-        { "compacted_time_ms", &mvcc->compacted_ms },
-        { "horizon", &mvcc->horizon },
-        { "swept", &mvcc->swept },
-    };
-    memcpy(out, all, sizeof all);
-}
+#define AT(member) offsetof(struct statemachine, member)
+static const struct {
+    const char *name;
+    size_t offset; /* of a uint64_t */
+} NUMBERS[] = {
+    { "applied_index", AT(applied) },
+    { "applied_term", AT(applied_term) },
+    { "revision", AT(mvcc.revision) },
+    { "revision_time_ms", AT(mvcc.revision_ms) },
+    { KEYS_ROW, AT(applied_keys) },
+    { "data_bytes", AT(mvcc.data_bytes) },
+    { "prepaid_bytes", AT(mvcc.prepaid) },
+    { "charged_bytes", AT(mvcc.charged) },
+    { "window", AT(charge_limit) },
+    { "quota", AT(quota) },
+    { "appended_bytes", AT(mvcc.offset) },
+    { "compacted", AT(mvcc.compacted) },
+    { "compacted_bytes", AT(mvcc.compacted_offset) },
+    { "compacted_time_ms", AT(mvcc.compacted_ms) },
+    { "horizon", AT(mvcc.horizon) },
+    { "swept", AT(mvcc.swept) },
+};
+enum { META_NUMBERS = sizeof NUMBERS / sizeof NUMBERS[0] };
 
-static enum err get_number(struct statemachine *sm, const char *name, uint64_t *number)
+static uint64_t *number_at(struct statemachine *sm, unsigned i)
 {
-    struct slice text;
-    enum err err = tables_get_text(&sm->mvcc.tables, name, &text);
-    return err != OK || text_read_number(text, number) ? err : ERR_CORRUPT;
-}
-
-static enum err get_digest(struct statemachine *sm, const char *name, uint64_t *digest)
-{
-    struct slice text;
-    enum err err = tables_get_text(&sm->mvcc.tables, name, &text);
-    return err != OK || text_read_id(text, digest) ? err : ERR_CORRUPT;
+    return (void *)((char *)sm + NUMBERS[i].offset);
 }
 
 /* Derives the sum of the rows from a digest. */
 static enum err get_sum(struct statemachine *sm, const char *name, uint64_t keys, uint64_t *sum)
 {
-    enum err err = get_digest(sm, name, sum);
+    enum err err = tables_get_id(&sm->mvcc.tables, name, sum);
     *sum -= state_digest(0, sm->mvcc.revision, sm->mvcc.compacted, keys);
     return err;
 }
@@ -82,13 +68,13 @@ static enum err load_unfinished(struct statemachine *sm)
     uint64_t changes;
     mvcc->keys = sm->applied_keys;
     mvcc->tables.sum = sm->applied_sum;
-    enum err err = get_number(sm, CHANGES_ROW, &changes);
+    enum err err = tables_get_number(&mvcc->tables, CHANGES_ROW, &changes);
     if (err != OK)
         return err == ERR_NOT_FOUND ? OK : err;
     if (changes == 0 || changes > UINT32_MAX)
         return ERR_CORRUPT;
     mvcc->sub = (uint32_t)changes;
-    err = get_number(sm, META_UNFINISHED_KEYS, &mvcc->keys);
+    err = tables_get_number(&mvcc->tables, META_UNFINISHED_KEYS, &mvcc->keys);
     return err == OK ? get_sum(sm, META_UNFINISHED_DIGEST, mvcc->keys, &mvcc->tables.sum) : err;
 }
 
@@ -112,7 +98,7 @@ static enum err load_divergence(struct statemachine *sm)
 
 static enum err load_last_backup(struct statemachine *sm)
 {
-    enum err err = get_number(sm, BACKUP_ROW, &sm->last_backup_ms);
+    enum err err = tables_get_number(&sm->mvcc.tables, BACKUP_ROW, &sm->last_backup_ms);
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
@@ -120,11 +106,9 @@ static enum err load_last_backup(struct statemachine *sm)
 static enum err load_meta(struct statemachine *sm)
 {
     struct mvcc *mvcc = &sm->mvcc;
-    struct meta_number rows[META_NUMBERS];
     unsigned found = 0;
-    list_numbers(sm, rows);
     for (unsigned i = 0; i < META_NUMBERS; i++) {
-        enum err err = get_number(sm, rows[i].name, rows[i].number);
+        enum err err = tables_get_number(&sm->mvcc.tables, NUMBERS[i].name, number_at(sm, i));
         if (err != OK && err != ERR_NOT_FOUND)
             return err;
         found += err == OK;
@@ -137,9 +121,9 @@ static enum err load_meta(struct statemachine *sm)
         return ERR_CORRUPT;
     enum err err = get_sum(sm, DIGEST_ROW, sm->applied_keys, &sm->applied_sum);
     if (err == OK)
-        err = get_digest(sm, PUTS_ROW, &mvcc->puts_sum);
+        err = tables_get_id(&mvcc->tables, PUTS_ROW, &mvcc->puts_sum);
     if (err == OK)
-        err = get_digest(sm, META_DIGEST, &sm->meta_digest);
+        err = tables_get_id(&sm->mvcc.tables, META_DIGEST, &sm->meta_digest);
     sm->applied_sum -= sm->meta_digest;
     if (err == OK)
         err = load_unfinished(sm);
@@ -151,13 +135,6 @@ static enum err load_meta(struct statemachine *sm)
     return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
-static void put_number(struct statemachine *sm, const char *name, uint64_t number, bool is_digest)
-{
-    char text[META_TEXT_SIZE];
-    snprintf(text, sizeof text, is_digest ? "%016" PRIx64 : "%" PRIu64, number);
-    tables_put_text(&sm->mvcc.tables, name, slice_text(text));
-}
-
 static void put_unfinished(struct statemachine *sm)
 {
     struct mvcc *mvcc = &sm->mvcc;
@@ -167,10 +144,10 @@ static void put_unfinished(struct statemachine *sm)
         tables_put_text(&mvcc->tables, META_UNFINISHED_DIGEST, NO_ROW);
         return;
     }
-    put_number(sm, CHANGES_ROW, mvcc->sub, false);
-    put_number(sm, META_UNFINISHED_KEYS, mvcc->keys, false);
-    put_number(sm, META_UNFINISHED_DIGEST,
-               state_digest(mvcc->tables.sum, mvcc->revision, mvcc->compacted, mvcc->keys), true);
+    tables_put_number(&mvcc->tables, CHANGES_ROW, mvcc->sub);
+    tables_put_number(&mvcc->tables, META_UNFINISHED_KEYS, mvcc->keys);
+    tables_put_id(&mvcc->tables, META_UNFINISHED_DIGEST,
+                  state_digest(mvcc->tables.sum, mvcc->revision, mvcc->compacted, mvcc->keys));
 }
 
 static void put_divergence(struct statemachine *sm)
@@ -188,16 +165,14 @@ static void put_divergence(struct statemachine *sm)
 
 static void put_meta(struct statemachine *sm)
 {
-    struct meta_number rows[META_NUMBERS];
     sm->applied_keys = statemachine_keys(sm);
-    list_numbers(sm, rows);
     for (unsigned i = 0; i < META_NUMBERS; i++)
-        put_number(sm, rows[i].name, *rows[i].number, false);
-    put_number(sm, DIGEST_ROW, statemachine_digest(sm), true);
-    put_number(sm, META_DIGEST, sm->meta_digest, true);
-    put_number(sm, PUTS_ROW, sm->mvcc.puts_sum, true);
+        tables_put_number(&sm->mvcc.tables, NUMBERS[i].name, *number_at(sm, i));
+    tables_put_id(&sm->mvcc.tables, DIGEST_ROW, statemachine_digest(sm));
+    tables_put_id(&sm->mvcc.tables, META_DIGEST, sm->meta_digest);
+    tables_put_id(&sm->mvcc.tables, PUTS_ROW, sm->mvcc.puts_sum);
     if (sm->last_backup_ms != 0)
-        put_number(sm, BACKUP_ROW, sm->last_backup_ms, false);
+        tables_put_number(&sm->mvcc.tables, BACKUP_ROW, sm->last_backup_ms);
     put_unfinished(sm);
     auth_store_save_clock(sm);
     if (sm->divergence_unsaved)

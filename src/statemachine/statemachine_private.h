@@ -148,9 +148,9 @@ void auth_store_apply(struct statemachine *sm, const struct record *entry,
  * identity no longer exists; else ERR_FORBIDDEN.  Ending a lease needs access to its keys. */
 enum err auth_store_authorize(const struct statemachine *sm, uint64_t time_ms,
                               const struct command *command, uint32_t *failed_op);
-/* Moves the clock, once the entry has been applied. */
 /* Borrowed until the next apply.  An unknown token has none. */
 void auth_store_rights(const struct statemachine *sm, uint64_t token, struct auth_rights *out);
+/* Moves the clock, once the entry has been applied. */
 void auth_store_applied(struct statemachine *sm, const struct record *entry);
 void auth_store_save_clock(struct statemachine *sm); /* with the next batch */
 

@@ -15,7 +15,6 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <sys/ioctl.h>
 #include <sys/param.h>
 #include <sys/stat.h>
@@ -35,6 +34,19 @@ int files_join(char *out, const char *path, const char *name)
 {
     int size = snprintf(out, ENV_PATH_MAX, "%s/%s", path, name);
     return size < ENV_PATH_MAX ? 0 : ENAMETOOLONG;
+}
+
+int files_open(const char *path, const char *name, int flags)
+{
+    char full[ENV_PATH_MAX];
+    errno = files_join(full, path, name);
+    return errno == 0 ? open(full, flags | O_CLOEXEC, files_mode(0600)) : -1;
+}
+
+bool files_exist(const char *path, const char *name)
+{
+    char full[ENV_PATH_MAX];
+    return (errno = files_join(full, path, name)) == 0 && access(full, F_OK) == 0;
 }
 
 void files_share_with_group(bool shared)
@@ -61,12 +73,9 @@ void files_make_directory(int *code, const char *path, const char *name)
 
 void files_sync(int *code, const char *path, const char *name)
 {
-    char full[ENV_PATH_MAX];
-    if (*code == 0)
-        *code = files_join(full, path, name);
     if (*code != 0)
         return;
-    int fd = open(full, O_RDONLY | O_CLOEXEC);
+    int fd = files_open(path, name, O_RDONLY);
     if (fd < 0) {
         *code = errno;
         return;

@@ -12,6 +12,10 @@
 /* "<path>/<name>" in ENV_PATH_MAX bytes. 0 or ENAMETOOLONG. */
 int files_join(char *out, const char *path, const char *name);
 
+/* Opens "<path>/<name>" with O_CLOEXEC; a new file gets files_mode(0600).  -1 and errno. */
+int files_open(const char *path, const char *name, int flags);
+bool files_exist(const char *path, const char *name);
+
 /* Whether the group may use the files of the data directory too.  Changes the umask if so. */
 void files_share_with_group(bool shared);
 /* The mode for a new file (0600) or directory (0700) in the data directory. */

@@ -19,9 +19,8 @@ void meta_put_text(struct meta_put *row, const char *key, const char *text)
 
 static void put_id(struct meta_put *row, const char *key, uint64_t id)
 {
-    char text[17];
-    snprintf(text, sizeof text, "%016" PRIx64, id);
-    meta_put_text(row, key, text);
+    meta_put_text(row, key, "");
+    snprintf(row->text, META_TEXT_MAX, "%016" PRIx64, id);
 }
 
 void meta_incarnation_text(const unsigned char in[INCARNATION_SIZE], char out[INCARNATION_TEXT])
@@ -41,22 +40,20 @@ void meta_of_origin(struct lineage lineage, struct meta_put *row)
 
 void meta_of_identity(const struct identity *identity, struct meta_put rows[IDENTITY_ROWS])
 {
-    char incarnation[INCARNATION_TEXT];
-    meta_incarnation_text(identity->incarnation, incarnation);
     meta_put_text(&rows[0], "format", LOG_FORMAT);
     meta_of_cluster(identity->cluster, &rows[1]);
     put_id(&rows[2], "node_id", identity->id);
     meta_put_text(&rows[3], "name", identity->name);
     meta_put_text(&rows[4], "raft_addr", identity->raft_addr);
     meta_put_text(&rows[5], "members", identity->members);
-    meta_put_text(&rows[6], "incarnation", incarnation);
+    meta_put_text(&rows[6], "incarnation", "");
+    meta_incarnation_text(identity->incarnation, rows[6].text);
 }
 
 static void put_decimal(struct meta_put *row, const char *key, uint64_t number)
 {
-    char text[21];
-    snprintf(text, sizeof text, "%" PRIu64, number);
-    meta_put_text(row, key, text);
+    meta_put_text(row, key, "");
+    snprintf(row->text, META_TEXT_MAX, "%" PRIu64, number);
 }
 
 void meta_of_vote(raft_term term, raft_id vote, struct meta_put rows[VOTE_ROWS])
@@ -73,9 +70,8 @@ void meta_of_base(raft_index base, raft_term base_term, struct meta_put rows[BAS
 
 void meta_of_mark(struct raft_position mark, struct meta_put *row)
 {
-    char text[64];
-    snprintf(text, sizeof text, "%" PRIu64 " %" PRIu64, mark.index, mark.term);
-    meta_put_text(row, META_MARK, text);
+    meta_put_text(row, META_MARK, "");
+    snprintf(row->text, META_TEXT_MAX, "%" PRIu64 " %" PRIu64, mark.index, mark.term);
 }
 
 bool meta_parse_mark(const char *text, struct raft_position *out)

@@ -12,20 +12,16 @@ size_t value_overhead(enum state_table table)
     return table == TABLE_META ? META_CHECKSUM_SIZE : VALUE_CHECKSUM_SIZE;
 }
 
-static void meta_checksum(struct slice key, struct slice content, unsigned char *out)
-{
-    char text[META_CHECKSUM_SIZE + 1];
-    snprintf(text, sizeof text, " #%016" PRIx64, row_checksum(TABLE_META, key, content));
-    memcpy(out, text, META_CHECKSUM_SIZE);
-}
-
 void value_checksum(enum state_table table, struct slice key, struct slice content,
                     unsigned char *out)
 {
-    if (table == TABLE_META)
-        meta_checksum(key, content, out);
-    else
+    char text[META_CHECKSUM_SIZE + 1];
+    if (table == TABLE_META) {
+        snprintf(text, sizeof text, " #%016" PRIx64, row_checksum(table, key, content));
+        memcpy(out, text, META_CHECKSUM_SIZE);
+    } else {
         little_endian_put(out, row_checksum(table, key, content), VALUE_CHECKSUM_SIZE);
+    }
 }
 
 void value_store(enum state_table table, struct slice key, struct slice content, unsigned char *out)
@@ -39,7 +35,7 @@ static enum err load_meta(struct slice key, struct slice stored, struct slice *c
     if (stored.size < META_CHECKSUM_SIZE)
         return ERR_CORRUPT;
     struct slice text = slice_of(stored.data, stored.size - META_CHECKSUM_SIZE);
-    meta_checksum(key, text, expected);
+    value_checksum(TABLE_META, key, text, expected);
     if (memcmp((const char *)text.data + text.size, expected, sizeof expected) != 0)
         return ERR_CORRUPT;
     *content = text;

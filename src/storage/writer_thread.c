@@ -7,6 +7,7 @@
 #include <holdfast/panic.h>
 #include <holdfast/thread.h>
 
+#include <stddef.h>
 #include <stdlib.h>
 
 enum { RETRY_US = 50 * 1000, IDLE_US = 200 * 1000 };
@@ -94,18 +95,29 @@ void writer_request_idle(struct writer *writer)
     job_queue_raise(&writer->submitted, QUEUE_WOKEN);
 }
 
-void writer_drain(struct writer *writer, writer_done_fn *done, void *arg)
+void writer_drain(struct writer *writer, struct job_list *done)
 {
-    struct job_list ready = STAILQ_HEAD_INITIALIZER(ready);
-    job_queue_take(&writer->completed, &ready);
-    for (struct job_link *job; (job = job_list_pop(&ready)) != NULL;)
-        done(arg, job);
+    job_queue_take(&writer->completed, done);
 }
 
-void writer_close(struct writer *writer, writer_done_fn *done, void *arg)
+void writer_close(struct writer *writer, struct job_list *left)
 {
     job_queue_raise(&writer->submitted, QUEUE_CLOSED);
     pthread_join(writer->thread, NULL);
-    writer_drain(writer, done, arg);
+    writer_drain(writer, left);
     writer_free(writer);
+}
+
+/* ---- cancelling.  The flag is thread-local, so that it need not be passed through every call. */
+
+static _Thread_local const atomic_bool *cancelled;
+
+void cancel_on(const atomic_bool *flag)
+{
+    cancelled = flag;
+}
+
+bool is_cancelled(void)
+{
+    return cancelled != NULL && atomic_load_explicit(cancelled, memory_order_relaxed);
 }

@@ -27,8 +27,8 @@ static enum err resume(const struct options *options, const char *path, char *ra
     if (err == OK)
         err = data_directory_identity(path, &identity, message);
     if (err == OK)
-        err = data_directory_open_checked(path, &identity, data_directory_check_due(path),
-                                          &directory, message);
+        err = data_directory_open(path, &identity, data_directory_check_due(path), &directory,
+                                  message);
     if (err == OK)
         err = log_lmdb_open(directory, &storage, &log, message);
     if (err == OK) {

@@ -53,10 +53,8 @@ void kv_page_add_change(struct kv_page *page, const struct kv_change *change)
 
 void kv_page_append(struct kv_page *page, struct slice encoded)
 {
-    if (encoded.size == 0)
-        return;
-    struct writer writer = reserve(page, encoded.size);
-    write_slice(&writer, encoded);
+    if (encoded.size > 0)
+        slice_copy(reserve(page, encoded.size).at, encoded);
 }
 
 void kv_page_clear(struct kv_page *page)

@@ -18,8 +18,7 @@ raft_id id_of_address(const char *raft_addr)
 
 raft_incarnation raft_incarnation_of(const unsigned char incarnation[INCARNATION_SIZE])
 {
-    struct reader reader = reader_of(slice_of(incarnation, INCARNATION_SIZE));
-    raft_incarnation id = read_u64(&reader); /* half of it is random enough */
+    raft_incarnation id = little_endian_get(incarnation, 8); /* half of it is random enough */
     return id != 0 ? id : 1;
 }
 
@@ -82,23 +81,13 @@ bool node_name_valid(struct slice name)
     return true;
 }
 
-static bool is_digit(unsigned char c)
-{
-    return c >= '0' && c <= '9';
-}
-
 static bool is_host_char(unsigned char c)
 {
-    return is_digit(c) || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '.' ||
+    return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '.' ||
            c == '-' || c == '_';
 }
 
-/* Inside the brackets of a literal IPv6 address; a zone may follow '%'. */
-static bool is_ipv6_char(unsigned char c)
-{
-    return is_host_char(c) || c == ':' || c == '%';
-}
-
+/* A literal IPv6 address is in brackets, and may have a zone after '%'. */
 static bool host_valid(const unsigned char *host, size_t size)
 {
     bool bracketed = size > 2 && host[0] == '[' && host[size - 1] == ']';
@@ -107,7 +96,7 @@ static bool host_valid(const unsigned char *host, size_t size)
         size -= 2;
     }
     for (size_t i = 0; i < size; i++)
-        if (!(bracketed ? is_ipv6_char(host[i]) : is_host_char(host[i])))
+        if (!is_host_char(host[i]) && !(bracketed && (host[i] == ':' || host[i] == '%')))
             return false;
     return size > 0;
 }

@@ -4,7 +4,6 @@
  *     block     size of the body (4), table (4), body: rows, checksum (8)
  *     row       size of the key (2), size of the value (4), key, value
  *     trailer   a block of table 255, with the body: rows (8), digest (8), zeros */
-#include <holdfast/panic.h>
 #include <holdfast/row_stream.h>
 #include <holdfast/text.h>
 

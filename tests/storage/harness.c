@@ -63,7 +63,7 @@ void harness_open(struct harness *h)
         h->snapshots = snapshot_memory_open(h->disk, &options);
         return;
     }
-    enum err err = data_directory_open(h->dir, &h->identity, &h->data_directory, h->message);
+    enum err err = data_directory_open(h->dir, &h->identity, CHECK_NONE, &h->data_directory, h->message);
     ck_assert_msg(err == OK, "%s", h->message);
     err = log_lmdb_open(h->data_directory, &options, &h->log, h->message);
     ck_assert_msg(err == OK, "%s", h->message);

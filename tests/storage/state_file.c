@@ -50,7 +50,7 @@ static void copy_rows(struct harness *h, const char *path)
 {
     MDB_env *env;
     MDB_txn *from = state_file_pin(h), *to;
-    ck_assert_int_eq(lmdb_open_existing(path, MDB_NOSUBDIR | MDB_NOLOCK, 0, &env), 0);
+    ck_assert_int_eq(lmdb_try_open(path, MDB_NOSUBDIR | MDB_NOLOCK, 0, &env), 0);
     ck_assert_int_eq(mdb_txn_begin(env, NULL, 0, &to), 0);
     for (unsigned i = 0; i < STATE_DATABASES; i++) {
         MDB_cursor *cursor;

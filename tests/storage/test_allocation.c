@@ -93,7 +93,7 @@ static bool write_rows(unsigned first, unsigned end, unsigned step, bool put)
 static void reopen_checked(void)
 {
     harness_close(&h);
-    enum err err = data_directory_open_checked(h.dir, &h.identity, CHECK_REQUESTED,
+    enum err err = data_directory_open(h.dir, &h.identity, CHECK_REQUESTED,
                                                &h.data_directory, h.message);
     ck_assert_msg(err == OK, "%s", h.message);
     harness_reopen(&h);

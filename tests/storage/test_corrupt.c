@@ -336,7 +336,7 @@ END_TEST
 static void expect_open_error(enum err expected, const char *part)
 {
     struct storage_options options = { 0 };
-    ck_assert_int_eq(data_directory_open(h.dir, &h.identity, &h.data_directory, h.message), OK);
+    ck_assert_int_eq(data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, h.message), OK);
     ck_assert_int_eq(log_lmdb_open(h.data_directory, &options, &h.log, h.message), expected);
     ck_assert_msg(strstr(h.message, part) != NULL, "\"%s\" does not say \"%s\"", h.message, part);
     h.log = NULL;
@@ -373,7 +373,7 @@ START_TEST(a_damaged_transaction_number_does_not_drop_the_last_commit)
         if (i % 64 == 1) /* STORAGE.md, "Undetected damage" */
             continue;
         ck_assert_int_eq(pwrite(fd, &damaged, 8, at), 8);
-        ck_assert_int_eq(data_directory_open(h.dir, &h.identity, &h.data_directory, h.message),
+        ck_assert_int_eq(data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, h.message),
                          ERR_CORRUPT);
         h.data_directory = NULL;
         ck_assert_int_eq(pwrite(fd, &number, 8, at), 8);
@@ -397,7 +397,7 @@ START_TEST(a_truncated_file_is_corruption)
         harness_close(&h);
         path_of(names[i], path);
         ck_assert_int_eq(truncate(path, 3 * 4096), 0);
-        ck_assert_int_eq(data_directory_open(h.dir, &h.identity, &h.data_directory, h.message),
+        ck_assert_int_eq(data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, h.message),
                          ERR_CORRUPT);
         ck_assert_msg(strstr(h.message, "is truncated") != NULL, "%s", h.message);
         h.data_directory = NULL;
@@ -425,7 +425,7 @@ static const char *open_with_rows(int environment)
 static enum err try_opening(void)
 {
     struct data_directory *dir = NULL;
-    enum err err = data_directory_open(h.dir, &h.identity, &dir, h.message);
+    enum err err = data_directory_open(h.dir, &h.identity, CHECK_NONE, &dir, h.message);
     data_directory_close(dir);
     return err;
 }

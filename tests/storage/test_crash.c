@@ -112,7 +112,7 @@ static void open_and_report(void *arg)
     struct identity identity = identity_example();
     struct data_directory *dir;
     char message[STORAGE_MESSAGE_MAX];
-    crash_require(data_directory_open(arg, &identity, &dir, message) == OK, message);
+    crash_require(data_directory_open(arg, &identity, CHECK_NONE, &dir, message) == OK, message);
     memcpy(crash_shared->incarnation, identity.incarnation, INCARNATION_SIZE);
     atomic_store(&crash_shared->opened, true);
     data_directory_close(dir);
@@ -136,7 +136,7 @@ static void verify_creation(char *path, const struct crash_shared *shared)
     struct state_store *state;
     struct storage_options options = { 0 };
     char message[STORAGE_MESSAGE_MAX];
-    enum err err = data_directory_open(path, &identity, &dir, message);
+    enum err err = data_directory_open(path, &identity, CHECK_NONE, &dir, message);
     ck_assert_msg(err == OK, "died at step %u (%s): %s", shared->die_at, shared->where, message);
     ck_assert_msg(dir->created == !was_there, "died at step %u (%s): log was %s, created is %d",
                   shared->die_at, shared->where, was_there ? "there" : "absent", dir->created);

@@ -264,7 +264,7 @@ static void make_directory(const char *dir)
     struct identity identity = identity_example();
     struct data_directory *made;
     char message[STORAGE_MESSAGE_MAX];
-    ck_assert_int_eq(data_directory_open(dir, &identity, &made, message), OK);
+    ck_assert_int_eq(data_directory_open(dir, &identity, CHECK_NONE, &made, message), OK);
     data_directory_close(made);
 }
 

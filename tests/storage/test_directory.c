@@ -40,7 +40,7 @@ static void path_in_directory(char out[256], const char *name)
 static bool must_open(void)
 {
     struct data_directory *dir;
-    enum err err = data_directory_open(path, &identity, &dir, message);
+    enum err err = data_directory_open(path, &identity, CHECK_NONE, &dir, message);
     ck_assert_msg(err == OK, "%s", message);
     bool created = dir->created;
     data_directory_close(dir);
@@ -56,7 +56,7 @@ static void expect_refused(enum err expected, const char *part)
 {
     struct data_directory *dir;
     struct identity asked = identity;
-    enum err err = data_directory_open(path, &asked, &dir, message);
+    enum err err = data_directory_open(path, &asked, CHECK_NONE, &dir, message);
     ck_assert_msg(err == expected, "expected %s, got %s: %s", err_name(expected), err_name(err),
                   message);
     expect_message(part);
@@ -213,7 +213,7 @@ static void as_nobody(void (*fn)(void))
 static void expect_within(enum err expected, const char *part, const char *advice)
 {
     struct data_directory *dir;
-    enum err err = data_directory_open(path, &identity, &dir, message);
+    enum err err = data_directory_open(path, &identity, CHECK_NONE, &dir, message);
     if (err != expected || strstr(message, part) == NULL || strstr(message, advice) == NULL) {
         fprintf(stderr, "%s: %s\n", err_name(err), message);
         _exit(1);
@@ -296,8 +296,8 @@ START_TEST(a_path_that_is_too_long_or_empty_is_refused)
     char *longest = malloc(5000);
     memset(longest, 'a', 4999);
     longest[4999] = '\0';
-    ck_assert_int_eq(data_directory_open(longest, &identity, &dir, message), ERR_IO);
-    ck_assert_int_eq(data_directory_open("", &identity, &dir, message), ERR_IO);
+    ck_assert_int_eq(data_directory_open(longest, &identity, CHECK_NONE, &dir, message), ERR_IO);
+    ck_assert_int_eq(data_directory_open("", &identity, CHECK_NONE, &dir, message), ERR_IO);
     free(longest);
 }
 END_TEST
@@ -481,7 +481,7 @@ static pid_t hold_in_child(int ready[2])
     if (pid > 0)
         return pid;
     struct data_directory *dir;
-    if (data_directory_open(path, &identity, &dir, message) != OK ||
+    if (data_directory_open(path, &identity, CHECK_NONE, &dir, message) != OK ||
         write(ready[1], "x", 1) != 1)
         _exit(1);
     for (;;)
@@ -507,7 +507,7 @@ END_TEST
 START_TEST(one_process_cannot_open_a_directory_twice)
 {
     struct data_directory *dir;
-    ck_assert_int_eq(data_directory_open(path, &identity, &dir, message), OK);
+    ck_assert_int_eq(data_directory_open(path, &identity, CHECK_NONE, &dir, message), OK);
     expect_refused(ERR_LOCKED, "in use by process");
     data_directory_close(dir);
     ck_assert(!must_open());

@@ -91,7 +91,7 @@ static void setup(void)
     harness_init(&h, KIND_LMDB);
     harness_close(&h);
     struct storage_options options = { .log_map_bytes = MAP };
-    ck_assert_int_eq(data_directory_open(h.dir, &h.identity, &h.data_directory, h.message), OK);
+    ck_assert_int_eq(data_directory_open(h.dir, &h.identity, CHECK_NONE, &h.data_directory, h.message), OK);
     ck_assert_int_eq(log_lmdb_open(h.data_directory, &options, &h.log, h.message), OK);
     write_entry();
     ck_assert(all_written(120000));

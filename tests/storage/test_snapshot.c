@@ -1,8 +1,8 @@
 /* test_snapshot.c - creating, transferring, verifying and installing snapshots.  Most tests run on
  * both the LMDB stores and the in-memory stores. */
 #include "harness.h"
-#include "src/storage/cancel.h"
-#include "src/storage/snapshot/stream_view.h"
+#include "src/storage/writer_thread.h"
+#include "src/storage/snapshot/snapshot_private.h"
 
 #include <holdfast/verify.h>
 

@@ -205,7 +205,7 @@ void workload_run(void *arg)
     atomic_store(&crash_shared->durable, work->log_from);
     atomic_store(&crash_shared->state_submitted, work->state_from);
     atomic_store(&crash_shared->flushed, work->state_from);
-    crash_require(data_directory_open(work->dir, &identity, &dir, message) == OK, message);
+    crash_require(data_directory_open(work->dir, &identity, CHECK_NONE, &dir, message) == OK, message);
     crash_require(log_lmdb_open(dir, &options, &log, message) == OK, message);
     crash_require(state_lmdb_open(dir, &options, &state, message) == OK, message);
     crash_shared->fail_flush = work->fail_flush;
@@ -335,7 +335,7 @@ void workload_verify(const struct workload *work, const struct crash_shared *sha
     struct log_store *log;
     struct state_store *state;
     char message[STORAGE_MESSAGE_MAX];
-    enum err err = data_directory_open(work->dir, &identity, &dir, message);
+    enum err err = data_directory_open(work->dir, &identity, CHECK_NONE, &dir, message);
     ck_assert_msg(err == OK, "died at step %u (%s): %s", shared->die_at, shared->where, message);
     err = log_lmdb_open(dir, &options, &log, message);
     ck_assert_msg(err == OK, "died at step %u (%s): %s", shared->die_at, shared->where, message);

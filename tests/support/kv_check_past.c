@@ -91,8 +91,6 @@ void check_times(struct kv_random *random, const uint64_t *times_ms, struct stat
     check_resolve(sm, times_ms, (struct when){ WHEN_NOW, 0 }, 0, OK, latest);
     check_resolve(sm, times_ms, (struct when){ WHEN_REVISION, revision }, 0, err,
                   MIN(MAX(revision, oldest), latest));
-    EXPECT_EQ(statemachine_revision_time(sm, revision, &time_ms), err);
-    EXPECT(err != OK || time_ms == times_ms[revision]);
 
     time_ms = MAX(times_ms[MIN(revision, latest)], 1) - 1 + random_below(random, 3);
     revision = latest;

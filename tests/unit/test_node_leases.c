@@ -253,7 +253,7 @@ START_TEST(the_lease_clock_costs_few_entries_and_none_without_silent_leases)
     ck_assert_uint_le(entries_during(cluster, LONG_TTL_MS - 1000), 25);
     for (const struct lease *lease = statemachine_lease(node_statemachine(leading(cluster)), LEASE);
          (lease = statemachine_next_lease(node_statemachine(leading(cluster)), lease->info.id)) != NULL;)
-        ck_assert(lease->renewed_term == 0 && lease->silent_since_ms < LONG_TTL_MS / 10);
+        ck_assert(lease->renewal == LEASE_TIMED && lease->silent_since_ms < LONG_TTL_MS / 10);
     commit(cluster, command_encode_program(&(struct kv_op){ KV_DELETE, SCOPE_PREFIX, .key = slice_text("k") }, 1));
     commit(cluster, command_encode_end_lease(LEASE));
     cluster_run(cluster, 5000);

@@ -1,7 +1,7 @@
 /* test_node_witness.c - whole nodes with a witness: its roster, its writes, and what the nodes with
  * data do differently. */
 #include "src/node/membership/configs.h"
-#include "src/node/membership/roster.h"
+#include "src/node/membership/membership.h"
 #include "src/node/replication/log_writer.h"
 #include "src/node/replication/term_history.h"
 #include "tests/paper/raft_fixture.h"

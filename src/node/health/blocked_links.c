@@ -3,7 +3,7 @@
  *
  * A link counts as working until large data has stalled on it.  So if all links are bad, the
  * leadership moves until the members know that, and then stays. */
-#include "blocked_links.h"
+#include "health.h"
 
 #include "../membership/configs.h"
 #include "../peers.h"

@@ -2,12 +2,10 @@
  *
  * Applying enforces it, so nothing here affects safety.  The leader holds a write back only to keep
  * an entry that would be refused out of the log. */
-#include "charge_limit.h"
 
 #include "../membership/configs.h"
 #include "../peers.h"
-#include "leadership.h"
-#include "member_health.h"
+#include "health.h"
 #include "space.h"
 
 enum {

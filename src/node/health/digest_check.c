@@ -13,7 +13,7 @@
  * If a majority replies but no digest has a majority, all nodes that replied stop serving.  The
  * leader keeps asking, so that a returning member can break the tie.  The Raft core is not
  * involved. */
-#include "digest_check.h"
+#include "health.h"
 
 #include "../membership/configs.h"
 #include "../peers.h"
@@ -148,12 +148,10 @@ static void compare_with_agreed(struct node *node)
     uint64_t own;
     if (!digest_at(node, agreed->index, &own))
         return;
-    if (own != agreed->digest && statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED)
-        return;
     if (own != agreed->digest) {
         if (node->digests->counted)
             set_divergence(node, DIVERGENCE_CONFIRMED, agreed->index);
-        else
+        else if (statemachine_divergence(node->sm) != DIVERGENCE_CONFIRMED)
             verify_claim(node);
         return;
     }

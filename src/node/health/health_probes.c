@@ -1,15 +1,14 @@
 /* health_probes.c - exchanges status reports between members, and measures disk, links and
  * clocks.  A measurement is the best of its last samples:
  * load delays some of them, a bad disk or link delays all. */
-#include "health_probes.h"
 
 #include "../membership/configs.h"
-#include "../membership/roster.h"
+#include "../membership/membership.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
 #include "diagnosis.h"
+#include "health.h"
 #include "latency.h"
-#include "member_health.h"
 #include "space.h"
 
 #include <inttypes.h>

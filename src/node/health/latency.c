@@ -14,7 +14,7 @@
 #include "../moving_average.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
-#include "../replication/raft_core.h"
+#include "../replication/replication.h"
 
 #include <inttypes.h>
 

@@ -3,16 +3,11 @@
  * A leader that stays can still answer reads and keepalives, even if every disk hangs.  So it never
  * steps down in the hope that another member is elected: it names one that can be.  The exception
  * is a leader whose links are blocked, because no successor could catch up. */
-#include "leadership.h"
 
 #include "../membership/configs.h"
-#include "../peers.h"
 #include "../replication/flush_policy.h"
-#include "../replication/raft_core.h"
-#include "blocked_links.h"
-#include "health_probes.h"
-#include "member_health.h"
-#include "probation.h"
+#include "../replication/replication.h"
+#include "health.h"
 #include "space.h"
 
 #include <inttypes.h>

@@ -5,11 +5,10 @@
  * slow disk must complete several quick writes in a row first.  If the clients make none, the node
  * makes test writes.  The network and the clock need no probation: they are measured all the time.
  */
-#include "probation.h"
+#include "health.h"
 
-#include "../peers.h"
-#include "../replication/leader_promise.h"
 #include "../replication/log_writer.h"
+#include "../replication/replication.h"
 #include "diagnosis.h"
 #include "latency.h"
 #include "space.h"

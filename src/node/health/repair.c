@@ -11,7 +11,7 @@
  *
  * The new state may be older than the damaged one, and may lack a revocation that clients have
  * seen.  So the repair stays in progress, across restarts, until the node has caught up. */
-#include "repair.h"
+#include "health.h"
 
 #include "../membership/configs.h"
 #include "../peers.h"
@@ -115,27 +115,15 @@ void repair_tick(struct node *node)
 
 /* ---- progress */
 
-struct progress_row {
-    uint64_t completed;
-    bool in_progress, is_replacement;
-};
-
-static struct progress_row parse_progress(const char *text)
-{
-    char *rest;
-    uint64_t completed = strtoull(text, &rest, 10);
-    return (struct progress_row){ completed, *rest != '\0', strcmp(rest, REPLACING) == 0 };
-}
-
 enum err repair_boot(struct node *node, char *message)
 {
     char text[META_TEXT_MAX];
     struct repair *repair = node->repair = memory_new(sizeof *node->repair);
     if (get_row(node, REPAIRS_ROW, text)) {
-        struct progress_row row = parse_progress(text);
-        repair->completed = repair->completed_at_start = row.completed;
-        repair->in_progress = row.in_progress;
-        repair->is_replacement = row.is_replacement;
+        char *suffix;
+        repair->completed = repair->completed_at_start = strtoull(text, &suffix, 10);
+        repair->in_progress = *suffix != '\0';
+        repair->is_replacement = strcmp(suffix, REPLACING) == 0;
     }
     repair->saved_auth = get_row(node, AUTH_ROW, text) && strcmp(text, ENABLED) == 0;
     /* After `holdfast recover` the log knows better than the rows. */
@@ -191,7 +179,7 @@ void repair_run(struct node *node)
 void repair_saved(struct node *node, const struct log_job *job)
 {
     const char *text = log_writer_saved_row(job, REPAIRS_ROW);
-    if (text == NULL || parse_progress(text).in_progress)
+    if (text == NULL || strchr(text, ' ') != NULL) /* a suffix: it is in progress */
         return;
     node->repair->in_progress = false;
     if (node->repair->is_replacement) {

@@ -1,7 +1,7 @@
 /* scrub_schedule.c - decides when the state is scrubbed.  The first scrub comes soon after the
  * start, so that a node that restarts every day is scrubbed too, and at a random time, so that the
  * members take turns. */
-#include "scrub_schedule.h"
+#include "health.h"
 
 #include "space.h"
 

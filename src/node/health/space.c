@@ -9,7 +9,7 @@
 #include "space.h"
 
 #include "../replication/log_writer.h"
-#include "../replication/outbox.h"
+#include "../replication/replication.h"
 
 #include <inttypes.h>
 

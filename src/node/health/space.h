@@ -1,5 +1,5 @@
 /* space.h - this node's disk space: measures it, allocates ahead, and says what the node can
- * promise (docs/internals/STORAGE.md, "Space").  charge_limit.h combines the members' promises. */
+ * promise (docs/internals/STORAGE.md, "Space").  charge_limit.c combines the members' promises. */
 #ifndef NODE_HEALTH_SPACE_H
 #define NODE_HEALTH_SPACE_H
 

@@ -5,8 +5,7 @@
  * next one. */
 #include "membership.h"
 
-#include "../health/leadership.h"
-#include "../health/member_health.h"
+#include "../health/health.h"
 #include "../peers.h"
 #include "configs.h"
 
@@ -20,10 +19,9 @@ static void finish(struct node *node, struct op *op, enum err err, enum outcome 
 {
     TAILQ_REMOVE(&node->changes, op, link);
     node->n_changes--;
-    op->err = err;
     op->outcome = outcome;
     op_set_why(op, err != OK && why[0] != '\0' ? why : NULL);
-    node->complete(node, op);
+    node_complete(node, op, err);
 }
 
 static void set_configuration(struct op *op, const struct configuration *configuration)

@@ -4,9 +4,8 @@
  * learner that never connected is dropped. */
 #include "membership.h"
 
-#include "../health/member_health.h"
-#include "../peers.h"
-#include "../replication/raft_core.h"
+#include "../health/health.h"
+#include "../replication/replication.h"
 #include "configs.h"
 
 #include <inttypes.h>
@@ -24,17 +23,6 @@ void promotion_start(struct node *node)
     node->promotion = memory_new(sizeof *node->promotion);
 }
 
-/* Promotion waits for the name, so that an operator can replace a voter that fails right away. */
-static bool has_announced_name(const struct node *node, raft_id id)
-{
-    struct member_info announced[MEMBERS_MAX];
-    uint32_t n = statemachine_members(node->sm, announced);
-    for (uint32_t i = 0; i < n; i++)
-        if (announced[i].id == id)
-            return true;
-    return false;
-}
-
 /* True: the plan was changed. */
 static bool check_learner(struct node *node, uint32_t i, struct plan *plan)
 {
@@ -43,7 +31,8 @@ static bool check_learner(struct node *node, uint32_t i, struct plan *plan)
     struct raft_progress progress;
     if (peers_find(node, id) == NULL || !core_progress(node, id, &progress))
         return false;
-    if (!current->stays[i] && plan_is_promotable(node, id) && has_announced_name(node, id))
+    /* Promotion waits for the name, so that an operator can replace a voter that fails at once. */
+    if (!current->stays[i] && plan_is_promotable(node, id) && statemachine_member(node->sm, id))
         return plan_promote(plan, id) == OK;
     if (progress.last_contact == 0 && health_age_ms(node, id) >= LEARNER_TIMEOUT_MS) {
         log_warn("removed a learner that never connected", "peer=%016" PRIx64 " raft_addr=%s", id,
@@ -89,11 +78,8 @@ void promotion_run(struct node *node)
 /* Checks are needed only while there are learners. */
 uint64_t promotion_deadline(const struct node *node)
 {
-    const struct raft_members *members = &configs_current(node)->members;
+    const struct configuration *current = configs_current(node);
     if (node->role != RAFT_LEADER || node->stopping)
         return UINT64_MAX;
-    for (uint32_t i = 0; i < members->n; i++)
-        if (!members->at[i].voter)
-            return node->promotion->next_ms;
-    return UINT64_MAX;
+    return configs_voters(current) < current->members.n ? node->promotion->next_ms : UINT64_MAX;
 }

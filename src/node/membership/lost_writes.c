@@ -8,15 +8,71 @@
  * records that durably, stops, and refuses to restart. */
 #include "membership.h"
 
-#include "../health/digest_check.h"
+#include "../health/health.h"
 #include "../peers.h"
 #include "../replication/log_writer.h"
-#include "ack_receipt.h"
+
+#include <holdfast/hex.h>
 
 #include <inttypes.h>
+#include <sha256.h>
 #include <stdio.h>
 
-static const char ROW[] = "lost_writes";
+static const char ROW[] = "lost_writes", KEY_ROW[] = "receipt_key";
+
+/* ---- receipts.  With each acknowledgement the leader gets the term, the index, and a proof: their
+ * SHA-256 hash with a secret key from the log's meta rows.  Only this data directory can compute
+ * it, so no peer can make a node believe that it has lost writes. */
+
+struct receipts {
+    unsigned char key[RECEIPT_KEY_SIZE];
+    bool ready;                   /* the key is durable */
+    struct raft_position highest; /* stored at the start, or acknowledged since */
+};
+
+void lost_start(struct node *node)
+{
+    node->receipts = memory_new(sizeof *node->receipts);
+    node->receipts->highest = raft_last_position(node->raft);
+}
+
+static uint64_t proof(const struct node *node, raft_term term, raft_index index)
+{
+    unsigned char digest[SHA256_DIGEST_LENGTH];
+    uint64_t numbers[2] = { term, index }, out;
+    SHA256_CTX sha256;
+    SHA256_Init(&sha256);
+    SHA256_Update(&sha256, node->receipts->key, RECEIPT_KEY_SIZE);
+    SHA256_Update(&sha256, (const unsigned char *)numbers, sizeof numbers);
+    SHA256_Final(digest, &sha256);
+    memcpy(&out, digest, sizeof out);
+    return out;
+}
+
+void receipt_send(struct node *node, const struct raft_msg *reply)
+{
+    if (!node->receipts->ready || !reply->append_reply.ok || reply->append_reply.match == 0)
+        return;
+    struct raft_position position = { reply->append_reply.match, reply->term };
+    if (raft_is_before(node->receipts->highest, position))
+        node->receipts->highest = position;
+    struct frame frame = { .type = FRAME_ACKNOWLEDGED };
+    frame.acknowledged.term = reply->term;
+    frame.acknowledged.index = reply->append_reply.match;
+    frame.request = proof(node, reply->term, reply->append_reply.match);
+    peers_send(node, reply->to, LANE_BULK, true, &frame);
+}
+
+/* The index up to which this directory can account for its receipts of `term`.  A witness's present
+ * mark would hide a loss: the first heartbeat raises it. */
+static raft_index receipt_bound(const struct node *node, raft_term term)
+{
+    if (!node_is_witness(node))
+        return raft_last_index(node->raft);
+    return node->receipts->highest.term == term ? node->receipts->highest.index : 0;
+}
+
+/* ---- losses */
 
 static void stop(struct node *node, const char *what)
 {
@@ -28,11 +84,19 @@ static void stop(struct node *node, const char *what)
     node->host.refused(node->host.arg, why);
 }
 
+/* The key is stored before the first receipt is sent, so a copy of the directory includes it. */
 void lost_load(struct node *node)
 {
     char text[META_TEXT_MAX];
     if (node->log->ops->meta_get(node->log, ROW, text) == OK)
         stop(node, text);
+    if (node->log->ops->meta_get(node->log, KEY_ROW, text) == OK &&
+        hex_decode(slice_text(text), node->receipts->key, RECEIPT_KEY_SIZE)) {
+        node->receipts->ready = true;
+        return;
+    }
+    hex_encode(slice_of(node->config.secret, RECEIPT_KEY_SIZE), text);
+    log_writer_save_row(node, KEY_ROW, text);
 }
 
 /* A later leader holds all that was committed before it (§5.4.3): so one of the two has lost
@@ -97,7 +161,7 @@ void lost_on_acknowledged(struct node *node, raft_id from, const struct frame *f
     }
     /* A receipt from a term later than this node's also proves a loss. */
     if (node->lost || term < node->term || (term == node->term && last >= index) ||
-        !receipt_is_own(node, frame))
+        !node->receipts->ready || frame->request != proof(node, term, index))
         return;
     node->lost = true;
     char text[META_TEXT_MAX];
@@ -113,4 +177,6 @@ void lost_saved(struct node *node, const struct log_job *job)
     const char *text = log_writer_saved_row(job, ROW);
     if (text != NULL)
         stop(node, text);
+    if ((text = log_writer_saved_row(job, KEY_ROW)) != NULL)
+        node->receipts->ready = hex_decode(slice_text(text), node->receipts->key, RECEIPT_KEY_SIZE);
 }

@@ -6,20 +6,16 @@
 
 #include <holdfast/text.h>
 
-#include "../health/leadership.h"
-#include "../health/member_health.h"
-#include "../peers.h"
-#include "../replication/raft_core.h"
+#include "../health/health.h"
+#include "../replication/replication.h"
 #include "configs.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 
-static enum err refuse(struct plan *plan, enum err err, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-
-static enum err refuse(struct plan *plan, enum err err, const char *format, ...)
+__attribute__((format(printf, 3, 4))) static enum err refuse(struct plan *plan, enum err err,
+                                                             const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -343,30 +339,23 @@ static enum err replace(struct node *node, struct plan *plan, const struct membe
     return promote_on_request(node, plan, new, change->force);
 }
 
-static enum err promote_member(struct node *node, struct plan *plan,
-                               const struct member_change *change)
-{
-    struct configuration *c = &plan->to;
-    int i = configuration_slot(c, change->id);
-    if (i < 0 || c->members.at[i].voter)
-        return satisfied_if(plan, i >= 0, change->id);
-    return promote_on_request(node, plan, i, change->force);
-}
-
 static enum err plan_request(struct node *node, struct plan *plan,
                              const struct member_change *change)
 {
     plan_init(node, plan);
+    int i = configuration_slot(&plan->to, change->id);
     switch (change->type) {
     case MEMBER_ADD:
-        plan->satisfied = change->id != 0 && configuration_slot(&plan->to, change->id) >= 0;
+        plan->satisfied = change->id != 0 && i >= 0;
         return plan->satisfied ? OK : add(node, plan, change, change->id, 0);
     case MEMBER_REMOVE:
         return remove_member(node, plan, change->id);
     case MEMBER_REPLACE:
         return replace(node, plan, change);
     case MEMBER_PROMOTE:
-        return promote_member(node, plan, change);
+        if (i < 0 || plan->to.members.at[i].voter)
+            return satisfied_if(plan, i >= 0, change->id);
+        return promote_on_request(node, plan, i, change->force);
     case MEMBER_MOVE:
         return refuse(plan, ERR_BAD_REQUEST,
                       "a member reports its own new address: start it with --raft-addr and "
@@ -392,6 +381,49 @@ enum err plan_change(struct node *node, struct plan *plan, const struct member_c
     }
     return err;
 }
+
+/* ---- finalizing an upgrade: raises the cluster version to the highest that all members support.
+ * Each member states that in every envelope.
+ *
+ * No check can stop a member from going back to the old program a moment later.  Such a member
+ * stores no entry of the new version (inbox.c), so it cannot lead once one is committed, and the
+ * others then refuse it (peer_identity.c). */
+
+enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
+                       bool *awaits_answers)
+{
+    static struct node_member members[MEMBERS_MAX];
+    uint16_t current = configs_current(node)->members.version, lowest = UINT16_MAX, highest = 0;
+    char outdated[CHANGE_WHY_MAX - 40] = "", text[ADDRESS_MAX + 40];
+    uint32_t n = node_members(node, members);
+    *awaits_answers = false;
+    for (const struct node_member *at = members; at < members + n; at++) {
+        const struct peer *peer = peers_find(node, at->id);
+        uint16_t supported = peers_supported_version(node, at->id);
+        /* An earlier message may be from a program that has been replaced since. */
+        bool has_answered = at->id == node->config.identity.id ||
+                            (peer != NULL && peer->last_contact_ms > asked_ms);
+        const char *name = at->name[0] != '\0' ? at->name : at->raft_addr;
+        lowest = (uint16_t)min_u64(lowest, has_answered ? supported : 0);
+        highest = (uint16_t)max_u64(highest, supported);
+        *awaits_answers |= !has_answered;
+        if (has_answered)
+            snprintf(text, sizeof text, "%s supports only %u", name, supported);
+        else
+            snprintf(text, sizeof text, "%s does not answer", name);
+        if (!has_answered || supported <= current)
+            text_append(outdated, sizeof outdated, ", ", text);
+    }
+    plan_init(node, plan);
+    plan->satisfied = highest <= current;
+    if (lowest > current)
+        plan->to.members.version = lowest;
+    if (lowest > current || plan->satisfied)
+        return OK;
+    return refuse(plan, ERR_MEMBER_OUTDATED, "the cluster version stays %u: %s", current, outdated);
+}
+
+/* ---- proposing */
 
 /* Applied, too: the members that the last change removed must be known before one is added
  * (B37). */

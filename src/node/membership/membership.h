@@ -29,7 +29,7 @@ void plan_remove(struct configuration *c, raft_id id);
 MUST_CHECK enum err plan_promote(struct plan *plan, raft_id id);
 bool plan_is_promotable(const struct node *node, raft_id id);
 enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change);
-/* upgrade.c: the same for MEMBER_FINALIZE, which was requested at `asked_ms`.  `awaits_answers`:
+/* The same for MEMBER_FINALIZE, which was requested at `asked_ms`.  `awaits_answers`:
  * some member has not answered since then, so the result may still change. */
 enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
                        bool *awaits_answers);
@@ -60,6 +60,8 @@ enum identity_of_self identity_refused(const struct node *node, raft_id by, cons
 
 /* ---- lost_writes.c: this node has lost writes that it had acknowledged */
 
+void lost_start(struct node *node);
+void receipt_send(struct node *node, const struct raft_msg *reply); /* with an acknowledgement */
 void lost_load(struct node *node); /* stops if an earlier run recorded a loss */
 void lost_saved(struct node *node, const struct log_job *job);
 void lost_on_acknowledged(struct node *node, raft_id from, const struct frame *frame);
@@ -69,5 +71,16 @@ void lost_on_contradiction(struct node *node, const struct raft_update *update);
 /* The leader's side: a peer has greeted this node, or refuses an append. */
 void lost_on_greeting(struct node *node, raft_id from);
 void lost_on_rejection(struct node *node, const struct raft_msg *msg);
+
+/* ---- roster.c: how a witness, which has no log, learns of the members.
+ *
+ * Its reports carry the checksum of its roster, and the leader replies with another if that
+ * differs.  No vote depends on the roster: it serves to name the nodes with data, and to refuse
+ * those that were wiped or removed. */
+
+uint64_t roster_checksum(const struct node *node);
+/* The roster for the reply to this report, or NULL.  The caller owns it. */
+struct blob *roster_for(const struct node *node, const struct member_report *report);
+void roster_adopt(struct node *node, raft_id from, struct slice roster);
 
 #endif

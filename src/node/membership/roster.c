@@ -1,5 +1,5 @@
 /* roster.c - copies the leader's applied members into a witness's otherwise empty state. */
-#include "roster.h"
+#include "membership.h"
 
 #include "configs.h"
 

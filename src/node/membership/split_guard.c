@@ -5,7 +5,6 @@
 #include "../replication/log_writer.h"
 #include "configs.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 
 static const char LINEAGE_WORD[] = "; lineage ", DRILL_ROW[] = "drill";
@@ -65,12 +64,11 @@ void split_refuse(struct node *node, const struct envelope *envelope, char *why)
 static bool is_voter_at_configured_address(const struct node *node, const struct peer *peer)
 {
     const struct configuration *current = configs_current(node);
-    struct member_info announced[MEMBERS_MAX];
+    const struct member_info *announced = statemachine_member(node->sm, peer->id);
     if (!configs_is_voter(node, peer->id))
         return false;
-    for (uint32_t i = statemachine_members(node->sm, announced); i-- > 0;)
-        if (announced[i].id == peer->id)
-            return slice_equal(announced[i].raft_addr, slice_text(peer->raft_addr));
+    if (announced != NULL)
+        return slice_equal(announced->raft_addr, slice_text(peer->raft_addr));
     return strcmp(current->raft_addr[configuration_slot(current, peer->id)], peer->raft_addr) == 0;
 }
 

@@ -1,6 +1,6 @@
 /* apply_log.c - applies committed entries to the state machine and schedules its flushes.  The work
  * of one iteration is bounded, so that peers and clients are served in between. */
-#include "apply_log.h"
+#include "replication.h"
 
 #include "../health/space.h"
 #include "flush_policy.h"

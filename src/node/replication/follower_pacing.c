@@ -5,7 +5,7 @@
  * (config.linger_ms), so that several writes travel, and are flushed to their disks, together. This
  * affects latency only: a follower that turns slow delays one or two commits by a linger
  * interval, and then another one takes its place among the quickest. */
-#include "follower_pacing.h"
+#include "replication.h"
 
 #include "../membership/configs.h"
 #include "../moving_average.h"

@@ -1,7 +1,7 @@
 /* leader_promise.c - a restart must not shorten a promise, even if --election-timeout changes.  So
  * the longest possible promise is stored in a log meta row before it is made, and kept until it
  * expires. */
-#include "leader_promise.h"
+#include "replication.h"
 
 #include "log_writer.h"
 

@@ -4,12 +4,11 @@
  * followers that lag a little, so that they need no snapshot.  The log is shortened in steps of
  * STEP_ENTRIES, which piggyback on regular log writes (log_writer.c), so no client's write waits
  * for it. */
-#include "log_compaction.h"
+#include "replication.h"
 
 #include "../health/space.h"
 #include "../snapshot/snapshots.h"
 #include "log_writer.h"
-#include "raft_core.h"
 #include "term_history.h"
 
 enum {
@@ -33,12 +32,6 @@ void compact_start(struct node *node, raft_index base)
     if (node->compaction == NULL)
         node->compaction = memory_new(sizeof *node->compaction);
     *node->compaction = (struct compaction){ .goal = base, .base = base };
-}
-
-/* How large the log can become: its map or its disk, whichever is smaller. */
-static uint64_t capacity(const struct space_sample *sample)
-{
-    return sample->log.used_bytes + sample->log_free_bytes;
 }
 
 /* Keeps the entries for a live follower that lags by at most twice the normal retention. */
@@ -70,7 +63,8 @@ static void move_goal(struct node *node)
 
     uint64_t entries = raft_last_index(node->raft) - c->base;
     uint64_t entry_bytes = entries < ENTRIES_FOR_A_MEAN ? 0 : sample->log.used_bytes / entries;
-    uint64_t keep_bytes = min_u64(node->config.log_keep_bytes, capacity(sample) / KEEP_PART);
+    uint64_t capacity = sample->log.used_bytes + sample->log_free_bytes;
+    uint64_t keep_bytes = min_u64(node->config.log_keep_bytes, capacity / KEEP_PART);
     uint64_t keep = node->config.log_keep, step = 1;
     raft_index goal = durable;
     if (!sample->is_log_short) {

@@ -306,5 +306,5 @@ uint64_t log_writer_bytes_behind(const struct node *node, raft_index index)
 uint64_t log_writer_us(const struct node *node)
 {
     const struct log_writer *w = node->log_writer;
-    return w->write_us > 0 && node_now(node) - w->written_ms < RECENT_MS ? w->write_us : 0;
+    return node_now(node) - w->written_ms < RECENT_MS ? w->write_us : 0;
 }

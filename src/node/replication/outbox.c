@@ -1,11 +1,8 @@
 /* outbox.c - sends the core's messages: now, or when the write that they wait for is durable.
  * An append is turned into frames here: its entries are fetched, split by number and size. */
-#include "outbox.h"
+#include "replication.h"
 
-#include "../membership/ack_receipt.h"
-#include "../peers.h"
-#include "follower_pacing.h"
-#include "leader_promise.h"
+#include "../membership/membership.h"
 #include "log_writer.h"
 
 enum {

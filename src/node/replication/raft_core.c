@@ -1,13 +1,9 @@
 /* raft_core.c - steps the Raft core and executes its update: log writes and messages.  Other
  * effects of a step are reported to node.c. */
-#include "raft_core.h"
 
 #include "../membership/configs.h"
-#include "../peers.h"
-#include "entry_timestamp.h"
-#include "follower_pacing.h"
 #include "log_writer.h"
-#include "outbox.h"
+#include "replication.h"
 #include "term_history.h"
 
 #include <holdfast/mark_row.h>
@@ -19,6 +15,10 @@ struct core {
     struct raft_update update; /* of the last step */
     bool stepping;
     raft_term led_term; /* the last one for which report_silent_peers has run */
+    struct stamp {
+        raft_term term; /* of the leadership that it is for */
+        uint64_t offset_ms, adjusted_ms;
+    } stamp;
 };
 
 static struct raft_position load_mark(const struct node *node)
@@ -39,6 +39,41 @@ void core_start(struct node *node, const struct raft_config *config, struct raft
     raft_init(node->raft, config, boot, node_now(node));
     node->term = node->boot_term = boot->term;
     node->commit = boot->commit;
+}
+
+/* ---- the time that a leader writes into its entries, by which tokens expire.
+ *
+ * It begins with the wall clock.  While the node leads, it advances steadily, and slews toward the
+ * wall clock by at most a tenth of the elapsed time: a clock that is wrong for a moment neither
+ * ends a token early nor extends one. */
+
+enum { SLEW_DIVISOR = 10, ADJUST_MS = 1000 };
+
+/* How far the wall clock is ahead of the monotonic one; modulo 2^64. */
+static uint64_t offset_at(const struct node *node, uint64_t now_ms)
+{
+    const struct stamp *stamp = &node->core->stamp;
+    uint64_t offset = node->host.wall_ms(node->host.arg) - now_ms;
+    if (stamp->term != node->term)
+        return offset;
+    int64_t off = (int64_t)(offset - stamp->offset_ms);
+    int64_t most = (int64_t)((now_ms - stamp->adjusted_ms) / SLEW_DIVISOR);
+    return stamp->offset_ms + (uint64_t)(off > most ? most : off < -most ? -most : off);
+}
+
+uint64_t core_timestamp(const struct node *node)
+{
+    uint64_t now_ms = node_now(node);
+    return now_ms + offset_at(node, now_ms);
+}
+
+static uint64_t timestamp_take(struct node *node)
+{
+    struct stamp *stamp = &node->core->stamp;
+    uint64_t now_ms = node_now(node), offset = offset_at(node, now_ms);
+    if (stamp->term != node->term || now_ms - stamp->adjusted_ms >= ADJUST_MS)
+        *stamp = (struct stamp){ node->term, offset, now_ms };
+    return now_ms + offset;
 }
 
 /* ---- what must be stored */

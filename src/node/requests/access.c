@@ -4,9 +4,6 @@
  * rechecked against the latest state.  Every node checks a write once more when applying it. */
 #include "access.h"
 
-#include "../membership/configs.h"
-#include "../peers.h"
-
 #include <stdio.h>
 
 /* ---- what an op needs */
@@ -109,8 +106,7 @@ static enum err check_permissions(struct node *node, struct op *op)
     if (credential->kind == CREDENTIAL_NONE ||
         !statemachine_identify(node->sm, credential, &identity))
         return needs_identity(op) ? ERR_UNAUTHENTICATED : OK;
-    memcpy(credential->name, identity.token->name.data, identity.token->name.size);
-    credential->name[identity.token->name.size] = '\0';
+    *(char *)slice_copy(credential->name, identity.token->name) = '\0';
     credential->id = identity.token->id;
     bool needs_password = credential->kind == CREDENTIAL_TOKEN && !credential->is_confirmed;
     credential->generation = needs_password ? identity.token->generation : GENERATION_ANY;

@@ -7,13 +7,10 @@
 #include "requests.h"
 
 #include "../membership/membership.h"
-#include "../peers.h"
-#include "../replication/follower_pacing.h"
-
-#include <stdlib.h>
+#include "../replication/replication.h"
 
 struct remote {
-    struct op op;
+    struct op op; /* first: freeing it frees all of this */
     struct node *node;
     raft_id from;
     uint64_t request;
@@ -34,12 +31,6 @@ static struct remote *remote_new(struct node *node, raft_id from, uint64_t reque
     return remote;
 }
 
-static void remote_free(struct remote *remote)
-{
-    op_clear(&remote->op);
-    free(remote);
-}
-
 static bool is_late_or_repeated(struct node *node, raft_id from, uint64_t request, raft_term term)
 {
     return term > node->term || term <= node->boot_term ||
@@ -48,9 +39,8 @@ static bool is_late_or_repeated(struct node *node, raft_id from, uint64_t reques
 
 static void refuse(struct node *node, struct op *op)
 {
-    op->err = ERR_NO_LEADER;
     op->outcome = OUTCOME_NOT_APPLIED;
-    node->complete(node, op);
+    node_complete(node, op, ERR_NO_LEADER);
 }
 
 static bool has_deferred_reads(const struct command_result *result)
@@ -77,7 +67,7 @@ static void on_write_done(struct op *op)
     if (op->write.trace.size > 0 && host->traced != NULL)
         host->traced(host->arg, op, node_now_us(remote->node) - remote->arrived_us);
     blob_unref(result);
-    remote_free(remote);
+    internal_op_done(op);
 }
 
 void forwarded_on_write(struct node *node, raft_id from, const struct frame *frame)
@@ -116,7 +106,7 @@ static void on_change_done(struct op *op)
     }
     peers_send(remote->node, remote->from, LANE_BULK, true, &frame);
     blob_unref(configuration);
-    remote_free(remote);
+    internal_op_done(op);
 }
 
 void forwarded_on_change(struct node *node, raft_id from, const struct frame *frame)
@@ -140,7 +130,7 @@ static void on_read_index_done(struct op *op)
     frame.read_index_reply.ok = op->err == OK;
     frame.read_index_reply.index = op->err == OK ? op->read.index : 0;
     peers_send(remote->node, remote->from, LANE_CONTROL, true, &frame);
-    remote_free(remote);
+    internal_op_done(op);
 }
 
 void forwarded_on_read_index(struct node *node, raft_id from, const struct frame *frame)

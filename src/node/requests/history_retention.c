@@ -2,11 +2,11 @@
  *
  * The history is as long as configured.  It is cut earlier when a majority has no space for a
  * write, but not for a minority, which falls behind instead. */
-#include "history_retention.h"
 
-#include "../health/charge_limit.h"
+#include "../health/health.h"
 #include "../health/space.h"
 #include "../replication/flush_policy.h"
+#include "../replication/replication.h"
 #include "requests.h"
 
 #include <inttypes.h>
@@ -49,7 +49,7 @@ static void on_compacted(struct op *op)
 {
     struct node *node = op->user;
     node->retention->check_ms = node_now(node) + CHECK_MS;
-    internal_write_done(op);
+    internal_op_done(op);
 }
 
 static void warn_of_shortage(struct node *node, uint64_t revision, uint64_t now_ms)

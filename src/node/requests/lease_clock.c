@@ -33,7 +33,7 @@ static bool is_running(const struct node *node)
 
 uint64_t lease_clock_silence_ms(const struct node *node, const struct lease *lease)
 {
-    bool is_known = is_running(node) && lease->renewed_term == 0;
+    bool is_known = is_running(node) && lease->renewal == LEASE_TIMED;
     return is_known ? excess(node->lease_clock->inherited_ms, lease->silent_since_ms) : 0;
 }
 

@@ -27,7 +27,7 @@ uint64_t leases_due_ms(const struct node *node, const struct lease *lease, uint6
 {
     if (lease->term == node->term)
         return lease->due_ms;
-    if (lease->renewed_term == node->term || node->led_term != node->term ||
+    if (lease->renewal == node->term || node->led_term != node->term ||
         lease->info.granted > node->led_index)
         return now_ms + full_ms(lease); /* it is not inherited */
     return node->led_since_ms + excess(full_ms(lease), lease_clock_silence_ms(node, lease));
@@ -115,19 +115,17 @@ static void on_renewal_logged(struct op *logged)
     struct node *node = waiting->node;
     struct op *op = waiting->op;
     free(logged->user);
-    if (logged->err == OK || logged->err == ERR_NO_LEASE) {
+    if (logged->err == OK || logged->err == ERR_NO_LEASE)
         submit_keepalive(node, op);
-    } else {
-        op->err = logged->err;
-        node->complete(node, op);
-    }
-    internal_write_done(logged);
+    else
+        node_complete(node, op, logged->err);
+    internal_op_done(logged);
 }
 
 /* False: the log already says that the lease is being renewed in this term. */
 static bool log_renewal(struct node *node, struct op *op, uint64_t id)
 {
-    if (statemachine_lease(node->sm, id)->renewed_term == node->term)
+    if (statemachine_lease(node->sm, id)->renewal == node->term)
         return false;
     struct first_keepalive *waiting = memory_new(sizeof *waiting);
     *waiting = (struct first_keepalive){ node, op };

@@ -6,7 +6,6 @@
 #include "requests.h"
 
 #include "access.h"
-#include "history_retention.h"
 
 enum {
     LARGE_VALUE = 64 * 1024,

@@ -4,8 +4,7 @@
 #include "requests.h"
 
 #include "../health/space.h"
-#include "../peers.h"
-#include "../replication/raft_core.h"
+#include "../replication/replication.h"
 #include "access.h"
 #include "fair_queue.h"
 
@@ -70,9 +69,8 @@ static void leave(struct node *node, struct op *op)
 static void done(struct node *node, struct op *op, enum err err, uint64_t staleness_ms)
 {
     leave(node, op);
-    op->err = err;
     op->read.staleness_ms = staleness_ms;
-    node->complete(node, op);
+    node_complete(node, op, err);
     node_damaged(node, err);
 }
 
@@ -370,8 +368,7 @@ void reads_on_index(struct node *node, uint64_t tag, bool ok, raft_index index)
     node->catch_up_index = min_u64(node->catch_up_index, index);
     reads_note_fresh(node, round->begun_ms, index);
     round->active = false;
-    struct op_list ready;
-    TAILQ_INIT(&ready);
+    struct op_list ready = TAILQ_HEAD_INITIALIZER(ready);
     TAILQ_CONCAT(&ready, &round->ops, link);
     statemachine_begin_batch(node->sm);
     for (struct op *op; (op = op_list_pop(&ready)) != NULL;)

@@ -6,8 +6,8 @@
 
 #include <stdlib.h>
 
-/* The `done` callback of a write that the node itself submits: frees the op. */
-static inline void internal_write_done(struct op *op)
+/* For an op that the node itself has allocated; may serve as its `done`. */
+static inline void internal_op_done(struct op *op)
 {
     op_clear(op);
     free(op);
@@ -18,7 +18,7 @@ static inline void internal_write_done(struct op *op)
 void writes_start(struct node *node);
 void writes_submit(struct node *node, struct op *op);
 /* A write of this node as the leader of this term, for which it vouches.  Takes the command.
- * `done` NULL: the outcome does not matter; else it must end with internal_write_done. */
+ * `done` NULL: the outcome does not matter; else it must end with internal_op_done. */
 void writes_submit_own(struct node *node, struct blob *command, uint64_t deadline_ms,
                        void (*done)(struct op *op), void *user);
 void writes_run(struct node *node); /* proposes what was gathered, or sends it to the leader */
@@ -113,5 +113,38 @@ void info_on_reply(struct node *node, raft_id from, const struct frame *frame);
 void forwarded_on_write(struct node *node, raft_id from, const struct frame *frame);
 void forwarded_on_change(struct node *node, raft_id from, const struct frame *frame);
 void forwarded_on_read_index(struct node *node, raft_id from, const struct frame *frame);
+
+/* ---- history_retention.c: how long past revisions are kept.
+ *
+ * The leader proposes compactions: by size, by age, and when a majority is short of space.  Every
+ * node then sweeps in its own time, and waits for the reads that are under way. */
+
+void retention_start(struct node *node);
+void retention_run(struct node *node);
+bool retention_compacted_early(const struct node *node); /* within the last ten minutes */
+/* A read of this revision will continue soon.  The sweep waits for it for a while, unless the
+ * storage is full. */
+void retention_hold(struct node *node, uint64_t revision);
+
+/* ---- watches.c: clients that wait for changes of a key or of a range of keys (OP_WATCH).
+ *
+ * A watch that has seen everything waits in an index of ranges, and costs nothing until a key in
+ * its range changes.  One that is behind catches up from its position, with bounded work in each
+ * loop iteration.
+ *
+ * Example: at revision 7, three watches on [a,b) wait in one topic.  Revision 8 sets "ab", which
+ * moves the topic from the index to the ready list.  watches_run completes each of the three with
+ * that change, and leaves its cursor at revision 9. */
+
+void watches_start(struct node *node);
+void watches_fini(struct node *node);
+void watches_submit(struct node *node, struct op *op);
+void watches_on_snapshot(struct node *node); /* a snapshot has replaced the state */
+void watches_run(struct node *node);
+void watches_scan(struct node *node, uint64_t now_ms); /* UINT64_MAX: ends all */
+void watches_scan_soon(struct node *node);             /* brings the next scan forward */
+void watches_refuse_all(struct node *node, enum err err);
+uint32_t watches_count(const struct node *node);
+uint64_t watches_deadline(const struct node *node);
 
 #endif

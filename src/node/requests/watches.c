@@ -4,11 +4,10 @@
  * it finds one in a topic's range, the topic leaves the index as a whole and records that revision,
  * so a change costs as much for one watch as for ten thousand.  Its watches then read from there,
  * one after the other; each is submitted again for what follows. */
-#include "watches.h"
 
 #include "access.h"
-#include "history_retention.h"
 #include "range_index.h"
+#include "requests.h"
 
 #include <stdlib.h>
 
@@ -126,9 +125,8 @@ static void done(struct node *node, struct op *op, enum err err)
         kv_page_clear(&op->watch.changes);
     TAILQ_REMOVE(&node->watches->ops, op, link);
     node->watches->n--;
-    op->err = err;
     op->watch.oldest = statemachine_oldest_changes(node->sm);
-    node->complete(node, op);
+    node_complete(node, op, err);
     node_damaged(node, err);
 }
 

@@ -7,14 +7,12 @@
  * deadline. */
 #include "requests.h"
 
-#include "../health/charge_limit.h"
+#include "../health/health.h"
 #include "../health/space.h"
 #include "../membership/configs.h"
-#include "../peers.h"
 #include "../replication/flush_policy.h"
 #include "../replication/log_writer.h"
-#include "../replication/outbox.h"
-#include "../replication/raft_core.h"
+#include "../replication/replication.h"
 #include "access.h"
 #include "batching.h"
 #include "fair_queue.h"
@@ -235,7 +233,7 @@ void writes_submit_own(struct node *node, struct blob *command, uint64_t deadlin
                        .write.command = takes_header
                                             ? command_encode_as_user(0, 0, blob_slice(command))
                                             : blob_ref(command),
-                       .done = on_done != NULL ? on_done : internal_write_done,
+                       .done = on_done != NULL ? on_done : internal_op_done,
                        .user = user };
     blob_unref(command);
     writes_submit(node, op);
@@ -364,8 +362,8 @@ static bool expensive_is_due(const struct node *node, enum write_cost cost)
     const struct op *next = fair_queue_peek(&w->expensive[cost].queue);
     if (next == NULL)
         return false;
-    for (int i = 0; i < NOT_EXPENSIVE;
-         i++) /* or its pause would include the time of the other kind */
+    /* Both kinds, or its pause would include the time of the other. */
+    for (int i = 0; i < NOT_EXPENSIVE; i++)
         if (statemachine_applied(node->sm) < w->expensive[i].index)
             return false;
     return cost_pause_is_over(&w->expensive[cost].pause, next->write.since_us, node_now_us(node));
@@ -405,7 +403,7 @@ static void on_limits_logged(struct op *op)
 {
     struct node *node = op->user;
     node->writes->limits_ms = op->err == OK ? 0 : node_now(node) + node->config.heartbeat_ms;
-    internal_write_done(op);
+    internal_op_done(op);
 }
 
 static void propose_limits(struct node *node)
@@ -439,12 +437,12 @@ static void run_as_leader(struct node *node)
     while (!TAILQ_EMPTY(waiting) && node_spend(node, WORK_ADMISSION))
         admit(node, op_list_pop(waiting), false);
     admit_as_space_allows(node);
-    if (node->stopping) /* it logs no more charge limits */
-        refuse_queue(node, NO_SPACE, ERR_SHUTTING_DOWN);
-    else
+    if (node->stopping) {
+        refuse_queue(node, NO_SPACE, ERR_SHUTTING_DOWN); /* it logs no more charge limits */
+        refuse_expensive(node, ERR_SHUTTING_DOWN);       /* they would delay the transfer */
+    } else {
         propose_limits(node);
-    if (node->stopping) /* they would delay the transfer */
-        refuse_expensive(node, ERR_SHUTTING_DOWN);
+    }
     /* Group commit: while the log writes, proposals gather, and the next batch takes them all. */
     if (node->n_log_writes > 0 || flush_limit_work(node, 1) == 0)
         return;
@@ -472,8 +470,7 @@ void writes_run(struct node *node)
         return;                   /* its successor will be known soon */
     if (configs_is_leaving(node)) /* the leader ignores it; soon it knows that it is removed */
         return;
-    struct op_list batch;
-    TAILQ_INIT(&batch);
+    struct op_list batch = TAILQ_HEAD_INITIALIZER(batch);
     for (int i = 0; i < QUEUES; i++)
         TAILQ_CONCAT(&batch, &w->queues[i], link);
     for (struct op *op; (op = op_list_pop(&batch)) != NULL;) {

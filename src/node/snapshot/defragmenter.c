@@ -8,9 +8,8 @@
 #include "snapshots.h"
 
 #include "../health/space.h"
-#include "../replication/apply_log.h"
-#include "../replication/log_compaction.h"
 #include "../replication/log_writer.h"
+#include "../replication/replication.h"
 
 #include <holdfast/text.h>
 
@@ -77,10 +76,9 @@ bool defrag_transfer(const struct node *node, struct node_transfer *out)
 static void complete(struct node *node, struct op_list *ops, enum err err, const char *why)
 {
     for (struct op *op; (op = op_list_pop(ops)) != NULL;) {
-        op->err = err;
         op->defrag = node->defrag->sizes;
         op_set_why(op, why);
-        node->complete(node, op);
+        node_complete(node, op, err);
     }
 }
 

@@ -11,23 +11,20 @@
  * applied or flushed (node->installing): what would be applied next is inside the snapshot.  The
  * old state is read until the swap.  Data that the snapshot may lack is set aside.
  *
- * A stateless node (health/repair.h) follows no leader.  It asks its peers in turn.
+ * A stateless node (health/repair.c) follows no leader.  It asks its peers in turn.
  *
  * A node acknowledges an entry only while its state and its log together hold all entries up to it,
  * so every copy that a majority counts is enough to rebuild the data.  That is why a follower
  * without space for the snapshot stays behind, even if no delete can be committed without it. */
 #include "snapshots.h"
 
-#include "../health/member_health.h"
+#include "../health/health.h"
 #include "../health/space.h"
 #include "../membership/configs.h"
-#include "../peers.h"
-#include "../replication/log_writer.h"
-#include "../replication/raft_core.h"
+#include "../replication/replication.h"
 #include "../replication/term_history.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 
 enum {
     CHUNK_BYTES = 256 * 1024, /* asked for at a time, unless configured */
@@ -249,9 +246,7 @@ static void request_chunk(struct node *node, uint64_t offset, uint64_t size)
 /* On a slow link a chunk waits behind the others.  It counts as lost only when nothing arrives. */
 static uint64_t retry_deadline(const struct node *node, const struct chunk_slot *slot)
 {
-    uint64_t progress_ms = node->fetch->progress_ms;
-    return (slot->asked_ms > progress_ms ? slot->asked_ms : progress_ms) +
-           timeouts(node, RETRY_TIMEOUTS);
+    return max_u64(slot->asked_ms, node->fetch->progress_ms) + timeouts(node, RETRY_TIMEOUTS);
 }
 
 static void request_chunks(struct node *node)
@@ -295,15 +290,12 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
     }
     struct slice bytes = frame->snapshot_open_reply.configuration;
     if (frame->snapshot_open_reply.info.index <= useless_up_to(node) ||
-        (node->stateless && bytes.size == 0)) {
+        (node->stateless && bytes.size == 0) ||
+        (bytes.size > 0 && configuration_decode(bytes, &fetch->configuration) != OK)) {
         back_off(node);
         return;
     }
     fetch->has_configuration = bytes.size > 0;
-    if (fetch->has_configuration && configuration_decode(bytes, &fetch->configuration) != OK) {
-        back_off(node);
-        return;
-    }
     fetch->file = frame->snapshot_open_reply.file;
     fetch->info = frame->snapshot_open_reply.info;
     struct slice terms = frame->snapshot_open_reply.terms;

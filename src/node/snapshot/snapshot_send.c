@@ -9,14 +9,11 @@
 
 #include "../health/space.h"
 #include "../membership/configs.h"
-#include "../peers.h"
-#include "../replication/raft_core.h"
+#include "../replication/replication.h"
 #include "../replication/term_history.h"
-#include "snapshot_space.h"
 #include "transfer_pace.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 
 enum {
     BACKUP_FILES_MAX = 8, /* further backups share one of these, or wait and share the next */
@@ -173,36 +170,25 @@ void sender_drop_unused(struct node *node)
         drop_if_unused(node, &node->sender->files[i]);
 }
 
-static void drop_backup(struct node *node, struct receiver *receiver)
+static void end_backup(struct node *node, struct receiver *receiver, enum err err)
 {
+    struct op *op = receiver->op;
     struct snapshot *snapshot = receiver->snapshot;
     *receiver = (struct receiver){ 0 };
     node->sender->n_backups--;
-    if (snapshot == NULL)
-        return;
-    snapshot->used_ms = 0; /* if a chunk is still being read, the next check drops the snapshot */
-    drop_if_unused(node, snapshot);
-}
-
-static void complete(struct node *node, struct op *op, enum err err)
-{
-    op->err = err;
-    node->complete(node, op);
+    if (snapshot != NULL) {
+        snapshot->used_ms = 0; /* if a chunk is still being read, the next check drops it */
+        drop_if_unused(node, snapshot);
+    }
+    if (op != NULL)
+        node_complete(node, op, err);
 }
 
 static void answer_backup(struct node *node, struct receiver *receiver)
 {
     struct op *op = receiver->op;
     receiver->op = NULL;
-    complete(node, op, OK);
-}
-
-static void end_backup(struct node *node, struct receiver *receiver, enum err err)
-{
-    struct op *op = receiver->op;
-    drop_backup(node, receiver);
-    if (op != NULL)
-        complete(node, op, err);
+    node_complete(node, op, OK);
 }
 
 static void evict_backup(struct node *node, struct receiver *backup, enum err err, const char *why)
@@ -463,11 +449,11 @@ static void begin_backup(struct node *node, struct op *op)
 {
     struct receiver *slot;
     if (node->stopping) {
-        complete(node, op, ERR_SHUTTING_DOWN);
+        node_complete(node, op, ERR_SHUTTING_DOWN);
     } else if (node_is_diverged(node)) {
-        complete(node, op, ERR_STATE_DIFFERS);
+        node_complete(node, op, ERR_STATE_DIFFERS);
     } else if (node->snapshots == NULL || (slot = take_backup_slot(node)) == NULL) {
-        complete(node, op, ERR_OVERLOADED);
+        node_complete(node, op, ERR_OVERLOADED);
     } else {
         *slot = (struct receiver){ .number = ++node->next_request,
                                    .op = op,
@@ -529,9 +515,9 @@ void sender_submit_backup(struct node *node, struct op *op)
     if (op->type == OP_BACKUP_CLOSE) {
         if (receiver != NULL) /* a read in flight ends with this error */
             end_backup(node, receiver, ERR_SHUTTING_DOWN);
-        complete(node, op, OK);
+        node_complete(node, op, OK);
     } else if (receiver == NULL || chunk == NULL) {
-        complete(node, op, node->stopping ? ERR_SHUTTING_DOWN : ERR_OVERLOADED);
+        node_complete(node, op, node->stopping ? ERR_SHUTTING_DOWN : ERR_OVERLOADED);
     } else {
         ASSERT(receiver->op == NULL);
         receiver->op = op;

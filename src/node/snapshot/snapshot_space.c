@@ -1,5 +1,5 @@
 /* snapshot_space.c - moves a snapshot that pins too much of the state to a temporary file. */
-#include "snapshot_space.h"
+#include "snapshots.h"
 
 #include "../health/space.h"
 

@@ -23,6 +23,35 @@ void sender_drop_unused(struct node *node); /* the snapshots that are kept for l
 raft_index sender_oldest_index(const struct node *node, uint64_t *size);
 uint32_t sender_transfers(const struct node *node, struct node_transfer *out, uint32_t max);
 
+/* ---- snapshot_space.c: the disk space that an outgoing snapshot holds, and when writes need it */
+
+struct snapshot_space {
+    enum {
+        HELD_COPY,     /* the store made a copy at once */
+        HELD_STREAMED, /* it pins the state's pages, and more of them with every flush */
+        HELD_SPOOLING,
+        HELD_SPOOLED, /* in a temporary file */
+        HELD_STUCK,   /* still streamed, because the spool failed */
+    } held;
+    uint64_t size;
+    uint64_t replacements; /* of the state's file, before the snapshot was created */
+    uint64_t state_bytes;  /* of that file; all are pinned once it is replaced */
+    uint64_t pinned_bytes; /* of the state, when the snapshot was ready */
+    struct snapshot_job spool;
+};
+
+struct snapshot_space snapshot_space_begin(const struct node *node); /* before SNAPSHOT_COPY */
+void snapshot_space_on_created(struct node *node, struct snapshot_space *space,
+                               const struct snapshot_job *copy);
+/* May submit SNAPSHOT_SPOOL, with the `user` of the copy. */
+void snapshot_space_run(struct node *node, struct snapshot_space *space);
+void snapshot_space_on_spooled(struct snapshot_space *space);
+
+bool snapshot_space_pins(const struct snapshot_space *space);
+/* The transfer must end.  `is_stalled`: its receiver has stopped reading. */
+bool snapshot_space_is_needed(const struct node *node, const struct snapshot_space *space,
+                              bool is_stalled);
+
 /* ---- snapshot_fetch.c: when the leader no longer has the next entries */
 
 void fetch_start(struct node *node);

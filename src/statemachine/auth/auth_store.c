@@ -12,6 +12,7 @@
  * counts immediately. */
 #include "../statemachine_private.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/text.h>
 
 #include <stdlib.h>
@@ -128,6 +129,20 @@ static uint32_t name_index(const struct identities *all, struct slice name, bool
     return high;
 }
 
+static struct token *token_by_id(const struct identities *all, uint64_t id)
+{
+    bool found;
+    uint32_t i = token_index(all, id, &found);
+    return found ? all->tokens[i] : NULL;
+}
+
+static struct token *token_by_name(const struct identities *all, struct slice name)
+{
+    bool found;
+    uint32_t i = name_index(all, name, &found);
+    return found ? all->by_name[i] : NULL;
+}
+
 static const struct auth_role *find_role(const struct identities *all, struct slice name)
 {
     bool found;
@@ -181,12 +196,6 @@ uint64_t statemachine_auth_version(const struct statemachine *sm)
     return sm->identities->changes;
 }
 
-static uint64_t clock_at(const struct statemachine *sm, uint64_t time_ms)
-{
-    uint64_t clock_ms = sm->identities->clock_ms;
-    return time_ms > clock_ms ? time_ms : clock_ms;
-}
-
 void auth_store_applied(struct statemachine *sm, const struct record *entry)
 {
     struct identities *all = sm->identities;
@@ -219,14 +228,11 @@ static void free_token(struct token *token)
 static bool keep_role(struct identities *all, struct slice row)
 {
     struct role *role = memory_new(sizeof *role);
-    bool found;
+    bool found = false;
     role->row = blob_copy(row);
-    if (!role_decode(blob_slice(role->row), &role->role)) {
-        free_role(role);
-        return false;
-    }
-    uint32_t i = role_index(all, role->role.name, &found);
-    if (!found && all->n_roles == ROLES_MAX) {
+    bool valid = role_decode(blob_slice(role->row), &role->role);
+    uint32_t i = valid ? role_index(all, role->role.name, &found) : 0;
+    if (!valid || (!found && all->n_roles == ROLES_MAX)) {
         free_role(role);
         return false;
     }
@@ -261,14 +267,14 @@ static bool keep_token(struct identities *all, struct slice row)
     return true;
 }
 
-static void drop_token(struct statemachine *sm, uint32_t i)
+static void drop_token(struct statemachine *sm, struct token *token)
 {
     struct identities *all = sm->identities;
-    struct token *token = all->tokens[i];
     unsigned char key[AUTH_KEY_MAX];
     bool found;
+    uint32_t i = token_index(all, token->token.id, &found);
     uint32_t j = name_index(all, token->token.name, &found);
-    ASSERT(found && all->by_name[j] == token);
+    ASSERT(found && all->tokens[i] == token && all->by_name[j] == token);
     delete_row(sm, token_key(token->token.id, key), token->row);
     all->n_tokens--;
     memmove(&all->tokens[i], &all->tokens[i + 1], (all->n_tokens - i) * sizeof all->tokens[0]);
@@ -348,16 +354,14 @@ static enum err delete_role(struct statemachine *sm, struct slice name, struct k
 static bool drop_expired(struct statemachine *sm, uint64_t now_ms)
 {
     struct identities *all = sm->identities;
-    uint32_t first = all->n_tokens;
+    struct token *first = NULL;
     for (uint32_t i = 0; i < all->n_tokens; i++)
         if (has_expired(&all->tokens[i]->token, now_ms) &&
-            (first == all->n_tokens ||
-             all->tokens[i]->token.expires_ms < all->tokens[first]->token.expires_ms))
-            first = i;
-    if (first == all->n_tokens)
-        return false;
-    drop_token(sm, first);
-    return true;
+            (first == NULL || all->tokens[i]->token.expires_ms < first->token.expires_ms))
+            first = all->tokens[i];
+    if (first != NULL)
+        drop_token(sm, first);
+    return first != NULL;
 }
 
 static enum err set_token(struct statemachine *sm, struct slice row, uint64_t now_ms,
@@ -366,20 +370,20 @@ static enum err set_token(struct statemachine *sm, struct slice row, uint64_t no
     struct identities *all = sm->identities;
     struct auth_token token;
     unsigned char key[AUTH_KEY_MAX];
-    bool found, valid = token_decode(row, &token);
+    bool valid = token_decode(row, &token);
     ASSERT(valid);
     for (uint32_t i = 0; i < token.n_roles; i++)
         if (find_role(all, token.roles[i]) == NULL)
             return ERR_NO_ROLE;
     *result = (struct kv_result){ .type = KV_SET, .created = true };
-    uint32_t i = token_index(all, token.id, &found);
-    if (found) /* the same request once more does no harm */
-        return slice_equal(blob_slice(all->tokens[i]->row), row) ? OK : ERR_TOKEN_EXISTS;
-    i = name_index(all, token.name, &found);
-    if (found && !has_expired(&all->by_name[i]->token, now_ms))
+    struct token *old = token_by_id(all, token.id);
+    if (old != NULL) /* the same request once more does no harm */
+        return slice_equal(blob_slice(old->row), row) ? OK : ERR_TOKEN_EXISTS;
+    old = token_by_name(all, token.name);
+    if (old != NULL && !has_expired(&old->token, now_ms))
         return ERR_TOKEN_EXISTS;
-    if (found)
-        drop_token(sm, token_index(all, all->by_name[i]->token.id, &found));
+    if (old != NULL)
+        drop_token(sm, old);
     if (all->n_tokens == TOKENS_MAX && !drop_expired(sm, now_ms))
         return ERR_TOO_LARGE;
     valid = keep_token(all, row);
@@ -392,19 +396,15 @@ static enum err set_token(struct statemachine *sm, struct slice row, uint64_t no
 static enum err delete_token(struct statemachine *sm, struct slice name, struct kv_result *result)
 {
     struct identities *all = sm->identities;
+    struct token *token = token_by_name(all, name);
     uint64_t id;
-    bool found;
-    uint32_t i = name_index(all, name, &found);
-    if (found)
-        id = all->by_name[i]->token.id;
-    else if (!text_read_id(name, &id))
+    if (token == NULL && text_read_id(name, &id))
+        token = token_by_id(all, id);
+    if (token == NULL)
         return ERR_NO_TOKEN;
-    i = token_index(all, id, &found);
-    if (!found)
-        return ERR_NO_TOKEN;
-    if (is_protected(all, all->tokens[i]->token.name))
+    if (is_protected(all, token->token.name))
         return ERR_BAD_REQUEST;
-    drop_token(sm, i);
+    drop_token(sm, token);
     find_next_expiry(all);
     *result = (struct kv_result){ .type = KV_DELETE, .deleted = 1 };
     return OK;
@@ -413,16 +413,15 @@ static enum err delete_token(struct statemachine *sm, struct slice name, struct 
 static enum err edit_user(struct statemachine *sm, const struct auth_edit *edit)
 {
     struct identities *all = sm->identities;
-    bool found;
-    uint32_t i = name_index(all, edit->user, &found);
-    if (!found)
+    struct token *user = token_by_name(all, edit->user);
+    if (user == NULL)
         return ERR_NO_TOKEN;
     if (edit->kind == EDIT_GRANT_ROLE && find_role(all, edit->role) == NULL)
         return ERR_NO_ROLE;
     if (edit->kind == EDIT_REVOKE_ROLE && is_protected(all, edit->user) &&
         is_protected(all, edit->role))
         return ERR_BAD_REQUEST;
-    return edit_token(sm, all->by_name[i], edit);
+    return edit_token(sm, user, edit);
 }
 
 static enum err edit_role(struct statemachine *sm, const struct auth_edit *edit,
@@ -447,11 +446,10 @@ static enum err edit_role(struct statemachine *sm, const struct auth_edit *edit,
 static enum err enable(struct statemachine *sm, struct slice row)
 {
     struct identities *all = sm->identities;
-    bool found;
-    uint32_t i = name_index(all, slice_text(AUTH_ROOT), &found);
-    if (!found)
+    const struct token *root = token_by_name(all, slice_text(AUTH_ROOT));
+    if (root == NULL)
         return ERR_NO_TOKEN;
-    if (!auth_has_role(&all->by_name[i]->token, slice_text(AUTH_ROOT)))
+    if (!auth_has_role(&root->token, slice_text(AUTH_ROOT)))
         return ERR_CONDITION_FAILED;
     if (all->enabled != NULL)
         return OK;
@@ -492,8 +490,8 @@ void auth_store_apply(struct statemachine *sm, const struct record *entry,
         result->err = delete_role(sm, command->subject, result->results);
         break;
     case COMMAND_SET_TOKEN:
-        result->err =
-            set_token(sm, command->subject, clock_at(sm, entry->time_ms), result->results);
+        result->err = set_token(sm, command->subject,
+                                max_u64(sm->identities->clock_ms, entry->time_ms), result->results);
         break;
     case COMMAND_DELETE_TOKEN:
         result->err = delete_token(sm, command->subject, result->results);
@@ -524,18 +522,17 @@ bool statemachine_identify(const struct statemachine *sm, const struct credentia
     static const struct token no_token;
     const struct identities *all = sm->identities;
     struct slice name = slice_text(credential->name);
-    const struct token *token = &no_token;
-    bool found, valid;
+    const struct token *token;
+    bool valid;
     if (credential->kind == CREDENTIAL_CERTIFICATE) {
-        uint32_t i = name_index(all, name, &found);
-        token = found ? all->by_name[i] : token;
-        valid = found && (token->token.certificate || token->token.generation != 0);
+        token = token_by_name(all, name);
+        valid = token != NULL && (token->token.certificate || token->token.generation != 0);
     } else {
-        uint32_t i = token_index(all, credential->id, &found);
-        token = found ? all->tokens[i] : token;
+        token = token_by_id(all, credential->id);
         /* Compare even for an unknown token, so that timing reveals nothing. */
-        bool same = auth_same_digest(token->token.digest, credential->digest);
-        valid = (same || credential->is_confirmed) && found &&
+        bool same =
+            auth_same_digest((token != NULL ? token : &no_token)->token.digest, credential->digest);
+        valid = (same || credential->is_confirmed) && token != NULL &&
                 credential->kind == CREDENTIAL_TOKEN && !token->token.certificate &&
                 (name.size == 0 || slice_equal(name, token->token.name));
     }
@@ -548,25 +545,22 @@ bool statemachine_identify(const struct statemachine *sm, const struct credentia
 void auth_store_rights(const struct statemachine *sm, uint64_t token, struct auth_rights *out)
 {
     struct auth_identity identity = { 0 };
-    bool found;
-    uint32_t i = token_index(sm->identities, token, &found);
-    if (found)
-        fill_identity(sm->identities, &sm->identities->tokens[i]->token, &identity);
+    const struct token *found = token_by_id(sm->identities, token);
+    if (found != NULL)
+        fill_identity(sm->identities, &found->token, &identity);
     *out = identity.rights;
 }
 
 bool statemachine_admits(const struct statemachine *sm, const struct command *command)
 {
     const struct identities *all = sm->identities;
-    bool found;
     if (command->as == 0)
         return all->enabled == NULL || command->vouched || command->type == COMMAND_ANNOUNCE ||
                command->type == COMMAND_TIME;
-    uint32_t i = token_index(all, command->as, &found);
-    if (!found || has_expired(&all->tokens[i]->token, all->clock_ms))
+    const struct token *token = token_by_id(all, command->as);
+    if (token == NULL || has_expired(&token->token, all->clock_ms))
         return false;
-    return command->generation == GENERATION_ANY ||
-           command->generation == all->tokens[i]->token.generation;
+    return command->generation == GENERATION_ANY || command->generation == token->token.generation;
 }
 
 /* A long program searches an index of the permissions, so it does not cost steps times permissions.
@@ -640,11 +634,10 @@ enum err auth_store_authorize(const struct statemachine *sm, uint64_t time_ms,
 {
     const struct identities *all = sm->identities;
     struct auth_identity identity;
-    bool found;
-    uint32_t at = token_index(all, command->as, &found);
-    if (!found || has_expired(&all->tokens[at]->token, clock_at(sm, time_ms)))
+    const struct token *token = token_by_id(all, command->as);
+    if (token == NULL || has_expired(&token->token, max_u64(all->clock_ms, time_ms)))
         return ERR_UNAUTHENTICATED;
-    fill_identity(all, &all->tokens[at]->token, &identity);
+    fill_identity(all, &token->token, &identity);
     if (command->type == COMMAND_SET_LEASE || command->type == COMMAND_END_LEASE)
         return OK;
     if (command->type == COMMAND_JUMP || command->type == COMMAND_LIMITS)
@@ -668,20 +661,20 @@ enum err auth_store_authorize(const struct statemachine *sm, uint64_t time_ms,
 void statemachine_list_auth(const struct statemachine *sm, uint64_t token, struct auth_list *list)
 {
     const struct identities *all = sm->identities;
-    bool found;
-    uint32_t at = name_index(all, list->user, &found);
-    at = token_index(all, found ? all->by_name[at]->token.id : token, &found);
+    const struct token *own = token_by_name(all, list->user);
+    if (own == NULL)
+        own = token_by_id(all, token);
     list->n_roles = list->n_tokens = 0;
     for (uint32_t i = 0; !list->own && i < all->n_tokens; i++)
         list->tokens[list->n_tokens++] = blob_ref(all->tokens[i]->row);
     for (uint32_t i = 0; !list->own && i < all->n_roles; i++)
         list->roles[list->n_roles++] = blob_ref(all->roles[i]->row);
-    if (!list->own || !found)
+    if (!list->own || own == NULL)
         return;
-    const struct auth_token *own = &all->tokens[at]->token;
-    list->tokens[list->n_tokens++] = blob_ref(all->tokens[at]->row);
-    for (uint32_t i = 0; i < own->n_roles; i++) {
-        uint32_t role = role_index(all, own->roles[i], &found);
+    list->tokens[list->n_tokens++] = blob_ref(own->row);
+    for (uint32_t i = 0; i < own->token.n_roles; i++) {
+        bool found;
+        uint32_t role = role_index(all, own->token.roles[i], &found);
         if (found)
             list->roles[list->n_roles++] = blob_ref(all->roles[role]->row);
     }
@@ -697,14 +690,6 @@ void auth_list_clear(struct auth_list *list)
 }
 
 /* ---- load and free */
-
-static bool load_clock(struct identities *all, struct slice key, struct slice value)
-{
-    if (key.size != 1 || value.size != 8)
-        return false;
-    all->clock_ms = big_endian_get(value.data, 8);
-    return true;
-}
 
 static enum err load_one(void *arg, struct slice key, struct slice value)
 {
@@ -729,7 +714,9 @@ static enum err load_one(void *arg, struct slice key, struct slice value)
             all->enabled = blob_copy(value);
         break;
     case KEY_CLOCK:
-        valid = load_clock(all, key, value);
+        valid = key.size == 1 && value.size == 8;
+        if (valid)
+            all->clock_ms = big_endian_get(value.data, 8);
         break;
     }
     return valid ? OK : ERR_CORRUPT;

@@ -29,7 +29,7 @@ RB_HEAD(unused_entries, entry);
 struct leases {
     struct entries all;
     struct due_entries due;
-    struct term_entries by_term; /* by renewed_term: the timed ones first, the new ones last */
+    struct term_entries by_term; /* by renewal: the timed ones first, the new ones last */
     struct unused_entries unused;
     uint64_t clock_ms;
     uint32_t n, n_new;
@@ -55,8 +55,8 @@ static int compare_due(const struct entry *a, const struct entry *b)
 /* Among the timed leases, and among the new ones, the shortest comes first. */
 static int compare_terms(const struct entry *a, const struct entry *b)
 {
-    uint64_t one = a->lease.renewed_term, other = b->lease.renewed_term;
-    if (one == other && (one == 0 || one == LEASE_NEW)) {
+    uint64_t one = a->lease.renewal, other = b->lease.renewal;
+    if (one == other && (one == LEASE_TIMED || one == LEASE_NEW)) {
         one = a->lease.info.ttl_ms;
         other = b->lease.info.ttl_ms;
     }
@@ -87,7 +87,7 @@ static struct slice encode(const struct lease *lease, unsigned char out[LEASE_RO
     little_endian_put(out + 8, lease->info.owner, 8);
     little_endian_put(out + 16, lease->info.granted, 8);
     little_endian_put(out + 24, lease->n_keys, 8);
-    little_endian_put(out + 32, lease->renewed_term, 8);
+    little_endian_put(out + 32, lease->renewal, 8);
     little_endian_put(out + 40, lease->silent_since_ms, 8);
     out[48] = lease->info.single;
     return slice_of(out, LEASE_ROW_SIZE);
@@ -104,7 +104,7 @@ static bool decode(struct slice key, struct slice row, struct lease *out)
                                      .granted = little_endian_get(bytes + 16, 8),
                                      .single = bytes[48] },
                            .n_keys = little_endian_get(bytes + 24, 8),
-                           .renewed_term = little_endian_get(bytes + 32, 8),
+                           .renewal = little_endian_get(bytes + 32, 8),
                            .silent_since_ms = little_endian_get(bytes + 40, 8) };
     return out->info.id != 0 && out->info.ttl_ms >= LEASE_TTL_MIN_MS &&
            out->info.ttl_ms <= LEASE_TTL_MAX_MS;
@@ -143,7 +143,7 @@ static void keep(struct leases *leases, const struct lease *lease)
     if (is_unused(entry))
         RB_INSERT(unused_entries, &leases->unused, entry);
     leases->n++;
-    leases->n_new += lease->renewed_term == LEASE_NEW;
+    leases->n_new += lease->renewal == LEASE_NEW;
     leases->n_keys += lease->n_keys;
     budget_add(&leases->budget, CLIENT_IDENTITY | lease->info.owner, 1);
 }
@@ -151,7 +151,7 @@ static void keep(struct leases *leases, const struct lease *lease)
 static void forget(struct leases *leases, struct entry *entry)
 {
     leases->n--;
-    leases->n_new -= entry->lease.renewed_term == LEASE_NEW;
+    leases->n_new -= entry->lease.renewal == LEASE_NEW;
     leases->n_keys -= entry->lease.n_keys;
     budget_add(&leases->budget, CLIENT_IDENTITY | entry->lease.info.owner, -1);
     RB_REMOVE(entries, &leases->all, entry);
@@ -172,10 +172,10 @@ bool statemachine_times_grants(const struct statemachine *sm)
 /* ERR_TOO_LARGE: there are too many. */
 static enum err create(struct statemachine *sm, const struct lease_info *info)
 {
-    struct lease lease = { .info = *info, .renewed_term = sm->term };
+    struct lease lease = { .info = *info, .renewal = sm->term };
     if (statemachine_times_grants(sm)) {
         lease.info.granted = sm->applied + 1;
-        lease.renewed_term = LEASE_NEW;
+        lease.renewal = LEASE_NEW;
     }
     if (!budget_allows(&sm->leases->budget, CLIENT_IDENTITY | info->owner, 1))
         return ERR_TOO_LARGE;
@@ -194,16 +194,23 @@ void leases_drop(struct statemachine *sm, uint64_t id)
 }
 
 /* Keeps only its keys. */
-static void replace(struct statemachine *sm, const struct lease_info *info, raft_term renewed_term)
+static void replace(struct statemachine *sm, const struct lease_info *info, uint64_t renewal)
 {
     struct entry *old = find(sm, info->id);
     const struct lease lease = { .info = *info,
                                  .n_keys = old != NULL ? old->lease.n_keys : 0,
-                                 .renewed_term = renewed_term };
+                                 .renewal = renewal };
     save(sm, old != NULL ? &old->lease : NULL, &lease);
     if (old != NULL)
         forget(sm->leases, old);
     keep(sm->leases, &lease);
+}
+
+/* For a lease whose grant is not known. */
+static void set_placeholder(struct statemachine *sm, uint64_t id, raft_term term)
+{
+    const struct lease_info info = { .id = id, .ttl_ms = LEASE_TTL_UNKNOWN_MS, .single = true };
+    replace(sm, &info, term);
 }
 
 /* Adds the key to the lease (1), or removes it (-1). */
@@ -320,14 +327,8 @@ void leases_undo_move(void *arg, struct slice key, uint64_t had, uint64_t has)
 void leases_undo_past_move(void *arg, struct slice key, uint64_t had, uint64_t has)
 {
     struct statemachine *sm = arg;
-    const struct lease lease = {
-        .info = { .id = has, .ttl_ms = LEASE_TTL_UNKNOWN_MS, .single = true },
-        .renewed_term = sm->applied_term,
-    };
-    if (has != 0 && find(sm, has) == NULL) {
-        save(sm, NULL, &lease);
-        keep(sm->leases, &lease);
-    }
+    if (has != 0 && find(sm, has) == NULL)
+        set_placeholder(sm, has, sm->applied_term);
     leases_undo_move(sm, key, had, has);
 }
 
@@ -438,25 +439,17 @@ enum err leases_check_end(const struct statemachine *sm, const struct command *c
 
 /* ---- imports */
 
-static void set_placeholder(struct statemachine *sm, uint64_t id)
-{
-    replace(sm, &(struct lease_info){ .id = id, .ttl_ms = LEASE_TTL_UNKNOWN_MS, .single = true },
-            sm->term);
-}
-
 void leases_move_imported(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to)
 {
     if (to != 0 && find(sm, to) == NULL)
-        set_placeholder(sm, to);
+        set_placeholder(sm, to, sm->term);
     leases_move(sm, key, from, to);
 }
 
 void leases_set_imported(struct statemachine *sm, const struct lease_info *info)
 {
-    replace(
-        sm,
-        &(struct lease_info){ .id = info->id, .ttl_ms = info->ttl_ms, .granted = sm->applied + 1 },
-        sm->term);
+    const struct lease_info own = { info->id, info->ttl_ms, .granted = sm->applied + 1 };
+    replace(sm, &own, sm->term);
 }
 
 void leases_reset_imported(struct statemachine *sm)
@@ -464,18 +457,18 @@ void leases_reset_imported(struct statemachine *sm)
     struct entry *entry, *next;
     RB_FOREACH_SAFE (entry, entries, &sm->leases->all, next)
         if (!entry->lease.info.single)
-            set_placeholder(sm, entry->lease.info.id);
+            set_placeholder(sm, entry->lease.info.id, sm->term);
 }
 
 /* ---- the lease clock */
 
-static void set_renewal(struct statemachine *sm, struct entry *entry, raft_term term,
+static void set_renewal(struct statemachine *sm, struct entry *entry, uint64_t renewal,
                         uint64_t silent_since_ms)
 {
     const struct lease before = entry->lease;
     RB_REMOVE(term_entries, &sm->leases->by_term, entry);
-    sm->leases->n_new -= before.renewed_term == LEASE_NEW;
-    entry->lease.renewed_term = term;
+    sm->leases->n_new -= before.renewal == LEASE_NEW;
+    entry->lease.renewal = renewal;
     entry->lease.silent_since_ms = silent_since_ms;
     RB_INSERT(term_entries, &sm->leases->by_term, entry);
     save(sm, &before, &entry->lease);
@@ -499,18 +492,18 @@ void leases_forget_silence(struct statemachine *sm)
     }
 }
 
-/* The first with at least this `renewed_term`, or NULL. */
-static struct entry *first_renewed(const struct statemachine *sm, raft_term term)
+/* The first with at least this `renewal`, or NULL. */
+static struct entry *first_renewed(const struct statemachine *sm, uint64_t renewal)
 {
-    struct entry probe = { .lease.renewed_term = term };
+    struct entry probe = { .lease.renewal = renewal };
     return RB_NFIND(term_entries, &sm->leases->by_term, &probe);
 }
 
 /* One that was last renewed before this term, and is not timed yet; or NULL. */
 static struct entry *first_untimed(const struct statemachine *sm, raft_term term)
 {
-    struct entry *entry = first_renewed(sm, 1);
-    return entry != NULL && entry->lease.renewed_term < term ? entry : NULL;
+    struct entry *entry = first_renewed(sm, LEASE_TIMED + 1);
+    return entry != NULL && entry->lease.renewal < term ? entry : NULL;
 }
 
 static struct slice clock_row(uint64_t clock_ms, unsigned char out[8])
@@ -527,12 +520,12 @@ void leases_advance_clock(struct statemachine *sm, const struct command *command
     struct entry *entry, *next = first_renewed(sm, LEASE_NEW);
     int n = 0;
     for (; n < TIMED_PER_ENTRY && (entry = first_untimed(sm, sm->term)) != NULL; n++)
-        set_renewal(sm, entry, 0, clock_ms);
+        set_renewal(sm, entry, LEASE_TIMED, clock_ms);
     sm->leases->clock_ms += command->elapsed_ms;
     for (; n < TIMED_PER_ENTRY && (entry = next) != NULL; n++) {
         next = RB_NEXT(term_entries, &sm->leases->by_term, entry);
         if (entry->lease.info.granted <= command->lease.granted)
-            set_renewal(sm, entry, 0, sm->leases->clock_ms);
+            set_renewal(sm, entry, LEASE_TIMED, sm->leases->clock_ms);
     }
     tables_replace(&sm->mvcc.tables, TABLE_LEASES, row_key(0, NO_ROW, key),
                    clock_row(clock_ms, old), clock_row(sm->leases->clock_ms, row));
@@ -543,10 +536,10 @@ uint64_t statemachine_lease_clock(const struct statemachine *sm)
     return sm->leases->clock_ms;
 }
 
-static uint64_t shortest_ttl_ms(const struct statemachine *sm, raft_term renewed_term)
+static uint64_t shortest_ttl_ms(const struct statemachine *sm, uint64_t renewal)
 {
-    const struct entry *first = first_renewed(sm, renewed_term);
-    bool found = first != NULL && first->lease.renewed_term == renewed_term;
+    const struct entry *first = first_renewed(sm, renewal);
+    bool found = first != NULL && first->lease.renewal == renewal;
     return found ? first->lease.info.ttl_ms : UINT64_MAX;
 }
 
@@ -554,7 +547,7 @@ uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm, raft_term ter
 {
     if (sm->leases->n_new >= TIMED_PER_ENTRY || first_untimed(sm, term) != NULL)
         return 0;
-    return min_u64(shortest_ttl_ms(sm, 0), shortest_ttl_ms(sm, LEASE_NEW));
+    return min_u64(shortest_ttl_ms(sm, LEASE_TIMED), shortest_ttl_ms(sm, LEASE_NEW));
 }
 
 /* ---- for the node */

@@ -2,8 +2,6 @@
  * position in TABLE_REVISIONS. */
 #include "mvcc.h"
 
-enum { WORK_CHANGE = 4 }; /* to step to a change and decode it */
-
 /* Adds the size of the previous version, if it reads that, to *examined. */
 static enum err add_change(struct mvcc *mvcc, const struct changes_query *query,
                            const struct change_row *row, struct kv_page *out, uint64_t *examined,

@@ -11,10 +11,54 @@
 
 #include <holdfast/panic.h>
 
+#include <stdlib.h>
+
 enum {
     WORK_SWEEP = WORK_ROW_MIN,    /* to queue one change, or to delete one */
     SWEEP_QUEUE_MAX = 256 * 1024, /* 4 MiB; beyond that, the oldest are deleted early */
 };
+
+/* ---- the queue: a binary min-heap.  Unlike sorting, it spreads the work evenly over the sweep. */
+
+static bool is_older(const struct obsolete_change *a, const struct obsolete_change *b)
+{
+    return a->revision != b->revision ? a->revision < b->revision : a->sub < b->sub;
+}
+
+static void sweep_queue_push(struct sweep_queue *queue, struct obsolete_change change)
+{
+    if (queue->n == queue->capacity) {
+        queue->capacity = queue->capacity > 0 ? 2 * queue->capacity : 256;
+        queue->heap = memory_grow(queue->heap, queue->capacity, sizeof *queue->heap);
+    }
+    size_t at = queue->n++;
+    for (; at > 0 && is_older(&change, &queue->heap[(at - 1) / 2]); at = (at - 1) / 2)
+        queue->heap[at] = queue->heap[(at - 1) / 2];
+    queue->heap[at] = change;
+}
+
+static struct obsolete_change sweep_queue_pop(struct sweep_queue *queue)
+{
+    ASSERT(queue->n > 0);
+    struct obsolete_change *heap = queue->heap, oldest = heap[0], last = heap[--queue->n];
+    size_t at = 0;
+    for (size_t child = 1; child < queue->n; at = child, child = 2 * at + 1) {
+        child += child + 1 < queue->n && is_older(&heap[child + 1], &heap[child]);
+        if (!is_older(&heap[child], &last))
+            break;
+        heap[at] = heap[child];
+    }
+    heap[at] = last;
+    return oldest;
+}
+
+static void sweep_queue_clear(struct sweep_queue *queue)
+{
+    free(queue->heap);
+    *queue = (struct sweep_queue){ 0 };
+}
+
+/* ---- compacting */
 
 /* The first change between two positions, in this direction.  ERR_NOT_FOUND. */
 static enum err read_first(struct mvcc *mvcc, struct kv_position from, struct kv_position to,

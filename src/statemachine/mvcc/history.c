@@ -8,8 +8,6 @@
 
 #include <stdlib.h>
 
-enum { WORK_CHANGE = 4 }; /* to step to a change and decode it */
-
 struct reading {
     struct mvcc *mvcc;
     const struct history_query *query;

@@ -19,10 +19,23 @@
 #define STATEMACHINE_MVCC_MVCC_H
 
 #include "rows.h"
-#include "sweep_queue.h"
 #include "tables.h"
 
+#include <holdfast/kv.h>
 #include <holdfast/pattern.h>
+
+/* A change that the sweep is going to delete. */
+struct obsolete_change {
+    uint64_t revision;
+    uint32_t sub;
+    uint32_t size : 31; /* of its row, about */
+    uint32_t is_tombstone : 1;
+};
+
+struct sweep_queue { /* zeros: empty */
+    struct obsolete_change *heap;
+    size_t n, capacity;
+};
 
 struct mvcc {
     struct tables tables;
@@ -53,6 +66,7 @@ struct mvcc {
 
 enum {
     WORK_ITEM = 3,                  /* to verify, decode and copy an index row */
+    WORK_CHANGE = 4,                /* to step to a change and decode it */
     WORK_LOOKUP = 16,               /* one search in a table */
     WORK_READ_BYTES = 256,          /* verified and copied in one unit */
     WORK_MATCH_STEPS = 16,          /* steps of pattern_matches in one unit */

@@ -2,6 +2,8 @@
  * the others are little-endian. */
 #include "rows.h"
 
+#include <holdfast/arithmetic.h>
+
 enum {
     INDEX_ROW_MIN = INDEX_ROW_MAX - 8, /* without a lease */
     CHANGE_HEAD_SIZE = 19,             /* flags, size of the key, time, offset */
@@ -204,7 +206,7 @@ uint64_t load_surcharge(uint16_t rule, size_t key_size, size_t value_size)
     size_t size = put_row_max(key_size, value_size);
     uint64_t inserted = charge_of_row(rule, TABLE_KEYS, POSITION_SIZE, size);
     uint64_t appended = charge_of_row(rule, TABLE_REVISIONS, POSITION_SIZE, size);
-    return inserted > appended ? inserted - appended : 0;
+    return excess(inserted, appended);
 }
 
 uint64_t key_data_bytes(size_t key_size, const struct index_row *row)

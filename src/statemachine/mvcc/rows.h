@@ -7,7 +7,6 @@
 
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
-#include <holdfast/storage.h>
 
 /* ---- positions, in a form that sorts bytewise: the key in TABLE_REVISIONS, and the row in
  * TABLE_DELETED */

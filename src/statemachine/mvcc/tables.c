@@ -5,6 +5,10 @@
 #include "tables.h"
 
 #include <holdfast/panic.h>
+#include <holdfast/text.h>
+
+#include <inttypes.h>
+#include <stdio.h>
 
 enum { BUFFERS = 2, IN_STORE = 1 << BUFFERS };
 
@@ -63,6 +67,34 @@ void tables_put_text(struct tables *tables, const char *name, struct slice text)
 enum err tables_get_text(struct tables *tables, const char *name, struct slice *text)
 {
     return tables_get(tables, TABLE_META, slice_text(name), text);
+}
+
+void tables_put_number(struct tables *tables, const char *name, uint64_t number)
+{
+    char text[24];
+    snprintf(text, sizeof text, "%" PRIu64, number);
+    tables_put_text(tables, name, slice_text(text));
+}
+
+void tables_put_id(struct tables *tables, const char *name, uint64_t id)
+{
+    char text[17];
+    snprintf(text, sizeof text, "%016" PRIx64, id);
+    tables_put_text(tables, name, slice_text(text));
+}
+
+enum err tables_get_number(struct tables *tables, const char *name, uint64_t *number)
+{
+    struct slice text;
+    enum err err = tables_get_text(tables, name, &text);
+    return err != OK || text_read_number(text, number) ? err : ERR_CORRUPT;
+}
+
+enum err tables_get_id(struct tables *tables, const char *name, uint64_t *id)
+{
+    struct slice text;
+    enum err err = tables_get_text(tables, name, &text);
+    return err != OK || text_read_id(text, id) ? err : ERR_CORRUPT;
 }
 
 /* ---- walks */

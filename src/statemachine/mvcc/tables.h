@@ -41,7 +41,11 @@ static inline void tables_release(struct tables *tables, size_t mark)
 /* Replaces a row and keeps `sum`.  `old` is what the key has now; either may be NO_ROW. */
 void tables_replace(struct tables *tables, enum state_table table, struct slice key,
                     struct slice old, struct slice row);
-/* Rows of TABLE_META. */
+/* Rows of TABLE_META.  Numbers are decimal, ids hexadecimal; anything else is ERR_CORRUPT. */
+void tables_put_number(struct tables *tables, const char *name, uint64_t number);
+void tables_put_id(struct tables *tables, const char *name, uint64_t id);
+MUST_CHECK enum err tables_get_number(struct tables *tables, const char *name, uint64_t *number);
+MUST_CHECK enum err tables_get_id(struct tables *tables, const char *name, uint64_t *id);
 void tables_put_text(struct tables *tables, const char *name, struct slice text);
 MUST_CHECK enum err tables_get_text(struct tables *tables, const char *name, struct slice *text);
 

@@ -10,8 +10,7 @@
  * whose clock was far ahead. */
 void mvcc_set_time(struct mvcc *mvcc, uint64_t entry_ms)
 {
-    uint64_t floor_ms = mvcc->revision > mvcc->compacted ? mvcc->revision_ms : 0;
-    mvcc->time_ms = entry_ms > floor_ms ? entry_ms : floor_ms;
+    mvcc->time_ms = max_u64(entry_ms, mvcc->revision > mvcc->compacted ? mvcc->revision_ms : 0);
 }
 
 struct moment mvcc_oldest(const struct mvcc *mvcc)

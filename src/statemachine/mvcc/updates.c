@@ -6,6 +6,8 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/panic.h>
 
+#include <stdlib.h>
+
 /* A change adds up to four nodes to the write buffer, each with the key. */
 static void spend_work(const struct change_row *change, uint64_t *work)
 {
@@ -251,7 +253,7 @@ void mvcc_commit(struct mvcc *mvcc)
 void mvcc_fini(struct mvcc *mvcc)
 {
     forget_doomed(mvcc);
-    sweep_queue_clear(&mvcc->obsolete);
+    free(mvcc->obsolete.heap);
     buffer_clear(&mvcc->tables.open);
     buffer_clear(&mvcc->tables.sealed);
 }

@@ -5,7 +5,6 @@
  * be the past, and reading the past visits deleted keys, whose number depends on the sweep. */
 #include "program.h"
 
-#include "revert.h"
 #include "steps.h"
 
 #include <stdlib.h>

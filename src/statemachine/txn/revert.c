@@ -6,7 +6,7 @@
  *
  * The source cannot disappear meanwhile: a compaction is a later entry, and no sweep passes the
  * compaction revision. */
-#include "revert.h"
+#include "steps.h"
 
 #include <holdfast/lock_key.h>
 

@@ -22,4 +22,9 @@ MUST_CHECK enum err operation_run(const struct step *step);
 /* Deletes the keys of a lease, like a KV_DELETE of a range. */
 MUST_CHECK enum err operation_end_lease(const struct step *step, uint64_t lease);
 
+/* ---- revert.c: the operation KV_REVERT (wire.h) */
+
+/* Like operation_run.  Unless it is a dry run, a trial must have succeeded before. */
+MUST_CHECK enum err operation_revert(const struct step *step);
+
 #endif

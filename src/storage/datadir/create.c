@@ -3,7 +3,6 @@
  * Both environments are built in `creating/`, flushed, and then moved up: `state` first, `log`
  * last.  The name `log` is the commit point: a directory without it holds no node.  `creating/` is
  * removed last, so it marks an unfinished creation. */
-#include "create.h"
 #include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/bulk_load.h"
@@ -12,6 +11,7 @@
 #include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../snapshot/state_stream.h"
+#include "datadir.h"
 
 #include <holdfast/progress.h>
 #include <holdfast/text.h>
@@ -20,13 +20,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-
-static void move_into_place(int *code, const char *path, const char *name)
-{
-    char inner[32];
-    snprintf(inner, sizeof inner, CREATING_DIRECTORY "/%s", name);
-    files_move(code, path, inner, name);
-}
 
 static void put_rows(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *rows, size_t n)
 {
@@ -56,10 +49,8 @@ static void write_log(struct lmdb_txn *txn, const struct creation *creation)
         put_rows(txn, meta, rows, 1);
     }
     if (creation->adopt != NULL) {
-        struct meta_put origin;
-        char text[META_TEXT_MAX];
-        snprintf(text, sizeof text, "restored from %016" PRIx64, creation->info.checksum);
-        meta_put_text(&origin, META_ORIGIN, text);
+        struct meta_put origin = { .key = META_ORIGIN };
+        snprintf(origin.text, META_TEXT_MAX, "restored from %016" PRIx64, creation->info.checksum);
         lmdb_txn_put_meta(txn, meta, &origin);
     }
     if (creation->extend_log != NULL)
@@ -210,9 +201,9 @@ enum err create_environments(const char *path, const struct creation *creation, 
     }
     files_sync(&code, path, CREATING_DIRECTORY);
     files_sync(&code, path, "."); /* `creating/` must be durable before the moves */
-    move_into_place(&code, path, "state");
+    files_move(&code, path, CREATING_DIRECTORY "/state", "state");
     files_sync(&code, path, ".");
-    move_into_place(&code, path, "log");
+    files_move(&code, path, CREATING_DIRECTORY "/log", "log");
     files_sync(&code, path, ".");
     files_remove_directory(&code, path, CREATING_DIRECTORY);
     files_sync(&code, path, ".");

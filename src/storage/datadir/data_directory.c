@@ -4,15 +4,9 @@
 #include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/allocation.h"
-#include "../lmdb/lmdb_env.h"
 #include "../lmdb/meta_read.h"
-#include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
-#include "create.h"
-#include "directory_access.h"
-#include "directory_lock.h"
-#include "identity_check.h"
-#include "startup_check.h"
+#include "datadir.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
@@ -121,8 +115,7 @@ static int list_contents(const char *path, struct contents *out)
 static enum err check_contents(const char *path, const struct contents *found, char *message)
 {
     bool swapping = found->old_state && found->incoming; /* between the two renames */
-    bool ours = found->log && (found->state || swapping) && files_has_environment(path, "log");
-    if (ours)
+    if (found->log && (found->state || swapping) && files_has_environment(path, "log"))
         return OK; /* additional files are harmless */
     bool was_node = found->lock || files_has_environment(path, found->log ? "log" : "state");
     if (was_node && found->log != found->state && !found->creating)
@@ -213,16 +206,14 @@ static enum err ensure_directory(const char *path, struct contents *found, char 
     return err == OK ? read_contents(path, found, message) : err;
 }
 
-/* The blocks beyond a file's length are not shared, and only the holder of the lock may free them.
- */
+/* The blocks beyond a file's length are not shared, and only the lock's holder may free them. */
 void data_directory_prepare_start(const char *path)
 {
     static const char *const names[] = { "log/data.mdb", STATE_DIRECTORY "/data.mdb" };
-    char file[ENV_PATH_MAX], message[STORAGE_MESSAGE_MAX];
+    char message[STORAGE_MESSAGE_MAX];
     mapped_files_on_failed_write(allocation_wait_for_lock_page);
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-        int lock, flags = O_RDWR | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK;
-        int fd = files_join(file, path, names[i]) == 0 ? open(file, flags) : -1;
+        int lock, fd = files_open(path, names[i], O_RDWR | O_NOFOLLOW | O_NONBLOCK);
         if (fd < 0)
             continue;
         if (files_locate(fd, PAGE_BYTES).is_shared && directory_lock(path, &lock, message) == OK) {
@@ -233,15 +224,8 @@ void data_directory_prepare_start(const char *path)
     }
 }
 
-enum err data_directory_open(const char *path, struct identity *identity,
+enum err data_directory_open(const char *path, struct identity *identity, enum startup_check check,
                              struct data_directory **out, char *message)
-{
-    return data_directory_open_checked(path, identity, CHECK_NONE, out, message);
-}
-
-enum err data_directory_open_checked(const char *path, struct identity *identity,
-                                     enum startup_check check, struct data_directory **out,
-                                     char *message)
 {
     struct contents found;
     enum err err = ensure_directory(path, &found, message);
@@ -282,10 +266,9 @@ void data_directory_close(struct data_directory *dir)
 /* Each entry, each vote and a witness's mark belong to a term above 0. */
 enum err data_directory_clear_unused(const char *path, char *message)
 {
-    struct meta_put term;
+    struct meta_put term = { "term", "" };
     int fd = -1;
     enum err err = directory_lock(path, &fd, message);
-    meta_put_text(&term, "term", "");
     if (err == OK)
         err = meta_read(path, "log", &term, 1, message);
     if (err == OK)

@@ -3,11 +3,9 @@
  * Other users lose their access to the directory, or else to Holdfast's files in it.  Group
  * permissions are up to the operator: if our group may write to the directory, it may also use the
  * new files.  Root uses another user's directory with that user's rights. */
-#include "directory_access.h"
 #include "../files.h"
-#include "../lmdb/lmdb_env.h"
 #include "../snapshot/snapshot_swap.h"
-#include "create.h"
+#include "datadir.h"
 
 #include <holdfast/file_user.h>
 #include <holdfast/log.h>

@@ -3,10 +3,9 @@
  * The first lock belongs to the descriptor, so it also excludes the same process.  The second
  * belongs to the process and only names it: the kernel translates its pid into the namespace of the
  * process that asks, where a pid stored in the file would name some other process. */
-#include "directory_lock.h"
 #include "../crash_point.h"
 #include "../files.h"
-#include "../lmdb/lmdb_env.h"
+#include "datadir.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -62,9 +61,8 @@ enum err directory_lock(const char *path, int *out, char *message)
 
 bool directory_is_locked(const char *path, long *pid)
 {
-    char file[ENV_PATH_MAX];
     struct flock lock = lock_on(BYTE_EXCLUSIVE);
-    int fd = files_join(file, path, "LOCK") == 0 ? open(file, O_RDONLY | O_CLOEXEC) : -1;
+    int fd = files_open(path, "LOCK", O_RDONLY);
     bool is_locked = fd >= 0 && fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
     *pid = is_locked ? find_holder(fd) : 0;
     if (fd >= 0)

@@ -15,10 +15,7 @@
 #include "../meta_rows.h"
 #include "../pages/page_check.h"
 #include "../snapshot/snapshot_swap.h"
-#include "create.h"
-#include "directory_access.h"
-#include "directory_lock.h"
-#include "identity_check.h"
+#include "datadir.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/clock.h>
@@ -81,8 +78,7 @@ static enum err open_part(const char *file, int *fd, char *fault, char *message)
 static bool log_names_a_format(const struct plan *plan)
 {
     char ignored[STORAGE_MESSAGE_MAX];
-    struct meta_put row;
-    meta_put_text(&row, "format", "");
+    struct meta_put row = { "format", "" };
     return meta_read(plan->path, "log", &row, 1, ignored) == OK && row.text[0] != '\0';
 }
 
@@ -138,7 +134,9 @@ static enum err check_state(struct plan *plan, struct verifier *verifier, char *
 static enum err read_state(struct plan *plan, const struct verifier *verifier, char *message)
 {
     struct recovery *found = plan->found;
-    struct meta_put rows[3];
+    struct meta_put rows[] = { { "incarnation", "" },
+                               { "revision_time_ms", "0" },
+                               { "divergence", "" } };
     found->applied = found->last = verifier->info.index;
     found->applied_term = found->last_term = verifier->info.term;
     found->revision = verifier->info.revision;
@@ -155,9 +153,6 @@ static enum err read_state(struct plan *plan, const struct verifier *verifier, c
     }
     if (verifier->has_cluster)
         found->identity.cluster = verifier->cluster;
-    meta_put_text(&rows[0], "incarnation", "");
-    meta_put_text(&rows[1], "revision_time_ms", "0");
-    meta_put_text(&rows[2], "divergence", "");
     enum err err = meta_read(plan->path, STATE_DIRECTORY, rows, 3, message);
     if (err == OK && (!meta_parse_incarnation(rows[0].text, found->identity.incarnation) ||
                       !text_read_number(slice_text(rows[1].text), &found->last_ms)))

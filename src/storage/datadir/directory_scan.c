@@ -1,13 +1,10 @@
 /* directory_scan.c - lists the contents of a data directory, and finds the process that holds its
  * lock, without changing or locking anything. */
 #include "../files.h"
-#include "../lmdb/lmdb_env.h"
 #include "../pages/page_check.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../value_checksum.h"
-#include "create.h"
-#include "directory_access.h"
-#include "directory_lock.h"
+#include "datadir.h"
 
 #include <holdfast/readonly.h>
 
@@ -15,8 +12,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 static void classify_entry(struct directory_scan *out, const char *path, const char *name)
@@ -104,13 +99,11 @@ static bool proceed(void *scan)
 
 void directory_scan_rows(const char *path, enum readonly_env which, readonly_row_fn *fn, void *arg)
 {
-    char file[ENV_PATH_MAX];
     struct row_scan scan = { .fn = fn, .arg = arg };
     const struct page_visitor visitor = {
         .database = on_database, .row = on_row, .proceed = proceed, .arg = &scan
     };
-    int code = files_join(file, path, which == READONLY_LOG ? "log/data.mdb" : "state/data.mdb");
-    int fd = code == 0 ? open(file, O_RDONLY | O_CLOEXEC) : -1;
+    int fd = files_open(path, which == READONLY_LOG ? "log/data.mdb" : "state/data.mdb", O_RDONLY);
     if (fd < 0)
         return;
     enum err ignored = pages_check(fd, &visitor);

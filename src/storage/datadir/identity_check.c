@@ -1,13 +1,11 @@
 /* identity_check.c - compares the identity stored in a data directory with the node's flags.  The
  * directory holds the node's votes, so another node, or the same node in another cluster, must
  * never use it. */
-#include "identity_check.h"
 #include "../files.h"
 #include "../format_version.h"
-#include "../lmdb/lmdb_env.h"
 #include "../lmdb/meta_read.h"
 #include "../meta_rows.h"
-#include "create.h"
+#include "datadir.h"
 
 #include <holdfast/panic.h>
 #include <holdfast/readonly.h>
@@ -17,15 +15,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
-
-static enum err fail_mismatch(const char *path, const char *found, const char *ours,
-                              const char *what, const char *advice, char *message)
-{
-    return storage_fail(message, ERR_FOREIGN,
-                        "the data directory %.100s belongs to %s %.120s, not to %.120s; %s", path,
-                        what, found, ours, advice);
-}
 
 enum { FORMAT, CLUSTER, ID, NAME, RAFT_ADDR, MEMBERS, INCARNATION }; /* as meta_of_identity */
 enum { ORIGIN = IDENTITY_ROWS, WITNESS, LINEAGE, ALL_ROWS };         /* these may be absent */
@@ -49,7 +38,9 @@ static enum err compare(const char *path, const struct meta_put *found, const st
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
         const char *theirs = found[checks[i].row].text, *mine = ours[checks[i].row].text;
         if (strcmp(theirs, mine) != 0)
-            return fail_mismatch(path, theirs, mine, checks[i].what, checks[i].advice, message);
+            return storage_fail(message, ERR_FOREIGN,
+                                "the data directory %.100s belongs to %s %.120s, not to %.120s; %s",
+                                path, checks[i].what, theirs, mine, checks[i].advice);
     }
     return OK;
 }
@@ -76,8 +67,7 @@ static void copy_row(char *out, size_t size, const struct meta_put *row)
 
 static bool is_absent(const char *path, const char *name)
 {
-    char full[ENV_PATH_MAX];
-    return files_join(full, path, name) == 0 && access(full, F_OK) != 0 && errno == ENOENT;
+    return !files_exist(path, name) && errno == ENOENT;
 }
 
 enum err data_directory_identity(const char *path, struct identity *out, char *message)
@@ -134,14 +124,14 @@ enum err identity_check_log(const char *path, struct identity *identity, char *m
 
 enum err identity_check_state(const char *path, const struct identity *identity, char *message)
 {
-    struct meta_put state[4], cluster;
+    struct meta_put state[] = {
+        { "format", "" }, { "incarnation", "" }, { "cluster", "" }, { META_CLUSTER_VERSION, "" }
+    };
+    struct meta_put cluster;
     char incarnation[INCARNATION_TEXT];
     meta_incarnation_text(identity->incarnation, incarnation);
     meta_of_cluster(identity->cluster, &cluster);
-    meta_put_text(&state[0], "format", "");
-    meta_put_text(&state[1], "incarnation", "");
-    meta_put_text(&state[2], "cluster", cluster.text); /* absent after a recovery */
-    meta_put_text(&state[3], META_CLUSTER_VERSION, "");
+    state[2] = cluster; /* absent after a recovery */
     enum err err = meta_read(path, "state", state, 4, message);
     if (err == OK && state[0].text[0] == '\0')
         err = meta_fail_foreign(path, message);

@@ -3,12 +3,11 @@
  * The new log lies in a folder with the layout of a data directory, so that `inspect` and `recover`
  * work on it.  It has this node's identity but not its vote, so the row `removed` keeps a node from
  * starting on it. */
-#include "set_aside.h"
 #include "../files.h"
 #include "../lmdb/log_row.h"
 #include "../meta_rows.h"
 #include "../snapshot/snapshot_swap.h"
-#include "create.h"
+#include "datadir.h"
 
 #include <holdfast/log.h>
 

@@ -3,12 +3,12 @@
  * A small state is verified at every start, which takes milliseconds.  A large one only if the
  * process before has left the file CHECK: it met damage, or crashed.  Errors that are not damage,
  * such as missing permissions or another format, are left to the code that opens the files. */
-#include "startup_check.h"
 #include "../files.h"
 #include "../lmdb/log_row.h"
 #include "../pages/page_check.h"
+#include "../snapshot/snapshot_private.h"
 #include "../snapshot/snapshot_swap.h"
-#include "../snapshot/verify_lmdb.h"
+#include "datadir.h"
 
 #include <holdfast/panic.h>
 
@@ -23,22 +23,17 @@ enum { ROUTINE_BYTES_MAX = 16 * 1024 * 1024 };
 #define STATE_FILE STATE_DIRECTORY "/data.mdb"
 #define LOG_FILE "log/data.mdb"
 
-static bool stat_in(const char *path, const char *name, struct stat *out)
-{
-    char file[ENV_PATH_MAX];
-    return files_join(file, path, name) == 0 && stat(file, out) == 0;
-}
-
 static bool is_small(const char *path, const char *name)
 {
+    char full[ENV_PATH_MAX];
     struct stat file;
-    return !stat_in(path, name, &file) || file.st_size <= ROUTINE_BYTES_MAX;
+    return files_join(full, path, name) != 0 || stat(full, &file) != 0 ||
+           file.st_size <= ROUTINE_BYTES_MAX;
 }
 
 enum startup_check data_directory_check_due(const char *path)
 {
-    struct stat file;
-    if (stat_in(path, CHECK_FILE, &file))
+    if (files_exist(path, CHECK_FILE))
         return CHECK_REQUESTED;
     return is_small(path, STATE_FILE) ? CHECK_ROUTINE : CHECK_NONE;
 }
@@ -55,13 +50,6 @@ bool data_directory_request_check(const char *path)
     bool is_discarded = faccessat(directory, DISCARDED_FILE, F_OK, 0) == 0;
     close(directory);
     return (fd >= 0 && close(fd) == 0) || is_discarded;
-}
-
-static int open_in(const char *path, const char *name)
-{
-    char file[ENV_PATH_MAX];
-    errno = files_join(file, path, name);
-    return errno == 0 ? open(file, O_RDONLY | O_CLOEXEC) : -1;
 }
 
 /* ---- the log */
@@ -101,7 +89,7 @@ enum err startup_check_log(const char *path, enum startup_check check, char *mes
     struct log_scan scan = { .wants_entries = check == CHECK_REQUESTED };
     const struct page_visitor visitor = { .database = on_database, .row = on_row, .arg = &scan };
     bool due = check == CHECK_REQUESTED || (check == CHECK_ROUTINE && is_small(path, LOG_FILE));
-    int fd = open_in(path, LOG_FILE);
+    int fd = files_open(path, LOG_FILE, O_RDONLY);
     if (fd < 0)
         return OK;
     enum err err = due || pages_may_hide_a_commit(fd) ? pages_check(fd, &visitor) : OK;
@@ -124,7 +112,7 @@ bool startup_check_state(const char *path, enum startup_check check, char *damag
     struct verifier verifier;
     if (check == CHECK_NONE)
         return false;
-    int fd = open_in(path, STATE_FILE);
+    int fd = files_open(path, STATE_FILE, O_RDONLY);
     if (fd < 0)
         return errno == ENOENT && storage_fail(damage, ERR_CORRUPT, "has lost its data.mdb") != OK;
     verifier_init(&verifier, NULL);

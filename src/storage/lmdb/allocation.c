@@ -6,7 +6,6 @@
  * allocated blocks lacks space.  The ballast file keeps that knowledge across restarts. */
 #include "allocation.h"
 #include "../files.h"
-#include "ballast.h"
 #include "pinned_pages.h"
 
 #include <holdfast/arithmetic.h>
@@ -36,30 +35,18 @@ struct data_file {
 static struct data_file file_of(MDB_env *env)
 {
     struct stat file;
-    int fd = -1;
-    if (mdb_env_get_fd(env, &fd) != 0 || fstat(fd, &file) != 0)
+    int fd = lmdb_fd(env);
+    if (fstat(fd, &file) != 0)
         panic(EXIT_STATUS_IO, "cannot measure a data file: %s", mdb_strerror(errno));
     return (struct data_file){ fd, (uint64_t)file.st_size, (uint64_t)file.st_blocks * DEV_BSIZE };
 }
 
-static uint64_t step_bytes(const struct allocation *allocation, MDB_env *env)
+uint64_t allocation_step_bytes(const struct allocation *allocation, MDB_env *env)
 {
     return allocation->is_small ? SMALL_STEP_PAGES * lmdb_page_bytes(env) : STEP_BYTES;
 }
 
-uint64_t allocation_tail_bytes(const struct allocation *allocation, MDB_env *env)
-{
-    return step_bytes(allocation, env);
-}
-
 /* ---- where overwriting needs new blocks */
-
-static const char *path_of(MDB_env *env)
-{
-    const char *path = "?";
-    mdb_env_get_path(env, &path);
-    return path;
-}
 
 static uint64_t unclaimed_bytes(int fd)
 {
@@ -69,7 +56,7 @@ static uint64_t unclaimed_bytes(int fd)
 /* For LMDB's header, which it writes after the flush.  A lack of space would be fatal then. */
 static uint64_t margin_bytes(const struct allocation *allocation, MDB_env *env)
 {
-    return step_bytes(allocation, env) / 2;
+    return allocation_step_bytes(allocation, env) / 2;
 }
 
 static void publish_ballast(struct allocation *allocation)
@@ -81,11 +68,11 @@ static void publish_ballast(struct allocation *allocation)
 /* Brings the ballast to the wanted size, or to the least that lets a node vote and delete. */
 static void resize_ballast(struct allocation *allocation, MDB_env *env)
 {
-    uint64_t step = step_bytes(allocation, env);
+    uint64_t step = allocation_step_bytes(allocation, env);
     uint64_t least = step + (allocation->is_small ? step : DISK_RESERVE_BYTES / 4);
     uint64_t wanted = allocation->wanted_spare_bytes = MAX(allocation->wanted_spare_bytes, least);
     if (allocation->ballast < 0)
-        allocation->ballast = ballast_open(path_of(env), true);
+        allocation->ballast = ballast_open(lmdb_path(env), true);
     int fd = allocation->ballast, code = fd < 0 ? errno : 0;
     uint64_t left = unclaimed_bytes(fd);
     allocation->uncounted_bytes += ballast_shrink(fd, wanted + step - 1, step);
@@ -94,7 +81,7 @@ static void resize_ballast(struct allocation *allocation, MDB_env *env)
         allocation->uncounted_bytes += code == 0 ? step : 0;
     }
     if (code == EIO || code == EROFS)
-        panic(EXIT_STATUS_IO, "cannot write %s/" BALLAST_FILE ": %s", path_of(env),
+        panic(EXIT_STATUS_IO, "cannot write %s/" BALLAST_FILE ": %s", lmdb_path(env),
               mdb_strerror(code));
     publish_ballast(allocation);
 }
@@ -134,7 +121,7 @@ static void change_to_ballast(struct allocation *allocation, MDB_env *env, int b
     struct data_file file = file_of(env);
     if (ballast < 0 && !allocation->copies_on_write)
         log_info("the file system copies on write; keeping spare blocks in a ballast file",
-                 "path=%s/" BALLAST_FILE, path_of(env));
+                 "path=%s/" BALLAST_FILE, lmdb_path(env));
     files_free_beyond_length(file.fd);
     allocation->ballast = ballast;
     allocation->wanted_spare_bytes = ballast_bytes(ballast) + excess(file.block_bytes, file.length);
@@ -216,8 +203,8 @@ bool allocation_make_space(struct allocation *allocation, MDB_env *env, uint64_t
     if (missing > spare)
         return false;
     if (missing > 0)
-        allocation->uncounted_bytes +=
-            ballast_shrink(allocation->ballast, spare - missing, step_bytes(allocation, env));
+        allocation->uncounted_bytes += ballast_shrink(allocation->ballast, spare - missing,
+                                                      allocation_step_bytes(allocation, env));
     if (code == 0)
         return_free_pages(allocation, env);
     publish_ballast(allocation);
@@ -263,7 +250,7 @@ static bool lacks_allocated_blocks(const struct allocation *allocation, MDB_env 
 static void find_owned_blocks(struct allocation *allocation, MDB_env *env)
 {
     struct data_file file = file_of(env);
-    uint64_t step = step_bytes(allocation, env);
+    uint64_t step = allocation_step_bytes(allocation, env);
     uint64_t owned = MAX(file.length, file.block_bytes / step * step);
     allocation->refusal = allocate(file.fd, 0, owned);
     if (allocation->refusal != 0 && file_of(env).block_bytes < owned) {
@@ -281,7 +268,7 @@ void allocation_find(struct allocation *allocation, MDB_env *env)
     allocation->requested_bytes = allocation->requested_spare_bytes = 0;
     allocation->refused_until_ms = 0;
     allocation->headers = 0;
-    int ballast = ballast_open(path_of(env), false);
+    int ballast = ballast_open(lmdb_path(env), false);
     if (ballast >= 0 || allocation->copies_on_write)
         change_to_ballast(allocation, env, ballast);
     look_for_copying(allocation, env);
@@ -307,7 +294,7 @@ uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t b
     bytes = MIN(bytes, lmdb_map_bytes(env));
     if (bytes > writable_bytes(allocation, env)) {
         struct data_file file = file_of(env);
-        uint64_t step = step_bytes(allocation, env);
+        uint64_t step = allocation_step_bytes(allocation, env);
         bytes = howmany(MAX(bytes, file.length), step) * step;
         /* Asks first, because ext4 keeps the blocks of a failed attempt. */
         if (excess(bytes, file.block_bytes) + reserve_bytes > files_disk(file.fd).free_bytes)
@@ -336,7 +323,7 @@ int allocation_prepare(int fd, uint64_t bytes)
 void allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint64_t bytes)
 {
     struct data_file file = file_of(env);
-    uint64_t step = step_bytes(allocation, env);
+    uint64_t step = allocation_step_bytes(allocation, env);
     uint64_t length = MIN(howmany(bytes, step) * step, writable_bytes(allocation, env));
     if (length > file.length && ftruncate(file.fd, (off_t)length) != 0)
         return; /* the commit lengthens the file itself */
@@ -354,7 +341,7 @@ void allocation_request(struct allocation *allocation, uint64_t bytes)
 /* False: the file system refuses. */
 static bool serve_request(struct allocation *allocation, MDB_env *env, uint64_t bytes)
 {
-    uint64_t tail = allocation_tail_bytes(allocation, env), before = allocation->wanted_spare_bytes;
+    uint64_t tail = allocation_step_bytes(allocation, env), before = allocation->wanted_spare_bytes;
     bytes = MIN(bytes, lmdb_map_bytes(env) - tail) + tail;
     if (!allocation->copies_on_write)
         return allocation_grow(allocation, env, bytes, 0) >= bytes;
@@ -377,9 +364,7 @@ void allocation_maintain(struct allocation *allocation, MDB_env *env)
 }
 
 /* A snapshot that is fetched while the old state exists may use most of the disk's reserve, because
- * installing it frees the old state.  Where there is a ballast, the log's holds half of the
- * reserve.
- */
+ * installing it frees the old state.  With ballasts, the log's holds half of the reserve. */
 static uint64_t largest_snapshot(uint64_t free_bytes, uint64_t map_bytes, uint64_t removed_bytes,
                                  bool has_ballast)
 {
@@ -416,8 +401,8 @@ void allocation_measure(struct allocation *allocation, MDB_env *env, uint64_t us
     uint64_t disk = files_disk(file.fd).free_bytes;
     allocation->measured_used_bytes = used_bytes;
     *out = (struct store_space){
-        .allocated_bytes = excess(MIN(owned, map), allocation_tail_bytes(allocation, env)),
-        .limit_bytes = excess(map, allocation_tail_bytes(allocation, env)),
+        .allocated_bytes = excess(MIN(owned, map), allocation_step_bytes(allocation, env)),
+        .limit_bytes = excess(map, allocation_step_bytes(allocation, env)),
         .disk_bytes = clock_monotonic_ms() < allocation->refused_until_ms ? 0 : disk,
         .snapshot_bytes = largest_snapshot(disk, map, file.block_bytes + allocation->spare_bytes,
                                            copies_on_write),

@@ -9,7 +9,7 @@
  * The tail is for LMDB's list of free pages, and for transactions that free space.
  *
  * Those blocks are worth nothing if the file system copies on write, which a snapshot can bring
- * about at any moment.  At the first sign of that, a ballast file (ballast.h) holds the blocks
+ * about at any moment.  At the first sign of that, a ballast file (ballast.c) holds the blocks
  * instead, and free pages go back to the file system:
  *
  *     | pages in use |  +  | ballast                            | tail |
@@ -22,6 +22,8 @@
 #include "lmdb_env.h"
 
 #include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
 
 struct allocation {
     atomic_uint_fast64_t owned_bytes;     /* by the data file */
@@ -41,7 +43,8 @@ struct allocation {
     size_t returned_before;       /* the pages freed before this transaction were given back */
 };
 
-uint64_t allocation_tail_bytes(const struct allocation *allocation, MDB_env *env);
+/* By which the file grows; also the size of the tail. */
+uint64_t allocation_step_bytes(const struct allocation *allocation, MDB_env *env);
 
 /* Any thread, as mapped_retry_fn.  LMDB writes to its lock file through a map, and even that can
  * lack a block.  Releases a piece of the ballast, or waits a moment. */
@@ -86,5 +89,18 @@ int allocation_prepare(int fd, uint64_t bytes);
 /* The largest snapshot that can be received on the file system of `path`, if a file with
  * `removed_bytes` of blocks may be removed for it. */
 uint64_t allocation_for_snapshot(const char *path, uint64_t map_bytes, uint64_t removed_bytes);
+
+/* ---- ballast.c: a file without contents next to data.mdb, which holds a store's spare blocks
+ * where the data file cannot: on a file system that needs new blocks to overwrite old ones */
+
+#define BALLAST_FILE "ballast"
+
+/* Opens the ballast of the environment in `path`.  A descriptor, or -1 and errno. */
+int ballast_open(const char *path, bool create);
+uint64_t ballast_bytes(int fd);
+/* Adds one piece.  0 or errno. */
+int ballast_grow(int fd, uint64_t piece_bytes);
+/* Releases whole pieces, until at most `bytes` are left.  Returns the bytes that it released. */
+uint64_t ballast_shrink(int fd, uint64_t bytes, uint64_t piece_bytes);
 
 #endif

@@ -1,7 +1,7 @@
 /* ballast.c - allocates each piece with a call of its own, because btrfs frees the blocks of one
  * call only all together. */
-#include "ballast.h"
 #include "../files.h"
+#include "allocation.h"
 #include "lmdb_env.h"
 
 #include <holdfast/clock.h>
@@ -21,10 +21,7 @@ static uint64_t block_bytes(int fd)
 
 int ballast_open(const char *path, bool create)
 {
-    char file[ENV_PATH_MAX];
-    int flags = O_RDWR | O_CLOEXEC | O_NOFOLLOW | (create ? O_CREAT : 0);
-    errno = files_join(file, path, BALLAST_FILE);
-    int fd = errno == 0 ? open(file, flags, files_mode(0600)) : -1;
+    int fd = files_open(path, BALLAST_FILE, O_RDWR | O_NOFOLLOW | (create ? O_CREAT : 0));
     if (fd >= 0 && block_bytes(fd) < ballast_bytes(fd)) /* a sparse copy */
         ballast_shrink(fd, 0, 1);
     return fd;
@@ -36,8 +33,7 @@ uint64_t ballast_bytes(int fd)
     return fstat(fd, &file) == 0 ? (uint64_t)file.st_size : 0;
 }
 
-/* Where fallocate is missing or takes no blocks, as on ZFS, it writes bytes that do not compress.
- */
+/* Where fallocate is missing or takes no blocks, as on ZFS, it writes incompressible bytes. */
 int ballast_grow(int fd, uint64_t piece_bytes)
 {
     uint64_t length = ballast_bytes(fd), blocks = block_bytes(fd);

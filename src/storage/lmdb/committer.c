@@ -37,12 +37,11 @@ static void find_unlisted(struct committer *committer, uint64_t used_bytes)
     const struct page_visitor visitor = { .unlisted = add_unlisted, .arg = committer };
     MDB_env *env = committer->env;
     MDB_envinfo info;
-    int fd;
     uint64_t listed = lmdb_count_freed(loop_reader_begin(env), &(size_t){ 0 });
     loop_reader_end(env);
     mdb_env_info(env, &info);
     if (2 + used_bytes / lmdb_page_bytes(env) + listed <= info.me_last_pgno &&
-        mdb_env_get_fd(env, &fd) == 0 && pages_check(fd, &visitor) == ERR_CORRUPT)
+        pages_check(lmdb_fd(env), &visitor) == ERR_CORRUPT)
         lmdb_txn_panic(env, MDB_CORRUPTED, committer->name);
 }
 
@@ -108,7 +107,7 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     mdb_env_info(env, &info);
     uint64_t page = lmdb_page_bytes(env), end = lmdb_private_end_page(txn->txn) * page;
     uint64_t list = lmdb_private_freed_pages(txn->txn)[0] * sizeof(size_t);
-    uint64_t tail = allocation_tail_bytes(&committer->allocation, env);
+    uint64_t tail = allocation_step_bytes(&committer->allocation, env);
     uint64_t owned = allocation_grow(&committer->allocation, env, end + list + tail,
                                      attempt < ATTEMPT_ALL_SPACE ? DISK_RESERVE_BYTES : 0);
     bool grows = end > (info.me_last_pgno + 1) * page;

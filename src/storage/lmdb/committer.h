@@ -6,6 +6,9 @@
 #include "allocation.h"
 #include "lmdb_txn.h"
 
+#include <stdatomic.h>
+#include <stdint.h>
+
 /* A transaction that does not fit is built again.  Each attempt includes the earlier measures. */
 enum attempt {
     ATTEMPT_FIRST,
@@ -43,5 +46,22 @@ MUST_CHECK bool committer_write(struct committer *committer, enum attempt first,
 void committer_release_pages(struct committer *committer);
 /* For writer_idle_fn: clears dead readers, and allocates what the loop has requested. */
 void committer_maintain(struct committer *committer);
+
+/* Counters that only the writer thread updates, and that the loop reads. */
+struct commit_stats {
+    atomic_uint_fast64_t commits, items, bytes, commit_us_total, commit_us_max, used_bytes;
+};
+
+static inline void commit_stats_add(struct commit_stats *stats, uint64_t items, uint64_t bytes,
+                                    uint64_t commit_us, uint64_t used_bytes)
+{
+    stats->commits++;
+    stats->items += items;
+    stats->bytes += bytes;
+    stats->commit_us_total += commit_us;
+    if (commit_us > stats->commit_us_max)
+        stats->commit_us_max = commit_us;
+    stats->used_bytes = used_bytes;
+}
 
 #endif

@@ -176,12 +176,9 @@ static enum err must_exist(const char *path, char *message)
  * descriptors; the other is found by the file it leads to. */
 static int close_on_exec(MDB_env *env)
 {
-    int data;
+    int data = lmdb_fd(env), code = 0;
     struct stat ours, other;
     struct dirent *entry;
-    int code = mdb_env_get_fd(env, &data);
-    if (code != 0)
-        return code;
     if (fstat(data, &ours) != 0 || fcntl(data, F_SETFD, FD_CLOEXEC) != 0)
         return errno;
     DIR *all = opendir("/proc/self/fd");
@@ -223,13 +220,13 @@ static int allocate_lock_file(const char *path)
 /* LMDB asserts that its pages make sense, and would abort. */
 static void on_assertion(MDB_env *env, const char *what)
 {
-    const char *path = "?";
-    mdb_env_get_path(env, &path);
-    panic(EXIT_STATUS_CORRUPT, "a page in %s is damaged (%s)%s", path, what, advice(MDB_CORRUPTED));
+    panic(EXIT_STATUS_CORRUPT, "a page in %s is damaged (%s); " DAMAGE_ADVICE, lmdb_path(env),
+          what);
 }
 
-static int try_open(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out)
+int lmdb_try_open(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out)
 {
+    bool writes = (flags & MDB_RDONLY) == 0;
     MDB_env *env;
     int code = lmdb_env_create(&env);
     if (code != 0)
@@ -237,44 +234,20 @@ static int try_open(const char *path, unsigned flags, uint64_t map_bytes, MDB_en
     code = mdb_env_set_mapsize(env, (size_t)map_bytes);
     if (code == 0)
         code = mdb_env_set_maxdbs(env, ENV_DBS_MAX);
-    if (code == 0)
+    if (code == 0 && writes)
         code = mdb_env_set_maxreaders(env, ENV_READERS_MAX);
-    if (code == 0)
+    if (code == 0 && writes)
         code = mdb_env_set_assert(env, on_assertion);
     if (code == 0 && (flags & MDB_NOLOCK) == 0)
         code = allocate_lock_file(path);
     if (code == 0)
         code = mdb_env_open(env, path, MDB_NOTLS | flags, files_mode(0600));
-    if (code == 0)
+    if (code == 0 && writes)
         code = close_on_exec(env);
     if (code == 0)
         code = lmdb_check_length(env);
-    if (code == 0)
+    if (code == 0 && writes)
         code = lmdb_release_readers(env);
-    if (code != 0) {
-        lmdb_env_close(env);
-        return code;
-    }
-    *out = env;
-    return 0;
-}
-
-int lmdb_open_existing(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out)
-{
-    MDB_env *env;
-    int code = lmdb_env_create(&env);
-    if (code != 0)
-        return code;
-    if (map_bytes > 0)
-        code = mdb_env_set_mapsize(env, map_bytes);
-    if (code == 0)
-        code = mdb_env_set_maxdbs(env, ENV_DBS_MAX);
-    if (code == 0 && (flags & MDB_NOLOCK) == 0)
-        code = allocate_lock_file(path);
-    if (code == 0)
-        code = mdb_env_open(env, path, MDB_NOTLS | flags, files_mode(0600));
-    if (code == 0)
-        code = lmdb_check_length(env);
     if (code != 0) {
         lmdb_env_close(env);
         return code;
@@ -286,10 +259,10 @@ int lmdb_open_existing(const char *path, unsigned flags, uint64_t map_bytes, MDB
 int lmdb_open_with(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out)
 {
     uint64_t want = map_bytes > 0 ? map_bytes : lmdb_map_default();
-    int code = try_open(path, flags, want, out);
+    int code = lmdb_try_open(path, flags, want, out);
     while ((code == ENOMEM || code == EINVAL) && map_bytes == 0 && want / 2 >= map_min) {
         want /= 2;
-        code = try_open(path, flags, want, out);
+        code = lmdb_try_open(path, flags, want, out);
     }
     if (code == 0 && map_bytes == 0 && want < lmdb_map_default())
         log_warn("address space is limited; using a smaller map", "path=%s map_bytes=%llu", path,
@@ -303,6 +276,21 @@ enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool create, MDB_en
     enum err err = create ? OK : must_exist(path, message);
     int code = err == OK ? lmdb_open_with(path, 0, map_bytes, out) : 0;
     return code == 0 ? err : storage_fail_code(message, code, "open", path);
+}
+
+/* LMDB's two getters fail only for NULL. */
+const char *lmdb_path(MDB_env *env)
+{
+    const char *path = "?";
+    mdb_env_get_path(env, &path);
+    return path;
+}
+
+int lmdb_fd(MDB_env *env)
+{
+    int fd = -1;
+    mdb_env_get_fd(env, &fd);
+    return fd;
 }
 
 uint64_t lmdb_map_bytes(MDB_env *env)
@@ -339,11 +327,10 @@ uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n)
 
 int lmdb_release_readers(MDB_env *env)
 {
-    const char *path;
     int dead = 0;
     int code = mdb_reader_check(env, &dead);
-    if (dead > 0 && mdb_env_get_path(env, &path) == 0)
-        log_info("cleared stale reader slots", "path=%s readers=%d", path, dead);
+    if (dead > 0)
+        log_info("cleared stale reader slots", "path=%s readers=%d", lmdb_path(env), dead);
     return code == 0 ? loop_reader_refresh(env) : code;
 }
 

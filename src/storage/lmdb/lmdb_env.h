@@ -45,12 +45,14 @@ MUST_CHECK enum err lmdb_env_open(const char *path, uint64_t map_bytes, bool cre
 /* The same with further flags, and always with `create`.  Returns LMDB's code. */
 int lmdb_open_with(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out);
 
-/* Opens an existing environment and returns LMDB's code: a directory, or with MDB_NOSUBDIR a file;
- * `flags` are added to MDB_NOTLS.  map_bytes 0: as large as the file says.  Checks the length. */
-int lmdb_open_existing(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out);
+/* One attempt at that, for a directory, or with MDB_NOSUBDIR a file.  `map_bytes` 0: as large as
+ * the file says. */
+int lmdb_try_open(const char *path, unsigned flags, uint64_t map_bytes, MDB_env **out);
 
 /* Bytes of the pages in use by the databases, the free list and the root. */
 uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n);
+const char *lmdb_path(MDB_env *env);
+int lmdb_fd(MDB_env *env); /* of the data file */
 uint64_t lmdb_map_bytes(MDB_env *env);
 uint32_t lmdb_page_bytes(MDB_env *env);
 

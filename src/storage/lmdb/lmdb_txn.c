@@ -166,8 +166,7 @@ int lmdb_txn_commit(struct lmdb_txn *txn)
 
 _Noreturn void lmdb_txn_panic(MDB_env *env, int code, const char *what)
 {
-    const char *path = "?";
-    mdb_env_get_path(env, &path);
+    const char *path = lmdb_path(env);
     enum shortage shortage = shortage_of(code, NULL);
     if (lmdb_is_disk_full(code))
         panic(EXIT_STATUS_IO,

@@ -4,13 +4,15 @@
  * completes only after its commit is on the disk.  The loop thread reads durable data, in the
  * transaction that the writer has begun for it (loop_reader.h). */
 #include "../crash_point.h"
-#include "../datadir/set_aside.h"
+#include "../datadir/datadir.h"
+#include "../files.h"
 #include "../meta_rows.h"
+#include "../pages/page_check.h"
 #include "../term_runs.h"
 #include "../writer_thread.h"
-#include "commit_stats.h"
+#include "bulk_load.h"
 #include "committer.h"
-#include "log_rewrite.h"
+#include "lmdb_env.h"
 #include "log_row.h"
 #include "meta_read.h"
 #include "page_waits.h"
@@ -70,6 +72,86 @@ static struct log_lmdb *self(struct log_store *store)
     return (struct log_lmdb *)store;
 }
 
+/* ---- rewriting: copies the log, verifies the copy, and renames it over the original.
+ *
+ * Both files have the same rows, so a crash may leave either.  The rename is durable before the
+ * next commit, which only the new file gets. */
+
+#define COPY_FILE "copy.mdb"
+#define COPY_LOCK_FILE "copy.lock"
+
+enum { SPARE_BYTES = DISK_RESERVE_BYTES / 8 }; /* for deletes, if the disk fills right afterwards */
+
+/* Removes the copy that a failure or a crash has left.  0 or errno. */
+static int remove_copy(const char *path)
+{
+    int code = 0;
+    if (files_exist(path, COPY_FILE))
+        files_remove(&code, path, COPY_FILE);
+    if (files_exist(path, COPY_LOCK_FILE))
+        files_remove(&code, path, COPY_LOCK_FILE);
+    return code;
+}
+
+static void copy_database(void *arg, struct slice name)
+{
+    struct bulk_load *load = arg;
+    char text[META_KEY_MAX];
+    snprintf(text, sizeof text, "%.*s", (int)name.size, (const char *)name.data);
+    load->dbis[0] = lmdb_txn_database(&load->txn, text, MDB_CREATE);
+}
+
+static void copy_row(void *arg, struct slice key, struct slice value)
+{
+    struct bulk_load *load = arg;
+    unsigned char *out = lmdb_txn_reserve(&load->txn, load->dbis[0], key, value.size, true);
+    if (out != NULL)
+        slice_copy(out, value);
+    load->pending_bytes += value.size;
+    bulk_load_step(load);
+}
+
+static enum err copy_log(MDB_env *env, const char *path, uint64_t used_bytes)
+{
+    struct bulk_load load;
+    const struct page_visitor visitor = { copy_database, copy_row, .arg = &load };
+    int code = remove_copy(path);
+    if (code == 0) /* after the rename, a lack of space would end the process */
+        code = lmdb_allocate_lock_file(path, COPY_LOCK_FILE);
+    if (code != 0)
+        return lmdb_err(code);
+    bulk_load_open(&load, path, COPY_FILE, lmdb_map_bytes(env), used_bytes + SPARE_BYTES);
+    enum err err = pages_check(lmdb_fd(env), &visitor);
+    if (err == OK)
+        err = bulk_load_finish(&load, SPARE_BYTES);
+    if (err == OK && pages_check(load.fd, &(struct page_visitor){ 0 }) != OK)
+        err = ERR_IO;
+    bulk_load_close(&load);
+    return err;
+}
+
+/* The new environment gets a lock file of its own, because the old one stays open for a moment.
+ * LMDB opens that file first, so in this order no tool pairs the new lock with the old data.
+ * After OK, `env` still reads the old file, and must not be written.  An error changes nothing. */
+static enum err log_rewrite(MDB_env *env, const char *path, uint64_t used_bytes,
+                            enum shortage *shortage)
+{
+    int code = 0;
+    enum err err = copy_log(env, path, used_bytes);
+    if (err != OK) {
+        *shortage = lmdb_shortage(path);
+        if (remove_copy(path) != 0)
+            log_warn("a broken copy could not be removed", "path=%s", path);
+        return err;
+    }
+    files_move(&code, path, COPY_FILE, "data.mdb");
+    files_move(&code, path, COPY_LOCK_FILE, "lock.mdb");
+    files_sync(&code, path, ".");
+    if (code != 0)
+        panic(EXIT_STATUS_IO, "cannot replace the log in %s: %s", path, mdb_strerror(code));
+    return OK;
+}
+
 /* ---- writing, on the writer's thread */
 
 static void erase_all(struct log_lmdb *log, struct lmdb_txn *txn)
@@ -84,12 +166,10 @@ static void erase_from(struct log_lmdb *log, struct lmdb_txn *txn, raft_index fi
 {
     if (first <= log->bounds.first) {
         erase_all(log, txn);
-        return;
+    } else if (first <= log->bounds.last) {
+        log->bounds.next_row = log_rows_truncate(txn, log->log, first, log->bounds.last);
+        log->bounds.last = first - 1;
     }
-    if (first > log->bounds.last)
-        return;
-    log->bounds.next_row = log_rows_truncate(txn, log->log, first, log->bounds.last);
-    log->bounds.last = first - 1;
 }
 
 /* Compacts the log.  New entries reuse the freed pages. */
@@ -234,8 +314,7 @@ static enum err replace_file(struct log_lmdb *log)
 {
     char message[STORAGE_MESSAGE_MAX];
     MDB_dbi entries, meta;
-    enum err err = log_rewrite(log->env, log->path, commit_stats_get(&log->stats.used_bytes),
-                               &log->rewrite.shortage);
+    enum err err = log_rewrite(log->env, log->path, log->stats.used_bytes, &log->rewrite.shortage);
     if (err != OK)
         return err;
     if (lmdb_env_open(log->path, lmdb_map_bytes(log->env), false, &log->env, message) != OK)
@@ -299,35 +378,26 @@ static void close_cursor(struct log_lmdb *log)
     log->cursor = NULL;
 }
 
-struct done_call {
-    struct log_lmdb *log;
-    log_done_fn *done;
-    void *arg;
-};
-
 /* The loop changes to the new file before it learns of any write that only that file has. */
-static void deliver(void *arg, struct job_link *link)
-{
-    struct done_call *call = arg;
-    struct log_lmdb *log = call->log;
-    if (is_log_job(log, link)) {
-        call->done(call->arg, (struct log_job *)link);
-    } else if (link == &log->rewrite.link && log->rewrite.err == OK) {
-        close_cursor(log);
-        log->retired = log->reading;
-        log->reading = log->env;
-        log->pinned = (struct pinned_pages){ 0 };
-        writer_submit(log->writer, &log->retire);
-    } else {
-        log->rewrite.pending = false;
-        log->rewrite.done(log->rewrite.arg, log->rewrite.err, log->rewrite.shortage);
-    }
-}
-
 static void log_drain(struct log_store *store, log_done_fn *done, void *arg)
 {
-    struct done_call call = { self(store), done, arg };
-    writer_drain(self(store)->writer, deliver, &call);
+    struct log_lmdb *log = self(store);
+    struct job_list ready = STAILQ_HEAD_INITIALIZER(ready);
+    writer_drain(log->writer, &ready);
+    for (struct job_link *link; (link = job_list_pop(&ready)) != NULL;) {
+        if (is_log_job(log, link)) {
+            done(arg, (struct log_job *)link);
+        } else if (link == &log->rewrite.link && log->rewrite.err == OK) {
+            close_cursor(log);
+            log->retired = log->reading;
+            log->reading = log->env;
+            log->pinned = (struct pinned_pages){ 0 };
+            writer_submit(log->writer, &log->retire);
+        } else {
+            log->rewrite.pending = false;
+            log->rewrite.done(log->rewrite.arg, log->rewrite.err, log->rewrite.shortage);
+        }
+    }
 }
 
 /* ---- reading, on the loop's thread */
@@ -406,19 +476,21 @@ static enum err term_at(void *log, raft_index index, raft_term *term)
     return err == ERR_NOT_FOUND ? ERR_CORRUPT : err; /* a hole */
 }
 
-static enum err get_base(struct log_lmdb *log, raft_index *base, raft_term *base_term)
+static enum err get_number(struct log_lmdb *log, const char *key, uint64_t *number)
 {
     char text[META_TEXT_MAX];
+    enum err err = meta_get_row(log->txn, log->meta, key, text);
+    return err != OK || text_read_number(slice_text(text), number) ? err : ERR_CORRUPT;
+}
+
+static enum err get_base(struct log_lmdb *log, raft_index *base, raft_term *base_term)
+{
     *base = *base_term = 0;
-    enum err err = meta_get_row(log->txn, log->meta, "base_index", text);
+    enum err err = get_number(log, "base_index", base);
     if (err == ERR_NOT_FOUND)
         return OK; /* nothing was ever compacted */
-    if (err == OK && !text_read_number(slice_text(text), base))
-        err = ERR_CORRUPT;
     if (err == OK)
-        err = meta_get_row(log->txn, log->meta, "base_term", text);
-    if (err == OK && !text_read_number(slice_text(text), base_term))
-        err = ERR_CORRUPT;
+        err = get_number(log, "base_term", base_term);
     return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
@@ -437,9 +509,7 @@ static enum err find_bounds(struct log_lmdb *log, raft_index base, raft_index *f
 static enum err boot_within(struct log_lmdb *log, struct log_boot *out)
 {
     char text[META_TEXT_MAX];
-    enum err err = meta_get_row(log->txn, log->meta, "term", text);
-    if (err == OK && !text_read_number(slice_text(text), &out->term))
-        err = ERR_CORRUPT;
+    enum err err = get_number(log, "term", &out->term);
     if (err == OK)
         err = meta_get_row(log->txn, log->meta, "vote", text);
     if (err == OK && !text_read_id(slice_text(text), &out->vote))
@@ -481,13 +551,13 @@ static enum err log_meta_get(struct log_store *store, const char *key, char *out
 static void log_stats_get(struct log_store *store, struct log_stats *out)
 {
     struct log_lmdb *log = self(store);
-    out->commits = commit_stats_get(&log->stats.commits);
-    out->entries_written = commit_stats_get(&log->stats.items);
-    out->bytes_written = commit_stats_get(&log->stats.bytes);
-    out->commit_us_total = commit_stats_get(&log->stats.commit_us_total);
-    out->commit_us_max = commit_stats_get(&log->stats.commit_us_max);
+    out->commits = log->stats.commits;
+    out->entries_written = log->stats.items;
+    out->bytes_written = log->stats.bytes;
+    out->commit_us_total = log->stats.commit_us_total;
+    out->commit_us_max = log->stats.commit_us_max;
     out->map_bytes = lmdb_map_bytes(log->reading);
-    out->used_bytes = commit_stats_get(&log->stats.used_bytes);
+    out->used_bytes = log->stats.used_bytes;
     allocation_measure(&log->committer.allocation, log->reading, out->used_bytes, &out->space);
     pinned_pages_measure(&log->pinned, log->reading, out->used_bytes, &out->space);
     out->space.blocked = log->committer.blocked;
@@ -495,17 +565,15 @@ static void log_stats_get(struct log_store *store, struct log_stats *out)
 
 /* ---- opening and closing */
 
-static void free_job(void *arg, struct job_link *link)
-{
-    if (is_log_job(arg, link))
-        log_job_free((struct log_job *)link);
-}
-
 static void log_close(struct log_store *store)
 {
     struct log_lmdb *log = self(store);
+    struct job_list left = STAILQ_HEAD_INITIALIZER(left);
     if (log->writer != NULL)
-        writer_close(log->writer, free_job, log);
+        writer_close(log->writer, &left);
+    for (struct job_link *link; (link = job_list_pop(&left)) != NULL;)
+        if (is_log_job(log, link))
+            log_job_free((struct log_job *)link);
     close_cursor(log);
     if (log->retired != NULL)
         lmdb_env_close(log->retired);
@@ -534,7 +602,7 @@ static enum err load(struct log_lmdb *log, char *message)
 {
     int code = open_databases(log, &log->log, &log->meta);
     if (code == 0)
-        code = log_rewrite_clean_up(log->path);
+        code = remove_copy(log->path);
     if (code != 0)
         return storage_fail_code(message, code, "read", log->path);
 

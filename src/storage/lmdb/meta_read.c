@@ -5,7 +5,6 @@
  * all rows, and that there are as many as LMDB has counted. */
 #include "meta_read.h"
 #include "../format_version.h"
-#include "../meta_rows.h"
 #include "../pages/page_check.h"
 #include "../pages/parts.h"
 #include "../value_checksum.h"
@@ -80,7 +79,7 @@ static bool scan_rows(MDB_txn *txn, MDB_dbi meta, bool has_parts, struct meta_sc
 enum err meta_verify(MDB_txn *txn, MDB_dbi meta, const char *format, char *message)
 {
     char found[META_TEXT_MAX] = "";
-    const char *path = "?";
+    const char *path = lmdb_path(mdb_txn_env(txn));
     struct meta_scan scan = { 0 };
     if (meta_get_row(txn, meta, "format", found) == OK && found[0] != '\0' &&
         !format_is_readable(format, found))
@@ -88,7 +87,6 @@ enum err meta_verify(MDB_txn *txn, MDB_dbi meta, const char *format, char *messa
     bool is_complete = scan_rows(txn, meta, strcmp(format, STATE_FORMAT) == 0, &scan);
     if (is_complete && scan.sound == 0)
         return OK;
-    mdb_env_get_path(mdb_txn_env(txn), &path);
     if (scan.damaged[0] != '\0')
         return storage_fail(message, ERR_CORRUPT,
                             "the row \"%s\" of meta in %.300s does not match its checksum",
@@ -106,15 +104,13 @@ enum err meta_read(const char *path, const char *name, struct meta_put *rows, si
     MDB_env *env;
     MDB_txn *txn = NULL;
     MDB_dbi meta = 0;
-    int fd;
     snprintf(full, sizeof full, "%s/%s", path, name);
     enum err err = lmdb_env_open(full, 0, false, &env, message);
     if (err != OK)
         return err;
     int code = mdb_txn_begin(env, NULL, MDB_RDONLY, &txn);
     /* The identity is read before all other checks, and LMDB can crash on a damaged page. */
-    bool is_damaged =
-        code == 0 && mdb_env_get_fd(env, &fd) == 0 && pages_database_is_damaged(fd, "meta");
+    bool is_damaged = code == 0 && pages_database_is_damaged(lmdb_fd(env), "meta");
     if (code == 0 && !is_damaged)
         code = mdb_dbi_open(txn, "meta", 0, &meta);
     if (is_damaged)

@@ -39,7 +39,6 @@ size_t pinned_pages_oldest_read(MDB_env *env)
 static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long id, uint64_t used,
                                  struct store_space *out)
 {
-    const char *path = "?";
     uint64_t capacity =
         out->allocated_bytes + MIN(out->disk_bytes, out->limit_bytes - out->allocated_bytes);
     bool pins_half = used + 2 * out->pinned_bytes >= capacity; /* of the unused space */
@@ -49,10 +48,9 @@ static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long
     if (id != pinned->pinning_id || out->pinned_by != 0 || !pins_half || pinned->logged)
         return;
     pinned->logged = true;
-    mdb_env_get_path(env, &path);
     log_warn("a process in another container is reading the data directory and pinning free pages; "
              "stop it before the storage is full",
-             "path=%s pinned=%llu", path, (unsigned long long)out->pinned_bytes);
+             "path=%s pinned=%llu", lmdb_path(env), (unsigned long long)out->pinned_bytes);
 }
 
 void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t used,

@@ -88,20 +88,21 @@ bool prefetch_row(struct prefetcher *prefetcher, struct state_env *env, MDB_txn 
            request_parts(prefetcher, env, txn, slice_of_val(value));
 }
 
-static void count_page(void *store, struct job_link *request)
+static void collect(struct prefetcher *prefetcher, void take(struct writer *, struct job_list *))
 {
-    ((struct state_store *)store)->pages_fetched++;
-    free(request);
+    struct job_list done = STAILQ_HEAD_INITIALIZER(done);
+    if (prefetcher->thread != NULL)
+        take(prefetcher->thread, &done);
+    for (struct request *request; (request = job_list_pop(&done)) != NULL; free(request))
+        prefetcher->store->pages_fetched++;
 }
 
 void prefetch_drain(struct prefetcher *prefetcher)
 {
-    if (prefetcher->thread != NULL)
-        writer_drain(prefetcher->thread, count_page, prefetcher->store);
+    collect(prefetcher, writer_drain);
 }
 
 void prefetch_close(struct prefetcher *prefetcher)
 {
-    if (prefetcher->thread != NULL)
-        writer_close(prefetcher->thread, count_page, prefetcher->store);
+    collect(prefetcher, writer_close);
 }

@@ -1,16 +1,13 @@
 /* readonly.c - opens a log or a state read-only, for inspect and doctor.  It reads through LMDB and
  * trusts little: keys must ascend, and a bad checksum is reported to the callback without ending
  * the scan. */
-#include "../files.h"
 #include "../format_version.h"
-#include "../meta_rows.h"
 #include "../pages/page_check.h"
-#include "../snapshot/verify_lmdb.h"
+#include "../snapshot/snapshot_private.h"
 #include "../value_checksum.h"
 #include "log_row.h"
 #include "long_keys.h"
 #include "meta_read.h"
-#include "state_env.h"
 
 #include <holdfast/readonly.h>
 #include <holdfast/text.h>
@@ -50,8 +47,8 @@ static enum err open_env(struct readonly *readonly, char *message)
         return storage_fail(message, ERR_NOT_FOUND, "there is no %.300s", file);
     if (stat(file, &found) == 0 && found.st_size == 0)
         return storage_fail(message, ERR_CORRUPT, "%.300s is empty", file);
-    int code = lmdb_open_existing(readonly->path, MDB_RDONLY,
-                                  (uint64_t)found.st_size + GROWTH_BYTES, &readonly->env);
+    int code = lmdb_try_open(readonly->path, MDB_RDONLY, (uint64_t)found.st_size + GROWTH_BYTES,
+                             &readonly->env);
     return code == 0 ? OK : storage_fail_code(message, code, "read", readonly->path);
 }
 
@@ -221,8 +218,7 @@ bool readonly_row(struct readonly *readonly, const char *key, char *out, size_t 
     struct slice text = text_of(k, v);
     if (text.size >= size)
         return false;
-    slice_copy(out, text);
-    out[text.size] = '\0';
+    *(char *)slice_copy(out, text) = '\0';
     return true;
 }
 
@@ -337,24 +333,18 @@ struct state_store *readonly_store(struct readonly *readonly, uint64_t *transact
 
 enum err readonly_check_pages(struct readonly *readonly)
 {
-    int fd;
-    enum err err = lmdb_err(mdb_env_get_fd(readonly->env, &fd));
+    enum err err = readonly_begin(readonly);
     if (err == OK)
-        err = readonly_begin(readonly);
-    if (err == OK)
-        err = pages_check(fd, &(struct page_visitor){ 0 });
+        err = pages_check(lmdb_fd(readonly->env), &(struct page_visitor){ 0 });
     readonly_end(readonly);
     return err;
 }
 
 enum err readonly_verify(struct readonly *readonly, struct verifier *verifier)
 {
-    int fd;
-    enum err err = lmdb_err(mdb_env_get_fd(readonly->env, &fd));
+    enum err err = readonly_begin(readonly); /* keeps a running node from reusing the pages */
     if (err == OK)
-        err = readonly_begin(readonly); /* keeps a running node from reusing the pages */
-    if (err == OK)
-        err = verify_pages(verifier, fd);
+        err = verify_pages(verifier, lmdb_fd(readonly->env));
     else
         snprintf(verifier->fault, sizeof verifier->fault, "cannot be read: %s", err_text(err));
     if (err == OK)
@@ -370,20 +360,14 @@ enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out)
     MDB_envinfo info;
     MDB_stat stat;
     struct stat file;
-    int fd;
+    int fd = lmdb_fd(readonly->env), code = 0;
     *out = (struct readonly_stats){ 0 };
-    int code = mdb_env_info(readonly->env, &info);
-    if (code == 0)
-        code = mdb_env_stat(readonly->env, &stat);
-    if (code == 0)
-        code = mdb_env_get_fd(readonly->env, &fd);
-    if (code == 0 && fstat(fd, &file) != 0)
-        code = errno;
-    if (code != 0)
-        return lmdb_err(code);
+    if (fstat(fd, &file) != 0)
+        return lmdb_err(errno);
+    mdb_env_info(readonly->env, &info);
     out->map_bytes = pages_map_bytes(fd);
     out->transaction = info.me_last_txnid;
-    out->page_bytes = stat.ms_psize;
+    out->page_bytes = lmdb_page_bytes(readonly->env);
     out->file_bytes = (uint64_t)file.st_size;
     out->used_bytes = lmdb_used_bytes(readonly->txn, readonly->dbis, readonly->n);
     for (size_t i = 0; code == 0 && i < readonly->n && i < STATE_TABLES; i++) {

@@ -3,7 +3,6 @@
  * A batch is one transaction that includes the applied index, so the index always matches the data.
  * All values carry a checksum (value_checksum.h), which also covers the key.  Installing a snapshot
  * replaces the whole environment; the loop reads the old one until it receives the completion. */
-#include "../cancel.h"
 #include "../crash_point.h"
 #include "../pages/lmdb_private.h"
 #include "../pages/page_access.h"
@@ -11,7 +10,6 @@
 #include "../snapshot/snapshot_swap.h"
 #include "../value_checksum.h"
 #include "../writer_thread.h"
-#include "commit_stats.h"
 #include "committer.h"
 #include "long_keys.h"
 #include "paced_flush.h"
@@ -78,16 +76,6 @@ static struct state_lmdb *self(struct state_store *store)
 
 /* ---- writing, on the writer's thread */
 
-static void write_change(struct state_lmdb *state, struct lmdb_txn *txn,
-                         const struct state_change *change)
-{
-    const MDB_dbi *dbis = state->writing->dbis;
-    if (change->value.data == NULL)
-        table_delete(txn, dbis, change->table, change->key);
-    else
-        table_put(txn, dbis, change);
-}
-
 struct flush {
     struct state_lmdb *state;
     const struct state_job *job;
@@ -103,7 +91,10 @@ static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attemp
     flush->used_before = lmdb_txn_used_bytes(txn, env->dbis, STATE_DATABASES);
     for (size_t i = 0; i < flush->job->n; i++) {
         const struct state_change *change = &flush->job->changes[i];
-        write_change(flush->state, txn, change);
+        if (change->value.data == NULL)
+            table_delete(txn, env->dbis, change->table, change->key);
+        else
+            table_put(txn, env->dbis, change);
         flush->bytes += change->key.size + change->value.size;
         crash_point("state: change put");
     }
@@ -225,28 +216,20 @@ static void finish_install(struct state_lmdb *state)
     state->install.done(state->install.arg);
 }
 
-struct done_call {
-    struct state_lmdb *state;
-    state_done_fn *done;
-    void *arg;
-};
-
-static void deliver(void *arg, struct job_link *link)
-{
-    struct done_call *call = arg;
-    if (link == &call->state->install.link)
-        finish_install(call->state);
-    else if (link == &call->state->retire)
-        call->state->disk_after_retiring = 0;
-    else
-        call->done(call->arg, (struct state_job *)link);
-}
-
 static void state_drain(struct state_store *store, state_done_fn *done, void *arg)
 {
-    struct done_call call = { self(store), done, arg };
-    writer_drain(self(store)->writer, deliver, &call);
-    prefetch_drain(&self(store)->prefetcher);
+    struct state_lmdb *state = self(store);
+    struct job_list ready = STAILQ_HEAD_INITIALIZER(ready);
+    writer_drain(state->writer, &ready);
+    for (struct job_link *link; (link = job_list_pop(&ready)) != NULL;) {
+        if (link == &state->install.link)
+            finish_install(state);
+        else if (link == &state->retire)
+            state->disk_after_retiring = 0;
+        else
+            done(arg, (struct state_job *)link);
+    }
+    prefetch_drain(&state->prefetcher);
 }
 
 struct state_env *state_lmdb_env(struct state_store *store)
@@ -269,7 +252,7 @@ static enum err state_read_begin(struct state_store *store)
 {
     struct state_lmdb *state = self(store);
     state->txn = loop_reader_begin(state->env->env);
-    readahead_adjust(state->env, state->txn, commit_stats_get(&state->stats.used_bytes));
+    readahead_adjust(state->env, state->txn, state->stats.used_bytes);
     store->exceeds_memory = atomic_load(&state->env->exceeds_memory);
     return begin_reading(store);
 }
@@ -508,12 +491,12 @@ static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint
 static void state_stats_get(struct state_store *store, struct state_stats *out)
 {
     struct state_lmdb *state = self(store);
-    out->commits = commit_stats_get(&state->stats.commits);
-    out->changes_written = commit_stats_get(&state->stats.items);
-    out->commit_us_total = commit_stats_get(&state->stats.commit_us_total);
-    out->commit_us_max = commit_stats_get(&state->stats.commit_us_max);
+    out->commits = state->stats.commits;
+    out->changes_written = state->stats.items;
+    out->commit_us_total = state->stats.commit_us_total;
+    out->commit_us_max = state->stats.commit_us_max;
     out->map_bytes = lmdb_map_bytes(state->env->env);
-    out->used_bytes = commit_stats_get(&state->stats.used_bytes);
+    out->used_bytes = state->stats.used_bytes;
     out->revisions_bytes = atomic_load(&state->revisions_bytes);
     allocation_measure(&state->committer.allocation, state->env->env, out->used_bytes, &out->space);
     out->space.disk_bytes = MAX(out->space.disk_bytes, state->disk_after_retiring);
@@ -523,19 +506,14 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
 
 /* ---- opening and closing */
 
-static void ignore_job(void *arg, struct job_link *link)
-{
-    (void)arg; /* the job is the submitter's */
-    (void)link;
-}
-
 static void state_close(struct state_store *store)
 {
     struct state_lmdb *state = self(store);
+    struct job_list left = STAILQ_HEAD_INITIALIZER(left); /* these jobs are the submitter's */
     ASSERT(!state->reading);
     prefetch_close(&state->prefetcher);
     if (state->writer != NULL)
-        writer_close(state->writer, ignore_job, NULL);
+        writer_close(state->writer, &left);
     if (state->writing != state->env) /* installed, but the completion was not delivered */
         state_env_unref(state->writing);
     state_env_unref(state->env);
@@ -627,9 +605,7 @@ struct state_store *state_lmdb_view_new(struct state_env *env)
         .close = view_close,
     };
     struct state_lmdb *state = memory_new(sizeof *state);
-    const char *path = "";
-    mdb_env_get_path(env->env, &path);
-    snprintf(state->path, sizeof state->path, "%s", path);
+    snprintf(state->path, sizeof state->path, "%s", lmdb_path(env->env));
     state->base.ops = &view_ops;
     state->env = env;
     return &state->base;
@@ -647,7 +623,7 @@ int state_lmdb_view_open(const char *file, struct state_store **out, uint64_t *u
 {
     MDB_env *lmdb;
     /* LMDB raises a map size of 1 to the size of the existing pages. */
-    int code = lmdb_open_existing(file, MDB_NOSUBDIR | MDB_RDONLY | MDB_NOLOCK, 1, &lmdb);
+    int code = lmdb_try_open(file, MDB_NOSUBDIR | MDB_RDONLY | MDB_NOLOCK, 1, &lmdb);
     if (code != 0)
         return code;
     struct state_env *env = state_env_ref(memory_new(sizeof *env));

@@ -81,22 +81,15 @@ size_t log_memory_unwritten(const struct log_memory *log)
     return log->n_unwritten;
 }
 
-static void free_all(struct log_memory *log)
-{
-    struct job_link *link;
-    while ((link = job_list_pop(&log->unwritten)) != NULL)
-        log_job_free((struct log_job *)link);
-    while ((link = job_list_pop(&log->done)) != NULL)
-        log_job_free((struct log_job *)link);
-    free(log);
-}
-
 void log_memory_crash(struct log_memory *log, size_t kept)
 {
     struct job_link *link = STAILQ_FIRST(&log->unwritten);
     for (; link != NULL && kept > 0; kept--, link = STAILQ_NEXT(link, next))
         write_job(log, (struct log_job *)link);
-    free_all(log);
+    STAILQ_CONCAT(&log->done, &log->unwritten);
+    while ((link = job_list_pop(&log->done)) != NULL)
+        log_job_free((struct log_job *)link);
+    free(log);
 }
 
 static void log_submit(struct log_store *store, struct log_job *job)
@@ -126,8 +119,7 @@ static enum err log_read(struct log_store *store, raft_index first, log_read_fn 
         return ERR_NOT_FOUND;
     for (raft_index i = first; i <= log->last; i++) {
         struct slice bytes = blob_slice(memory_log_at(log, i));
-        struct record record;
-        enum err err = record_decode(i, bytes, &record);
+        enum err err = record_decode(i, bytes, &(struct record){ 0 });
         if (err != OK)
             return err;
         if (!fn(arg, i, bytes))
@@ -186,14 +178,8 @@ static void log_stats_get(struct log_store *store, struct log_stats *out)
 
 static void log_close(struct log_store *store)
 {
-    struct log_memory *log = self(store);
-    struct job_link *link;
-    while ((link = job_list_pop(&log->unwritten)) != NULL) {
-        write_job(log, (struct log_job *)link);
-        log_job_free((struct log_job *)link);
-    }
-    log->disk->log_store = NULL;
-    free_all(log);
+    self(store)->disk->log_store = NULL;
+    log_memory_crash(self(store), SIZE_MAX); /* which loses nothing */
 }
 
 static const struct log_store_ops ops = {

@@ -148,16 +148,6 @@ struct memory_row *memory_table_prev(struct memory_row *row)
     return RB_PREV(memory_table, NULL, row);
 }
 
-static struct memory_row *memory_row_new(struct slice key, size_t stored_size)
-{
-    struct memory_row *row = memory_new(sizeof *row + key.size);
-    memcpy(row + 1, key.data, key.size);
-    row->key = slice_of(row + 1, key.size);
-    row->stored_size = stored_size;
-    row->stored = memory_new(stored_size);
-    return row;
-}
-
 static size_t memory_row_bytes(const struct memory_row *row)
 {
     return row->key.size + row->stored_size;
@@ -183,18 +173,18 @@ void memory_table_delete(struct memory_disk *disk, enum state_table table, struc
 void memory_table_set(struct memory_disk *disk, enum state_table table, struct slice key,
                       struct slice content)
 {
-    size_t stored_size = content.size + value_overhead(table);
     struct memory_row like = { .key = key };
     struct memory_row *row = RB_FIND(memory_table, &disk->tables[table], &like);
     if (row == NULL) {
-        row = memory_row_new(key, stored_size);
+        row = memory_new(sizeof *row + key.size);
+        row->key = slice_of(memcpy(row + 1, key.data, key.size), key.size);
         RB_INSERT(memory_table, &disk->tables[table], row);
     } else {
         disk->state_bytes -= memory_row_bytes(row);
         free(row->stored);
-        row->stored_size = stored_size;
-        row->stored = memory_new(stored_size);
     }
+    row->stored_size = content.size + value_overhead(table);
+    row->stored = memory_new(row->stored_size);
     value_store(table, key, content, row->stored);
     disk->state_bytes += memory_row_bytes(row);
 }
@@ -253,8 +243,6 @@ struct memory_disk *memory_disk_new(const struct identity *identity)
     disk->log.first = 1;
     disk->free_bytes = UINT64_MAX;
     disk->log_file.page_bytes = disk->state_file.page_bytes = 4096;
-    for (unsigned i = 0; i < STATE_TABLES; i++)
-        RB_INIT(&disk->tables[i]);
 
     struct meta_put rows[IDENTITY_ROWS + VOTE_ROWS];
     meta_of_identity(&disk->identity, rows);

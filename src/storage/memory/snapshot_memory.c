@@ -4,6 +4,7 @@
 #include "../snapshot/state_stream.h"
 #include "memory_disk.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/panic.h>
 
 #include <stdlib.h>
@@ -85,9 +86,8 @@ static enum err read_chunk(struct snapshot_memory *store, struct snapshot_job *j
     struct memory_outgoing *file = job->file > 0 ? find_outgoing(store, job->file) : NULL;
     if (file == NULL)
         return ERR_NOT_FOUND;
-    size_t size = file->bytes->size;
-    size_t from = job->offset < size ? (size_t)job->offset : size;
-    size_t chunk = size - from < job->size ? size - from : job->size;
+    size_t from = min_u64(job->offset, file->bytes->size);
+    size_t chunk = min_u64(job->size, file->bytes->size - from);
     job->bytes = blob_copy(slice_of(file->bytes->data + from, chunk));
     return OK;
 }

@@ -133,13 +133,6 @@ size_t state_memory_unwritten(const struct state_memory *state)
     return state->n_unwritten + install_pending(state);
 }
 
-static void free_store(struct state_memory *state)
-{
-    if (state->installed)
-        memory_tables_free(state->old);
-    free(state);
-}
-
 void state_memory_crash(struct state_memory *state, size_t kept)
 {
     struct job_link *link = STAILQ_FIRST(&state->unwritten);
@@ -147,7 +140,9 @@ void state_memory_crash(struct state_memory *state, size_t kept)
         write_job(state, (struct state_job *)link);
     if (kept > 0 && install_pending(state))
         install(state);
-    free_store(state);
+    if (state->installed)
+        memory_tables_free(state->old);
+    free(state);
 }
 
 static void write_unless_held(struct state_memory *state)
@@ -260,16 +255,11 @@ static enum err state_seek(struct state_cursor *cursor, struct slice key, bool b
                            struct slice *found_key, struct slice *value)
 {
     struct memory_table *table = table_of(cursor->store, cursor->table);
-    struct memory_row *row;
-    if (key.size == 0) {
-        row = backward ? memory_table_last(table) : memory_table_first(table);
-    } else {
-        row = memory_table_seek(table, key);
-        if (backward && row == NULL)
-            row = memory_table_last(table);
-        else if (backward && !slice_equal(row->key, key))
-            row = memory_table_prev(row);
-    }
+    struct memory_row *row = memory_table_seek(table, key);
+    if (backward && (row == NULL || key.size == 0))
+        row = memory_table_last(table);
+    else if (backward && !slice_equal(row->key, key))
+        row = memory_table_prev(row);
     return deliver(cursor, row, found_key, value);
 }
 
@@ -301,15 +291,9 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
 
 static void state_close(struct state_store *store)
 {
-    struct state_memory *state = self(store);
-    ASSERT(!state->reading);
-    struct job_link *link;
-    while ((link = job_list_pop(&state->unwritten)) != NULL)
-        write_job(state, (struct state_job *)link);
-    if (install_pending(state))
-        install(state);
-    state->disk->state_store = NULL;
-    free_store(state);
+    ASSERT(!self(store)->reading);
+    self(store)->disk->state_store = NULL;
+    state_memory_crash(self(store), SIZE_MAX); /* which loses nothing */
 }
 
 static const struct state_store_ops ops = {

@@ -5,8 +5,8 @@
  * the roots of two trees: the free pages, and the names of the databases, which have trees of their
  * own.  Each page belongs to one of these trees, to the free ones, or is unreferenced. */
 #include "page_check.h"
-#include "../cancel.h"
 #include "../files.h"
+#include "../writer_thread.h"
 #include "page_format.h"
 
 #include <lmdb.h>

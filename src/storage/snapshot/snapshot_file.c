@@ -1,15 +1,11 @@
 /* snapshot_file.c - verifies a backup, or the data file of a state, and reads it in place. */
-#include "../lmdb/state_env.h"
 #include "../pages/page_check.h"
-#include "state_stream.h"
-#include "stream_view.h"
-#include "verify_lmdb.h"
+#include "snapshot_private.h"
 
 #include <holdfast/progress.h>
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdlib.h>
 #include <sys/mman.h>
 #include <unistd.h>
 

@@ -4,14 +4,12 @@
  * No progress is recorded.  Commits end at blocks, and equal rows give equal bytes, so after a
  * restart the stored rows are encoded again to find the offset.  The checksum of the next block
  * depends on all earlier ones, and so proves that the crash has changed nothing. */
-#include "snapshot_incoming.h"
-#include "../cancel.h"
 #include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/allocation.h"
-#include "../lmdb/ballast.h"
-#include "../lmdb/state_env.h"
 #include "../pages/page_check.h"
+#include "../writer_thread.h"
+#include "snapshot_private.h"
 #include "snapshot_swap.h"
 
 #include <holdfast/log.h>
@@ -26,10 +24,9 @@
 
 #define INCOMING_FILE INCOMING_DIRECTORY "/data.mdb"
 
-static int open_data(const struct incoming *in, char file[ENV_PATH_MAX])
+static int open_data(const struct incoming *in)
 {
-    int code = files_join(file, in->directory->path, INCOMING_FILE);
-    return code == 0 ? open(file, O_RDWR | O_CLOEXEC | O_NOFOLLOW) : -1;
+    return files_open(in->directory->path, INCOMING_FILE, O_RDWR | O_NOFOLLOW);
 }
 
 void incoming_close(struct incoming *in)
@@ -41,9 +38,8 @@ void incoming_close(struct incoming *in)
 
 enum err incoming_abort(struct incoming *in)
 {
-    char file[ENV_PATH_MAX];
     incoming_close(in);
-    int code = 0, fd = open_data(in, file); /* to free it in steps */
+    int code = 0, fd = open_data(in); /* to free it in steps */
     /* `info` first: without it the data is ignored. */
     files_remove(&code, in->directory->path, INCOMING_DIRECTORY "/info");
     files_remove_environment(&code, in->directory->path, INCOMING_DIRECTORY);
@@ -82,8 +78,9 @@ static bool resume(struct incoming *in, const struct snapshot_job *job)
     struct state_store *view;
     int fd;
     if (snapshot_info_read(in->directory->path, &in->progress) != OK ||
-        !snapshot_info_equal(&in->progress.info, &job->info) || (fd = open_data(in, file)) < 0)
+        !snapshot_info_equal(&in->progress.info, &job->info) || (fd = open_data(in)) < 0)
         return false;
+    files_join(file, in->directory->path, INCOMING_FILE);
     enum err err = pages_check(fd, &(struct page_visitor){ 0 });
     close(fd);
     if (err != OK || state_lmdb_view_open(file, &view, &(uint64_t){ 0 }) != 0)

@@ -2,7 +2,6 @@
  * and progress.  The file is replaced atomically, by a rename. */
 #include "snapshot_info.h"
 #include "../files.h"
-#include "../lmdb/lmdb_env.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -47,14 +46,11 @@ static bool parse(const char *text, struct snapshot_progress *out)
 
 int snapshot_info_write(const char *path, const struct snapshot_progress *progress)
 {
-    char text[INFO_TEXT_MAX], file[ENV_PATH_MAX];
-    int code = files_join(file, path, INFO_FILE ".new");
-    if (code != 0)
-        return code;
-    int fd = open(file, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, files_mode(0600));
+    char text[INFO_TEXT_MAX];
+    int fd = files_open(path, INFO_FILE ".new", O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW);
     if (fd < 0)
         return errno;
-    code = files_write(fd, text, print(progress, text), 0);
+    int code = files_write(fd, text, print(progress, text), 0);
     if (code == 0 && fsync(fd) != 0)
         code = errno;
     close(fd);
@@ -65,13 +61,12 @@ int snapshot_info_write(const char *path, const struct snapshot_progress *progre
 
 enum err snapshot_info_read(const char *path, struct snapshot_progress *out)
 {
-    char text[INFO_TEXT_MAX], file[ENV_PATH_MAX];
+    char text[INFO_TEXT_MAX];
     size_t size = 0;
-    int code = files_join(file, path, INFO_FILE);
-    int fd = code == 0 ? open(file, O_RDONLY | O_CLOEXEC) : -1;
+    int fd = files_open(path, INFO_FILE, O_RDONLY);
     if (fd < 0)
-        return code == 0 && (errno == ENOENT || errno == ENOTDIR) ? ERR_NOT_FOUND : ERR_IO;
-    code = files_read(fd, text, sizeof text - 1, 0, &size);
+        return errno == ENOENT || errno == ENOTDIR ? ERR_NOT_FOUND : ERR_IO;
+    int code = files_read(fd, text, sizeof text - 1, 0, &size);
     close(fd);
     text[size] = '\0';
     if (code != 0)

@@ -3,16 +3,16 @@
  *
  * It reads the state only in its own LMDB read transaction, in an environment to which it holds a
  * reference.  It shares nothing else with the other threads. */
-#include "../cancel.h"
 #include "../writer_thread.h"
-#include "scrub.h"
-#include "snapshot_incoming.h"
-#include "snapshot_outgoing.h"
+#include "snapshot_private.h"
 
+#include <holdfast/arithmetic.h>
+#include <holdfast/clock.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 
 #include <stdlib.h>
+#include <unistd.h>
 
 /* A submitted job, with the reference that it needs. */
 struct task {
@@ -40,6 +40,59 @@ static struct snapshot_lmdb *self(struct snapshot_store *store)
 {
     return (struct snapshot_lmdb *)store;
 }
+
+/* ---- runs the verifier on the live state file.
+ *
+ * The digest belongs to one state, so one read transaction covers the whole pass, and pins the
+ * pages that are freed meanwhile.  Pausing in proportion to the work leaves most of any disk and
+ * processor to clients; the total of the pauses is bounded to keep the file from growing. */
+
+enum {
+    SLICE_US = 2000,
+    PAUSE_TIMES = 4,           /* as long as the slice before it took, */
+    PAUSE_MAX_US = 200 * 1000, /* because other jobs wait for the end of a pause */
+    PAUSES_MAX_US = 60 * 1000 * 1000,
+};
+
+struct pace {
+    const atomic_uint *waiting;
+    uint64_t slice_began_us, paused_us;
+};
+
+static bool proceed(void *arg)
+{
+    struct pace *pace = arg;
+    uint64_t worked_us = clock_monotonic_us() - pace->slice_began_us;
+    if (worked_us >= SLICE_US && pace->paused_us < PAUSES_MAX_US) {
+        uint64_t us = min_u64(PAUSE_TIMES * worked_us, PAUSE_MAX_US);
+        usleep((useconds_t)us);
+        pace->paused_us += us;
+        pace->slice_began_us = clock_monotonic_us();
+    }
+    return atomic_load_explicit(pace->waiting, memory_order_relaxed) == 0;
+}
+
+/* ERR_CORRUPT: damaged or unreadable, which is logged.  ERR_OVERLOADED: *waiting is not 0. */
+static enum err scrub_state(struct state_env *state, const atomic_uint *waiting)
+{
+    struct pace pace = { waiting, clock_monotonic_us(), 0 };
+    struct verifier verifier;
+    MDB_txn *txn;
+    if (mdb_txn_begin(state->env, NULL, MDB_RDONLY, &txn) != 0)
+        return ERR_OVERLOADED; /* no free reader slot */
+    verifier_init(&verifier, NULL);
+    verifier.proceed = proceed;
+    verifier.arg = &pace;
+    enum err err = verify_pages(&verifier, lmdb_fd(state->env));
+    mdb_txn_abort(txn);
+    if (err == OK || err == ERR_SHUTTING_DOWN)
+        return err == OK ? OK : ERR_OVERLOADED;
+    log_error("the state is damaged", "path=%s why=\"it %s\"", lmdb_path(state->env),
+              verifier.fault);
+    return ERR_CORRUPT;
+}
+
+/* ---- jobs */
 
 static enum err work_on_outgoing(struct snapshot_lmdb *store, struct task *task)
 {
@@ -148,48 +201,37 @@ static void snapshot_submit(struct snapshot_store *base, struct snapshot_job *jo
     writer_submit(store->writer, &task->link);
 }
 
-struct done_call {
-    snapshot_done_fn *done;
-    void *arg;
-};
-
-static void deliver(void *arg, struct job_link *link)
+/* The submitter owns the job.  Its bytes are dropped, except those of a read that is delivered. */
+static struct snapshot_job *end_task(struct job_link *link, bool is_closing)
 {
-    struct done_call *call = arg;
     struct snapshot_job *job = ((struct task *)link)->job;
     free(link);
-    if (job->type == SNAPSHOT_WRITE) {
+    if (job->type == SNAPSHOT_WRITE || (job->type == SNAPSHOT_READ && is_closing)) {
         blob_unref(job->bytes);
         job->bytes = NULL;
     }
-    call->done(call->arg, job);
+    return job;
 }
 
 static void snapshot_drain(struct snapshot_store *base, snapshot_done_fn *done, void *arg)
 {
-    struct done_call call = { done, arg };
-    writer_drain(self(base)->writer, deliver, &call);
+    struct job_list ready = STAILQ_HEAD_INITIALIZER(ready);
+    writer_drain(self(base)->writer, &ready);
+    for (struct job_link *link; (link = job_list_pop(&ready)) != NULL;)
+        done(arg, end_task(link, false));
 }
 
 /* ---- opening and closing */
 
-static void free_task(void *arg, struct job_link *link)
-{
-    struct task *task = (struct task *)link;
-    (void)arg; /* the submitter owns the job, except for its bytes */
-    if (task->job->type == SNAPSHOT_WRITE || task->job->type == SNAPSHOT_READ) {
-        blob_unref(task->job->bytes);
-        task->job->bytes = NULL;
-    }
-    free(task);
-}
-
 static void snapshot_close(struct snapshot_store *base)
 {
     struct snapshot_lmdb *store = self(base);
+    struct job_list left = STAILQ_HEAD_INITIALIZER(left);
     atomic_store(&store->closing, true);
     atomic_fetch_add(&store->waiting, 1);
-    writer_close(store->writer, free_task, NULL);
+    writer_close(store->writer, &left);
+    while (!STAILQ_EMPTY(&left))
+        end_task(job_list_pop(&left), true);
     for (unsigned i = 0; i < SNAPSHOT_FILES_MAX; i++)
         outgoing_free(store->slots[i].snapshot);
     incoming_close(&store->incoming);

@@ -2,12 +2,11 @@
  *
  * A first scan verifies the rows, finds the size and checksum to announce, and marks where each
  * block begins.  A read encodes its blocks again from their marks. */
-#include "snapshot_outgoing.h"
-#include "../cancel.h"
 #include "../crash_point.h"
 #include "../files.h"
+#include "../writer_thread.h"
+#include "snapshot_private.h"
 #include "snapshot_swap.h"
-#include "state_stream.h"
 
 #include <holdfast/log.h>
 
@@ -173,13 +172,12 @@ enum err outgoing_read(struct outgoing *out, struct snapshot_job *job)
 /* The file loses its name at once, so that it cannot outlive the process. */
 enum err outgoing_spool(struct outgoing *out, const char *path)
 {
-    char file[ENV_PATH_MAX];
     struct slice part = { 0 };
+    int code = 0;
     if (out->size * SPOOL_SPACE_PART + DISK_RESERVE_BYTES > files_disk_at(path).free_bytes)
         return lmdb_err(ENOSPC);
-    int code = files_join(file, path, SPOOL_FILE), flags = O_RDWR | O_CREAT | O_CLOEXEC;
-    if (code != 0 || (out->fd = open(file, flags | O_NOFOLLOW, files_mode(0600))) < 0)
-        return lmdb_err(code != 0 ? code : errno);
+    if ((out->fd = files_open(path, SPOOL_FILE, O_RDWR | O_CREAT | O_NOFOLLOW)) < 0)
+        return lmdb_err(errno);
     files_remove(&code, path, SPOOL_FILE);
     enum err err = lmdb_err(code);
     for (uint64_t at = 0; err == OK && at < out->size; at += part.size)

@@ -16,13 +16,6 @@
 #include <holdfast/text.h>
 
 #include <inttypes.h>
-#include <unistd.h>
-
-static bool exists(const char *path, const char *name)
-{
-    char full[ENV_PATH_MAX];
-    return files_join(full, path, name) == 0 && access(full, F_OK) == 0;
-}
 
 const char *set_aside_folder(unsigned slot)
 {
@@ -37,7 +30,7 @@ const char *set_aside_folder(unsigned slot)
 static const char *free_folder(const char *path)
 {
     unsigned slot = 0;
-    while (slot + 1 < SET_ASIDE_STATES_MAX && exists(path, set_aside_folder(slot)))
+    while (slot + 1 < SET_ASIDE_STATES_MAX && files_exist(path, set_aside_folder(slot)))
         slot++;
     return set_aside_folder(slot);
 }
@@ -46,19 +39,19 @@ unsigned set_aside_states(const char *path)
 {
     unsigned n = 0;
     for (unsigned slot = 0; slot < SET_ASIDE_STATES_MAX; slot++)
-        n += exists(path, set_aside_folder(slot));
+        n += files_exist(path, set_aside_folder(slot));
     return n;
 }
 
 bool set_aside_has_entries(const char *path)
 {
-    return exists(path, SET_ASIDE_ENTRIES_DIRECTORY);
+    return files_exist(path, SET_ASIDE_ENTRIES_DIRECTORY);
 }
 
 static void log_set_aside(const char *path)
 {
     for (unsigned slot = 0; slot < SET_ASIDE_STATES_MAX; slot++)
-        if (exists(path, set_aside_folder(slot)))
+        if (files_exist(path, set_aside_folder(slot)))
             log_error("a state that a snapshot replaced is set aside; it may hold the only copy of "
                       "acknowledged writes",
                       "path=%s/%s see=\"holdfast doctor --data-dir='%s'\"", path,
@@ -70,11 +63,11 @@ static void log_set_aside(const char *path)
 static bool finish_setting_aside(int *code, const char *path)
 {
     static const char state[] = SETTING_ASIDE_DIRECTORY "/" STATE_DIRECTORY;
-    if (!exists(path, SETTING_ASIDE_DIRECTORY))
+    if (!files_exist(path, SETTING_ASIDE_DIRECTORY))
         return false;
-    if (exists(path, OLD_STATE_DIRECTORY))
+    if (files_exist(path, OLD_STATE_DIRECTORY))
         files_move(code, path, OLD_STATE_DIRECTORY, state);
-    bool has_state = exists(path, state);
+    bool has_state = files_exist(path, state);
     if (has_state) {
         files_sync(code, path, SETTING_ASIDE_DIRECTORY);
         files_move(code, path, SETTING_ASIDE_DIRECTORY, free_folder(path));
@@ -89,7 +82,7 @@ static bool finish_setting_aside(int *code, const char *path)
 int swap_in(const char *path)
 {
     int code = 0;
-    if (exists(path, STATE_DIRECTORY)) {
+    if (files_exist(path, STATE_DIRECTORY)) {
         files_remove_environment(&code, path, OLD_STATE_DIRECTORY); /* left by an earlier swap */
         files_move(&code, path, STATE_DIRECTORY, OLD_STATE_DIRECTORY);
         files_sync(&code, path, ".");
@@ -126,9 +119,7 @@ static bool parse_install(const char *text, raft_index *index)
 static enum err read_state(const char *path, const char *name, raft_index *applied,
                            char incarnation[META_TEXT_MAX], char *message)
 {
-    struct meta_put rows[2];
-    meta_put_text(&rows[0], "applied_index", "");
-    meta_put_text(&rows[1], "incarnation", "");
+    struct meta_put rows[] = { { "applied_index", "" }, { "incarnation", "" } };
     enum err err = meta_read(path, name, rows, 2, message);
     *applied = 0;
     if (err == OK && rows[0].text[0] != '\0' &&
@@ -179,9 +170,7 @@ static enum err finish(const char *path, raft_index install, const char *incarna
 
 static enum err read_log(const char *path, raft_index *install, raft_index *base, char *message)
 {
-    struct meta_put rows[2];
-    meta_put_text(&rows[0], "install", "");
-    meta_put_text(&rows[1], "base_index", "");
+    struct meta_put rows[] = { { "install", "" }, { "base_index", "" } };
     *base = 0;
     enum err err = meta_read(path, "log", rows, 2, message);
     if (err != OK)
@@ -199,7 +188,7 @@ static enum err read_log(const char *path, raft_index *install, raft_index *base
 static void remove_outdated(int *code, const char *path, raft_index applied)
 {
     struct snapshot_progress progress;
-    if (!exists(path, INCOMING_DIRECTORY))
+    if (!files_exist(path, INCOMING_DIRECTORY))
         return;
     enum err err = snapshot_info_read(path, &progress);
     if (err == ERR_NOT_FOUND || (err == OK && progress.info.index <= applied))

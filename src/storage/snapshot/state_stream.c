@@ -1,7 +1,6 @@
 /* state_stream.c - connects the codec (row_stream.h) with a state store and the verifier. */
-#include "state_stream.h"
 #include "../format_version.h"
-#include "verify_lmdb.h"
+#include "snapshot_private.h"
 
 #include <holdfast/text.h>
 

@@ -1,6 +1,6 @@
 /* stream_view.c - divides each table into short runs of adjacent rows.  A search bisects the runs,
  * and then scans one.  That takes 16 bytes of memory per run, and no disk space. */
-#include "stream_view.h"
+#include "snapshot_private.h"
 
 #include <stdlib.h>
 #include <sys/param.h>

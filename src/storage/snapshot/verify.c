@@ -7,12 +7,10 @@
  */
 #include "../format_version.h"
 #include "../lmdb/long_keys.h"
-#include "../lmdb/state_env.h"
 #include "../meta_rows.h"
 #include "../pages/page_check.h"
 #include "../value_checksum.h"
-#include "snapshot_info.h"
-#include "verify_lmdb.h"
+#include "snapshot_private.h"
 
 #include <holdfast/text.h>
 

@@ -2,91 +2,61 @@
  *
  * A node stores no entry that it cannot decode, so the rules here are part of the replicated
  * behaviour: changing one needs a new cluster version. */
-#include "../cursor.h"
-#include "command_auth.h"
-#include "command_header.h"
-#include "command_import.h"
-#include "command_lease.h"
-#include "command_program.h"
-#include "version_table.h"
+#include "command.h"
 
-#include <holdfast/wire.h>
+enum { ANNOUNCE_HEADER_SIZE = 16 };
 
-enum {
-    ANNOUNCE_HEADER_SIZE = 16,
-    REVISION_COMMAND_SIZE = 16,
-    BACKUP_VERIFIED_SIZE = 8,
-    LIMITS_SIZE = 24
-};
+/* ---- commands that consist of a type, seven zeros and up to two numbers */
 
-/* ---- compactions and jumps */
-
-static struct blob *encode_revision(enum command_type type, uint64_t revision)
+static struct blob *encode_numbers(enum command_type type, const uint64_t *numbers, size_t n)
 {
-    struct blob *blob = blob_new(REVISION_COMMAND_SIZE);
+    struct blob *blob = blob_new(8 + 8 * n);
     struct writer writer = writer_of(blob->data, blob->size);
     write_u8(&writer, (uint8_t)type);
     write_zeros(&writer, 7);
-    write_u64(&writer, revision);
+    for (size_t i = 0; i < n; i++)
+        write_u64(&writer, numbers[i]);
     return blob;
+}
+
+struct blob *command_encode_time(void)
+{
+    return encode_numbers(COMMAND_TIME, NULL, 0);
+}
+
+struct blob *command_encode_backup_verified(void)
+{
+    return encode_numbers(COMMAND_BACKUP_VERIFIED, NULL, 0);
 }
 
 struct blob *command_encode_compact(uint64_t revision)
 {
-    return encode_revision(COMMAND_COMPACT, revision);
+    return encode_numbers(COMMAND_COMPACT, &revision, 1);
 }
 
 struct blob *command_encode_jump(uint64_t min_revision)
 {
     ASSERT(min_revision <= JUMP_REVISION_MAX);
-    return encode_revision(COMMAND_JUMP, min_revision);
+    return encode_numbers(COMMAND_JUMP, &min_revision, 1);
 }
-
-static enum err decode_revision(struct reader *reader, enum command_type type, uint64_t max,
-                                struct command *out)
-{
-    read_zeros(reader, 7);
-    *out = (struct command){ .type = type, .revision = read_u64(reader) };
-    return reader_ended(reader) && out->revision <= max ? OK : ERR_CORRUPT;
-}
-
-/* ---- the charge limit and the quota */
 
 struct blob *command_encode_limits(uint64_t charge_limit, uint64_t quota)
 {
-    struct blob *blob = blob_new(LIMITS_SIZE);
-    struct writer writer = writer_of(blob->data, blob->size);
-    write_u8(&writer, COMMAND_LIMITS);
-    write_zeros(&writer, 7);
-    write_u64(&writer, charge_limit);
-    write_u64(&writer, quota);
-    return blob;
+    return encode_numbers(COMMAND_LIMITS, (uint64_t[]){ charge_limit, quota }, 2);
 }
 
-static enum err decode_limits(struct reader *reader, struct command *out)
+static enum err decode_numbers(struct reader *reader, enum command_type type, struct command *out)
 {
     read_zeros(reader, 7);
-    *out = (struct command){ .type = COMMAND_LIMITS, .charge_limit = read_u64(reader) };
-    out->quota = read_u64(reader);
-    return reader_ended(reader) ? OK : ERR_CORRUPT;
-}
-
-/* ---- backups */
-
-struct blob *command_encode_backup_verified(void)
-{
-    struct blob *blob = blob_new(BACKUP_VERIFIED_SIZE);
-    struct writer writer = writer_of(blob->data, blob->size);
-    write_u8(&writer, COMMAND_BACKUP_VERIFIED);
-    write_zeros(&writer, 7);
-    return blob;
-}
-
-static enum err decode_backup_verified(struct reader *reader, struct command *out)
-{
-    read_zeros(reader, 7);
-    *out = (struct command){ .type = COMMAND_BACKUP_VERIFIED };
-    return reader_ended(reader) ? OK : ERR_CORRUPT;
+    *out = (struct command){ .type = type };
+    if (type == COMMAND_COMPACT || type == COMMAND_JUMP)
+        out->revision = read_u64(reader);
+    if (type == COMMAND_LIMITS) {
+        out->charge_limit = read_u64(reader);
+        out->quota = read_u64(reader);
+    }
+    bool is_in_range = type != COMMAND_JUMP || out->revision <= JUMP_REVISION_MAX;
+    return reader_ended(reader) && is_in_range ? OK : ERR_CORRUPT;
 }
 
 /* ---- announcements */
@@ -139,27 +109,27 @@ static enum err decode_announce(struct reader *reader, struct command *out)
 static enum err decode_body(struct slice body, struct kv_op *ops, struct command *out)
 {
     struct reader reader = reader_of(body);
-    switch (read_u8(&reader)) {
+    enum command_type type = (enum command_type)read_u8(&reader);
+    switch (type) {
     case COMMAND_PROGRAM:
     case COMMAND_NEXT:
         return command_decode_program(body, ops, out);
     case COMMAND_ANNOUNCE:
         return decode_announce(&reader, out);
-    case COMMAND_COMPACT:
-        return decode_revision(&reader, COMMAND_COMPACT, UINT64_MAX, out);
-    case COMMAND_JUMP:
-        return decode_revision(&reader, COMMAND_JUMP, JUMP_REVISION_MAX, out);
-    case COMMAND_LIMITS:
-        return decode_limits(&reader, out);
+    case COMMAND_TIME:
     case COMMAND_BACKUP_VERIFIED:
-        return decode_backup_verified(&reader, out);
+    case COMMAND_COMPACT:
+    case COMMAND_JUMP:
+    case COMMAND_LIMITS:
+        return decode_numbers(&reader, type, out);
     case COMMAND_SET_LEASE:
     case COMMAND_END_LEASE:
     case COMMAND_KEEP_LEASE:
     case COMMAND_RENEW_LEASE:
         return command_decode_lease(body, out);
     case COMMAND_IMPORT:
-        return command_decode_import(body, out);
+        *out = (struct command){ .type = type };
+        return import_step_decode(body, &out->import) ? OK : ERR_CORRUPT;
     case COMMAND_LEASE_TIME:
     case COMMAND_LEASE_AGES:
         return command_decode_lease_time(body, out);
@@ -170,9 +140,9 @@ static enum err decode_body(struct slice body, struct kv_op *ops, struct command
 
 static bool header_fits_type(const struct command_header *header, enum command_type type)
 {
-    if (idempotency_is_given(&header->idempotency) && type == COMMAND_KEEP_LEASE)
-        return false;
-    return command_header_is_empty(header) || (type != COMMAND_ANNOUNCE && type != COMMAND_TIME);
+    if (type == COMMAND_ANNOUNCE || type == COMMAND_TIME)
+        return !header->has_identity && !idempotency_is_given(&header->idempotency);
+    return type != COMMAND_KEEP_LEASE || !idempotency_is_given(&header->idempotency);
 }
 
 enum err command_decode(struct slice bytes, struct kv_op *ops, struct command *out)

@@ -1,6 +1,6 @@
 /* command_auth.c - commands about roles and tokens.  The state keeps the two that set one as they
  * stood in the log, so their layout is also that of its rows. */
-#include "command_auth.h"
+#include "command.h"
 
 enum {
     ROLE_HEADER_SIZE = 8,
@@ -124,17 +124,14 @@ bool token_decode(struct slice bytes, struct auth_token *out)
     out->generation = read_u32(&reader);
     out->id = read_u64(&reader);
     out->expires_ms = read_u64(&reader);
-    struct slice digest = read_slice(&reader, sizeof out->digest);
+    read_into(&reader, out->digest, sizeof out->digest);
     out->name = read_slice(&reader, name_size);
     if (reader.bad || type != COMMAND_SET_TOKEN || (flags & ~FLAG_CERTIFICATE) != 0 ||
         out->n_roles > TOKEN_ROLES_MAX)
         return false;
     out->certificate = flags & FLAG_CERTIFICATE;
-    memcpy(out->digest, digest.data, sizeof out->digest);
-    for (uint32_t i = 0; i < out->n_roles; i++) {
-        size_t size = read_u8(&reader);
-        out->roles[i] = read_slice(&reader, size);
-    }
+    for (uint32_t i = 0; i < out->n_roles; i++)
+        out->roles[i] = read_slice(&reader, read_u8(&reader));
     memset(out->salt, 0, sizeof out->salt);
     if (out->generation != 0)
         read_into(&reader, out->salt, sizeof out->salt);
@@ -216,14 +213,6 @@ struct blob *command_encode_delete_token(struct slice name_or_id)
     return encode_delete(COMMAND_DELETE_TOKEN, name_or_id);
 }
 
-struct blob *command_encode_time(void)
-{
-    struct blob *blob = blob_new(8);
-    memset(blob->data, 0, blob->size);
-    blob->data[0] = COMMAND_TIME;
-    return blob;
-}
-
 static enum err decode_delete(struct slice bytes, struct command *out)
 {
     struct reader reader = reader_of(bytes);
@@ -237,40 +226,17 @@ static enum err decode_delete(struct slice bytes, struct command *out)
     return OK;
 }
 
-static enum err decode_time(struct slice bytes, struct command *out)
-{
-    struct reader reader = reader_of(bytes);
-    read_u8(&reader);
-    read_zeros(&reader, 7);
-    *out = (struct command){ .type = COMMAND_TIME };
-    return reader_ended(&reader) ? OK : ERR_CORRUPT;
-}
-
-static enum err decode_subject(struct slice bytes, enum command_type type, struct command *out)
-{
-    struct auth_role role;
-    struct auth_token token;
-    *out = (struct command){ .type = type, .subject = bytes };
-    bool valid = type == COMMAND_SET_ROLE ? role_decode(bytes, &role) : token_decode(bytes, &token);
-    return valid ? OK : ERR_CORRUPT;
-}
-
 enum err command_decode_auth(struct slice bytes, struct command *out)
 {
     enum command_type type = bytes.size > 0 ? *(const unsigned char *)bytes.data : 0;
-    switch (type) {
-    case COMMAND_SET_ROLE:
-    case COMMAND_SET_TOKEN:
-        return decode_subject(bytes, type, out);
-    case COMMAND_DELETE_ROLE:
-    case COMMAND_DELETE_TOKEN:
+    struct auth_role role;
+    struct auth_token token;
+    struct auth_edit edit;
+    if (type == COMMAND_DELETE_ROLE || type == COMMAND_DELETE_TOKEN)
         return decode_delete(bytes, out);
-    case COMMAND_EDIT_AUTH:
-        *out = (struct command){ .type = type, .subject = bytes };
-        return edit_decode(bytes, &(struct auth_edit){ 0 }) ? OK : ERR_CORRUPT;
-    case COMMAND_TIME:
-        return decode_time(bytes, out);
-    default:
-        return ERR_CORRUPT;
-    }
+    *out = (struct command){ .type = type, .subject = bytes };
+    bool valid = (type == COMMAND_SET_ROLE && role_decode(bytes, &role)) ||
+                 (type == COMMAND_SET_TOKEN && token_decode(bytes, &token)) ||
+                 (type == COMMAND_EDIT_AUTH && edit_decode(bytes, &edit));
+    return valid ? OK : ERR_CORRUPT;
 }

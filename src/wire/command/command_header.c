@@ -1,8 +1,7 @@
 /* command_header.c - the header of a command: the requester's identity and an idempotency key.
  *
  * The API sets the key and the node the identity, each without knowing about the other part. */
-#include "command_header.h"
-#include "../cursor.h"
+#include "command.h"
 
 enum {
     START_SIZE = 2,

@@ -1,7 +1,5 @@
 /* command_import.c - the steps of an import, and the digest by which both sides are compared. */
-#include "command_import.h"
-#include "../cursor.h"
-#include "command_lease.h"
+#include "command.h"
 
 enum { HEADER_SIZE = 32, LEASE_SIZE = 16 };
 
@@ -121,10 +119,4 @@ bool import_step_decode(struct slice bytes, struct import_step *out)
     out->revision = read_u64(&reader);
     out->items = read_slice(&reader, reader.left);
     return is_import && !reader.bad && step_valid(out);
-}
-
-enum err command_decode_import(struct slice bytes, struct command *out)
-{
-    *out = (struct command){ .type = COMMAND_IMPORT };
-    return import_step_decode(bytes, &out->import) ? OK : ERR_CORRUPT;
 }

@@ -1,89 +1,66 @@
 /* command_lease.c - commands about leases: all begin alike, and two append their details. */
-#include "command_lease.h"
-#include "../cursor.h"
+#include "command.h"
 
-enum {
-    HEADER_SIZE = 16,
-    SET_SIZE = HEADER_SIZE + 24,
-    END_SIZE = HEADER_SIZE + 8,
-    FLAG_SINGLE = 1,
-    FLAG_READONLY = 1,
-};
+enum { FLAG_SINGLE = 1, FLAG_READONLY = 1 };
 
-static struct blob *encode(enum command_type type, bool flag, uint64_t id, size_t size,
-                           struct writer *rest)
+/* `id` 0 is invalid. */
+static struct blob *encode(enum command_type type, bool flag, uint64_t id, const uint64_t *details,
+                           size_t n)
 {
     if (id == 0)
         return NULL;
-    struct blob *blob = blob_new(size);
-    *rest = writer_of(blob->data, size);
-    write_u8(rest, (uint8_t)type);
-    write_u8(rest, flag);
-    write_zeros(rest, 6);
-    write_u64(rest, id);
+    struct blob *blob = blob_new(16 + 8 * n);
+    struct writer writer = writer_of(blob->data, blob->size);
+    write_u8(&writer, (uint8_t)type);
+    write_u8(&writer, flag);
+    write_zeros(&writer, 6);
+    write_u64(&writer, id);
+    for (size_t i = 0; i < n; i++)
+        write_u64(&writer, details[i]);
     return blob;
 }
 
 struct blob *command_encode_lease(const struct lease_info *lease)
 {
-    struct writer writer;
-    if (lease->id == 0 || !lease_ttl_valid(lease->ttl_ms))
+    const uint64_t details[] = { lease->ttl_ms, lease->owner, lease->granted };
+    if (!lease_ttl_valid(lease->ttl_ms))
         return NULL;
-    struct blob *blob = encode(COMMAND_SET_LEASE, lease->single, lease->id, SET_SIZE, &writer);
-    write_u64(&writer, lease->ttl_ms);
-    write_u64(&writer, lease->owner);
-    write_u64(&writer, lease->granted);
-    return blob;
-}
-
-static struct blob *encode_end(uint64_t id, bool if_unused, raft_index granted)
-{
-    struct writer writer;
-    struct blob *blob = encode(COMMAND_END_LEASE, if_unused, id, END_SIZE, &writer);
-    if (blob != NULL)
-        write_u64(&writer, granted);
-    return blob;
+    return encode(COMMAND_SET_LEASE, lease->single, lease->id, details, 3);
 }
 
 struct blob *command_encode_end_lease(uint64_t id)
 {
-    return encode_end(id, false, 0);
+    return encode(COMMAND_END_LEASE, false, id, &(raft_index){ 0 }, 1);
 }
 
 struct blob *command_encode_expiry(const struct lease_info *lease)
 {
-    return encode_end(lease->id, false, lease->granted);
+    return encode(COMMAND_END_LEASE, false, lease->id, &lease->granted, 1);
 }
 
 struct blob *command_encode_end_unused_lease(uint64_t id)
 {
-    return encode_end(id, true, 0);
+    return encode(COMMAND_END_LEASE, true, id, &(raft_index){ 0 }, 1);
 }
 
 struct blob *command_encode_keep_lease(uint64_t id, bool readonly)
 {
-    struct writer writer;
-    return encode(COMMAND_KEEP_LEASE, readonly, id, HEADER_SIZE, &writer);
+    return encode(COMMAND_KEEP_LEASE, readonly, id, NULL, 0);
 }
 
 struct blob *command_encode_renew_lease(uint64_t id)
 {
-    struct writer writer;
-    return encode(COMMAND_RENEW_LEASE, false, id, HEADER_SIZE, &writer);
+    return encode(COMMAND_RENEW_LEASE, false, id, NULL, 0);
 }
 
 /* The time takes the place of the id. */
 struct blob *command_encode_lease_time(uint64_t elapsed_ms, raft_index granted)
 {
-    struct writer writer;
     if (elapsed_ms > LEASE_TTL_MAX_MS)
         return NULL;
     if (granted == 0)
-        return encode(COMMAND_LEASE_TIME, false, elapsed_ms, HEADER_SIZE, &writer);
-    struct blob *blob = encode(COMMAND_LEASE_AGES, false, elapsed_ms, END_SIZE, &writer);
-    if (blob != NULL)
-        write_u64(&writer, granted);
-    return blob;
+        return encode(COMMAND_LEASE_TIME, false, elapsed_ms, NULL, 0);
+    return encode(COMMAND_LEASE_AGES, false, elapsed_ms, &granted, 1);
 }
 
 enum err command_decode_lease_time(struct slice bytes, struct command *out)

@@ -5,9 +5,7 @@
  *
  * An operation has a mask of the fields that are not zero, and only those are written.  So a
  * program has exactly one encoding, and one comparison of masks rejects all unused fields. */
-#include "command_program.h"
-#include "../cursor.h"
-#include "command_lease.h"
+#include "command.h"
 
 #include <stdlib.h>
 
@@ -18,8 +16,7 @@ static unsigned field_if(bool is_set, unsigned field)
     return is_set ? field : 0;
 }
 
-/* The fields that are not zero. */
-static unsigned fields_of(const struct kv_op *op)
+unsigned command_op_fields(const struct kv_op *op)
 {
     unsigned options =
         field_if(op->keep_value, FIELD_KEEP_VALUE) | field_if(op->keep_lease, FIELD_KEEP_LEASE) |
@@ -36,11 +33,6 @@ static unsigned fields_of(const struct kv_op *op)
            field_if(op->scope != SCOPE_KEY, FIELD_SCOPE) |
            field_if(op->keep_lease && op->condition != CONDITION_EXISTS, FIELD_KEEP_IF_ANY) |
            field_if(op->condition != CONDITION_NONE, FIELD_CONDITION);
-}
-
-unsigned command_op_fields(const struct kv_op *op)
-{
-    return fields_of(op);
 }
 
 /* ---- validity */
@@ -156,7 +148,7 @@ static unsigned options_of(const struct kv_op *op, unsigned fields)
 
 static void write_op(struct writer *writer, const struct kv_op *op)
 {
-    unsigned fields = fields_of(op);
+    unsigned fields = command_op_fields(op);
     write_u8(writer, (uint8_t)(op->type | op->scope << 4 | op->condition << 6));
     write_u8(writer, (uint8_t)(fields & FIELDS_IN_MASK));
     write_u16(writer, (uint16_t)op->key.size);
@@ -209,7 +201,7 @@ static bool read_op(struct reader *reader, struct kv_op *op, uint32_t left, uint
     op->end = read_slice(reader, end_size);
     op->value = read_slice(reader, value_size);
 
-    unsigned fields = fields_of(op);
+    unsigned fields = command_op_fields(op);
     return !reader->bad && mask == (fields & FIELDS_IN_MASK) && options == options_of(op, fields) &&
            op_valid(op, fields, left, n);
 }
@@ -223,7 +215,7 @@ struct blob *command_encode_program(const struct kv_op *ops, uint32_t n)
     if (n > PROGRAM_OPS_MAX)
         return NULL;
     for (uint32_t i = 0; i < n; i++) {
-        unsigned fields = fields_of(&ops[i]);
+        unsigned fields = command_op_fields(&ops[i]);
         size += op_size(&ops[i], fields);
         if (!op_valid(&ops[i], fields, n - i - 1, n) || size > COMMAND_SIZE_MAX)
             return NULL;

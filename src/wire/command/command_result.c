@@ -219,20 +219,16 @@ enum err result_decode(struct slice bytes, struct kv_result *results, struct com
     struct reader reader = reader_of(bytes);
     *out = (struct command_result){ .results = results };
     uint8_t code = read_u8(&reader);
-    uint8_t otherwise = read_u8(&reader);
-    uint8_t replayed = read_u8(&reader);
+    out->otherwise = read_bool(&reader);
+    out->replayed = read_bool(&reader);
     read_zeros(&reader, 1);
     uint32_t number = read_u32(&reader);
     out->revision = read_u64(&reader);
     out->index = read_u64(&reader);
     out->term = read_u64(&reader);
     if (reader.bad || !code_to_err(code, &out->err) || !result_err_valid(out->err) ||
-        otherwise > (out->err == OK))
+        (out->otherwise && out->err != OK))
         return ERR_CORRUPT;
-    if (replayed > 1)
-        return ERR_CORRUPT;
-    out->replayed = replayed;
-    out->otherwise = otherwise;
     if (out->err == OK) {
         out->n = number;
         return read_op_results(&reader, number, results) ? OK : ERR_CORRUPT;

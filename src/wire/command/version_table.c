@@ -1,8 +1,7 @@
 /* version_table.c - the one table of what each cluster version introduced (cluster_version.h).
  *
  * The row of a released version never changes. */
-#include "version_table.h"
-#include "command_program.h"
+#include "command.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/panic.h>

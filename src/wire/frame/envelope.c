@@ -1,8 +1,5 @@
 /* envelope.c - the first bytes of every body between nodes: sender and receiver. */
-#include "../cursor.h"
 #include "frame.h"
-
-#include <holdfast/wire.h>
 
 enum { CHECKED_SIZE = ENVELOPE_SIZE - 8, MAGIC_SIZE = 8 };
 

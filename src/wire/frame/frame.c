@@ -1,11 +1,173 @@
 /* frame.c - frames: a header with length, type and checksum, then a body by type.
  *
- * The body of a Raft message is in frame_raft.c, those of snapshots are in frame_snapshot.c; here
- * are the header and the small bodies with which nodes forward their clients' requests. */
+ * The body of a Raft message is in frame_raft.c, and that of a report in frame_report.c. */
 #include "frame.h"
 #include "../error_codes.h"
 
 enum { INFO_HEADER_SIZE = 32, INFO_MEMBER_SIZE = 32 };
+
+/* ---- a membership change that is forwarded to the leader, and its reply */
+
+enum { CHANGE_SIZE = 40, REPLY_HEADER_SIZE = 8 };
+enum { FLAG_STAY = 1 << 0, FLAG_FORCE = 1 << 1, FLAG_WITNESS = 1 << 2 };
+
+static void write_change(struct writer *writer, const struct frame *frame)
+{
+    const struct member_change *change = &frame->change.change;
+    struct slice address = slice_text(change->raft_addr);
+    ASSERT(change->type >= MEMBER_ADD && change->type <= MEMBER_FINALIZE);
+    write_u32(writer, frame->change.timeout_ms);
+    write_u8(writer, (uint8_t)change->type);
+    write_u8(writer,
+             (uint8_t)((change->stay_learner ? FLAG_STAY : 0) | (change->force ? FLAG_FORCE : 0) |
+                       (change->witness ? FLAG_WITNESS : 0)));
+    write_u16(writer, (uint16_t)address.size);
+    write_u64(writer, frame->change.term);
+    write_u64(writer, change->id);
+    write_u64(writer, change->new_id);
+    write_u64(writer, change->incarnation);
+    write_slice(writer, address);
+}
+
+static bool read_change(struct reader *reader, struct frame *out)
+{
+    struct member_change *change = &out->change.change;
+    out->change.timeout_ms = read_u32(reader);
+    uint8_t type = read_u8(reader);
+    uint8_t flags = read_u8(reader);
+    size_t size = read_u16(reader);
+    out->change.term = read_u64(reader);
+    change->id = read_u64(reader);
+    change->new_id = read_u64(reader);
+    change->incarnation = read_u64(reader);
+    struct slice address = read_slice(reader, size);
+    if (reader->bad || type < MEMBER_ADD || type > MEMBER_FINALIZE ||
+        (flags & ~(FLAG_STAY | FLAG_FORCE | FLAG_WITNESS)) != 0 || size > ADDRESS_MAX)
+        return false;
+    change->type = (enum member_change_type)type;
+    change->stay_learner = flags & FLAG_STAY;
+    change->force = flags & FLAG_FORCE;
+    change->witness = flags & FLAG_WITNESS;
+    slice_copy(change->raft_addr, address);
+    return size == 0 || address_valid(address);
+}
+
+static void write_change_reply(struct writer *writer, const struct frame *frame)
+{
+    ASSERT(frame->change_reply.why.size <= CHANGE_WHY_MAX);
+    write_u8(writer, code_of_err(frame->change_reply.err));
+    write_u8(writer, (uint8_t)frame->change_reply.outcome);
+    write_u16(writer, (uint16_t)frame->change_reply.why.size);
+    write_zeros(writer, 4);
+    write_slice(writer, frame->change_reply.why);
+    write_slice(writer, frame->change_reply.configuration);
+}
+
+static bool read_change_reply(struct reader *reader, struct frame *out)
+{
+    uint8_t code = read_u8(reader);
+    uint8_t outcome = read_u8(reader);
+    size_t why_size = read_u16(reader);
+    read_zeros(reader, 4);
+    if (reader->bad || !code_to_err(code, &out->change_reply.err) || outcome < OUTCOME_APPLIED ||
+        outcome > OUTCOME_UNKNOWN || why_size > CHANGE_WHY_MAX)
+        return false;
+    out->change_reply.outcome = (enum outcome)outcome;
+    out->change_reply.why = read_slice(reader, why_size);
+    out->change_reply.configuration = read_slice(reader, reader->left);
+    return !reader->bad;
+}
+
+/* ---- the bodies with which a follower fetches a snapshot */
+
+enum { OPEN_REPLY_SIZE = 80, CHUNK_HEADER_SIZE = 24 };
+
+static void write_open_reply(struct writer *writer, const struct frame *frame)
+{
+    bool retry_later = frame->snapshot_open_reply.file == 0;
+    write_u64(writer, frame->snapshot_open_reply.file);
+    write_u32(writer, retry_later ? frame->snapshot_open_reply.wait_ms : 0);
+    write_u32(writer, retry_later ? 0 : (uint32_t)frame->snapshot_open_reply.terms.size);
+    const struct snapshot_info *info = &frame->snapshot_open_reply.info;
+    const uint64_t numbers[] = { info->index,  info->term, info->revision, info->keys,
+                                 info->digest, info->size, info->checksum, info->space };
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
+        write_u64(writer, retry_later ? 0 : numbers[i]);
+    if (retry_later)
+        return;
+    write_slice(writer, frame->snapshot_open_reply.terms);
+    write_slice(writer, frame->snapshot_open_reply.configuration);
+}
+
+static void write_snapshot(struct writer *writer, const struct frame *frame)
+{
+    switch (frame->type) {
+    case FRAME_SNAPSHOT_OPEN:
+        write_u64(writer, frame->snapshot_open.applied);
+        write_u64(writer, frame->snapshot_open.damaged_checksum);
+        write_u64(writer, frame->snapshot_open.max_size);
+        return;
+    case FRAME_SNAPSHOT_OPEN_REPLY:
+        write_open_reply(writer, frame);
+        return;
+    case FRAME_SNAPSHOT_READ:
+        write_u64(writer, frame->snapshot_read.file);
+        write_u64(writer, frame->snapshot_read.offset);
+        write_u32(writer, frame->snapshot_read.size);
+        write_zeros(writer, 4);
+        return;
+    default:
+        ASSERT(frame->snapshot_chunk.bytes.size <= SNAPSHOT_CHUNK_MAX);
+        write_u64(writer, frame->snapshot_chunk.file);
+        write_u64(writer, frame->snapshot_chunk.offset);
+        write_u64(writer, frame->snapshot_chunk.total);
+        write_slice(writer, frame->snapshot_chunk.bytes);
+    }
+}
+
+static bool decode_open_reply(struct reader *reader, struct frame *out)
+{
+    out->snapshot_open_reply.file = read_u64(reader);
+    out->snapshot_open_reply.wait_ms = read_u32(reader);
+    uint32_t terms_size = read_u32(reader);
+    uint64_t n[8], any = terms_size;
+    for (size_t i = 0; i < 8; i++)
+        any |= n[i] = read_u64(reader);
+    out->snapshot_open_reply.info =
+        (struct snapshot_info){ n[0], n[1], n[2], n[3], n[4], n[5], n[6], n[7] };
+    out->snapshot_open_reply.terms = read_slice(reader, terms_size);
+    out->snapshot_open_reply.configuration = read_slice(reader, reader->left);
+    size_t size = out->snapshot_open_reply.configuration.size;
+    if (out->snapshot_open_reply.file == 0)
+        return any == 0 && size == 0;
+    /* Reject an index of 0 or the maximum, term 0, revision 0 and an empty file. */
+    return out->snapshot_open_reply.wait_ms == 0 && n[0] > 0 && n[0] < UINT64_MAX && n[1] > 0 &&
+           n[2] > 0 && n[5] > 0 && size <= CONFIGURATION_SIZE_MAX;
+}
+
+static bool decode_read_request(struct reader *reader, struct frame *out)
+{
+    out->snapshot_read.file = read_u64(reader);
+    out->snapshot_read.offset = read_u64(reader);
+    out->snapshot_read.size = read_u32(reader);
+    read_zeros(reader, 4);
+    uint32_t size = out->snapshot_read.size;
+    return out->snapshot_read.file > 0 && size > 0 && size <= SNAPSHOT_CHUNK_MAX &&
+           out->snapshot_read.offset <= UINT64_MAX - size;
+}
+
+static bool decode_chunk(struct reader *reader, struct frame *out)
+{
+    uint64_t file = read_u64(reader), offset = read_u64(reader), total = read_u64(reader);
+    out->snapshot_chunk.file = file;
+    out->snapshot_chunk.offset = offset;
+    out->snapshot_chunk.total = total;
+    out->snapshot_chunk.bytes = read_slice(reader, reader->left);
+    size_t size = out->snapshot_chunk.bytes.size;
+    if (size == 0)
+        return file > 0 && total == 0;
+    return file > 0 && size <= SNAPSHOT_CHUNK_MAX && offset < total && size <= total - offset;
+}
 
 /* ---- encoding */
 
@@ -14,7 +176,7 @@ static size_t checked_body_size(const struct frame *frame)
 {
     switch (frame->type) {
     case FRAME_RAFT:
-        return frame_raft_checked_size(&frame->raft.msg);
+        return frame_raft_checked_size(frame->raft.msg.type);
     case FRAME_FORWARD:
         return 16 + frame->forward.trace.size + frame->forward.command.size;
     case FRAME_FORWARD_REPLY:
@@ -32,14 +194,20 @@ static size_t checked_body_size(const struct frame *frame)
     case FRAME_INFO_REPLY:
         return INFO_HEADER_SIZE + (size_t)frame->info_reply.n * INFO_MEMBER_SIZE;
     case FRAME_SNAPSHOT_OPEN:
-    case FRAME_SNAPSHOT_OPEN_REPLY:
     case FRAME_SNAPSHOT_READ:
+        return 24;
+    case FRAME_SNAPSHOT_OPEN_REPLY:
+        if (frame->snapshot_open_reply.file == 0)
+            return OPEN_REPLY_SIZE;
+        return OPEN_REPLY_SIZE + frame->snapshot_open_reply.terms.size +
+               frame->snapshot_open_reply.configuration.size;
     case FRAME_SNAPSHOT_CHUNK:
-        return frame_snapshot_size(frame);
+        return CHUNK_HEADER_SIZE + frame->snapshot_chunk.bytes.size;
     case FRAME_CHANGE:
-        return frame_change_size(frame);
+        return CHANGE_SIZE + strlen(frame->change.change.raft_addr);
     case FRAME_CHANGE_REPLY:
-        return frame_change_reply_size(frame);
+        return REPLY_HEADER_SIZE + frame->change_reply.why.size +
+               frame->change_reply.configuration.size;
     case FRAME_DIGEST:
         return 40;
     case FRAME_DIGEST_REPLY:
@@ -134,13 +302,13 @@ static void write_body(struct writer *writer, const struct frame *frame)
     case FRAME_SNAPSHOT_OPEN_REPLY:
     case FRAME_SNAPSHOT_READ:
     case FRAME_SNAPSHOT_CHUNK:
-        frame_snapshot_write(writer, frame);
+        write_snapshot(writer, frame);
         return;
     case FRAME_CHANGE:
-        frame_change_write(writer, frame);
+        write_change(writer, frame);
         return;
     case FRAME_CHANGE_REPLY:
-        frame_change_reply_write(writer, frame);
+        write_change_reply(writer, frame);
         return;
     case FRAME_DIGEST:
         write_digest(writer, frame);
@@ -177,13 +345,11 @@ struct blob *frame_encode(const struct frame *frame)
     write_zeros(&writer, 3);
     write_u64(&writer, raft ? 0 : frame->request);
     write_body(&writer, frame);
-    if (raft)
-        frame_raft_write_records(&writer, frame);
     ASSERT(writer.left == 0);
 
-    struct writer front = writer_of(blob->data, FRAME_CHECKSUM_SIZE);
-    write_u64(&front, checksum(0, slice_of(blob->data + FRAME_CHECKSUM_SIZE,
-                                           checked - FRAME_CHECKSUM_SIZE)));
+    struct slice covered =
+        slice_of(blob->data + FRAME_CHECKSUM_SIZE, checked - FRAME_CHECKSUM_SIZE);
+    little_endian_put(blob->data, checksum(0, covered), FRAME_CHECKSUM_SIZE);
     return blob;
 }
 
@@ -293,14 +459,20 @@ static bool read_body(struct reader *reader, struct frame_scratch *scratch, stru
     case FRAME_INFO_REPLY:
         return read_info_reply(reader, out);
     case FRAME_SNAPSHOT_OPEN:
+        out->snapshot_open.applied = read_u64(reader);
+        out->snapshot_open.damaged_checksum = read_u64(reader);
+        out->snapshot_open.max_size = read_u64(reader);
+        return true;
     case FRAME_SNAPSHOT_OPEN_REPLY:
+        return decode_open_reply(reader, out);
     case FRAME_SNAPSHOT_READ:
+        return decode_read_request(reader, out);
     case FRAME_SNAPSHOT_CHUNK:
-        return frame_snapshot_read(reader, out);
+        return decode_chunk(reader, out);
     case FRAME_CHANGE:
-        return frame_change_read(reader, out);
+        return read_change(reader, out);
     case FRAME_CHANGE_REPLY:
-        return frame_change_reply_read(reader, out);
+        return read_change_reply(reader, out);
     case FRAME_DIGEST:
         return read_digest(reader, out);
     case FRAME_DIGEST_REPLY:

@@ -14,28 +14,14 @@ enum {
 
 /* frame_raft.c: the body of FRAME_RAFT.  The checked part is under the frame's checksum; after
  * it, in an append, come the records, each under its own. */
-size_t frame_raft_checked_size(const struct raft_msg *msg);
+size_t frame_raft_checked_size(enum raft_msg_type type);
 size_t frame_raft_records_size(const struct frame *frame);
 void frame_raft_write(struct writer *writer, const struct frame *frame);
-void frame_raft_write_records(struct writer *writer, const struct frame *frame);
 
 /* How many bytes of `body` are checked; false if that is unknown or the body is too short. */
 bool frame_raft_measure(struct slice body, size_t *checked);
 /* Reads the whole body; the frame's checksum has been found right. */
 bool frame_raft_read(struct reader *reader, struct frame_scratch *scratch, struct frame *out);
-
-/* frame_snapshot.c: the four bodies with which a snapshot is fetched. */
-size_t frame_snapshot_size(const struct frame *frame);
-void frame_snapshot_write(struct writer *writer, const struct frame *frame);
-bool frame_snapshot_read(struct reader *reader, struct frame *out);
-
-/* frame_membership.c: a membership change, and its reply. */
-size_t frame_change_size(const struct frame *frame);
-void frame_change_write(struct writer *writer, const struct frame *frame);
-bool frame_change_read(struct reader *reader, struct frame *out);
-size_t frame_change_reply_size(const struct frame *frame);
-void frame_change_reply_write(struct writer *writer, const struct frame *frame);
-bool frame_change_reply_read(struct reader *reader, struct frame *out);
 
 /* frame_report.c: a member's status report, and its reply. */
 size_t frame_report_size(const struct frame *frame);

@@ -42,8 +42,9 @@ static bool code_to_type(uint8_t code, enum raft_msg_type *out)
     return false;
 }
 
-static size_t checked_size(enum raft_msg_type type)
+size_t frame_raft_checked_size(enum raft_msg_type type)
 {
+    ASSERT((unsigned)type < RAFT_MSG_TYPES);
     return MSG_HEADER_SIZE + (size_t)kinds[type].tail;
 }
 
@@ -77,12 +78,6 @@ static uint8_t flags_of(const struct raft_msg *msg)
     else if (msg->type == RAFT_APPEND_REPLY)
         flags = msg->append_reply.ok ? FLAG_OK : 0;
     return (uint8_t)flags;
-}
-
-size_t frame_raft_checked_size(const struct raft_msg *msg)
-{
-    ASSERT((unsigned)msg->type < RAFT_MSG_TYPES);
-    return checked_size(msg->type);
 }
 
 static void write_tail(struct writer *writer, const struct raft_msg *msg)
@@ -145,13 +140,7 @@ void frame_raft_write(struct writer *writer, const struct frame *frame)
     write_u64(writer, msg->to);
     write_u64(writer, msg->term);
     write_tail(writer, msg);
-}
-
-void frame_raft_write_records(struct writer *writer, const struct frame *frame)
-{
-    if (frame->raft.msg.type != RAFT_APPEND)
-        return;
-    for (uint32_t i = 0; i < frame->raft.msg.append.n; i++) {
+    for (uint32_t i = 0; msg->type == RAFT_APPEND && i < msg->append.n; i++) {
         struct slice record = frame->raft.record_bytes[i];
         ASSERT(record.size >= RECORD_HEADER_SIZE && record.size <= RECORD_SIZE_MAX);
         write_u32(writer, (uint32_t)record.size);
@@ -167,7 +156,7 @@ bool frame_raft_measure(struct slice body, size_t *checked)
     enum raft_msg_type type;
     if (!code_to_type(read_u8(&reader), &type))
         return false;
-    *checked = checked_size(type);
+    *checked = frame_raft_checked_size(type);
     return *checked <= body.size;
 }
 
