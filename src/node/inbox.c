@@ -2,7 +2,6 @@
  * A frame that does not decode ends its body; Raft tolerates lost messages.  A newer peer's
  * frame of an unknown type is skipped: it may have been queued before this node went back to an
  * older program. */
-#include "inbox.h"
 
 #include "health/health.h"
 #include "health/space.h"

@@ -3,17 +3,12 @@
 #include "health/health.h"
 #include "health/latency.h"
 #include "health/space.h"
-#include "inbox.h"
 #include "membership/configs.h"
 #include "membership/membership.h"
-#include "membership/split_guard.h"
 #include "replication/log_writer.h"
 #include "replication/replication.h"
-#include "replication/term_history.h"
-#include "requests/access.h"
 #include "requests/requests.h"
 #include "snapshot/snapshots.h"
-#include "status.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -477,8 +472,8 @@ static const struct node_task {
     { compare_digests, digest_deadline, digest_start, STATE(digests) },
     { announce, .deadline = announce_deadline, .witness = true },
     { advance_state_clock, .deadline = clock_deadline },
-    { .start = lease_clock_start, STATE(lease_clock) },
-    { leases_run, leases_deadline, lease_expiry_start, STATE(expiry), .share = 8 },
+    { STATE(lease_clock) },
+    { leases_run, leases_deadline, leases_start, STATE(expiry), .share = 8 },
     { retention_run, every_second, retention_start, STATE(retention), .share = 8 },
     { .start = term_history_start, STATE(term_history) },
     { compact_run, STATE(compaction) },

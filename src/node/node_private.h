@@ -86,7 +86,7 @@ struct node {
     bool stateless;          /* the state is damaged, and `sm` is empty; implies `installing` */
     bool logs_only;          /* it cannot apply entries, but stores them, because no majority can */
     bool lost;               /* it has lost acknowledged writes, and will stop */
-    bool abstains;           /* it takes no part in elections (split_guard.h) */
+    bool abstains;           /* it takes no part in elections (split_guard.c) */
     uint64_t next_request;   /* next request id; unique within this process */
 
     /* An entry that this program does not know, and its sender (inbox.c); index 0: none. */
@@ -245,5 +245,21 @@ static inline bool node_is_diverged(const struct node *node)
 {
     return statemachine_divergence(node->sm) != DIVERGENCE_NONE;
 }
+
+/* ---- inbox.c: the network's callbacks (struct network_events; arg is the node) */
+
+enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob *body,
+                        struct slice frames, char *why);
+void inbox_unreachable(void *arg, raft_id id, enum lane lane);
+void inbox_unsent(void *arg, raft_id to, struct slice bytes);
+/* The leader's entries do not reach this node, or do not fit. */
+void inbox_want_snapshot(struct node *node);
+
+/* ---- status.c: completes operations and fills in their optional outputs: node_status, node_stats
+ * and the like in holdfast/node.h */
+
+void status_complete(struct node *node, struct op *op);
+/* True: the op is completed, and its submitter knows where the leader is. */
+bool status_redirect_to_leader(struct node *node, struct op *op);
 
 #endif

@@ -1,11 +1,10 @@
 /* status.c - builds the node's status, statistics and member list, and completes ops with them. */
-#include "status.h"
 
 #include "health/health.h"
 #include "health/latency.h"
 #include "health/space.h"
 #include "membership/configs.h"
-#include "membership/split_guard.h"
+#include "membership/membership.h"
 #include "peers.h"
 #include "replication/log_writer.h"
 #include "requests/requests.h"

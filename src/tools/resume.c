@@ -1,5 +1,5 @@
 /* resume.c - holdfast resume: lets a node start again that has stopped because it met a cluster
- * which was recovered or restored from its own (src/node/membership/split_guard.h). */
+ * which was recovered or restored from its own (src/node/membership/membership.h). */
 #include <holdfast/command_line.h>
 #include <holdfast/server.h>
 #include <holdfast/tools.h>

@@ -299,7 +299,7 @@ static void keys_and_leases(void)
     }
 }
 
-static void limits(void)
+static void charge_limit_and_quota(void)
 {
     for (int i = 0; i < 3000; i++) {
         struct state_account account = statemachine_account(run.m.sm);
@@ -619,7 +619,7 @@ static void times_to_live(void)
 
 const struct scene scenes[] = {
     { "keys and leases", keys_and_leases, 1, false },
-    { "window and quota", limits, 1, false },
+    { "window and quota", charge_limit_and_quota, 1, false },
     { "permissions", permissions, 1, false },
     { "imports", imports, 1, false },
     { "sizes", sizes, 1, true },

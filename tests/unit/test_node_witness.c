@@ -3,7 +3,7 @@
 #include "src/node/membership/configs.h"
 #include "src/node/membership/membership.h"
 #include "src/node/replication/log_writer.h"
-#include "src/node/replication/term_history.h"
+#include "src/node/replication/replication.h"
 #include "tests/paper/raft_fixture.h"
 #include "tests/support/cluster.h"
 #include "tests/support/hostile_peer.h"

@@ -8,7 +8,6 @@
 
 #include "../peers.h"
 #include "configs.h"
-#include "split_guard.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* split_guard.c - notices a superseded cluster from both sides, and stops its members. */
-#include "split_guard.h"
+#include "membership.h"
 
 #include "../peers.h"
 #include "../replication/log_writer.h"

@@ -9,7 +9,6 @@
 #include "../health/space.h"
 #include "../snapshot/snapshots.h"
 #include "log_writer.h"
-#include "term_history.h"
 
 enum {
     STEP_ENTRIES = 512,    /* dropped in one write of the log */

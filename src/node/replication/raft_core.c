@@ -4,7 +4,6 @@
 #include "../membership/configs.h"
 #include "log_writer.h"
 #include "replication.h"
-#include "term_history.h"
 
 #include <holdfast/mark_row.h>
 

@@ -4,7 +4,7 @@
  * A leader has all committed entries, unless a member has lost data: with an old copy of its
  * directory, it can help elect a leader that lacks them.  It can even vote twice in a term, so the
  * checksum of the first entry tells two leaders of one term apart. */
-#include "term_history.h"
+#include "replication.h"
 
 #include "log_writer.h"
 

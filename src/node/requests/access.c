@@ -2,7 +2,7 @@
  *
  * The local state may lag, and lack a token just created through another node.  So a denied op is
  * rechecked against the latest state.  Every node checks a write once more when applying it. */
-#include "access.h"
+#include "requests.h"
 
 #include <stdio.h>
 

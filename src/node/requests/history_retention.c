@@ -6,7 +6,6 @@
 #include "../health/health.h"
 #include "../health/space.h"
 #include "../replication/flush_policy.h"
-#include "../replication/replication.h"
 #include "requests.h"
 
 #include <inttypes.h>

@@ -5,8 +5,6 @@
  * entries are applied.  That needs no care, because the op keeps its view. */
 #include "requests.h"
 
-#include "access.h"
-
 enum {
     LARGE_VALUE = 64 * 1024,
     WORK_NEXT_LEASE = 2,

@@ -5,7 +5,6 @@
 
 #include "../health/space.h"
 #include "../replication/replication.h"
-#include "access.h"
 #include "fair_queue.h"
 
 enum {

@@ -39,10 +39,9 @@ void writes_new_leader(struct node *node);
 void writes_on_unsent(struct node *node, raft_id to, uint64_t request);
 void writes_on_reply(struct node *node, raft_id from, const struct frame *frame);
 
-/* ---- lease_keepalive.c: keepalives, and lease deadlines */
+/* ---- leases.c: keepalives and expiry */
 
-/* When the lease ends, as far as is known now. */
-uint64_t leases_due_ms(const struct node *node, const struct lease *lease, uint64_t now_ms);
+void leases_start(struct node *node);
 /* Turn an OP_KEEPALIVE into its command, and that command's result into its own. */
 void leases_encode_keepalive(struct op *op);
 void leases_decode_keepalive(struct op *op);
@@ -50,18 +49,6 @@ void leases_take_keepalives(struct node *node); /* on the leader, from the queue
 /* A majority has confirmed that this node led when the op arrived.  False: it is no keepalive. */
 bool leases_confirmed(struct node *node, struct op *op);
 
-/* ---- lease_clock.c */
-
-void lease_clock_start(struct node *node);
-/* On the leader.  False: it has not applied all earlier entries yet. */
-bool lease_clock_run(struct node *node);
-uint64_t lease_clock_deadline(const struct node *node);
-/* For how long the lease had certainly been without a keepalive when this node was elected. */
-uint64_t lease_clock_silence_ms(const struct node *node, const struct lease *lease);
-
-/* ---- lease_expiry.c */
-
-void lease_expiry_start(struct node *node);
 void leases_run(struct node *node); /* proposes the end of expired leases */
 uint64_t leases_deadline(const struct node *node);
 
@@ -146,5 +133,26 @@ void watches_scan_soon(struct node *node);             /* brings the next scan f
 void watches_refuse_all(struct node *node, enum err err);
 uint32_t watches_count(const struct node *node);
 uint64_t watches_deadline(const struct node *node);
+
+/* ---- access.c: authorization of operations.  op.h lists the permissions that each needs.
+ *
+ * Reads the state and modifies only the op; never completes it. */
+
+enum access {
+    ACCESS_GRANTED,
+    ACCESS_REFUSED, /* op->err says why */
+    ACCESS_LATER,   /* call access_admit once everything committed so far is applied */
+    ACCESS_RECHECK, /* the same, for an op that the local state denies */
+};
+
+/* Checks an op before it waits, since the wait time would reveal a key's activity to unauthorized
+ * clients.  Also wraps a write's command with its identity. */
+enum access access_submit(struct node *node, struct op *op);
+/* False: op->err says why. */
+bool access_admit(struct node *node, struct op *op);
+/* Checks against the current state.  OK, ERR_UNAUTHENTICATED, ERR_FORBIDDEN. */
+enum err access_check(struct node *node, struct op *op);
+/* A write was refused when it was applied: sets op->why. */
+void access_explain(struct op *op, uint32_t failed_op);
 
 #endif

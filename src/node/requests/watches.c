@@ -5,7 +5,6 @@
  * so a change costs as much for one watch as for ten thousand.  Its watches then read from there,
  * one after the other; each is submitted again for what follows. */
 
-#include "access.h"
 #include "range_index.h"
 #include "requests.h"
 

@@ -13,7 +13,6 @@
 #include "../replication/flush_policy.h"
 #include "../replication/log_writer.h"
 #include "../replication/replication.h"
-#include "access.h"
 #include "batching.h"
 #include "fair_queue.h"
 #include "write_cost.h"

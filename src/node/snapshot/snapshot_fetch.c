@@ -22,7 +22,6 @@
 #include "../health/space.h"
 #include "../membership/configs.h"
 #include "../replication/replication.h"
-#include "../replication/term_history.h"
 
 #include <inttypes.h>
 

@@ -10,7 +10,6 @@
 #include "../health/space.h"
 #include "../membership/configs.h"
 #include "../replication/replication.h"
-#include "../replication/term_history.h"
 #include "transfer_pace.h"
 
 #include <inttypes.h>

@@ -1,6 +1,6 @@
 /* frame.c - frames: a header with length, type and checksum, then a body by type.
  *
- * The body of a Raft message is in frame_raft.c, and that of a report in frame_report.c. */
+ * The body of a Raft message is in frame_raft.c. */
 #include "frame.h"
 #include "../error_codes.h"
 
@@ -169,6 +169,102 @@ static bool decode_chunk(struct reader *reader, struct frame *out)
     return file > 0 && size <= SNAPSHOT_CHUNK_MAX && offset < total && size <= total - offset;
 }
 
+/* ---- a member's status report: its free space, and what it has measured */
+
+enum { REPORT_HEADER_SIZE = 80, LINK_SIZE = 12 };
+
+static size_t report_size(const struct frame *frame)
+{
+    return REPORT_HEADER_SIZE + (size_t)frame->report.measured.n * LINK_SIZE;
+}
+
+static void write_report(struct writer *writer, const struct frame *frame)
+{
+    const struct measurements *measured = &frame->report.measured;
+    ASSERT(measured->n <= MEMBERS_MAX && frame->report.pause_ms / PAUSE_STEP_MS <= UINT8_MAX);
+    write_u64(writer, frame->report.space.charge_limit);
+    write_u64(writer, frame->report.space.free_bytes);
+    write_u64(writer, frame->report.space.entry_bytes);
+    write_u64(writer, frame->report.space.wanted_bytes);
+    write_u32(writer, measured->log_write_us);
+    write_u8(writer, (uint8_t)frame->report.health);
+    write_u8(writer, measured->degraded);
+    write_u8(writer, measured->n);
+    write_u8(writer, (uint8_t)(frame->report.pause_ms / PAUSE_STEP_MS));
+    write_u32(writer, frame->report.write_ms);
+    write_u8(writer, frame->report.priority);
+    write_u8(writer, frame->report.witness);
+    write_u16(writer, measured->blocked);
+    write_u64(writer, frame->report.pinned_term);
+    write_u64(writer, frame->report.mark.index);
+    write_u64(writer, frame->report.mark.term);
+    write_u64(writer, frame->report.roster);
+    for (uint32_t i = 0; i < measured->n; i++) {
+        write_u64(writer, measured->peer[i]);
+        write_u32(writer, measured->round_trip_us[i]);
+    }
+}
+
+static bool read_report(struct reader *reader, struct frame *out)
+{
+    struct measurements *measured = &out->report.measured;
+    out->report.space.charge_limit = read_u64(reader);
+    out->report.space.free_bytes = read_u64(reader);
+    out->report.space.entry_bytes = read_u64(reader);
+    out->report.space.wanted_bytes = read_u64(reader);
+    measured->log_write_us = read_u32(reader);
+    out->report.health = read_u8(reader);
+    measured->degraded = read_u8(reader);
+    measured->n = read_u8(reader);
+    out->report.pause_ms = (uint32_t)read_u8(reader) * PAUSE_STEP_MS;
+    out->report.write_ms = read_u32(reader);
+    out->report.priority = read_u8(reader);
+    out->report.witness = read_bool(reader);
+    measured->blocked = read_u16(reader);
+    out->report.pinned_term = read_u64(reader);
+    out->report.mark.index = read_u64(reader);
+    out->report.mark.term = read_u64(reader);
+    out->report.roster = read_u64(reader);
+    if (measured->n > MEMBERS_MAX || measured->degraded >> DEGRADATIONS != 0 ||
+        measured->blocked >> measured->n != 0 || out->report.health >= HEALTHS)
+        return false;
+    for (uint32_t i = 0; i < measured->n; i++) {
+        measured->peer[i] = read_u64(reader);
+        measured->round_trip_us[i] = read_u32(reader);
+    }
+    return true;
+}
+
+uint32_t measured_round_trip_us(const struct measurements *measured, raft_id peer)
+{
+    for (uint32_t i = 0; i < measured->n; i++)
+        if (measured->peer[i] == peer)
+            return measured->round_trip_us[i];
+    return 0;
+}
+
+bool measured_is_blocked(const struct measurements *measured, raft_id peer)
+{
+    for (uint32_t i = 0; measured->blocked >> i != 0; i++)
+        if (measured->peer[i] == peer)
+            return measured->blocked >> i & 1;
+    return false;
+}
+
+const char *health_name(enum health health)
+{
+    static const char *const names[HEALTHS] = { "ok",     "slow",     "defragmenting", "full",
+                                                "behind", "stopping", "diverged",      "no_space",
+                                                "hung",   "damaged",  "down" };
+    return names[health];
+}
+
+const char *degradation_name(enum degradation degradation)
+{
+    static const char *const names[DEGRADATIONS] = { "disk", "network", "clock" };
+    return names[degradation];
+}
+
 /* ---- encoding */
 
 /* Size of the body, or of its part under the frame's checksum for a Raft message. */
@@ -190,7 +286,7 @@ static size_t checked_body_size(const struct frame *frame)
     case FRAME_INFO:
         return 0;
     case FRAME_REPORT:
-        return frame_report_size(frame);
+        return report_size(frame);
     case FRAME_INFO_REPLY:
         return INFO_HEADER_SIZE + (size_t)frame->info_reply.n * INFO_MEMBER_SIZE;
     case FRAME_SNAPSHOT_OPEN:
@@ -293,7 +389,7 @@ static void write_body(struct writer *writer, const struct frame *frame)
     case FRAME_INFO:
         return;
     case FRAME_REPORT:
-        frame_report_write(writer, frame);
+        write_report(writer, frame);
         return;
     case FRAME_INFO_REPLY:
         write_info_reply(writer, frame);
@@ -455,7 +551,7 @@ static bool read_body(struct reader *reader, struct frame_scratch *scratch, stru
     case FRAME_INFO:
         return true;
     case FRAME_REPORT:
-        return frame_report_read(reader, out);
+        return read_report(reader, out);
     case FRAME_INFO_REPLY:
         return read_info_reply(reader, out);
     case FRAME_SNAPSHOT_OPEN:

@@ -23,9 +23,4 @@ bool frame_raft_measure(struct slice body, size_t *checked);
 /* Reads the whole body; the frame's checksum has been found right. */
 bool frame_raft_read(struct reader *reader, struct frame_scratch *scratch, struct frame *out);
 
-/* frame_report.c: a member's status report, and its reply. */
-size_t frame_report_size(const struct frame *frame);
-void frame_report_write(struct writer *writer, const struct frame *frame);
-bool frame_report_read(struct reader *reader, struct frame *out);
-
 #endif
