@@ -415,7 +415,7 @@ struct key_lease {
 struct key_lease statemachine_key_lease(const struct statemachine *sm, uint64_t id);
 uint64_t statemachine_count_leases(const struct statemachine *sm, uint64_t *keys);
 struct lease *statemachine_next_lease(const struct statemachine *sm, uint64_t id); /* next by id */
-/* The lease clock: the time that leaders have counted (src/node/requests/lease_clock.c). */
+/* The lease clock: the time that leaders have counted (src/node/requests/leases.c). */
 uint64_t statemachine_lease_clock(const struct statemachine *sm);
 /* The shortest time to live of the leases that were not renewed in this term; UINT64_MAX: there are
  * none.  0: many wait to be timed, and each COMMAND_LEASE_TIME does that for some thousand. */
