@@ -40,7 +40,7 @@ static void check_message(const struct raft_msg *msg)
         FUZZ_MUST(msg->append.prev == 0 || s.terms[msg->append.prev] == msg->append.prev_term);
         frame.raft.msg.append.n = 0;
     }
-    size_t size = frame_raft_checked_size(msg);
+    size_t size = frame_raft_checked_size(msg->type);
     struct writer writer = writer_of(body, sizeof body);
     frame_raft_write(&writer, &frame);
     struct reader reader = reader_of(slice_of(body, size));
