@@ -43,6 +43,8 @@ struct peer {
     raft_index truncated_at;
     /* snapshot_fetch.c: the checksum of its last snapshot that arrived damaged; 0: none */
     uint64_t damaged_snapshot;
+    /* snapshot_send.c: no snapshot is created for it before this */
+    uint64_t next_snapshot_ms;
     struct {                /* follower_pacing.c, on the leader: how quickly it acknowledges */
         raft_index timed;   /* this entry's acknowledgement is awaited; 0: none */
         uint64_t since_us;  /* when it was sent */

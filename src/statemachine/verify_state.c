@@ -61,7 +61,7 @@ static enum err check_key(struct check *check, struct slice key, struct slice by
 {
     struct index_row row;
     struct change_row change;
-    uint64_t work = 0;
+    uint64_t work = 0, waited_us = check->sm->mvcc.tables.store->waited_us;
     check->keys++;
     if (key.size > KEY_SIZE_MAX || !index_row_decode(bytes, &row) ||
         !kv_position_before(row.at, mvcc_end(&check->sm->mvcc)))
@@ -77,6 +77,9 @@ static enum err check_key(struct check *check, struct slice key, struct slice by
     bool agree = change.create_revision == row.create_revision && change.version == row.version &&
                  change.lease == row.lease && change.value.size == row.value_size &&
                  checksum(0, change.value) == row.value_checksum;
+    if (agree && check->sm->mvcc.tables.store->waited_us > waited_us)
+        return mvcc_prefetch_values(&check->sm->mvcc, (struct walk_range){ 0 }, key, UINT64_MAX,
+                                    &work);
     return agree ? OK : ERR_CORRUPT;
 }
 

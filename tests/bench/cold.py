@@ -1,10 +1,13 @@
 """A state that is larger than memory: three nodes, each in a memory cgroup of its own.  Needs root.
 
-Each system is filled, once with values of 256 bytes and once with 4 KiB.  Then come 64 clients that get random keys, 64 that put
-them, and the chores, during which four clients write.  Beside each, one client gets a few warm keys.  `loop waits` is the
-share of the time in which the leader's event loop waited for pages.  At last the leader is frozen."""
+Each system is filled, once with values of 256 bytes and once with 4 KiB.  Then come 64 clients that get warm keys, 64 that get
+random keys, 64 that put them, and the chores, during which four clients write.  Beside each, one client gets a few warm keys.
+`loop waits` is the share of the time in which the leader's event loop waited for pages, and `CPU` how busy the machine was.
+`the disk alone` is 64 readers of random pages.  At last the leader is frozen."""
 import argparse
 import contextlib
+import glob
+import json
 import os
 import re
 import signal
@@ -12,8 +15,8 @@ import subprocess
 import time
 import urllib.request
 
-from clusters import BenchError, Holdfast, Location, add_flags, parse_result, progress, run, systems, wait_until
-from growth import CHORES
+from clusters import BenchError, Holdfast, Location, add_flags, get_json, parse_result, progress, run, systems, wait_until
+from growth import backup, compaction, full_list, new_member
 from report import render
 
 MIB = 1 << 20
@@ -57,19 +60,47 @@ def page_wait_seconds(cluster, i):
     return float(found[1]) if found else 0.0
 
 
+def processor_ticks():
+    """Of the machine: the idle ones, and all."""
+    with open("/proc/stat", encoding="ascii") as stat:
+        ticks = [int(word) for word in stat.readline().split()[1:9]]
+    return ticks[3] + ticks[4], sum(ticks)
+
+
+def watch(cluster, *_):
+    """The newer half of the history, which no compaction overtakes."""
+    url = cluster.urls[cluster.await_leader()]
+    state = get_json(f"{url}/status")
+    first = (state["compacted_revision"] + state["revision"]) // 2 + 1
+    with urllib.request.urlopen(f"{url}/watch?from_revision={first}", timeout=60) as response:
+        if not any(json.loads(line).get("revision", 0) >= state["revision"] for line in response):
+            raise BenchError("the watch was cut short")
+
+
+# A list or a watch holds back a sweep for a minute, so the compaction comes first.
+CHORES = {"a compaction": compaction, "a backup": backup, "a new member": new_member, "a full list": full_list, "a watch": watch}
+
+
+def disk_alone(cluster, args):
+    path = glob.glob(f"{cluster.directory}/data/*/state/data.mdb")[0]
+    lines = subprocess.check_output([args.limits, "reads", path, str(args.seconds), "64"], text=True)
+    return [f"{args.seconds}", f"{sum(map(float, re.findall('rate=(.*)', lines))):,.0f}", *[""] * 5]
+
+
 def measure_row(cluster, args, size, load, action):
     """`load`: the arguments of `clients`, which run until `action` returns; or None."""
     cluster.grpc_load(args.grpc_load, "get", 1, WARM_KEYS, size, 1)
     leader, term = cluster.await_leader(), cluster.term()
-    waited, began = page_wait_seconds(cluster, leader), time.monotonic()
+    waited, ticks, began = page_wait_seconds(cluster, leader), processor_ticks(), time.monotonic()
     with clients(cluster, args, "get", 1, WARM_KEYS, size) as warm, \
             clients(cluster, args, *load, size) if load else contextlib.nullcontext() as others:
         time.sleep(0.2) # the clients have started
         action()
     seconds = time.monotonic() - began
+    idle, total = (after - before for after, before in zip(processor_ticks(), ticks))
     return [f"{seconds:.0f}", *((f"{others['rate']:,.0f}", f"{others['max_us'] / 1000:,.0f}") if load else ("", "")),
             f"{warm['p99_us'] / 1000:.1f}", f"{(page_wait_seconds(cluster, leader) - waited) / seconds:.0%}",
-            str(cluster.term() - term)]
+            f"{1 - idle / total:.0%}", str(cluster.term() - term)]
 
 
 def failover(cluster):
@@ -81,7 +112,7 @@ def failover(cluster):
     began = time.monotonic()
     cluster.processes[leader].send_signal(signal.SIGSTOP)
     wait_until("the failover", accepts_a_write, seconds=60, every=0.01)
-    return [f"{time.monotonic() - began:.1f}", "", "", "", "", ""]
+    return [f"{time.monotonic() - began:.1f}", *[""] * 6]
 
 
 def measure(make, args, size):
@@ -92,7 +123,8 @@ def measure(make, args, size):
     keys = args.megabytes * 10**6 // (size + ROW_OVERHEAD)
     with contextlib.ExitStack() as stack:
         cluster = stack.enter_context(make([stack.enter_context(memory_cgroup(i, args.memory * MIB)) for i in range(3)]))
-        rows = {"idle": (None, pause), "Get": (("get", 64, keys), pause), "Put": (("put", 64, keys), pause)}
+        rows = {"idle": (None, pause), "Get, warm keys": (("get", 64, WARM_KEYS), pause), "Get": (("get", 64, keys), pause),
+                "Put": (("put", 64, keys), pause)}
         if isinstance(cluster, Holdfast) and not args.no_chores:
             rows.update({name: (("put", 4, keys), lambda chore=chore: chore(cluster, args, keys, size))
                          for name, chore in CHORES.items()})
@@ -102,11 +134,13 @@ def measure(make, args, size):
             cluster.grpc_load(args.grpc_load, "fill", 4, keys, size, keys)
             for name, row in rows.items():
                 yield [name, *measure_row(cluster, args, size, *row)]
+            if args.limits and cluster.name == "holdfast":
+                yield ["the disk alone", *disk_alone(cluster, args)]
             name = "failover"
             yield [name, *failover(cluster)]
         except (BenchError, OSError) as error:
             killed = sum(process.poll() == -signal.SIGKILL for process in cluster.processes)
-            yield [f"{name}: {f'{killed} of the nodes ran out of memory' if killed else error}", *[""] * 6]
+            yield [f"{name}: {f'{killed} of the nodes ran out of memory' if killed else error}", *[""] * 7]
 
 
 def main():
@@ -116,10 +150,12 @@ def main():
     parser.add_argument("--megabytes", type=int, default=2000, help="of each node's state")
     parser.add_argument("--memory", type=int, default=512, help="MiB for each node")
     parser.add_argument("--sizes", default="256,4096", help="of the values")
+    parser.add_argument("--limits", help="the program of limits.c")
     parser.add_argument("--no-chores", action="store_true")
     args = parser.parse_args()
     for size in map(int, args.sizes.split(",")):
-        table = [[f"values of {size} bytes", "", "seconds", "per s", "longest ms", "warm p99 ms", "loop waits", "elections"]]
+        table = [[f"values of {size} bytes", "", "seconds", "per s", "longest ms", "warm p99 ms", "loop waits", "CPU",
+                  "elections"]]
         for system, make in systems(args, client="sh").items():
             for name, *figures in measure(make, args, size):
                 table.append([name, system, *figures])

@@ -2,9 +2,10 @@
  *
  *   limits sync DIRECTORY SECONDS              fdatasync after appending 512 bytes
  *   limits commit DIRECTORY SECONDS ENTRIES    LMDB, full synchronous commit of entries of 256 B
+ *   limits reads FILE SECONDS READERS          random pages of 4 KiB, past the page cache
  *   limits echo PORT                           evhttp: 30 bytes for any request; until SIGTERM
  *
- * The first two print one line: p50_us=... p99_us=... rate=... */
+ * The first two print one line: p50_us=... p99_us=... rate=...; `reads` one for each reader. */
 #include <holdfast/clock.h>
 #include <holdfast/histogram.h>
 
@@ -18,9 +19,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
-enum { VALUE_SIZE = 256, APPEND_SIZE = 512 };
+enum { VALUE_SIZE = 256, APPEND_SIZE = 512, PAGE = 4096 };
 
 static struct histogram took;
 
@@ -119,6 +121,35 @@ static void measure_commit(const char *directory, double seconds, unsigned entri
     rmdir(path);
 }
 
+struct pages {
+    int fd;
+    long n;
+};
+
+static void read_once(void *arg)
+{
+    static _Alignas(PAGE) char page[PAGE];
+    struct pages *pages = arg;
+    if (pread(pages->fd, page, PAGE, random() % pages->n * PAGE) != PAGE)
+        fail("pread");
+}
+
+static void measure_reads(const char *path, double seconds, unsigned readers)
+{
+    struct pages pages = { .fd = open(path, O_RDONLY | O_DIRECT) };
+    if (pages.fd < 0 || (pages.n = lseek(pages.fd, 0, SEEK_END) / PAGE) <= 0)
+        fail(path);
+    for (unsigned i = 1; i <= readers; i++) {
+        if (fork() == 0) {
+            srandom(i);
+            measure(seconds, read_once, &pages);
+            exit(0);
+        }
+    }
+    while (wait(NULL) > 0)
+        continue;
+}
+
 static void answer(struct evhttp_request *request, void *arg)
 {
     struct evbuffer *body = evbuffer_new();
@@ -145,9 +176,11 @@ int main(int argc, char **argv)
         measure_sync(argv[2], atof(argv[3]));
     else if (argc == 5 && strcmp(argv[1], "commit") == 0)
         measure_commit(argv[2], atof(argv[3]), (unsigned)atoi(argv[4]));
+    else if (argc == 5 && strcmp(argv[1], "reads") == 0)
+        measure_reads(argv[2], atof(argv[3]), (unsigned)atoi(argv[4]));
     else if (argc == 3 && strcmp(argv[1], "echo") == 0)
         serve_echo(argv[2]);
     else
-        return fputs("usage: limits sync DIRECTORY SECONDS | commit DIRECTORY SECONDS ENTRIES | echo PORT\n", stderr), 2;
+        return fputs("usage: limits sync DIRECTORY SECONDS | commit DIRECTORY SECONDS ENTRIES | reads FILE SECONDS READERS | echo PORT\n", stderr), 2;
     return 0;
 }

@@ -90,6 +90,14 @@ class Bench(unittest.TestCase):
         self.assertRegex(table, r"(?m)^12,000 keys +\d")
         self.assertRegex(table, r"(?m)^a new member +cold +\d")
 
+    def test_the_cold_benchmark_runs(self):
+        ran = run("cold.py", *self.flags, "--grpc-load", GRPC_LOAD, "--megabytes", "1", "--sizes", "256", "--memory", "2048",
+                  "--holdfast-flags=--flush-interval=1s")
+        if "run this as root" in ran.stderr:
+            self.skipTest("it cannot create memory cgroups")
+        for row in ("Get", "a watch", "a new member", "failover"):
+            self.assertRegex(self.check(ran), rf"(?m)^{row} +holdfast +\d")
+
     @unittest.skipUnless(shutil.which("etcdctl"), "etcdctl is not installed")
     def test_the_chores_benchmark_runs(self):
         table = self.check(run("chores.py", *self.flags, "--grpc-load", GRPC_LOAD, "--values", "200", "--value-size", "100"))

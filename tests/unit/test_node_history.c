@@ -1,6 +1,7 @@
 /* test_node_history.c - how much history the nodes keep, when they sweep, and what a delete of many
  * keys does to reads and to memory; real nodes in virtual time. */
 #include "src/node/node_private.h"
+#include "src/node/replication/flush_policy.h"
 #include "tests/support/cluster.h"
 
 #include <check.h>
@@ -449,6 +450,26 @@ START_TEST(the_write_buffer_stays_within_its_limit)
 }
 END_TEST
 
+/* The flush of a cold state can take seconds. */
+START_TEST(an_urgent_sweep_leaves_space_in_the_write_buffer_for_writes)
+{
+    start_with_many_keys();
+    must_apply(delete_all(false));
+    uint64_t latest = overwrite(1);
+    cluster_run(cluster, 2000);
+    must_apply(command_encode_compact(latest));
+    struct op op = { .type = OP_BARRIER, .read.min_swept = latest };
+    uint32_t flushing = 0;
+    for (submit(leader, &op); op.user != NULL; cluster_step(cluster, cluster_now(cluster) + 1)) {
+        ck_assert_uint_gt(flush_limit_work(cluster_node(cluster, leader), 1), 0);
+        flushing += statemachine_sealed(state_of(leader)) && statemachine_is_sweeping(state_of(leader));
+    }
+    ck_assert_int_eq(finish(&op), OK);
+    ck_assert_uint_gt(flushing, 0);
+    cluster_free(cluster);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("node history");
@@ -467,6 +488,7 @@ int main(void)
     tcase_add_test(all, a_lease_does_not_expire_while_a_long_entry_delays_its_keepalives);
     tcase_add_test(all, a_recent_change_is_delivered_before_long_searches_of_the_history_end);
     tcase_add_test(all, the_write_buffer_stays_within_its_limit);
+    tcase_add_test(all, an_urgent_sweep_leaves_space_in_the_write_buffer_for_writes);
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -147,7 +147,7 @@ END_TEST
 
 /* ---- files that are not in memory */
 
-enum { LEADER_BIT = 1, FOLLOWER_BITS = 6, COLD_US = 50 * 1000 };
+enum { LEADER_BIT = 1, FOLLOWER_BITS = 6, COLD_US = 600 * 1000 };
 
 /* The bits count the nodes from the leader on. */
 static const struct {
@@ -160,7 +160,11 @@ static const struct {
     { LEADER_BIT, LEADER_BIT, COLD_US, 10, 2400, false },
     { LEADER_BIT, LEADER_BIT, 5000, 10, 500, true },
     { LEADER_BIT, LEADER_BIT, 5000, 10, 900, false },
-    { LEADER_BIT, LEADER_BIT, COLD_US, 40000, 500, false },
+    { LEADER_BIT, LEADER_BIT, 50000, 10, 700, true },
+    { LEADER_BIT, LEADER_BIT, 50000, 10, 1100, false },
+    { LEADER_BIT, LEADER_BIT, 300000, 10, 1200, true },
+    { LEADER_BIT, LEADER_BIT, 300000, 10, 1600, false },
+    { LEADER_BIT, LEADER_BIT, COLD_US, 60000, 500, false },
     { FOLLOWER_BITS, LEADER_BIT, COLD_US, 10, 500, false },
     { FOLLOWER_BITS, FOLLOWER_BITS, COLD_US, 10, 2000, true },
     { FOLLOWER_BITS, FOLLOWER_BITS, COLD_US, 10, 2400, false },
@@ -223,13 +227,28 @@ START_TEST(a_leader_whose_state_exceeds_its_memory_may_always_wait_for_the_disk)
     struct client_op op;
     cluster_state(cluster, leader)->exceeds_memory = true;
     cluster_run(cluster, 60000);
-    cluster_pause(cluster, leader, 2000);
+    cluster_pause(cluster, leader, 700);
     cluster_run(cluster, 60000);
     hang(cluster, leader, &op, TOLERATED_MS + 1800);
     ck_assert_uint_eq(status_of(cluster, leader).term, term);
     cluster_run(cluster, 1200);
     ck_assert(cluster_leader(cluster) >= 0 && cluster_leader(cluster) != (int)leader);
     release_and_free(cluster, 3, &op);
+}
+END_TEST
+
+START_TEST(a_state_that_exceeds_memory_delays_a_failover_by_less_than_a_second)
+{
+    struct cluster *cluster = start(3, 1, 1);
+    uint32_t leader = (uint32_t)cluster_leader(cluster);
+    for (uint32_t i = 0; i < 3; i++)
+        cluster_state(cluster, i)->exceeds_memory = true;
+    cluster_run(cluster, 2000);
+    cluster_pause(cluster, leader, 5000);
+    cluster_run(cluster, 150 + 1000); /* 150 is the shortest election timeout */
+    ck_assert(status_of(cluster, (leader + 1) % 3).role == RAFT_LEADER ||
+              status_of(cluster, (leader + 2) % 3).role == RAFT_LEADER);
+    cluster_free(cluster);
 }
 END_TEST
 
@@ -298,6 +317,7 @@ int main(void)
     tcase_add_loop_test(one, a_node_that_has_waited_for_pages_may_fall_silent_for_longer, 0,
                         sizeof pauses / sizeof pauses[0]);
     tcase_add_test(one, a_crashed_leader_is_not_waited_for);
+    tcase_add_test(one, a_state_that_exceeds_memory_delays_a_failover_by_less_than_a_second);
     tcase_add_test(one, a_leader_whose_state_exceeds_its_memory_may_always_wait_for_the_disk);
     tcase_add_test(one, a_leader_that_has_given_up_for_its_disk_is_not_waited_for);
     tcase_add_test(one, a_cold_log_is_applied_and_sent_in_small_pieces);

@@ -598,6 +598,33 @@ START_TEST(a_pending_write_covered_by_a_snapshot_has_an_unknown_outcome)
 }
 END_TEST
 
+static bool is_copying(struct cluster *cluster, void *node)
+{
+    return memory_disk_unwritten_snapshot(cluster_disk(cluster, *(uint32_t *)node)) > 0;
+}
+
+/* A large state takes minutes to read, and the pause after that is three times as long. */
+START_TEST(the_pause_after_a_slow_snapshot_holds_up_no_other_follower)
+{
+    struct cluster *cluster = new_cluster(3, 31, KEEP);
+    uint32_t lagging, leader = leave_behind(cluster, &lagging, 50, 500);
+    cluster_restart(cluster, lagging);
+    ck_assert(cluster_run_until(cluster, is_copying, &leader, 5000));
+    cluster_hold_disk(cluster, leader, true);
+    cluster_run(cluster, 60000);
+    cluster_hold_disk(cluster, leader, false);
+    must_catch_up(cluster, lagging, leader);
+    uint32_t other = 3 - leader - lagging;
+    cluster_crash(cluster, other, 0);
+    must_write(cluster, leader, 550, 500);
+    cluster_run(cluster, 20000);
+    cluster_restart(cluster, other);
+    must_catch_up(cluster, other, leader);
+    ck_assert_uint_eq(stats_of(cluster, leader).snapshot_copies, 2);
+    cluster_free(cluster);
+}
+END_TEST
+
 /* Two at a time; the third must retry, and gets it later. */
 START_TEST(followers_beyond_the_transfer_limit_get_their_snapshot_later)
 {
@@ -658,6 +685,7 @@ int main(void)
     tcase_add_test(tcase, a_sender_without_space_for_a_copy_streams_the_snapshot);
     tcase_add_test(tcase, repeated_snapshot_transfers_keep_the_state_correct);
     tcase_add_test(tcase, a_pending_write_covered_by_a_snapshot_has_an_unknown_outcome);
+    tcase_add_test(tcase, the_pause_after_a_slow_snapshot_holds_up_no_other_follower);
     tcase_add_test(tcase, followers_beyond_the_transfer_limit_get_their_snapshot_later);
     tcase_add_test(tcase, snapshot_transfers_obey_the_rate_limit);
     suite_add_tcase(suite, tcase);

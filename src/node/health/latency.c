@@ -8,7 +8,7 @@
  * Heartbeats need no disk as long as the files are in memory.  Otherwise any read can hold up the
  * event loop for as long as the disk hiccups, and then it is too late to say so.  So a node that
  * has recently waited for pages, or whose state exceeds its memory, announces a pause, which the
- * others add to their timeouts. */
+ * others add to their timeouts.  It exceeds HICCUP_MS only after a long wait has been measured. */
 #include "latency.h"
 
 #include "../moving_average.h"
@@ -25,7 +25,9 @@ enum {
     STALL_TIMES = 4,            /* what a majority needs */
     STALL_MIN_TIMEOUTS = 3,     /* election timeouts; a shorter hiccup costs less than a failover */
     REQUEST_TIMES = 8,          /* commits: an election, the queue, and the request's own */
-    PAUSE_TIMES = 100,          /* the recent waits for pages: a hiccup is far longer than a read */
+    HICCUP_TIMES = 100,         /* the recent waits for pages: a hiccup is far longer than a read */
+    HICCUP_MS = 700,            /* the longest pause without a measured hiccup */
+    PEAK_WAIT_TIMES = 4,
     PAUSE_MAX_MS = 2000,
 };
 
@@ -34,8 +36,10 @@ enum {
 struct latency {
     struct raft_latency majority; /* as the Raft core knows it */
     uint64_t peak_write_ms;       /* of a majority, recently */
+    uint64_t peak_wait_us;        /* of one iteration for pages, recently */
     uint64_t forgotten_us;        /* the part of the stores' waited_us that has decayed */
-    uint64_t decay_ms;            /* when both fall next */
+    uint64_t decay_ms;            /* when these three fall next */
+    uint64_t waited_us;           /* latency_page_wait_us at the last run */
 };
 
 void latency_start(struct node *node)
@@ -65,9 +69,10 @@ static uint64_t recent_waits_us(const struct node *node)
 
 uint32_t latency_pause_ms(const struct node *node)
 {
+    uint64_t ms = min_u64(recent_waits_us(node) * HICCUP_TIMES / 1000, HICCUP_MS);
     if (node->state->exceeds_memory) /* the next read may wait, whatever the last ones did */
-        return PAUSE_MAX_MS;
-    uint64_t ms = recent_waits_us(node) * PAUSE_TIMES / 1000;
+        ms = HICCUP_MS;
+    ms = max_u64(ms, PEAK_WAIT_TIMES * node->latency->peak_wait_us / 1000);
     return (uint32_t)min_u64(ms - ms % PAUSE_STEP_MS, PAUSE_MAX_MS);
 }
 
@@ -119,6 +124,7 @@ static void decay(struct node *node, uint64_t now_ms)
         return;
     latency->decay_ms = now_ms + REPORT_MS;
     latency->peak_write_ms = latency->peak_write_ms * (SMOOTHING - 1) / SMOOTHING;
+    latency->peak_wait_us = latency->peak_wait_us * (SMOOTHING - 1) / SMOOTHING;
     latency->forgotten_us += recent_waits_us(node) / SMOOTHING;
 }
 
@@ -170,6 +176,9 @@ void latency_run(struct node *node)
         latency->majority = majority;
         core_step(node, &(struct raft_event){ .type = RAFT_LATENCY, .latency = majority }, NULL);
     }
+    uint64_t wait_us = latency_page_wait_us(node) - latency->waited_us;
+    latency->waited_us += wait_us;
+    latency->peak_wait_us = max_u64(latency->peak_wait_us, wait_us);
     decay(node, now_ms);
     update_peak(latency, majority.write_ms);
     check_disk(node, now_ms);

@@ -15,6 +15,11 @@ static uint64_t cache_bytes(const struct node *node)
     return min_u64(node->config.cache_bytes, CACHE_BYTES_MAX);
 }
 
+static uint64_t due_bytes(const struct node *node)
+{
+    return cache_bytes(node) / 8 * 5;
+}
+
 static uint64_t rewritten_bytes(const struct node *node, const struct buffer_usage *buffer)
 {
     return buffer_rewritten_bytes(buffer, &space_last_sample(node)->state);
@@ -37,6 +42,18 @@ uint64_t flush_limit_work(const struct node *node, uint64_t work)
     return left == 0 ? 0 : min_u64(work, 1 + left / WORK_FLUSH_BYTES);
 }
 
+/* A sweep can fill the buffer at once, and writes would then wait for one flush after the other.
+ * So it stops where a flush is due, and during a flush at half of the limit for writes. */
+uint64_t flush_limit_sweep(const struct node *node, uint64_t work)
+{
+    struct buffer_usage open, sealed;
+    statemachine_buffer_usage(node->sm, &open, &sealed);
+    uint64_t most = statemachine_sealed(node->sm) ? cache_bytes(node) / 8 * 3 : due_bytes(node);
+    uint64_t left = excess(most, memory_bytes(node, &open));
+    uint64_t rows = left / max_u64(space_last_sample(node)->state.space.page_bytes, 1);
+    return left == 0 ? 0 : flush_limit_work(node, min_u64(work, 1 + rows * WORK_ROW_MIN));
+}
+
 /* Delaying a flush saves writes only for rewritten pages, which may change again.  Once most pages
  * are appended, a delay only makes the flush longer. */
 bool flush_is_due(const struct node *node)
@@ -45,7 +62,7 @@ bool flush_is_due(const struct node *node)
     statemachine_buffer_usage(node->sm, &open, &sealed);
     /* Differs between nodes, so that a majority is rarely flushing concurrently. */
     uint64_t jitter = node->config.identity.id % APPENDED_FLUSH_BYTES;
-    return memory_bytes(node, &open) >= cache_bytes(node) / 8 * 5 ||
+    return memory_bytes(node, &open) >= due_bytes(node) ||
            open.appended_bytes >=
                jitter + max_u64(APPENDED_FLUSH_BYTES, rewritten_bytes(node, &open));
 }

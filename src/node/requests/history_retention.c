@@ -215,7 +215,7 @@ static void sweep(struct node *node)
 {
     bool is_urgent = is_sweep_urgent(node);
     uint64_t wanted = is_urgent ? node->work : node->work / 8;
-    uint64_t work = flush_limit_work(node, space_limit_work(node, wanted, 0));
+    uint64_t work = flush_limit_sweep(node, space_limit_work(node, wanted, 0));
     if (work == 0 || (!is_urgent && statemachine_sealed(node->sm)))
         return;
     node->work -= work;

@@ -24,7 +24,7 @@ enum {
     IDLE_TIMEOUTS = 20,            /* election timeouts without a request: the follower is gone */
     STALL_MS = 30 * 1000,          /* without a read: a backup gives way to others, and to writes */
     ABANDONED_MS = 60 * 60 * 1000, /* without a read: it ends in any case */
-    /* pause between snapshots for followers, as a multiple of the last one's time */
+    /* pause between snapshots for one follower, as a multiple of the last one's time */
     CREATE_PAUSE = 3,
 };
 
@@ -32,6 +32,7 @@ struct snapshot {
     enum { FILE_NONE, FILE_CREATING, FILE_READY, FILE_DROPPING } state;
     bool damaged; /* a follower found it corrupt or unusable: not offered again */
     uint64_t file, used_ms;
+    raft_id follower;           /* that it was created for; 0: a backup */
     struct snapshot_info info;  /* CREATING: it will hold info.index, or more */
     uint64_t swept;             /* it has nothing that a compaction at this revision has dropped */
     struct blob *configuration; /* as of info.index; NULL: none is known */
@@ -74,8 +75,6 @@ struct snapshot_sender {
     uint64_t next_us;     /* when a follower's next chunk may be read; up to BURST_US in the past */
     struct transfer_pace pace;
     uint64_t check_ms;
-    /* a follower that rejects every snapshot must not keep the disk busy */
-    uint64_t next_snapshot_ms;
 };
 
 void sender_start(struct node *node)
@@ -221,15 +220,16 @@ static void open_snapshot(struct node *node, struct receiver *receiver)
 }
 
 /* A follower runs the state machine's checks itself; the client of a backup may not. */
-static void create_snapshot(struct node *node, struct snapshot *snapshot, bool is_backup)
+static void create_snapshot(struct node *node, struct snapshot *snapshot, raft_id follower)
 {
     *snapshot = (struct snapshot){ .state = FILE_CREATING,
+                                   .follower = follower,
                                    .info.index = statemachine_durable(node->sm),
                                    .swept = statemachine_durable_swept(node->sm),
                                    .space = snapshot_space_begin(node),
                                    .used_ms = node_now(node) };
     snapshot->job = (struct snapshot_job){ .type = SNAPSHOT_COPY,
-                                           .checks = is_backup ? &node_state_checks : NULL,
+                                           .checks = follower == 0 ? &node_state_checks : NULL,
                                            .user = snapshot };
     node->snapshots->ops->submit(node->snapshots, &snapshot->job);
 }
@@ -341,11 +341,12 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
     }
     if (chosen == NULL) {
         sender_drop_unused(node); /* frees a slot for the next request */
-        bool paused = receiver->follower != 0 && node_now(node) < node->sender->next_snapshot_ms;
+        const struct peer *peer = peers_find(node, receiver->follower);
+        bool paused = peer != NULL && node_now(node) < peer->next_snapshot_ms;
         if (slot == NULL || paused || !is_flushed_for(node, receiver) || node->installing ||
             !fits(receiver, space_last_sample(node)->state.used_bytes))
             return false;
-        create_snapshot(node, slot, receiver->follower == 0);
+        create_snapshot(node, slot, receiver->follower);
         chosen = slot;
     }
     receiver->snapshot = chosen;
@@ -599,8 +600,10 @@ static void on_created(struct node *node, struct snapshot *snapshot)
     snapshot->info = snapshot->job.info;
     snapshot->used_ms = node_now(node);
     snapshot->damaged = err == OK && !take_configuration(node, snapshot);
-    if (!snapshot->damaged)
-        node->sender->next_snapshot_ms = node_now(node) + CREATE_PAUSE * took_ms;
+    struct peer *peer = peers_find(node, snapshot->follower);
+    /* A follower that rejects every snapshot gets only a quarter of the disk's time. */
+    if (peer != NULL && !snapshot->damaged)
+        peer->next_snapshot_ms = node_now(node) + CREATE_PAUSE * took_ms;
     snapshot_space_on_created(node, &snapshot->space, &snapshot->job);
     node->stats.snapshot_copies += err == OK;
     if (err != OK)

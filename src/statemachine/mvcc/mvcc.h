@@ -150,6 +150,9 @@ MUST_CHECK enum err mvcc_find_link(struct mvcc *mvcc, struct kv_position view, s
                                    struct change_link *out, uint64_t *work);
 MUST_CHECK enum err mvcc_read_value(struct mvcc *mvcc, struct slice key, struct version *version,
                                     uint64_t *work);
+/* After a value had to wait for the disk: requests those of at most `n` keys after it. */
+MUST_CHECK enum err mvcc_prefetch_values(struct mvcc *mvcc, struct walk_range range,
+                                         struct slice after, uint64_t n, uint64_t *work);
 /* Reads a change that must exist, and must belong to `key` unless `key` is empty. */
 MUST_CHECK enum err mvcc_read_change(struct mvcc *mvcc, struct kv_position at, struct slice key,
                                      struct change_row *out, uint64_t *work);

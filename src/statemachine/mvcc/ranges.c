@@ -8,6 +8,8 @@
 
 #include <holdfast/panic.h>
 
+#include <sys/param.h>
+
 struct listing {
     struct mvcc *mvcc;
     struct kv_position view;
@@ -110,6 +112,17 @@ static bool is_full(const struct listing *listing, size_t item_size)
            (result->n == query->limit || result->items.size + item_size > bytes_max);
 }
 
+/* At most as many as it has read, so a short list wastes little. */
+static enum err prefetch_values(struct listing *listing, struct slice key)
+{
+    const struct list_query *query = listing->query;
+    uint64_t n = listing->result->n;
+    if (listing->pattern != NULL || query->delimiter.size > 0) /* it may skip most keys */
+        return OK;
+    return mvcc_prefetch_values(listing->mvcc, listing->live.range, key,
+                                query->limit >= n ? MIN(n, query->limit - n) : n, listing->work);
+}
+
 static enum err add_item(struct listing *listing, struct slice key, struct version *version)
 {
     const struct list_query *query = listing->query;
@@ -124,6 +137,7 @@ static enum err add_item(struct listing *listing, struct slice key, struct versi
     if (with_value && query->value_max > 0 && version->row.value_size > query->value_max)
         return ERR_TOO_LARGE;
     size_t mark = tables_mark(&listing->mvcc->tables);
+    uint64_t waited_us = listing->mvcc->tables.store->waited_us;
     enum err err = with_value ? mvcc_read_value(listing->mvcc, key, version, listing->work) : OK;
     if (err != OK)
         return err;
@@ -132,7 +146,7 @@ static enum err add_item(struct listing *listing, struct slice key, struct versi
     tables_release(&listing->mvcc->tables, mark);
     listing->result->n++;
     work_spend(listing->work, WORK_ITEM + key.size / WORK_READ_BYTES);
-    return OK;
+    return listing->mvcc->tables.store->waited_us > waited_us ? prefetch_values(listing, key) : OK;
 }
 
 /* A doomed key counts as deleted already. */

@@ -6,6 +6,8 @@
 
 #include <holdfast/panic.h>
 
+#include <sys/param.h>
+
 enum { STEPS_BEFORE_SHORTCUT = 2 }; /* most reads of the past end earlier */
 
 struct version version_of(const struct change_row *change)
@@ -70,6 +72,35 @@ enum err mvcc_read_value(struct mvcc *mvcc, struct slice key, struct version *ve
         return err;
     version->value = change.value;
     return change.value.size == version->row.value_size ? OK : ERR_CORRUPT;
+}
+
+/* The values of adjacent keys may lie all over the file. */
+enum err mvcc_prefetch_values(struct mvcc *mvcc, struct walk_range range, struct slice after,
+                              uint64_t n, uint64_t *work)
+{
+    enum { VALUES_MAX = 64, LARGE_VALUE = 16 * 1024 };
+    struct tables *tables = &mvcc->tables;
+    unsigned char buf[POSITION_SIZE];
+    struct walk walk;
+    if (!tables->store->exceeds_memory)
+        return OK;
+    size_t mark = tables_mark(tables);
+    range.after = after;
+    enum err err = walk_open(&walk, tables, TABLE_KEYS, &range);
+    tables->store->no_wait = true;
+    for (n = MIN(n, VALUES_MAX); n > 0 && err == OK && !walk.ended; n--) {
+        struct index_row row;
+        struct slice warm = NO_ROW;
+        if (!walk.is_tombstone && index_row_decode(walk.row, &row) && row.value_size <= LARGE_VALUE)
+            err = tables_get(tables, TABLE_REVISIONS, position_encode(row.at, buf), &warm);
+        mvcc_spend(mvcc, work, 2 * WORK_LOOKUP + warm.size / WORK_READ_BYTES);
+        if (err == OK || err == ERR_OVERLOADED || err == ERR_NOT_FOUND)
+            err = walk_next(&walk);
+    }
+    tables->store->no_wait = false;
+    walk_close(&walk);
+    tables_release(tables, mark);
+    return err;
 }
 
 /* Moves *at back to the key's first indexed change that the view does not include. */

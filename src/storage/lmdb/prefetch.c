@@ -40,6 +40,10 @@ static void read_pages(void *arg, struct job_list *jobs, struct job_list *done)
 static bool request_page(struct prefetcher *prefetcher, struct state_env *env, uint64_t offset)
 {
     struct state_store *store = prefetcher->store;
+    int fd = -1;
+    mdb_env_get_fd(env->env, &fd);
+    if (store == NULL)
+        return offset != 0 && posix_fadvise(fd, (off_t)offset, 1, POSIX_FADV_WILLNEED) == 0;
     if (offset == 0 || store->pages_requested - store->pages_fetched >= REQUESTS_MAX)
         return offset != 0;
     if (prefetcher->thread == NULL)
@@ -47,8 +51,7 @@ static bool request_page(struct prefetcher *prefetcher, struct state_env *env, u
     if (prefetcher->thread == NULL)
         return false;
     struct request *request = memory_new(sizeof *request);
-    *request = (struct request){ .env = state_env_ref(env), .offset = (off_t)offset };
-    mdb_env_get_fd(env->env, &request->fd);
+    *request = (struct request){ .env = state_env_ref(env), .fd = fd, .offset = (off_t)offset };
     store->pages_requested++;
     writer_submit(prefetcher->thread, &request->link);
     return true;

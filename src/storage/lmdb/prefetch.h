@@ -5,7 +5,8 @@
 
 #include "state_env.h"
 
-/* The loop's.  Starts zeroed, except for the first two fields. */
+/* The loop sets `store` and `wake`.  A view leaves all fields zero: it has no thread, and calls
+ * posix_fadvise itself. */
 struct prefetcher {
     struct state_store *store; /* has the counters */
     struct storage_options wake;

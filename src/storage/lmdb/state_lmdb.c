@@ -66,6 +66,7 @@ struct state_cursor {
     struct state_lmdb *store;
     enum state_table table;
     struct table_cursor at;
+    struct leaf_scan scan;
     bool positioned;
 };
 
@@ -75,6 +76,8 @@ static struct state_lmdb *self(struct state_store *store)
 }
 
 /* ---- writing, on the writer's thread */
+
+enum { CHANGES_AHEAD = 256 }; /* their pages are read in parallel */
 
 struct flush {
     struct state_lmdb *state;
@@ -91,6 +94,8 @@ static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attemp
     flush->used_before = lmdb_txn_used_bytes(txn, env->dbis, STATE_DATABASES);
     for (size_t i = 0; i < flush->job->n; i++) {
         const struct state_change *change = &flush->job->changes[i];
+        if (i % CHANGES_AHEAD == 0 && txn->code == 0 && atomic_load(&env->exceeds_memory))
+            readahead_changes(env, txn->txn, change, MIN(CHANGES_AHEAD, flush->job->n - i));
         if (change->value.data == NULL)
             table_delete(txn, env->dbis, change->table, change->key);
         else
@@ -305,8 +310,6 @@ static enum err load(struct state_lmdb *state, enum state_table table, struct sl
                      struct slice stored, const struct blob *copy, struct slice *value)
 {
     bool is_copy = copy != NULL && (uintptr_t)stored.data - (uintptr_t)copy->data < copy->size;
-    if (state->base.exceeds_memory && !is_copy)
-        readahead_row(&state->readahead[table], stored);
     enum err err = value_load(table, key, stored, value);
     state->base.waited_us += page_waits_note(is_copy ? state->parts.first : stored.data);
     if (err == OK)
@@ -386,6 +389,8 @@ static enum err state_get(struct state_store *store, enum state_table table, str
     enum err err = code == MDB_NOTFOUND ? check_absent(state, table, key) : OK;
     if (code != 0)
         return err != OK ? err : lmdb_err(code);
+    if (store->exceeds_memory && copy == NULL)
+        readahead_row(&state->readahead[table], stored);
     return load(state, table, key, stored, copy, value);
 }
 
@@ -434,9 +439,17 @@ static enum err state_seek(struct state_cursor *cursor, struct slice key, bool b
                            struct slice *found_key, struct slice *value)
 {
     int code = table_cursor_seek(&cursor->at, key, backward);
+    cursor->scan = (struct leaf_scan){ 0 };
     bool absent = code == MDB_NOTFOUND || (code == 0 && !slice_equal(cursor->at.key, key));
     enum err err = absent && key.size > 0 ? check_absent(cursor->store, cursor->table, key) : OK;
     return finish(cursor, err == OK ? code : MDB_CORRUPTED, found_key, value);
+}
+
+static void look_ahead(struct state_cursor *cursor)
+{
+    const struct state_lmdb *state = cursor->store;
+    if (state->base.exceeds_memory && cursor->at.key.size <= KEY_SEGMENT_SIZE)
+        readahead_scan(&cursor->scan, state->env, state->txn, cursor->table, cursor->at.key);
 }
 
 static enum err state_step(struct state_cursor *cursor, bool backward, struct slice *found_key,
@@ -444,7 +457,10 @@ static enum err state_step(struct state_cursor *cursor, bool backward, struct sl
 {
     if (!cursor->positioned)
         return ERR_NOT_FOUND;
-    return finish(cursor, table_cursor_step(&cursor->at, backward), found_key, value);
+    int code = table_cursor_step(&cursor->at, backward);
+    if (code == 0 && !backward)
+        look_ahead(cursor);
+    return finish(cursor, code, found_key, value);
 }
 
 /* Stops at or before a long key, which takes more work, and after a wait for the disk. */
@@ -469,8 +485,7 @@ static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint
             if ((code = table_cursor_leap(at, bound, &saved)) != 0)
                 break;
             *steps += saved;
-            if (state->base.exceeds_memory)
-                readahead_row(&state->readahead[cursor->table], at->key);
+            look_ahead(cursor);
         }
         key = at->key;
         stored = at->stored;

@@ -1,5 +1,5 @@
 /* cold_pages.c - descends a tree as LMDB does, but asks the kernel before it touches the leaf.
- * Branches are few and stay in memory, and asking for each would double the cost of a get. */
+ * Branches are few and stay in memory; asking for each would double the cost of a get. */
 #include "cold_pages.h"
 #include "page_format.h"
 
@@ -30,38 +30,59 @@ uint64_t cold_page_at(const struct cold_search *search, const void *address)
     return is_cold ? page - (uintptr_t)search->map : 0;
 }
 
-/* The child of the last node whose key is at most `key`; the first node has no key.  UINT64_MAX:
- * the page is no branch. */
-static uint64_t find_child(const struct page *page, size_t page_size, struct slice key)
+/* UINT64_MAX: the branch has no such child. */
+static uint64_t child_at(const struct page *branch, size_t page_size, uint32_t i, struct slice *key)
 {
     const unsigned char *content;
     struct node node;
     size_t left;
-    if (page->flags != PAGE_BRANCH || page->lower <= PAGE_HEADER_SIZE || page->lower > page_size)
+    if (PAGE_HEADER_SIZE + 2 * i >= branch->lower ||
+        !node_at(page_size, branch, i, &node, &content, &left))
         return UINT64_MAX;
-    uint32_t low = 0, high = (page->lower - (uint32_t)PAGE_HEADER_SIZE) / 2;
+    *key = slice_of(content, node.key_size);
+    return value_size(&node) | (uint64_t)node.flags << 32; /* a branch uses these for the number */
+}
+
+/* The last child whose key is at most `key`; the first one has no key. */
+static uint32_t find_child(const struct page *branch, size_t page_size, struct slice key)
+{
+    uint32_t low = 0, high = (branch->lower - (uint32_t)PAGE_HEADER_SIZE) / 2;
     while (high - low > 1) {
         uint32_t middle = (low + high) / 2;
-        if (!node_at(page_size, page, middle, &node, &content, &left))
-            return UINT64_MAX;
-        if (slice_compare(slice_of(content, node.key_size), key) <= 0)
+        struct slice first;
+        if (child_at(branch, page_size, middle, &first) != UINT64_MAX &&
+            slice_compare(first, key) <= 0)
             low = middle;
         else
             high = middle;
     }
-    if (!node_at(page_size, page, low, &node, &content, &left))
-        return UINT64_MAX;
-    return value_size(&node) | (uint64_t)node.flags << 32; /* a branch uses these for the number */
+    return low;
+}
+
+unsigned cold_find_leaves(const struct cold_search *search, struct slice key, uintptr_t *leaves,
+                          unsigned most)
+{
+    const struct page *branch = NULL;
+    uint64_t number = search->depth > 0 ? search->root : UINT64_MAX;
+    unsigned n = 0, i = 0;
+    struct slice unused;
+    for (unsigned level = 1; level < search->depth && number <= search->last_page; level++) {
+        branch = (const void *)(search->map + number * search->page_size);
+        if (branch->flags != PAGE_BRANCH || branch->lower <= PAGE_HEADER_SIZE ||
+            branch->lower > search->page_size)
+            return 0;
+        i = find_child(branch, search->page_size, key);
+        number = child_at(branch, search->page_size, i, &unused);
+    }
+    while (n < most && number <= search->last_page) {
+        leaves[n++] = (uintptr_t)search->map + number * search->page_size;
+        number = branch != NULL ? child_at(branch, search->page_size, ++i, &unused) : UINT64_MAX;
+    }
+    return n;
 }
 
 uint64_t cold_page_for_key(const struct cold_search *search, struct slice key)
 {
-    uint64_t number = search->root;
-    for (unsigned level = 1; level <= search->depth && number <= search->last_page; level++) {
-        const struct page *page = (const void *)(search->map + number * search->page_size);
-        if (level == search->depth)
-            return cold_page_at(search, page);
-        number = find_child(page, search->page_size, key);
-    }
-    return 0;
+    uintptr_t leaf;
+    return cold_find_leaves(search, key, &leaf, 1) > 0 ? cold_page_at(search, (void *)leaf) : 0;
 }

@@ -1,6 +1,8 @@
 /* readahead.c - does what MDB_NORDAHEAD does, for an environment that is open already, and
- * recognizes scans as the kernel does for read().  All of it is advice, so errors do not matter. */
+ * requests pages before they are needed.  The leaves of a table lie all over the file, so the tree
+ * tells which come next.  All of it is advice, so errors do not matter. */
 #include "readahead.h"
+#include "cold_pages.h"
 #include "page_format.h"
 
 #include <holdfast/memory_limit.h>
@@ -12,6 +14,7 @@
 enum {
     REQUEST_BYTES = 128 * 1024, /* a disk's default readahead; the kernel may ignore any more */
     SCAN_PAGES_MIN = 4,
+    SCAN_LEAVES_MAX = 64,
 };
 
 static uintptr_t page_start(uintptr_t address)
@@ -74,4 +77,50 @@ void readahead_row(struct readahead *scan, struct slice row)
         return;
     request(MAX(from, scan->requested), to);
     scan->requested = to;
+}
+
+/* Adjacent ones go into one request. */
+static void request_leaves(const uintptr_t *leaves, unsigned from, unsigned to)
+{
+    for (unsigned i = from; i < to; i++) {
+        uintptr_t end = leaves[i] + (uintptr_t)getpagesize();
+        if (i + 1 == to || leaves[i + 1] != end) {
+            request(leaves[from], end);
+            from = i + 1;
+        }
+    }
+}
+
+/* The longer a scan has been, the further it looks ahead. */
+void readahead_scan(struct leaf_scan *scan, const struct state_env *env, MDB_txn *txn,
+                    enum state_table table, struct slice key)
+{
+    uintptr_t page = page_start((uintptr_t)key.data), leaves[1 + SCAN_LEAVES_MAX];
+    if (page == scan->page)
+        return;
+    scan->passed += scan->page != 0;
+    scan->page = page;
+    scan->ahead -= scan->ahead > 0;
+    unsigned wanted = MIN(SCAN_PAGES_MIN * scan->passed, SCAN_LEAVES_MAX);
+    if (scan->ahead >= wanted / 2)
+        return;
+    struct cold_search search = cold_search_in(env->map, txn, state_table_names[table]);
+    unsigned n = cold_find_leaves(&search, key, leaves, 1 + wanted);
+    request_leaves(leaves, 1 + scan->ahead, n);
+    scan->ahead = n - (n > 0);
+}
+
+void readahead_changes(const struct state_env *env, MDB_txn *txn,
+                       const struct state_change *changes, size_t n)
+{
+    struct cold_search search;
+    uintptr_t leaf, last = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (i == 0 || changes[i].table != changes[i - 1].table)
+            search = cold_search_in(env->map, txn, state_table_names[changes[i].table]);
+        if (cold_find_leaves(&search, changes[i].key, &leaf, 1) > 0 && leaf != last) {
+            request(leaf, leaf + 1);
+            last = leaf;
+        }
+    }
 }

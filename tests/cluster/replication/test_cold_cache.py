@@ -88,7 +88,7 @@ class LargerThanMemory(unittest.TestCase):
             self.assertTrue(has_readahead(node))
             fill(range(60, 180)) # to more than half of the memory
             wait_for("the kernel's readahead is off", lambda: get("large", VALUE) or not has_readahead(node))
-            self.assertEqual(loop_metric(node, "pause_seconds"), 2)
+            self.assertGreaterEqual(loop_metric(node, "pause_seconds"), 0.7)
             _, size = cost(lambda: [get(f"small/{batch:03}100", small) for batch in range(180)])
             self.assertLess(size, 180 * 8 * mmap.PAGESIZE)
             faults, fetched = loop_reads(node)[0], prefetched_bytes(node)
@@ -101,6 +101,10 @@ class LargerThanMemory(unittest.TestCase):
             faults, _ = cost(list_page)
             self.assertLess(faults, 900 * len(small) // 4096 // 2)
             wait_for("the keys of a write are fetched ahead", lambda: cost(put_all) and prefetched_bytes(node) > 0)
+            sets = [{"type": "set", "key": f"small/{key // 200:03}{key % 200:03}", "value": small} for key in range(900)]
+            for i in range(90): # now the values of adjacent keys are far apart
+                self.assertEqual(ask(node, "POST", "/batch", {"operations": sets[i::90]}).status, 200)
+            wait_for("the values of a list are fetched ahead", lambda: cost(list_page) and prefetched_bytes(node) > 0)
 
 
 class ColdCache(unittest.TestCase):

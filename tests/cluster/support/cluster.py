@@ -22,6 +22,7 @@ import tempfile
 import time
 import unittest
 import urllib.parse
+import zlib
 
 from support.volume import Volume
 
@@ -37,6 +38,8 @@ BUG = re.compile(r"assertion failed|Sanitizer|runtime error:|Segmentation fault"
 # Multiplies all timeouts, for sanitizers, valgrind and busy machines.
 PATIENCE = float(os.environ.get("HOLDFAST_PATIENCE", "1"))
 
+# Half of the tests have HTTP threads, as nodes on larger machines do.  The name of the test decides, not this machine.
+os.environ.setdefault("HOLDFAST_HTTP_THREADS", str(zlib.crc32(os.path.basename(sys.argv[0]).encode()) % 2 * 2))
 # `holdfast lock` exits at once when it has lost its lock, without joining its threads.
 os.environ.setdefault("TSAN_OPTIONS", "report_thread_leaks=0")
 
