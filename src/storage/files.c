@@ -46,7 +46,7 @@ int files_open(const char *path, const char *name, int flags)
 bool files_exist(const char *path, const char *name)
 {
     char full[ENV_PATH_MAX];
-    return (errno = files_join(full, path, name)) == 0 && access(full, F_OK) == 0;
+    return (errno = files_join(full, path, name)) == 0 && stat(full, &(struct stat){ 0 }) == 0;
 }
 
 void files_share_with_group(bool shared)

@@ -6,7 +6,7 @@
 
 static void push(struct log_boot *out, raft_index first, raft_term term)
 {
-    if ((out->n_runs & (out->n_runs - 1)) == 0) /* full at each power of two */
+    if ((out->n_runs & (out->n_runs - 1)) == 0) /* it grows at each power of two */
         out->runs = memory_grow(out->runs, 2 * (size_t)out->n_runs + 1, sizeof *out->runs);
     out->runs[out->n_runs++] = (struct raft_run){ first, term };
 }

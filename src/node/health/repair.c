@@ -179,7 +179,7 @@ void repair_run(struct node *node)
 void repair_saved(struct node *node, const struct log_job *job)
 {
     const char *text = log_writer_saved_row(job, REPAIRS_ROW);
-    if (text == NULL || strchr(text, ' ') != NULL) /* a suffix: it is in progress */
+    if (text == NULL || text[strspn(text, "0123456789")] != '\0') /* a suffix: it is in progress */
         return;
     node->repair->in_progress = false;
     if (node->repair->is_replacement) {

@@ -448,7 +448,9 @@ void leases_move_imported(struct statemachine *sm, struct slice key, uint64_t fr
 
 void leases_set_imported(struct statemachine *sm, const struct lease_info *info)
 {
-    const struct lease_info own = { info->id, info->ttl_ms, .granted = sm->applied + 1 };
+    const struct lease_info own = { .id = info->id,
+                                    .ttl_ms = info->ttl_ms,
+                                    .granted = sm->applied + 1 };
     replace(sm, &own, sm->term);
 }
 

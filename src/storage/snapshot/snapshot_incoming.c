@@ -78,9 +78,9 @@ static bool resume(struct incoming *in, const struct snapshot_job *job)
     struct state_store *view;
     int fd;
     if (snapshot_info_read(in->directory->path, &in->progress) != OK ||
-        !snapshot_info_equal(&in->progress.info, &job->info) || (fd = open_data(in)) < 0)
+        !snapshot_info_equal(&in->progress.info, &job->info) ||
+        files_join(file, in->directory->path, INCOMING_FILE) != 0 || (fd = open_data(in)) < 0)
         return false;
-    files_join(file, in->directory->path, INCOMING_FILE);
     enum err err = pages_check(fd, &(struct page_visitor){ 0 });
     close(fd);
     if (err != OK || state_lmdb_view_open(file, &view, &(uint64_t){ 0 }) != 0)

@@ -1,15 +1,15 @@
 /* command_lease.c - commands about leases: all begin alike, and two append their details. */
 #include "command.h"
 
-enum { FLAG_SINGLE = 1, FLAG_READONLY = 1 };
+enum { FLAG_SINGLE = 1, FLAG_READONLY = 1, HEADER_SIZE = 16 };
 
-/* `id` 0 is invalid. */
+/* `id`: of the lease, or a time for commands about all leases.  0 is invalid. */
 static struct blob *encode(enum command_type type, bool flag, uint64_t id, const uint64_t *details,
                            size_t n)
 {
     if (id == 0)
         return NULL;
-    struct blob *blob = blob_new(16 + 8 * n);
+    struct blob *blob = blob_new(HEADER_SIZE + n * sizeof *details);
     struct writer writer = writer_of(blob->data, blob->size);
     write_u8(&writer, (uint8_t)type);
     write_u8(&writer, flag);

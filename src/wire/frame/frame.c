@@ -80,7 +80,7 @@ static bool read_change_reply(struct reader *reader, struct frame *out)
 
 /* ---- the bodies with which a follower fetches a snapshot */
 
-enum { OPEN_REPLY_SIZE = 80, CHUNK_HEADER_SIZE = 24 };
+enum { SNAPSHOT_REQUEST_SIZE = 24, OPEN_REPLY_SIZE = 80, CHUNK_HEADER_SIZE = 24 };
 
 static void write_open_reply(struct writer *writer, const struct frame *frame)
 {
@@ -291,7 +291,7 @@ static size_t checked_body_size(const struct frame *frame)
         return INFO_HEADER_SIZE + (size_t)frame->info_reply.n * INFO_MEMBER_SIZE;
     case FRAME_SNAPSHOT_OPEN:
     case FRAME_SNAPSHOT_READ:
-        return 24;
+        return SNAPSHOT_REQUEST_SIZE;
     case FRAME_SNAPSHOT_OPEN_REPLY:
         if (frame->snapshot_open_reply.file == 0)
             return OPEN_REPLY_SIZE;
