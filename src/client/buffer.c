@@ -84,6 +84,27 @@ void buffer_percent(struct buffer *buffer, struct holdfast_bytes bytes, bool kee
     }
 }
 
+/* ---- queries */
+
+void param_add(struct buffer *target, const char *text)
+{
+    buffer_text(target, strchr(target->data == NULL ? "" : target->data, '?') == NULL ? "?" : "&");
+    buffer_text(target, text);
+}
+
+void param_bytes(struct buffer *target, const char *name, struct holdfast_bytes bytes)
+{
+    param_add(target, name);
+    buffer_text(target, "=");
+    buffer_percent(target, bytes, true);
+}
+
+void param_optional(struct buffer *target, const char *name, struct holdfast_bytes bytes)
+{
+    if (bytes.size > 0)
+        param_bytes(target, name, bytes);
+}
+
 /* ---- JSON */
 
 /* True for valid UTF-8 without NUL: what a JSON string carries unchanged. */

@@ -126,9 +126,8 @@ static size_t on_header(char *line, size_t size, size_t n, void *arg)
     char text[2048];
     size_t bytes = size * n;
     take_snapshot_header(&exchange->snapshot, line, bytes);
-    if (header_value(line, bytes, "Holdfast-Leader", text, sizeof(exchange->leader))) {
-        memcpy(exchange->leader, text, strlen(text) + 1);
-    } else if (header_value(line, bytes, "Holdfast-Revision", text, sizeof(text))) {
+    header_value(line, bytes, "Holdfast-Leader", exchange->leader, sizeof(exchange->leader));
+    if (header_value(line, bytes, "Holdfast-Revision", text, sizeof(text))) {
         exchange->revision = strtoull(text, NULL, 10);
     } else if (header_value(line, bytes, "Retry-After", text, sizeof(text))) {
         unsigned long seconds = strtoul(text, NULL, 10);
@@ -136,12 +135,11 @@ static size_t on_header(char *line, size_t size, size_t n, void *arg)
     } else if (header_value(line, bytes, "Location", text, sizeof(text))) {
         /* A redirect may change only the node, never the request. */
         char *authority = strstr(text, "://");
-        size_t length = authority == NULL ? 0 : strcspn(authority + 3, "/?#") + 3;
-        if (authority != NULL)
-            authority[length] = '\0';
-        if (authority != NULL && strlen(text) < sizeof(exchange->location))
-            snprintf(exchange->location, sizeof(exchange->location), "%.*s", HOLDFAST_URL_MAX - 1,
-                     text);
+        size_t length = authority == NULL
+                            ? SIZE_MAX
+                            : (size_t)(authority - text) + 3 + strcspn(authority + 3, "/?#");
+        if (length < sizeof(exchange->location))
+            snprintf(exchange->location, sizeof(exchange->location), "%.*s", (int)length, text);
     }
     return bytes;
 }
@@ -180,21 +178,16 @@ static struct curl_slist *make_headers(struct holdfast *db, const struct request
     return list;
 }
 
-static void set_protocols(CURL *curl)
-{
-#if LIBCURL_VERSION_NUM >= 0x075500
-    curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
-#else
-    curl_easy_setopt(curl, CURLOPT_PROTOCOLS, (long)(CURLPROTO_HTTP | CURLPROTO_HTTPS));
-#endif
-}
-
 /* False if curl could not copy the URL. */
 static bool set_options(CURL *curl, const struct request *request, const char *url,
                         struct curl_slist *headers, struct sending *sending)
 {
     curl_easy_reset(curl); /* keeps the open connections */
-    set_protocols(curl);
+#if LIBCURL_VERSION_NUM >= 0x075500
+    curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
+#else
+    curl_easy_setopt(curl, CURLOPT_PROTOCOLS, (long)(CURLPROTO_HTTP | CURLPROTO_HTTPS));
+#endif
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(curl, CURLOPT_PATH_AS_IS, 1L); /* a key may be ".." */
     curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, 0L);
@@ -209,7 +202,7 @@ static bool set_options(CURL *curl, const struct request *request, const char *u
     curl_easy_setopt(curl, CURLOPT_HEADERDATA, sending);
     curl_easy_setopt(curl, CURLOPT_PREREQFUNCTION, on_send);
     curl_easy_setopt(curl, CURLOPT_PREREQDATA, sending);
-    if (request->has_body) {
+    if (request->content_type != NULL || strcmp(request->method, "POST") == 0) {
         curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)request->body.size);
         curl_easy_setopt(curl, CURLOPT_POSTFIELDS,
                          request->body.size == 0 ? "" : request->body.data);
@@ -325,9 +318,4 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
     }
     curl_slist_free_all(headers);
     buffer_free(&url);
-}
-
-void exchange_fini(struct exchange *exchange)
-{
-    buffer_free(&exchange->body);
 }

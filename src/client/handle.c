@@ -45,23 +45,6 @@ static bool copy_text(const char *text, char **out)
     return text == NULL || text[0] == '\0' || *out != NULL;
 }
 
-static enum holdfast_error take_credentials(struct holdfast *db, const struct holdfast_options *o,
-                                            char *why)
-{
-    if (!copy_text(o->cacert, &db->cacert) || !copy_text(o->cert, &db->cert) ||
-        !copy_text(o->key, &db->key)) {
-        snprintf(why, HOLDFAST_MESSAGE_MAX, "out of memory");
-        return HOLDFAST_NO_MEMORY;
-    }
-    if (o->token != NULL && !token_is_valid(o->token)) {
-        snprintf(why, HOLDFAST_MESSAGE_MAX,
-                 "the token has spaces or line breaks, or is longer than %d characters", TOKEN_MAX);
-        return HOLDFAST_BAD_ARGUMENT;
-    }
-    snprintf(db->token, sizeof(db->token), "%s", o->token != NULL ? o->token : "");
-    return tls_files_readable(db, why) ? HOLDFAST_OK : HOLDFAST_BAD_ARGUMENT;
-}
-
 enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_options *options,
                                   struct holdfast **out, char message[HOLDFAST_MESSAGE_MAX])
 {
@@ -75,12 +58,19 @@ enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_o
     if (db == NULL)
         return open_fail(db, HOLDFAST_NO_MEMORY, "out of memory", message);
     pthread_mutex_init(&db->lock, NULL);
-    enum holdfast_error error = take_credentials(db, &o, why);
-    if (error != HOLDFAST_OK)
-        return open_fail(db, error, why, message);
+    if (!copy_text(o.cacert, &db->cacert) || !copy_text(o.cert, &db->cert) ||
+        !copy_text(o.key, &db->key))
+        return open_fail(db, HOLDFAST_NO_MEMORY, "out of memory", message);
+    if (o.token != NULL && !token_is_valid(o.token)) {
+        snprintf(why, sizeof(why),
+                 "the token has spaces or line breaks, or is longer than %d characters", TOKEN_MAX);
+        return open_fail(db, HOLDFAST_BAD_ARGUMENT, why, message);
+    }
+    snprintf(db->token, sizeof(db->token), "%s", o.token != NULL ? o.token : "");
     db->nodes.only_endpoints = o.only_endpoints;
     db->nodes.secret = db->token[0] != '\0' && !o.insecure;
-    if (!nodes_init(&db->nodes, endpoints, db->cacert != NULL || db->cert != NULL, why))
+    if (!tls_files_readable(db, why) ||
+        !nodes_init(&db->nodes, endpoints, db->cacert != NULL || db->cert != NULL, why))
         return open_fail(db, HOLDFAST_BAD_ARGUMENT, why, message);
     if (o.user_agent != NULL) {
         buffer_text(&agent, o.user_agent);

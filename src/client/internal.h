@@ -54,6 +54,10 @@ void buffer_percent(struct buffer *buffer, struct holdfast_bytes bytes, bool kee
 /* A JSON member `,"name":"..."`, or `,"name_b64":"..."` for what JSON text cannot carry. */
 void buffer_json_bytes(struct buffer *buffer, const char *name, struct holdfast_bytes bytes);
 void buffer_base64(struct buffer *buffer, struct holdfast_bytes bytes);
+/* Adds to the query of a target: `?text` or `&text`; `name=bytes`; the same unless it is empty. */
+void param_add(struct buffer *target, const char *text);
+void param_bytes(struct buffer *target, const char *name, struct holdfast_bytes bytes);
+void param_optional(struct buffer *target, const char *name, struct holdfast_bytes bytes);
 /* Zeroes a secret; unlike memset, the compiler cannot leave it out. */
 void wipe_secret(void *secret, size_t size);
 
@@ -79,7 +83,7 @@ void result_error(struct result *result, enum holdfast_error error, const char *
 void result_save(struct result *result, struct result *before);
 /* Afterwards: prefers an earlier node's response to a failure to reach the next node. */
 void result_prefer_response(struct result *result, struct result *before);
-/* Returns the result for the caller, or the constant NO_MEMORY result if an allocation failed. */
+/* Returns the result for the caller; the constant NO_MEMORY result if it is NULL or has failed. */
 struct holdfast_result *result_finish(struct result *result);
 /* The same, when a write may have been sent. */
 struct holdfast_result *result_no_memory(enum holdfast_outcome outcome);
@@ -109,6 +113,7 @@ struct nodes {
  * from `before` ("" or an earlier result).  False with a message in `why`. */
 bool url_parse(const char *text, size_t size, const char *before, char out[HOLDFAST_URL_MAX],
                char why[HOLDFAST_MESSAGE_MAX]);
+bool url_is_https(const char *url);
 /* `tls`: the scheme may be left out for https.  The flags in *nodes must already be set. */
 bool nodes_init(struct nodes *nodes, const char *endpoints, bool tls,
                 char why[HOLDFAST_MESSAGE_MAX]);
@@ -155,10 +160,9 @@ struct cancel {
 
 struct request {
     const char *method;
-    const char *target; /* path and query, encoded */
-    const char *content_type;
+    const char *target;       /* path and query, encoded */
+    const char *content_type; /* NULL: no body; a POST then has an empty one */
     struct holdfast_bytes body;
-    bool has_body;
     bool is_write;      /* must not be sent twice without a key */
     bool takes_timeout; /* the node understands ?timeout= here */
     bool is_document;   /* any response will do, JSON or not, and ends the call */
@@ -171,6 +175,18 @@ struct request {
     void (*retrying)(void *arg, const char *why); /* before each further round; or NULL */
     void *retrying_arg;
 };
+
+/* A write, which the leader serves best. */
+static inline struct request request_write(const char *method, const char *content_type,
+                                           struct holdfast_bytes body)
+{
+    return (struct request){ .method = method,
+                             .content_type = content_type,
+                             .body = body,
+                             .is_write = true,
+                             .takes_timeout = true,
+                             .wants_leader = true };
+}
 
 static inline bool request_is_cancelled(const struct request *request)
 {
@@ -203,9 +219,9 @@ struct exchange {
     char hint[HOLDFAST_MESSAGE_MAX];
 };
 
+/* The caller frees out->body. */
 void exchange_run(struct holdfast *db, struct connection *connection, const struct request *request,
                   const char *node, uint32_t timeout_ms, uint32_t connect_ms, struct exchange *out);
-void exchange_fini(struct exchange *exchange);
 
 /* ---- resolve.c; `node` is a URL from url_parse, and the lists are for CURLOPT_RESOLVE */
 
@@ -343,5 +359,15 @@ enum response_kind {
     RESPONSE_INFO,
 };
 void response_fill(struct result *result, enum response_kind kind);
+
+/* ---- requests.c */
+
+/* The caller's `call`, which may be NULL or from an older header, with defaults for the rest. */
+struct holdfast_call request_read_call(const struct holdfast_call *call);
+/* Runs the request with this target, and frees that.  `body` is NULL, or holds the request's body,
+ * and is freed too. */
+struct holdfast_result *request_run(struct holdfast *db, struct request request,
+                                    struct buffer *target, struct buffer *body,
+                                    const struct holdfast_call *call, enum response_kind kind);
 
 #endif

@@ -8,7 +8,8 @@
  * A lock's key can be deleted while its lease lives, so each renewal also checks the key. */
 #include "internal.h"
 
-#include <cjson/cJSON.h>
+#include <holdfast/json_tree.h>
+
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
@@ -64,21 +65,16 @@ static struct holdfast_result *check_key(const struct holdfast_lease *lease,
 
 static struct holdfast_result *renew(struct holdfast_lease *lease, uint64_t timeout_ms)
 {
-    char path[ID_SIZE + 32];
-    snprintf(path, sizeof(path), "/leases/%s/keepalive", lease->id);
     const struct request request = { .method = "POST",
-                                     .target = path,
-                                     .has_body = true,
                                      .takes_timeout = true,
                                      .wants_leader = true };
     struct holdfast_call call = HOLDFAST_CALL_INIT;
-    struct result *result = result_new();
-    if (result == NULL)
-        return result_no_memory(HOLDFAST_NOT_APPLIED);
+    struct buffer target = { 0 };
+    buffer_format(&target, "/leases/%s/keepalive", lease->id);
     call.timeout_ms = (uint32_t)min_u64(timeout_ms, lease->db->timeout_ms);
     uint64_t sent_ms = monotonic_ms();
-    call_run(lease->db, &request, &call, result);
-    struct holdfast_result *r = result_finish(result);
+    struct holdfast_result *r =
+        request_run(lease->db, request, &target, NULL, &call, RESPONSE_DOCUMENT);
     if (r->error == HOLDFAST_OK && lease->key.size > 0) {
         holdfast_result_free(r);
         r = check_key(lease, &call);
@@ -191,8 +187,8 @@ static bool read_grant(struct holdfast_lease *lease, struct holdfast_result *r)
     struct result *result = (struct result *)r;
     struct holdfast_bytes key;
     cJSON *json = response_parse(&result->body);
-    const char *id = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "lease"));
-    double token = cJSON_GetNumberValue(cJSON_GetObjectItemCaseSensitive(json, "token"));
+    const char *id = tree_text(json, "lease");
+    double token = cJSON_GetNumberValue(tree_get(json, "token"));
     bool valid = id != NULL && strlen(id) == ID_SIZE && strspn(id, "0123456789abcdef") == ID_SIZE;
     if (valid)
         memcpy(lease->id, id, ID_SIZE);
@@ -273,9 +269,6 @@ static struct holdfast_result *request_lock(struct holdfast_lease *lease,
     struct holdfast_call call = HOLDFAST_CALL_INIT;
     struct buffer no_wait = { 0 }, waiting = { 0 }, body = { 0 };
     struct holdfast_bytes value = lease->options.value;
-    struct result *result = result_new();
-    if (result == NULL)
-        return result_no_memory(HOLDFAST_NOT_APPLIED);
     buffer_text(&no_wait, "/locks/");
     buffer_percent(&no_wait, name, false);
     buffer_format(&no_wait, "?ttl=%" PRIu64 "ms", lease->options.ttl_ms);
@@ -285,27 +278,19 @@ static struct holdfast_result *request_lock(struct holdfast_lease *lease,
     buffer_json_bytes(&body, "value", value.size > 0 ? value : holdfast_text(""));
     buffer_text(&body, "}");
     call.timeout_ms = (uint32_t)min_u64(wait_ms + lease->db->timeout_ms, UINT32_MAX);
-    result->failed = no_wait.failed || waiting.failed || body.failed;
-    if (!result->failed) {
+    waiting.failed |= no_wait.failed;
+    if (!body.failed)
         body.data[0] = '{'; /* in place of the comma before a member */
-        const struct cancel cancel = { lease->options.cancelled, lease->options.arg, no_wait.data };
-        const struct request request = { .method = "POST",
-                                         .target = waiting.data,
-                                         .content_type = "application/json",
-                                         .body = holdfast_text(body.data),
-                                         .has_body = true,
-                                         .is_write = true,
-                                         .takes_timeout = true,
-                                         .wants_leader = true,
-                                         .retrying = lease->options.retrying,
-                                         .retrying_arg = lease->options.arg,
-                                         .cancel = cancel.wanted != NULL ? &cancel : NULL };
-        call_run(lease->db, &request, &call, result);
-    }
+    const struct cancel cancel = { lease->options.cancelled, lease->options.arg, no_wait.data };
+    struct request request =
+        request_write("POST", "application/json", holdfast_bytes(body.data, body.size));
+    request.retrying = lease->options.retrying;
+    request.retrying_arg = lease->options.arg;
+    request.cancel = cancel.wanted != NULL ? &cancel : NULL;
+    struct holdfast_result *r =
+        request_run(lease->db, request, &waiting, &body, &call, RESPONSE_DOCUMENT);
     buffer_free(&no_wait);
-    buffer_free(&waiting);
-    buffer_free(&body);
-    return result_finish(result);
+    return r;
 }
 
 /* Frees the lease. */

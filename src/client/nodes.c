@@ -91,24 +91,20 @@ static bool url_read(const char *text, size_t size, struct url *url, char *why)
     bool port_alone = p == text && p < end;
     for (const char *q = p; q < end; q++)
         port_alone = port_alone && (is_digit(*q) || (q == p && *q == ':'));
-    if (port_alone) {
-        if (!parse_port(p + (*p == ':'), end, &url->port))
-            return url_fail(why, text, size, "is not a port from 1 to 65535");
-        return true;
-    }
+    if (port_alone)
+        return parse_port(p + (*p == ':'), end, &url->port) ||
+               url_fail(why, text, size, "is not a port from 1 to 65535");
     if (memchr(p, '@', (size_t)(end - p)) != NULL)
         return url_fail(why, text, size, "contains a user name");
     p = parse_host(p, end, url);
     if (p == NULL)
         return url_fail(why, text, size, "has no valid host");
     url->port = DEFAULT_PORT;
-    if (p < end && *p == ':') {
-        if (!parse_port(p + 1, end, &url->port))
-            return url_fail(why, text, size, "has no port from 1 to 65535");
-    } else if (p < end) {
-        return url_fail(why, text, size, *p == '/' ? "contains a path" : "has no valid host");
-    }
-    return true;
+    if (p < end && *p == ':')
+        return parse_port(p + 1, end, &url->port) ||
+               url_fail(why, text, size, "has no port from 1 to 65535");
+    return p == end ||
+           url_fail(why, text, size, *p == '/' ? "contains a path" : "has no valid host");
 }
 
 bool url_parse(const char *text, size_t size, const char *before, char out[HOLDFAST_URL_MAX],
@@ -139,14 +135,14 @@ static bool url_is_loopback(const char *url)
            (host_is(url, "127.") && host[strspn(host, "0123456789.")] == ':');
 }
 
-static bool is_https(const char *url)
+bool url_is_https(const char *url)
 {
     return strncmp(url, "https:", 6) == 0;
 }
 
 bool nodes_may_send(const struct nodes *nodes, const char *url, char why[HOLDFAST_MESSAGE_MAX])
 {
-    if (!nodes->secret || is_https(url) || url_is_loopback(url))
+    if (!nodes->secret || url_is_https(url) || url_is_loopback(url))
         return true;
     snprintf(why, HOLDFAST_MESSAGE_MAX,
              "the token would cross the network in plain text to %s: write https%s, or allow it "
@@ -210,7 +206,7 @@ bool nodes_accept(const struct nodes *nodes, const char *from, const char *text,
         !url_parse(text, strlen(text), "", out, why))
         return false;
     /* Never downgrade from TLS to plain text. */
-    if (is_https(from) && !is_https(out)) {
+    if (url_is_https(from) && !url_is_https(out)) {
         snprintf(secure, sizeof(secure), "https%s", out + 4);
         if (!url_parse(secure, strlen(secure), "", out, why))
             return false;
@@ -241,7 +237,6 @@ void nodes_learn(struct nodes *nodes, const char *url)
 
 void nodes_set_leader(struct nodes *nodes, const char *url)
 {
-    memset(nodes->leader, 0, sizeof(nodes->leader));
     snprintf(nodes->leader, sizeof(nodes->leader), "%s", url);
     if (url[0] != '\0')
         nodes_learn(nodes, url);

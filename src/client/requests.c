@@ -2,13 +2,16 @@
  * response. */
 #include "internal.h"
 
-#include <cjson/cJSON.h>
+#include <holdfast/json_tree.h>
+
 #include <stdio.h>
 #include <stdlib.h>
 
 /* ---- what the calls share */
 
-static struct holdfast_call read_call(const struct holdfast_call *call)
+static const struct holdfast_bytes NO_BODY;
+
+struct holdfast_call request_read_call(const struct holdfast_call *call)
 {
     struct holdfast_call c = HOLDFAST_CALL_INIT;
     if (call != NULL)
@@ -16,24 +19,10 @@ static struct holdfast_call read_call(const struct holdfast_call *call)
     return c;
 }
 
-/* Writes ?name= or &name= in front of a parameter's value. */
-static void add_param(struct buffer *target, const char *name)
-{
-    buffer_text(target, strchr(target->data == NULL ? "" : target->data, '?') == NULL ? "?" : "&");
-    buffer_text(target, name);
-}
-
 static void add_number(struct buffer *target, const char *name, uint64_t value, const char *unit)
 {
-    add_param(target, name);
+    param_add(target, name);
     buffer_format(target, "=%llu%s", (unsigned long long)value, unit);
-}
-
-static void add_bytes(struct buffer *target, const char *name, struct holdfast_bytes bytes)
-{
-    add_param(target, name);
-    buffer_text(target, "=");
-    buffer_percent(target, bytes, true);
 }
 
 /* A proxy may rewrite dot segments and doubled or outer slashes in a path, and may refuse NUL. */
@@ -59,7 +48,7 @@ static void add_key(struct buffer *target, struct holdfast_bytes key)
 {
     if (key_needs_query(key)) {
         buffer_text(target, "/kv");
-        add_bytes(target, "key", key);
+        param_bytes(target, "key", key);
     } else {
         buffer_text(target, "/kv/");
         buffer_percent(target, key, true);
@@ -74,10 +63,9 @@ static void add_condition(struct buffer *target, const struct holdfast_call *cal
 
 static void add_consistency(struct buffer *target, const struct holdfast_call *call)
 {
-    if (call->consistency != HOLDFAST_LINEARIZABLE) {
-        add_param(target, "consistency");
-        buffer_text(target, call->consistency == HOLDFAST_LEASE ? "=lease" : "=stale");
-    }
+    if (call->consistency != HOLDFAST_LINEARIZABLE)
+        param_add(target,
+                  call->consistency == HOLDFAST_LEASE ? "consistency=lease" : "consistency=stale");
     if (call->max_stale_ms != 0)
         add_number(target, "max_stale", call->max_stale_ms, "ms");
     if (call->min_revision != 0)
@@ -98,25 +86,35 @@ static struct holdfast_result *refuse_key(struct holdfast_bytes key)
     return result_failure(HOLDFAST_TOO_LARGE, "the key is longer than 8192 bytes");
 }
 
-/* Runs the request whose target (and body) were written; frees both. */
-static struct holdfast_result *finish(struct holdfast *db, struct request *request,
-                                      struct buffer *target, struct buffer *body,
-                                      const struct holdfast_call *call, enum response_kind kind)
+struct holdfast_result *request_run(struct holdfast *db, struct request request,
+                                    struct buffer *target, struct buffer *body,
+                                    const struct holdfast_call *call, enum response_kind kind)
 {
-    struct result *result = result_new();
-    if (result == NULL || target->failed || (body != NULL && body->failed)) {
-        if (result != NULL)
-            result->failed = true;
-    } else {
-        request->target = target->data;
-        call_run(db, request, call, result);
+    struct result *result = target->failed || (body != NULL && body->failed) ? NULL : result_new();
+    if (result != NULL) {
+        request.target = target->data;
+        call_run(db, &request, call, result);
         if (result->public.error == HOLDFAST_OK && !result->failed)
             response_fill(result, kind);
     }
     buffer_free(target);
     if (body != NULL)
         buffer_free(body);
-    return result == NULL ? result_no_memory(HOLDFAST_NOT_APPLIED) : result_finish(result);
+    return result_finish(result);
+}
+
+/* Frees the body. */
+static struct holdfast_result *post_json(struct holdfast *db, const char *path, struct buffer *body,
+                                         bool is_write, const struct holdfast_call *call,
+                                         enum response_kind kind)
+{
+    struct holdfast_call c = request_read_call(call);
+    struct request request =
+        request_write("POST", "application/json", holdfast_bytes(body->data, body->size));
+    struct buffer target = { 0 };
+    request.is_write = is_write;
+    buffer_text(&target, path);
+    return request_run(db, request, &target, body, &c, kind);
 }
 
 static struct holdfast_result *finish_read(struct holdfast *db, struct buffer *target,
@@ -129,8 +127,8 @@ static struct holdfast_result *finish_read(struct holdfast *db, struct buffer *t
                                .any_node = call->consistency == HOLDFAST_STALE };
     add_consistency(target, call);
     if (call->at != NULL)
-        add_bytes(target, "at", holdfast_text(call->at));
-    return finish(db, &request, target, NULL, call, kind);
+        param_bytes(target, "at", holdfast_text(call->at));
+    return request_run(db, request, target, NULL, call, kind);
 }
 
 /* ---- keys and values */
@@ -138,7 +136,7 @@ static struct holdfast_result *finish_read(struct holdfast *db, struct buffer *t
 struct holdfast_result *holdfast_get(struct holdfast *db, struct holdfast_bytes key,
                                      const struct holdfast_call *call)
 {
-    struct holdfast_call c = read_call(call);
+    struct holdfast_call c = request_read_call(call);
     struct buffer target = { 0 };
     if (!key_is_valid(key))
         return refuse_key(key);
@@ -149,7 +147,7 @@ struct holdfast_result *holdfast_get(struct holdfast *db, struct holdfast_bytes 
 struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes key,
                                      struct holdfast_bytes value, const struct holdfast_call *call)
 {
-    struct holdfast_call c = read_call(call);
+    struct holdfast_call c = request_read_call(call);
     struct buffer target = { 0 };
     if (!key_is_valid(key))
         return refuse_key(key);
@@ -158,71 +156,65 @@ struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes 
     if (value.size > HOLDFAST_VALUE_MAX)
         return result_failure(HOLDFAST_TOO_LARGE, "the value is larger than 10 MiB");
     add_key(&target, key);
-    add_param(&target, "raw");
+    param_add(&target, "raw");
     add_condition(&target, &c);
     if (c.ttl_ms == HOLDFAST_TTL_KEEP)
-        add_param(&target, "ttl=keep");
+        param_add(&target, "ttl=keep");
     else if (c.ttl_ms > 0)
         add_number(&target, "ttl", c.ttl_ms, "ms");
     if (c.lease != NULL)
-        add_bytes(&target, "lease", holdfast_text(c.lease));
-    struct request request = { .method = "PUT",
-                               .content_type = "application/octet-stream",
-                               .body = value,
-                               .has_body = true,
-                               .is_write = true,
-                               .takes_timeout = true,
-                               .wants_leader = true };
-    return finish(db, &request, &target, NULL, &c, RESPONSE_PUT);
+        param_bytes(&target, "lease", holdfast_text(c.lease));
+    struct request request = request_write("PUT", "application/octet-stream", value);
+    return request_run(db, request, &target, NULL, &c, RESPONSE_PUT);
 }
 
 struct holdfast_result *holdfast_touch(struct holdfast *db, struct holdfast_bytes key,
                                        uint64_t ttl_ms, const struct holdfast_call *call)
 {
-    struct holdfast_call c = read_call(call);
+    struct holdfast_call c = request_read_call(call);
     struct buffer target = { 0 };
     if (!key_is_valid(key))
         return refuse_key(key);
     buffer_text(&target, "/touch");
-    add_bytes(&target, "key", key);
+    param_bytes(&target, "key", key);
     add_number(&target, "ttl", ttl_ms, "ms");
     add_condition(&target, &c);
-    struct request request = { .method = "POST",
-                               .has_body = true,
-                               .is_write = true,
-                               .takes_timeout = true,
-                               .wants_leader = true };
-    return finish(db, &request, &target, NULL, &c, RESPONSE_PUT);
+    return request_run(db, request_write("POST", NULL, NO_BODY), &target, NULL, &c, RESPONSE_PUT);
 }
 
 struct holdfast_result *holdfast_delete(struct holdfast *db, struct holdfast_bytes key,
                                         const struct holdfast_call *call)
 {
-    struct holdfast_call c = read_call(call);
+    struct holdfast_call c = request_read_call(call);
     struct buffer target = { 0 };
     if (!key_is_valid(key))
         return refuse_key(key);
     add_key(&target, key);
     add_condition(&target, &c);
-    struct request request = {
-        .method = "DELETE", .is_write = true, .takes_timeout = true, .wants_leader = true
-    };
-    return finish(db, &request, &target, NULL, &c, RESPONSE_DELETE);
+    return request_run(db, request_write("DELETE", NULL, NO_BODY), &target, NULL, &c,
+                       RESPONSE_DELETE);
 }
 
 struct holdfast_result *holdfast_delete_prefix(struct holdfast *db, struct holdfast_bytes prefix,
                                                const struct holdfast_call *call)
 {
-    struct holdfast_call c = read_call(call);
+    struct holdfast_call c = request_read_call(call);
     struct buffer target = { 0 };
     if (!key_is_valid(prefix))
         return refuse_key(prefix);
     buffer_text(&target, "/kv");
-    add_bytes(&target, "prefix", prefix);
-    struct request request = {
-        .method = "DELETE", .is_write = true, .takes_timeout = true, .wants_leader = true
-    };
-    return finish(db, &request, &target, NULL, &c, RESPONSE_DELETE);
+    param_bytes(&target, "prefix", prefix);
+    return request_run(db, request_write("DELETE", NULL, NO_BODY), &target, NULL, &c,
+                       RESPONSE_DELETE);
+}
+
+static void add_paging(struct buffer *target, const char *cursor, uint32_t limit, bool keys_only)
+{
+    param_optional(target, "cursor", holdfast_text(cursor != NULL ? cursor : ""));
+    if (limit != 0)
+        add_number(target, "limit", limit, "");
+    if (keys_only)
+        param_add(target, "keys_only=1");
 }
 
 static int ascending(const void *a, const void *b)
@@ -240,34 +232,22 @@ static int descending(const void *a, const void *b)
 struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast_range *range,
                                       const struct holdfast_call *call)
 {
-    struct holdfast_call c = read_call(call);
+    struct holdfast_call c = request_read_call(call);
     struct holdfast_range all = HOLDFAST_RANGE_INIT;
     struct buffer target = { 0 };
     if (range != NULL)
         memcpy(&all, range, range->size < sizeof(all) ? range->size : sizeof(all));
     buffer_text(&target, "/kv");
-    if (all.prefix.size > 0)
-        add_bytes(&target, "prefix", all.prefix);
-    if (all.start.size > 0)
-        add_bytes(&target, "start", all.start);
-    if (all.end.size > 0)
-        add_bytes(&target, "end", all.end);
-    if (all.delimiter.size > 0)
-        add_bytes(&target, "delimiter", all.delimiter);
-    if (all.match.size > 0)
-        add_bytes(&target, "match", all.match);
-    if (all.cursor != NULL && all.cursor[0] != '\0')
-        add_bytes(&target, "cursor", holdfast_text(all.cursor));
-    if (all.limit != 0)
-        add_number(&target, "limit", all.limit, "");
-    if (all.keys_only)
-        add_number(&target, "keys_only", 1, "");
+    param_optional(&target, "prefix", all.prefix);
+    param_optional(&target, "start", all.start);
+    param_optional(&target, "end", all.end);
+    param_optional(&target, "delimiter", all.delimiter);
+    param_optional(&target, "match", all.match);
+    add_paging(&target, all.cursor, all.limit, all.keys_only);
     if (all.count_only)
         add_number(&target, "count_only", 1, "");
-    if (all.descending) {
-        add_param(&target, "order");
-        buffer_text(&target, "=desc");
-    }
+    if (all.descending)
+        param_add(&target, "order=desc");
     struct holdfast_result *result = finish_read(db, &target, &c, RESPONSE_LIST);
     if (result->n_prefixes > 1) /* those in base64 have come separately */
         qsort((void *)result->prefixes, result->n_prefixes, sizeof(*result->prefixes),
@@ -279,12 +259,12 @@ struct holdfast_result *holdfast_usage(struct holdfast *db, struct holdfast_byte
                                        struct holdfast_bytes start,
                                        const struct holdfast_call *call)
 {
-    struct holdfast_call c = read_call(call);
+    struct holdfast_call c = request_read_call(call);
     struct buffer target = { 0 };
     c.at = NULL;
     buffer_text(&target, "/usage");
-    add_bytes(&target, "prefix", prefix);
-    add_bytes(&target, "start", start);
+    param_bytes(&target, "prefix", prefix);
+    param_bytes(&target, "start", start);
     return finish_read(db, &target, &c, RESPONSE_DOCUMENT);
 }
 
@@ -294,31 +274,24 @@ struct holdfast_result *holdfast_history(struct holdfast *db,
                                          const struct holdfast_history *history,
                                          const struct holdfast_call *call)
 {
-    struct holdfast_call c = read_call(call);
+    struct holdfast_call c = request_read_call(call);
     struct holdfast_history h = HOLDFAST_HISTORY_INIT;
     struct buffer target = { 0 };
     if (history != NULL)
         memcpy(&h, history, history->size < sizeof(h) ? history->size : sizeof(h));
     buffer_text(&target, "/history");
-    if (h.key.size > 0)
-        add_bytes(&target, "key", h.key);
+    param_optional(&target, "key", h.key);
     if (h.key.size == 0 || h.prefix.size > 0)
-        add_bytes(&target, "prefix", h.prefix);
-    if (h.cursor != NULL && h.cursor[0] != '\0')
-        add_bytes(&target, "cursor", holdfast_text(h.cursor));
-    if (h.limit != 0)
-        add_number(&target, "limit", h.limit, "");
-    if (h.keys_only)
-        add_number(&target, "keys_only", 1, "");
+        param_bytes(&target, "prefix", h.prefix);
+    add_paging(&target, h.cursor, h.limit, h.keys_only);
     return finish_read(db, &target, &c, RESPONSE_HISTORY);
 }
 
 struct holdfast_result *holdfast_revert(struct holdfast *db, const struct holdfast_revert *revert,
                                         const struct holdfast_call *call)
 {
-    struct holdfast_call c = read_call(call);
     struct holdfast_revert r = HOLDFAST_REVERT_INIT;
-    struct buffer target = { 0 }, body = { 0 };
+    struct buffer body = { 0 };
     if (revert != NULL)
         memcpy(&r, revert, revert->size < sizeof(r) ? revert->size : sizeof(r));
     /* An empty key by mistake must not mean all keys. */
@@ -328,7 +301,6 @@ struct holdfast_result *holdfast_revert(struct holdfast *db, const struct holdfa
                               "a revert needs either a key or a prefix, and a revision or a time");
     if (is_key && !key_is_valid(r.key))
         return refuse_key(r.key);
-    buffer_text(&target, "/revert");
     buffer_format(&body, "{\"dry_run\":%s", r.dry_run ? "true" : "false");
     buffer_json_bytes(&body, is_key ? "key" : "prefix", is_key ? r.key : r.prefix);
     buffer_json_bytes(&body, "to", holdfast_text(r.to));
@@ -336,58 +308,26 @@ struct holdfast_result *holdfast_revert(struct holdfast *db, const struct holdfa
         buffer_format(&body, ",\"if_unchanged_since\":%llu",
                       (unsigned long long)r.if_unchanged_since);
     buffer_text(&body, "}");
-    struct request request = { .method = "POST",
-                               .content_type = "application/json",
-                               .body = holdfast_bytes(body.data, body.size),
-                               .has_body = true,
-                               .is_write = !r.dry_run,
-                               .takes_timeout = true,
-                               .wants_leader = true };
-    return finish(db, &request, &target, &body, &c, RESPONSE_REVERT);
+    return post_json(db, "/revert", &body, !r.dry_run, call, RESPONSE_REVERT);
 }
 
 struct holdfast_result *holdfast_compact(struct holdfast *db, const char *to, bool dry_run,
                                          const struct holdfast_call *call)
 {
-    struct holdfast_call c = read_call(call);
-    struct buffer target = { 0 }, body = { 0 };
+    struct buffer body = { 0 };
     if (to == NULL)
         return result_failure(HOLDFAST_BAD_ARGUMENT, "a compaction needs a revision or a time");
-    buffer_text(&target, "/compact");
     buffer_format(&body, "{\"dry_run\":%s", dry_run ? "true" : "false");
     buffer_json_bytes(&body, "to", holdfast_text(to));
     buffer_text(&body, "}");
-    struct request request = { .method = "POST",
-                               .content_type = "application/json",
-                               .body = holdfast_bytes(body.data, body.size),
-                               .has_body = true,
-                               .is_write = !dry_run,
-                               .takes_timeout = true,
-                               .wants_leader = true };
-    return finish(db, &request, &target, &body, &c, RESPONSE_COMPACT);
+    return post_json(db, "/compact", &body, !dry_run, call, RESPONSE_COMPACT);
 }
 
 /* ---- batches and transactions */
 
-static struct holdfast_result *post_operations(struct holdfast *db, const char *path,
-                                               struct buffer *body, struct holdfast_bytes json,
-                                               bool is_write, const struct holdfast_call *call)
-{
-    struct buffer target = { 0 };
-    buffer_text(&target, path);
-    struct request request = { .method = "POST",
-                               .content_type = "application/json",
-                               .body = json,
-                               .has_body = true,
-                               .is_write = is_write,
-                               .takes_timeout = true,
-                               .wants_leader = true };
-    return finish(db, &request, &target, body, call, RESPONSE_BATCH);
-}
-
 static bool json_op_reads(const cJSON *op)
 {
-    const char *type = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(op, "type"));
+    const char *type = tree_text(op, "type");
     return type != NULL && (strcmp(type, "get") == 0 || strcmp(type, "list") == 0);
 }
 
@@ -403,22 +343,27 @@ static bool json_may_write(struct holdfast_bytes json)
     return writes;
 }
 
+static struct holdfast_result *post_operations(struct holdfast *db, const char *path,
+                                               struct holdfast_bytes json, const char *if_empty,
+                                               const struct holdfast_call *call)
+{
+    struct buffer body = { 0 };
+    if (json.size == 0 || json.data == NULL)
+        return result_failure(HOLDFAST_BAD_ARGUMENT, if_empty);
+    buffer_add(&body, json.data, json.size);
+    return post_json(db, path, &body, json_may_write(json), call, RESPONSE_BATCH);
+}
+
 struct holdfast_result *holdfast_batch_json(struct holdfast *db, struct holdfast_bytes json,
                                             const struct holdfast_call *call)
 {
-    struct holdfast_call c = read_call(call);
-    if (json.size == 0 || json.data == NULL)
-        return result_failure(HOLDFAST_BAD_ARGUMENT, "the batch is empty");
-    return post_operations(db, "/batch", NULL, json, json_may_write(json), &c);
+    return post_operations(db, "/batch", json, "the batch is empty", call);
 }
 
 struct holdfast_result *holdfast_txn_json(struct holdfast *db, struct holdfast_bytes json,
                                           const struct holdfast_call *call)
 {
-    struct holdfast_call c = read_call(call);
-    if (json.size == 0 || json.data == NULL)
-        return result_failure(HOLDFAST_BAD_ARGUMENT, "the transaction is empty");
-    return post_operations(db, "/txn", NULL, json, json_may_write(json), &c);
+    return post_operations(db, "/txn", json, "the transaction is empty", call);
 }
 
 static bool has_prefix(const struct holdfast_op *op)
@@ -507,7 +452,6 @@ static bool add_ops(struct buffer *body, const struct holdfast_op *ops, size_t n
 struct holdfast_result *holdfast_batch(struct holdfast *db, const struct holdfast_op *ops,
                                        size_t n_ops, const struct holdfast_call *call)
 {
-    struct holdfast_call c = read_call(call);
     struct buffer body = { 0 };
     char why[HOLDFAST_MESSAGE_MAX];
     bool is_write = false;
@@ -517,8 +461,7 @@ struct holdfast_result *holdfast_batch(struct holdfast *db, const struct holdfas
         return result_failure(HOLDFAST_BAD_ARGUMENT, why);
     }
     buffer_text(&body, "]}");
-    struct holdfast_bytes json = holdfast_bytes(body.data, body.size);
-    return post_operations(db, "/batch", &body, json, is_write, &c);
+    return post_json(db, "/batch", &body, is_write, call, RESPONSE_BATCH);
 }
 
 static bool add_comparison(struct buffer *body, const struct holdfast_comparison *comparison,
@@ -541,9 +484,7 @@ static bool add_comparison(struct buffer *body, const struct holdfast_comparison
         buffer_text(body, "leased\":false");
     } else if (aspect == HOLDFAST_HAS_VALUE) {
         /* In base64 it is the outer member that says so: for JSON both are the same. */
-        buffer_text(body, "value_b64\":{\"");
-        buffer_text(body, relations[comparison->relation]);
-        buffer_text(body, "\":\"");
+        buffer_format(body, "value_b64\":{\"%s\":\"", relations[comparison->relation]);
         buffer_base64(body, comparison->value);
         buffer_text(body, "\"}");
     } else if (aspect == HOLDFAST_HAS_NUMBER) {
@@ -576,7 +517,6 @@ static bool add_comparisons(struct buffer *body, const struct holdfast_txn *txn,
 struct holdfast_result *holdfast_txn(struct holdfast *db, const struct holdfast_txn *txn,
                                      const struct holdfast_call *call)
 {
-    struct holdfast_call c = read_call(call);
     struct holdfast_txn t = HOLDFAST_TXN_INIT;
     struct buffer body = { 0 };
     char why[HOLDFAST_MESSAGE_MAX];
@@ -593,8 +533,7 @@ struct holdfast_result *holdfast_txn(struct holdfast *db, const struct holdfast_
         buffer_free(&body);
         return result_failure(HOLDFAST_BAD_ARGUMENT, why);
     }
-    struct holdfast_bytes json = holdfast_bytes(body.data, body.size);
-    return post_operations(db, "/txn", &body, json, is_write, &c);
+    return post_json(db, "/txn", &body, is_write, call, RESPONSE_BATCH);
 }
 
 /* ---- the node and the cluster */
@@ -603,7 +542,7 @@ static struct holdfast_result *get_document(struct holdfast *db, const char *pat
                                             const struct holdfast_call *call, bool is_document,
                                             enum response_kind kind)
 {
-    struct holdfast_call c = read_call(call);
+    struct holdfast_call c = request_read_call(call);
     struct buffer target = { 0 };
     /* A node without a leader knows little about the cluster. */
     struct request request = { .method = "GET",
@@ -613,7 +552,7 @@ static struct holdfast_result *get_document(struct holdfast *db, const char *pat
     request.takes_timeout = strncmp(path, "/auth/", 6) == 0 || strncmp(path, "/leases", 7) == 0 ||
                             strcmp(path, "/health") == 0;
     buffer_text(&target, path);
-    return finish(db, &request, &target, NULL, &c, kind);
+    return request_run(db, request, &target, NULL, &c, kind);
 }
 
 struct holdfast_result *holdfast_status(struct holdfast *db, const struct holdfast_call *call)
@@ -629,13 +568,18 @@ struct holdfast_result *holdfast_info(struct holdfast *db, const struct holdfast
     return r;
 }
 
-struct holdfast_result *holdfast_document(struct holdfast *db, const char *path,
-                                          const struct holdfast_call *call)
+static bool path_is_valid(const char *path)
 {
     bool valid = path != NULL && path[0] == '/';
     for (const char *p = path; valid && *p != '\0'; p++)
         valid = *p > ' ' && *p < 0x7f && *p != '#';
-    if (!valid)
+    return valid;
+}
+
+struct holdfast_result *holdfast_document(struct holdfast *db, const char *path,
+                                          const struct holdfast_call *call)
+{
+    if (!path_is_valid(path))
         return result_failure(HOLDFAST_BAD_ARGUMENT,
                               "the path of a document must begin with / and be percent-encoded");
     return get_document(db, path, call, true, RESPONSE_DOCUMENT);
@@ -645,33 +589,24 @@ struct holdfast_result *holdfast_request(struct holdfast *db, const char *method
                                          struct holdfast_bytes json,
                                          const struct holdfast_call *call)
 {
-    struct holdfast_call c = read_call(call);
+    struct holdfast_call c = request_read_call(call);
     struct buffer target = { 0 };
-    bool valid = path != NULL && path[0] == '/';
-    for (const char *p = path; valid && *p != '\0'; p++)
-        valid = *p > ' ' && *p < 0x7f && *p != '#';
-    if (!valid || (strcmp(method, "POST") != 0 && strcmp(method, "PUT") != 0 &&
-                   strcmp(method, "DELETE") != 0))
+    if (!path_is_valid(path) || (strcmp(method, "POST") != 0 && strcmp(method, "PUT") != 0 &&
+                                 strcmp(method, "DELETE") != 0))
         return result_failure(
             HOLDFAST_BAD_ARGUMENT,
             "the method must be POST, PUT or DELETE; the path must begin with / and be "
             "percent-encoded");
-    struct request request = { .method = method,
-                               .content_type = json.data != NULL ? "application/json" : NULL,
-                               .body = json,
-                               /* a POST always has a Content-Length */
-                               .has_body = json.data != NULL || strcmp(method, "POST") == 0,
-                               .is_write = true,
-                               .takes_timeout = true,
-                               .wants_leader = true };
+    struct request request =
+        request_write(method, json.data != NULL ? "application/json" : NULL, json);
     buffer_text(&target, path);
-    return finish(db, &request, &target, NULL, &c, RESPONSE_DOCUMENT);
+    return request_run(db, request, &target, NULL, &c, RESPONSE_DOCUMENT);
 }
 
 struct holdfast_result *holdfast_get_snapshot(struct holdfast *db, const struct holdfast_sink *sink,
                                               const struct holdfast_call *call)
 {
-    struct holdfast_call c = read_call(call);
+    struct holdfast_call c = request_read_call(call);
     struct buffer target = { 0 };
     struct request request = { .method = "GET",
                                .takes_timeout = true,
@@ -681,27 +616,27 @@ struct holdfast_result *holdfast_get_snapshot(struct holdfast *db, const struct 
         return result_failure(HOLDFAST_BAD_ARGUMENT, "a snapshot needs a sink");
     buffer_text(&target, "/snapshot");
     add_consistency(&target, &c);
-    return finish(db, &request, &target, NULL, &c, RESPONSE_DOCUMENT);
+    return request_run(db, request, &target, NULL, &c, RESPONSE_DOCUMENT);
 }
 
 struct holdfast_result *holdfast_backup_verified(struct holdfast *db,
                                                  const struct holdfast_call *call)
 {
-    return holdfast_request(db, "POST", "/snapshot/verified", holdfast_bytes(NULL, 0), call);
+    return holdfast_request(db, "POST", "/snapshot/verified", NO_BODY, call);
 }
 
 struct holdfast_result *holdfast_defrag(struct holdfast *db, const struct holdfast_call *call)
 {
     enum { DEFRAG_TIMEOUT_MS = 3600 * 1000 };
-    struct holdfast_call c = read_call(call);
+    struct holdfast_call c = request_read_call(call);
     struct buffer target = { 0 };
-    struct request request = { .method = "POST", .has_body = true, .any_node = true };
+    struct request request = { .method = "POST", .any_node = true };
     if (c.node == NULL)
         return result_failure(HOLDFAST_BAD_ARGUMENT, "the call must name the node to defragment");
     if (c.timeout_ms == 0)
         c.timeout_ms = DEFRAG_TIMEOUT_MS;
     buffer_text(&target, c.consistency == HOLDFAST_STALE ? "/defrag?consistency=stale" : "/defrag");
-    return finish(db, &request, &target, NULL, &c, RESPONSE_DOCUMENT);
+    return request_run(db, request, &target, NULL, &c, RESPONSE_DOCUMENT);
 }
 
 const char *holdfast_library_version(void)

@@ -3,8 +3,8 @@
 #include "internal.h"
 
 #include <holdfast/base64.h>
+#include <holdfast/json_tree.h>
 
-#include <cjson/cJSON.h>
 #include <stdio.h>
 
 struct cJSON *response_parse(const struct buffer *body)
@@ -23,14 +23,9 @@ struct cJSON *response_parse(const struct buffer *body)
     return NULL;
 }
 
-static const cJSON *member(const cJSON *json, const char *name)
-{
-    return cJSON_GetObjectItemCaseSensitive(json, name);
-}
-
 static bool read_number(const cJSON *json, const char *name, uint64_t *out)
 {
-    const cJSON *item = member(json, name);
+    const cJSON *item = tree_get(json, name);
     if (!cJSON_IsNumber(item) || !(item->valuedouble >= 0) ||
         item->valuedouble > 9007199254740992.0)
         return false;
@@ -38,15 +33,17 @@ static bool read_number(const cJSON *json, const char *name, uint64_t *out)
     return true;
 }
 
-static bool read_bool(const cJSON *json, const char *name)
+/* An element of `size` bytes for each item.  NULL: it is no array, or memory ran out. */
+static void *alloc_for(struct result *result, const cJSON *list, size_t size)
 {
-    return cJSON_IsTrue(member(json, name));
+    return cJSON_IsArray(list) ? result_alloc(result, (size_t)cJSON_GetArraySize(list), size)
+                               : NULL;
 }
 
 /* Text, or a number as text; "" for anything else. */
 static const char *read_text(struct result *result, const cJSON *json, const char *name)
 {
-    const cJSON *item = member(json, name);
+    const cJSON *item = tree_get(json, name);
     char digits[32];
     if (cJSON_IsNumber(item)) {
         snprintf(digits, sizeof(digits), "%.0f", item->valuedouble);
@@ -79,10 +76,10 @@ static bool read_bytes(struct result *result, const cJSON *json, const char *nam
                        struct holdfast_bytes *out)
 {
     char b64[32];
-    if (decode_bytes(result, member(json, name), false, out))
+    if (decode_bytes(result, tree_get(json, name), false, out))
         return true;
     snprintf(b64, sizeof(b64), "%s_b64", name);
-    return decode_bytes(result, member(json, b64), true, out);
+    return decode_bytes(result, tree_get(json, b64), true, out);
 }
 
 bool response_read_key(struct result *result, const cJSON *json, struct holdfast_bytes *out)
@@ -136,7 +133,7 @@ static const struct {
 
 static bool read_outcome(const cJSON *error, enum holdfast_outcome *out)
 {
-    const char *text = cJSON_GetStringValue(member(error, "outcome"));
+    const char *text = tree_text(error, "outcome");
     for (int i = HOLDFAST_NOT_APPLIED; text != NULL && i <= HOLDFAST_UNKNOWN; i++) {
         if (strcmp(text, holdfast_outcome_name((enum holdfast_outcome)i)) == 0) {
             *out = (enum holdfast_outcome)i;
@@ -148,18 +145,18 @@ static bool read_outcome(const cJSON *error, enum holdfast_outcome *out)
 
 bool response_requires_tls(const struct cJSON *json)
 {
-    const char *code = cJSON_GetStringValue(member(member(json, "error"), "code"));
+    const char *code = tree_text(tree_get(json, "error"), "code");
     return code != NULL && strcmp(code, "tls_required") == 0;
 }
 
 bool response_read_error(struct result *result, const struct cJSON *json, bool *retryable)
 {
     struct holdfast_result *r = &result->public;
-    const cJSON *error = member(json, "error");
-    const char *code = cJSON_GetStringValue(member(error, "code"));
+    const cJSON *error = tree_get(json, "error");
+    const char *code = tree_text(error, "code");
     if (code == NULL || !read_outcome(error, &r->outcome))
         return false;
-    const char *message = cJSON_GetStringValue(member(error, "message"));
+    const char *message = tree_text(error, "message");
     result_error(result, HOLDFAST_SERVER_ERROR, "%s", message == NULL ? code : message);
     for (size_t i = 0; i < sizeof(error_codes) / sizeof(error_codes[0]); i++) {
         if (strcmp(error_codes[i].code, code) == 0)
@@ -167,7 +164,7 @@ bool response_read_error(struct result *result, const struct cJSON *json, bool *
     }
     r->code = result_text(result, code);
     r->hint = read_text(result, error, "hint");
-    *retryable = read_bool(error, "retryable");
+    *retryable = tree_is_true(error, "retryable");
     /* A failed condition reports what it found. */
     uint64_t failed_op;
     if (!read_number(error, "revision", &r->revision))
@@ -198,9 +195,9 @@ static bool read_kv(struct result *result, const cJSON *json, struct holdfast_kv
     read_number(json, "revision", &kv->revision);
     read_number(json, "create_revision", &kv->create_revision);
     read_number(json, "version", &kv->version);
-    kv->expires = member(json, "lease") != NULL;
+    kv->expires = tree_get(json, "lease") != NULL;
     read_number(json, "ttl_ms", &kv->left_ms);
-    if (read_number(json, "lease_ttl_ms", &kv->lease_ttl_ms) && !read_bool(json, "own_lease"))
+    if (read_number(json, "lease_ttl_ms", &kv->lease_ttl_ms) && !tree_is_true(json, "own_lease"))
         kv->lease = read_text(result, json, "lease");
     return true;
 }
@@ -224,7 +221,7 @@ static bool fill_get(struct result *result, const cJSON *json)
 static bool fill_put(struct result *result, const cJSON *json)
 {
     struct holdfast_result *r = &result->public;
-    r->created = read_bool(json, "created");
+    r->created = tree_is_true(json, "created");
     return read_number(json, "revision", &r->revision) && fill_kv(result, json);
 }
 
@@ -236,7 +233,7 @@ static bool fill_delete(struct result *result, const cJSON *json)
 
 static bool read_prefixes(struct result *result, const cJSON *json)
 {
-    const cJSON *lists[] = { member(json, "prefixes"), member(json, "prefixes_b64") }, *item;
+    const cJSON *lists[] = { tree_get(json, "prefixes"), tree_get(json, "prefixes_b64") }, *item;
     size_t n = (size_t)cJSON_GetArraySize(lists[0]) + (size_t)cJSON_GetArraySize(lists[1]);
     struct holdfast_bytes *prefixes = result_alloc(result, n, sizeof(*prefixes));
     if (prefixes == NULL)
@@ -254,16 +251,12 @@ static bool read_prefixes(struct result *result, const cJSON *json)
 static bool fill_list(struct result *result, const cJSON *json)
 {
     struct holdfast_result *r = &result->public;
-    const cJSON *list = member(json, "kvs"), *item;
-    size_t n = 0;
+    const cJSON *list = tree_get(json, "kvs"), *item;
     if (!read_number(json, "revision", &r->revision) || !read_number(json, "count", &r->count))
         return false;
     if (list == NULL) /* count_only */
         return true;
-    if (!cJSON_IsArray(list))
-        return false;
-    cJSON_ArrayForEach(item, list) n++;
-    struct holdfast_kv *kvs = result_alloc(result, n, sizeof(*kvs));
+    struct holdfast_kv *kvs = alloc_for(result, list, sizeof(*kvs));
     if (kvs == NULL)
         return false;
     r->kvs = kvs;
@@ -272,7 +265,7 @@ static bool fill_list(struct result *result, const cJSON *json)
         if (!read_kv(result, item, &kvs[r->n_kvs++]))
             return false;
     }
-    r->more = read_bool(json, "more");
+    r->more = tree_is_true(json, "more");
     r->cursor = read_text(result, json, "cursor");
     return read_prefixes(result, json) && (!r->more || r->cursor[0] != '\0');
 }
@@ -280,33 +273,30 @@ static bool fill_list(struct result *result, const cJSON *json)
 static bool fill_history(struct result *result, const cJSON *json)
 {
     struct holdfast_result *r = &result->public;
-    const cJSON *list = member(json, "changes"), *item;
-    if (!cJSON_IsArray(list) || !read_number(json, "revision", &r->revision) ||
+    const cJSON *list = tree_get(json, "changes"), *item;
+    struct holdfast_past_change *changes = alloc_for(result, list, sizeof(*changes));
+    if (changes == NULL || !read_number(json, "revision", &r->revision) ||
         !read_number(json, "oldest_revision", &r->oldest_revision))
-        return false;
-    struct holdfast_past_change *changes =
-        result_alloc(result, (size_t)cJSON_GetArraySize(list), sizeof(*changes));
-    if (changes == NULL)
         return false;
     r->changes = changes;
     cJSON_ArrayForEach(item, list)
     {
         struct holdfast_past_change *change = &changes[r->count++];
-        const char *type = cJSON_GetStringValue(member(item, "type"));
+        const char *type = tree_text(item, "type");
         if (type == NULL || !read_kv(result, item, &change->kv))
             return false;
         change->deleted = strcmp(type, "delete") == 0;
         change->time = read_text(result, item, "time");
     }
     r->oldest_time = read_text(result, json, "oldest_time");
-    r->more = read_bool(json, "more");
+    r->more = tree_is_true(json, "more");
     r->cursor = read_text(result, json, "cursor");
     return !r->more || r->cursor[0] != '\0';
 }
 
 static bool fill_revert(struct result *result, const cJSON *json)
 {
-    const cJSON *list = member(json, "keys"), *item;
+    const cJSON *list = tree_get(json, "keys"), *item;
     struct holdfast_reverted *reverted = result_alloc(result, 1, sizeof(*reverted));
     struct holdfast_reverted_key *keys =
         result_alloc(result, (size_t)cJSON_GetArraySize(list), sizeof(*keys));
@@ -318,7 +308,7 @@ static bool fill_revert(struct result *result, const cJSON *json)
     cJSON_ArrayForEach(item, list)
     {
         struct holdfast_reverted_key *key = &keys[reverted->n_keys++];
-        const char *action = cJSON_GetStringValue(member(item, "action"));
+        const char *action = tree_text(item, "action");
         if (action == NULL || !read_bytes(result, item, "key", &key->key))
             return false;
         key->action = strcmp(action, "put") == 0      ? HOLDFAST_REVERT_PUT
@@ -343,7 +333,7 @@ static bool fill_compact(struct result *result, const cJSON *json)
 
 static bool read_op_type(const cJSON *json, enum holdfast_op_type *type)
 {
-    const char *name = cJSON_GetStringValue(member(json, "type"));
+    const char *name = tree_text(json, "type");
     for (int i = HOLDFAST_OP_SET; name != NULL && i <= HOLDFAST_OP_TOUCH; i++) {
         if (strcmp(op_type_names[i], name) == 0) {
             *type = (enum holdfast_op_type)i;
@@ -360,13 +350,13 @@ static bool read_listed(struct result *result, const cJSON *json, struct holdfas
     const cJSON *item;
     if (!read_bytes(result, json, "prefix", &op->kv.key))
         return false;
-    cJSON_ArrayForEach(item, member(json, "kvs"))
+    cJSON_ArrayForEach(item, tree_get(json, "kvs"))
     {
         if (!read_kv(result, item, &kvs[result->public.n_kvs++]))
             return false;
         op->n_kvs++;
     }
-    op->more = read_bool(json, "more");
+    op->more = tree_is_true(json, "more");
     op->ok = true;
     return true;
 }
@@ -388,14 +378,14 @@ static bool read_op(struct result *result, const cJSON *json, struct holdfast_op
     if (op->type == HOLDFAST_OP_DELETE_PREFIX)
         return read_bytes(result, json, "prefix", &op->kv.key) &&
                read_number(json, "deleted", &op->deleted);
-    if (op->type == HOLDFAST_OP_POP && !read_bool(json, "found"))
+    if (op->type == HOLDFAST_OP_POP && !tree_is_true(json, "found"))
         return read_bytes(result, json, "prefix", &op->kv.key);
     if (!read_kv(result, json, &op->kv))
         return false;
-    if (member(json, "claim_revision") != NULL && !read_claim(result, json, op))
+    if (tree_get(json, "claim_revision") != NULL && !read_claim(result, json, op))
         return false;
     read_number(json, "deleted", &op->deleted);
-    op->created = read_bool(json, "created");
+    op->created = tree_is_true(json, "created");
     op->ok = op->type == HOLDFAST_OP_GET ? op->kv.value.data != NULL
                                          : op->type != HOLDFAST_OP_DELETE || op->deleted > 0;
     return true;
@@ -404,22 +394,19 @@ static bool read_op(struct result *result, const cJSON *json, struct holdfast_op
 static bool fill_batch(struct result *result, const cJSON *json)
 {
     struct holdfast_result *r = &result->public;
-    const cJSON *list = member(json, "results"), *item;
-    size_t n = 0, n_kvs = 0;
-    if (!read_number(json, "revision", &r->revision) || !cJSON_IsArray(list))
-        return false;
-    r->succeeded = read_bool(json, "succeeded");
+    const cJSON *list = tree_get(json, "results"), *item;
+    size_t n_kvs = 0;
     cJSON_ArrayForEach(item, list)
     {
-        const cJSON *kvs = member(item, "kvs"), *kv;
-        n++;
-        n_kvs += member(item, "claim_revision") != NULL;
-        cJSON_ArrayForEach(kv, kvs) n_kvs++;
+        n_kvs += (size_t)cJSON_GetArraySize(tree_get(item, "kvs"));
+        n_kvs += tree_get(item, "claim_revision") != NULL;
     }
-    struct holdfast_op_result *ops = result_alloc(result, n, sizeof(*ops));
+    struct holdfast_op_result *ops = alloc_for(result, list, sizeof(*ops));
     r->kvs = n_kvs > 0 ? result_alloc(result, n_kvs, sizeof(*r->kvs)) : NULL;
-    if (ops == NULL || (n_kvs > 0 && r->kvs == NULL))
+    if (ops == NULL || (n_kvs > 0 && r->kvs == NULL) ||
+        !read_number(json, "revision", &r->revision))
         return false;
+    r->succeeded = tree_is_true(json, "succeeded");
     r->ops = ops;
     cJSON_ArrayForEach(item, list)
     {
@@ -432,9 +419,8 @@ static bool fill_batch(struct result *result, const cJSON *json)
 bool response_read_events(struct result *result, const struct cJSON *json,
                           struct holdfast_change *change)
 {
-    const cJSON *list = member(json, "events"), *item;
-    size_t n = 0;
-    cJSON_ArrayForEach(item, list) n++;
+    const cJSON *list = tree_get(json, "events"), *item;
+    size_t n = (size_t)cJSON_GetArraySize(list);
     struct holdfast_event *events = n > 0 ? result_alloc(result, n, sizeof(*events)) : NULL;
     if (n > 0 && events == NULL)
         return false;
@@ -442,7 +428,7 @@ bool response_read_events(struct result *result, const struct cJSON *json,
     cJSON_ArrayForEach(item, list)
     {
         struct holdfast_event *event = &events[change->n_events++];
-        const char *type = cJSON_GetStringValue(member(item, "type"));
+        const char *type = tree_text(item, "type");
         event->kv.revision = change->revision; /* unless the response overrides it */
         if (type == NULL || !read_kv(result, item, &event->kv))
             return false;
@@ -459,7 +445,7 @@ static const char *read_alarms(struct result *result, const cJSON *json)
     const cJSON *item;
     char text[256] = "";
     size_t used = 0;
-    cJSON_ArrayForEach(item, member(json, "alarms"))
+    cJSON_ArrayForEach(item, tree_get(json, "alarms"))
     {
         const char *name = cJSON_GetStringValue(item);
         if (name != NULL && used + strlen(name) + 2 <= sizeof text)
@@ -471,7 +457,7 @@ static const char *read_alarms(struct result *result, const cJSON *json)
 static bool fill_status(struct result *result, const cJSON *json)
 {
     struct holdfast_status *status = result_alloc(result, 1, sizeof(*status));
-    if (status == NULL || !cJSON_IsString(member(json, "state")))
+    if (status == NULL || !cJSON_IsString(tree_get(json, "state")))
         return false;
     status->id = read_text(result, json, "id");
     status->name = read_text(result, json, "name");
@@ -493,17 +479,13 @@ static bool fill_status(struct result *result, const cJSON *json)
     return true;
 }
 
-static void response_read_members(struct result *result, const struct cJSON *json)
+static bool fill_info(struct result *result, const cJSON *json)
 {
     struct holdfast_result *r = &result->public;
-    const cJSON *list = member(json, "members"), *item;
-    size_t n = 0;
-    if (!cJSON_IsArray(list))
-        return;
-    cJSON_ArrayForEach(item, list) n++;
-    struct holdfast_member *members = result_alloc(result, n, sizeof(*members));
+    const cJSON *list = tree_get(json, "members"), *item;
+    struct holdfast_member *members = alloc_for(result, list, sizeof(*members));
     if (members == NULL)
-        return;
+        return false;
     r->members = members;
     cJSON_ArrayForEach(item, list)
     {
@@ -519,51 +501,24 @@ static void response_read_members(struct result *result, const struct cJSON *jso
         read_number(item, "lag", &m->lag);
         read_number(item, "last_contact_ms", &m->last_contact_ms);
     }
-}
-
-static bool fill_info(struct result *result, const cJSON *json)
-{
-    response_read_members(result, json);
-    return result->public.members != NULL;
-}
-
-static bool fill(struct result *result, enum response_kind kind, const cJSON *json)
-{
-    switch (kind) {
-    case RESPONSE_GET:
-        return fill_get(result, json);
-    case RESPONSE_PUT:
-        return fill_put(result, json);
-    case RESPONSE_DELETE:
-        return fill_delete(result, json);
-    case RESPONSE_LIST:
-        return fill_list(result, json);
-    case RESPONSE_HISTORY:
-        return fill_history(result, json);
-    case RESPONSE_REVERT:
-        return fill_revert(result, json);
-    case RESPONSE_COMPACT:
-        return fill_compact(result, json);
-    case RESPONSE_BATCH:
-        return fill_batch(result, json);
-    case RESPONSE_STATUS:
-        return fill_status(result, json);
-    case RESPONSE_INFO:
-        return fill_info(result, json);
-    case RESPONSE_DOCUMENT:
-        break;
-    }
     return true;
 }
 
 void response_fill(struct result *result, enum response_kind kind)
 {
+    static bool (*const fill[])(struct result *, const cJSON *) = {
+        [RESPONSE_GET] = fill_get,         [RESPONSE_PUT] = fill_put,
+        [RESPONSE_DELETE] = fill_delete,   [RESPONSE_LIST] = fill_list,
+        [RESPONSE_HISTORY] = fill_history, [RESPONSE_COMPACT] = fill_compact,
+        [RESPONSE_REVERT] = fill_revert,   [RESPONSE_BATCH] = fill_batch,
+        [RESPONSE_STATUS] = fill_status,   [RESPONSE_INFO] = fill_info,
+    };
     struct holdfast_result *r = &result->public;
     if (kind == RESPONSE_DOCUMENT)
         return;
     struct buffer body = { .data = (char *)r->json.data, .size = r->json.size };
     cJSON *json = response_parse(&body);
-    if ((json == NULL || !fill(result, kind, json)) && !result->failed) {
+    if ((json == NULL || !fill[kind](result, json)) && !result->failed) {
         bool is_write = kind == RESPONSE_PUT || kind == RESPONSE_DELETE || kind == RESPONSE_BATCH ||
                         kind == RESPONSE_COMPACT || kind == RESPONSE_REVERT;
         r->outcome = is_write ? HOLDFAST_UNKNOWN : HOLDFAST_NOT_APPLIED;

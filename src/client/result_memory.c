@@ -10,25 +10,23 @@ struct chunk {
     max_align_t bytes[];
 };
 
-/* The result for "out of memory"; never freed or changed. */
-#define NO_MEMORY_RESULT(end)                                                                      \
+#define BLANK_RESULT(kind, end, text)                                                              \
     {                                                                                              \
-        .error = HOLDFAST_NO_MEMORY, .outcome = (end), .code = "", .message = "out of memory",     \
-        .hint = "", .node = "", .leader = "", .cursor = "", .branch = "", .json = { "", 0 },       \
-        .failed_op = SIZE_MAX, .oldest_time = "",                                                  \
+        .error = (kind), .outcome = (end), .code = "", .message = (text), .hint = "", .node = "",  \
+        .leader = "", .cursor = "", .branch = "", .json = { "", 0 }, .failed_op = SIZE_MAX,        \
+        .oldest_time = "",                                                                         \
     }
-static struct holdfast_result no_memory_not_applied = NO_MEMORY_RESULT(HOLDFAST_NOT_APPLIED);
-static struct holdfast_result no_memory_applied = NO_MEMORY_RESULT(HOLDFAST_APPLIED);
-static struct holdfast_result no_memory_unknown = NO_MEMORY_RESULT(HOLDFAST_UNKNOWN);
+
+/* For each outcome; never freed or changed. */
+static struct holdfast_result no_memory[] = {
+    BLANK_RESULT(HOLDFAST_NO_MEMORY, HOLDFAST_NOT_APPLIED, "out of memory"),
+    BLANK_RESULT(HOLDFAST_NO_MEMORY, HOLDFAST_APPLIED, "out of memory"),
+    BLANK_RESULT(HOLDFAST_NO_MEMORY, HOLDFAST_UNKNOWN, "out of memory"),
+};
 
 static void set_blank(struct result *result)
 {
-    struct holdfast_result *r = &result->public;
-    memset(result, 0, sizeof(*result));
-    r->code = r->message = r->hint = r->node = r->leader = r->cursor = r->branch = "";
-    r->oldest_time = "";
-    r->json.data = "";
-    r->failed_op = SIZE_MAX;
+    *result = (struct result){ .public = BLANK_RESULT(HOLDFAST_OK, HOLDFAST_NOT_APPLIED, "") };
 }
 
 struct result *result_new(void)
@@ -118,13 +116,13 @@ void result_error(struct result *result, enum holdfast_error error, const char *
 
 struct holdfast_result *result_no_memory(enum holdfast_outcome outcome)
 {
-    return outcome == HOLDFAST_UNKNOWN   ? &no_memory_unknown
-           : outcome == HOLDFAST_APPLIED ? &no_memory_applied
-                                         : &no_memory_not_applied;
+    return &no_memory[outcome];
 }
 
 struct holdfast_result *result_finish(struct result *result)
 {
+    if (result == NULL)
+        return result_no_memory(HOLDFAST_NOT_APPLIED);
     if (!result->failed)
         return &result->public;
     enum holdfast_outcome outcome = result->public.outcome;
@@ -134,8 +132,7 @@ struct holdfast_result *result_finish(struct result *result)
 
 void holdfast_result_free(struct holdfast_result *r)
 {
-    if (r == NULL || r == &no_memory_not_applied || r == &no_memory_applied ||
-        r == &no_memory_unknown)
+    if (r == NULL || r == &no_memory[0] || r == &no_memory[1] || r == &no_memory[2])
         return;
     struct result *result = (struct result *)r; /* its first member */
     free_contents(result);
@@ -144,77 +141,45 @@ void holdfast_result_free(struct holdfast_result *r)
 
 const char *holdfast_error_name(enum holdfast_error error)
 {
-    switch (error) {
-    case HOLDFAST_OK:
-        return "ok";
-    case HOLDFAST_BAD_ARGUMENT:
-        return "bad_argument";
-    case HOLDFAST_BAD_REQUEST:
-        return "bad_request";
-    case HOLDFAST_NOT_FOUND:
-        return "key_not_found";
-    case HOLDFAST_CONDITION_FAILED:
-        return "condition_failed";
-    case HOLDFAST_TOO_LARGE:
-        return "too_large";
-    case HOLDFAST_OVERLOADED:
-        return "overloaded";
-    case HOLDFAST_NO_LEADER:
-        return "no_leader";
-    case HOLDFAST_TOO_STALE:
-        return "too_stale";
-    case HOLDFAST_NO_SPACE:
-        return "no_space";
-    case HOLDFAST_SHUTTING_DOWN:
-        return "shutting_down";
-    case HOLDFAST_STATE_DIFFERS:
-        return "state_differs";
-    case HOLDFAST_TIMEOUT:
-        return "timeout";
-    case HOLDFAST_UNREACHABLE:
-        return "unreachable";
-    case HOLDFAST_BROKEN_ANSWER:
-        return "broken_answer";
-    case HOLDFAST_SERVER_ERROR:
-        return "server_error";
-    case HOLDFAST_NO_MEMORY:
-        return "no_memory";
-    case HOLDFAST_CONFLICT:
-        return "conflict";
-    case HOLDFAST_UNAUTHENTICATED:
-        return "unauthenticated";
-    case HOLDFAST_FORBIDDEN:
-        return "forbidden";
-    case HOLDFAST_UNTRUSTED:
-        return "untrusted";
-    case HOLDFAST_COMPACTED:
-        return "compacted";
-    case HOLDFAST_CANCELLED:
-        return "cancelled";
-    case HOLDFAST_FORKED:
-        return "forked";
-    }
-    return "unheard_of";
+    static const char *const names[] = {
+        [HOLDFAST_OK] = "ok",
+        [HOLDFAST_BAD_ARGUMENT] = "bad_argument",
+        [HOLDFAST_BAD_REQUEST] = "bad_request",
+        [HOLDFAST_NOT_FOUND] = "key_not_found",
+        [HOLDFAST_CONDITION_FAILED] = "condition_failed",
+        [HOLDFAST_TOO_LARGE] = "too_large",
+        [HOLDFAST_OVERLOADED] = "overloaded",
+        [HOLDFAST_NO_LEADER] = "no_leader",
+        [HOLDFAST_TOO_STALE] = "too_stale",
+        [HOLDFAST_NO_SPACE] = "no_space",
+        [HOLDFAST_SHUTTING_DOWN] = "shutting_down",
+        [HOLDFAST_STATE_DIFFERS] = "state_differs",
+        [HOLDFAST_TIMEOUT] = "timeout",
+        [HOLDFAST_UNREACHABLE] = "unreachable",
+        [HOLDFAST_BROKEN_ANSWER] = "broken_answer",
+        [HOLDFAST_SERVER_ERROR] = "server_error",
+        [HOLDFAST_NO_MEMORY] = "no_memory",
+        [HOLDFAST_CONFLICT] = "conflict",
+        [HOLDFAST_UNAUTHENTICATED] = "unauthenticated",
+        [HOLDFAST_FORBIDDEN] = "forbidden",
+        [HOLDFAST_UNTRUSTED] = "untrusted",
+        [HOLDFAST_COMPACTED] = "compacted",
+        [HOLDFAST_CANCELLED] = "cancelled",
+        [HOLDFAST_FORKED] = "forked",
+    };
+    return (unsigned)error < sizeof(names) / sizeof(names[0]) ? names[error] : "unheard_of";
 }
 
 const char *holdfast_outcome_name(enum holdfast_outcome outcome)
 {
-    switch (outcome) {
-    case HOLDFAST_NOT_APPLIED:
-        return "not_applied";
-    case HOLDFAST_APPLIED:
-        return "applied";
-    case HOLDFAST_UNKNOWN:
-        return "unknown";
-    }
-    return "unheard_of";
+    static const char *const names[] = { "not_applied", "applied", "unknown" };
+    return (unsigned)outcome <= HOLDFAST_UNKNOWN ? names[outcome] : "unheard_of";
 }
 
 struct holdfast_result *result_failure(enum holdfast_error error, const char *message)
 {
     struct result *result = result_new();
-    if (result == NULL)
-        return result_no_memory(HOLDFAST_NOT_APPLIED);
-    result_error(result, error, "%s", message);
+    if (result != NULL)
+        result_error(result, error, "%s", message);
     return result_finish(result);
 }

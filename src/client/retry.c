@@ -136,7 +136,7 @@ static enum verdict handle_error_response(struct call *call, const char *node, c
 {
     struct holdfast_result *r = &call->result->public;
     bool retryable = false;
-    if (response_requires_tls(json) && strncmp(node, "https:", 6) != 0) {
+    if (response_requires_tls(json) && !url_is_https(node)) {
         tls_explain_required(node, exchange);
         exchange->untrusted = true;
         r->outcome = HOLDFAST_NOT_APPLIED;
@@ -242,12 +242,12 @@ static void report_unready(struct call *call, const char *node, const struct exc
 /* Many clients that connect concurrently keep a node busy with handshakes. */
 static uint32_t time_to_connect(const char *node, uint32_t ms, uint32_t remaining)
 {
-    uint32_t min_ms = strncmp(node, "https:", 6) == 0 ? HANDSHAKE_MS : 0;
+    uint32_t min_ms = url_is_https(node) ? HANDSHAKE_MS : 0;
     ms = ms < min_ms ? min_ms : ms;
     return ms < remaining ? ms : remaining;
 }
 
-/* The caller must call exchange_fini. */
+/* Only the head of the response is kept. */
 static void ask_ready(struct call *call, const char *node, uint64_t now, struct exchange *out)
 {
     static const struct request ready = { .method = "GET", .target = "/readyz" };
@@ -260,6 +260,7 @@ static void ask_ready(struct call *call, const char *node, uint64_t now, struct 
     if (timeout > remaining / 2)
         timeout = remaining / 2 + 1;
     exchange_run(call->db, call->connection, &ready, node, timeout, timeout, out);
+    buffer_free(&out->body);
 }
 
 /* Asks the node whether it is ready to serve. */
@@ -272,7 +273,6 @@ static bool check_node(struct call *call, const char *node, uint64_t now)
                (exchange.status != 503 || accepts_unready_node(call, now));
     if (!fit)
         report_unready(call, node, &exchange);
-    exchange_fini(&exchange);
     return fit;
 }
 
@@ -299,7 +299,7 @@ static enum verdict try_node(struct call *call, const char *node, uint64_t now)
     enum verdict verdict = exchange.end == EXCHANGE_COMPLETED
                                ? handle_response(call, node, &exchange)
                                : handle_failure(call, node, &exchange);
-    exchange_fini(&exchange);
+    buffer_free(&exchange.body);
     enum write_key_next next = idempotency_next_step(&call->key, &call->result->public);
     result_prefer_response(call->result, &before);
     if (next == KEY_SEND_WITHOUT) {
@@ -322,8 +322,6 @@ static uint32_t random_below(uint32_t n)
 static bool back_off(struct call *call)
 {
     uint32_t max_ms = call->rounds < 5 ? (uint32_t)BACKOFF_MIN_MS << call->rounds : BACKOFF_MAX_MS;
-    if (max_ms > BACKOFF_MAX_MS)
-        max_ms = BACKOFF_MAX_MS;
     uint32_t pause_ms = max_ms / 2 + random_below(max_ms / 2 + 1);
     if (pause_ms < call->wait_ms)
         pause_ms = call->wait_ms;
@@ -379,10 +377,8 @@ static void check_idle_connection(struct call *call, const char *node, uint64_t 
 {
     uint64_t used_ms = call->connection->used_ms;
     struct exchange exchange;
-    if (used_ms == 0 || now < used_ms + READY_MS || call->result->public.attempts > 0)
-        return;
-    ask_ready(call, node, now, &exchange);
-    exchange_fini(&exchange);
+    if (used_ms != 0 && now >= used_ms + READY_MS && call->result->public.attempts == 0)
+        ask_ready(call, node, now, &exchange);
 }
 
 static bool is_ready(struct call *call, const char *node, uint64_t now)
@@ -436,8 +432,8 @@ void learn_members(struct holdfast *db, struct result *info)
     pthread_mutex_lock(&db->lock);
     for (size_t i = 0; i < r->n_members; i++) {
         char text[HOLDFAST_URL_MAX + 16], url[HOLDFAST_URL_MAX];
-        int n = snprintf(text, sizeof(text), "http%s://%s",
-                         strncmp(r->node, "https:", 6) == 0 ? "s" : "", r->members[i].http_addr);
+        int n = snprintf(text, sizeof(text), "http%s://%s", url_is_https(r->node) ? "s" : "",
+                         r->members[i].http_addr);
         if (r->members[i].http_addr[0] == '\0' || n < 0 || (size_t)n >= sizeof(text) ||
             !nodes_accept(&db->nodes, r->node, text, url))
             continue;

@@ -53,10 +53,8 @@ void tls_set_curl_options(CURL *curl, const struct holdfast *db)
     }
 }
 
-static bool set_error(struct exchange *out, const char *hint, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-
-static bool set_error(struct exchange *out, const char *hint, const char *format, ...)
+__attribute__((format(printf, 3, 4))) static bool set_error(struct exchange *out, const char *hint,
+                                                            const char *format, ...)
 {
     va_list args;
     va_start(args, format);
@@ -183,7 +181,7 @@ bool tls_explain_failure(const struct holdfast *db, const char *node, CURLcode c
                          struct exchange *out)
 {
     char hint[HOLDFAST_MESSAGE_MAX];
-    if (strncmp(node, "https:", 6) != 0)
+    if (!url_is_https(node))
         return explain_plain(node, code, out);
     if (code == CURLE_PEER_FAILED_VERIFICATION)
         return explain_certificate(db, node, out);

@@ -4,7 +4,8 @@
  * line; when that ends with a transient error, the next request goes to another node. */
 #include "internal.h"
 
-#include <cjson/cJSON.h>
+#include <holdfast/json_tree.h>
+
 #include <stdlib.h>
 
 enum { PAUSE_MS = 20, HEARTBEAT_MS = 15 * 1000, HEARTBEAT_MAX_MS = SILENCE_MAX_S * 1000 / 2 };
@@ -26,15 +27,10 @@ struct watching {
 
 /* ---- lines */
 
-static bool is_true(const cJSON *json, const char *name)
-{
-    return cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, name));
-}
-
 /* Merges the line's events into those of the preceding lines. */
 static void merge_events(struct watching *w, cJSON *json)
 {
-    cJSON *more = cJSON_GetObjectItemCaseSensitive(json, "events");
+    cJSON *more = tree_get(json, "events");
     if (w->events == NULL) {
         w->events = cJSON_DetachItemViaPointer(json, more);
         return;
@@ -46,13 +42,13 @@ static void merge_events(struct watching *w, cJSON *json)
 static void deliver(struct watching *w, cJSON *json, uint64_t revision)
 {
     struct result *memory = result_new();
-    const char *timeline = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "timeline"));
+    const char *timeline = tree_text(json, "timeline");
     if (timeline != NULL)
         w->timeline = strtoull(timeline, NULL, 16);
     struct holdfast_change change = { .revision = revision,
                                       .timeline = w->timeline,
-                                      .initial = is_true(json, "initial"),
-                                      .synced = is_true(json, "synced") };
+                                      .initial = tree_is_true(json, "initial"),
+                                      .synced = tree_is_true(json, "synced") };
     char *text = NULL;
     if (w->events != NULL) { /* the line, reassembled from its pieces */
         merge_events(w, json);
@@ -77,14 +73,14 @@ static void deliver(struct watching *w, cJSON *json, uint64_t revision)
 static bool on_line(struct watching *w)
 {
     cJSON *json = cJSON_ParseWithLength(w->line.data, w->line.size);
-    const cJSON *revision = cJSON_GetObjectItemCaseSensitive(json, "revision");
+    const cJSON *revision = tree_get(json, "revision");
     w->received = true;
-    if (cJSON_GetObjectItemCaseSensitive(json, "error") != NULL) {
+    if (tree_get(json, "error") != NULL) {
         w->end = result_new();
         w->malformed = w->end == NULL || !response_read_error(w->end, json, &w->is_transient);
     } else if (!cJSON_IsNumber(revision)) {
         w->malformed = true;
-    } else if (is_true(json, "more")) {
+    } else if (tree_is_true(json, "more")) {
         merge_events(w, json);
     } else {
         deliver(w, json, (uint64_t)revision->valuedouble);
@@ -118,25 +114,17 @@ static bool on_data(void *arg, const void *data, size_t size)
 
 /* ---- requests */
 
-static void add_bytes(struct buffer *target, const char *name, struct holdfast_bytes bytes)
-{
-    if (bytes.size == 0)
-        return;
-    buffer_format(target, "&%s=", name);
-    buffer_percent(target, bytes, true);
-}
-
 static void write_target(const struct watching *w, struct buffer *target)
 {
     const struct holdfast_watch *watch = w->watch;
     uint32_t heartbeat_ms = watch->heartbeat_ms == 0 ? HEARTBEAT_MS : watch->heartbeat_ms;
     buffer_format(target, "/watch?heartbeat=%ums",
                   heartbeat_ms < HEARTBEAT_MAX_MS ? heartbeat_ms : HEARTBEAT_MAX_MS);
-    add_bytes(target, "key", watch->key);
-    add_bytes(target, "prefix", watch->prefix);
-    add_bytes(target, "start", watch->start);
-    add_bytes(target, "end", watch->end);
-    add_bytes(target, "match", watch->match);
+    param_optional(target, "key", watch->key);
+    param_optional(target, "prefix", watch->prefix);
+    param_optional(target, "start", watch->start);
+    param_optional(target, "end", watch->end);
+    param_optional(target, "match", watch->match);
     if (watch->previous)
         buffer_text(target, "&previous");
     if (!w->synced)
@@ -219,18 +207,16 @@ struct holdfast_result *holdfast_watch(struct holdfast *db, const struct holdfas
                                        const struct holdfast_call *call)
 {
     struct holdfast_watch copy = HOLDFAST_WATCH_INIT;
-    struct holdfast_call c = HOLDFAST_CALL_INIT;
-    if (call != NULL)
-        memcpy(&c, call, call->size < sizeof(c) ? call->size : sizeof(c));
+    struct holdfast_call c = request_read_call(call);
     memcpy(&copy, watch, watch->size < sizeof(copy) ? watch->size : sizeof(copy));
     struct watching w = { .watch = &copy,
                           .next = copy.from_revision,
                           .timeline = copy.timeline,
                           .synced = !copy.initial };
-    struct result *result = copy.changed != NULL ? run_once(&w, db, &c) : result_new();
-    if (copy.changed == NULL && result != NULL)
-        result_error(result, HOLDFAST_BAD_ARGUMENT, "a watch needs a callback");
-    while (copy.changed != NULL && should_reconnect(&w, &result)) {
+    if (copy.changed == NULL)
+        return result_failure(HOLDFAST_BAD_ARGUMENT, "a watch needs a callback");
+    struct result *result = run_once(&w, db, &c);
+    while (should_reconnect(&w, &result)) {
         holdfast_result_free(&result->public);
         result = run_once(&w, db, &c);
     }
