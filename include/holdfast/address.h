@@ -10,6 +10,9 @@ enum { ADDRESS_WHY_MAX = 512, ADDRESS_ENTRY_MAX = 300 };
 /* Splits host:port ("localhost:8001", "127.0.0.1:8001", "[::1]:8001").  False with a message
  * in `why` (ADDRESS_WHY_MAX bytes) if it is not an address; port 0 only if allowed. */
 bool address_parse(const char *address, bool port_zero, char host[256], uint16_t *port, char *why);
+/* A blocking socket, connected to the first address of the host that accepts, on which each call
+ * waits at most `timeout_s`.  -1: *lookup is getaddrinfo's error, or 0 and errno has the reason. */
+int address_connect(const char *host, const char *port, int timeout_s, int *lookup);
 /* Takes the next address from a list with commas; false at its end.  An entry that does not fit
  * is cut off, and is then still too long to be valid. */
 bool address_next(const char **list, char out[ADDRESS_ENTRY_MAX]);

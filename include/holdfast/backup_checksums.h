@@ -28,7 +28,5 @@ int checksums_of_file(const char *file, char sha256[SHA256_TEXT_MAX]);
 /* A file saved through etcd's API ends with the SHA-256 of the bytes before it.  0: it matches;
  * ENOENT: there is none; EINVAL: it differs; or errno. */
 int checksums_check_trailer(const char *file);
-/* Flushes the directory that the file is in. 0 or errno. */
-int checksums_sync_directory(const char *file);
 
 #endif

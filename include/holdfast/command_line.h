@@ -17,8 +17,10 @@ enum command_status {
     COMMAND_UNKNOWN = 4, /* it is not known whether the write was applied */
 };
 
-/* Prints "holdfast: " and a message to standard error; returns COMMAND_USAGE. */
-int usage_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Prints "holdfast: " and a message to standard error; returns `status`. */
+int command_fail(int status, const char *format, ...) __attribute__((format(printf, 2, 3)));
+#define usage_error(...) command_fail(COMMAND_USAGE, __VA_ARGS__)
+#define print_failure(...) command_fail(false, __VA_ARGS__) /* where false or 0 means failure */
 
 /* ---- flags */
 

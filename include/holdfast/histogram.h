@@ -21,8 +21,6 @@ struct histogram {
 };
 
 void histogram_add(struct histogram *histogram, uint64_t value);
-/* Adds the value `times` times; 0 is a no-op. */
-void histogram_add_times(struct histogram *histogram, uint64_t value, uint64_t times);
 /* Merges `from` into this histogram. */
 void histogram_merge(struct histogram *histogram, const struct histogram *from);
 

@@ -19,6 +19,8 @@ bool secret_file_protect_and_read(const char *path, size_t max, char *out, size_
  * bytes). */
 bool file_write_whole(const char *path, const void *data, size_t size, unsigned mode, bool replace,
                       char *why);
+/* Flushes the directory that the file is in.  0 or errno. */
+int file_sync_directory(const char *path);
 
 /* Call before printing a secret: if the output is redirected to a file, makes it readable only by
  * its owner. */

@@ -31,8 +31,8 @@ bool value_size(const char *text, uint64_t min, uint64_t max, uint64_t *bytes, c
 /* "true", "false", "yes", "no", "on", "off", "1", "0". */
 bool value_flag(const char *text, bool *flag, char *why);
 
-/* The index of `text` among `n` words. */
-bool value_choice(const char *text, const char *const *words, size_t n, size_t *index, char *why);
+/* The index of `text` in `words`, which ends with NULL. */
+bool value_choice(const char *text, const char *const *words, size_t *index, char *why);
 
 /* A node's name: 1 to NODE_NAME_MAX of A-Z a-z 0-9 . _ - and not "." or "..". */
 bool value_name(const char *text, char out[NODE_NAME_MAX + 1], char *why);

@@ -22,6 +22,7 @@ struct moment {
 
 /* "4711 (2026-12-25T09:30:00.123Z)"; without a time, only the revision. */
 enum { MOMENT_TEXT_MAX = 72 };
-void moment_text(struct moment moment, char out[MOMENT_TEXT_MAX]);
+const char *moment_text(struct moment moment, char out[MOMENT_TEXT_MAX]);
+#define MOMENT_TEXT(moment) moment_text(moment, (char[MOMENT_TEXT_MAX]){ 0 }) /* as in text.h */
 
 #endif

@@ -1,6 +1,7 @@
-/* address.c - reads host:port, and recognises loopback and wildcard addresses. */
+/* address.c - reads host:port, connects to it, and recognises loopback and wildcard addresses. */
 #include <holdfast/address.h>
 #include <holdfast/blob.h>
+#include <holdfast/tcp.h>
 
 #include <netdb.h>
 #include <netinet/in.h>
@@ -8,6 +9,7 @@
 #include <string.h>
 #include <strings.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 static bool refuse(char *why, const char *address, const char *what)
 {
@@ -58,6 +60,27 @@ bool address_parse(const char *address, bool port_zero, char host[256], uint16_t
     memcpy(host, begin, size);
     host[size] = '\0';
     return true;
+}
+
+int address_connect(const char *host, const char *port, int timeout_s, int *lookup)
+{
+    const struct timeval timeout = { .tv_sec = timeout_s };
+    struct addrinfo hints = { .ai_socktype = SOCK_STREAM }, *all;
+    int connected = -1;
+    if ((*lookup = getaddrinfo(host, port, &hints, &all)) != 0)
+        return -1;
+    for (const struct addrinfo *one = all; one != NULL && connected < 0; one = one->ai_next) {
+        int fd = socket(one->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+        setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+        setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+        tcp_setup_client(fd);
+        if (connect(fd, one->ai_addr, one->ai_addrlen) == 0)
+            connected = fd;
+        else if (fd >= 0)
+            close(fd);
+    }
+    freeaddrinfo(all);
+    return connected;
 }
 
 /* Every address that the host has is of this kind. */

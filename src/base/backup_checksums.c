@@ -4,10 +4,10 @@
 #include <holdfast/blob.h>
 #include <holdfast/hex.h>
 #include <holdfast/panic.h>
+#include <holdfast/secret_file.h>
 
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -73,18 +73,6 @@ void checksums_sha256(const struct checksums *sums, char out[SHA256_TEXT_MAX])
     hex_encode(slice_of(digest, sizeof digest), out);
 }
 
-int checksums_sync_directory(const char *file)
-{
-    char copy[SUMS_PATH_MAX];
-    snprintf(copy, sizeof copy, "%s", file);
-    int fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0)
-        return errno;
-    int code = fsync(fd) == 0 ? 0 : errno;
-    close(fd);
-    return code;
-}
-
 static int sum_name(char out[SUMS_PATH_MAX], const char *file, const char *end)
 {
     return snprintf(out, SUMS_PATH_MAX, "%s.sha256%s", file, end) < SUMS_PATH_MAX ? 0
@@ -111,7 +99,7 @@ int checksums_write(const char *file, const char *sha256)
         code = errno;
     if (code == 0 && rename(part, name) != 0)
         code = errno;
-    return code == 0 ? checksums_sync_directory(file) : code;
+    return code == 0 ? file_sync_directory(file) : code;
 }
 
 int checksums_read(const char *file, char sha256[SHA256_TEXT_MAX])

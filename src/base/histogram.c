@@ -23,18 +23,11 @@ static uint64_t bucket_bound(unsigned bucket)
 
 void histogram_add(struct histogram *histogram, uint64_t value)
 {
-    histogram_add_times(histogram, value, 1);
-}
-
-void histogram_add_times(struct histogram *histogram, uint64_t value, uint64_t times)
-{
-    if (times == 0)
-        return;
-    histogram->count += times;
-    histogram->total += value * times;
+    histogram->count++;
+    histogram->total += value;
     if (value > histogram->max)
         histogram->max = value;
-    histogram->buckets[bucket_of(value)] += times;
+    histogram->buckets[bucket_of(value)]++;
 }
 
 void histogram_merge(struct histogram *histogram, const struct histogram *from)

@@ -1,15 +1,24 @@
-/* log.c - one line per event, written whole to standard error. */
+/* log.c - one line per event, written whole to standard error.  A thread writes the lines, so that
+ * a full pipe or a stalled disk blocks no other.
+ *
+ * Standard error cannot be made non-blocking: other processes share that flag, and files ignore it.
+ * A thread that logs waits until its line is written, so the log is complete after a crash and an
+ * event is in it before its effects are.  But all such waits together take at most WAIT_US of a
+ * second.  Beyond that, lines collect in a queue, and those that do not fit are dropped. */
 #include "log_json.h"
-#include "log_queue.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/clock.h>
+#include <holdfast/job_queue.h>
 #include <holdfast/log.h>
 #include <holdfast/text.h>
+#include <holdfast/thread.h>
 
+#include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <stdarg.h>
-#include <stdatomic.h>
-#include <stdio.h>
+#include <unistd.h>
 
 static _Atomic int current_level = LOG_LEVEL_INFO;
 static enum log_format current_format = LOG_FORMAT_TEXT;
@@ -34,6 +43,112 @@ enum log_level log_get_level(void)
     return (enum log_level)atomic_load_explicit(&current_level, memory_order_relaxed);
 }
 
+/* ---- the queue and its thread */
+
+enum { QUEUE_BYTES_MAX = 256 * 1024, WAIT_US = 20 * 1000, SECOND_US = 1000 * 1000 };
+
+static struct {
+    struct job_queue lines; /* never destroyed: detached threads may log at any time */
+    pthread_t thread;
+    atomic_bool running;
+    _Atomic uint64_t second_us, waited_us; /* when the current second began; the waits in it */
+    _Atomic uint64_t dropped;
+} queue;
+
+/* In one write if possible, so that lines of several processes do not mix. */
+static bool write_line(const char *line, size_t size)
+{
+    while (size > 0) {
+        ssize_t n = write(STDERR_FILENO, line, size);
+        if (n < 0 && (errno == EAGAIN || errno == EINTR)) {
+            poll(&(struct pollfd){ .fd = STDERR_FILENO, .events = POLLOUT }, 1, -1);
+            continue;
+        }
+        if (n <= 0) {
+            queue.dropped++;
+            return false;
+        }
+        line += n;
+        size -= (size_t)n;
+    }
+    return true;
+}
+
+static void *run(void *arg)
+{
+    uint64_t reported = 0;
+    struct job_list taken = STAILQ_HEAD_INITIALIZER(taken);
+    for (struct job_record *line; (line = job_queue_next(&queue.lines, &taken)) != NULL;) {
+        bool written = write_line(line->data, line->size);
+        bool is_last = queue.lines.record_bytes == line->size;
+        uint64_t dropped = queue.dropped;
+        if (written && is_last && dropped > reported) {
+            log_error("log lines were dropped because standard error did not accept them",
+                      "lines=%" PRIu64, dropped - reported);
+            reported = dropped;
+        }
+        job_queue_release(&queue.lines, line);
+    }
+    return arg;
+}
+
+static bool wait_until_drained(uint64_t timeout_us)
+{
+    return queue.running && job_queue_wait(&queue.lines, QUEUE_DRAINED, timeout_us, NULL) != 0;
+}
+
+static void wait_briefly(void)
+{
+    uint64_t now_us = clock_monotonic_us();
+    if (now_us - queue.second_us >= SECOND_US) {
+        queue.second_us = now_us;
+        queue.waited_us = 0;
+    }
+    wait_until_drained(excess(WAIT_US, queue.waited_us));
+    queue.waited_us += clock_monotonic_us() - now_us;
+}
+
+/* Without the thread, writes the line itself. */
+static void queue_line(const char *text, size_t size)
+{
+    if (!queue.running) {
+        write_line(text, size);
+        return;
+    }
+    size_t queued = job_queue_add_record(&queue.lines, slice_of(text, size), QUEUE_BYTES_MAX);
+    if (queued == 0)
+        queue.dropped++;
+    else if (queued == size) /* no backlog */
+        wait_briefly();
+}
+
+void log_start_thread(void)
+{
+    job_queue_init(&queue.lines);
+    queue.running = thread_start(&queue.thread, "logger", run, NULL);
+}
+
+void log_flush(void)
+{
+    wait_until_drained(SECOND_US);
+}
+
+void log_stop_thread(void)
+{
+    if (!wait_until_drained(SECOND_US))
+        return; /* a blocked thread ends with the process */
+    queue.running = false;
+    job_queue_raise(&queue.lines, QUEUE_CLOSED);
+    pthread_join(queue.thread, NULL);
+}
+
+uint64_t log_dropped_lines(void)
+{
+    return queue.dropped;
+}
+
+/* ---- lines */
+
 static size_t format_text(char line[LOG_LINE_MAX], const char *when, enum log_level level,
                           const char *sentence, const char *pairs)
 {
@@ -48,37 +163,26 @@ static size_t format_text(char line[LOG_LINE_MAX], const char *when, enum log_le
     return used;
 }
 
-static void report_dropped(uint64_t n)
-{
-    log_error("log lines were dropped because standard error did not accept them", "lines=%" PRIu64,
-              n);
-}
-
-void log_start_thread(void)
-{
-    log_queue_start(report_dropped);
-}
-
 void log_write(enum log_level level, const char *sentence, const char *pairs, ...)
 {
     if (level > log_get_level())
         return;
 
-    char detail[2048], when[TEXT_TIME_MAX];
+    char detail[2048];
     va_list args;
     va_start(args, pairs);
     vsnprintf(detail, sizeof detail, pairs, args);
     va_end(args);
-    text_time(clock_wall_ms(), when);
+    const char *when = TIME_TEXT(clock_wall_ms());
 
     if (current_format == LOG_FORMAT_JSON) {
         struct json json;
         json_init(&json);
         log_json(&json, when, level_names[level], node_name, sentence, pairs, detail);
-        log_queue_add(json.data, json.size);
+        queue_line(json.data, json.size);
         json_fini(&json);
     } else {
         char line[LOG_LINE_MAX];
-        log_queue_add(line, format_text(line, when, level, sentence, detail));
+        queue_line(line, format_text(line, when, level, sentence, detail));
     }
 }

@@ -4,8 +4,6 @@
  * so the type of a member never depends on its value: an id of digits alone stays a string. */
 #include "log_json.h"
 
-#include <stdio.h>
-
 /* A value that makes the line too long is shortened, or left out with its name. */
 static void put_member(struct json *line, const char *name, size_t name_size, struct slice value,
                        bool number)

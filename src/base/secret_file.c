@@ -19,23 +19,6 @@
 
 enum { PATH_SIZE_MAX = 4096 };
 
-/* Reads up to `max` bytes; -1 on error. */
-static ssize_t read_all(int fd, char *out, size_t max)
-{
-    size_t size = 0;
-    while (size < max) {
-        ssize_t got = read(fd, out + size, max - size);
-        if (got < 0 && errno == EINTR)
-            continue;
-        if (got < 0)
-            return -1;
-        if (got == 0)
-            break;
-        size += (size_t)got;
-    }
-    return (ssize_t)size;
-}
-
 /* On each mount, Kubernetes gives the pod's group access to all files of a volume. */
 static bool is_on_group_volume(const char *path, const struct stat *about)
 {
@@ -96,13 +79,16 @@ static bool check_file(int fd, const char *path, bool may_protect, char *why)
 
 static bool read_open(int fd, const char *path, size_t max, char *out, size_t *size, char *why)
 {
-    ssize_t got = read_all(fd, out, max + 1);
-    if (got < 0)
-        return reject(why, "cannot read %s: %s", path, strerror(errno));
-    if ((size_t)got > max)
+    *size = 0;
+    for (ssize_t got; *size <= max && (got = read(fd, out + *size, max + 1 - *size)) != 0;) {
+        if (got > 0)
+            *size += (size_t)got;
+        else if (errno != EINTR)
+            return reject(why, "cannot read %s: %s", path, strerror(errno));
+    }
+    if (*size > max)
         return reject(why, "%s has more than %zu bytes: this is the wrong file", path, max);
-    out[got] = '\0';
-    *size = (size_t)got;
+    out[*size] = '\0';
     return true;
 }
 
@@ -138,18 +124,16 @@ bool secret_file_protect_and_read(const char *path, size_t max, char *out, size_
     return ok;
 }
 
-/* Makes the new directory entry durable, if the file system supports it. */
-static void flush_folder(const char *path)
+int file_sync_directory(const char *path)
 {
-    char folder[PATH_SIZE_MAX];
-    const char *slash = strrchr(path, '/');
-    int size = slash == NULL ? 1 : slash == path ? 1 : (int)(slash - path);
-    snprintf(folder, sizeof folder, "%.*s", size, slash == NULL ? "." : path);
-    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    char copy[PATH_SIZE_MAX];
+    snprintf(copy, sizeof copy, "%s", path);
+    int fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
-        return;
-    (void)fsync(fd);
+        return errno;
+    int code = fsync(fd) == 0 ? 0 : errno;
     close(fd);
+    return code;
 }
 
 bool file_write_whole(const char *path, const void *data, size_t size, unsigned mode, bool replace,
@@ -176,7 +160,7 @@ bool file_write_whole(const char *path, const void *data, size_t size, unsigned 
         return reject(why, "%s already exists and was not changed", path);
     if (!ok)
         return reject(why, "cannot write %s: %s", path, strerror(error));
-    flush_folder(path);
+    file_sync_directory(path); /* not all file systems can */
     return true;
 }
 

@@ -6,9 +6,7 @@
 
 #include <holdfast/secret_file.h>
 
-#include <cjson/cJSON.h>
 #include <stdlib.h>
-#include <string.h>
 
 enum { PERMISSION_TEXT_MAX = 2 * KEY_SIZE_MAX + 64 };
 
@@ -63,16 +61,13 @@ static cJSON *read_permission(const char *word)
 static void print_permission(const cJSON *permission)
 {
     char text[PERMISSION_TEXT_MAX];
-    const char *key = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(permission, "key"));
-    const char *prefix =
-        cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(permission, "prefix"));
-    const char *access =
-        cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(permission, "access"));
-    const char *start = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(permission, "start"));
-    const char *end = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(permission, "end"));
+    const char *key = tree_text(permission, "key");
+    const char *prefix = tree_text(permission, "prefix");
+    const char *access = tree_text(permission, "access");
+    const char *start = tree_text(permission, "start");
+    const char *end = tree_text(permission, "end");
     const char *no_end = cJSON_HasObjectItem(permission, "end_b64") ? "?" : "";
-    char areas[TABLE_CELL_MAX];
-    client_cell(permission, "admin", areas);
+    const char *areas = CELL(permission, "admin");
     if (areas[0] != '\0')
         snprintf(text, sizeof text, "admin:%s", areas);
     else if (start != NULL && access != NULL)
@@ -89,7 +84,7 @@ static void print_permission(const cJSON *permission)
 static void print_permissions(const cJSON *object)
 {
     const cJSON *permission;
-    cJSON_ArrayForEach(permission, cJSON_GetObjectItemCaseSensitive(object, "permissions"))
+    cJSON_ArrayForEach(permission, tree_get(object, "permissions"))
     {
         putchar(' ');
         print_permission(permission);
@@ -97,20 +92,26 @@ static void print_permissions(const cJSON *object)
     putchar('\n');
 }
 
+static int delete_at(struct session *session, const char *path, const char *name, const char *done)
+{
+    int status = client_show(session, client_request(session, "DELETE", path, NULL), NULL);
+    if (status == COMMAND_OK && !session->flags.json)
+        printf("%s %s\n", name, done);
+    return status;
+}
+
 /* ---- role */
 
 static void print_role(const cJSON *role)
 {
-    char name[TABLE_CELL_MAX];
-    client_cell(role, "role", name);
-    fputs(name, stdout);
+    fputs(CELL(role, "role"), stdout);
     print_permissions(role);
 }
 
 static void print_roles(cJSON *json)
 {
     cJSON *role;
-    cJSON *roles = cJSON_GetObjectItemCaseSensitive(json, "roles");
+    cJSON *roles = tree_get(json, "roles");
     cJSON_ArrayForEach(role, roles) print_role(role);
     if (cJSON_IsArray(roles) && cJSON_GetArraySize(roles) == 0)
         puts("there are no roles but root; create one with: holdfast role set app read:app/");
@@ -118,8 +119,7 @@ static void print_roles(cJSON *json)
         print_role(json);
 }
 
-static int set_role(struct session *session, const struct client_flags *flags, const char *path,
-                    int argc, char **argv)
+static int set_role(struct session *session, const char *path, int argc, char **argv)
 {
     cJSON *role = cJSON_CreateObject(), *permissions = cJSON_AddArrayToObject(role, "permissions");
     for (int i = 1; i < argc; i++) {
@@ -131,31 +131,26 @@ static int set_role(struct session *session, const struct client_flags *flags, c
         cJSON_AddItemToArray(permissions, permission);
     }
     int status =
-        client_show_parsed(session, flags, client_request(session, "PUT", path, role), print_roles);
-    if (status == COMMAND_OK && !flags->json)
+        client_show_parsed(session, client_request(session, "PUT", path, role), print_roles);
+    if (status == COMMAND_OK && !session->flags.json)
         printf("Give it to an identity with: holdfast token create NAME --role='%s' > NAME.token\n",
                argv[0]);
     return status;
 }
 
-int client_role(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_role(struct session *session, int argc, char **argv)
 {
     char path[PATH_TEXT_MAX] = "/auth/roles";
     const char *what = argc > 0 ? argv[0] : "list";
     if (argc > 1)
         client_path(path, "/auth/roles/", argv[1], "");
     if ((strcmp(what, "list") == 0 && argc <= 1) || (strcmp(what, "show") == 0 && argc == 2))
-        return client_show_parsed(
-            session, flags, holdfast_document(session->db, path, &session->call), print_roles);
+        return client_show_document(session, path, print_roles);
     if (strcmp(what, "set") == 0 && argc >= 3)
-        return set_role(session, flags, path, argc - 1, argv + 1);
-    if (strcmp(what, "delete") == 0 && argc == 2) {
-        int status =
-            client_show(session, flags, client_request(session, "DELETE", path, NULL), NULL);
-        if (status == COMMAND_OK && !flags->json)
-            printf("%s is deleted; identities that had it lose its permissions\n", argv[1]);
-        return status;
-    }
+        return set_role(session, path, argc - 1, argv + 1);
+    if (strcmp(what, "delete") == 0 && argc == 2)
+        return delete_at(session, path, argv[1],
+                         "is deleted; identities that had it lose its permissions");
     return usage_error(
         "role takes: list | show ROLE | set ROLE PERMISSION... | delete ROLE, as in: "
         "holdfast role set app read:app/ write:app/jobs/");
@@ -168,11 +163,11 @@ static void print_tokens(cJSON *json)
     static const char *const headings[] = { "NAME", "ID", "ROLES", "EXPIRES", "BY" };
     static const char *const names[] = { "name", "id", "roles", "expires", "by" };
     cJSON *token;
-    cJSON *tokens = cJSON_GetObjectItemCaseSensitive(json, "tokens");
+    cJSON *tokens = tree_get(json, "tokens");
     cJSON_ArrayForEach(token, tokens)
     {
         const char *secret = cJSON_HasObjectItem(token, "password") ? "password" : "token";
-        bool certificate = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(token, "certificate"));
+        bool certificate = tree_is_true(token, "certificate");
         cJSON_AddStringToObject(token, "by", certificate ? "certificate" : secret);
     }
     client_print_rows(tokens, sizeof names / sizeof names[0], headings, names);
@@ -182,11 +177,9 @@ static void print_tokens(cJSON *json)
 static void print_secret(const struct client_flags *flags, const struct holdfast_result *result)
 {
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
-    const char *secret = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "token"));
-    char name[TABLE_CELL_MAX], roles[TABLE_CELL_MAX], expires[TABLE_CELL_MAX];
-    client_cell(json, "name", name);
-    client_cell(json, "roles", roles);
-    client_cell(json, "expires", expires);
+    const char *secret = tree_text(json, "token");
+    const char *name = CELL(json, "name"), *roles = CELL(json, "roles");
+    const char *expires = CELL(json, "expires");
     if (flags->certificate)
         fprintf(stderr,
                 "%s is identified by its client certificate, with the role %s\n"
@@ -195,14 +188,14 @@ static void print_secret(const struct client_flags *flags, const struct holdfast
     else
         fprintf(stderr, "%s: role %s, %s%s; the token is shown only this once\n", name, roles,
                 expires[0] != '\0' ? "valid until " : "does not expire", expires);
-    secret_output(stdout);
     if (secret != NULL)
         puts(secret);
     cJSON_Delete(json);
 }
 
-static int create_token(struct session *session, const struct client_flags *flags, const char *name)
+static int create_token(struct session *session, const char *name)
 {
+    const struct client_flags *flags = &session->flags;
     if (flags->role == NULL)
         return usage_error("a token needs a role, as in: holdfast token create %s --role=ROLE; "
                            "holdfast role list shows the roles",
@@ -219,20 +212,16 @@ static int create_token(struct session *session, const struct client_flags *flag
     }
     struct holdfast_result *result = client_request(session, "POST", "/auth/tokens", token);
     if (result->error != HOLDFAST_OK && result->outcome == HOLDFAST_UNKNOWN)
-        return client_fail_with(session, flags, result,
+        return client_fail_with(session, result,
                                 "the token may exist, but its secret was not received: see "
                                 "holdfast token list, and delete it before you create it again");
-    if (result->error != HOLDFAST_OK || flags->json) {
-        secret_output(stdout);
-        return client_show(session, flags, result, NULL);
-    }
-    print_secret(flags, result);
-    holdfast_result_free(result);
-    return COMMAND_OK;
+    secret_output(stdout);
+    return client_show(session, result, print_secret);
 }
 
-int client_token(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_token(struct session *session, int argc, char **argv)
 {
+    const struct client_flags *flags = &session->flags;
     char path[PATH_TEXT_MAX];
     const char *what = argc > 0 ? argv[0] : "list";
     if ((flags->role != NULL || flags->ttl_ms > 0 || flags->certificate) &&
@@ -240,18 +229,12 @@ int client_token(struct session *session, const struct client_flags *flags, int 
         return usage_error(
             "--role, --ttl and --certificate are only for: holdfast token create NAME");
     if (strcmp(what, "list") == 0 && argc <= 1)
-        return client_show_parsed(session, flags,
-                                  holdfast_document(session->db, "/auth/tokens", &session->call),
-                                  print_tokens);
+        return client_show_document(session, "/auth/tokens", print_tokens);
     if (strcmp(what, "create") == 0 && argc == 2)
-        return create_token(session, flags, argv[1]);
+        return create_token(session, argv[1]);
     if (strcmp(what, "delete") == 0 && argc == 2) {
         client_path(path, "/auth/tokens/", argv[1], "");
-        int status =
-            client_show(session, flags, client_request(session, "DELETE", path, NULL), NULL);
-        if (status == COMMAND_OK && !flags->json)
-            printf("%s is no longer accepted\n", argv[1]);
-        return status;
+        return delete_at(session, path, argv[1], "is no longer accepted");
     }
     return usage_error("token takes: list | create NAME --role=ROLE | delete NAME, as in: holdfast "
                        "token create billing --role=app --ttl=720h > billing.token");
@@ -261,34 +244,28 @@ int client_token(struct session *session, const struct client_flags *flags, int 
 
 static void print_identity(cJSON *json)
 {
-    char identity[TABLE_CELL_MAX], kind[TABLE_CELL_MAX], cell[TABLE_CELL_MAX];
-    const cJSON *auth = cJSON_GetObjectItemCaseSensitive(json, "auth");
-    client_cell(json, "identity", identity);
-    client_cell(json, "kind", kind);
-    if (cJSON_IsFalse(auth)) {
+    const char *identity = CELL(json, "identity"), *kind = CELL(json, "kind");
+    const char *roles = CELL(json, "roles"), *expires = CELL(json, "expires");
+    if (cJSON_IsFalse(tree_get(json, "auth"))) {
         puts("anyone: this node runs without --auth, so all clients have full access");
-    } else {
-        printf("%s (%s)\n", identity[0] != '\0' ? identity : kind, kind);
-        client_cell(json, "roles", cell);
-        if (cell[0] != '\0')
-            printf("  roles   %s\n", cell);
-        fputs("  may    ", stdout);
-        if (strcmp(kind, "root") == 0)
-            puts(" everything");
-        else if (cJSON_GetArraySize(cJSON_GetObjectItemCaseSensitive(json, "permissions")) == 0)
-            puts(" nothing: an administrator can grant permissions with: holdfast role set");
-        else
-            print_permissions(json);
-        client_cell(json, "expires", cell);
-        if (cell[0] != '\0')
-            printf("  until   %s\n", cell);
+        return;
     }
+    printf("%s (%s)\n", identity[0] != '\0' ? identity : kind, kind);
+    if (roles[0] != '\0')
+        printf("  roles   %s\n", roles);
+    fputs("  may    ", stdout);
+    if (strcmp(kind, "root") == 0)
+        puts(" everything");
+    else if (cJSON_GetArraySize(tree_get(json, "permissions")) == 0)
+        puts(" nothing: an administrator can grant permissions with: holdfast role set");
+    else
+        print_permissions(json);
+    if (expires[0] != '\0')
+        printf("  until   %s\n", expires);
 }
 
-int client_whoami(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_whoami(struct session *session, int argc, char **argv)
 {
     (void)argc, (void)argv;
-    return client_show_parsed(session, flags,
-                              holdfast_document(session->db, "/auth/whoami", &session->call),
-                              print_identity);
+    return client_show_document(session, "/auth/whoami", print_identity);
 }

@@ -2,25 +2,28 @@
  *
  * The file appears under its name only when it is complete, verified and flushed.  Its SHA-256 goes
  * into a second file.  After that it is reported to the cluster, and old backups are deleted. */
-#include "backup_folder.h"
 #include "interrupt.h"
 #include "session.h"
 
 #include <holdfast/backup_checksums.h>
+#include <holdfast/clock.h>
 #include <holdfast/descriptors.h>
 #include <holdfast/json.h>
 #include <holdfast/node.h>
-#include <holdfast/progress.h>
+#include <holdfast/secret_file.h>
 #include <holdfast/shortage.h>
-#include <holdfast/text.h>
 #include <holdfast/verify.h>
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <inttypes.h>
-#include <string.h>
+#include <limits.h>
+#include <stdlib.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 struct target {
@@ -66,6 +69,115 @@ static bool on_data(void *arg, const void *data, size_t size)
     return true;
 }
 
+/* ---- a directory of backups, named after their time so that they sort by age */
+
+struct backup_folder {
+    int fd; /* locked */
+    const char *path;
+    char name[64], file[SUMS_PATH_MAX]; /* of the new backup, without and with `path` */
+};
+
+#define DIGITS3 "[0-9][0-9][0-9]"
+/* holdfast-20261225T093000.123Z.backup */
+#define NAME_PATTERN                                                                               \
+    "holdfast-[0-9][0-9]" DIGITS3 DIGITS3 "T" DIGITS3 DIGITS3 "." DIGITS3 "Z.backup"
+
+static int is_backup(const struct dirent *entry)
+{
+    return fnmatch(NAME_PATTERN, entry->d_name, 0) == 0;
+}
+
+static int is_unfinished(const struct dirent *entry)
+{
+    return fnmatch(NAME_PATTERN ".part", entry->d_name, 0) == 0;
+}
+
+static int newest_first(const struct dirent **a, const struct dirent **b)
+{
+    return strcmp((*b)->d_name, (*a)->d_name);
+}
+
+/* The checksum file goes first, so that none is ever left without its backup. */
+static int remove_backup(const struct backup_folder *folder, const char *name)
+{
+    char sum[NAME_MAX + 16];
+    snprintf(sum, sizeof sum, "%s.sha256", name);
+    bool good = (unlinkat(folder->fd, sum, 0) == 0 || errno == ENOENT) &&
+                unlinkat(folder->fd, name, 0) == 0;
+    return good ? 0 : errno;
+}
+
+/* Names that are later than the new one come from a clock that was wrong then, or is wrong now.
+ * Either side may hold the good backups, so `spared` counts for each of them separately. */
+static int remove_oldest(const struct backup_folder *folder, int (*matches)(const struct dirent *),
+                         uint64_t spared, unsigned *removed)
+{
+    struct dirent **entries;
+    int n = scandir(folder->path, &entries, matches, newest_first), code = 0;
+    if (n < 0)
+        return errno;
+    uint64_t later = 0, earlier = 0;
+    for (int i = 0; i < n; i++) {
+        int order = strcmp(entries[i]->d_name, folder->name);
+        bool is_surplus = order != 0 && (order > 0 ? ++later : ++earlier) > spared;
+        if (is_surplus && code == 0 && (code = remove_backup(folder, entries[i]->d_name)) == 0)
+            ++*removed;
+        free(entries[i]);
+    }
+    free(entries);
+    return code;
+}
+
+static int choose_name(struct backup_folder *folder)
+{
+    uint64_t now_ms = clock_wall_ms();
+    time_t seconds = (time_t)(now_ms / 1000);
+    struct tm parts;
+    char when[32];
+    if (gmtime_r(&seconds, &parts) == NULL ||
+        strftime(when, sizeof when, "%Y%m%dT%H%M%S", &parts) == 0)
+        return EOVERFLOW;
+    snprintf(folder->name, sizeof folder->name, "holdfast-%s.%03uZ.backup", when,
+             (unsigned)(now_ms % 1000));
+    int size = snprintf(folder->file, sizeof folder->file, "%s/%s", folder->path, folder->name);
+    return size < (int)sizeof folder->file ? 0 : ENAMETOOLONG;
+}
+
+/* Some network file systems cannot lock; that counts as success. */
+static bool try_lock(int fd)
+{
+    return flock(fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK;
+}
+
+/* Waits until no other backup holds this directory or file.  Polls, because ThreadSanitizer runs no
+ * signal handler while flock blocks. */
+static void wait_for_lock(int fd, const char *path)
+{
+    enum { POLL_US = 100 * 1000 };
+    if (try_lock(fd))
+        return;
+    fprintf(stderr, "holdfast: waiting for another backup to %s\n", path);
+    fflush(stderr);
+    while (!try_lock(fd))
+        usleep(POLL_US);
+}
+
+/* Creates the directory if necessary, and removes what killed backups have left.  0 or errno. */
+static int open_folder(struct backup_folder *folder, const char *path)
+{
+    unsigned removed = 0;
+    *folder = (struct backup_folder){ .fd = -1, .path = path };
+    int code = mkdir(path, 0700) == 0 ? 0 : errno;
+    if (code != 0 && access(path, F_OK) != 0)
+        return code;
+    folder->fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (folder->fd < 0)
+        return errno;
+    wait_for_lock(folder->fd, path);
+    code = choose_name(folder);
+    return code == 0 ? remove_oldest(folder, is_unfinished, 0, &removed) : code;
+}
+
 /* ---- the file */
 
 static const struct target *unfinished;
@@ -81,7 +193,7 @@ static bool is_part(const struct target *target)
 /* Unless it is another backup's. */
 static void remove_part(const struct target *target)
 {
-    if ((flock(target->fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK) && is_part(target))
+    if (try_lock(target->fd) && is_part(target))
         (void)unlink(target->part);
 }
 
@@ -94,8 +206,8 @@ static void on_interrupt(int number)
 
 static int refuse_file(const char *what, const char *file, int code)
 {
-    fprintf(stderr, "holdfast: cannot %s %s: %s\n", what, file, shortage_strerror(code, file));
-    return COMMAND_NOT_FOUND;
+    return command_fail(COMMAND_NOT_FOUND, "cannot %s %s: %s", what, file,
+                        shortage_strerror(code, file));
 }
 
 /* Waits for the backup that writes an existing part, and removes what is left.  The file is never
@@ -105,7 +217,7 @@ static int clear_part(struct target *target)
     target->fd = open(target->part, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     if (target->fd < 0)
         return errno == ENOENT ? 0 : errno;
-    backup_folder_lock(target->fd, target->file);
+    wait_for_lock(target->fd, target->file);
     int code = is_part(target) && unlink(target->part) != 0 ? errno : 0;
     close(target->fd);
     return code;
@@ -142,7 +254,7 @@ static int open_target(struct target *target, const char *file, bool force)
                 return refuse_file("write", target->part, code);
             continue;
         }
-        backup_folder_lock(target->fd, file);
+        wait_for_lock(target->fd, file);
         if (is_part(target))
             return COMMAND_OK;
         close(target->fd);
@@ -161,7 +273,7 @@ static int finish_file(struct target *target, const char *sha256)
     if (code == 0 && rename(target->part, target->file) != 0)
         code = errno;
     if (code == 0)
-        code = checksums_sync_directory(target->file);
+        code = file_sync_directory(target->file);
     if (code == 0)
         code = checksums_write(target->file, sha256);
     return code == 0 ? COMMAND_OK : refuse_file("finish", target->file, code);
@@ -173,11 +285,10 @@ static int check(const struct target *target)
     if (target->written == target->snapshot.size &&
         checksums_xxh3(target->sums) == target->snapshot.checksum)
         return COMMAND_OK;
-    fprintf(stderr,
-            "holdfast: the copy was damaged in transit from %s: %s is not a valid backup; try "
-            "again\n",
-            target->node, name);
-    return COMMAND_NO_CLUSTER;
+    return command_fail(COMMAND_NO_CLUSTER,
+                        "the copy was damaged in transit from %s: %s is not a valid backup; try "
+                        "again",
+                        target->node, name);
 }
 
 /* As `restore` will: every block and row of the file. */
@@ -188,10 +299,9 @@ static int verify(const struct target *target)
     enum err err = verify_snapshot(&verifier, target->part);
     if (err == OK && verifier.info.checksum == target->snapshot.checksum)
         return COMMAND_OK;
-    fprintf(stderr,
-            "holdfast: the copy from %s is not a valid backup: it %s; see: holdfast doctor\n",
-            target->node, err != OK ? verifier.fault : "has changed on this disk");
-    return COMMAND_NOT_FOUND;
+    return command_fail(COMMAND_NOT_FOUND,
+                        "the copy from %s is not a valid backup: it %s; see: holdfast doctor",
+                        target->node, err != OK ? verifier.fault : "has changed on this disk");
 }
 
 /* The backup is good even if the cluster does not learn of it. */
@@ -226,16 +336,14 @@ static void report(const struct target *target, const struct client_flags *flags
         json_print_object(&json, out);
         return;
     }
-    char size[TEXT_SIZE_MAX];
-    text_size(snapshot->size, size);
     fprintf(out, "%s: %s, %s at revision %" PRIu64 ", digest %016" PRIx64 ", from %s\n",
-            target->file != NULL ? target->file : "written", size, COUNTED(snapshot->keys, "key"),
-            snapshot->revision, snapshot->digest, target->node);
+            target->file != NULL ? target->file : "written", SIZE_TEXT(snapshot->size),
+            COUNTED(snapshot->keys, "key"), snapshot->revision, snapshot->digest, target->node);
 }
 
 /* ---- the command */
 
-static int fetch(struct session *session, const struct client_flags *flags, struct target *target)
+static int fetch(struct session *session, struct target *target)
 {
     const struct holdfast_sink sink = { sizeof sink, on_begin, on_data, target };
     progress_line_show("downloading", 0, 0, PROGRESS_BYTES);
@@ -247,33 +355,31 @@ static int fetch(struct session *session, const struct client_flags *flags, stru
         return check(target);
     }
     if (target->code == 0 && !target->cut)
-        return client_fail(session, flags, result);
+        return client_fail(session, result);
     holdfast_result_free(result);
-    if (target->cut) {
-        fputs("holdfast: the transfer was interrupted, so the output is not a valid backup; "
-              "try again\n",
-              stderr);
-        return COMMAND_NO_CLUSTER;
-    }
+    if (target->cut)
+        return command_fail(COMMAND_NO_CLUSTER,
+                            "the transfer was interrupted, so the output is not a valid backup; "
+                            "try again");
     return refuse_file("write", target->file != NULL ? target->part : "standard output",
                        target->code);
 }
 
-static int save(struct session *session, const struct client_flags *flags, struct target *target)
+static int save(struct session *session, struct target *target)
 {
     char sha256[SHA256_TEXT_MAX];
     target->sums = checksums_new();
-    int status = fetch(session, flags, target);
+    int status = fetch(session, target);
     checksums_sha256(target->sums, sha256);
     if (status == COMMAND_OK && target->file != NULL)
         status = verify(target);
     if (status == COMMAND_OK && target->file != NULL)
         status = finish_file(target, sha256);
     if (status == COMMAND_OK)
-        report(target, flags, sha256);
+        report(target, &session->flags, sha256);
     else if (target->file != NULL)
         remove_part(target);
-    if (status == COMMAND_OK && client_call(flags).consistency == HOLDFAST_STALE)
+    if (status == COMMAND_OK && session->call.consistency == HOLDFAST_STALE)
         fputs("holdfast: a stale backup may lack acknowledged writes, even some that are in the "
               "node's log. If the majority is lost, keep the node's data directory: "
               "`holdfast recover` applies its whole log\n",
@@ -286,50 +392,50 @@ static int save(struct session *session, const struct client_flags *flags, struc
     return status;
 }
 
-static int back_up_to_file(struct session *session, const struct client_flags *flags,
-                           const char *file)
+static int back_up_to_file(struct session *session, const char *file)
 {
     struct target target = { .fd = -1 };
     unfinished = &target;
     interrupt_catch(on_interrupt);
-    int status = open_target(&target, file, flags->force);
+    int status = open_target(&target, file, session->flags.force);
     if (status == COMMAND_OK)
-        status = save(session, flags, &target);
+        status = save(session, &target);
     interrupt_restore();
     unfinished = NULL;
     return status;
 }
 
-static int back_up_to_folder(struct session *session, const struct client_flags *flags,
-                             const char *path)
+/* Keeps the new backup and the --keep - 1 before it.  Files with other names are never touched. */
+static int back_up_to_folder(struct session *session, const char *path)
 {
     struct backup_folder folder;
     unsigned removed = 0;
-    int code = backup_folder_open(&folder, path), status = COMMAND_NOT_FOUND;
+    int code = open_folder(&folder, path), status = COMMAND_NOT_FOUND;
     if (code != 0)
         refuse_file("use the directory", path, code);
     else
-        status = back_up_to_file(session, flags, folder.file);
+        status = back_up_to_file(session, folder.file);
     if (status == COMMAND_OK &&
-        (code = backup_folder_prune(&folder, flags->backups_kept, &removed)) != 0)
+        (code = remove_oldest(&folder, is_backup, session->flags.backups_kept - 1, &removed)) != 0)
         status = refuse_file("delete an old backup in", path, code);
-    if (removed > 0 && !flags->json)
+    if (removed > 0 && !session->flags.json)
         printf("deleted %s\n", COUNTED(removed, "old backup"));
-    backup_folder_close(&folder);
+    if (folder.fd >= 0)
+        close(folder.fd);
     return status;
 }
 
-int client_backup(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_backup(struct session *session, int argc, char **argv)
 {
     struct stat found;
     (void)argc;
-    if (flags->backups_kept > 0 && strcmp(argv[0], "-") == 0)
+    if (session->flags.backups_kept > 0 && strcmp(argv[0], "-") == 0)
         return usage_error("--keep needs a directory, not standard output");
-    if (flags->backups_kept > 0)
-        return back_up_to_folder(session, flags, argv[0]);
+    if (session->flags.backups_kept > 0)
+        return back_up_to_folder(session, argv[0]);
     if (stat(argv[0], &found) == 0 && S_ISDIR(found.st_mode))
         return usage_error("%s is a directory: name a file, or say how many backups to keep in it "
                            "with --keep=N",
                            argv[0]);
-    return back_up_to_file(session, flags, argv[0]);
+    return back_up_to_file(session, argv[0]);
 }

@@ -1,17 +1,15 @@
 /* client_flags.c - the flags of the commands that speak to a cluster. */
 #include "session.h"
 
-#include <stddef.h>
-
 enum { TIMEOUT_MAX_MS = 3600 * 1000 };
 #define TTL_MAX_MS (100ULL * 365 * 24 * 3600 * 1000)
 
 static bool read_condition(const struct flag *flag, const char *text, void *at, char *why)
 {
-    struct condition *condition = at;
+    struct holdfast_call *call = at;
     (void)flag;
-    condition->given = true;
-    return value_count(text, 0, UINT64_MAX, &condition->revision, why);
+    call->conditional = true;
+    return value_count(text, 0, UINT64_MAX, &call->if_revision, why);
 }
 
 static bool read_wait(const struct flag *flag, const char *text, void *at, char *why)
@@ -57,7 +55,7 @@ const struct flag client_flags[] = {
       .groups = FLAG_RANGE },
     { "reverse", NULL, "in descending order", flag_true, AT(reverse), .groups = FLAG_RANGE },
     { "at", "WHEN", "read the past: a revision, a time (2026-12-25T09:30:00Z) or an age (15m)",
-      flag_when, AT(at), .groups = FLAG_AT },
+      flag_when, AT(call.at), .groups = FLAG_AT },
     { "to", "WHEN", "a revision, a time (2026-12-25T09:30:00Z), an age (15m) or now", flag_when,
       AT(to), .groups = FLAG_TO },
     { "dry-run", NULL, "only show what would happen", flag_true, AT(dry_run),
@@ -66,9 +64,9 @@ const struct flag client_flags[] = {
     { "force", NULL, "also revert what has changed after the preview", flag_true, AT(force),
       .groups = FLAG_REVERT },
     { "if-revision", "N", "only if the key is at this revision (0: if it does not exist)",
-      read_condition, AT(condition), .groups = FLAG_CONDITION },
+      read_condition, AT(call), .groups = FLAG_CONDITION },
     { "idempotency-key", "KEY", "apply the write once, however often this command is run",
-      flag_text, AT(idempotency_key), .groups = FLAG_WRITE },
+      flag_text, AT(call.idempotency_key), .groups = FLAG_WRITE },
     { "raw", NULL, "print only the bytes of the value, without a newline", flag_true, AT(raw),
       .groups = FLAG_RAW },
     { "percent", NULL, "keys are percent-encoded: a%20b, %00", flag_true, AT(percent),
@@ -96,11 +94,11 @@ const struct flag client_flags[] = {
     { "role", "ROLE", "create: the token's roles, separated by commas", flag_text, AT(role),
       .groups = FLAG_TOKEN },
     { "ttl", "DURATION", "delete the key after this time, such as 30s; keep: as before",
-      read_key_ttl, AT(key_ttl_ms), .min = LEASE_TTL_MIN_MS, .max = LEASE_TTL_MAX_MS,
+      read_key_ttl, AT(call.ttl_ms), .min = LEASE_TTL_MIN_MS, .max = LEASE_TTL_MAX_MS,
       .groups = FLAG_PUT },
     { "ttl", "DURATION", "delete the key after this time, such as 30s", flag_duration,
-      AT(key_ttl_ms), .min = LEASE_TTL_MIN_MS, .max = LEASE_TTL_MAX_MS, .groups = FLAG_TOUCH },
-    { "lease", "LEASE", "delete the key when this lease ends", flag_text, AT(lease),
+      AT(call.ttl_ms), .min = LEASE_TTL_MIN_MS, .max = LEASE_TTL_MAX_MS, .groups = FLAG_TOUCH },
+    { "lease", "LEASE", "delete the key when this lease ends", flag_text, AT(call.lease),
       .groups = FLAG_PUT },
     { "ttl", "DURATION", "lock: how long it outlives this process (15s)", flag_duration,
       AT(lock_ttl_ms), .min = 1000, .max = LEASE_TTL_MAX_MS, .groups = FLAG_LOCK },
@@ -143,7 +141,7 @@ const struct flag client_flags[] = {
     { "max-stale", "DURATION", "stale read with this maximum age", flag_duration, AT(max_stale_ms),
       .min = 1, .max = TIMEOUT_MAX_MS, .groups = FLAG_READ },
     { "min-revision", "N", "wait until the node has reached this revision", flag_count,
-      AT(min_revision), .min = 1, .max = UINT64_MAX, .groups = FLAG_READ },
+      AT(call.min_revision), .min = 1, .max = UINT64_MAX, .groups = FLAG_READ },
     CONNECT_FLAGS(struct client_flags, connect, FLAG_CONNECTION),
     { "only-endpoints", NULL, "connect to no other node", flag_true, AT(connect.only_endpoints),
       .groups = FLAG_CONNECTION },

@@ -1,8 +1,6 @@
 /* confirm.c - previews a command and asks for confirmation. */
 #include "session.h"
 
-#include <holdfast/blob.h>
-
 #include <stdlib.h>
 #include <strings.h>
 #include <unistd.h>
@@ -31,9 +29,9 @@ bool client_is_confirmed(const struct client_flags *flags)
     return flags->yes && !flags->dry_run;
 }
 
-int client_confirm(struct session *session, const struct client_flags *flags,
-                   const struct holdfast_result *preview, const char *text)
+int client_confirm(struct session *session, const struct holdfast_result *preview, const char *text)
 {
+    const struct client_flags *flags = &session->flags;
     bool asks = !flags->dry_run && !flags->yes;
     client_note(session, preview);
     if (flags->json && flags->dry_run)
@@ -49,6 +47,5 @@ int client_confirm(struct session *session, const struct client_flags *flags,
         return usage_error("nothing was changed: there is no terminal to ask on; add --yes");
     if (is_agreed(session))
         return COMMAND_CONTINUE;
-    fputs("holdfast: nothing was changed\n", stderr);
-    return COMMAND_NOT_FOUND;
+    return command_fail(COMMAND_NOT_FOUND, "nothing was changed");
 }

@@ -4,13 +4,9 @@
 #include "session.h"
 
 #include <holdfast/json.h>
-#include <holdfast/text.h>
 #include <holdfast/thread.h>
 
-#include <cjson/cJSON.h>
-#include <stdatomic.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 enum { STATUS_TIMEOUT_MS = 1500 };
@@ -22,7 +18,7 @@ struct target {
 
 struct run {
     struct session *session;
-    const struct client_flags *flags;
+    bool json;
     struct target targets[HOLDFAST_NODES_MAX];
     size_t n;
     struct json report;
@@ -40,11 +36,9 @@ static void record_failure(struct run *run, const char *url, const char *message
 
 static void fail(struct run *run, const char *url, struct holdfast_result *result)
 {
-    struct client_flags as_text = *run->flags;
-    as_text.json = false;
     record_failure(run, url, result->message);
     fprintf(stderr, "%s: failed\n", url);
-    run->status = client_fail(run->session, &as_text, result);
+    run->status = client_fail(run->session, result);
 }
 
 static void skip(struct run *run, const char *url, const char *why)
@@ -56,20 +50,18 @@ static void skip(struct run *run, const char *url, const char *why)
 
 static bool is_hung(const struct holdfast_result *info, const char *id)
 {
-    char cell[TABLE_CELL_MAX] = "";
-    cJSON *json = cJSON_ParseWithLength(info->json.data, info->json.size);
-    const cJSON *members = cJSON_GetObjectItemCaseSensitive(json, "members");
-    for (size_t i = 0; i < info->n_members; i++)
-        if (strcmp(info->members[i].id, id) == 0)
-            client_cell(cJSON_GetArrayItem(members, (int)i), "health", cell);
+    cJSON *json = cJSON_ParseWithLength(info->json.data, info->json.size), *member;
+    bool hung = false;
+    cJSON_ArrayForEach(member, tree_get(json, "members")) hung |=
+        strcmp(CELL(member, "id"), id) == 0 && strcmp(CELL(member, "health"), "hung") == 0;
     cJSON_Delete(json);
-    return strcmp(cell, "hung") == 0;
+    return hung;
 }
 
 /* A node that does not respond is skipped here, within the usual timeout. */
 static void add_target(struct run *run, const struct holdfast_result *info, const char *url)
 {
-    struct holdfast_call call = client_call(run->flags);
+    struct holdfast_call call = run->session->call;
     call.node = url;
     struct holdfast_result *result = holdfast_status(run->session->db, &call);
     if (result->error == HOLDFAST_UNREACHABLE || result->error == HOLDFAST_TIMEOUT) {
@@ -97,26 +89,19 @@ static void add_target(struct run *run, const struct holdfast_result *info, cons
     holdfast_result_free(result);
 }
 
-static uint64_t size_in(const cJSON *response, const char *name)
-{
-    double size = cJSON_GetNumberValue(cJSON_GetObjectItemCaseSensitive(response, name));
-    return size > 0 && size < 1e18 ? (uint64_t)size : 0;
-}
-
 static void report(struct run *run, const char *url, const cJSON *response)
 {
-    char name[TABLE_CELL_MAX], before[TEXT_SIZE_MAX], after[TEXT_SIZE_MAX];
-    client_cell(response, "name", name);
+    const char *name = CELL(response, "name");
+    uint64_t before = tree_number(response, "bytes_before", 0);
+    uint64_t after = tree_number(response, "bytes_after", 0);
     json_open(&run->report, NULL, '{');
     json_text(&run->report, "node", url);
     json_text(&run->report, "name", name);
-    json_u64(&run->report, "bytes_before", size_in(response, "bytes_before"));
-    json_u64(&run->report, "bytes_after", size_in(response, "bytes_after"));
+    json_u64(&run->report, "bytes_before", before);
+    json_u64(&run->report, "bytes_after", after);
     json_close(&run->report, '}');
-    text_size(size_in(response, "bytes_before"), before);
-    text_size(size_in(response, "bytes_after"), after);
-    if (!run->flags->json)
-        printf("%s: from %s to %s\n", name, before, after);
+    if (!run->json)
+        printf("%s: from %s to %s\n", name, SIZE_TEXT(before), SIZE_TEXT(after));
     fflush(stdout);
 }
 
@@ -131,15 +116,14 @@ static void *show_progress(void *arg)
 {
     struct monitor *monitor = arg;
     for (; !monitor->stop; usleep(1000 * PROGRESS_LINE_EVERY_MS)) {
-        char kind[TABLE_CELL_MAX], text[PROGRESS_TEXT_MAX];
+        char text[PROGRESS_TEXT_MAX];
         struct holdfast_result *result = holdfast_status(monitor->db, &monitor->call);
         cJSON *status = cJSON_ParseWithLength(result->json.data, result->json.size);
-        const cJSON *tasks = cJSON_GetObjectItemCaseSensitive(status, "progress"), *task;
+        const cJSON *tasks = tree_get(status, "progress"), *task;
         cJSON_ArrayForEach(task, tasks)
         {
-            client_cell(task, "kind", kind);
             client_progress_text(status, task, text);
-            if (strcmp(kind, "defrag") == 0)
+            if (strcmp(CELL(task, "kind"), "defrag") == 0)
                 progress_line_print(text);
         }
         cJSON_Delete(status);
@@ -152,7 +136,7 @@ static void *show_progress(void *arg)
 /* False: the node may still be at work, so the next one must not begin. */
 static bool defragment(struct run *run, const char *url)
 {
-    struct holdfast_call call = client_call(run->flags);
+    struct holdfast_call call = run->session->call;
     call.node = url;
     struct monitor monitor = { .db = run->session->db, .call = call };
     monitor.call.timeout_ms = STATUS_TIMEOUT_MS;
@@ -199,20 +183,21 @@ static void find_targets(struct run *run, const struct holdfast_result *info)
         add_target(run, info, urls[i]);
 }
 
-int client_defrag(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_defrag(struct session *session, int argc, char **argv)
 {
     (void)argc, (void)argv;
     struct holdfast_result *info = holdfast_info(session->db, &session->call);
     if (info->error != HOLDFAST_OK)
-        return client_fail(session, flags, info);
-    struct run run = { .session = session, .flags = flags, .status = COMMAND_OK };
+        return client_fail(session, info);
+    struct run run = { .session = session, .json = session->flags.json, .status = COMMAND_OK };
+    session->flags.json = false; /* failures go into the report */
     json_init_object(&run.report);
     json_open(&run.report, "nodes", '[');
     find_targets(&run, info);
     holdfast_result_free(info);
     defragment_all(&run);
     json_close(&run.report, ']');
-    if (flags->json)
+    if (run.json)
         json_print_object(&run.report, stdout);
     else
         json_fini(&run.report);

@@ -3,11 +3,9 @@
 #include "session.h"
 
 #include <holdfast/json.h>
-#include <holdfast/text.h>
 
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 static void print_value(const struct client_flags *flags, const struct holdfast_result *result)
 {
@@ -16,13 +14,13 @@ static void print_value(const struct client_flags *flags, const struct holdfast_
         putchar('\n');
 }
 
-int client_get(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_get(struct session *session, int argc, char **argv)
 {
     struct holdfast_bytes key;
     (void)argc;
-    if (!client_key(argv[0], flags->percent, &key))
+    if (!client_key(argv[0], session->flags.percent, &key))
         return COMMAND_USAGE;
-    return client_show(session, flags, holdfast_get(session->db, key, &session->call), print_value);
+    return client_show(session, holdfast_get(session->db, key, &session->call), print_value);
 }
 
 static void print_put(const struct client_flags *flags, const struct holdfast_result *result)
@@ -31,12 +29,12 @@ static void print_put(const struct client_flags *flags, const struct holdfast_re
     printf("%s, revision %" PRIu64 "\n", result->created ? "created" : "updated", result->revision);
 }
 
-int client_put(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_put(struct session *session, int argc, char **argv)
 {
     struct holdfast_bytes key, value;
     char *input = NULL;
     (void)argc;
-    if (!client_key(argv[0], flags->percent, &key))
+    if (!client_key(argv[0], session->flags.percent, &key))
         return COMMAND_USAGE;
     value = holdfast_text(argv[1]);
     if (strcmp(argv[1], "-") == 0) {
@@ -49,7 +47,7 @@ int client_put(struct session *session, const struct client_flags *flags, int ar
     }
     struct holdfast_result *result = holdfast_put(session->db, key, value, &session->call);
     free(input);
-    return client_show(session, flags, result, print_put);
+    return client_show(session, result, print_put);
 }
 
 static void print_touched(const struct client_flags *flags, const struct holdfast_result *result)
@@ -58,16 +56,16 @@ static void print_touched(const struct client_flags *flags, const struct holdfas
     printf("touched, revision %" PRIu64 "\n", result->revision);
 }
 
-int client_touch(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_touch(struct session *session, int argc, char **argv)
 {
     struct holdfast_bytes key;
     (void)argc;
-    if (flags->key_ttl_ms == 0)
+    if (session->call.ttl_ms == 0)
         return usage_error("touch needs a time to live, such as --ttl=30s");
-    if (!client_key(argv[0], flags->percent, &key))
+    if (!client_key(argv[0], session->flags.percent, &key))
         return COMMAND_USAGE;
-    return client_show(session, flags,
-                       holdfast_touch(session->db, key, flags->key_ttl_ms, &session->call),
+    return client_show(session,
+                       holdfast_touch(session->db, key, session->call.ttl_ms, &session->call),
                        print_touched);
 }
 
@@ -78,20 +76,19 @@ static void print_deleted(const struct client_flags *flags, const struct holdfas
 }
 
 /* Counts the keys instead. */
-static int preview_delete(struct session *session, const struct client_flags *flags,
-                          struct holdfast_bytes key)
+static int preview_delete(struct session *session, struct holdfast_bytes key)
 {
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
-    bool many = flags->prefix != NULL;
+    bool many = session->flags.prefix != NULL;
     range.prefix = key;
     range.count_only = true;
     struct holdfast_result *result = many ? holdfast_list(session->db, &range, &session->call)
                                           : holdfast_get(session->db, key, &session->call);
     if (result->error != HOLDFAST_OK)
-        return client_fail(session, flags, result);
+        return client_fail(session, result);
     client_note(session, result);
     uint64_t count = many ? result->count : 1;
-    if (flags->json)
+    if (session->flags.json)
         printf("{\"deleted\":%" PRIu64 ",\"revision\":%" PRIu64 "}\n", count, result->revision);
     else
         printf("would delete %s\n", COUNTED(count, "key"));
@@ -99,43 +96,39 @@ static int preview_delete(struct session *session, const struct client_flags *fl
     return COMMAND_OK;
 }
 
-int client_delete(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_delete(struct session *session, int argc, char **argv)
 {
+    const struct client_flags *flags = &session->flags;
     struct holdfast_bytes key;
     bool many = flags->prefix != NULL;
     if ((argc == 1) == many)
         return usage_error("delete takes a key, or --prefix=PREFIX for all keys with that prefix");
-    if (many && flags->condition.given)
+    if (many && session->call.conditional)
         return usage_error("--if-revision is for a single key, not for --prefix");
     if (!client_key(many ? flags->prefix : argv[0], flags->percent, &key))
         return COMMAND_USAGE;
     if (many && key.size == 0)
         return usage_error("an empty prefix would delete every key; use at least one byte");
-    if (flags->dry_run && flags->condition.given)
+    if (flags->dry_run && session->call.conditional)
         return usage_error("--dry-run does not check --if-revision; use get --output=json");
     if (flags->dry_run)
-        return preview_delete(session, flags, key);
+        return preview_delete(session, key);
     struct holdfast_result *result = many ? holdfast_delete_prefix(session->db, key, &session->call)
                                           : holdfast_delete(session->db, key, &session->call);
     uint64_t deleted = result->deleted, revision = result->revision;
-    int status = client_show(session, flags, result, print_deleted);
+    int status = client_show(session, result, print_deleted);
     if (status == COMMAND_OK && deleted > 0)
-        client_print_undo(session, flags, key, revision);
+        client_print_undo(session, key, revision);
     return status;
 }
 
 /* ---- list */
 
-static const char OVERTAKEN[] = "the list is incomplete: run it again; if this recurs, read its "
-                                "output faster, or let the nodes keep a longer history";
-
 bool client_range(const struct client_flags *flags, int argc, char **argv,
                   struct holdfast_range *range)
 {
-    if (argc == 1 && flags->prefix != NULL) {
-        usage_error("the prefix was given twice");
-        return false;
-    }
+    if (argc == 1 && flags->prefix != NULL)
+        return print_failure("the prefix was given twice");
     char *prefix = argc == 1 ? argv[0] : flags->prefix;
     range->keys_only = flags->keys_only;
     range->count_only = flags->count;
@@ -206,55 +199,33 @@ struct holdfast_result *client_first_key(struct session *session, struct holdfas
     return holdfast_list(session->db, &range, &session->call);
 }
 
-int client_list(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_list(struct session *session, int argc, char **argv)
 {
+    const struct client_flags *flags = &session->flags;
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
-    struct holdfast_result *page = NULL, *next;
-    struct client_flags plain = *flags;
-    struct json_pages listing = { .name = "kvs" };
-    uint32_t left = (uint32_t)flags->limit;
-    int status = COMMAND_OK;
-    bool more = true;
+    struct pager pager = { .range = &range };
     if (!client_range(flags, argc, argv, &range))
         return COMMAND_USAGE;
     if (flags->count)
-        return client_show(session, flags, holdfast_list(session->db, &range, &session->call),
+        return client_show(session, holdfast_list(session->db, &range, &session->call),
                            print_count);
     struct json prefixes[2];
     json_init(&prefixes[0]);
     json_init(&prefixes[1]);
-    while (more) {
-        range.limit = flags->limit == 0 || left > 1000 ? 0 : left;
-        next = holdfast_list(session->db, &range, &session->call);
-        if (next->error != HOLDFAST_OK) {
-            plain.json =
-                flags->json && !listing.begun; /* otherwise the document is closed, with `more` */
-            status = next->error == HOLDFAST_COMPACTED && page != NULL
-                         ? client_fail_with(session, &plain, next, OVERTAKEN)
-                         : client_fail(session, &plain, next);
-            break;
-        }
-        holdfast_result_free(page); /* its cursor was needed until now */
-        page = next;
-        client_note(session, page);
-        if (flags->json) {
-            json_pages_add(&listing, page);
-            keep_prefixes(prefixes, page);
-        } else {
-            print_lines(flags, page);
-        }
-        left -= page->count < left ? (uint32_t)page->count : left;
-        range.cursor = page->more ? page->cursor : NULL;
-        more = page->more && (flags->limit == 0 || left > 0) && !ferror(stdout);
+    while (pager_next(session, &pager)) {
+        if (flags->json)
+            keep_prefixes(prefixes, pager.page);
+        else
+            print_lines(flags, pager.page);
     }
-    if (listing.begun) {
-        json_pages_end(&listing, range.cursor);
+    if (pager.in_document) {
+        pager_print_end(&pager);
         if (range.delimiter.size > 0)
             print_prefixes(prefixes);
         puts("}");
     }
     json_fini(&prefixes[0]);
     json_fini(&prefixes[1]);
-    holdfast_result_free(page);
-    return status;
+    holdfast_result_free(pager.page);
+    return pager.status;
 }

@@ -1,21 +1,42 @@
 /* main.c - finds the subcommand and runs it. */
-#include "commands.h"
+#include "demo/demo.h"
+#include "session.h"
 
-#include <holdfast/command_line.h>
 #include <holdfast/etcd_settings.h>
 #include <holdfast/mapped_files.h>
 #include <holdfast/server.h>
+#include <holdfast/storage.h>
 #include <holdfast/tools.h>
-#include <holdfast/values.h>
 
+#include <event2/event.h>
 #include <signal.h>
-#include <stdio.h>
-#include <string.h>
 
 struct subcommand {
     const char *name, *summary;
     int (*run)(int argc, char **argv);
 };
+
+static int version_command(int argc, char **argv)
+{
+    static const struct flag none = { .name = NULL };
+    static const struct usage usage = { .arguments = "",
+                                        .summary =
+                                            "prints the versions of the program and its libraries",
+                                        .flags = &none };
+    int status = command_read(&usage, &argc, argv, NULL);
+    if (status != COMMAND_CONTINUE)
+        return status;
+    printf("holdfast %s\n"
+           "lmdb %s\n"
+           "libevent %s\n"
+           "libcurl %s\n",
+           PACKAGE_VERSION, storage_version(), event_get_version(), holdfast_curl_version());
+    printf("reads log %d-%d, state %d-%d, frames %d-%d, backups %d-%d, cluster versions %d-%u\n",
+           LOG_VERSION_OLDEST, LOG_VERSION_NEWEST, STATE_VERSION_OLDEST, STATE_VERSION_NEWEST,
+           FRAME_VERSION_OLDEST, FRAME_VERSION_NEWEST, ROW_STREAM_VERSION_OLDEST,
+           ROW_STREAM_VERSION_NEWEST, CLUSTER_VERSION_FIRST, cluster_version_supported());
+    return COMMAND_OK;
+}
 
 static int help_command(int argc, char **argv);
 

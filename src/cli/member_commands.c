@@ -1,18 +1,14 @@
 /* member_commands.c - holdfast member and holdfast leader: membership and leadership. */
 #include "session.h"
 
-#include <cjson/cJSON.h>
-#include <string.h>
-
 /* The role also shows any pending change to the member. */
 static void explain_role(cJSON *member)
 {
-    char role[TABLE_CELL_MAX], replaces[TABLE_CELL_MAX], text[80];
-    client_cell(member, "role", role);
-    client_cell(member, "replaces", replaces);
-    bool stays = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(member, "stays_learner"));
-    snprintf(text, sizeof text, "%.20s%s%.20s%s", role, replaces[0] != '\0' ? ", replaces " : "",
-             replaces, stays ? ", stays" : "");
+    char text[80];
+    const char *replaces = CELL(member, "replaces");
+    bool stays = tree_is_true(member, "stays_learner");
+    snprintf(text, sizeof text, "%.20s%s%.20s%s", CELL(member, "role"),
+             replaces[0] != '\0' ? ", replaces " : "", replaces, stays ? ", stays" : "");
     cJSON_ReplaceItemInObjectCaseSensitive(member, "role", cJSON_CreateString(text));
 }
 
@@ -23,19 +19,18 @@ static void print_members(cJSON *json)
     static const char *const names[] = { "name",      "id",  "role",   "raft_addr",
                                          "http_addr", "lag", "health", "last_contact_ms" };
     cJSON *member;
-    cJSON *members = cJSON_GetObjectItemCaseSensitive(json, "members");
+    cJSON *members = tree_get(json, "members");
     cJSON_ArrayForEach(member, members) explain_role(member);
     client_print_rows(members, sizeof names / sizeof names[0], headings, names);
 }
 
 static bool is_unreachable(const cJSON *status, const cJSON *member)
 {
-    const cJSON *links = cJSON_GetObjectItemCaseSensitive(status, "unreachable"), *link;
+    const cJSON *links = tree_get(status, "unreachable"), *link;
     cJSON_ArrayForEach(link, links)
     {
-        if (cJSON_Compare(cJSON_GetObjectItemCaseSensitive(link, "id"),
-                          cJSON_GetObjectItemCaseSensitive(member, "id"), true))
-            return !cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(link, "calls_back"));
+        if (cJSON_Compare(tree_get(link, "id"), tree_get(member, "id"), true))
+            return !tree_is_true(link, "calls_back");
     }
     return false;
 }
@@ -57,48 +52,45 @@ static void fill_health(struct session *session, const char *node, cJSON *member
     holdfast_result_free(result);
 }
 
-int client_show_members(struct session *session, const struct client_flags *flags,
-                        struct holdfast_result *result, void (*print)(cJSON *json))
+int client_show_members(struct session *session, struct holdfast_result *result,
+                        void (*print)(cJSON *json))
 {
-    if (result->error != HOLDFAST_OK || flags->json)
-        return client_show(session, flags, result, NULL);
+    if (result->error != HOLDFAST_OK || session->flags.json)
+        return client_show(session, result, NULL);
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
-    if (cJSON_IsFalse(cJSON_GetObjectItemCaseSensitive(json, "from_leader"))) {
+    if (cJSON_IsFalse(tree_get(json, "from_leader"))) {
         fprintf(stderr,
                 "holdfast: no leader answered, so this is the view of %s; see: holdfast doctor\n",
                 result->node);
-        fill_health(session, result->node, cJSON_GetObjectItemCaseSensitive(json, "members"));
+        fill_health(session, result->node, tree_get(json, "members"));
     }
     print(json);
     cJSON_Delete(json);
-    return client_show(session, flags, result, NULL);
+    return client_show(session, result, NULL);
 }
 
 /* The response to a change lists the new members. */
 static bool leaves_one_copy(const struct holdfast_result *result)
 {
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size), *member;
-    cJSON *members = cJSON_GetObjectItemCaseSensitive(json, "members");
+    cJSON *members = tree_get(json, "members");
     unsigned copies = 0;
     cJSON_ArrayForEach(member, members)
     {
-        char role[TABLE_CELL_MAX];
-        client_cell(member, "role", role);
-        copies += strcmp(role, "witness") != 0;
+        copies += strcmp(CELL(member, "role"), "witness") != 0;
     }
     cJSON_Delete(json);
     return copies == 1;
 }
 
 /* Prints `done`, if any, when the change has succeeded.  Frees the result. */
-static int show_change(struct session *session, const struct client_flags *flags,
-                       struct holdfast_result *result, const char *done)
+static int show_change(struct session *session, struct holdfast_result *result, const char *done)
 {
     if (result->error != HOLDFAST_OK && result->outcome == HOLDFAST_UNKNOWN)
-        return client_fail_with(session, flags, result,
+        return client_fail_with(session, result,
                                 "the change may have been made: see holdfast member list");
-    int status = client_show(session, flags, result, NULL);
-    if (status == COMMAND_OK && !flags->json && done != NULL)
+    int status = client_show(session, result, NULL);
+    if (status == COMMAND_OK && !session->flags.json && done != NULL)
         puts(done);
     return status;
 }
@@ -111,11 +103,6 @@ static cJSON *body_of(const char *name, const char *value, bool learner)
     if (learner)
         cJSON_AddBoolToObject(json, "learner", true);
     return json;
-}
-
-static bool is_address(const char *text)
-{
-    return strchr(text, ':') != NULL;
 }
 
 /* The command that starts a new member.  Where clients need TLS or a token, the node needs the
@@ -138,26 +125,26 @@ static void write_start(struct session *session, const char *raft_addr, char *ou
     holdfast_result_free(info);
 }
 
-static int add(struct session *session, const struct client_flags *flags, const char *raft_addr)
+static int add(struct session *session, const char *raft_addr)
 {
     char start[800], done[1200];
-    cJSON *body = body_of("raft_addr", raft_addr, flags->learner);
+    cJSON *body = body_of("raft_addr", raft_addr, session->flags.learner);
     write_start(session, raft_addr, start, sizeof start);
     snprintf(done, sizeof done,
              "A member is expected at %.270s; start it within ten minutes, with an empty "
              "--data-dir:\n%s",
              raft_addr, start);
-    return show_change(session, flags, client_request(session, "POST", "/cluster/members", body),
-                       done);
+    return show_change(session, client_request(session, "POST", "/cluster/members", body), done);
 }
 
-static int replace(struct session *session, const struct client_flags *flags, const char *old,
-                   const char *new)
+static int replace(struct session *session, const char *old, const char *new)
 {
     char path[PATH_TEXT_MAX], start[800], done[1600];
-    client_path(path, "/cluster/members/", old, flags->force ? "/replace?force" : "/replace");
-    cJSON *body = body_of(is_address(new) ? "raft_addr" : "to", new, false);
-    if (is_address(new)) {
+    client_path(path, "/cluster/members/", old,
+                session->flags.force ? "/replace?force" : "/replace");
+    bool is_address = strchr(new, ':') != NULL;
+    cJSON *body = body_of(is_address ? "raft_addr" : "to", new, false);
+    if (is_address) {
         write_start(session, new, start, sizeof start);
         snprintf(done, sizeof done,
                  "%.270s leaves when the member at %.270s has caught up; start it with an empty "
@@ -166,59 +153,59 @@ static int replace(struct session *session, const struct client_flags *flags, co
     } else {
         snprintf(done, sizeof done, "%.270s has replaced %.270s", new, old);
     }
-    return show_change(session, flags, client_request(session, "POST", path, body), done);
+    return show_change(session, client_request(session, "POST", path, body), done);
 }
 
-static int promote(struct session *session, const struct client_flags *flags, const char *member)
+static int promote(struct session *session, const char *member)
 {
     char path[PATH_TEXT_MAX], done[300];
-    client_path(path, "/cluster/members/", member, flags->force ? "/promote?force" : "/promote");
+    client_path(path, "/cluster/members/", member,
+                session->flags.force ? "/promote?force" : "/promote");
     snprintf(done, sizeof done, "%.200s is a voter", member);
-    return show_change(session, flags, client_request(session, "POST", path, NULL), done);
+    return show_change(session, client_request(session, "POST", path, NULL), done);
 }
 
-static int remove_member(struct session *session, const struct client_flags *flags,
-                         const char *member)
+static int remove_member(struct session *session, const char *member)
 {
     char path[PATH_TEXT_MAX], done[320];
-    client_path(path, "/cluster/members/", member, flags->force ? "?force" : "");
+    client_path(path, "/cluster/members/", member, session->flags.force ? "?force" : "");
     struct holdfast_result *result = client_request(session, "DELETE", path, NULL);
     snprintf(done, sizeof done, "%.200s was removed%s", member,
              leaves_one_copy(result)
                  ? "\nOne copy of the data remains, and no member may fail; add a node with --join."
                  : "");
-    return show_change(session, flags, result, done);
+    return show_change(session, result, done);
 }
 
-int client_member(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_member(struct session *session, int argc, char **argv)
 {
     const char *what = argc > 0 ? argv[0] : "list";
-    if (flags->learner && strcmp(what, "add") != 0)
+    if (session->flags.learner && strcmp(what, "add") != 0)
         return usage_error("--learner is only for: holdfast member add HOST:RAFTPORT");
     if (strcmp(what, "list") == 0 && argc <= 1)
         return client_show_members(
-            session, flags, holdfast_document(session->db, "/cluster/members", &session->call),
+            session, holdfast_document(session->db, "/cluster/members", &session->call),
             print_members);
     if (strcmp(what, "add") == 0 && argc == 2)
-        return add(session, flags, argv[1]);
+        return add(session, argv[1]);
     if (strcmp(what, "remove") == 0 && argc == 2)
-        return remove_member(session, flags, argv[1]);
+        return remove_member(session, argv[1]);
     if (strcmp(what, "promote") == 0 && argc == 2)
-        return promote(session, flags, argv[1]);
+        return promote(session, argv[1]);
     if (strcmp(what, "replace") == 0 && argc == 3)
-        return replace(session, flags, argv[1], argv[2]);
+        return replace(session, argv[1], argv[2]);
     return usage_error("member takes: list | add HOST:RAFTPORT | remove MEMBER | promote MEMBER | "
                        "replace MEMBER BY, where BY is a member or the HOST:RAFTPORT of a new one");
 }
 
-int client_leader(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_leader(struct session *session, int argc, char **argv)
 {
     if (strcmp(argv[0], "transfer") != 0)
         return usage_error("leader takes: transfer [MEMBER]");
     cJSON *body = argc == 2 ? body_of("to", argv[1], false) : NULL;
     int status =
-        show_change(session, flags, client_request(session, "POST", "/cluster/leader", body), NULL);
-    if (status != COMMAND_OK || flags->json)
+        show_change(session, client_request(session, "POST", "/cluster/leader", body), NULL);
+    if (status != COMMAND_OK || session->flags.json)
         return status;
     struct holdfast_result *info = holdfast_info(session->db, &session->call);
     const char *name = "another member";

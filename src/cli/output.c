@@ -2,32 +2,11 @@
 #include "session.h"
 
 #include <holdfast/json.h>
-#include <holdfast/panic.h>
 #include <holdfast/percent.h>
-#include <holdfast/text.h>
 
-#include <cjson/cJSON.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
-
-struct holdfast_call client_call(const struct client_flags *flags)
-{
-    struct holdfast_call call = HOLDFAST_CALL_INIT;
-    call.timeout_ms = (uint32_t)flags->timeout_ms;
-    call.consistency =
-        flags->max_stale_ms > 0 ? HOLDFAST_STALE : (enum holdfast_consistency)flags->consistency;
-    call.max_stale_ms = (uint32_t)flags->max_stale_ms;
-    call.min_revision = flags->min_revision;
-    call.at = flags->at;
-    call.conditional = flags->condition.given;
-    call.if_revision = flags->condition.revision;
-    call.ttl_ms = flags->key_ttl_ms;
-    call.lease = flags->lease;
-    call.idempotency_key = flags->idempotency_key;
-    return call;
-}
 
 struct holdfast_result *client_request(struct session *session, const char *method,
                                        const char *path, cJSON *object)
@@ -141,23 +120,19 @@ static void print_own_error(const struct holdfast_result *result, const char *hi
     json_print_object(&json, stdout);
 }
 
-int client_fail(struct session *session, const struct client_flags *flags,
-                struct holdfast_result *result)
+int client_fail(struct session *session, struct holdfast_result *result)
 {
-    return client_fail_with(session, flags, result, hint_for(session, result));
+    return client_fail_with(session, result, hint_for(session, result));
 }
 
-int client_fail_with(struct session *session, const struct client_flags *flags,
-                     struct holdfast_result *result, const char *hint)
+int client_fail_with(struct session *session, struct holdfast_result *result, const char *hint)
 {
     enum command_status status = client_status_of(result);
     client_note(session, result);
-    if (flags->json) {
-        if (result->code[0] != '\0')
-            client_print_json(result);
-        else
-            print_own_error(result, hint);
-    }
+    if (session->flags.json && result->code[0] != '\0')
+        client_print_json(result);
+    else if (session->flags.json)
+        print_own_error(result, hint);
     fflush(stdout);
     fprintf(stderr, "holdfast: %s%s%s\n", result->message, hint[0] == '\0' ? "" : "; ", hint);
     holdfast_result_free(result);
@@ -184,29 +159,33 @@ void client_print_json(const struct holdfast_result *result)
         putchar('\n');
 }
 
-int client_show(struct session *session, const struct client_flags *flags,
-                struct holdfast_result *result, client_print_fn *print)
+int client_show(struct session *session, struct holdfast_result *result, client_print_fn *print)
 {
     if (result->error != HOLDFAST_OK)
-        return client_fail(session, flags, result);
+        return client_fail(session, result);
     client_note(session, result);
-    if (flags->json)
+    if (session->flags.json)
         client_print_json(result);
     else if (print != NULL)
-        print(flags, result);
+        print(&session->flags, result);
     holdfast_result_free(result);
     return COMMAND_OK;
 }
 
-int client_show_parsed(struct session *session, const struct client_flags *flags,
-                       struct holdfast_result *result, void (*print)(cJSON *json))
+int client_show_parsed(struct session *session, struct holdfast_result *result,
+                       void (*print)(cJSON *json))
 {
-    if (result->error == HOLDFAST_OK && !flags->json) {
+    if (result->error == HOLDFAST_OK && !session->flags.json) {
         cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
         print(json);
         cJSON_Delete(json);
     }
-    return client_show(session, flags, result, NULL);
+    return client_show(session, result, NULL);
+}
+
+int client_show_document(struct session *session, const char *path, void (*print)(cJSON *json))
+{
+    return client_show_parsed(session, holdfast_document(session->db, path, &session->call), print);
 }
 
 /* The raw contents of a page's array. */
@@ -231,49 +210,74 @@ static struct holdfast_bytes items_of(struct holdfast_bytes json)
                                      : holdfast_bytes(begin, (size_t)(p - begin));
 }
 
-void json_pages_add(struct json_pages *pages, const struct holdfast_result *page)
+static void add_to_document(struct pager *pager)
 {
-    struct holdfast_bytes items = items_of(page->json);
-    if (!pages->begun)
-        printf("{\"%s\":[", pages->name);
-    else if (items.size > 0 && pages->has_items)
+    struct holdfast_bytes items = items_of(pager->page->json);
+    if (!pager->in_document)
+        printf("{\"%s\":[", pager->range != NULL ? "kvs" : "changes");
+    else if (items.size > 0 && pager->has_items)
         putchar(',');
     fwrite(items.data, 1, items.size, stdout);
-    pages->revision = pages->begun ? pages->revision : page->revision;
-    pages->count += page->count;
-    pages->has_items |= items.size > 0;
-    pages->begun = true;
+    pager->has_items |= items.size > 0;
+    pager->in_document = true;
 }
 
-void json_pages_end(const struct json_pages *pages, const char *cursor)
-{
-    printf("],\"count\":%" PRIu64 ",\"more\":%s", pages->count, cursor != NULL ? "true" : "false");
-    if (cursor != NULL)
-        printf(",\"cursor\":\"%s\"", cursor);
-    printf(",\"revision\":%" PRIu64, pages->revision);
-}
+static const char OVERTAKEN[] = "the list is incomplete: run it again; if this recurs, read its "
+                                "output faster, or let the nodes keep a longer history";
 
-static void print_percent(const unsigned char *p, size_t size)
+bool pager_next(struct session *session, struct pager *pager)
 {
-    for (size_t i = 0; i < size; i++) {
-        if (p[i] > ' ' && p[i] < 0x7f && p[i] != '%')
-            putchar(p[i]);
-        else
-            printf("%%%02X", p[i]);
+    struct holdfast_result *last = pager->page, *next;
+    uint64_t limit = session->flags.limit != 0 ? session->flags.limit : UINT64_MAX;
+    if (last != NULL &&
+        (!last->more || pager->count >= limit || fflush(stdout) != 0 || ferror(stdout)))
+        return false;
+    uint32_t wanted = limit - pager->count <= PAGE_KEYS_MAX ? (uint32_t)(limit - pager->count) : 0;
+    if (pager->range != NULL) {
+        pager->range->limit = wanted;
+        pager->range->cursor = last != NULL ? last->cursor : NULL;
+        next = holdfast_list(session->db, pager->range, &session->call);
+    } else {
+        pager->history->limit = wanted;
+        pager->history->cursor = last != NULL ? last->cursor : NULL;
+        next = holdfast_history(session->db, pager->history, &session->call);
     }
+    if (next->error != HOLDFAST_OK) {
+        bool overtaken = next->error == HOLDFAST_COMPACTED && last != NULL && pager->range != NULL;
+        session->flags.json &= !pager->in_document; /* else the document is closed, with `more` */
+        pager->status =
+            client_fail_with(session, next, overtaken ? OVERTAKEN : hint_for(session, next));
+        return false;
+    }
+    pager->revision = last != NULL ? pager->revision : next->revision;
+    pager->count += next->count;
+    pager->page = next;
+    holdfast_result_free(last);
+    client_note(session, next);
+    if (session->flags.json)
+        add_to_document(pager);
+    return true;
+}
+
+void pager_print_end(const struct pager *pager)
+{
+    printf("],\"count\":%" PRIu64 ",\"more\":%s", pager->count,
+           pager->page->more ? "true" : "false");
+    if (pager->page->more)
+        printf(",\"cursor\":\"%s\"", pager->page->cursor);
+    printf(",\"revision\":%" PRIu64, pager->revision);
 }
 
 void client_print_bytes(struct holdfast_bytes bytes, bool percent)
 {
     const unsigned char *p = bytes.data;
-    if (percent) {
-        print_percent(p, bytes.size);
-        return;
-    }
     for (size_t i = 0; i < bytes.size;) {
-        size_t n = text_printable(p + i, bytes.size - i);
+        size_t n = percent ? p[i] > ' ' && p[i] < 0x7f && p[i] != '%'
+                           : text_printable(p + i, bytes.size - i);
         if (n > 0)
             fwrite(p + i, 1, n, stdout);
+        else if (percent)
+            printf("%%%02X", p[i]);
         else if (p[i] == '\n' || p[i] == '\t')
             fputs(p[i] == '\n' ? "\\n" : "\\t", stdout);
         else
@@ -287,10 +291,7 @@ void client_print_bytes(struct holdfast_bytes bytes, bool percent)
 void table_add(struct table *table, const char *const *texts)
 {
     ASSERT(table->columns <= TABLE_COLUMNS_MAX);
-    void *cells = realloc(table->cells, (table->rows + 1) * sizeof *table->cells);
-    if (cells == NULL)
-        return;
-    table->cells = cells;
+    table->cells = memory_grow(table->cells, table->rows + 1, sizeof *table->cells);
     for (size_t i = 0; i < table->columns; i++)
         snprintf(table->cells[table->rows][i], TABLE_CELL_MAX, "%s",
                  texts[i][0] == '\0' ? "-" : texts[i]);
@@ -306,7 +307,7 @@ static size_t width_of(const char *text)
     return n;
 }
 
-void table_print(const struct table *table)
+void table_print(struct table *table)
 {
     size_t widths[TABLE_COLUMNS_MAX] = { 0 };
     for (size_t row = 0; row < table->rows; row++) {
@@ -323,13 +324,7 @@ void table_print(const struct table *table)
         }
         putchar('\n');
     }
-}
-
-void table_free(struct table *table)
-{
     free(table->cells);
-    table->cells = NULL;
-    table->rows = 0;
 }
 
 static void write_duration(uint64_t ms, char *out, size_t size)
@@ -345,9 +340,9 @@ static void write_duration(uint64_t ms, char *out, size_t size)
         snprintf(out, size, "%" PRIu64 "d%02" PRIu64 "h", s / 86400, s / 3600 % 24);
 }
 
-void client_cell(const cJSON *object, const char *name, char out[TABLE_CELL_MAX])
+const char *client_cell(const cJSON *object, const char *name, char out[TABLE_CELL_MAX])
 {
-    const cJSON *item = cJSON_GetObjectItemCaseSensitive(object, name), *word;
+    const cJSON *item = tree_get(object, name), *word;
     size_t size = strlen(name), used = 0;
     out[0] = '\0';
     if (cJSON_IsString(item))
@@ -361,6 +356,7 @@ void client_cell(const cJSON *object, const char *name, char out[TABLE_CELL_MAX]
         if (cJSON_IsString(word) && used + strlen(word->valuestring) + 2 < TABLE_CELL_MAX)
             used += (size_t)sprintf(out + used, "%s%s", used > 0 ? "," : "", word->valuestring);
     }
+    return out;
 }
 
 void client_print_rows(const cJSON *rows, size_t columns, const char *const *headings,
@@ -373,14 +369,11 @@ void client_print_rows(const cJSON *rows, size_t columns, const char *const *hea
     table_add(&table, headings);
     cJSON_ArrayForEach(object, rows)
     {
-        for (size_t i = 0; i < columns; i++) {
-            client_cell(object, names[i], cells[i]);
-            row[i] = cells[i];
-        }
+        for (size_t i = 0; i < columns; i++)
+            row[i] = client_cell(object, names[i], cells[i]);
         table_add(&table, row);
     }
     table_print(&table);
-    table_free(&table);
 }
 
 /* ---- arguments and input */
@@ -389,12 +382,10 @@ bool client_key(char *text, bool percent, struct holdfast_bytes *key)
 {
     size_t size = strlen(text);
     if (percent && strchr(text, '%') != NULL &&
-        !percent_decode(slice_of(text, size), false, (unsigned char *)text, &size)) {
-        usage_error(
+        !percent_decode(slice_of(text, size), false, (unsigned char *)text, &size))
+        return print_failure(
             "with --percent a %% in a key must be followed by two hexadecimal digits; %%25 is the "
             "percent sign itself");
-        return false;
-    }
     *key = holdfast_bytes(text, size);
     return true;
 }

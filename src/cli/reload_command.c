@@ -1,16 +1,6 @@
 /* reload_command.c - holdfast reload: every node reads its options, certificates and keys again. */
 #include "session.h"
 
-#include <cjson/cJSON.h>
-#include <string.h>
-
-static void print_names(const char *what, const cJSON *names)
-{
-    const cJSON *name;
-    cJSON_ArrayForEach(name, names)
-        printf("%s%s", name == names->child ? what : ", ", cJSON_GetStringValue(name));
-}
-
 static void print_response(const char *address, const cJSON *response)
 {
     const struct {
@@ -18,16 +8,16 @@ static void print_response(const char *address, const cJSON *response)
     } lists[] = { { "changed", " changed " },
                   { "files", " read " },
                   { "needs_restart", " needs a restart: " } };
-    const char *refused =
-        cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(response, "refused"));
+    const char *refused = tree_text(response, "refused");
     const char *separator = "";
     printf("%s:", address);
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
-        const cJSON *names = cJSON_GetObjectItemCaseSensitive(response, lists[i].member);
+        const cJSON *names = tree_get(response, lists[i].member), *name;
         if (cJSON_GetArraySize(names) == 0)
             continue;
         fputs(separator, stdout);
-        print_names(lists[i].what, names);
+        cJSON_ArrayForEach(name, names)
+            printf("%s%s", name == names->child ? lists[i].what : ", ", cJSON_GetStringValue(name));
         separator = ";";
     }
     if (refused != NULL)
@@ -35,27 +25,12 @@ static void print_response(const char *address, const cJSON *response)
     puts(*separator == '\0' && refused == NULL ? " nothing has changed" : "");
 }
 
-/* One document for all nodes. */
-static bool show(const struct client_flags *flags, cJSON *nodes, const char *address,
-                 struct holdfast_bytes json)
+int client_reload(struct session *session, int argc, char **argv)
 {
-    cJSON *response = cJSON_ParseWithLength(json.data, json.size);
-    bool refused = cJSON_IsString(cJSON_GetObjectItemCaseSensitive(response, "refused"));
-    if (!flags->json) {
-        print_response(address, response);
-        cJSON_Delete(response);
-        return refused;
-    }
-    cJSON_AddStringToObject(response, "node", address);
-    cJSON_AddItemToArray(nodes, response);
-    return refused;
-}
-
-int client_reload(struct session *session, const struct client_flags *flags, int argc, char **argv)
-{
+    const struct client_flags *flags = &session->flags;
     char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
-    struct holdfast_call call = client_call(flags);
-    cJSON *nodes = cJSON_CreateArray();
+    struct holdfast_call call = session->call;
+    cJSON *nodes = cJSON_CreateArray(); /* with JSON output, one document has all nodes */
     int status = COMMAND_OK;
     (void)argc, (void)argv;
     holdfast_result_free(holdfast_info(session->db, &call)); /* the library learns the members */
@@ -66,8 +41,13 @@ int client_reload(struct session *session, const struct client_flags *flags, int
         struct holdfast_result *result =
             holdfast_request(session->db, "POST", "/admin/reload", holdfast_bytes(NULL, 0), &call);
         if (result->error == HOLDFAST_OK) {
-            if (show(flags, nodes, address, result->json))
+            cJSON *response = cJSON_ParseWithLength(result->json.data, result->json.size);
+            if (tree_text(response, "refused") != NULL)
                 status = COMMAND_NOT_FOUND;
+            if (!flags->json)
+                print_response(address, response);
+            cJSON_AddStringToObject(response, "node", address);
+            cJSON_AddItemToArray(nodes, response);
             holdfast_result_free(result);
             continue;
         }
@@ -75,7 +55,7 @@ int client_reload(struct session *session, const struct client_flags *flags, int
         fprintf(stderr, "%s: ", address);
         bool bad_file = result->error == HOLDFAST_BAD_REQUEST;
         bool is_unreachable = result->error == HOLDFAST_UNREACHABLE;
-        status = client_fail(session, flags, result);
+        status = client_fail(session, result);
         if (bad_file)
             status = COMMAND_NOT_FOUND;
         if (is_unreachable && !flags->json)

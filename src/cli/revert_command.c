@@ -2,8 +2,6 @@
  * condition that the keys have not changed meanwhile. */
 #include "session.h"
 
-#include <holdfast/text.h>
-
 #include <inttypes.h>
 
 enum {
@@ -65,11 +63,11 @@ static void print_reverted(const struct client_flags *flags, const struct holdfa
 
 /* A preview without changes is a success, unless the one key that was named is skipped or unknown:
  * mistyped, or a prefix without --prefix. */
-static int finish_unchanged(struct session *session, const struct client_flags *flags,
-                            struct holdfast_bytes key, struct holdfast_result *preview)
+static int finish_unchanged(struct session *session, struct holdfast_bytes key,
+                            struct holdfast_result *preview)
 {
     bool skipped = preview->reverted->skipped > 0;
-    int status = client_show(session, flags, preview, print_reverted);
+    int status = client_show(session, preview, print_reverted);
     if (key.size == 0)
         return status;
     if (skipped)
@@ -85,31 +83,30 @@ static int finish_unchanged(struct session *session, const struct client_flags *
     return status;
 }
 
-static int apply(struct session *session, const struct client_flags *flags,
-                 const struct holdfast_revert *revert)
+static int apply(struct session *session, const struct holdfast_revert *revert)
 {
     if (session->call.timeout_ms == 0)
         session->call.timeout_ms = APPLY_TIMEOUT_MS;
     struct holdfast_result *result = holdfast_revert(session->db, revert, &session->call);
     if (result->error == HOLDFAST_CONDITION_FAILED)
-        return client_fail_with(session, flags, result,
+        return client_fail_with(session, result,
                                 "nothing was reverted: run it again for a new preview, or add "
                                 "--force to revert such changes too");
     if (result->outcome == HOLDFAST_UNKNOWN)
-        return client_fail_with(session, flags, result,
+        return client_fail_with(session, result,
                                 "it may still be applied, as a whole: --dry-run shows whether "
                                 "the keys still differ");
     bool changed = result->error == HOLDFAST_OK && result->reverted->put + result->deleted > 0;
     uint64_t revision = result->revision;
-    int status = client_show(session, flags, result, print_reverted);
+    int status = client_show(session, result, print_reverted);
     if (changed)
-        client_print_undo(session, flags, revert->key.size > 0 ? revert->key : revert->prefix,
-                          revision);
+        client_print_undo(session, revert->key.size > 0 ? revert->key : revert->prefix, revision);
     return status;
 }
 
-int client_revert(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_revert(struct session *session, int argc, char **argv)
 {
+    const struct client_flags *flags = &session->flags;
     struct holdfast_revert revert = HOLDFAST_REVERT_INIT;
     char text[256], to[24];
     if ((argc == 1) == (flags->prefix != NULL) || (argc == 1 && argv[0][0] == '\0'))
@@ -124,18 +121,18 @@ int client_revert(struct session *session, const struct client_flags *flags, int
     revert.dry_run = true;
     struct holdfast_result *preview = holdfast_revert(session->db, &revert, &session->call);
     if (preview->error != HOLDFAST_OK)
-        return client_fail(session, flags, preview);
+        return client_fail(session, preview);
     for (int action = HOLDFAST_REVERT_PUT; !flags->json && action <= HOLDFAST_REVERT_SKIP; action++)
         print_action(flags, preview->reverted, (enum holdfast_revert_action)action);
     if (preview->reverted->put + preview->deleted == 0)
-        return finish_unchanged(session, flags, revert.key, preview);
+        return finish_unchanged(session, revert.key, preview);
     describe_preview(flags, preview->reverted, text, sizeof text);
     snprintf(to, sizeof to, "%" PRIu64, preview->reverted->to); /* an age would have moved on */
     revert.to = to;
     revert.dry_run = false;
     revert.if_unchanged_since = flags->force ? 0 : preview->revision;
     fflush(stdout);
-    int status = client_confirm(session, flags, preview, text);
+    int status = client_confirm(session, preview, text);
     holdfast_result_free(preview);
-    return status == COMMAND_CONTINUE ? apply(session, flags, &revert) : status;
+    return status == COMMAND_CONTINUE ? apply(session, &revert) : status;
 }

@@ -1,8 +1,6 @@
 /* session.c - runs a command: from the command line in a session of its own, or in the shell's. */
 #include "session.h"
 
-#include <string.h>
-
 const struct client_command *client_command_find(const struct client_command *commands,
                                                  const char *name)
 {
@@ -82,24 +80,20 @@ const char *client_command_meant(const char *word, const char *next)
     return NULL;
 }
 
-static int run_in_own_session(struct session *session, const struct client_command *command,
-                              const struct client_flags *flags, int argc, char **argv)
+static struct holdfast_call call_of(const struct client_flags *flags)
 {
-    struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
-    session->connect = flags->connect;
-    options.timeout_ms = (uint32_t)flags->timeout_ms;
-    int status = connect_open(&session->connect, &options, &session->db);
-    if (status != COMMAND_OK)
-        return status;
-    status = command->run(session, flags, argc, argv);
-    holdfast_close(session->db);
-    return status;
+    struct holdfast_call call = flags->call;
+    call.size = sizeof call;
+    call.timeout_ms = (uint32_t)flags->timeout_ms;
+    call.consistency =
+        flags->max_stale_ms > 0 ? HOLDFAST_STALE : (enum holdfast_consistency)flags->consistency;
+    call.max_stale_ms = (uint32_t)flags->max_stale_ms;
+    return call;
 }
 
 int client_command_run(struct session *session, const struct client_command *command, int argc,
                        char **argv)
 {
-    struct client_flags flags = session->base;
     const struct usage usage = {
         .arguments = command->arguments,
         .summary = command->summary,
@@ -110,18 +104,27 @@ int client_command_run(struct session *session, const struct client_command *com
                   "compacted,\nor some requests of a load failed, 2 wrong usage, 3 no answer from "
                   "the cluster,\n4 unknown whether the write was applied",
         .flags = client_flags,
-        .groups = command->flags & ~(session->in_shell ? (unsigned)FLAG_CONNECTION : 0u),
+        .groups = command->flags | FLAG_COMMON | (session->in_shell ? 0u : FLAG_CONNECTION),
         .arguments_min = command->arguments_min,
         .arguments_max = command->arguments_max,
     };
-    int status = command_read(&usage, &argc, argv, &flags);
+    session->flags = session->base;
+    int status = command_read(&usage, &argc, argv, &session->flags);
     if (status != COMMAND_CONTINUE)
         return status;
     const char *meant = argc > 0 ? client_command_meant(command->name, argv[0]) : NULL;
     if (meant != NULL)
         return usage_error("there is no command \"%s %s\"; use: %s%s", command->name, argv[0],
                            session->in_shell ? "" : "holdfast ", meant);
-    session->call = client_call(&flags);
-    return session->in_shell ? command->run(session, &flags, argc, argv)
-                             : run_in_own_session(session, command, &flags, argc, argv);
+    session->call = call_of(&session->flags);
+    if (session->in_shell)
+        return command->run(session, argc, argv);
+    struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
+    options.timeout_ms = session->call.timeout_ms;
+    session->connect = session->flags.connect;
+    status = connect_open(&session->connect, &options, &session->db);
+    if (status == COMMAND_OK)
+        status = command->run(session, argc, argv);
+    holdfast_close(session->db);
+    return status;
 }

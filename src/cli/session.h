@@ -4,14 +4,11 @@
 #define CLI_SESSION_H
 
 #include <holdfast/connect.h>
+#include <holdfast/json_tree.h>
 #include <holdfast/progress.h>
+#include <holdfast/text.h>
 
 /* ---- client_flags.c */
-
-struct condition {
-    bool given;
-    uint64_t revision;
-};
 
 /* The flags of `holdfast bench`; 0: not given. */
 struct bench_plan {
@@ -31,7 +28,7 @@ struct lock_wait {
 };
 
 struct client_flags {
-    const char *idempotency_key;
+    struct holdfast_call call; /* those of its members that a flag can fill directly */
     /* how to reach the cluster; in the shell these are given at startup */
     struct connect connect;
     /* any command */
@@ -39,22 +36,19 @@ struct client_flags {
     uint64_t timeout_ms; /* 0: the library's */
     /* command-specific */
     size_t consistency; /* enum holdfast_consistency */
-    uint64_t max_stale_ms, min_revision;
-    struct condition condition;
+    uint64_t max_stale_ms;
     bool raw, percent, keys_only, count, reverse, force, learner, certificate;
     bool exact, initial, previous;
     uint64_t from_revision; /* 0: from now on */
     char *prefix, *start, *end, *delimiter, *match;
-    uint64_t limit;      /* 0: all */
-    const char *at, *to; /* a WHEN; or NULL */
+    uint64_t limit; /* 0: all */
+    const char *to; /* a WHEN; or NULL */
     bool dry_run, yes;
     const char *file;
     const char *backup; /* of an export */
     bool partial;       /* of an import */
     const char *role;   /* of a token; comma-separated */
     uint64_t ttl_ms;
-    uint64_t key_ttl_ms; /* of a put or a touch */
-    const char *lease;
     uint64_t lock_ttl_ms;
     struct lock_wait wait;
     const char *value;     /* of a lock */
@@ -63,8 +57,8 @@ struct client_flags {
 };
 
 enum client_flag {
-    FLAG_CONNECTION = 1 << 0, /* those of connect.h, --only-endpoints */
-    FLAG_COMMON = 1 << 1,     /* --output, --timeout */
+    FLAG_CONNECTION = 1 << 0, /* every command outside the shell: connect.h, --only-endpoints */
+    FLAG_COMMON = 1 << 1,     /* every command: --output, --timeout */
     FLAG_READ = 1 << 2,       /* --consistency, --max-stale, --min-revision */
     FLAG_CONDITION = 1 << 3,
     FLAG_RAW = 1 << 4,
@@ -96,7 +90,6 @@ extern const struct flag client_flags[]; /* into struct client_flags */
 
 /* ---- session.c */
 
-struct cJSON;
 struct client_command;
 
 struct session {
@@ -104,18 +97,22 @@ struct session {
     const struct client_command *commands; /* for the shell; a nameless entry ends it */
     struct connect connect;                /* how `db` was opened */
     struct client_flags base;              /* what each command of the shell begins with */
-    struct holdfast_call call;             /* from the flags of the running command */
+    struct client_flags flags;             /* of the running command */
+    struct holdfast_call call;             /* from those flags */
     bool in_shell, interactive;
     char *(*next_line)(struct session *session, const char *prompt); /* shell: malloced, or NULL */
     char at[HOLDFAST_URL_MAX]; /* for the prompt: the leader, else the node that answered */
     bool at_leader;
 };
 
+/* argv[0] is the first argument.  Returns the exit status. */
+typedef int client_command_fn(struct session *session, int argc, char **argv);
+
 struct client_command {
     const char *name, *arguments, *summary;
     unsigned flags; /* enum client_flag */
     int arguments_min, arguments_max;
-    int (*run)(struct session *session, const struct client_flags *flags, int argc, char **argv);
+    client_command_fn *run;
 };
 
 /* NULL if there is no such command. */
@@ -128,49 +125,24 @@ const char *client_command_meant(const char *word, const char *next);
 int client_command_run(struct session *session, const struct client_command *command, int argc,
                        char **argv);
 
-/* ---- the commands; argv[0] is the first argument */
+/* ---- the commands */
 
-int client_get(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_put(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_touch(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_delete(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_list(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_usage(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_history(struct session *session, const struct client_flags *flags, int argc,
-                   char **argv);
-int client_compact(struct session *session, const struct client_flags *flags, int argc,
-                   char **argv);
-int client_revert(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_batch(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_txn(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_watch(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_status(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_info(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_stats(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_health(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_member(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_upgrade(struct session *session, const struct client_flags *flags, int argc,
-                   char **argv);
-int client_leader(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_reload(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_role(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_token(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_whoami(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_lease(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_lock(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_backup(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_export(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_import(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_defrag(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_bench(struct session *session, const struct client_flags *flags, int argc, char **argv);
-int client_shell(struct session *session, const struct client_flags *flags, int argc, char **argv);
+extern const struct client_command client_commands[]; /* an entry without a name ends the table */
+
+client_command_fn client_get, client_put, client_touch, client_delete, client_list, client_usage;
+client_command_fn client_history, client_compact, client_revert;
+client_command_fn client_batch, client_txn, client_watch, client_lease, client_lock;
+client_command_fn client_status, client_info, client_stats, client_health;
+client_command_fn client_member, client_upgrade, client_leader, client_reload, client_defrag;
+client_command_fn client_role, client_token, client_whoami;
+client_command_fn client_backup, client_export, client_import;
+client_command_fn client_bench, client_shell;
 
 /* ---- output.c */
 
-struct holdfast_call client_call(const struct client_flags *flags);
 /* Takes `object`, which is sent as the body; it may be NULL. */
 struct holdfast_result *client_request(struct session *session, const char *method,
-                                       const char *path, struct cJSON *object);
+                                       const char *path, cJSON *object);
 /* `folder`, the percent-encoded `name`, and `rest`. */
 enum { PATH_TEXT_MAX = 1024 };
 void client_path(char out[PATH_TEXT_MAX], const char *folder, const char *name, const char *rest);
@@ -182,33 +154,38 @@ enum command_status client_status_of(const struct holdfast_result *result);
 
 /* Prints the error to standard error (with JSON output, also to standard output), updates the
  * session, and frees the result.  Returns the exit status. */
-int client_fail(struct session *session, const struct client_flags *flags,
-                struct holdfast_result *result);
+int client_fail(struct session *session, struct holdfast_result *result);
 /* The same with a hint of the caller's. */
-int client_fail_with(struct session *session, const struct client_flags *flags,
-                     struct holdfast_result *result, const char *hint);
+int client_fail_with(struct session *session, struct holdfast_result *result, const char *hint);
 void client_note(struct session *session, const struct holdfast_result *result);
 typedef void client_print_fn(const struct client_flags *flags,
                              const struct holdfast_result *result);
 /* Prints a success: the raw response with --output=json, else by `print`, if any; a failure
  * goes to client_fail.  Frees the result.  Returns the exit status. */
-int client_show(struct session *session, const struct client_flags *flags,
-                struct holdfast_result *result, client_print_fn *print);
+int client_show(struct session *session, struct holdfast_result *result, client_print_fn *print);
 /* The same with a `print` that gets the parsed response. */
-int client_show_parsed(struct session *session, const struct client_flags *flags,
-                       struct holdfast_result *result, void (*print)(struct cJSON *json));
+int client_show_parsed(struct session *session, struct holdfast_result *result,
+                       void (*print)(cJSON *json));
+/* The same for the response to a GET of `path`. */
+int client_show_document(struct session *session, const char *path, void (*print)(cJSON *json));
 
 /* Prints the raw response and a newline. */
 void client_print_json(const struct holdfast_result *result);
-/* Prints the pages of a list or a history as one document, without holding it in memory. */
-struct json_pages {
-    const char *name;         /* of the array, the first one in each page */
-    uint64_t count, revision; /* of the first page: all earlier writes are included */
-    bool begun, has_items;
+/* Fetches a list or a history page after page, up to --limit.  With JSON output it prints them as
+ * one document, without holding that in memory. */
+struct pager {
+    struct holdfast_range *range; /* one of these two */
+    struct holdfast_history *history;
+    struct holdfast_result *page; /* the last good one, or NULL; the caller frees it */
+    uint64_t count;
+    uint64_t revision; /* of the first page: all earlier writes are included */
+    bool in_document, has_items;
+    int status;
 };
-void json_pages_add(struct json_pages *pages, const struct holdfast_result *page);
-/* Leaves the document open, for other members. */
-void json_pages_end(const struct json_pages *pages, const char *cursor);
+/* False at the end, or after an error message. */
+bool pager_next(struct session *session, struct pager *pager);
+/* Ends the array, and leaves the document open for other members. */
+void pager_print_end(const struct pager *pager);
 /* Readable text: control characters and invalid UTF-8 as \n, \t, \x1b; or all of it
  * percent-encoded. */
 void client_print_bytes(struct holdfast_bytes bytes, bool percent);
@@ -225,18 +202,17 @@ struct table {
 };
 /* Adds a row of `columns` texts; "" prints as "-". */
 void table_add(struct table *table, const char *const *texts);
-void table_print(const struct table *table); /* the first row is the heading */
-void table_free(struct table *table);
+/* The first row is the heading.  Frees the rows. */
+void table_print(struct table *table);
 
-struct cJSON;
 /* A member of a JSON object as text: "" if it is absent or null, arrays comma-separated, members
- * ending in _ms as durations. */
-void client_cell(const struct cJSON *object, const char *name, char out[TABLE_CELL_MAX]);
+ * ending in _ms as durations.  CELL's text lives to the end of the enclosing block. */
+const char *client_cell(const cJSON *object, const char *name, char out[TABLE_CELL_MAX]);
+#define CELL(object, name) client_cell(object, name, (char[TABLE_CELL_MAX]){ 0 })
 /* One item of `progress` in a response of /status, after the name of its node. */
-void client_progress_text(const struct cJSON *status, const struct cJSON *task,
-                          char out[PROGRESS_TEXT_MAX]);
+void client_progress_text(const cJSON *status, const cJSON *task, char out[PROGRESS_TEXT_MAX]);
 /* A table of JSON objects: `columns` headings, and the names of the members below them. */
-void client_print_rows(const struct cJSON *rows, size_t columns, const char *const *headings,
+void client_print_rows(const cJSON *rows, size_t columns, const char *const *headings,
                        const char *const *names);
 
 /* ---- confirm.c */
@@ -246,8 +222,8 @@ bool client_is_confirmed(const struct client_flags *flags);
 /* Shows `text`, which says what the command would do, and asks unless there is --yes.  With
  * --dry-run it stops there; the JSON output is then `preview`, the response to a dry run.  Returns
  * COMMAND_CONTINUE to go ahead, else the exit status. */
-int client_confirm(struct session *session, const struct client_flags *flags,
-                   const struct holdfast_result *preview, const char *text);
+int client_confirm(struct session *session, const struct holdfast_result *preview,
+                   const char *text);
 
 /* ---- kv_commands.c */
 
@@ -263,14 +239,14 @@ struct holdfast_result *client_first_key(struct session *session, struct holdfas
 /* ---- member_commands.c */
 
 /* client_show_parsed for a response with `members`.  Each has a health even without a leader. */
-int client_show_members(struct session *session, const struct client_flags *flags,
-                        struct holdfast_result *result, void (*print)(struct cJSON *json));
+int client_show_members(struct session *session, struct holdfast_result *result,
+                        void (*print)(cJSON *json));
 
 /* ---- past_commands.c */
 
 /* On a terminal: prints the command that undoes the write which made this revision. */
-void client_print_undo(const struct session *session, const struct client_flags *flags,
-                       struct holdfast_bytes key_or_prefix, uint64_t revision);
+void client_print_undo(const struct session *session, struct holdfast_bytes key_or_prefix,
+                       uint64_t revision);
 /* Says that the history does not know the key; returns the exit status. */
 int client_no_history(void);
 

@@ -2,12 +2,9 @@
  * script on standard input. */
 #include "session.h"
 
-#include <holdfast/values.h>
-
 #include <editline/readline.h>
 #include <fcntl.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <termios.h>
 #include <unistd.h>
@@ -114,11 +111,9 @@ static char **complete(const char *text, int start, int end)
     (void)end;
     rl_attempted_completion_over = 1; /* no file names */
     rl_completion_append_character = ' ';
-    if (strspn(rl_line_buffer, " \t") >= (size_t)start)
-        return rl_completion_matches(text, next_command);
-    if (strncmp(rl_line_buffer + strspn(rl_line_buffer, " \t"), "help", 4) == 0)
-        return rl_completion_matches(text, next_command);
-    return rl_completion_matches(text, next_key);
+    size_t indent = strspn(rl_line_buffer, " \t");
+    bool is_command = indent >= (size_t)start || strncmp(rl_line_buffer + indent, "help", 4) == 0;
+    return rl_completion_matches(text, is_command ? next_command : next_key);
 }
 
 /* ---- lines */
@@ -186,12 +181,8 @@ static bool run_line(struct session *session, char *line, int *status)
     static char *words[WORDS_MAX + 1];
     char why[WHY_MAX];
     int n = words_split(line, words, WORDS_MAX, why);
-    *status = COMMAND_OK;
-    if (n < 0) {
-        *status = usage_error("%s", why);
-        return true;
-    }
-    if (n == 0)
+    *status = n < 0 ? usage_error("%s", why) : COMMAND_OK;
+    if (n <= 0)
         return true;
     words[n] = NULL;
     if (strcmp(words[0], "quit") == 0 || strcmp(words[0], "exit") == 0)
@@ -213,8 +204,7 @@ static bool run_line(struct session *session, char *line, int *status)
 
 static void greet(struct session *session)
 {
-    struct holdfast_call call = HOLDFAST_CALL_INIT;
-    call.timeout_ms = 1000;
+    const struct holdfast_call call = { .size = sizeof call, .timeout_ms = 1000 };
     struct holdfast_result *result = holdfast_status(session->db, &call);
     client_note(session, result);
     if (result->error == HOLDFAST_OK)
@@ -225,22 +215,13 @@ static void greet(struct session *session)
     holdfast_result_free(result);
 }
 
-static void make_prompt(const struct session *session, char *prompt, size_t size)
-{
-    if (session->at[0] == '\0')
-        snprintf(prompt, size, "holdfast> ");
-    else
-        snprintf(prompt, size, "%s%s> ", session->at, session->at_leader ? " (leader)" : "");
-}
-
-int client_shell(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_shell(struct session *session, int argc, char **argv)
 {
     int first_failure = COMMAND_OK, status = COMMAND_OK;
     bool open = true;
-    char *line;
     (void)argc, (void)argv;
     session->in_shell = true;
-    session->base = *flags;
+    session->base = session->flags;
     session->interactive = isatty(STDIN_FILENO) && isatty(STDOUT_FILENO);
     session->next_line = session->interactive ? terminal_line : script_line;
     completing = session;
@@ -253,9 +234,11 @@ int client_shell(struct session *session, const struct client_flags *flags, int 
         greet(session);
     }
     while (open) {
-        char prompt[HOLDFAST_URL_MAX + 32];
-        make_prompt(session, prompt, sizeof prompt);
-        line = session->next_line(session, prompt);
+        char prompt[HOLDFAST_URL_MAX + 32] = "holdfast> ";
+        if (session->at[0] != '\0')
+            snprintf(prompt, sizeof prompt, "%s%s> ", session->at,
+                     session->at_leader ? " (leader)" : "");
+        char *line = session->next_line(session, prompt);
         if (line == NULL)
             break;
         if (session->interactive)

@@ -1,10 +1,6 @@
 /* split_words.c - splits a line of the shell or of a batch into words. */
 #include "session.h"
 
-#include <holdfast/values.h>
-
-#include <string.h>
-
 /* Copies the rest of a quoted part; returns the position after the closing quote, NULL if none. */
 static const char *copy_quoted(const char *in, char **out)
 {
@@ -17,23 +13,11 @@ static const char *copy_quoted(const char *in, char **out)
             continue;
         }
         in++;
-        switch (*in) {
-        case '\0':
+        if (*in == '\0')
             return NULL;
-        case 'n':
-            *(*out)++ = '\n';
-            break;
-        case 't':
-            *(*out)++ = '\t';
-            break;
-        case '"':
-        case '\\':
-            *(*out)++ = *in;
-            break;
-        default: /* unknown escape: keep both */
+        if (strchr("nt\"\\", *in) == NULL) /* unknown escape: keep both */
             *(*out)++ = '\\';
-            *(*out)++ = *in;
-        }
+        *(*out)++ = *in == 'n' ? '\n' : *in == 't' ? '\t' : *in;
     }
     return in + 1;
 }

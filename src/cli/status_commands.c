@@ -2,23 +2,12 @@
  * leader and the members), stats and health. */
 #include "session.h"
 
-#include <cjson/cJSON.h>
-#include <string.h>
-
 enum { NODE_TIMEOUT_MS = 1500 }; /* timeout for one unresponsive node */
-
-static struct holdfast_call short_call(const struct client_flags *flags)
-{
-    struct holdfast_call call = client_call(flags);
-    if (call.timeout_ms == 0 || call.timeout_ms > NODE_TIMEOUT_MS)
-        call.timeout_ms = NODE_TIMEOUT_MS;
-    return call;
-}
 
 /* ---- status: one line for each node */
 
 struct status_table {
-    const struct client_flags *flags;
+    bool json;
     const struct holdfast_result *info; /* has the members; NULL: not known */
     cJSON *rows;                        /* for people */
     char seen[HOLDFAST_NODES_MAX][32];  /* ids of the nodes that are listed */
@@ -57,14 +46,14 @@ static void add_status(struct status_table *status_table, const char *address,
 {
     const struct holdfast_status *status = result->status;
     cJSON *row = cJSON_ParseWithLength(result->json.data, result->json.size);
-    const cJSON *fetch = cJSON_GetObjectItemCaseSensitive(row, "snapshot_fetch");
-    const cJSON *percent = cJSON_GetObjectItemCaseSensitive(fetch, "percent");
+    const cJSON *fetch = tree_get(row, "snapshot_fetch");
+    const cJSON *percent = tree_get(fetch, "percent");
     char state[24];
     if (cJSON_IsNumber(percent)) { /* it gets the whole state from the leader */
         snprintf(state, sizeof state, "fetching %.0f%%", percent->valuedouble);
         cJSON_ReplaceItemInObjectCaseSensitive(row, "state", cJSON_CreateString(state));
     }
-    if (cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(row, "witness"))) {
+    if (tree_is_true(row, "witness")) {
         cJSON_ReplaceItemInObjectCaseSensitive(row, "state", cJSON_CreateString("witness"));
         cJSON_DeleteItemFromObjectCaseSensitive(row, "commit_index");
         cJSON_DeleteItemFromObjectCaseSensitive(row, "applied_index");
@@ -95,23 +84,22 @@ static void add_unreachable(struct status_table *status_table, const struct hold
                             const char *address)
 {
     cJSON *row = cJSON_CreateObject();
-    if (member != NULL && status_table->flags->json)
+    if (member != NULL && status_table->json)
         cJSON_AddStringToObject(row, "id", member->id);
     if (member != NULL)
         cJSON_AddStringToObject(row, "name",
-                                member->name[0] != '\0' || status_table->flags->json
-                                    ? member->name
-                                    : member->raft_addr);
+                                member->name[0] != '\0' || status_table->json ? member->name
+                                                                              : member->raft_addr);
     if (member != NULL)
         cJSON_AddStringToObject(row, "raft_addr", member->raft_addr);
-    cJSON_AddStringToObject(row, status_table->flags->json ? "http_addr" : "endpoint", address);
+    cJSON_AddStringToObject(row, status_table->json ? "http_addr" : "endpoint", address);
     bool is_witness =
         status_table->witness_refused && member != NULL && strcmp(member->role, "witness") == 0;
     cJSON_AddStringToObject(row, "state",
                             is_witness                         ? "witness"
                             : is_waiting(status_table, member) ? "waiting"
                                                                : "unreachable");
-    if (!status_table->flags->json) {
+    if (!status_table->json) {
         cJSON_AddItemToArray(status_table->rows, row);
         return;
     }
@@ -123,7 +111,7 @@ static void add_unreachable(struct status_table *status_table, const struct hold
 
 static void query_node(struct session *session, const char *url, struct status_table *status_table)
 {
-    struct holdfast_call call = short_call(status_table->flags);
+    struct holdfast_call call = session->call;
     const char *address = strstr(url, "://") + 3;
     call.node = url;
     struct holdfast_result *result = holdfast_status(session->db, &call);
@@ -140,7 +128,7 @@ static void query_node(struct session *session, const char *url, struct status_t
         status_table->answered++;
         status_table->knows_leader |= result->status->leader[0] != '\0';
         client_note(session, result);
-        if (status_table->flags->json)
+        if (status_table->json)
             write_json(status_table, result->json);
         else
             add_status(status_table, address, result);
@@ -150,10 +138,8 @@ static void query_node(struct session *session, const char *url, struct status_t
 
 void client_progress_text(const cJSON *status, const cJSON *task, char out[PROGRESS_TEXT_MAX])
 {
-    char name[TABLE_CELL_MAX], text[TABLE_CELL_MAX];
-    client_cell(status, "name", name);
-    client_cell(task, "text", text);
-    snprintf(out, PROGRESS_TEXT_MAX, "%.*s: %.300s", NODE_NAME_MAX, name, text);
+    snprintf(out, PROGRESS_TEXT_MAX, "%.*s: %.300s", NODE_NAME_MAX, CELL(status, "name"),
+             CELL(task, "text"));
 }
 
 static void print_progress(const cJSON *rows)
@@ -162,7 +148,7 @@ static void print_progress(const cJSON *rows)
     const cJSON *row, *task;
     cJSON_ArrayForEach(row, rows)
     {
-        const cJSON *tasks = cJSON_GetObjectItemCaseSensitive(row, "progress");
+        const cJSON *tasks = tree_get(row, "progress");
         cJSON_ArrayForEach(task, tasks)
         {
             client_progress_text(row, task, text);
@@ -171,8 +157,9 @@ static void print_progress(const cJSON *rows)
     }
 }
 
-int client_status(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_status(struct session *session, int argc, char **argv)
 {
+    const struct client_flags *flags = &session->flags;
     static const char *const headings[] = { "NODE",   "ENDPOINT", "STATE",    "LEADER", "TERM",
                                             "COMMIT", "APPLIED",  "REVISION", "KEYS",   "DIGEST",
                                             "UP",     "VERSION",  "ALARMS" };
@@ -181,14 +168,15 @@ int client_status(struct session *session, const struct client_flags *flags, int
                                          "keys",  "digest",       "uptime_ms",     "version",
                                          "alarms" };
     char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
-    struct status_table status_table = { .flags = flags };
-    struct holdfast_call call = short_call(flags);
+    struct status_table status_table = { .json = flags->json };
     (void)argc, (void)argv;
+    if (session->call.timeout_ms == 0 || session->call.timeout_ms > NODE_TIMEOUT_MS)
+        session->call.timeout_ms = NODE_TIMEOUT_MS;
     /* The library also learns the members that are not endpoints.  Their status is unknown unless
      * we may connect to them. */
-    struct holdfast_result *info = holdfast_info(session->db, &call);
+    struct holdfast_result *info = holdfast_info(session->db, &session->call);
     if (client_is_refused(info) || connect_is_foreign(info))
-        return client_fail(session, flags, info);
+        return client_fail(session, info);
     if (info->error == HOLDFAST_OK && info->n_members > 0 && !session->connect.only_endpoints)
         status_table.info = info;
     status_table.rows = cJSON_CreateArray();
@@ -208,16 +196,14 @@ int client_status(struct session *session, const struct client_flags *flags, int
     cJSON_Delete(status_table.waiting_for);
     holdfast_result_free(info);
     fflush(stdout);
-    if (status_table.answered > 0) {
-        if (!status_table.knows_leader && !flags->json)
-            fputs("holdfast: these nodes have no leader, so they cannot take writes; see: holdfast "
-                  "doctor\n",
-                  stderr);
-        return COMMAND_OK;
-    }
-    fprintf(stderr, "holdfast: no node answered; start the nodes, or name others with --endpoints "
-                    "or HOLDFAST_ENDPOINTS\n");
-    return COMMAND_NO_CLUSTER;
+    if (status_table.answered == 0)
+        return command_fail(COMMAND_NO_CLUSTER, "no node answered; start the nodes, or name others "
+                                                "with --endpoints or HOLDFAST_ENDPOINTS");
+    if (!status_table.knows_leader && !flags->json)
+        fputs("holdfast: these nodes have no leader, so they cannot take writes; see: holdfast "
+              "doctor\n",
+              stderr);
+    return COMMAND_OK;
 }
 
 /* ---- info: the cluster, and one line for each member */
@@ -234,21 +220,19 @@ static void print_info(cJSON *json)
         { "term", "term" },          { "commit", "commit_index" }, { "revision", "revision" }
     };
     for (size_t i = 0; i < sizeof shown / sizeof shown[0]; i++) {
-        char cell[TABLE_CELL_MAX];
-        client_cell(json, shown[i][1], cell);
+        const char *cell = CELL(json, shown[i][1]);
         if (cell[0] != '\0')
             printf("%-10s %s\n", shown[i][0], cell);
     }
     putchar('\n');
-    client_print_rows(cJSON_GetObjectItemCaseSensitive(json, "members"),
-                      sizeof names / sizeof names[0], headings, names);
+    client_print_rows(tree_get(json, "members"), sizeof names / sizeof names[0], headings, names);
 }
 
-int client_info(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_info(struct session *session, int argc, char **argv)
 {
     (void)argc, (void)argv;
     struct holdfast_result *result = holdfast_info(session->db, &session->call);
-    return client_show_members(session, flags, result, print_info);
+    return client_show_members(session, result, print_info);
 }
 
 /* ---- stats and health */
@@ -261,37 +245,34 @@ static void print_indented(cJSON *json)
     cJSON_free(text);
 }
 
-int client_stats(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_stats(struct session *session, int argc, char **argv)
 {
     (void)argc, (void)argv;
-    struct holdfast_result *result = holdfast_document(session->db, "/stats", &session->call);
-    return client_show_parsed(session, flags, result, print_indented);
+    return client_show_document(session, "/stats", print_indented);
 }
 
 static void print_health(const char *node, const cJSON *json)
 {
-    char why[TABLE_CELL_MAX], alarms[TABLE_CELL_MAX];
-    client_cell(json, "why", why);
-    client_cell(json, "alarms", alarms);
+    const char *why = CELL(json, "why"), *alarms = CELL(json, "alarms");
     printf("%s is %s%s", node, why[0] == '\0' ? "healthy" : "unhealthy: ", why);
     if (alarms[0] != '\0')
         printf("; alarms: %s", alarms);
     puts(why[0] != '\0' || alarms[0] != '\0' ? "; see: holdfast doctor" : "");
 }
 
-int client_health(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_health(struct session *session, int argc, char **argv)
 {
     (void)argc, (void)argv;
     struct holdfast_result *result = holdfast_document(session->db, "/health", &session->call);
     if (result->http_status == 0 || result->code[0] != '\0')
-        return client_fail(session, flags, result);
+        return client_fail(session, result);
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
-    const cJSON *healthy = cJSON_GetObjectItemCaseSensitive(json, "healthy");
+    const cJSON *healthy = tree_get(json, "healthy");
     int status = cJSON_IsTrue(healthy) ? COMMAND_OK : COMMAND_NO_CLUSTER;
     if (healthy == NULL) /* etcd has this path, too */
         fprintf(stderr, "holdfast: %s answered %d with something that is not Holdfast's; %s\n",
                 result->node, result->http_status, CONNECT_FOREIGN_HINT);
-    else if (flags->json)
+    else if (session->flags.json)
         client_print_json(result);
     else
         print_health(result->node, json);

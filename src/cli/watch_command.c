@@ -6,7 +6,8 @@
 #include <unistd.h>
 
 struct printing {
-    bool json, percent, previous;
+    const struct client_flags *flags;
+    bool json;
     bool connected; /* something was received */
     uint64_t timeline;
 };
@@ -14,12 +15,12 @@ struct printing {
 static void print_event(const struct printing *printing, const struct holdfast_event *event)
 {
     printf("%-8" PRIu64 " %-6s ", event->kv.revision, event->deleted ? "delete" : "put");
-    client_print_bytes(event->kv.key, printing->percent);
+    client_print_bytes(event->kv.key, printing->flags->percent);
     if (!event->deleted) {
         fputs("  ", stdout);
         client_print_bytes(event->kv.value, false);
     }
-    if (printing->previous && event->has_previous) {
+    if (printing->flags->previous && event->has_previous) {
         fputs("  was ", stdout);
         client_print_bytes(event->previous, false);
     }
@@ -47,11 +48,10 @@ static bool is_outage(const struct holdfast_result *result)
            result->error != HOLDFAST_NO_MEMORY;
 }
 
-static struct holdfast_result *watch_on(struct session *session, struct holdfast_watch *watch,
-                                        const struct holdfast_call *call)
+static struct holdfast_result *watch_on(struct session *session, struct holdfast_watch *watch)
 {
     const struct printing *printing = watch->arg;
-    struct holdfast_result *result = holdfast_watch(session->db, watch, call);
+    struct holdfast_result *result = holdfast_watch(session->db, watch, &session->call);
     bool reported = false;
     while (printing->connected && is_outage(result)) {
         if (!reported)
@@ -63,17 +63,16 @@ static struct holdfast_result *watch_on(struct session *session, struct holdfast
             watch->initial = false;
         }
         holdfast_result_free(result);
-        result = holdfast_watch(session->db, watch, call);
+        result = holdfast_watch(session->db, watch, &session->call);
     }
     return result;
 }
 
-int client_watch(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_watch(struct session *session, int argc, char **argv)
 {
+    const struct client_flags *flags = &session->flags;
     bool json = flags->output_given ? flags->json : !isatty(STDOUT_FILENO);
-    struct printing printing = { .json = json,
-                                 .percent = flags->percent,
-                                 .previous = flags->previous };
+    struct printing printing = { .flags = flags, .json = json };
     struct holdfast_watch watch = HOLDFAST_WATCH_INIT;
     watch.initial = flags->initial;
     watch.previous = flags->previous;
@@ -90,13 +89,13 @@ int client_watch(struct session *session, const struct client_flags *flags, int 
         return COMMAND_USAGE;
     *(flags->exact ? &watch.key : &watch.prefix) = range.prefix;
     watch.match = range.match;
-    struct holdfast_result *result = watch_on(session, &watch, &session->call);
+    struct holdfast_result *result = watch_on(session, &watch);
     if (result->error == HOLDFAST_COMPACTED && !watch.initial)
-        return client_fail_with(session, flags, result,
+        return client_fail_with(session, result,
                                 "start from the current keys with --initial, or from a retained "
                                 "revision with --from-revision");
     if (result->error != HOLDFAST_OK)
-        return client_fail(session, flags, result);
+        return client_fail(session, result);
     holdfast_result_free(result);
     return COMMAND_OK;
 }

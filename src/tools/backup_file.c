@@ -180,23 +180,22 @@ void backup_file_close(struct backup_file *backup)
 
 int backup_file_fail(const struct backup_file *backup, enum err err)
 {
-    usage_error("%s%s", backup->message, err == ERR_CORRUPT ? "; nothing was changed" : "");
-    return err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE;
+    return command_fail(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE, "%s%s",
+                        backup->message, err == ERR_CORRUPT ? "; nothing was changed" : "");
 }
 
 /* ---- its history */
 
 enum err backup_file_revision(struct backup_file *backup, const char *at, uint64_t *revision)
 {
-    char why[WHY_MAX], oldest[MOMENT_TEXT_MAX], latest[MOMENT_TEXT_MAX];
+    char why[WHY_MAX];
     struct when when = { WHEN_NOW, 0 };
     struct moment found;
     if (at != NULL && !when_parse(slice_text(at), &when, why))
         return fail(backup, ERR_BAD_REQUEST, "--at: %s", why);
     enum err err = statemachine_resolve(backup->sm, when, clock_wall_ms(), &found);
     *revision = found.revision;
-    moment_text(backup->oldest, oldest);
-    moment_text(backup->latest, latest);
+    const char *latest = MOMENT_TEXT(backup->latest);
     /* The file does not say how long its last revision stayed current, so this is no error. */
     if (err == OK && (when.kind == WHEN_TIME || when.kind == WHEN_AGE) &&
         found.revision == backup->latest.revision)
@@ -210,5 +209,6 @@ enum err backup_file_revision(struct backup_file *backup, const char *at, uint64
         return fail(backup, ERR_IO, "cannot read %s: %s", backup->path, err_text(err));
     return fail(backup, ERR_BAD_REQUEST,
                 "%s covers the revisions from %s to %s, not --at=%s; use %s backup", backup->path,
-                oldest, latest, at, err == ERR_COMPACTED ? "an older" : "a newer");
+                MOMENT_TEXT(backup->oldest), latest, at,
+                err == ERR_COMPACTED ? "an older" : "a newer");
 }

@@ -12,13 +12,9 @@
 
 enum { KEY_BYTES = 32, KEY_LINE_MAX = 64, KEY_FILE_MAX = 4096 };
 
-struct command_options {
-    bool add;
-};
-
 static const struct flag flags[] = {
     { "add", NULL, "put the new key before the one in FILE, which is accepted until it is removed",
-      flag_true, .at = offsetof(struct command_options, add) },
+      flag_true, .at = 0 },
     { .name = NULL },
 };
 
@@ -76,17 +72,17 @@ static int add_to(const char *path, const char *key)
 
 int keygen_command(int argc, char **argv)
 {
-    struct command_options options = { .add = false };
+    bool add = false;
     char key[KEY_LINE_MAX];
-    int status = command_read(&usage, &argc, argv, &options);
+    int status = command_read(&usage, &argc, argv, &add);
     if (status != COMMAND_CONTINUE)
         return status;
-    if (options.add && argc == 0)
+    if (add && argc == 0)
         return usage_error("--add needs the file that holds the old key, as in: "
                            "holdfast keygen --add cluster.key");
     make_key(key);
     secret_output(stdout);
     if (argc == 0)
         return fputs(key, stdout) < 0 ? COMMAND_NOT_FOUND : COMMAND_OK;
-    return options.add ? add_to(argv[0], key) : write_new(argv[0], key);
+    return add ? add_to(argv[0], key) : write_new(argv[0], key);
 }

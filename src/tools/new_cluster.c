@@ -45,10 +45,8 @@ static bool take_own(unsigned groups, int *argc, char **argv, struct new_cluster
             value = "true";
         else if (value == NULL && i + 1 < *argc)
             value = argv[i + taken++];
-        if (value == NULL || !flag->read(flag, value, (char *)out + flag->at, why)) {
-            usage_error("--%s: %s", flag->name, why);
-            return false;
-        }
+        if (value == NULL || !flag->read(flag, value, (char *)out + flag->at, why))
+            return print_failure("--%s: %s", flag->name, why);
         memmove(argv + i, argv + i + taken, (size_t)(*argc - i - taken + 1) * sizeof *argv);
         *argc -= taken;
     }
@@ -71,20 +69,17 @@ int new_cluster_read_flags(const struct usage *usage, int *argc, char **argv,
 bool new_cluster_check_jump(struct moment latest, uint64_t min_revision)
 {
     const struct jump jump = { latest, clock_wall_ms(), min_revision };
-    char now[TEXT_TIME_MAX], last[MOMENT_TEXT_MAX];
     enum jump_fault fault;
     jump_target(&jump, &fault);
     if (fault == JUMP_SAFE || min_revision != 0)
         return true;
-    text_time(jump.now_ms, now);
-    moment_text(latest, last);
-    usage_error("this machine's clock says %s, and the last revision is %s: %s; nothing was "
-                "changed; correct the clock, or give --min-revision=N with N above every revision "
-                "that clients have seen",
-                now, last,
-                fault == JUMP_CLOCK_BEHIND
-                    ? "with a clock that is behind, the new cluster could repeat revisions"
-                    : "the new cluster would continue above revision 10^14, which some clients "
-                      "cannot print exactly");
-    return false;
+    return print_failure(
+        "this machine's clock says %s, and the last revision is %s: %s; nothing was "
+        "changed; correct the clock, or give --min-revision=N with N above every revision "
+        "that clients have seen",
+        TIME_TEXT(jump.now_ms), MOMENT_TEXT(latest),
+        fault == JUMP_CLOCK_BEHIND
+            ? "with a clock that is behind, the new cluster could repeat revisions"
+            : "the new cluster would continue above revision 10^14, which some clients "
+              "cannot print exactly");
 }

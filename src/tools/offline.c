@@ -2,7 +2,6 @@
  * caused by a damaged file, into a message.  For inspect and doctor. */
 #include "offline.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
 
@@ -10,7 +9,6 @@
 #include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -32,10 +30,10 @@ static bool is_node(const char *path, char denied[OPTION_PATH_MAX])
     return false;
 }
 
-static void report_denied(const char *path)
+static bool report_denied(const char *path)
 {
-    usage_error("cannot read the data directory %s: %s; run as the user who owns it", path,
-                strerror(EACCES));
+    return print_failure("cannot read the data directory %s: %s; run as the user who owns it", path,
+                         strerror(EACCES));
 }
 
 static bool join(char out[OPTION_PATH_MAX], const char *path, const char *name)
@@ -49,14 +47,11 @@ static bool find_only(const char *data_dir, char out[OPTION_PATH_MAX])
     unsigned n = 0;
     struct dirent *entry;
     DIR *dir = opendir(data_dir);
-    if (dir == NULL) {
-        if (errno == EACCES)
-            report_denied(data_dir);
-        else
-            usage_error("cannot read the data directory %s: %s; name it with --data-dir", data_dir,
-                        strerror(errno));
-        return false;
-    }
+    if (dir == NULL && errno == EACCES)
+        return report_denied(data_dir);
+    if (dir == NULL)
+        return print_failure("cannot read the data directory %s: %s; name it with --data-dir",
+                             data_dir, strerror(errno));
     while ((entry = readdir(dir)) != NULL) {
         if (entry->d_name[0] == '.' || !join(path, data_dir, entry->d_name) ||
             strcmp(entry->d_name, "lost+found") == 0 || !is_node(path, denied))
@@ -87,30 +82,22 @@ static bool find_directory(const char *data_dir, const char *id, char out[OPTION
     }
     if (id == NULL)
         return find_only(data_dir, out);
-    if (!value_name(id, name, why)) {
-        usage_error("--id: %s", why);
-        return false;
-    }
+    if (!value_name(id, name, why))
+        return print_failure("--id: %s", why);
     if (join(out, data_dir, name) && is_node(out, denied))
         return true;
     if (denied[0] != '\0')
-        report_denied(out);
-    else
-        usage_error("%s/%s contains no node data: name the directory with --data-dir, and the "
-                    "node with --id",
-                    data_dir, name);
-    return false;
+        return report_denied(out);
+    return print_failure("%s/%s contains no node data: name the directory with --data-dir, and the "
+                         "node with --id",
+                         data_dir, name);
 }
 
 bool offline_find_directory(const char *data_dir, const char *id, char out[OPTION_PATH_MAX])
 {
     char message[STORAGE_MESSAGE_MAX];
-    if (!find_directory(data_dir, id, out))
-        return false;
-    enum err err = data_directory_act_as_owner(out, message);
-    if (err != OK)
-        usage_error("%s", message);
-    return err == OK;
+    return find_directory(data_dir, id, out) &&
+           (data_directory_act_as_owner(out, message) == OK || print_failure("%s", message));
 }
 
 /* ---- files that cannot be read */

@@ -4,6 +4,7 @@
 
 #include <holdfast/clock.h>
 
+enum { VIEW_US = 50 * 1000 };
 enum { VIEW_BYTES = 1024 * 1024 }; /* if they are gathered to be printed */
 
 /* What both walks need within a view. */
@@ -38,7 +39,7 @@ static bool view_continues(struct view *view, bool wanted, size_t bytes)
     view->ended = !wanted;
     view->bytes += bytes;
     view->paused = (view->walk->after_view != NULL && view->bytes > VIEW_BYTES) ||
-                   clock_monotonic_us() - view->began_us > view->walk->view_us;
+                   clock_monotonic_us() - view->began_us > VIEW_US;
     return !view->ended && !view->paused;
 }
 
@@ -68,11 +69,8 @@ enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn *fn)
 {
     struct log_walk log = { .view = { .walk = walk, .paused = true }, .fn = fn, .next = first };
     enum err err = OK;
-    while (err == OK && log.view.paused && !log.view.ended) {
+    while (err == OK && log.view.paused && !log.view.ended && (err = begin_view(&log.view)) == OK) {
         uint64_t base = 0;
-        err = begin_view(&log.view);
-        if (err != OK)
-            break;
         /* Between two views the node may have trimmed the head, or replaced the tail. */
         log.term = 0;
         readonly_number(walk->readonly, "base_index", &base);
@@ -116,15 +114,12 @@ enum err walk_state(struct walk *walk, enum state_table table, struct slice pref
     enum err err = OK;
     if (prefix.size > KEY_SIZE_MAX)
         return OK; /* no key is this long */
-    while (err == OK && state.view.paused && !state.view.ended) {
+    while (err == OK && state.view.paused && !state.view.ended &&
+           (err = begin_view(&state.view)) == OK) {
         unsigned char from[KEY_SIZE_MAX]; /* state.key changes during the walk */
         bool exclusive = state.key_size > 0;
         size_t size = exclusive ? state.key_size : prefix.size;
-        if (size > 0)
-            memcpy(from, exclusive ? state.key : prefix.data, size);
-        err = begin_view(&state.view);
-        if (err != OK)
-            break;
+        slice_copy(from, slice_of(exclusive ? state.key : prefix.data, size));
         err =
             readonly_items(walk->readonly, table, slice_of(from, size), exclusive, on_item, &state);
         end_view(&state.view);

@@ -10,7 +10,6 @@
 
 struct walk {
     struct readonly *readonly;
-    uint64_t view_us;                                    /* how long a view may last */
     void *arg;                                           /* of all callbacks */
     void (*begin)(void *arg, struct readonly *readonly); /* a view begins; or NULL */
     void (*after_view)(void *arg);                       /* after each view; or NULL */

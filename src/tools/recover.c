@@ -35,7 +35,6 @@ static void name_members_to_stop(const char *members)
 
 static void describe(const char *path, const struct recovery *r)
 {
-    char time[TEXT_TIME_MAX];
     printf("%s:\n", path);
     if (r->state_fault[0] != '\0')
         printf("  its state %s\n"
@@ -50,9 +49,8 @@ static void describe(const char *path, const struct recovery *r)
         printf("  its log %s\n"
                "    a new one is written; an old one is kept as log/damaged-*.mdb\n",
                r->log_fault);
-    text_time(r->last_ms, time);
     printf("  its data ends at entry %" PRIu64 " of term %" PRIu64 ", written at %s\n\n", r->last,
-           r->last_term, r->last_ms != 0 ? time : "an unknown time");
+           r->last_term, r->last_ms != 0 ? TIME_TEXT(r->last_ms) : "an unknown time");
 }
 
 static void explain(const struct recovery *r)
@@ -93,10 +91,8 @@ static bool ask_confirmation(bool yes)
     char answer[16] = "";
     if (yes)
         return true;
-    if (!isatty(STDIN_FILENO)) {
-        usage_error("nothing was changed; run it again with --yes to confirm");
-        return false;
-    }
+    if (!isatty(STDIN_FILENO))
+        return print_failure("nothing was changed; run it again with --yes to confirm");
     fputs("\nType yes to continue: ", stdout);
     fflush(stdout);
     if (fgets(answer, sizeof answer, stdin) != NULL && strcmp(answer, "yes\n") == 0)
@@ -200,11 +196,8 @@ int recover_command(int argc, char **argv)
         .flags = options_table,
         .groups = OPTION_RECOVER,
     };
-    struct options *options = memory_new(sizeof *options);
+    static struct options options;
     struct new_cluster_flags flags = { 0 };
-    int status = new_cluster_read_flags(&usage, &argc, argv, options, &flags);
-    if (status == COMMAND_CONTINUE)
-        status = run(options, &flags);
-    free(options);
-    return status;
+    int status = new_cluster_read_flags(&usage, &argc, argv, &options, &flags);
+    return status == COMMAND_CONTINUE ? run(&options, &flags) : status;
 }

@@ -58,10 +58,9 @@ static bool has_reserves(const struct statemachine *sm, struct state_store *stat
         (needed <= stats.space.allocated_bytes ||
          needed - stats.space.allocated_bytes + DISK_RESERVE_BYTES <= stats.space.disk_bytes))
         return true;
-    char size[TEXT_SIZE_MAX];
-    text_size(needed + DISK_RESERVE_BYTES, size);
-    usage_error("with its reserves, this node needs %s of its disk and of --state-map-size", size);
-    return false;
+    return print_failure(
+        "with its reserves, this node needs %s of its disk and of --state-map-size",
+        SIZE_TEXT(needed + DISK_RESERVE_BYTES));
 }
 
 static enum err edit_state(void *arg, struct state_store *state)
@@ -109,12 +108,10 @@ static void print_restored(const struct backup_file *backup, const struct restor
                            const struct node_config *config, const char *path)
 {
     const struct restore_point *point = &restore->point;
-    char size[TEXT_SIZE_MAX];
-    text_size(backup->info.size, size);
     printf("restored %s into %s\n  %s at revision %" PRIu64, backup->path, path,
            COUNTED(restore->keys, "key"), point->revision);
     if (point->revision == point->latest.revision)
-        printf(", %s, digest %016" PRIx64, size, backup->info.digest);
+        printf(", %s, digest %016" PRIx64, SIZE_TEXT(backup->info.size), backup->info.digest);
     printf("\n  new cluster %016" PRIx64 " of %u: %s\n", config->identity.cluster,
            config->n_members, config->identity.members);
     puts("Unless this is a test copy, first stop all members of the old cluster.");
@@ -142,10 +139,9 @@ static int make(const struct options *options, struct node_config *config,
         new_cluster(identity->cluster ^ unique, backup->info.checksum, &restore->point);
     enum err err = data_directory_restore(path, identity, &backup->file, &adopt, message);
     statemachine_free(restore->sm);
-    if (err != OK) {
-        usage_error("%s", message);
-        return err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE;
-    }
+    if (err != OK)
+        return command_fail(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE, "%s",
+                            message);
     print_restored(backup, restore, config, path);
     return EXIT_STATUS_OK;
 }
@@ -174,16 +170,17 @@ static bool is_age(const char *at)
     return at != NULL && when_parse(slice_text(at), &when, why) && when.kind == WHEN_AGE;
 }
 
-static int run(struct options *options, struct node_config *config,
-               const struct new_cluster_flags *flags, const char *file, struct backup_file *backup)
+static int run(struct options *options, const struct new_cluster_flags *flags, const char *file,
+               struct backup_file *backup)
 {
+    static struct node_config config;
     struct restore restore = { .point.min_revision = flags->min_revision };
     struct restore_point *point = &restore.point;
     char why[WHY_MAX];
     int status = check_options(options);
     if (status != EXIT_STATUS_OK)
         return status;
-    if (!server_first_members(options, config, why))
+    if (!server_first_members(options, &config, why))
         return usage_error("%s", why);
     enum err err = backup_file_open(file, backup);
     if (err == OK)
@@ -194,14 +191,14 @@ static int run(struct options *options, struct node_config *config,
         fprintf(stderr,
                 "holdfast: there is no %s.sha256; verifying only the checksums inside the file\n",
                 file);
-    if (config->n_members > 1 && is_age(flags->at))
+    if (config.n_members > 1 && is_age(flags->at))
         return usage_error("--at=%s would mean another revision on each node; give all of them "
                            "--at=%" PRIu64,
                            flags->at, point->revision);
     point->latest = backup->latest;
     if (!new_cluster_check_jump(point->latest, point->min_revision))
         return EXIT_STATUS_USAGE;
-    return make(options, config, backup, &restore);
+    return make(options, &config, backup, &restore);
 }
 
 int restore_command(int argc, char **argv)
@@ -217,15 +214,12 @@ int restore_command(int argc, char **argv)
         .arguments_min = 1,
         .arguments_max = 1,
     };
-    struct options *options = memory_new(sizeof *options);
-    struct node_config *config = memory_new(sizeof *config);
+    static struct options options;
     struct new_cluster_flags flags = { 0 };
     struct backup_file backup = { 0 };
-    int status = new_cluster_read_flags(&usage, &argc, argv, options, &flags);
+    int status = new_cluster_read_flags(&usage, &argc, argv, &options, &flags);
     if (status == COMMAND_CONTINUE)
-        status = run(options, config, &flags, argv[0], &backup);
+        status = run(&options, &flags, argv[0], &backup);
     backup_file_close(&backup);
-    free(config);
-    free(options);
     return status;
 }

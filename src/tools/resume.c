@@ -5,7 +5,6 @@
 #include <holdfast/tools.h>
 
 #include <stdio.h>
-#include <stdlib.h>
 
 static void clear_row(struct log_store *log)
 {
@@ -49,10 +48,9 @@ static int run(const struct options *options)
     if (err == ERR_NOT_FOUND)
         return usage_error(
             "there is no node in %s; use the --data-dir and --id that it was started with", path);
-    if (err != OK) {
-        usage_error("%s", message);
-        return err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE;
-    }
+    if (err != OK)
+        return command_fail(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE, "%s",
+                            message);
     if (raft_addr[0] == '\0')
         puts("nothing to do: this node has not stopped for a newer cluster");
     else
@@ -73,10 +71,7 @@ int resume_command(int argc, char **argv)
         .flags = options_table,
         .groups = OPTION_RECOVER,
     };
-    struct options *options = memory_new(sizeof *options);
-    int status = options_read(&usage, &argc, argv, options);
-    if (status == COMMAND_CONTINUE)
-        status = run(options);
-    free(options);
-    return status;
+    static struct options options;
+    int status = options_read(&usage, &argc, argv, &options);
+    return status == COMMAND_CONTINUE ? run(&options) : status;
 }

@@ -174,7 +174,8 @@ START_TEST(histogram_buckets_span_the_minimum_to_the_maximum)
     histogram_add(&latency, 1234);
     ck_assert_uint_eq(check_buckets(), 1);
     ck_assert_uint_eq(buckets[0].up_to_us, 1500);
-    histogram_add_times(&latency, 4000, 9);
+    for (int i = 0; i < 9; i++)
+        histogram_add(&latency, 4000);
     ck_assert_uint_eq(check_buckets(), 4);
     ck_assert_uint_eq(buckets[1].up_to_us, 2000);
     ck_assert_uint_eq(buckets[1].requests, 0);

@@ -20,7 +20,7 @@ static void setup(void)
     for (unsigned i = 0; i < 3; i++) {
         struct observed_node *node = &cluster.nodes[i];
         struct observed_member *member = &cluster.members[i];
-        *node = (struct observed_node){ .responds = true, .term = 4, .commit = 90, .applied = 90,
+        *node = (struct observed_node){ .responds = true, .term = 4, .applied = 90,
                                     .clock_known = true, .clock_error_ms = 2 };
         snprintf(node->id, sizeof node->id, "%u", i + 1);
         snprintf(node->name, sizeof node->name, "n%u", i + 1);

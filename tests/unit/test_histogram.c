@@ -32,7 +32,6 @@ START_TEST(an_empty_histogram_reports_zero)
 {
     ck_assert_uint_eq(histogram_quantile(&one, 500), 0);
     ck_assert_uint_eq(histogram_quantile(&one, 1000), 0);
-    histogram_add_times(&one, 77, 0);
     ck_assert_uint_eq(one.count, 0);
     ck_assert_uint_eq(one.max, 0);
 }
@@ -87,19 +86,6 @@ START_TEST(each_value_lies_in_its_bucket)
 }
 END_TEST
 
-START_TEST(adding_with_a_count_equals_repeated_adding)
-{
-    uint64_t seed = 2;
-    for (unsigned i = 0; i < 500; i++) {
-        uint64_t value = next_value(&seed), times = i % 7;
-        histogram_add_times(&one, value, times);
-        for (uint64_t t = 0; t < times; t++)
-            histogram_add(&other, value);
-    }
-    ck_assert_mem_eq(&one, &other, sizeof one);
-}
-END_TEST
-
 START_TEST(merging_equals_adding_the_values)
 {
     uint64_t seed = 3;
@@ -146,7 +132,6 @@ int main(void)
     tcase_add_test(tcase, quantiles_have_a_relative_error_of_at_most_a_sixteenth);
     tcase_add_test(tcase, a_huge_value_does_not_overflow);
     tcase_add_test(tcase, each_value_lies_in_its_bucket);
-    tcase_add_test(tcase, adding_with_a_count_equals_repeated_adding);
     tcase_add_test(tcase, merging_equals_adding_the_values);
     tcase_add_test(tcase, values_are_counted_up_to_a_bound);
     suite_add_tcase(suite, tcase);

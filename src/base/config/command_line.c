@@ -6,7 +6,7 @@
 #include <stdarg.h>
 #include <string.h>
 
-int usage_error(const char *format, ...)
+int command_fail(int status, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
@@ -14,7 +14,7 @@ int usage_error(const char *format, ...)
     vfprintf(stderr, format, args);
     fputc('\n', stderr);
     va_end(args);
-    return COMMAND_USAGE;
+    return status;
 }
 
 static void print_usage(const char *name, const struct usage *usage, bool all)

@@ -27,20 +27,12 @@ bool flag_true(const struct flag *flag, const char *text, void *at, char *why)
     return value_flag(text, at, why);
 }
 
-static bool read_choice(const char *const *words, const char *text, size_t *index, char *why)
-{
-    size_t n = 0;
-    while (words[n] != NULL)
-        n++;
-    return value_choice(text, words, n, index, why);
-}
-
 bool flag_output(const struct flag *flag, const char *text, void *at, char *why)
 {
     static const char *const words[] = { "text", "json", NULL };
     size_t index = 0;
     (void)flag;
-    bool ok = read_choice(words, text, &index, why);
+    bool ok = value_choice(text, words, &index, why);
     *(bool *)at = index == 1;
     return ok;
 }
@@ -62,7 +54,7 @@ bool flag_size(const struct flag *flag, const char *text, void *at, char *why)
 
 bool flag_choice(const struct flag *flag, const char *text, void *at, char *why)
 {
-    return read_choice(flag->words, text, at, why);
+    return value_choice(text, flag->words, at, why);
 }
 
 /* ---- names */

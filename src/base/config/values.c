@@ -4,10 +4,8 @@
 #include <holdfast/values.h>
 
 #include <ctype.h>
-#include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -22,51 +20,24 @@ bool reject(char *why, const char *format, ...)
 
 enum { MILLION = 1000 * 1000 };
 
-struct unit {
-    const char *name;
-    uint64_t factor;
-};
-
-/* Powers of 1024, however they are written. */
-static const struct unit size_units[] = { { "", 1 },
-                                          { "B", 1 },
-                                          { "K", 1ULL << 10 },
-                                          { "M", 1ULL << 20 },
-                                          { "G", 1ULL << 30 },
-                                          { "T", 1ULL << 40 },
-                                          { "Ki", 1ULL << 10 },
-                                          { "Mi", 1ULL << 20 },
-                                          { "Gi", 1ULL << 30 },
-                                          { "Ti", 1ULL << 40 },
-                                          { "KiB", 1ULL << 10 },
-                                          { "MiB", 1ULL << 20 },
-                                          { "GiB", 1ULL << 30 },
-                                          { "TiB", 1ULL << 40 },
-                                          { "KB", 1ULL << 10 },
-                                          { "MB", 1ULL << 20 },
-                                          { "GB", 1ULL << 30 },
-                                          { "TB", 1ULL << 40 },
-                                          { NULL, 0 } };
-
 /* Takes decimal digits off the front of *text. False: there are none, or too many. */
 static bool take_number(const char **text, uint64_t *number)
 {
-    if (!isdigit((unsigned char)**text))
-        return false;
-    char *end;
-    errno = 0;
-    *number = strtoull(*text, &end, 10);
-    *text = end;
-    return errno == 0;
+    struct slice digits = slice_of(*text, strspn(*text, "0123456789"));
+    *text += digits.size;
+    return slice_number(digits, number);
 }
 
-/* 0: there is no such unit. */
-static uint64_t size_factor(const char *name)
+/* Powers of 1024, however they are written: K, Ki, KB or KiB.  0: there is no such unit. */
+static uint64_t size_factor(const char *unit)
 {
-    const struct unit *unit = size_units;
-    while (unit->name != NULL && strcasecmp(unit->name, name) != 0)
-        unit++;
-    return unit->factor;
+    static const char prefixes[] = "KMGT";
+    const char *prefix = memchr(prefixes, toupper((unsigned char)*unit), strlen(prefixes));
+    if (prefix != NULL)
+        unit += toupper((unsigned char)unit[1]) == 'I' ? 2 : 1;
+    if (*unit != '\0' && strcasecmp(unit, "B") != 0)
+        return 0;
+    return prefix != NULL ? 1ULL << 10 * (prefix - prefixes + 1) : 1;
 }
 
 static void print_duration(uint64_t ms, char out[32])
@@ -176,18 +147,17 @@ bool value_flag(const char *text, bool *flag, char *why)
     return reject(why, "\"%.100s\" is neither true nor false", text);
 }
 
-bool value_choice(const char *text, const char *const *words, size_t n, size_t *index, char *why)
+bool value_choice(const char *text, const char *const *words, size_t *index, char *why)
 {
-    for (size_t i = 0; i < n; i++) {
+    char list[WHY_MAX] = "";
+    for (size_t i = 0; words[i] != NULL; i++) {
         if (strcmp(text, words[i]) == 0) {
             *index = i;
             return true;
         }
+        text_append(list, sizeof list, ", ", words[i]);
     }
-    int used = snprintf(why, WHY_MAX, "\"%.100s\" is not one of", text);
-    for (size_t i = 0; i < n && used > 0 && used < WHY_MAX; i++)
-        used += snprintf(why + used, WHY_MAX - (size_t)used, "%s %s", i > 0 ? "," : "", words[i]);
-    return false;
+    return reject(why, "\"%.100s\" is not one of %s", text, list);
 }
 
 bool value_name(const char *text, char out[NODE_NAME_MAX + 1], char *why)

@@ -4,6 +4,7 @@
 
 #include <ctype.h>
 #include <inttypes.h>
+#include <time.h>
 
 enum { WHEN_TEXT_MAX = 64 };
 
@@ -25,29 +26,17 @@ static bool take_one_of(const char **at, const char *characters)
     return found;
 }
 
-static int days_in_month(int year, int month)
-{
-    static const int days[] = { 31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31 };
-    return days[month - 1] + (month == 2 && year % 4 == 0 && (year % 100 != 0 || year % 400 == 0));
-}
-
-static int leap_years_before(int year)
-{
-    return (year - 1) / 4 - (year - 1) / 100 + (year - 1) / 400;
-}
-
 /* "2026-12-25", as days since 1970. */
 static bool take_date(const char **at, int64_t *days)
 {
     int year, month, day;
     if (!take_field(at, 4, 1970, 9999, &year) || !take_one_of(at, "-") ||
         !take_field(at, 2, 1, 12, &month) || !take_one_of(at, "-") ||
-        !take_field(at, 2, 1, days_in_month(year, month), &day))
+        !take_field(at, 2, 1, 31, &day))
         return false;
-    *days = 365 * (year - 1970) + leap_years_before(year) - leap_years_before(1970) + day - 1;
-    while (--month > 0)
-        *days += days_in_month(year, month);
-    return true;
+    struct tm date = { .tm_year = year - 1900, .tm_mon = month - 1, .tm_mday = day };
+    *days = timegm(&date) / (24 * 3600);
+    return date.tm_mday == day; /* timegm turns February 30 into a day of March */
 }
 
 /* "09:30", in minutes. */
@@ -136,12 +125,12 @@ bool when_parse(struct slice text, struct when *out, char *why)
                         word);
 }
 
-void moment_text(struct moment moment, char out[MOMENT_TEXT_MAX])
+const char *moment_text(struct moment moment, char out[MOMENT_TEXT_MAX])
 {
-    char time[TEXT_TIME_MAX];
-    text_time(moment.time_ms, time);
     if (moment.time_ms == 0)
         snprintf(out, MOMENT_TEXT_MAX, "%" PRIu64, moment.revision);
     else
-        snprintf(out, MOMENT_TEXT_MAX, "%" PRIu64 " (%s)", moment.revision, time);
+        snprintf(out, MOMENT_TEXT_MAX, "%" PRIu64 " (%s)", moment.revision,
+                 TIME_TEXT(moment.time_ms));
+    return out;
 }

@@ -3,7 +3,9 @@
 #include <holdfast/hex.h>
 #include <holdfast/text.h>
 
+#include <ctype.h>
 #include <inttypes.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistr.h>
 
@@ -33,7 +35,25 @@ void text_quote(FILE *out, struct slice bytes, size_t max)
     fputs(bytes.size > max ? "\"..." : "\"", out);
 }
 
-void text_time(uint64_t ms, char out[TEXT_TIME_MAX])
+void text_shell_word(FILE *out, const char *before, struct slice word, bool percent)
+{
+    const unsigned char *p = word.data;
+    bool quoted = false;
+    for (size_t i = 0; i < word.size; i++)
+        quoted |= !isalnum(p[i]) && (p[i] == '\0' || strchr("/._-:,@+", p[i]) == NULL);
+    fprintf(out, "%s%s", before, quoted ? "'" : "");
+    for (size_t i = 0; i < word.size; i++) {
+        if (percent && (p[i] <= ' ' || p[i] > '~' || p[i] == '%'))
+            fprintf(out, "%%%02X", p[i]);
+        else if (p[i] == '\'')
+            fputs("'\\''", out);
+        else
+            fputc(p[i], out);
+    }
+    fputs(quoted ? "'" : "", out);
+}
+
+const char *text_time(uint64_t ms, char out[TEXT_TIME_MAX])
 {
     struct tm parts;
     char text[TEXT_TIME_MAX / 2 + 4];
@@ -43,9 +63,10 @@ void text_time(uint64_t ms, char out[TEXT_TIME_MAX])
         snprintf(out, TEXT_TIME_MAX, "%" PRIu64 "ms", ms); /* after the year 9999 */
     else
         snprintf(out, TEXT_TIME_MAX, "%s.%03uZ", text, (unsigned)(ms % 1000));
+    return out;
 }
 
-void text_size(uint64_t bytes, char out[TEXT_SIZE_MAX])
+const char *text_size(uint64_t bytes, char out[TEXT_SIZE_MAX])
 {
     static const char *const units[] = { "B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB" };
     double size = (double)bytes;
@@ -55,9 +76,10 @@ void text_size(uint64_t bytes, char out[TEXT_SIZE_MAX])
         unit++;
     }
     snprintf(out, TEXT_SIZE_MAX, unit == 0 ? "%.0f %s" : "%.1f %s", size, units[unit]);
+    return out;
 }
 
-void text_duration(uint64_t us, char out[TEXT_DURATION_MAX])
+const char *text_duration(uint64_t us, char out[TEXT_DURATION_MAX])
 {
     static const char *const units[] = { "µs", "ms", "s" };
     double span = (double)us;
@@ -66,10 +88,8 @@ void text_duration(uint64_t us, char out[TEXT_DURATION_MAX])
         span /= 1000;
         unit++;
     }
-    if (span >= 999.5)
-        snprintf(out, TEXT_DURATION_MAX, "%.0f%s", span, units[unit]);
-    else
-        snprintf(out, TEXT_DURATION_MAX, "%.3g%s", span, units[unit]);
+    snprintf(out, TEXT_DURATION_MAX, span >= 999.5 ? "%.0f%s" : "%.3g%s", span, units[unit]);
+    return out;
 }
 
 enum { NS_PER_MS = 1000 * 1000 };
@@ -177,14 +197,10 @@ size_t text_distance(struct slice a, struct slice b)
         size_t *now = rows[i % 3], *before = rows[(i - 1) % 3], *older = rows[(i + 1) % 3];
         now[0] = i;
         for (size_t j = 1; j <= b.size; j++) {
-            size_t best = before[j - 1] + (from[i - 1] != to[j - 1]);
-            if (before[j] + 1 < best)
-                best = before[j] + 1;
-            if (now[j - 1] + 1 < best)
-                best = now[j - 1] + 1;
-            if (i > 1 && j > 1 && from[i - 1] == to[j - 2] && from[i - 2] == to[j - 1] &&
-                older[j - 2] + 1 < best)
-                best = older[j - 2] + 1;
+            size_t replaced = before[j - 1] + (from[i - 1] != to[j - 1]);
+            size_t best = MIN(replaced, MIN(before[j], now[j - 1]) + 1);
+            if (i > 1 && j > 1 && from[i - 1] == to[j - 2] && from[i - 2] == to[j - 1])
+                best = MIN(best, older[j - 2] + 1);
             now[j] = best;
         }
     }

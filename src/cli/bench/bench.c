@@ -6,14 +6,10 @@
 #include "bench.h"
 #include "../interrupt.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/clock.h>
-#include <holdfast/text.h>
 
 #include <inttypes.h>
-#include <signal.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 enum { SECONDS_DEFAULT = 10, SHOW_EVERY_US = 1000 * 1000, KEYS_TRIES = 5 };
@@ -59,17 +55,16 @@ static bool on_progress(void *arg, const struct bench_result *result)
 {
     struct progress *progress = arg;
     struct histogram all = result->reads;
-    char until[32] = "", p50[TEXT_DURATION_MAX], p99[TEXT_DURATION_MAX];
+    char until[32] = "";
     if (progress_is_due(progress)) {
         histogram_merge(&all, &result->writes);
         if (progress->bench->plan.seconds != 0)
             snprintf(until, sizeof until, " of %" PRIu64, progress->bench->plan.seconds);
-        text_duration(histogram_quantile(&all, 500), p50);
-        text_duration(histogram_quantile(&all, 990), p99);
         fprintf(stderr,
                 "\r%" PRIu64 "%s s  %" PRIu64 "/s  p50 %s  p99 %s  failed %" PRIu64 "\033[K",
-                (result->elapsed_us + 500000) / 1000000, until, all.count - progress->shown, p50,
-                p99, result->failed);
+                (result->elapsed_us + 500000) / 1000000, until, all.count - progress->shown,
+                DURATION_TEXT(histogram_quantile(&all, 500)),
+                DURATION_TEXT(histogram_quantile(&all, 990)), result->failed);
         progress->shown = all.count;
     }
     return !atomic_load(&interrupted);
@@ -129,20 +124,18 @@ static int measure(struct bench *bench, struct session *session, struct progress
     bench->interrupted = atomic_load(&interrupted);
     if (progress->show)
         fputs("\r\033[K", stderr);
-    if (result->elapsed_us == 0) {
-        fputs("holdfast: interrupted before the load began; there is no result\n", stderr);
-        return COMMAND_NOT_FOUND;
-    }
-    if (result->failed > 0 && result->reads.count + result->writes.count == 0) {
-        fputs("holdfast: no request succeeded\n", stderr);
-        return COMMAND_NO_CLUSTER;
-    }
+    if (result->elapsed_us == 0)
+        return command_fail(COMMAND_NOT_FOUND,
+                            "interrupted before the load began; there is no result");
+    if (result->failed > 0 && result->reads.count + result->writes.count == 0)
+        return command_fail(COMMAND_NO_CLUSTER, "no request succeeded");
     return result->failed > 0 ? COMMAND_NOT_FOUND : COMMAND_OK;
 }
 
 /* The text comes before the keys are deleted, which may take long; JSON includes that. */
-static int run(struct bench *bench, struct session *session, const struct client_flags *flags)
+static int run(struct bench *bench, struct session *session)
 {
+    const struct client_flags *flags = &session->flags;
     struct progress progress = { .bench = bench, .show = isatty(STDERR_FILENO) && !flags->json };
     struct bench_result result = { .n_failures = 0 };
     if (!flags->json) {
@@ -195,8 +188,7 @@ static int check_plan(struct bench *bench)
 }
 
 /* The first requests, which also learn the nodes that the clients begin with. */
-static int check_prefix(const struct bench *bench, struct session *session,
-                        const struct client_flags *flags)
+static int check_prefix(const struct bench *bench, struct session *session)
 {
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
     struct holdfast_result *page = holdfast_info(session->db, &bench->call), *next;
@@ -212,8 +204,8 @@ static int check_prefix(const struct bench *bench, struct session *session,
         more = page->error == HOLDFAST_OK && page->n_kvs == 0 && page->more;
     }
     if (page->error != HOLDFAST_OK)
-        return client_fail(session, flags, page);
-    bool empty = page->n_kvs == 0 || flags->force;
+        return client_fail(session, page);
+    bool empty = page->n_kvs == 0 || session->flags.force;
     if (!empty) {
         fputs("holdfast: there are keys under this --prefix already, the first is ", stderr);
         text_quote(stderr, slice_of(page->kvs[0].key.data, page->kvs[0].key.size),
@@ -226,17 +218,16 @@ static int check_prefix(const struct bench *bench, struct session *session,
     return empty ? COMMAND_OK : COMMAND_USAGE;
 }
 
-int client_bench(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_bench(struct session *session, int argc, char **argv)
 {
-    struct bench bench = { .plan = flags->bench,
-                           .call = client_call(flags),
-                           .forced = flags->force };
+    const struct client_flags *flags = &session->flags;
+    struct bench bench = { .plan = flags->bench, .call = session->call, .forced = flags->force };
     (void)argc, (void)argv;
     if (!client_key(flags->prefix, flags->percent, &bench.prefix))
         return COMMAND_USAGE;
     int status = check_plan(&bench);
     if (status == COMMAND_OK)
-        status = check_prefix(&bench, session, flags);
+        status = check_prefix(&bench, session);
     if (status != COMMAND_OK)
         return status;
     char *value = memory_new(bench.plan.value_size);
@@ -249,7 +240,7 @@ int client_bench(struct session *session, const struct client_flags *flags, int 
     fclose(out);
     atomic_store(&interrupted, false);
     interrupt_catch(on_interrupt);
-    status = run(&bench, session, flags);
+    status = run(&bench, session);
     interrupt_restore();
     free(abort_message);
     free(bench.written);

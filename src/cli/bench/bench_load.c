@@ -5,10 +5,8 @@
  * and its latency counts from there, so a stall shows up in full. */
 #include "bench.h"
 
-#include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/descriptors.h>
-#include <holdfast/text.h>
 
 #include <pthread.h>
 #include <signal.h>
@@ -248,13 +246,12 @@ static void *run(void *arg)
 static bool open_handle(struct client *client, struct session *session, uint64_t first_url)
 {
     char urls[HOLDFAST_ENDPOINTS_MAX][HOLDFAST_URL_MAX];
-    char endpoints[HOLDFAST_ENDPOINTS_MAX * (HOLDFAST_URL_MAX + 1)];
+    char endpoints[HOLDFAST_ENDPOINTS_MAX * (HOLDFAST_URL_MAX + 1)] = "";
     struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
-    size_t n = holdfast_nodes(session->db, urls, HOLDFAST_ENDPOINTS_MAX), used = 0;
+    size_t n = holdfast_nodes(session->db, urls, HOLDFAST_ENDPOINTS_MAX);
     n = n < HOLDFAST_ENDPOINTS_MAX ? n : HOLDFAST_ENDPOINTS_MAX;
     for (size_t i = 0; i < n; i++)
-        used += (size_t)snprintf(endpoints + used, sizeof endpoints - used, "%s,",
-                                 urls[(i + first_url) % n]);
+        text_append(endpoints, sizeof endpoints, ",", urls[(i + first_url) % n]);
     struct connect connect = session->connect;
     connect.endpoints = endpoints;
     return connect_open(&connect, &options, &client->db) == COMMAND_OK;
@@ -316,17 +313,17 @@ bool bench_run(struct bench *bench, struct session *session, bench_progress_fn *
                void *arg, struct bench_result *out)
 {
     uint64_t n = bench->plan.clients, needed = n * CLIENT_DESCRIPTORS + DESCRIPTORS_OWN;
-    if (descriptors_limit() < needed) {
-        usage_error("%s would need %llu file descriptors, but this process is limited to %llu; use "
-                    "fewer --clients, or raise ulimit -n",
-                    COUNTED(n, "client"), (unsigned long long)needed,
-                    (unsigned long long)descriptors_limit());
-        return false;
-    }
-    struct load load = { .bench = bench, .running = n, .end_us = UINT64_MAX };
+    if (descriptors_limit() < needed)
+        return print_failure(
+            "%s would need %llu file descriptors, but this process is limited to %llu; use "
+            "fewer --clients, or raise ulimit -n",
+            COUNTED(n, "client"), (unsigned long long)needed,
+            (unsigned long long)descriptors_limit());
+    struct load load = {
+        .bench = bench, .mutex = PTHREAD_MUTEX_INITIALIZER, .running = n, .end_us = UINT64_MAX
+    };
     struct client *clients = memory_new_array(n, sizeof *clients);
     pthread_condattr_t attributes;
-    pthread_mutex_init(&load.mutex, NULL);
     pthread_condattr_init(&attributes);
     pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
     pthread_cond_init(&load.changed, &attributes);

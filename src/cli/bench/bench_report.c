@@ -2,11 +2,9 @@
 #include "bench.h"
 
 #include <holdfast/json.h>
-#include <holdfast/text.h>
 
 #include <ctype.h>
 #include <inttypes.h>
-#include <string.h>
 
 static const char *const kinds[] = { "put", "get", "mixed", "batch" };
 static const char *const consistencies[] = { "linearizable", "lease", "stale" };
@@ -73,15 +71,14 @@ static void print_summary(const struct bench *bench, const struct bench_result *
 {
     const struct bench_plan *plan = &bench->plan;
     double seconds = (double)result->elapsed_us / 1e6;
-    char size[TEXT_SIZE_MAX], duration[TEXT_DURATION_MAX];
-    text_size(plan->value_size, size);
     printf("%s, %s, %s, values of %s, seed %" PRIu64 "\n", kinds[plan->kind],
-           COUNTED(plan->clients, "client"), COUNTED(plan->keys, "key"), size, plan->seed);
-    text_duration(bench->preload_us, duration);
+           COUNTED(plan->clients, "client"), COUNTED(plan->keys, "key"),
+           SIZE_TEXT(plan->value_size), plan->seed);
     if (bench->keys_created > 0)
-        printf("created %s in %s\n", COUNTED(bench->keys_created, "key"), duration);
-    text_duration(result->elapsed_us, duration);
-    printf("\n%s succeeded in %s%s, %.1f/s", COUNTED(succeeded, "request"), duration,
+        printf("created %s in %s\n", COUNTED(bench->keys_created, "key"),
+               DURATION_TEXT(bench->preload_us));
+    printf("\n%s succeeded in %s%s, %.1f/s", COUNTED(succeeded, "request"),
+           DURATION_TEXT(result->elapsed_us),
            bench->interrupted ? ", until it was interrupted" : "", (double)succeeded / seconds);
     if (plan->kind == BENCH_BATCH)
         printf(", %.1f sets/s", (double)result->sets / seconds);
@@ -99,14 +96,12 @@ static void print_summary(const struct bench *bench, const struct bench_result *
 
 static void add_latencies(struct table *table, const char *name, const struct histogram *histogram)
 {
-    char count[24], mean[TEXT_DURATION_MAX], durations[QUANTILES][TEXT_DURATION_MAX];
-    const char *row[3 + QUANTILES] = { name, count, mean };
+    char count[24], durations[QUANTILES][TEXT_DURATION_MAX];
+    const char *row[3 + QUANTILES] = { name, count, DURATION_TEXT(mean_of(histogram)) };
     snprintf(count, sizeof count, "%" PRIu64, histogram->count);
-    text_duration(mean_of(histogram), mean);
-    for (size_t i = 0; i < QUANTILES; i++) {
-        text_duration(histogram_quantile(histogram, quantiles[i].per_mille), durations[i]);
-        row[3 + i] = durations[i];
-    }
+    for (size_t i = 0; i < QUANTILES; i++)
+        row[3 + i] =
+            text_duration(histogram_quantile(histogram, quantiles[i].per_mille), durations[i]);
     if (histogram->count > 0)
         table_add(table, row);
 }
@@ -121,18 +116,16 @@ static void print_buckets(const struct histogram *all)
     int longest = 64 - __builtin_clzll(all->count), full = sizeof bars - 1;
     table_add(&table, (const char *[]){ "UP TO", "REQUESTS", "%", "HISTOGRAM (LOGARITHMIC)" });
     for (size_t i = 0; i < n; i++) {
-        char up_to[TEXT_DURATION_MAX], count[24], percent[24];
+        char count[24], percent[24];
         uint64_t requests = buckets[i].requests;
         int length = requests == 0 ? 0 : 64 - __builtin_clzll(requests);
-        text_duration(buckets[i].up_to_us, up_to);
         snprintf(count, sizeof count, "%" PRIu64, requests);
         snprintf(percent, sizeof percent, "%.2f", (double)requests * 100 / (double)all->count);
-        table_add(&table,
-                  (const char *[]){ up_to, count, percent, bars + full - length * full / longest });
+        table_add(&table, (const char *[]){ DURATION_TEXT(buckets[i].up_to_us), count, percent,
+                                            bars + full - length * full / longest });
     }
     putchar('\n');
     table_print(&table);
-    table_free(&table);
 }
 
 void bench_print_text(const struct bench *bench, const struct bench_result *result)
@@ -153,7 +146,6 @@ void bench_print_text(const struct bench *bench, const struct bench_result *resu
         add_latencies(&table, "all", &all);
     putchar('\n');
     table_print(&table);
-    table_free(&table);
     print_buckets(&all);
 }
 

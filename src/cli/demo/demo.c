@@ -2,17 +2,12 @@
 #include "demo.h"
 #include "../interrupt.h"
 
+#include <holdfast/command_line.h>
 #include <holdfast/text.h>
 
-#include "../commands.h"
-#include "playground.h"
-
 #include <event2/event.h>
-#include <signal.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/signalfd.h>
 #include <unistd.h>
 
@@ -43,29 +38,12 @@ static const struct usage usage = {
     .flags = flag_table,
 };
 
-static int read_flags(int argc, char **argv, struct demo_flags *flags)
-{
-    int status = command_read(&usage, &argc, argv, flags);
-    if (status != COMMAND_CONTINUE)
-        return status;
-    if (flags->dir != NULL && (flags->dir[0] == '\0' || strlen(flags->dir) >= DEMO_PATH_MAX - 64))
-        return usage_error("--dir: the path must be 1 to %d bytes", DEMO_PATH_MAX - 65);
-    if (flags->tour && flags->nodes < 3)
-        return usage_error("--tour kills a node: it needs --nodes=3 or more");
-    if (flags->witness && flags->nodes < 3)
-        return usage_error("a witness decides between two nodes: it needs --nodes=3 or more");
-    return COMMAND_CONTINUE;
-}
-
 /* Uses this executable's path, since it may not be installed. */
 static void print_client_lines(const struct demo *demo)
 {
-    char program[DEMO_PATH_MAX];
-    ssize_t size = readlink("/proc/self/exe", program, sizeof program - 1);
-    if (size > 0)
-        program[size] = '\0';
-    else
-        snprintf(program, sizeof program, "holdfast");
+    char program[DEMO_PATH_MAX] = "";
+    if (readlink("/proc/self/exe", program, sizeof program - 1) <= 0)
+        strcpy(program, "holdfast");
     fputs("  export HOLDFAST_ENDPOINTS=localhost:", stdout);
     for (unsigned i = 0; i < demo->n_nodes; i++)
         printf("%s%u", i > 0 ? "," : "", demo->nodes[i].http_port);
@@ -156,14 +134,14 @@ static bool supervise(struct demo *demo, struct event_base *base, const sigset_t
     return ok;
 }
 
-static bool start(struct demo *demo, const struct demo_flags *flags, int *leader)
+static bool start(struct demo *demo, int *leader)
 {
     printf("Starting %s; the data is in %s\n", COUNTED(demo->n_nodes, "node"), demo->dir);
     for (unsigned i = 0; i < demo->n_nodes; i++)
         if (!demo_start_node(demo, i))
             return false;
     *leader = demo_wait_leader(demo, FIRST_LEADER_WITHIN_MS);
-    return *leader >= 0 && (!flags->tour || demo_tour(demo));
+    return *leader >= 0;
 }
 
 static bool run(struct demo *demo, const struct demo_flags *flags, const sigset_t *watched)
@@ -173,13 +151,12 @@ static bool run(struct demo *demo, const struct demo_flags *flags, const sigset_
         return false;
     demo->nodes[demo->n_nodes - 1].witness = flags->witness;
     if (flags->tour)
-        return start(demo, flags, &leader);
+        return start(demo, &leader) && demo_tour(demo);
     /* Slow enough to watch an election, and to write to a cut-off leader before it steps down. */
     setenv("HOLDFAST_ELECTION_TIMEOUT", "1000-2000ms", 0);
     struct event_base *base = event_base_new();
     struct playground *playground = base != NULL ? playground_new(base, demo) : NULL;
-    demo->page = playground != NULL ? playground_url(playground) : NULL;
-    bool ok = (playground == NULL || demo_add_network(demo)) && start(demo, flags, &leader);
+    bool ok = (playground == NULL || demo_add_network(demo)) && start(demo, &leader);
     if (ok) {
         print_lines_to_try(demo, (unsigned)leader);
         ok = base != NULL && supervise(demo, base, watched);
@@ -195,9 +172,15 @@ static bool run(struct demo *demo, const struct demo_flags *flags, const sigset_
 int demo_command(int argc, char **argv)
 {
     struct demo_flags flags = { 0 };
-    int status = read_flags(argc, argv, &flags);
+    int status = command_read(&usage, &argc, argv, &flags);
     if (status != COMMAND_CONTINUE)
         return status;
+    if (flags.dir != NULL && (flags.dir[0] == '\0' || strlen(flags.dir) >= DEMO_PATH_MAX - 64))
+        return usage_error("--dir: the path must be 1 to %d bytes", DEMO_PATH_MAX - 65);
+    if (flags.tour && flags.nodes < 3)
+        return usage_error("--tour kills a node: it needs --nodes=3 or more");
+    if (flags.witness && flags.nodes < 3)
+        return usage_error("a witness decides between two nodes: it needs --nodes=3 or more");
     /* Taken by sigwait alone; the children get their own mask back. */
     sigset_t watched;
     sigemptyset(&watched);

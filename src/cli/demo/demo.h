@@ -36,12 +36,14 @@ struct demo {
     const char *page;             /* its origin may use the nodes; NULL: there is none */
 };
 
+int demo_command(int argc, char **argv);
+
 /* These functions print an error to standard error before they return false. */
 
 /* Creates the directory (a temporary one if `dir` is NULL) and chooses ports.  Prefers the ports of
  * an earlier run, then 8001.. and 9001.., then any free ports. */
 bool demo_open(struct demo *demo, const char *dir, unsigned n_nodes);
-/* Lets the nodes reach each other through demo_network.h; before they start. */
+/* Lets the nodes reach each other through a network that can be cut; before they start. */
 bool demo_add_network(struct demo *demo);
 bool demo_start_node(struct demo *demo, unsigned i);
 /* Waits until a node says that it leads; -1 after the deadline or if a child died. */
@@ -60,6 +62,16 @@ void demo_close(struct demo *demo, bool ok);
 
 /* The status of node `i`, or NULL after a one-second timeout.  The caller frees it. */
 struct holdfast_result *demo_status(struct demo *demo, unsigned i);
+
+/* Needs `listen_port` of each node, and obeys its `cut`.  NULL: it has printed why. */
+struct demo_network *demo_network_new(const struct demo *demo);
+void demo_network_free(struct demo_network *network); /* NULL is fine */
+
+/* The web page: the nodes, links and logs, with buttons that break them.  It listens on localhost,
+ * at port 8000 if that is free, and sets demo->page.  NULL: it has printed why. */
+struct event_base;
+struct playground *playground_new(struct event_base *base, struct demo *demo);
+void playground_free(struct playground *playground); /* NULL is fine */
 
 /* The narrated tour; true if every step went well. */
 bool demo_tour(struct demo *demo);

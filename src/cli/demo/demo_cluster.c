@@ -1,8 +1,8 @@
 /* demo_cluster.c - the demo's processes: ports, data directory, start, watch, stop. */
 #include "demo.h"
-#include "demo_network.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/command_line.h>
 #include <holdfast/shortage.h>
 #include <holdfast/text.h>
 
@@ -14,7 +14,6 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -30,8 +29,7 @@ enum {
 
 static bool print_error(const char *what, const char *which)
 {
-    fprintf(stderr, "holdfast: demo: %s %s: %s\n", what, which, shortage_strerror(errno, which));
-    return false;
+    return print_failure("demo: %s %s: %s", what, which, shortage_strerror(errno, which));
 }
 
 /* ---- ports */
@@ -92,15 +90,6 @@ static bool hold_port(struct demo *demo, uint16_t *port)
     return true;
 }
 
-static bool find_ports(struct demo *demo)
-{
-    for (unsigned i = 0; i < demo->n_nodes; i++)
-        if (!hold_port(demo, &demo->nodes[i].http_port) ||
-            !hold_port(demo, &demo->nodes[i].raft_port))
-            return false;
-    return true;
-}
-
 bool demo_add_network(struct demo *demo)
 {
     for (unsigned i = 0; i < demo->n_nodes; i++)
@@ -121,11 +110,9 @@ static bool load_saved_ports(struct demo *demo, FILE *file, const char *path)
     }
     if (n == demo->n_nodes)
         return true;
-    fprintf(stderr,
-            "holdfast: demo: %s belongs to a cluster of a different size (%s, not %u): use "
-            "its size or another directory\n",
-            path, COUNTED(n, "node"), demo->n_nodes);
-    return false;
+    return print_failure("demo: %s belongs to a cluster of a different size (%s, not %u): use "
+                         "its size or another directory",
+                         path, COUNTED(n, "node"), demo->n_nodes);
 }
 
 static bool choose_ports(struct demo *demo)
@@ -139,8 +126,10 @@ static bool choose_ports(struct demo *demo)
         return ok;
     }
     bool usual = usual_ports_are_free(demo);
-    if (!usual && !find_ports(demo))
-        return false;
+    for (unsigned i = 0; !usual && i < demo->n_nodes; i++)
+        if (!hold_port(demo, &demo->nodes[i].http_port) ||
+            !hold_port(demo, &demo->nodes[i].raft_port))
+            return false;
     file = fopen(path, "we");
     if (file == NULL)
         return print_error("cannot write", path);
@@ -190,8 +179,7 @@ bool demo_open(struct demo *demo, const char *dir, unsigned n_nodes)
     }
     if (holdfast_open(endpoints, NULL, &demo->db, message) == HOLDFAST_OK)
         return true;
-    fprintf(stderr, "holdfast: demo: %s\n", message);
-    return false;
+    return print_failure("demo: %s", message);
 }
 
 /* ---- processes */
@@ -298,12 +286,9 @@ unsigned demo_reap(struct demo *demo)
         node->pid = 0;
         node->killed = WIFSIGNALED(status);
         ended++;
-        if (WIFSIGNALED(status))
-            fprintf(stderr, "%s was killed by signal %d; the end of %s:\n", node->name,
-                    WTERMSIG(status), node->log_path);
-        else
-            fprintf(stderr, "%s exited with status %d; the end of %s:\n", node->name,
-                    WEXITSTATUS(status), node->log_path);
+        fprintf(stderr, "%s %s %d; the end of %s:\n", node->name,
+                node->killed ? "was killed by signal" : "exited with status",
+                node->killed ? WTERMSIG(status) : WEXITSTATUS(status), node->log_path);
         show_end_of_log(node);
     }
     return ended;

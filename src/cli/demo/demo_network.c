@@ -1,7 +1,9 @@
-/* demo_network.c - a TCP proxy between the demo's nodes, on its own thread.  It identifies the
- * sender of each connection by its Raft-Addr header, and drops the connections of a link that is
- * cut. */
-#include "demo_network.h"
+/* demo_network.c - the network between the demo's nodes, which can cut the link between any two.
+ *
+ * A thread listens on the raft address of each node, and relays connections to the port on which
+ * the node really listens.  It identifies the sender by its Raft-Addr header.  The nodes are
+ * ordinary servers, and know nothing of it. */
+#include "demo.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/thread.h>

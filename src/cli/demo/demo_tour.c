@@ -6,7 +6,6 @@
 
 #include <stdarg.h>
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 enum {
@@ -21,11 +20,8 @@ struct tour {
     unsigned written; /* keys 0 .. written - 1 were acknowledged */
 };
 
-static void print_step(struct tour *tour, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-static bool failed(const char *format, ...) __attribute__((format(printf, 1, 2)));
-
-static void print_step(struct tour *tour, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void print_step(struct tour *tour, const char *format,
+                                                             ...)
 {
     va_list args;
     va_start(args, format);
@@ -36,7 +32,7 @@ static void print_step(struct tour *tour, const char *format, ...)
     va_end(args);
 }
 
-static bool failed(const char *format, ...)
+__attribute__((format(printf, 1, 2))) static bool failed(const char *format, ...)
 {
     va_list args;
     va_start(args, format);
@@ -117,11 +113,10 @@ static bool read_everywhere(struct tour *tour)
 static bool wait_for_write(struct tour *tour, uint64_t since_ms)
 {
     struct demo *demo = tour->demo;
+    const struct holdfast_call call = { .size = sizeof call, .timeout_ms = 500 };
     struct holdfast_result *r = NULL;
     do {
         holdfast_result_free(r);
-        struct holdfast_call call = HOLDFAST_CALL_INIT;
-        call.timeout_ms = 500;
         r = holdfast_put(demo->db, holdfast_text("tour/after"), holdfast_text("the kill"), &call);
         if (r->error == HOLDFAST_OK)
             break;

@@ -2,7 +2,7 @@
  * POST /nodes/{name}/kill|start|pause|resume|cut|connect acts on one; cut/{peer} and connect/{peer}
  * act on a single link.  The page asks each node for its own view; the demo starts the nodes with
  * --allow-origin for this page. */
-#include "playground.h"
+#include "demo.h"
 
 #include <holdfast/api.h>
 #include <holdfast/http.h>
@@ -11,7 +11,6 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 enum { PORT = 8000 };
 
@@ -122,6 +121,19 @@ static bool is_own_page(const struct playground *playground, const struct http_r
            (origin == NULL || strcmp(origin, playground->url) == 0);
 }
 
+/* The files of playground/, as the build turns them into C.  A new one also goes into
+ * PLAYGROUND_FILES in src/cli/include.am. */
+#define PLAYGROUND_MODULES(X)                                                                      \
+    X(guide) X(logs) X(network) X(nodes) X(playground) X(scenes) X(verdict)
+
+#define DECLARE_MODULE(name)                                                                       \
+    extern const unsigned char playground_##name##_js[];                                           \
+    extern const size_t playground_##name##_js_size;
+
+PLAYGROUND_MODULES(DECLARE_MODULE)
+extern const unsigned char playground_index_html[], playground_playground_css[];
+extern const size_t playground_index_html_size, playground_playground_css_size;
+
 #define MODULE(name)                                                                               \
     { "/" #name ".js", "text/javascript; charset=utf-8", playground_##name##_js,                   \
       &playground_##name##_js_size },
@@ -145,22 +157,15 @@ static void on_request(void *arg, struct http_request *request)
 {
     struct playground *playground = arg;
     struct slice path = http_request_path(request);
-    if (!is_own_page(playground, request)) {
-        reply_text(request, playground, 403,
-                   "this page is only available to a browser on this "
-                   "machine\n");
-        return;
-    }
-    if (http_request_method(request) == HTTP_POST) {
-        on_action(playground, request);
-        return;
-    }
-    if (slice_equal(path, slice_text("/nodes"))) {
-        list_nodes(playground, request);
-        return;
-    }
     const struct web_file *file = find_file(path);
-    if (file != NULL)
+    if (!is_own_page(playground, request))
+        reply_text(request, playground, 403,
+                   "this page is only available to a browser on this machine\n");
+    else if (http_request_method(request) == HTTP_POST)
+        on_action(playground, request);
+    else if (slice_equal(path, slice_text("/nodes")))
+        list_nodes(playground, request);
+    else if (file != NULL)
         reply(request, playground, 200, file->type, slice_of(file->data, *file->size));
     else
         reply_text(request, playground, 404, "there is nothing here: open /\n");
@@ -212,12 +217,8 @@ struct playground *playground_new(struct event_base *base, struct demo *demo)
     for (unsigned i = 0; i < demo->n_nodes; i++)
         used += (size_t)snprintf(playground->policy + used, sizeof playground->policy - used, " %s",
                                  demo->nodes[i].url);
+    demo->page = playground->url;
     return playground;
-}
-
-const char *playground_url(const struct playground *playground)
-{
-    return playground->url;
 }
 
 void playground_free(struct playground *playground)

@@ -4,8 +4,6 @@
 #include "export_format.h"
 
 #include <holdfast/backup_file.h>
-#include <holdfast/progress.h>
-#include <holdfast/text.h>
 #include <holdfast/verify.h>
 
 #include <unistd.h>
@@ -32,13 +30,12 @@ static void write_kv(struct export_writer *writer, const struct holdfast_kv *kv)
     export_write_item(writer, &item);
 }
 
-static int export_cluster(struct session *session, const struct client_flags *flags,
-                          struct holdfast_bytes prefix, struct export_writer *writer)
+static int export_cluster(struct session *session, struct holdfast_bytes prefix,
+                          struct export_writer *writer)
 {
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
-    struct client_flags plain = *flags;
-    struct blob *cursor = NULL; /* a copy, so that only one page is in memory */
-    plain.json = false;
+    struct blob *cursor = NULL;  /* a copy, so that only one page is in memory */
+    session->flags.json = false; /* an error must not become a line of the export */
     range.prefix = prefix;
     do {
         struct holdfast_result *page = holdfast_list(session->db, &range, &session->call);
@@ -47,8 +44,8 @@ static int export_cluster(struct session *session, const struct client_flags *fl
         if (page->error != HOLDFAST_OK) {
             progress_line_clear();
             return page->error == HOLDFAST_COMPACTED && !is_first
-                       ? client_fail_with(session, &plain, page, OVERTAKEN)
-                       : client_fail(session, &plain, page);
+                       ? client_fail_with(session, page, OVERTAKEN)
+                       : client_fail(session, page);
         }
         for (size_t i = 0; i < page->n_kvs; i++)
             write_kv(writer, &page->kvs[i]);
@@ -99,7 +96,7 @@ static int export_backup(const struct client_flags *flags, struct slice prefix,
     int status = COMMAND_OK;
     enum err err = backup_file_open(flags->backup, &backup);
     if (err == OK)
-        err = backup_file_revision(&backup, flags->at, &revision);
+        err = backup_file_revision(&backup, flags->call.at, &revision);
     if (err != OK)
         status = backup_file_fail(&backup, err);
     else if ((err = write_state(backup.sm, revision, prefix, writer)) != OK)
@@ -113,23 +110,23 @@ static int export_backup(const struct client_flags *flags, struct slice prefix,
     return status;
 }
 
-int client_export(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_export(struct session *session, int argc, char **argv)
 {
+    const struct client_flags *flags = &session->flags;
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
-    struct export_writer writer;
     if (!client_range(flags, argc, argv, &range))
         return COMMAND_USAGE;
     struct holdfast_bytes prefix = range.prefix;
     if (prefix.size > KEY_SIZE_MAX)
         return usage_error("the prefix is longer than %d bytes", KEY_SIZE_MAX);
-    export_writer_init(&writer);
+    struct export_writer writer = { .sums = checksums_new() };
     int status = flags->backup != NULL
                      ? export_backup(flags, slice_of(prefix.data, prefix.size), &writer)
-                     : export_cluster(session, flags, prefix, &writer);
+                     : export_cluster(session, prefix, &writer);
     progress_line_clear();
     if (status == COMMAND_OK && writer.count == 0 && argc > 0)
         fputs("holdfast: no key has this prefix; to write a file, run: holdfast export > FILE\n",
               stderr);
-    export_writer_fini(&writer);
+    checksums_free(writer.sums);
     return status;
 }

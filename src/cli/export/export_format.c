@@ -2,32 +2,19 @@
  * would make a key permanent. */
 #include "export_format.h"
 
-#include <holdfast/backup_checksums.h>
 #include <holdfast/base64.h>
-#include <holdfast/limits.h>
+#include <holdfast/descriptors.h>
 #include <holdfast/text.h>
 
 #include <cjson/cJSON.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 enum { READ_BYTES = 256 * 1024, LINE_BYTES_MAX = REQUEST_BODY_MAX(VALUE_SIZE_MAX) };
 
 /* ---- writing */
-
-void export_writer_init(struct export_writer *writer)
-{
-    writer->sums = checksums_new();
-    writer->count = 0;
-}
-
-void export_writer_fini(struct export_writer *writer)
-{
-    checksums_free(writer->sums);
-}
 
 void export_write_item(struct export_writer *writer, const struct export_item *item)
 {
@@ -75,17 +62,6 @@ void export_reader_fini(struct export_reader *reader)
     free(reader->buf);
 }
 
-static bool spool(struct export_reader *reader, const char *bytes, size_t size)
-{
-    for (ssize_t n; size > 0; bytes += n, size -= (size_t)n)
-        if ((n = write(reader->spool, bytes, size)) < 0)
-            return reject(reader->why,
-                          "cannot be copied to a temporary file: %s; set TMPDIR to a "
-                          "directory with more space",
-                          strerror(errno));
-    return true;
-}
-
 static bool read_more(struct export_reader *reader)
 {
     reader->size -= reader->start;
@@ -103,7 +79,13 @@ static bool read_more(struct export_reader *reader)
         return errno == EINTR || reject(reader->why, "cannot be read: %s", strerror(errno));
     reader->at_eof = n == 0;
     reader->size += (size_t)n;
-    return reader->spool < 0 || spool(reader, reader->buf + reader->size - n, (size_t)n);
+    return reader->spool < 0 ||
+           descriptors_write_all(reader->spool, reader->buf + reader->size - n, (size_t)n) ==
+               (size_t)n ||
+           reject(reader->why,
+                  "cannot be copied to a temporary file: %s; set TMPDIR to a directory with more "
+                  "space",
+                  strerror(errno));
 }
 
 /* The next line, including any line feed; size 0 at the end of the file. */

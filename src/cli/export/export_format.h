@@ -9,6 +9,7 @@
 #ifndef CLI_EXPORT_EXPORT_FORMAT_H
 #define CLI_EXPORT_EXPORT_FORMAT_H
 
+#include <holdfast/backup_checksums.h>
 #include <holdfast/json.h>
 #include <holdfast/values.h>
 
@@ -21,12 +22,10 @@ struct export_item {
 /* ---- writing, to standard output */
 
 struct export_writer {
-    struct checksums *sums;
+    struct checksums *sums; /* the caller's */
     uint64_t count;
 };
 
-void export_writer_init(struct export_writer *writer);
-void export_writer_fini(struct export_writer *writer);
 void export_write_item(struct export_writer *writer, const struct export_item *item);
 void export_write_end(struct export_writer *writer, uint64_t revision);
 

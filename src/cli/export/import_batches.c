@@ -8,12 +8,11 @@
  * all: they would block a queue. */
 #include "import_batches.h"
 
-#include <holdfast/limits.h>
+#include <holdfast/json_tree.h>
 #include <holdfast/lock_key.h>
 #include <holdfast/panic.h>
 #include <holdfast/progress.h>
 
-#include <cjson/cJSON.h>
 #include <inttypes.h>
 #include <pthread.h>
 #include <search.h>
@@ -98,7 +97,7 @@ static bool grant(struct importer *importer, struct new_lease *lease)
     struct holdfast_result *result =
         holdfast_request(importer->db, "POST", "/leases", holdfast_text(body), importer->call);
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
-    const char *id = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "lease"));
+    const char *id = tree_text(json, "lease");
     snprintf(lease->id, sizeof lease->id, "%s", id != NULL ? id : "");
     cJSON_Delete(json);
     return note_result(importer, result);
@@ -284,6 +283,22 @@ static void *write_batches(void *arg)
     return NULL;
 }
 
+/* A put whose condition cannot hold.  NULL, or the error: the cluster refuses this size. */
+static struct holdfast_result *check_size(struct holdfast *db, struct holdfast_call never,
+                                          const struct blob *key, size_t size)
+{
+    never.conditional = true;
+    never.if_revision = INT64_MAX;
+    void *zeros = memory_new(size);
+    struct holdfast_result *result =
+        holdfast_put(db, holdfast_bytes(key->data, key->size), holdfast_bytes(zeros, size), &never);
+    free(zeros);
+    if (result->error != HOLDFAST_CONDITION_FAILED)
+        return result;
+    holdfast_result_free(result);
+    return NULL;
+}
+
 struct import_outcome import_write_batches(struct holdfast *db, const struct holdfast_call *call,
                                            struct export_reader *reader,
                                            const struct import_plan *plan)
@@ -295,6 +310,8 @@ struct import_outcome import_write_batches(struct holdfast *db, const struct hol
                                  .reader = reader };
     pthread_t threads[THREADS - 1];
     size_t n = 0;
+    if (plan->largest_value > BATCH_BYTES)
+        importer.outcome.failure = check_size(db, *call, plan->largest_key, plan->largest_value);
     importer.next = export_read(reader, &importer.item);
     while (plan->ascending && plan->largest_value <= PARALLEL_VALUE_MAX && n < THREADS - 1 &&
            pthread_create(&threads[n], NULL, write_batches, &importer) == 0)
@@ -302,30 +319,7 @@ struct import_outcome import_write_batches(struct holdfast *db, const struct hol
     write_batches(&importer);
     while (n > 0)
         pthread_join(threads[--n], NULL);
-    while (importer.leases != NULL) {
-        struct new_lease *root = *(struct new_lease **)importer.leases;
-        tdelete(root, &importer.leases, compare_leases);
-        free(root);
-    }
+    tdestroy(importer.leases, free);
     importer.outcome.is_invalid = importer.next == EXPORT_INVALID;
     return importer.outcome;
-}
-
-/* A put whose condition cannot hold. */
-struct holdfast_result *import_check_size(struct holdfast *db, const struct holdfast_call *call,
-                                          struct slice key, size_t size)
-{
-    struct holdfast_call never = *call;
-    if (size <= BATCH_BYTES)
-        return NULL;
-    never.conditional = true;
-    never.if_revision = INT64_MAX;
-    void *zeros = memory_new(size);
-    struct holdfast_result *result =
-        holdfast_put(db, holdfast_bytes(key.data, key.size), holdfast_bytes(zeros, size), &never);
-    free(zeros);
-    if (result->error != HOLDFAST_CONDITION_FAILED)
-        return result;
-    holdfast_result_free(result);
-    return NULL;
 }

@@ -10,6 +10,7 @@
 struct import_plan {
     uint64_t count;
     size_t largest_value;
+    struct blob *largest_key; /* of that value; or NULL */
     bool ascending; /* so no key occurs twice, and the order of the writes does not matter */
 };
 
@@ -19,10 +20,7 @@ struct import_outcome {
     bool is_invalid;                          /* the reader has failed */
 };
 
-/* Changes nothing.  NULL, or the error: the cluster would refuse a value of this size. */
-struct holdfast_result *import_check_size(struct holdfast *db, const struct holdfast_call *call,
-                                          struct slice key, size_t size);
-
+/* Changes nothing if the cluster would refuse the largest value. */
 struct import_outcome import_write_batches(struct holdfast *db, const struct holdfast_call *call,
                                            struct export_reader *reader,
                                            const struct import_plan *plan);

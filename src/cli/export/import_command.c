@@ -3,10 +3,7 @@
 #include "../session.h"
 #include "import_batches.h"
 
-#include <holdfast/limits.h>
-#include <holdfast/progress.h>
 #include <holdfast/shortage.h>
-#include <holdfast/text.h>
 
 #include <errno.h>
 #include <fcntl.h>
@@ -22,11 +19,6 @@ struct input {
     const char *name;
     int fd, spool; /* -1: none */
     off_t start;   /* for the second pass */
-};
-
-struct verified {
-    struct import_plan plan;
-    struct blob *largest_key; /* of the largest value; or NULL */
 };
 
 /* ---- the input */
@@ -58,29 +50,21 @@ static int open_input(const char *path, struct input *input)
     return COMMAND_OK;
 }
 
-static void close_input(const struct input *input)
-{
-    if (input->fd >= 0)
-        close(input->fd);
-    if (input->spool >= 0)
-        close(input->spool);
-}
-
 /* ---- verifying */
 
-static enum export_next read_all(struct export_reader *reader, struct verified *out)
+static enum export_next read_all(struct export_reader *reader, struct import_plan *out)
 {
     unsigned char last[KEY_SIZE_MAX];
     size_t last_size = 0;
     struct export_item item;
     enum export_next next;
-    out->plan.ascending = true;
+    out->ascending = true;
     while ((next = export_read(reader, &item)) == EXPORT_ITEM) {
-        out->plan.ascending &= slice_compare(slice_of(last, last_size), item.key) < 0;
+        out->ascending &= slice_compare(slice_of(last, last_size), item.key) < 0;
         slice_copy(last, item.key);
         last_size = item.key.size;
-        if (item.value.size > out->plan.largest_value) {
-            out->plan.largest_value = item.value.size;
+        if (item.value.size > out->largest_value) {
+            out->largest_value = item.value.size;
             blob_unref(out->largest_key);
             out->largest_key = blob_copy(item.key);
         }
@@ -88,11 +72,11 @@ static enum export_next read_all(struct export_reader *reader, struct verified *
             progress_line_show("verifying", reader->count, 0, "key");
     }
     progress_line_clear();
-    out->plan.count = reader->count;
+    out->count = reader->count;
     return next;
 }
 
-static int verify(const struct input *input, bool partial, struct verified *out)
+static int verify(const struct input *input, bool partial, struct import_plan *out)
 {
     struct export_reader reader;
     int status = EXIT_STATUS_CORRUPT;
@@ -130,49 +114,46 @@ static void print_outcome(const struct client_flags *flags, const struct import_
         printf("skipped %s\n", COUNTED(outcome->skipped, "leased key"));
 }
 
-static int write_all(struct session *session, const struct client_flags *flags,
-                     const struct input *input, const struct verified *verified)
+static int write_all(struct session *session, const struct input *input,
+                     const struct import_plan *plan)
 {
-    const struct import_plan *plan = &verified->plan;
     struct holdfast_call call = session->call;
     struct export_reader reader;
     int fd = input->spool >= 0 ? input->spool : input->fd, status = COMMAND_OK;
     call.timeout_ms = call.timeout_ms != 0 ? call.timeout_ms : WRITE_TIMEOUT_MS;
-    struct import_outcome outcome = { 0 };
-    if (verified->largest_key != NULL)
-        outcome.failure = import_check_size(session->db, &call, blob_slice(verified->largest_key),
-                                            plan->largest_value);
     lseek(fd, input->start, SEEK_SET);
     export_reader_init(&reader, fd, -1, false);
-    if (outcome.failure == NULL)
-        outcome = import_write_batches(session->db, &call, &reader, plan);
+    struct import_outcome outcome = import_write_batches(session->db, &call, &reader, plan);
     export_reader_fini(&reader);
     progress_line_clear();
     if (outcome.failure != NULL)
-        status = client_fail(session, flags, outcome.failure);
+        status = client_fail(session, outcome.failure);
     else if (outcome.is_invalid || outcome.keys + outcome.skipped != plan->count)
         status = usage_error("%s changed while it was being read", input->name);
     if (status == COMMAND_OK)
-        print_outcome(flags, &outcome);
+        print_outcome(&session->flags, &outcome);
     else
         usage_error("imported %" PRIu64 " of %s; it is safe to import again", outcome.keys,
                     COUNTED(plan->count, "key"));
     return status;
 }
 
-int client_import(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_import(struct session *session, int argc, char **argv)
 {
-    struct verified verified = { 0 };
+    struct import_plan plan = { 0 };
     struct input input;
     (void)argc;
     if (session->in_shell && strcmp(argv[0], "-") == 0)
         return usage_error("in the shell an export cannot come from standard input; name a file");
     int status = open_input(argv[0], &input);
     if (status == COMMAND_OK)
-        status = verify(&input, flags->partial, &verified);
+        status = verify(&input, session->flags.partial, &plan);
     if (status == COMMAND_OK)
-        status = write_all(session, flags, &input, &verified);
-    blob_unref(verified.largest_key);
-    close_input(&input);
+        status = write_all(session, &input, &plan);
+    blob_unref(plan.largest_key);
+    if (input.fd >= 0)
+        close(input.fd);
+    if (input.spool >= 0)
+        close(input.spool);
     return status;
 }

@@ -1,15 +1,10 @@
-/* operations.c - operations from arguments, from lines, or as JSON; and their results. */
+/* operations.c - reads operations and comparisons from words:
+ *
+ *     if lock absent a revision = 58 then set lock me else get lock
+ *
+ * The words are the same as arguments and in lines.  A transaction's lines may end anywhere between
+ * comparisons and operations; a batch has one operation per line. */
 #include "operations.h"
-
-#include <holdfast/blob.h>
-#include <holdfast/values.h>
-
-#include <errno.h>
-#include <inttypes.h>
-#include <stdlib.h>
-#include <string.h>
-
-enum { OPERATIONS_INPUT_MAX = REQUEST_BODY_MAX(REQUEST_SIZE_MAX) };
 
 /* ---- one operation */
 
@@ -40,8 +35,7 @@ static bool read_option(char *word, bool percent, struct holdfast_op *op,
         if (strcmp(text, "keep") == 0 ||
             value_duration(text, LEASE_TTL_MIN_MS, LEASE_TTL_MAX_MS, &op->ttl_ms, why))
             return true;
-        usage_error("ttl: %s", why);
-        return false;
+        return print_failure("ttl: %s", why);
     }
     if (slice_equal(name, slice_text("lease"))) {
         op->lease = text;
@@ -52,17 +46,18 @@ static bool read_option(char *word, bool percent, struct holdfast_op *op,
         op->extras = extras;
     } else if (pops && slice_equal(name, slice_text("value"))) {
         op->value = holdfast_text(text);
-    } else {
-        usage_error("unexpected \"%.100s\": an operation may end with ttl= or lease=, an add with "
-                    "min= or max=, and a pop with to= or value=",
-                    word);
-        return false;
-    }
+    } else
+        return print_failure(
+            "unexpected \"%.100s\": an operation may end with ttl= or lease=, an add with "
+            "min= or max=, and a pop with to= or value=",
+            word);
     return true;
 }
 
-int operation_read(int n, char **words, const char *where, bool percent, struct holdfast_op *op,
-                   struct holdfast_op_extras *extras)
+/* Parses one operation from the front of `words`.  Returns the number of words used, or 0 after an
+ * error message.  `where` ends the message: "in a batch".  `op` may point to `extras`. */
+static int read_operation(int n, char **words, const char *where, bool percent,
+                          struct holdfast_op *op, struct holdfast_op_extras *extras)
 {
     static const struct {
         const char *name, *takes;
@@ -83,10 +78,8 @@ int operation_read(int n, char **words, const char *where, bool percent, struct 
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         if (strcmp(kinds[i].name, words[0]) != 0)
             continue;
-        if (n < kinds[i].words) {
-            usage_error("%s %s takes %s", words[0], where, kinds[i].takes);
-            return 0;
-        }
+        if (n < kinds[i].words)
+            return print_failure("%s %s takes %s", words[0], where, kinds[i].takes);
         memset(op, 0, sizeof *op);
         memset(extras, 0, sizeof *extras);
         op->type = kinds[i].type;
@@ -102,194 +95,136 @@ int operation_read(int n, char **words, const char *where, bool percent, struct 
                 return 0;
         return taken;
     }
-    usage_error("there is no operation \"%.100s\" %s: use set, get, delete, delete-prefix, add, "
-                "list, append, pop or touch",
-                words[0], where);
-    return 0;
+    return print_failure(
+        "there is no operation \"%.100s\" %s: use set, get, delete, delete-prefix, add, "
+        "list, append, pop or touch",
+        words[0], where);
 }
 
-/* ---- the response */
+/* ---- comparisons */
 
-static void print_kv(const struct holdfast_kv *kv, bool percent)
+static bool read_relation(const char *word, enum holdfast_relation *out)
 {
-    fputs("  ", stdout);
-    client_print_bytes(kv->key, percent);
-    putchar('\t');
-    client_print_bytes(kv->value, false);
-    putchar('\n');
-}
-
-static void print_op(const struct holdfast_op_result *op, const struct holdfast_kv *kvs,
-                     bool percent)
-{
-    static const char *const names[] = { "set",  "get",    "delete", "delete-prefix", "add",
-                                         "list", "append", "pop",    "touch" };
-    printf("%s ", names[op->type]);
-    client_print_bytes(op->kv.key, percent);
-    switch (op->type) {
-    case HOLDFAST_OP_SET:
-    case HOLDFAST_OP_APPEND:
-        puts(op->created ? ": created" : ": updated");
-        break;
-    case HOLDFAST_OP_TOUCH:
-        puts(": touched");
-        break;
-    case HOLDFAST_OP_GET:
-    case HOLDFAST_OP_ADD:
-    case HOLDFAST_OP_ADD_WITHIN:
-    case HOLDFAST_OP_POP:
-        if (op->n_kvs > 0) {
-            fputs(" to ", stdout);
-            client_print_bytes(kvs->key, percent);
-        }
-        fputs(op->ok ? ": " : ": not found\n", stdout);
-        if (op->ok) {
-            client_print_bytes(op->kv.value, false);
-            putchar('\n');
-        }
-        break;
-    case HOLDFAST_OP_DELETE:
-        puts(op->ok ? ": deleted" : ": not found");
-        break;
-    case HOLDFAST_OP_DELETE_PREFIX:
-        printf(": deleted %" PRIu64 "\n", op->deleted);
-        break;
-    case HOLDFAST_OP_LIST:
-        printf(": %" PRIu32 "%s\n", op->n_kvs, op->more ? " and more" : "");
-        for (uint32_t i = 0; i < op->n_kvs; i++)
-            print_kv(&kvs[i], percent);
-        break;
-    }
-}
-
-void operations_print(const struct client_flags *flags, const struct holdfast_result *result)
-{
-    const struct holdfast_kv *kvs = result->kvs;
-    for (size_t i = 0; i < result->n_ops; i++) {
-        print_op(&result->ops[i], kvs, flags->percent);
-        if (result->ops[i].n_kvs > 0)
-            kvs += result->ops[i].n_kvs;
-    }
-    printf("revision %" PRIu64 "\n", result->revision);
-}
-
-/* ---- lines */
-
-/* Splits a line, which is then kept as words. */
-static bool add_line(const struct operations *operations, char *line)
-{
-    char *words[WORDS_MAX], why[WHY_MAX];
-    int n = words_split(line, words, WORDS_MAX, why);
-    if (n < 0) {
-        usage_error("%s", why);
-        return false;
-    }
-    return n == 0 || operations->add(operations->arg, n, words, true);
-}
-
-static bool add_lines(const struct operations *operations, char *text)
-{
-    for (char *line = text; line != NULL;) {
-        char *next = strchr(line, '\n');
-        if (next != NULL)
-            *next++ = '\0';
-        if (!add_line(operations, line))
-            return false;
-        line = next;
-    }
-    return true;
-}
-
-/* In the shell: lines until "end".  Keeps them in *texts, to which the operations point. */
-static bool ask_lines(struct session *session, const struct operations *operations, char ***texts,
-                      size_t *n_texts)
-{
-    char prompt[16];
-    snprintf(prompt, sizeof prompt, "%s> ", operations->name);
-    if (session->interactive)
-        printf("%s; then end, or cancel\n", operations->syntax);
-    for (;;) {
-        char *line = session->next_line(session, prompt);
-        if (line == NULL || strcmp(line, "cancel") == 0) {
-            free(line);
-            usage_error("the %s was discarded; nothing was sent", operations->name);
-            return false;
-        }
-        if (strcmp(line, "end") == 0) {
-            free(line);
+    static const char *const names[][2] = { { "=", "eq" },   { "!=", "ne" }, { "<", "lt" },
+                                            { "<=", "lte" }, { ">", "gt" },  { ">=", "gte" } };
+    for (unsigned i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (strcmp(word, names[i][0]) == 0 || strcmp(word, names[i][1]) == 0) {
+            *out = (enum holdfast_relation)i;
             return true;
         }
-        char **longer = realloc(*texts, (*n_texts + 1) * sizeof **texts);
-        if (longer == NULL) {
-            free(line);
+    }
+    return false;
+}
+
+static bool read_aspect(const char *word, enum holdfast_aspect *out)
+{
+    static const char *const names[] = { "exists",
+                                         "absent",
+                                         "value",
+                                         "revision",
+                                         "create_revision",
+                                         "version",
+                                         [HOLDFAST_HAS_NUMBER] = "number",
+                                         "count" };
+    for (unsigned i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (names[i] != NULL && strcmp(word, names[i]) == 0) {
+            *out = (enum holdfast_aspect)i;
+            return true;
+        }
+    }
+    return false;
+}
+
+static int refuse_comparison(const char *key)
+{
+    return print_failure(
+        "invalid comparison for the key \"%.100s\"; write \"KEY exists\", \"KEY absent\", "
+        "or \"KEY revision = 58\" with value, revision, create_revision, version, "
+        "number or count, and one of = != lt lte gt gte",
+        key);
+}
+
+/* The same as read_operation. */
+static int read_comparison(int n, char **words, bool percent, struct holdfast_comparison *out)
+{
+    enum holdfast_aspect aspect;
+    /* Natural to write, but redundant: all must hold.  It may also be a key. */
+    if (strcmp(words[0], "and") == 0 && n > 1 && !read_aspect(words[1], &aspect)) {
+        int rest = read_comparison(n - 1, words + 1, percent, out);
+        return rest > 0 ? rest + 1 : 0;
+    }
+    int each = strcmp(words[0], "each") == 0 && n > 2, taken = each + 2;
+    memset(out, 0, sizeof *out);
+    if (n < taken || !read_aspect(words[each + 1], &out->aspect))
+        return refuse_comparison(words[n > each ? each : 0]);
+    out->is_prefix = each || out->aspect == HOLDFAST_HAS_COUNT;
+    if (out->aspect >= HOLDFAST_HAS_VALUE) {
+        taken += 2;
+        if (n < taken || !read_relation(words[each + 2], &out->relation))
+            return refuse_comparison(words[each]);
+        out->value = holdfast_text(words[each + 3]);
+    }
+    if (out->aspect > HOLDFAST_HAS_VALUE) {
+        bool is_signed = out->aspect == HOLDFAST_HAS_NUMBER;
+        bool negative = is_signed && words[each + 3][0] == '-';
+        if (!slice_number(slice_text(words[each + 3] + negative), &out->number) ||
+            (is_signed && out->number > (uint64_t)INT64_MAX + negative))
+            return print_failure("\"%.100s\" is not a number and cannot be compared with a %s",
+                                 words[each + 3], words[each + 1]);
+        out->number = negative ? 0 - out->number : out->number;
+        out->value = holdfast_bytes(NULL, 0);
+    }
+    return client_key(words[each], percent, &out->key) ? taken : 0;
+}
+
+/* ---- words */
+
+/* A section's name may precede any comparison or operation; they come in order. */
+static bool take_section(struct operations *all, const char *word)
+{
+    static const char *const sections[SECTIONS] = { "", "if", "then", "else" };
+    for (enum section section = IF; section < SECTIONS; section++) {
+        if (section > all->section && strcmp(word, sections[section]) == 0) {
+            all->section = section;
+            return true;
+        }
+    }
+    return false;
+}
+
+static int add_one(struct operations *all, int n, char **words)
+{
+    size_t n_ops = all->n[THEN] + all->n[ELSE];
+    if (all->section == NONE)
+        return print_failure("a transaction begins with \"if\" or \"then\", not with \"%.100s\"",
+                             words[0]);
+    if (all->n[IF] + n_ops == BATCH_OPS_MAX)
+        return print_failure(all->is_txn ? "a transaction has at most %d comparisons and operations"
+                                         : "a batch has at most %d operations",
+                             BATCH_OPS_MAX);
+    const char *where = all->is_txn ? "in a transaction" : "in a batch";
+    int taken =
+        all->section == IF
+            ? read_comparison(n, words, all->percent, &all->comparisons[all->n[IF]])
+            : read_operation(n, words, where, all->percent, &all->ops[n_ops], &all->extras[n_ops]);
+    all->n[all->section] += taken > 0;
+    return taken;
+}
+
+bool operations_add(struct operations *all, int n, char **words, bool is_line)
+{
+    size_t before[SECTIONS];
+    enum section section = all->section;
+    memcpy(before, all->n, sizeof before);
+    for (int i = 0, taken; i < n; i += taken) {
+        taken = all->is_txn && take_section(all, words[i]) ? 1 : add_one(all, n - i, words + i);
+        if (taken > 0 && taken < n && is_line && !all->is_txn)
+            taken = print_failure("one operation per line: unexpected \"%.100s\"", words[taken]);
+        if (taken == 0) {
+            memcpy(all->n, before, sizeof before);
+            all->section = section;
             return false;
         }
-        *texts = longer;
-        longer[(*n_texts)++] = line;
-        /* On a terminal a typo discards only that line. */
-        if (!add_line(operations, line) && !session->interactive)
-            return false;
     }
-}
-
-static int run_shell(struct session *session, const struct client_flags *flags,
-                     const struct operations *operations)
-{
-    char **texts = NULL;
-    size_t n_texts = 0;
-    int status = COMMAND_USAGE;
-    if (ask_lines(session, operations, &texts, &n_texts))
-        status = operations->send(session, flags, operations->arg);
-    for (size_t i = 0; i < n_texts; i++)
-        free(texts[i]);
-    free(texts);
-    return status;
-}
-
-/* ---- files */
-
-/* JSON when it begins with {, else lines. */
-static int run_text(struct session *session, const struct client_flags *flags,
-                    const struct operations *operations, FILE *file, const char *name)
-{
-    size_t size = 0;
-    int status = COMMAND_USAGE;
-    char *text = client_read_all(file, name, OPERATIONS_INPUT_MAX, &size);
-    if (text == NULL)
-        return COMMAND_USAGE;
-    if (text[strspn(text, " \t\r\n")] == '{')
-        status = operations->send_json(session, flags, holdfast_bytes(text, size));
-    else if (strlen(text) != size)
-        status = usage_error("%s contains a NUL byte; send such values as JSON with \"value_b64\"",
-                             name);
-    else if (add_lines(operations, text))
-        status = operations->send(session, flags, operations->arg);
-    free(text);
-    return status;
-}
-
-static int run_file(struct session *session, const struct client_flags *flags,
-                    const struct operations *operations)
-{
-    FILE *file = fopen(flags->file, "re");
-    if (file == NULL)
-        return usage_error("%s cannot be opened: %s", flags->file, strerror(errno));
-    int status = run_text(session, flags, operations, file, flags->file);
-    fclose(file);
-    return status;
-}
-
-int operations_run(struct session *session, const struct client_flags *flags,
-                   const struct operations *operations, int argc, char **argv)
-{
-    bool from_input = argc == 0 || (argc == 1 && strcmp(argv[0], "-") == 0);
-    if (flags->file != NULL)
-        return argc > 0 ? usage_error("--file and operations as arguments cannot be combined")
-                        : run_file(session, flags, operations);
-    if (from_input)
-        return session->in_shell ? run_shell(session, flags, operations)
-                                 : run_text(session, flags, operations, stdin, "standard input");
-    return operations->add(operations->arg, argc, argv, false)
-               ? operations->send(session, flags, operations->arg)
-               : COMMAND_USAGE;
+    return true;
 }

@@ -1,34 +1,24 @@
-/* operations.h - what `holdfast batch` and `holdfast txn` share: operations as words, and where the
- * words come from. */
+/* operations.h - the operations and comparisons of `holdfast batch` and `holdfast txn`, as words.
+ */
 #ifndef CLI_TXN_OPERATIONS_H
 #define CLI_TXN_OPERATIONS_H
 
 #include "../session.h"
 
-/* Parses one operation from the front of `words`.  Returns the number of words used, or 0 after an
- * error message.  `where` ends the message: "in a batch".  `op` may point to `extras`. */
-int operation_read(int n, char **words, const char *where, bool percent, struct holdfast_op *op,
-                   struct holdfast_op_extras *extras);
+enum section { NONE, IF, THEN, ELSE, SECTIONS };
 
-/* Prints the results, one operation per line, and the revision. */
-void operations_print(const struct client_flags *flags, const struct holdfast_result *result);
-
-/* A command that takes its operations as arguments, as lines from a file, standard input or the
- * shell, or as JSON. */
+/* A batch has only the section THEN. */
 struct operations {
-    const char *name;   /* "batch" */
-    const char *syntax; /* for the lines that the shell asks for */
-    /* Takes the words of one line, or all arguments.  They live until the end.  False after an
-     * error message; nothing is kept then. */
-    bool (*add)(void *arg, int n, char **words, bool is_line);
-    int (*send)(struct session *session, const struct client_flags *flags, void *arg);
-    int (*send_json)(struct session *session, const struct client_flags *flags,
-                     struct holdfast_bytes json);
-    void *arg;
+    bool is_txn, percent;
+    enum section section; /* the current one */
+    size_t n[SECTIONS];
+    struct holdfast_comparison comparisons[BATCH_OPS_MAX];
+    struct holdfast_op ops[BATCH_OPS_MAX]; /* the THEN branch, followed by the ELSE branch */
+    struct holdfast_op_extras extras[BATCH_OPS_MAX];
 };
 
-/* Returns the exit status. */
-int operations_run(struct session *session, const struct client_flags *flags,
-                   const struct operations *operations, int argc, char **argv);
+/* Takes the words of one line, or all arguments, and borrows them.  False after an error message;
+ * nothing is kept then. */
+bool operations_add(struct operations *all, int n, char **words, bool is_line);
 
 #endif

@@ -1,211 +1,227 @@
-/* txn_command.c - `holdfast txn`: operations that depend on comparisons.
- *
- *     if lock absent a revision = 58 then set lock me else get lock
- *
- * The words are the same as arguments and in lines, which may end anywhere between comparisons and
- * operations. */
+/* txn_command.c - `holdfast batch` and `holdfast txn`: several operations in one atomic request.
+ * They come as arguments, as lines from a file, standard input or the shell, or as JSON. */
 #include "operations.h"
 
-#include <holdfast/blob.h>
-
+#include <errno.h>
+#include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
-enum section { NONE, IF, THEN, ELSE, SECTIONS };
-
-struct txn {
-    struct holdfast_comparison comparisons[BATCH_OPS_MAX];
-    struct holdfast_op ops[BATCH_OPS_MAX]; /* the THEN branch, followed by the ELSE branch */
-    struct holdfast_op_extras extras[BATCH_OPS_MAX];
-    size_t n[SECTIONS];
-    enum section section;
-    bool percent;
-};
-
-static const char *const sections[SECTIONS] = { "", "if", "then", "else" };
-
-/* ---- comparisons */
-
-static bool read_relation(const char *word, enum holdfast_relation *out)
-{
-    static const char *const names[][2] = { { "=", "eq" },   { "!=", "ne" }, { "<", "lt" },
-                                            { "<=", "lte" }, { ">", "gt" },  { ">=", "gte" } };
-    for (unsigned i = 0; i < sizeof names / sizeof names[0]; i++) {
-        if (strcmp(word, names[i][0]) == 0 || strcmp(word, names[i][1]) == 0) {
-            *out = (enum holdfast_relation)i;
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool read_aspect(const char *word, enum holdfast_aspect *out)
-{
-    static const char *const names[] = { "exists",
-                                         "absent",
-                                         "value",
-                                         "revision",
-                                         "create_revision",
-                                         "version",
-                                         [HOLDFAST_HAS_NUMBER] = "number",
-                                         "count" };
-    for (unsigned i = 0; i < sizeof names / sizeof names[0]; i++) {
-        if (names[i] != NULL && strcmp(word, names[i]) == 0) {
-            *out = (enum holdfast_aspect)i;
-            return true;
-        }
-    }
-    return false;
-}
-
-static int refuse_comparison(const char *key)
-{
-    usage_error("invalid comparison for the key \"%.100s\"; write \"KEY exists\", \"KEY absent\", "
-                "or \"KEY revision = 58\" with value, revision, create_revision, version, "
-                "number or count, and one of = != lt lte gt gte",
-                key);
-    return 0;
-}
-
-/* The same as operation_read. */
-static int read_comparison(int n, char **words, bool percent, struct holdfast_comparison *out)
-{
-    enum holdfast_aspect aspect;
-    /* Natural to write, but redundant: all must hold.  It may also be a key. */
-    if (strcmp(words[0], "and") == 0 && n > 1 && !read_aspect(words[1], &aspect)) {
-        int rest = read_comparison(n - 1, words + 1, percent, out);
-        return rest > 0 ? rest + 1 : 0;
-    }
-    int each = strcmp(words[0], "each") == 0 && n > 2, taken = each + 2;
-    memset(out, 0, sizeof *out);
-    if (n < taken || !read_aspect(words[each + 1], &out->aspect))
-        return refuse_comparison(words[n > each ? each : 0]);
-    out->is_prefix = each || out->aspect == HOLDFAST_HAS_COUNT;
-    if (out->aspect >= HOLDFAST_HAS_VALUE) {
-        taken += 2;
-        if (n < taken || !read_relation(words[each + 2], &out->relation))
-            return refuse_comparison(words[each]);
-        out->value = holdfast_text(words[each + 3]);
-    }
-    if (out->aspect > HOLDFAST_HAS_VALUE) {
-        bool is_signed = out->aspect == HOLDFAST_HAS_NUMBER;
-        bool negative = is_signed && words[each + 3][0] == '-';
-        if (!slice_number(slice_text(words[each + 3] + negative), &out->number) ||
-            (is_signed && out->number > (uint64_t)INT64_MAX + negative)) {
-            usage_error("\"%.100s\" is not a number and cannot be compared with a %s",
-                        words[each + 3], words[each + 1]);
-            return 0;
-        }
-        out->number = negative ? 0 - out->number : out->number;
-        out->value = holdfast_bytes(NULL, 0);
-    }
-    return client_key(words[each], percent, &out->key) ? taken : 0;
-}
-
-/* ---- words */
-
-/* A section's name may precede any comparison or operation; they come in order. */
-static bool take_section(struct txn *txn, const char *word)
-{
-    for (enum section section = IF; section < SECTIONS; section++) {
-        if (section > txn->section && strcmp(word, sections[section]) == 0) {
-            txn->section = section;
-            return true;
-        }
-    }
-    return false;
-}
-
-static int add_one(struct txn *txn, int n, char **words)
-{
-    size_t n_ops = txn->n[THEN] + txn->n[ELSE];
-    if (txn->section == NONE) {
-        usage_error("a transaction begins with \"if\" or \"then\", not with \"%.100s\"", words[0]);
-        return 0;
-    }
-    if (txn->n[IF] + n_ops == BATCH_OPS_MAX) {
-        usage_error("a transaction has at most %d comparisons and operations", BATCH_OPS_MAX);
-        return 0;
-    }
-    int taken = txn->section == IF
-                    ? read_comparison(n, words, txn->percent, &txn->comparisons[txn->n[IF]])
-                    : operation_read(n, words, "in a transaction", txn->percent, &txn->ops[n_ops],
-                                     &txn->extras[n_ops]);
-    txn->n[txn->section] += taken > 0;
-    return taken;
-}
-
-static bool add(void *arg, int n, char **words, bool is_line)
-{
-    struct txn *txn = arg;
-    size_t before[SECTIONS];
-    enum section section = txn->section;
-    (void)is_line;
-    memcpy(before, txn->n, sizeof before);
-    for (int i = 0, taken; i < n; i += taken) {
-        taken = take_section(txn, words[i]) ? 1 : add_one(txn, n - i, words + i);
-        if (taken == 0) {
-            memcpy(txn->n, before, sizeof before);
-            txn->section = section;
-            return false;
-        }
-    }
-    return true;
-}
+enum { OPERATIONS_INPUT_MAX = REQUEST_BODY_MAX(REQUEST_SIZE_MAX) };
 
 /* ---- the response */
 
-static void print(const struct client_flags *flags, const struct holdfast_result *result)
+static void print_kv(const struct holdfast_kv *kv, bool percent)
 {
-    puts(result->succeeded ? "all comparisons hold" : "a comparison does not hold");
-    operations_print(flags, result);
+    fputs("  ", stdout);
+    client_print_bytes(kv->key, percent);
+    putchar('\t');
+    client_print_bytes(kv->value, false);
+    putchar('\n');
 }
 
-/* Like a condition, so that scripts can say: if holdfast txn ...; then ... */
-static int show(struct session *session, const struct client_flags *flags,
-                struct holdfast_result *result)
+static void print_op(const struct holdfast_op_result *op, const struct holdfast_kv *kvs,
+                     bool percent)
 {
-    bool failed = result->error == HOLDFAST_OK && !result->succeeded;
-    int status = client_show(session, flags, result, print);
+    static const char *const names[] = { "set",  "get",    "delete", "delete-prefix", "add",
+                                         "list", "append", "pop",    "touch" };
+    printf("%s ", names[op->type]);
+    client_print_bytes(op->kv.key, percent);
+    switch (op->type) {
+    case HOLDFAST_OP_SET:
+    case HOLDFAST_OP_APPEND:
+        puts(op->created ? ": created" : ": updated");
+        break;
+    case HOLDFAST_OP_TOUCH:
+        puts(": touched");
+        break;
+    case HOLDFAST_OP_GET:
+    case HOLDFAST_OP_ADD:
+    case HOLDFAST_OP_ADD_WITHIN:
+    case HOLDFAST_OP_POP:
+        if (op->n_kvs > 0) {
+            fputs(" to ", stdout);
+            client_print_bytes(kvs->key, percent);
+        }
+        fputs(op->ok ? ": " : ": not found\n", stdout);
+        if (op->ok) {
+            client_print_bytes(op->kv.value, false);
+            putchar('\n');
+        }
+        break;
+    case HOLDFAST_OP_DELETE:
+        puts(op->ok ? ": deleted" : ": not found");
+        break;
+    case HOLDFAST_OP_DELETE_PREFIX:
+        printf(": deleted %" PRIu64 "\n", op->deleted);
+        break;
+    case HOLDFAST_OP_LIST:
+        printf(": %" PRIu32 "%s\n", op->n_kvs, op->more ? " and more" : "");
+        for (uint32_t i = 0; i < op->n_kvs; i++)
+            print_kv(&kvs[i], percent);
+        break;
+    }
+}
+
+static void print_ops(const struct client_flags *flags, const struct holdfast_result *result)
+{
+    const struct holdfast_kv *kvs = result->kvs;
+    for (size_t i = 0; i < result->n_ops; i++) {
+        print_op(&result->ops[i], kvs, flags->percent);
+        if (result->ops[i].n_kvs > 0)
+            kvs += result->ops[i].n_kvs;
+    }
+    printf("revision %" PRIu64 "\n", result->revision);
+}
+
+static void print_txn(const struct client_flags *flags, const struct holdfast_result *result)
+{
+    puts(result->succeeded ? "all comparisons hold" : "a comparison does not hold");
+    print_ops(flags, result);
+}
+
+/* A transaction is like a condition, so that scripts can say: if holdfast txn ...; then ... */
+static int show(struct session *session, bool is_txn, struct holdfast_result *result)
+{
+    bool failed = is_txn && result->error == HOLDFAST_OK && !result->succeeded;
+    int status = client_show(session, result, is_txn ? print_txn : print_ops);
     return failed ? COMMAND_NOT_FOUND : status;
 }
 
-static int send_txn(struct session *session, const struct client_flags *flags, void *arg)
+/* ---- the request */
+
+static int send_all(struct session *session, const struct operations *all)
 {
-    const struct txn *txn = arg;
-    struct holdfast_txn request = HOLDFAST_TXN_INIT;
-    if (txn->section == NONE)
+    struct holdfast_txn txn = HOLDFAST_TXN_INIT;
+    if (all->section == NONE)
         return usage_error("the transaction is empty; write it like: holdfast txn if lock absent "
                            "then set lock me");
-    request.comparisons = txn->comparisons;
-    request.n_comparisons = txn->n[IF];
-    request.then_ops = txn->ops;
-    request.n_then = txn->n[THEN];
-    request.else_ops = txn->ops + txn->n[THEN];
-    request.n_else = txn->n[ELSE];
-    return show(session, flags, holdfast_txn(session->db, &request, &session->call));
+    if (!all->is_txn && all->n[THEN] == 0)
+        return usage_error("the batch is empty; write it like: holdfast batch set a 1 get b");
+    txn.comparisons = all->comparisons;
+    txn.n_comparisons = all->n[IF];
+    txn.then_ops = all->ops;
+    txn.n_then = all->n[THEN];
+    txn.else_ops = all->ops + all->n[THEN];
+    txn.n_else = all->n[ELSE];
+    return show(session, all->is_txn,
+                all->is_txn ? holdfast_txn(session->db, &txn, &session->call)
+                            : holdfast_batch(session->db, all->ops, all->n[THEN], &session->call));
 }
 
-static int send_json(struct session *session, const struct client_flags *flags,
-                     struct holdfast_bytes json)
+static int send_json(struct session *session, bool is_txn, struct holdfast_bytes json)
 {
-    return show(session, flags, holdfast_txn_json(session->db, json, &session->call));
+    return show(session, is_txn,
+                is_txn ? holdfast_txn_json(session->db, json, &session->call)
+                       : holdfast_batch_json(session->db, json, &session->call));
 }
 
-int client_txn(struct session *session, const struct client_flags *flags, int argc, char **argv)
+/* ---- lines */
+
+/* Splits a line, which is then kept as words. */
+static bool add_line(struct operations *all, char *line)
 {
-    struct txn *txn = calloc(1, sizeof *txn);
-    if (txn == NULL)
-        return usage_error("out of memory");
-    txn->percent = flags->percent;
-    struct operations operations = { .name = "txn",
-                                     .syntax = "if KEY absent, then set KEY VALUE, else get KEY, "
-                                               "in one or more lines",
-                                     .add = add,
-                                     .send = send_txn,
-                                     .send_json = send_json,
-                                     .arg = txn };
-    int status = operations_run(session, flags, &operations, argc, argv);
-    free(txn);
+    char *words[WORDS_MAX], why[WHY_MAX];
+    int n = words_split(line, words, WORDS_MAX, why);
+    return n < 0 ? print_failure("%s", why) : operations_add(all, n, words, true);
+}
+
+static bool add_lines(struct operations *all, char *text)
+{
+    while (text != NULL)
+        if (!add_line(all, strsep(&text, "\n")))
+            return false;
+    return true;
+}
+
+/* In the shell: lines until "end". */
+static int run_shell(struct session *session, struct operations *all)
+{
+    char **lines = NULL; /* the operations point into them */
+    size_t n = 0;
+    int status = COMMAND_CONTINUE;
+    if (session->interactive)
+        printf("%s; then end, or cancel\n",
+               all->is_txn
+                   ? "if KEY absent, then set KEY VALUE, else get KEY, in one or more lines"
+                   : "one operation per line: set KEY VALUE, get KEY, delete KEY, add KEY NUMBER");
+    while (status == COMMAND_CONTINUE) {
+        lines = memory_grow(lines, n + 1, sizeof *lines);
+        char *line = lines[n++] = session->next_line(session, all->is_txn ? "txn> " : "batch> ");
+        if (line == NULL || strcmp(line, "cancel") == 0)
+            status = usage_error("the %s was discarded; nothing was sent",
+                                 all->is_txn ? "txn" : "batch");
+        else if (strcmp(line, "end") == 0)
+            status = send_all(session, all);
+        else if (!add_line(all, line) && !session->interactive)
+            status = COMMAND_USAGE; /* on a terminal a typo discards only that line */
+    }
+    while (n > 0)
+        free(lines[--n]);
+    free(lines);
     return status;
+}
+
+/* ---- files */
+
+/* JSON when it begins with {, else lines. */
+static int run_text(struct session *session, struct operations *all, FILE *file, const char *name)
+{
+    size_t size = 0;
+    int status = COMMAND_USAGE;
+    char *text = client_read_all(file, name, OPERATIONS_INPUT_MAX, &size);
+    if (text == NULL)
+        return COMMAND_USAGE;
+    if (text[strspn(text, " \t\r\n")] == '{')
+        status = send_json(session, all->is_txn, holdfast_bytes(text, size));
+    else if (strlen(text) != size)
+        status = usage_error("%s contains a NUL byte; send such values as JSON with \"value_b64\"",
+                             name);
+    else if (add_lines(all, text))
+        status = send_all(session, all);
+    free(text);
+    return status;
+}
+
+static int run_file(struct session *session, struct operations *all, const char *path)
+{
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return usage_error("%s cannot be opened: %s", path, strerror(errno));
+    int status = run_text(session, all, file, path);
+    fclose(file);
+    return status;
+}
+
+/* ---- the commands */
+
+static int run(struct session *session, bool is_txn, int argc, char **argv)
+{
+    const char *path = session->flags.file;
+    if (path != NULL && argc > 0)
+        return usage_error("--file and operations as arguments cannot be combined");
+    struct operations *all = memory_new(sizeof *all);
+    all->is_txn = is_txn;
+    all->percent = session->flags.percent;
+    all->section = is_txn ? NONE : THEN;
+    int status;
+    if (path != NULL)
+        status = run_file(session, all, path);
+    else if (argc > 1 || (argc == 1 && strcmp(argv[0], "-") != 0))
+        status = operations_add(all, argc, argv, false) ? send_all(session, all) : COMMAND_USAGE;
+    else if (session->in_shell)
+        status = run_shell(session, all);
+    else
+        status = run_text(session, all, stdin, "standard input");
+    free(all);
+    return status;
+}
+
+int client_batch(struct session *session, int argc, char **argv)
+{
+    return run(session, false, argc, argv);
+}
+
+int client_txn(struct session *session, int argc, char **argv)
+{
+    return run(session, true, argc, argv);
 }

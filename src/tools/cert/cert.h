@@ -34,21 +34,6 @@ int cert_issue(const struct cert_options *options, int argc, char **argv);
 int cert_show(const char *what);
 int cert_revoke(const struct cert_options *options, const char *name);
 
-/* ---- files in the authority's directory */
-
-/* DIR/NAME.ENDING */
-void cert_path(char out[CERT_PATH_MAX], const char *dir, const char *name, const char *ending);
-X509 *cert_read(const char *path); /* NULL: there is none */
-
-struct cert_authority {
-    X509 *certificate;
-    EVP_PKEY *key;
-};
-
-/* False with a message in `why`; there is nothing to close then. */
-bool cert_open_authority(const char *dir, struct cert_authority *out, char *why);
-void cert_close_authority(struct cert_authority *authority);
-
 /* OpenSSL's last error, to append to a message. */
 const char *cert_reason(void);
 

@@ -1,4 +1,4 @@
-/* cert_issue.c - holdfast cert init and cert issue: a certificate authority in a directory, and
+/* cert_issue.c - holdfast cert init, issue and revoke: a certificate authority in a directory, and
  * what it signs.
  *
  * Keys are EC P-256.  A certificate serves a node as well as a client: nodes are both to each
@@ -8,14 +8,15 @@
 #include <holdfast/clock.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/shortage.h>
+#include <holdfast/text.h>
 
 #include <errno.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #define DAY_MS (24ULL * 60 * 60 * 1000)
@@ -30,7 +31,9 @@ const char *cert_reason(void)
 
 /* ---- files */
 
-void cert_path(char out[CERT_PATH_MAX], const char *dir, const char *name, const char *ending)
+/* DIR/NAME.ENDING */
+static void cert_path(char out[CERT_PATH_MAX], const char *dir, const char *name,
+                      const char *ending)
 {
     if (strcmp(dir, ".") == 0)
         snprintf(out, CERT_PATH_MAX, "%s.%s", name, ending);
@@ -38,7 +41,8 @@ void cert_path(char out[CERT_PATH_MAX], const char *dir, const char *name, const
         snprintf(out, CERT_PATH_MAX, "%.3800s/%s.%s", dir, name, ending);
 }
 
-X509 *cert_read(const char *path)
+/* NULL: there is none. */
+static X509 *cert_read(const char *path)
 {
     FILE *file = fopen(path, "re");
     X509 *certificate = file != NULL ? PEM_read_X509(file, NULL, NULL, NULL) : NULL;
@@ -168,10 +172,8 @@ static bool fill_member(X509 *certificate, EVP_PKEY *key, X509 *ca, EVP_PKEY *ca
 {
     const char *uses = names->serves ? "serverAuth,clientAuth" : "clientAuth";
     char hosts[CERT_NAMES_MAX * 257] = "";
-    size_t used = 0;
     for (unsigned i = 0; i < names->n; i++)
-        used += (size_t)snprintf(hosts + used, sizeof hosts - used, "%s%s", i > 0 ? "," : "",
-                                 names->hosts[i]);
+        text_append(hosts, sizeof hosts, ",", names->hosts[i]);
     return set_basics(certificate, key, valid_ms) && set_name(certificate, names->name) &&
            X509_set_issuer_name(certificate, X509_get_subject_name(ca)) == 1 &&
            add_extension(certificate, ca, NID_basic_constraints, "critical,CA:FALSE") &&
@@ -257,7 +259,13 @@ static bool read_names(const struct cert_options *options, int argc, char **argv
     return true;
 }
 
-bool cert_open_authority(const char *dir, struct cert_authority *out, char *why)
+struct cert_authority {
+    X509 *certificate;
+    EVP_PKEY *key;
+};
+
+/* Must be closed after a failure, too. */
+static bool cert_open_authority(const char *dir, struct cert_authority *out, char *why)
 {
     char crt[CERT_PATH_MAX], key[CERT_PATH_MAX];
     cert_path(crt, dir, "ca", "crt");
@@ -269,14 +277,11 @@ bool cert_open_authority(const char *dir, struct cert_authority *out, char *why)
                       "its directory with --dir",
                       dir);
     out->key = read_key(key, why);
-    bool ok = out->key != NULL && (X509_check_private_key(out->certificate, out->key) == 1 ||
-                                   reject(why, "%s is not the key of %s", key, crt));
-    if (!ok)
-        cert_close_authority(out);
-    return ok;
+    return out->key != NULL && (X509_check_private_key(out->certificate, out->key) == 1 ||
+                                reject(why, "%s is not the key of %s", key, crt));
 }
 
-void cert_close_authority(struct cert_authority *authority)
+static void cert_close_authority(struct cert_authority *authority)
 {
     X509_free(authority->certificate);
     EVP_PKEY_free(authority->key);
@@ -286,10 +291,10 @@ static bool issue(const struct cert_options *options, const struct cert_names *n
                   const char *crt, const char *key_path, char *why)
 {
     struct cert_authority ca;
-    if (!cert_open_authority(options->dir, &ca, why))
-        return false;
     X509 *certificate = X509_new();
-    EVP_PKEY *key = load_or_create_key(key_path, options->renew, why);
+    EVP_PKEY *key = cert_open_authority(options->dir, &ca, why)
+                        ? load_or_create_key(key_path, options->renew, why)
+                        : NULL;
     bool ok = key != NULL;
     if (ok && !fill_member(certificate, key, ca.certificate, ca.key, names,
                            options->valid_ms != 0 ? options->valid_ms : DAYS * DAY_MS))
@@ -331,5 +336,91 @@ int cert_issue(const struct cert_options *options, int argc, char **argv)
                "--cert=%s --key=%s\n"
                "For a node, add the names and addresses by which it is reached.\n",
                ca, ca, crt, key);
+    return COMMAND_OK;
+}
+
+/* ---- holdfast cert revoke */
+
+static X509_CRL *read_list(const char *path)
+{
+    FILE *file = fopen(path, "re");
+    X509_CRL *list = file != NULL ? PEM_read_X509_CRL(file, NULL, NULL, NULL) : NULL;
+    if (file != NULL)
+        fclose(file);
+    return list;
+}
+
+static bool add_revoked(X509_CRL *list, X509 *certificate, ASN1_TIME *now)
+{
+    X509_REVOKED *there = NULL, *entry = X509_REVOKED_new();
+    if (X509_CRL_get0_by_cert(list, &there, certificate) == 1) {
+        X509_REVOKED_free(entry);
+        return true;
+    }
+    if (X509_REVOKED_set_serialNumber(entry, X509_get_serialNumber(certificate)) == 1 &&
+        X509_REVOKED_set_revocationDate(entry, now) == 1 && X509_CRL_add0_revoked(list, entry) == 1)
+        return true;
+    X509_REVOKED_free(entry);
+    return false;
+}
+
+static bool sign_list(X509_CRL *list, X509 *ca, EVP_PKEY *key, ASN1_TIME *now)
+{
+    ASN1_TIME *next = X509_time_adj_ex(NULL, CA_DAYS, 0, NULL);
+    bool ok = next != NULL && X509_CRL_set_version(list, X509_CRL_VERSION_2) == 1 &&
+              X509_CRL_set_issuer_name(list, X509_get_subject_name(ca)) == 1 &&
+              X509_CRL_set1_lastUpdate(list, now) == 1 &&
+              X509_CRL_set1_nextUpdate(list, next) == 1 && X509_CRL_sort(list) == 1 &&
+              X509_CRL_sign(list, key, EVP_sha256()) > 0;
+    ASN1_TIME_free(next);
+    return ok;
+}
+
+/* Adds the certificate to the list in the file `crl`. */
+static bool revoke_in(const struct cert_authority *ca, X509 *certificate, const char *crl,
+                      char *why)
+{
+    ASN1_TIME *now = X509_gmtime_adj(NULL, 0);
+    X509_CRL *list = read_list(crl);
+    if (list == NULL)
+        list = X509_CRL_new();
+    bool ok = add_revoked(list, certificate, now) && sign_list(list, ca->certificate, ca->key, now);
+    if (ok) {
+        BIO *bio = BIO_new(BIO_s_mem());
+        PEM_write_bio_X509_CRL(bio, list);
+        ok = write_bio(crl, bio, 0644, true, why);
+    } else {
+        reject(why, "cannot create the revocation list: %s", cert_reason());
+    }
+    ASN1_TIME_free(now);
+    X509_CRL_free(list);
+    return ok;
+}
+
+int cert_revoke(const struct cert_options *options, const char *name)
+{
+    char crt[CERT_PATH_MAX], crl[CERT_PATH_MAX], why[WHY_MAX];
+    struct cert_authority ca;
+    cert_path(crt, options->dir, name, "crt");
+    cert_path(crl, options->dir, "ca", "crl");
+    X509 *certificate = cert_read(crt);
+    if (certificate == NULL)
+        return usage_error(
+            "there is no certificate %s; revoke takes the name that it was issued to", crt);
+    bool ok = cert_open_authority(options->dir, &ca, why);
+    if (ok && X509_verify(certificate, X509_get0_pubkey(ca.certificate)) != 1)
+        ok = reject(why,
+                    "another authority has issued %s, so %s cannot revoke it; revoke it "
+                    "there, or revoke that authority if it is an intermediate one",
+                    crt, crl);
+    ok = ok && revoke_in(&ca, certificate, crl, why);
+    X509_free(certificate);
+    cert_close_authority(&ca);
+    if (!ok)
+        return usage_error("%s", why);
+    printf("%s: %s is revoked.  Copy this list to the nodes and set:\n"
+           "  --tls-client-crl=%s for clients, --peer-crl=%s for nodes\n"
+           "Delete %s and its key before you issue another certificate to this name.\n",
+           crl, name, crl, crl, crt);
     return COMMAND_OK;
 }

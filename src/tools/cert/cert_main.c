@@ -4,8 +4,6 @@
 
 #include <holdfast/tools.h>
 
-#include <string.h>
-
 #define AT(member) .at = offsetof(struct cert_options, member)
 #define YEAR_MS (365ULL * 24 * 60 * 60 * 1000)
 

@@ -3,7 +3,6 @@
 
 #include <arpa/inet.h>
 #include <openssl/x509v3.h>
-#include <string.h>
 
 /* "db1.example.com", "*.example.com": letters, digits, dots, dashes and underscores. */
 static bool is_host(const char *text)

@@ -2,6 +2,7 @@
 #include "cert.h"
 
 #include <holdfast/address.h>
+#include <holdfast/hex.h>
 #include <holdfast/text.h>
 
 #include <errno.h>
@@ -10,8 +11,6 @@
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
-#include <string.h>
-#include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -74,6 +73,7 @@ static bool print_certificate(X509 *certificate)
 {
     char subject[NAME_TEXT_MAX] = "?", issuer[NAME_TEXT_MAX] = "?";
     unsigned char digest[EVP_MAX_MD_SIZE];
+    char digits[2 * EVP_MAX_MD_SIZE + 1];
     unsigned size = 0;
     struct cert_names names = { .n = 0 };
     name_text(X509_get_subject_name(certificate), subject);
@@ -91,10 +91,8 @@ static bool print_certificate(X509 *certificate)
         printf("  %-9s %s\n", "issued by", issuer);
     bool valid = print_validity(certificate);
     X509_digest(certificate, EVP_sha256(), digest, &size);
-    printf("  %-9s ", "SHA-256");
-    for (unsigned i = 0; i < size; i++)
-        printf("%02x", digest[i]);
-    putchar('\n');
+    hex_encode(slice_of(digest, size), digits);
+    printf("  %-9s %s\n", "SHA-256", digits);
     return valid;
 }
 
@@ -121,26 +119,6 @@ static int show_file(const char *path)
 }
 
 /* ---- a server */
-
-static int connect_any(const struct addrinfo *found)
-{
-    struct timeval timeout = { .tv_sec = TIMEOUT_SECONDS };
-    int fd = -1;
-    for (; found != NULL && fd < 0; found = found->ai_next) {
-        fd = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-        if (fd < 0)
-            continue;
-        setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
-        setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
-        if (connect(fd, found->ai_addr, found->ai_addrlen) != 0) {
-            int error = errno;
-            close(fd);
-            errno = error;
-            fd = -1;
-        }
-    }
-    return fd;
-}
 
 static int show_chain(SSL *tls, const char *address)
 {
@@ -185,15 +163,12 @@ static int show_server(const char *address)
 {
     char host[256], port_text[8], why[ADDRESS_WHY_MAX];
     uint16_t port;
-    struct addrinfo hints = { .ai_socktype = SOCK_STREAM }, *found = NULL;
     if (!address_parse(address, false, host, &port, why))
         return usage_error("%s", why);
     snprintf(port_text, sizeof port_text, "%u", port);
-    int error = getaddrinfo(host, port_text, &hints, &found);
+    int error, fd = address_connect(host, port_text, TIMEOUT_SECONDS, &error);
     if (error != 0)
         return usage_error("%s has no address: %s", host, gai_strerror(error));
-    int fd = connect_any(found);
-    freeaddrinfo(found);
     if (fd < 0)
         return usage_error("cannot connect to %s: %s", address, strerror(errno));
     int status = handshake(fd, host, address);

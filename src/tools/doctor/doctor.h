@@ -79,8 +79,6 @@ void doctor_guard(const struct directory_check *check, enum readonly_env which);
 /* check->advice for the first finding that needs it, and then "". */
 const char *doctor_advice(struct directory_check *check);
 
-int doctor_backup(struct report *report, const char *path);
-
 /* ---- online: observations of a cluster, and their diagnosis */
 
 struct observed_link { /* from a node to a member that it cannot connect to */
@@ -111,7 +109,7 @@ struct observed_node {
         version[32], alarms[128];
     char newer_cluster_at[ADDRESS_MAX + 1], other_cluster_at[ADDRESS_MAX + 1]; /* alarm split */
     struct lineage lineage;
-    uint64_t term, commit, applied, keys;
+    uint64_t term, applied, keys;
     uint64_t log_write_us;                /* 0, UINT64_MAX: not known */
     double round_trip_us, clock_ahead_ms; /* compared with a majority, as it has measured */
     uint32_t n_unreachable;
@@ -164,6 +162,11 @@ struct observed_member { /* as the leader sees it */
     bool stuck;          /* lag did not shrink between two samples */
 };
 
+static inline const char *member_label(const struct observed_member *member)
+{
+    return member->name[0] != '\0' ? member->name : member->raft_addr;
+}
+
 static inline bool doctor_is_voter(const struct observed_member *member)
 {
     return strcmp(member->role, "learner") != 0;
@@ -185,7 +188,7 @@ struct observed_cluster {
 
 /* Ends the findings, and adds what each node reports. */
 void bundle_add_nodes(struct json *bundle, struct holdfast *db,
-                      const struct observed_cluster *cluster, uint32_t timeout_ms);
+                      const struct observed_cluster *cluster);
 
 int doctor_online(struct report *report, struct connect *connect, uint32_t timeout_ms);
 /* Parses a /status response; false if it is invalid. */

@@ -7,29 +7,25 @@
 
 #include <cjson/cJSON.h>
 #include <errno.h>
-#include <string.h>
 #include <sys/utsname.h>
 
 static bool print_error(const struct bundle *bundle)
 {
-    fprintf(stderr, "holdfast: cannot write the bundle %s: %s\n", bundle->path,
-            shortage_strerror(errno, bundle->path));
-    return false;
+    return print_failure("cannot write the bundle %s: %s", bundle->path,
+                         shortage_strerror(errno, bundle->path));
 }
 
 bool bundle_open(struct bundle *bundle, const char *path)
 {
     struct json *json = &bundle->json;
     struct utsname system;
-    char now[TEXT_TIME_MAX];
     bundle->path = path;
     bundle->file = fopen(path, "wxe");
     if (bundle->file == NULL)
         return print_error(bundle);
-    text_time(clock_wall_ms(), now);
     json_init_object(json);
     json_text(json, "holdfast", PACKAGE_VERSION);
-    json_text(json, "time", now);
+    json_text(json, "time", TIME_TEXT(clock_wall_ms()));
     if (uname(&system) == 0) {
         json_text(json, "kernel", system.release);
         json_text(json, "machine", system.machine);
@@ -55,7 +51,7 @@ static void add_document(struct json *out, struct holdfast *db, const char *path
 }
 
 void bundle_add_nodes(struct json *bundle, struct holdfast *db,
-                      const struct observed_cluster *cluster, uint32_t timeout_ms)
+                      const struct observed_cluster *cluster)
 {
     static const char *const paths[] = { "/version", "/status",       "/health",
                                          "/stats",   "/cluster/info", "/cluster/members" };
@@ -63,9 +59,7 @@ void bundle_add_nodes(struct json *bundle, struct holdfast *db,
     json_open(bundle, "nodes", '[');
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
         const struct observed_node *node = &cluster->nodes[i];
-        struct holdfast_call call = HOLDFAST_CALL_INIT;
-        call.node = node->url;
-        call.timeout_ms = timeout_ms;
+        const struct holdfast_call call = { .size = sizeof call, .node = node->url };
         json_open(bundle, NULL, '{');
         json_text(bundle, "url", node->url);
         if (!node->responds)

@@ -2,12 +2,10 @@
 #include "doctor.h"
 
 #include <holdfast/clock.h>
-#include <holdfast/text.h>
+#include <holdfast/json_tree.h>
 
-#include <cjson/cJSON.h>
 #include <poll.h>
 #include <stdlib.h>
-#include <string.h>
 
 enum { SAMPLES_MAX = 3, LINK_SAMPLES_MAX = 5, RESAMPLE_MS = 700 };
 
@@ -15,15 +13,13 @@ enum { SAMPLES_MAX = 3, LINK_SAMPLES_MAX = 5, RESAMPLE_MS = 700 };
 
 static void copy_text(const cJSON *json, const char *name, char *out, size_t size)
 {
-    const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, name));
+    const char *text = tree_text(json, name);
     snprintf(out, size, "%s", text != NULL ? text : "");
 }
 
 static uint64_t number(const cJSON *json, const char *name)
 {
-    const cJSON *item = cJSON_GetObjectItemCaseSensitive(json, name);
-    bool good = cJSON_IsNumber(item) && item->valuedouble >= 0 && item->valuedouble < 1e18;
-    return good ? (uint64_t)item->valuedouble : UINT64_MAX;
+    return tree_number(json, name, UINT64_MAX);
 }
 
 static void join_texts(const cJSON *list, const char *separator, char *out, size_t size)
@@ -50,7 +46,7 @@ static void read_unreachable(const cJSON *list, struct observed_node *out)
         copy_text(item, "step", link->step, sizeof link->step);
         copy_text(item, "why", link->why, sizeof link->why);
         copy_text(item, "raft_addr", link->raft_addr, sizeof link->raft_addr);
-        link->calls_back = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(item, "calls_back"));
+        link->calls_back = tree_is_true(item, "calls_back");
     }
 }
 
@@ -64,7 +60,7 @@ static void read_narrow_links(const cJSON *list, struct observed_node *out)
             break;
         struct narrow_link *link = &out->narrow[out->n_narrow++];
         copy_text(item, "id", link->id, sizeof link->id);
-        link->blocked = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(item, "blocked"));
+        link->blocked = tree_is_true(item, "blocked");
     }
 }
 
@@ -110,7 +106,7 @@ static void read_limits(const cJSON *list, uint64_t turned_away[OVERLOADS])
 
 static struct observed_optional read_optional(const cJSON *list, const char *name)
 {
-    const cJSON *json = cJSON_GetObjectItemCaseSensitive(list, name);
+    const cJSON *json = tree_get(list, name);
     struct observed_optional out = { .is_optional = json != NULL,
                                      .requests = number(json, "requests"),
                                      .open = number(json, "open"),
@@ -121,9 +117,9 @@ static struct observed_optional read_optional(const cJSON *list, const char *nam
 
 static void read_protections(const cJSON *status, struct observed_node *out)
 {
-    const cJSON *optional = cJSON_GetObjectItemCaseSensitive(status, "optional");
+    const cJSON *optional = tree_get(status, "optional");
     char peers[16];
-    copy_text(cJSON_GetObjectItemCaseSensitive(status, "tls"), "peers", peers, sizeof peers);
+    copy_text(tree_get(status, "tls"), "peers", peers, sizeof peers);
     out->lacks_peer_tls = strcmp(peers, "none") == 0;
     out->peer_tls_is_optional = read_optional(optional, "peer-tls").is_optional;
     out->client_tls = read_optional(optional, "client-tls");
@@ -147,42 +143,38 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     copy_text(json, "leader", out->leader, sizeof out->leader);
     copy_text(json, "digest", out->digest, sizeof out->digest);
     copy_text(json, "version", out->version, sizeof out->version);
-    join_texts(cJSON_GetObjectItemCaseSensitive(json, "alarms"), ",", out->alarms,
-               sizeof out->alarms);
-    read_unreachable(cJSON_GetObjectItemCaseSensitive(json, "unreachable"), out);
-    read_narrow_links(cJSON_GetObjectItemCaseSensitive(json, "narrow_links"), out);
-    read_limits(cJSON_GetObjectItemCaseSensitive(json, "limits_reached"), out->turned_away);
+    join_texts(tree_get(json, "alarms"), ",", out->alarms, sizeof out->alarms);
+    read_unreachable(tree_get(json, "unreachable"), out);
+    read_narrow_links(tree_get(json, "narrow_links"), out);
+    read_limits(tree_get(json, "limits_reached"), out->turned_away);
     read_protections(json, out);
-    read_space(cJSON_GetObjectItemCaseSensitive(json, "space"), &out->space);
-    const cJSON *set_aside = cJSON_GetObjectItemCaseSensitive(json, "set_aside");
+    read_space(tree_get(json, "space"), &out->space);
+    const cJSON *set_aside = tree_get(json, "set_aside");
     copy_text(set_aside, "data_dir", out->set_aside_in, sizeof out->set_aside_in);
     out->set_aside_states = number(set_aside, "states");
-    join_texts(cJSON_GetObjectItemCaseSensitive(json, "can_lead"), ",", out->can_lead,
-               sizeof out->can_lead);
+    join_texts(tree_get(json, "can_lead"), ",", out->can_lead, sizeof out->can_lead);
     copy_text(json, "waits_for", out->waits_for, sizeof out->waits_for);
-    out->witness = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "witness"));
+    out->witness = tree_is_true(json, "witness");
     out->fewer_copies_ms = number(json, "fewer_copies_ms");
     out->term = number(json, "term");
     out->log_write_us = number(json, "log_write_us");
     out->round_trip_us = cJSON_GetNumberValue(cJSON_GetObjectItem(json, "majority_round_trip_us"));
     out->clock_ahead_ms = cJSON_GetNumberValue(cJSON_GetObjectItem(json, "clock_ahead_ms"));
     out->keys = number(json, "keys");
-    out->commit = number(json, "commit_index");
     out->applied = number(json, "applied_index");
-    out->stopping = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "stopping"));
-    out->receiving = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "receiving"));
-    out->repaired = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "repaired_since_start"));
-    out->compacted_early = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "compacted_early"));
-    read_waiting_for(cJSON_GetObjectItemCaseSensitive(json, "waiting_for"), out);
-    out->fetching = cJSON_IsObject(cJSON_GetObjectItemCaseSensitive(json, "snapshot_fetch"));
-    uint64_t time_ms = number(json, "time_ms");
-    out->time_ms = time_ms;
+    out->stopping = tree_is_true(json, "stopping");
+    out->receiving = tree_is_true(json, "receiving");
+    out->repaired = tree_is_true(json, "repaired_since_start");
+    out->compacted_early = tree_is_true(json, "compacted_early");
+    read_waiting_for(tree_get(json, "waiting_for"), out);
+    out->fetching = cJSON_IsObject(tree_get(json, "snapshot_fetch"));
+    out->time_ms = number(json, "time_ms");
     out->last_backup_ms = number(json, "last_backup_at_ms");
     out->file_bytes = number(json, "file_bytes");
     out->unused_bytes = number(json, "unused_bytes");
-    out->clock_known = time_ms != UINT64_MAX;
+    out->clock_known = out->time_ms != UINT64_MAX;
     if (out->clock_known) {
-        out->clock_ms = (int64_t)(time_ms - (before_ms + (after_ms - before_ms) / 2));
+        out->clock_ms = (int64_t)(out->time_ms - (before_ms + (after_ms - before_ms) / 2));
         out->clock_error_ms = (int64_t)((after_ms - before_ms) / 2 + 1);
     }
     out->responds = out->id[0] != '\0';
@@ -196,17 +188,16 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
     const cJSON *item;
     out->n_members = 0;
     copy_text(json, "cluster_id", out->id, sizeof out->id);
-    out->from_leader = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(json, "from_leader"));
+    out->from_leader = tree_is_true(json, "from_leader");
     out->may_fail = number(json, "may_fail");
-    join_texts(cJSON_GetObjectItemCaseSensitive(json, "must_not_fail"), " or ", out->must_not_fail,
+    join_texts(tree_get(json, "must_not_fail"), " or ", out->must_not_fail,
                sizeof out->must_not_fail);
-    join_texts(cJSON_GetObjectItemCaseSensitive(json, "weaknesses"), ", ", out->weaknesses,
-               sizeof out->weaknesses);
+    join_texts(tree_get(json, "weaknesses"), ", ", out->weaknesses, sizeof out->weaknesses);
     out->version = number(json, "cluster_version");
     out->upgrade_to = number(json, "upgrade_to");
-    join_texts(cJSON_GetObjectItemCaseSensitive(json, "upgrade_waits_for"), ", ",
-               out->upgrade_waits_for, sizeof out->upgrade_waits_for);
-    cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(json, "members"))
+    join_texts(tree_get(json, "upgrade_waits_for"), ", ", out->upgrade_waits_for,
+               sizeof out->upgrade_waits_for);
+    cJSON_ArrayForEach(item, tree_get(json, "members"))
     {
         if (out->n_members == MEMBERS_MAX)
             break;
@@ -215,7 +206,7 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
         copy_text(item, "id", member->id, sizeof member->id);
         copy_text(item, "name", member->name, sizeof member->name);
         copy_text(item, "role", member->role, sizeof member->role);
-        if (cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(item, "leaving")))
+        if (tree_is_true(item, "leaving"))
             strcpy(member->role, "leaving");
         copy_text(item, "http_addr", member->http_addr, sizeof member->http_addr);
         copy_text(item, "raft_addr", member->raft_addr, sizeof member->raft_addr);
@@ -233,11 +224,6 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
 
 /* ---- querying the nodes */
 
-struct client {
-    struct holdfast *db;
-    uint32_t timeout_ms;
-};
-
 static bool seen_already(const struct observed_cluster *cluster, const char *id)
 {
     for (uint32_t i = 0; i < cluster->n_nodes; i++)
@@ -246,15 +232,13 @@ static bool seen_already(const struct observed_cluster *cluster, const char *id)
     return false;
 }
 
-static void query_node(struct client *client, const char *url, struct observed_cluster *out)
+static void query_node(struct holdfast *db, const char *url, struct observed_cluster *out)
 {
-    struct holdfast_call call = HOLDFAST_CALL_INIT;
+    const struct holdfast_call call = { .size = sizeof call, .node = url };
     struct observed_node node = { .responds = false };
-    snprintf(node.url, sizeof node.url, "%s", url);
-    call.node = url;
-    call.timeout_ms = client->timeout_ms;
+    snprintf(node.url, sizeof node.url, "%.*s", HOLDFAST_URL_MAX - 1, url);
     uint64_t before_ms = clock_wall_ms();
-    struct holdfast_result *result = holdfast_status(client->db, &call);
+    struct holdfast_result *result = holdfast_status(db, &call);
     if (result->error != HOLDFAST_OK)
         snprintf(node.why, sizeof node.why, "%s", result->message);
     else if (!doctor_read_status(result->json, before_ms, clock_wall_ms(), &node))
@@ -266,31 +250,27 @@ static void query_node(struct client *client, const char *url, struct observed_c
 }
 
 /* Asks any node if `node` is NULL.  The answer includes the leader's view, if available. */
-static void query_members(struct client *client, const char *node, struct observed_cluster *out)
+static void query_members(struct holdfast *db, const char *node, struct observed_cluster *out)
 {
-    struct holdfast_call call = HOLDFAST_CALL_INIT;
-    call.node = node;
-    call.timeout_ms = client->timeout_ms;
-    struct holdfast_result *result = holdfast_info(client->db, &call);
+    const struct holdfast_call call = { .size = sizeof call, .node = node };
+    struct holdfast_result *result = holdfast_info(db, &call);
     if (result->error == HOLDFAST_OK)
         doctor_read_info(result->json, out);
-    if (result->error == HOLDFAST_UNTRUSTED || result->error == HOLDFAST_UNAUTHENTICATED ||
-        result->error == HOLDFAST_FORBIDDEN) {
+    const char *hint = connect_is_foreign(result) ? CONNECT_FOREIGN_HINT : NULL;
+    if (result->error == HOLDFAST_UNTRUSTED)
+        hint = result->hint;
+    else if (result->error == HOLDFAST_UNAUTHENTICATED || result->error == HOLDFAST_FORBIDDEN)
+        hint = "the doctor needs a valid token: --token-file=FILE, or HOLDFAST_TOKEN";
+    if (hint != NULL) {
         snprintf(out->refused, sizeof out->refused, "%s", result->message);
-        snprintf(out->hint, sizeof out->hint, "%s",
-                 result->error == HOLDFAST_UNTRUSTED
-                     ? result->hint
-                     : "the doctor needs a valid token: --token-file=FILE, or HOLDFAST_TOKEN");
-    } else if (connect_is_foreign(result)) {
-        snprintf(out->refused, sizeof out->refused, "%s", result->message);
-        snprintf(out->hint, sizeof out->hint, "%s", CONNECT_FOREIGN_HINT);
+        snprintf(out->hint, sizeof out->hint, "%s", hint);
     }
     holdfast_result_free(result);
 }
 
 /* A node that lost its disk, or an old one, may have answered first: each cluster is asked for its
  * members. */
-static void choose_cluster(struct client *client, struct observed_cluster *out)
+static void choose_cluster(struct holdfast *db, struct observed_cluster *out)
 {
     struct observed_cluster *other = memory_new(sizeof *other);
     for (uint32_t i = 0; i < out->n_nodes; i++) {
@@ -301,26 +281,25 @@ static void choose_cluster(struct client *client, struct observed_cluster *out)
         if (queried)
             continue;
         *other = *out;
-        query_members(client, node->url, other);
+        query_members(db, node->url, other);
         if (doctor_prefers(other, out))
             *out = *other;
     }
     free(other);
 }
 
-static void sample(struct client *client, struct observed_cluster *out)
+static void sample(struct holdfast *db, struct observed_cluster *out)
 {
-    char(*urls)[HOLDFAST_URL_MAX] = memory_new_array(HOLDFAST_NODES_MAX, HOLDFAST_URL_MAX);
+    char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
     memset(out, 0, sizeof *out);
-    query_members(client, NULL, out);
-    size_t n = holdfast_nodes(client->db, urls, HOLDFAST_NODES_MAX);
+    query_members(db, NULL, out);
+    size_t n = holdfast_nodes(db, urls, HOLDFAST_NODES_MAX);
     for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++)
-        query_node(client, urls[i], out);
-    choose_cluster(client, out);
+        query_node(db, urls[i], out);
+    choose_cluster(db, out);
     for (uint32_t i = 0; i < out->n_nodes && !out->from_leader; i++)
         if (strcmp(out->nodes[i].state, "leader") == 0 && doctor_in_cluster(out, &out->nodes[i]))
-            query_members(client, out->nodes[i].url, out);
-    free(urls);
+            query_members(db, out->nodes[i].url, out);
 }
 
 /* Whether there is one leader that all responding nodes follow and that hears from them.  If not,
@@ -358,11 +337,11 @@ static bool any_behind(const struct observed_cluster *cluster)
 }
 
 /* Finds members that lag behind and do not catch up. */
-static void find_stuck(struct client *client, struct observed_cluster *cluster)
+static void find_stuck(struct holdfast *db, struct observed_cluster *cluster)
 {
     struct observed_cluster *later = memory_new(sizeof *later);
     poll(NULL, 0, RESAMPLE_MS);
-    query_members(client, NULL, later);
+    query_members(db, NULL, later);
     for (uint32_t i = 0; later->from_leader && i < cluster->n_members; i++) {
         struct observed_member *member = &cluster->members[i];
         for (uint32_t j = 0; j < later->n_members; j++)
@@ -384,19 +363,20 @@ static bool any_responds(const struct observed_cluster *cluster)
 int doctor_online(struct report *report, struct connect *connect, uint32_t timeout_ms)
 {
     struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
-    struct client client = { .timeout_ms = timeout_ms };
-    int opened = connect_open(connect, &options, &client.db);
+    struct holdfast *db;
+    options.timeout_ms = timeout_ms;
+    int opened = connect_open(connect, &options, &db);
     if (opened != COMMAND_OK)
         return opened;
     struct observed_cluster *cluster = memory_new(sizeof *cluster);
-    sample(&client, cluster);
+    sample(db, cluster);
     bool any = any_responds(cluster);
     for (int samples = 1; any && needs_another_sample(cluster, samples); samples++) {
         poll(NULL, 0, RESAMPLE_MS);
-        sample(&client, cluster);
+        sample(db, cluster);
     }
     if (any && any_behind(cluster))
-        find_stuck(&client, cluster);
+        find_stuck(db, cluster);
     if (any)
         doctor_diagnose(report, cluster);
     else if (cluster->refused[0] != '\0')
@@ -407,8 +387,8 @@ int doctor_online(struct report *report, struct connect *connect, uint32_t timeo
                 "are running, check the firewall and the MTU between here and there",
                 "no node answers at %s", connect->endpoints);
     if (report->bundle != NULL)
-        bundle_add_nodes(report->bundle, client.db, cluster, timeout_ms);
-    holdfast_close(client.db);
+        bundle_add_nodes(report->bundle, db, cluster);
+    holdfast_close(db);
     free(cluster);
     int status = report_end(report);
     return any ? status : COMMAND_NO_CLUSTER;

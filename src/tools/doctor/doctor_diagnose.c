@@ -3,20 +3,14 @@
 #include "doctor.h"
 
 #include <holdfast/address.h>
+#include <holdfast/arithmetic.h>
 #include <holdfast/peer.h>
-#include <holdfast/text.h>
 #include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 enum { BACKUP_AGE_MAX_HOURS = 48 };
-
-static const char *member_label(const struct observed_member *member)
-{
-    return member->name[0] != '\0' ? member->name : member->raft_addr;
-}
 
 static bool has_cluster_id(const struct observed_cluster *cluster, const struct observed_node *node)
 {
@@ -136,26 +130,26 @@ static bool lacks_backup(const struct observed_cluster *cluster, const char *id)
     return strcmp(id, without) == 0 && strcmp(cluster->id, without) != 0;
 }
 
+static const struct observed_node *first_node(const struct observed_cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->n_nodes; i++)
+        if (doctor_in_cluster(cluster, &cluster->nodes[i]))
+            return &cluster->nodes[i];
+    return NULL;
+}
+
 /* Its initial members are still waiting for each other. */
 static bool is_bootstrapping(const struct observed_cluster *cluster)
 {
-    bool bootstrapping = false;
-    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
-        if (!doctor_in_cluster(cluster, &cluster->nodes[i]))
-            continue;
-        if (!cluster->nodes[i].bootstrapping)
+    for (uint32_t i = 0; i < cluster->n_nodes; i++)
+        if (doctor_in_cluster(cluster, &cluster->nodes[i]) && !cluster->nodes[i].bootstrapping)
             return false;
-        bootstrapping = true;
-    }
-    return bootstrapping;
+    return first_node(cluster) != NULL;
 }
 
 static struct lineage lineage_of(const struct observed_cluster *cluster)
 {
-    for (uint32_t i = 0; i < cluster->n_nodes; i++)
-        if (doctor_in_cluster(cluster, &cluster->nodes[i]))
-            return cluster->nodes[i].lineage;
-    return (struct lineage){ 0 };
+    return first_node(cluster) != NULL ? first_node(cluster)->lineage : (struct lineage){ 0 };
 }
 
 /* The higher, the more likely this is the cluster that the user means. */
@@ -473,10 +467,7 @@ static void report_foreign_node(struct report *report, const struct observed_clu
 
 static void check_cluster_ids(struct report *report, const struct observed_cluster *cluster)
 {
-    const struct observed_node *first = NULL;
-    for (uint32_t i = 0; i < cluster->n_nodes && first == NULL; i++)
-        if (doctor_in_cluster(cluster, &cluster->nodes[i]))
-            first = &cluster->nodes[i];
+    const struct observed_node *first = first_node(cluster);
     for (uint32_t i = 0; first != NULL && i < cluster->n_nodes; i++)
         if (cluster->nodes[i].responds && strcmp(cluster->nodes[i].cluster, first->cluster) != 0)
             report_foreign_node(report, cluster, &cluster->nodes[i], first);
@@ -523,9 +514,8 @@ static void check_leader(struct report *report, const struct observed_cluster *c
     const struct observed_node *leader = NULL;
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
         const struct observed_node *node = &cluster->nodes[i];
-        if (!doctor_in_cluster(cluster, node))
-            continue;
-        if (strcmp(node->state, "leader") == 0 && (leader == NULL || node->term > leader->term))
+        if (doctor_in_cluster(cluster, node) && strcmp(node->state, "leader") == 0 &&
+            (leader == NULL || node->term > leader->term))
             leader = node;
     }
     if (is_bootstrapping(cluster)) {
@@ -696,26 +686,21 @@ static void check_digests(struct report *report, const struct observed_cluster *
 static void check_backup(struct report *report, const struct observed_cluster *cluster)
 {
     const struct observed_node *newest = NULL;
-    char when[TEXT_TIME_MAX];
-    bool responds = false;
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
         const struct observed_node *node = &cluster->nodes[i];
-        responds = responds || doctor_in_cluster(cluster, node);
         if (doctor_in_cluster(cluster, node) && node->clock_known &&
             node->last_backup_ms != UINT64_MAX &&
             node->last_backup_ms > (newest != NULL ? newest->last_backup_ms : 0))
             newest = node;
     }
     if (newest == NULL) {
-        if (responds)
+        if (first_node(cluster) != NULL)
             noted(report, "backup", "make one with: holdfast backup DIRECTORY --keep=7",
                   "none is recorded yet");
         return;
     }
-    uint64_t age_ms =
-        newest->time_ms > newest->last_backup_ms ? newest->time_ms - newest->last_backup_ms : 0;
-    uint64_t hours = age_ms / (3600 * 1000);
-    text_time(newest->last_backup_ms, when);
+    uint64_t hours = excess(newest->time_ms, newest->last_backup_ms) / (3600 * 1000);
+    const char *when = TIME_TEXT(newest->last_backup_ms);
     if (hours >= BACKUP_AGE_MAX_HOURS)
         warning(report, "backup", "check the job that makes them, or: holdfast backup FILE",
                 "the last one was verified %" PRIu64 " days ago, at %s", hours / 24, when);

@@ -5,10 +5,8 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 /* ---- layout */
@@ -93,9 +91,7 @@ static void check_disk(struct directory_check *check)
 {
     const struct directory_scan *found = &check->directory;
     const uint64_t critical = (uint64_t)64 << 20, low = (uint64_t)1 << 30;
-    char available[TEXT_SIZE_MAX], all[TEXT_SIZE_MAX];
-    text_size(found->disk_free_bytes, available);
-    text_size(found->disk_bytes, all);
+    const char *available = SIZE_TEXT(found->disk_free_bytes), *all = SIZE_TEXT(found->disk_bytes);
     if (found->disk_bytes == 0)
         passed(check->report, "disk", "the file system has no size: only the maps limit the files");
     else if (shortage_of(ENOSPC, check->path) == SHORTAGE_INODES)

@@ -2,10 +2,8 @@
 #include "doctor.h"
 
 #include <holdfast/progress.h>
-#include <holdfast/text.h>
 
 #include <inttypes.h>
-#include <stdlib.h>
 
 enum { DAMAGE_SHOWN_MAX = 10 };
 
@@ -23,14 +21,6 @@ static void report_damage(struct log_check *check, raft_index index, const char 
                 "entry %" PRIu64 " %s", index, what);
 }
 
-static void check_payload(struct log_check *check, const struct readonly_entry *entry)
-{
-    const char *unknown = record_unknown_part(&entry->record);
-    if (unknown != NULL)
-        problem(check->directory->report, "log", "use the version of the program that wrote it",
-                "entry %" PRIu64 " has %s", entry->index, unknown);
-}
-
 static bool on_entry(void *arg, const struct readonly_entry *entry, raft_index expected,
                      raft_term term)
 {
@@ -44,7 +34,10 @@ static bool on_entry(void *arg, const struct readonly_entry *entry, raft_index e
     if (entry->err != OK) {
         report_damage(check, entry->index, "does not match its checksum");
     } else {
-        check_payload(check, entry);
+        const char *unknown = record_unknown_part(&entry->record);
+        if (unknown != NULL)
+            problem(check->directory->report, "log", "use the version of the program that wrote it",
+                    "entry %" PRIu64 " has %s", entry->index, unknown);
         if (entry->record.term < term)
             report_damage(check, entry->index, "has a lower term than the entry before it");
         if (check->term_max > 0 && entry->record.term > check->term_max)
@@ -89,7 +82,7 @@ static void conclude(struct log_check *check)
 void doctor_check_log(struct directory_check *directory)
 {
     struct log_check check = { .directory = directory };
-    struct walk walk = { directory->log, 50 * 1000, &check, on_view, NULL };
+    struct walk walk = { .readonly = directory->log, .arg = &check, .begin = on_view };
     if (directory->log == NULL)
         return;
     doctor_guard(directory, READONLY_LOG);

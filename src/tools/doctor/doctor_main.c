@@ -2,10 +2,10 @@
  * directory, a backup and a cluster. */
 #include "doctor.h"
 
+#include <holdfast/backup_file.h>
 #include <holdfast/tools.h>
 
-#include <stddef.h>
-#include <unistd.h>
+#include <inttypes.h>
 
 struct command_options {
     const char *data_dir, *id, *bundle, *backup;
@@ -38,6 +38,36 @@ static const struct usage usage = {
     .flags = flags,
 };
 
+static void describe_backup(struct report *report, const struct backup_file *backup)
+{
+    uint64_t expiring;
+    statemachine_count_leases(backup->sm, &expiring);
+    if (backup->has_sha256)
+        passed(report, "backup", "%s is complete, and matches its SHA-256; %s", backup->path,
+               SIZE_TEXT(backup->info.size));
+    else
+        warning(report, "backup", "keep that file next to the backup",
+                "%s is complete and its own checksums match, but there is no %s.sha256",
+                backup->path, backup->path);
+    passed(report, "keys", "%s, %" PRIu64 " of them expiring; digest %016" PRIx64,
+           COUNTED(backup->info.keys, "key"), expiring, backup->info.digest);
+    passed(report, "history", "from revision %s to revision %s", MOMENT_TEXT(backup->oldest),
+           MOMENT_TEXT(backup->latest));
+}
+
+/* The checks of a restore, without restoring. */
+static int check_backup(struct report *report, const char *path)
+{
+    struct backup_file backup;
+    enum err err = backup_file_open(path, &backup);
+    if (err == OK)
+        describe_backup(report, &backup);
+    else
+        problem(report, "backup", "", "%s", backup.message);
+    backup_file_close(&backup);
+    return report_end(report);
+}
+
 static int make_bundle(struct report *report, struct command_options *options)
 {
     struct bundle bundle;
@@ -63,7 +93,7 @@ int doctor_command(int argc, char **argv)
         return usage_error("--backup checks only that file: give it without --data-dir, --id, "
                            "--endpoints and --bundle");
     if (options.backup != NULL)
-        return doctor_backup(&report, options.backup);
+        return check_backup(&report, options.backup);
     if (options.connect.endpoints != NULL && offline)
         return usage_error("doctor checks a data directory or a cluster: give --data-dir or "
                            "--endpoints, not both");

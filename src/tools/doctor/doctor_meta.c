@@ -6,20 +6,19 @@
 
 #include <inttypes.h>
 #include <poll.h>
-#include <string.h>
-#include <unistd.h>
 
 /* ---- identity */
 
-/* "" if it is absent. */
-static void get_text(struct readonly *readonly, const char *key, char out[META_TEXT_MAX])
+/* False, with "", if it is absent or the environment cannot be read. */
+static bool get_text(struct readonly *readonly, const char *key, char out[META_TEXT_MAX])
 {
     out[0] = '\0';
-    if (readonly_begin(readonly) != OK)
-        return;
+    if (readonly == NULL || readonly_begin(readonly) != OK)
+        return false;
     if (!readonly_row(readonly, key, out, META_TEXT_MAX))
         out[0] = '\0';
     readonly_end(readonly);
+    return out[0] != '\0';
 }
 
 static void check_pair(struct directory_check *check, const char *key, bool may_be_absent)
@@ -74,28 +73,21 @@ static void check_mark(struct directory_check *check)
 static void check_fault_flags(struct directory_check *check)
 {
     char text[META_TEXT_MAX];
-    if (check->log != NULL) {
-        get_text(check->log, "removed", text);
-        if (text[0] != '\0')
-            problem(check->report, "membership",
-                    "to rejoin, start it and run the command that it prints; if its cluster is "
-                    "lost, run holdfast recover with its flags",
-                    "this node was removed from the cluster: %s", text);
-        get_text(check->log, SUPERSEDED_ROW, text);
-        if (text[0] != '\0')
-            problem(check->report, "membership",
-                    "start it: it prints the command that joins the newer cluster, and the one "
-                    "that resumes the old",
-                    "this node has stopped, because a cluster that was recovered or restored from "
-                    "its own ran at %s",
-                    text);
-        get_text(check->log, "lost_writes", text);
-        if (text[0] != '\0')
-            problem(check->report, "log", doctor_advice(check),
-                    "this node has lost data that it acknowledged: %s", text);
-    }
-    if (check->state == NULL)
-        return;
+    if (get_text(check->log, "removed", text))
+        problem(check->report, "membership",
+                "to rejoin, start it and run the command that it prints; if its cluster is "
+                "lost, run holdfast recover with its flags",
+                "this node was removed from the cluster: %s", text);
+    if (get_text(check->log, SUPERSEDED_ROW, text))
+        problem(check->report, "membership",
+                "start it: it prints the command that joins the newer cluster, and the one "
+                "that resumes the old",
+                "this node has stopped, because a cluster that was recovered or restored from "
+                "its own ran at %s",
+                text);
+    if (get_text(check->log, "lost_writes", text))
+        problem(check->report, "log", doctor_advice(check),
+                "this node has lost data that it acknowledged: %s", text);
     get_text(check->state, "divergence", text);
     if (strncmp(text, "differs", 7) == 0)
         problem(check->report, "state", doctor_advice(check),
@@ -109,24 +101,27 @@ static void check_fault_flags(struct directory_check *check)
 
 /* ---- free space */
 
+/* Zeros if they cannot be read. */
+static struct readonly_stats stats_of(struct readonly *readonly)
+{
+    struct readonly_stats stats;
+    if (readonly == NULL || readonly_begin(readonly) != OK)
+        return (struct readonly_stats){ 0 };
+    enum err err = readonly_stats(readonly, &stats);
+    readonly_end(readonly);
+    return err == OK ? stats : (struct readonly_stats){ 0 };
+}
+
 static void check_space(struct directory_check *check, struct readonly *readonly, const char *name,
                         const char *flag)
 {
-    struct readonly_stats stats;
-    char used[TEXT_SIZE_MAX], map[TEXT_SIZE_MAX], todo[128];
-    if (readonly == NULL || readonly_begin(readonly) != OK)
-        return;
-    enum err err = readonly_stats(readonly, &stats);
-    readonly_end(readonly);
-    if (err != OK || stats.map_bytes == 0)
-        return;
-    uint64_t percent = stats.used_bytes / (stats.map_bytes / 100 + 1);
-    text_size(stats.used_bytes, used);
-    text_size(stats.map_bytes, map);
+    struct readonly_stats stats = stats_of(readonly);
+    char todo[128];
     snprintf(todo, sizeof todo, "delete keys, or start the node with a larger %s", flag);
-    if (percent >= 80)
+    if (stats.map_bytes > 0 && stats.used_bytes / (stats.map_bytes / 100 + 1) >= 80)
         warning(check->report, name, todo,
-                "%s of the map's %s are in use: writes that do not fit are refused", used, map);
+                "%s of the map's %s are in use: writes that do not fit are refused",
+                SIZE_TEXT(stats.used_bytes), SIZE_TEXT(stats.map_bytes));
 }
 
 /* ---- readers */
@@ -154,16 +149,6 @@ static bool has_reader(const struct readers *readers, const struct readonly_read
     return false;
 }
 
-static uint64_t last_transaction(struct readonly *readonly)
-{
-    struct readonly_stats stats = { 0 };
-    if (readonly_begin(readonly) != OK)
-        return 0;
-    enum err err = readonly_stats(readonly, &stats);
-    readonly_end(readonly);
-    return err == OK ? stats.transaction : 0;
-}
-
 static void check_readers(struct directory_check *check, struct readonly *readonly,
                           const char *name)
 {
@@ -172,7 +157,7 @@ static void check_readers(struct directory_check *check, struct readonly *readon
     if (readonly == NULL)
         return;
     readonly_readers(readonly, note_reader, &before);
-    uint64_t last = last_transaction(readonly);
+    uint64_t last = stats_of(readonly).transaction;
     for (size_t i = 0; i < before.n; i++) {
         const struct readonly_reader *reader = &before.at[i];
         if (!reader->alive)

@@ -2,10 +2,7 @@
  * nodes' disks, clocks and versions compare. */
 #include "doctor.h"
 
-#include <holdfast/text.h>
-
 #include <inttypes.h>
-#include <string.h>
 
 enum {
     CLOCKS_APART_MS = 1000,
@@ -172,7 +169,7 @@ static void check_upgrade(struct report *report, const struct observed_cluster *
     for (uint32_t i = 0; i < cluster->n_members; i++) {
         const struct observed_member *member = &cluster->members[i];
         if (member->supported != 0 && member->supported < cluster->version)
-            problem(report, member->name[0] != '\0' ? member->name : member->raft_addr,
+            problem(report, member_label(member),
                     "keep its data, and install the version that the leader runs",
                     "its program supports only cluster version %" PRIu64 ", not %" PRIu64
                     ": the other members refuse it",
@@ -226,16 +223,16 @@ static void check_optional(struct report *report, const struct observed_node *no
 void doctor_check_nodes(struct report *report, const struct observed_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
-        if (!cluster->nodes[i].responds)
+        const struct observed_node *node = &cluster->nodes[i];
+        if (!node->responds)
             continue;
-        check_alarms(report, cluster, &cluster->nodes[i]);
-        check_events(report, &cluster->nodes[i]);
-        doctor_check_space(report, cluster, &cluster->nodes[i]);
-        check_limits(report, &cluster->nodes[i]);
-        check_optional_peer_tls(report, cluster, &cluster->nodes[i]);
-        check_optional(report, &cluster->nodes[i], &cluster->nodes[i].client_tls, "client-tls",
-                       "TLS");
-        check_optional(report, &cluster->nodes[i], &cluster->nodes[i].auth, "auth", "a credential");
+        check_alarms(report, cluster, node);
+        check_events(report, node);
+        doctor_check_space(report, cluster, node);
+        check_limits(report, node);
+        check_optional_peer_tls(report, cluster, node);
+        check_optional(report, node, &node->client_tls, "client-tls", "TLS");
+        check_optional(report, node, &node->auth, "auth", "a credential");
     }
 }
 

@@ -3,9 +3,7 @@
 #include "doctor.h"
 
 #include <holdfast/progress.h>
-#include <holdfast/text.h>
 
-#include <inttypes.h>
 #include <stdarg.h>
 #include <stdlib.h>
 
@@ -63,8 +61,7 @@ void doctor_guard(const struct directory_check *check, enum readonly_env which)
     char *line = NULL;
     size_t size;
     buffered.out = open_memstream(&line, &size);
-    if (buffered.out == NULL)
-        abort();
+    require_memory(buffered.out != NULL);
     problem(&buffered, name, check->advice,
             "a page of %.200s/%s cannot be read: the file is damaged or truncated", check->path,
             name);

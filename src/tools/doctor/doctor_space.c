@@ -4,7 +4,6 @@
 #include <holdfast/server.h>
 
 #include <stdlib.h>
-#include <string.h>
 
 enum {
     UNUSED_BYTES_MIN = 64 * 1024 * 1024, /* a defragmentation is worthwhile from here on, */
@@ -16,16 +15,10 @@ static void report_figures(struct report *report, const struct observed_node *no
 {
     const struct observed_space *space = &node->space;
     const char *low = strstr(node->alarms, "no_space") == NULL ? space->low : "";
-    char data[TEXT_SIZE_MAX], history[TEXT_SIZE_MAX], reusable[TEXT_SIZE_MAX], left[TEXT_SIZE_MAX];
-    char quota[TEXT_SIZE_MAX] = "none", figures[5 * TEXT_SIZE_MAX + 64];
-    text_size(space->data, data);
-    text_size(space->history, history);
-    text_size(space->reusable, reusable);
-    text_size(space->free, left);
-    if (space->quota != UINT64_MAX)
-        text_size(space->quota, quota);
-    snprintf(figures, sizeof figures, "data %s, history %s, reusable %s, free %s, quota %s", data,
-             history, reusable, left, quota);
+    char figures[5 * TEXT_SIZE_MAX + 64];
+    snprintf(figures, sizeof figures, "data %s, history %s, reusable %s, free %s, quota %s",
+             SIZE_TEXT(space->data), SIZE_TEXT(space->history), SIZE_TEXT(space->reusable),
+             SIZE_TEXT(space->free), space->quota != UINT64_MAX ? SIZE_TEXT(space->quota) : "none");
     if (strcmp(low, "quota") == 0)
         warning(report, label, QUOTA_ADVICE, "the data is near the quota: %s", figures);
     else if (low[0] != '\0' && space->cause[0] != '\0')
@@ -38,14 +31,12 @@ static void report_figures(struct report *report, const struct observed_node *no
 
 static void check_unused(struct report *report, const struct observed_node *node, const char *label)
 {
-    char unused[TEXT_SIZE_MAX], all[TEXT_SIZE_MAX];
     if (node->unused_bytes == UINT64_MAX || node->unused_bytes < UNUSED_BYTES_MIN ||
         node->unused_bytes < node->file_bytes / UNUSED_PART)
         return;
-    text_size(node->unused_bytes, unused);
-    text_size(node->file_bytes, all);
     warning(report, label, "unless the data will grow again: holdfast defrag",
-            "%s of the %s in its files are unused", unused, all);
+            "%s of the %s in its files are unused", SIZE_TEXT(node->unused_bytes),
+            SIZE_TEXT(node->file_bytes));
 }
 
 static bool majority_can_store(const struct observed_cluster *cluster)
@@ -62,14 +53,12 @@ static bool majority_can_store(const struct observed_cluster *cluster)
 static void check_snapshot_space(struct report *report, const struct observed_cluster *cluster,
                                  const struct observed_node *node)
 {
-    char largest[TEXT_SIZE_MAX], data[TEXT_SIZE_MAX], todo[HOLDFAST_URL_MAX + 300];
+    char todo[HOLDFAST_URL_MAX + 300];
     const struct observed_node *leader = cluster->nodes, *end = leader + cluster->n_nodes;
     while (leader < end && !(leader->responds && strcmp(leader->id, node->leader) == 0))
         leader++;
     if (leader == end)
         return;
-    text_size(node->space.largest_snapshot, largest);
-    text_size(leader->space.data, data);
     snprintf(todo, sizeof todo,
              "give it more space; or %sdrop the history for good, and pack the leader's state: "
              "`holdfast compact --to=now && holdfast defrag --endpoints=%s --only-endpoints`",
@@ -82,7 +71,7 @@ static void check_snapshot_space(struct report *report, const struct observed_cl
                   "deletes fail, but nothing is lost",
             "cannot catch up: it has space for a snapshot of %s, which must hold %s of data and "
             "the history",
-            largest, data);
+            SIZE_TEXT(node->space.largest_snapshot), SIZE_TEXT(leader->space.data));
 }
 
 static void check_set_aside(struct report *report, const struct observed_node *node)

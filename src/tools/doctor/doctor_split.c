@@ -2,8 +2,6 @@
  * Neither terms nor revisions say whose data matters, so the advice prefers neither. */
 #include "doctor.h"
 
-#include <string.h>
-
 /* The first node of this cluster that knows a leader, or NULL. */
 static const struct observed_node *find_serving(const struct observed_cluster *all, const char *id)
 {

@@ -2,16 +2,13 @@
  * findings. */
 #include "doctor.h"
 
-#include "../readonly_walk.h"
-
 #include <holdfast/node.h>
 #include <holdfast/progress.h>
-#include <holdfast/text.h>
 
 #include <inttypes.h>
 #include <stdlib.h>
 
-enum { DAMAGE_SHOWN_MAX = 10, KEY_SHOWN_MAX = 128, VIEW_US = 50 * 1000 };
+enum { DAMAGE_SHOWN_MAX = 10, KEY_SHOWN_MAX = 128 };
 
 #define RESTART_ADVICE "restart the node: it repairs itself from another member"
 
@@ -69,7 +66,7 @@ static bool on_key(void *arg, const struct kv_item *item, struct key_lease lease
 /* A damaged change cannot be trusted to name its key, so this finds the keys that refer to one. */
 static void report_damaged_changes(struct state_check *check, struct readonly *state)
 {
-    struct walk walk = { .readonly = state, .view_us = VIEW_US, .arg = check };
+    struct walk walk = { .readonly = state, .arg = check };
     if (walk_keys(&walk, slice_of(NULL, 0), on_key) == OK &&
         check->damaged_values < check->damaged_changes)
         problem(check->report, "state", check->advice,

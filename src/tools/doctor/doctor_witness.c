@@ -2,7 +2,6 @@
 #include "doctor.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 bool doctor_is_witness(const struct observed_member *member)
 {
@@ -82,9 +81,8 @@ void doctor_check_witness(struct report *report, const struct observed_cluster *
                 "it adds no safety to an odd number of voters with data (%u)", copies);
     for (uint32_t i = 0; witnesses > 0 && i < cluster->n_nodes; i++) {
         const struct observed_node *node = &cluster->nodes[i];
-        if (!node->responds || strcmp(node->cluster, cluster->id) != 0)
-            continue;
-        if (strcmp(node->state, "leader") == 0)
+        if (node->responds && strcmp(node->cluster, cluster->id) == 0 &&
+            strcmp(node->state, "leader") == 0)
             check_copies(report, cluster, node);
     }
 }

@@ -13,11 +13,11 @@ static int report_failure(const struct etcd *etcd)
 {
     if (etcd->error.code != GRPC_PERMISSION_DENIED)
         return import_fail_etcd(etcd);
-    fprintf(stderr, "holdfast: %s denies access to its users and roles; give %s, or --skip-users\n",
-            etcd_label(etcd),
-            etcd->db != NULL ? "a --token-file with the area auth"
-                             : "an --etcd-user with the role root");
-    return IMPORT_REFUSED;
+    return command_fail(IMPORT_REFUSED,
+                        "%s denies access to its users and roles; give %s, or --skip-users",
+                        etcd_label(etcd),
+                        etcd->db != NULL ? "a --token-file with the area auth"
+                                         : "an --etcd-user with the role root");
 }
 
 /* ---- permissions */

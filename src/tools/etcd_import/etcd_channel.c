@@ -1,10 +1,10 @@
 /* etcd_channel.c - gRPC over nghttp2 and a blocking socket. */
 #include "etcd_channel.h"
 
+#include <holdfast/address.h>
 #include <holdfast/kv.h>
 #include <holdfast/panic.h>
 #include <holdfast/percent.h>
-#include <holdfast/tcp.h>
 
 #include <errno.h>
 #include <netdb.h>
@@ -73,23 +73,11 @@ static bool fail_io(struct channel *channel, struct channel_error *error)
 
 static bool open_socket(struct channel *channel, struct channel_error *error)
 {
-    const struct addrinfo hints = { .ai_socktype = SOCK_STREAM };
-    const struct timeval timeout = { .tv_sec = channel->config->timeout_s };
-    struct addrinfo *all;
-    int code = getaddrinfo(channel->config->host, channel->config->port, &hints, &all);
-    if (code != 0)
-        return fail(channel, error, gai_strerror(code));
-    for (const struct addrinfo *one = all; one != NULL && channel->fd < 0; one = one->ai_next) {
-        int fd = socket(one->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-        setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
-        setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
-        tcp_setup_client(fd);
-        if (connect(fd, one->ai_addr, one->ai_addrlen) == 0)
-            channel->fd = fd;
-        else if (fd >= 0)
-            close(fd);
-    }
-    freeaddrinfo(all);
+    const struct channel_config *config = channel->config;
+    int lookup;
+    channel->fd = address_connect(config->host, config->port, config->timeout_s, &lookup);
+    if (lookup != 0)
+        return fail(channel, error, gai_strerror(lookup));
     return channel->fd >= 0 || fail_io(channel, error);
 }
 

@@ -2,7 +2,6 @@
 #include "etcd_client.h"
 
 #include <holdfast/clock.h>
-#include <holdfast/limits.h>
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -154,13 +153,12 @@ bool etcd_should_retry(struct etcd *etcd, uint64_t *since_ms)
     bool is_first = *since_ms == 0;
     bool is_logged_out =
         etcd->user != NULL && etcd->config.token != NULL &&
-        (error->code == GRPC_UNAUTHENTICATED || strstr(error->text, "auth store") != NULL);
+        (error->code == GRPC_UNAUTHENTICATED || etcd_failed_with(etcd, "auth store"));
     if (is_first)
         *since_ms = clock_monotonic_ms();
     if (clock_monotonic_ms() - *since_ms >= etcd->retry_ms ||
         !(is_logged_out || error->code == GRPC_UNAVAILABLE || error->code == GRPC_CANCELLED ||
-          error->code == GRPC_DEADLINE_EXCEEDED ||
-          strstr(error->text, "too many requests") != NULL))
+          error->code == GRPC_DEADLINE_EXCEEDED || etcd_failed_with(etcd, "too many requests")))
         return false;
     if (is_logged_out) {
         free(etcd->config.token);

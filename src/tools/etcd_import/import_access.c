@@ -7,32 +7,19 @@
 
 #include <holdfast/text.h>
 
-#include <stdio.h>
-
 /* ---- commands to paste */
-
-/* Quoted for a shell, if need be. */
-static void print_word(FILE *out, const char *before, const char *word)
-{
-    static const char plain[] =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:@";
-    if (word == NULL)
-        return;
-    const char *quote = word[strspn(word, plain)] != '\0' ? "'" : "";
-    fprintf(out, "%s%s", before, quote);
-    for (; *word != '\0'; word++)
-        fputs(*word == '\'' ? "'\\''" : (char[]){ *word, '\0' }, out);
-    fputs(quote, out);
-}
 
 /* etcdctl and holdfast have the same flags for this. */
 static void print_command(FILE *out, const char *start, const struct etcd *to, const char *end)
 {
+    const char *const flags[][2] = { { " --endpoints=", to->url },
+                                     { " --cacert=", to->config.cacert },
+                                     { " --cert=", to->config.cert },
+                                     { " --key=", to->config.key } };
     fprintf(out, "    %s", start);
-    print_word(out, " --endpoints=", to->url);
-    print_word(out, " --cacert=", to->config.cacert);
-    print_word(out, " --cert=", to->config.cert);
-    print_word(out, " --key=", to->config.key);
+    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++)
+        if (flags[i][1] != NULL)
+            text_shell_word(out, flags[i][0], slice_text(flags[i][1]), false);
     fputs(end, out);
 }
 
@@ -130,9 +117,8 @@ static bool has_accounts(const struct move *move)
 
 static int refuse_accounts(const struct etcd *side)
 {
-    fprintf(stderr, "holdfast: change or delete that in %s first, or give --skip-users\n",
-            etcd_label(side));
-    return IMPORT_REFUSED;
+    return command_fail(IMPORT_REFUSED, "change or delete that in %s first, or give --skip-users",
+                        etcd_label(side));
 }
 
 int import_check_access(struct move *move)
@@ -186,7 +172,7 @@ static void print_user_command(const struct etcd *to, bool needs_login, const ch
 {
     print_command(stdout, "etcdctl", to, needs_login ? " --user=root user " : " user ");
     fputs(verb, stdout);
-    print_word(stdout, name[0] == '-' ? " -- " : " ", name);
+    text_shell_word(stdout, name[0] == '-' ? " -- " : " ", slice_text(name), false);
     putchar('\n');
 }
 

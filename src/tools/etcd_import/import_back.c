@@ -8,7 +8,6 @@
 #include <holdfast/text.h>
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 enum { TXN_OPS = 128, TXN_BYTES = 1024 * 1024 }; /* within etcd's defaults */
@@ -135,10 +134,9 @@ int import_back(struct move *move)
         status = import_copy_access(move);
     if (status != COMMAND_OK)
         return status;
-    if (put_all(&back, revision) != COMMAND_OK) {
-        fputs("holdfast: the copy is incomplete; delete etcd's keys and try again\n", stderr);
-        return IMPORT_INCOMPLETE;
-    }
+    if (put_all(&back, revision) != COMMAND_OK)
+        return command_fail(IMPORT_INCOMPLETE,
+                            "the copy is incomplete; delete etcd's keys and try again");
     printf("put %s of revision %" PRIu64 " into etcd\n", COUNTED(back.keys, "key"), revision);
     puts("not copied: the history, the revisions and versions of the keys, passwords, the secrets "
          "and expiry of tokens, and the admin areas of roles");

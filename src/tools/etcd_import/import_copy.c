@@ -203,7 +203,6 @@ static int load_page(struct copy *copy, struct etcd_scan *scan)
 static int load_all(struct copy *copy)
 {
     struct etcd_scan scan = { 0 };
-    char size[TEXT_SIZE_MAX];
     int status = target_clear(copy->target);
     if (status != COMMAND_OK)
         return status;
@@ -215,10 +214,9 @@ static int load_all(struct copy *copy)
     while (status == COMMAND_OK && !scan.ended)
         status = load_page(copy, &scan);
     etcd_scan_clear(&scan);
-    text_size(scan.bytes, size);
     if (status == COMMAND_OK)
-        printf("copied %s (%s) at revision %" PRIu64 "\n", COUNTED(scan.keys, "key"), size,
-               copy->exact_at);
+        printf("copied %s (%s) at revision %" PRIu64 "\n", COUNTED(scan.keys, "key"),
+               SIZE_TEXT(scan.bytes), copy->exact_at);
     return status;
 }
 
@@ -264,10 +262,9 @@ static int compare(struct copy *copy, struct survey *survey)
     if (!import_survey(copy->etcd, survey)) {
         if (!etcd_is_compacted(copy->etcd))
             return import_fail_etcd(copy->etcd);
-        fputs("holdfast: etcd has changed and was compacted during the comparison; stop its "
-              "clients\n",
-              stderr);
-        return IMPORT_INCOMPLETE;
+        return command_fail(IMPORT_INCOMPLETE,
+                            "etcd has changed and was compacted during the comparison; stop its "
+                            "clients");
     }
     if (survey->digest == copy->target->digest)
         return COMMAND_OK;
@@ -286,8 +283,7 @@ static int check_quiet(struct copy *copy, uint64_t since_ms)
     int status = catch_up(copy);
     if (status != COMMAND_OK || copy->puts == 0)
         return status;
-    fputs("holdfast: etcd is still being written to; stop its clients\n", stderr);
-    return IMPORT_INCOMPLETE;
+    return command_fail(IMPORT_INCOMPLETE, "etcd is still being written to; stop its clients");
 }
 
 static int cut_over(struct copy *copy)

@@ -4,11 +4,9 @@
  * Where etcd does not reveal something, the list says so. */
 #include "import.h"
 
-#include <holdfast/panic.h>
 #include <holdfast/text.h>
 
 #include <cjson/cJSON.h>
-#include <curl/curl.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -23,36 +21,24 @@ static void print_name(const char *before, const char *name, const char *after)
 
 /* ---- what etcd shows only by HTTP */
 
-static size_t on_body(char *data, size_t size, size_t n, void *arg)
-{
-    struct kv_page *body = arg;
-    kv_page_append(body, slice_of(data, size * n));
-    return body->size <= DOCUMENT_BYTES_MAX ? size * n : 0;
-}
-
 /* NULL: etcd does not serve the document, or it is too large.  The caller frees it. */
 static char *fetch(const struct etcd *etcd, const char *path)
 {
-    struct kv_page body = { 0 };
-    char url[sizeof etcd->url + 32];
-    CURL *curl = curl_easy_init();
-    require_memory(curl != NULL);
-    snprintf(url, sizeof url, "%s%s", etcd->url, path);
-    curl_easy_setopt(curl, CURLOPT_URL, url);
-    curl_easy_setopt(curl, CURLOPT_PROXY, "");
-    curl_easy_setopt(curl, CURLOPT_FAILONERROR, 1L);
-    curl_easy_setopt(curl, CURLOPT_TIMEOUT, (long)etcd->config.timeout_s);
-    curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_body);
-    curl_easy_setopt(curl, CURLOPT_WRITEDATA, &body);
-    curl_easy_setopt(curl, CURLOPT_SSLCERT, etcd->config.cert);
-    curl_easy_setopt(curl, CURLOPT_SSLKEY, etcd->config.key);
-    if (etcd->config.cacert != NULL)
-        curl_easy_setopt(curl, CURLOPT_CAINFO, etcd->config.cacert);
-    bool ok = curl_easy_perform(curl) == CURLE_OK;
-    curl_easy_cleanup(curl);
-    kv_page_append(&body, slice_of("", 1));
-    char *text = ok ? memory_strdup(kv_page_slice(&body).data) : NULL;
-    kv_page_clear(&body);
+    const struct channel_config *config = &etcd->config;
+    const struct holdfast_call call = { .size = sizeof call, .node = etcd->url };
+    struct holdfast_options options = HOLDFAST_OPTIONS_INIT;
+    struct holdfast *http;
+    options.timeout_ms = 1000 * (uint32_t)config->timeout_s;
+    options.answer_max = DOCUMENT_BYTES_MAX;
+    options.cacert = config->cacert;
+    options.cert = config->cert;
+    options.key = config->cert != NULL && config->key != NULL ? config->key : config->cert;
+    if (holdfast_open(etcd->url, &options, &http, NULL) != HOLDFAST_OK)
+        return NULL;
+    struct holdfast_result *result = holdfast_document(http, path, &call);
+    char *text = result->error == HOLDFAST_OK ? memory_strdup(result->json.data) : NULL;
+    holdfast_result_free(result);
+    holdfast_close(http);
     return text;
 }
 
@@ -232,11 +218,9 @@ static int list_all(struct etcd *etcd, const struct accounts *accounts, bool has
 
 static int summarize(const struct accounts *accounts, const struct survey *survey)
 {
-    char size[TEXT_SIZE_MAX];
-    text_size(survey->scan.bytes, size);
-    printf("etcd has %s (%s), %s, %s and %s to copy\n", COUNTED(survey->scan.keys, "key"), size,
-           COUNTED(survey->leases.n, "lease"), COUNTED(accounts->n_users, "user"),
-           COUNTED(accounts->n_roles, "role"));
+    printf("etcd has %s (%s), %s, %s and %s to copy\n", COUNTED(survey->scan.keys, "key"),
+           SIZE_TEXT(survey->scan.bytes), COUNTED(survey->leases.n, "lease"),
+           COUNTED(accounts->n_users, "user"), COUNTED(accounts->n_roles, "role"));
     bool fits = accounts_fit(accounts);
     fits &= import_is_within("etcd", slice_text(""), survey->leases.n, "leases", LEASES_MAX);
     if (!fits || survey->exceeds_limit)

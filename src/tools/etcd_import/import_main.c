@@ -4,8 +4,6 @@
 #include <holdfast/secret_file.h>
 #include <holdfast/tools.h>
 
-#include <stdio.h>
-
 enum { PASSWORD_FILE_MAX = 1024 };
 
 struct import {
@@ -87,10 +85,8 @@ static int copy(struct import *import)
         .db = import->target.db
     };
     cluster->config.token = connect->token != NULL ? memory_strdup(connect->token) : NULL;
-    if (!etcd_open_node(cluster)) {
-        fprintf(stderr, "holdfast: %s\n", cluster->error.text);
-        return COMMAND_NO_CLUSTER;
-    }
+    if (!etcd_open_node(cluster))
+        return command_fail(COMMAND_NO_CLUSTER, "%s", cluster->error.text);
     move->from = import->back ? cluster : &import->etcd;
     move->to = import->back ? &import->etcd : cluster;
     int status =

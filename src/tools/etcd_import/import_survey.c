@@ -39,8 +39,8 @@ int import_fail_etcd(const struct etcd *etcd)
         advice = "; give --etcd-cacert";
     else if (!etcd->config.tls && (strstr(text, "closed") != NULL || strstr(text, "reset") != NULL))
         advice = "; if it uses TLS, give an https URL";
-    fprintf(stderr, "holdfast: %s at %s: %s%s\n", etcd_label(etcd), etcd->url, text, advice);
-    return COMMAND_NO_CLUSTER;
+    return command_fail(COMMAND_NO_CLUSTER, "%s at %s: %s%s", etcd_label(etcd), etcd->url, text,
+                        advice);
 }
 
 /* ---- limits */
@@ -65,8 +65,7 @@ bool import_item_fits(const struct kv_item *item)
 
 int import_refuse_data(void)
 {
-    fputs("holdfast: change or delete that in etcd first\n", stderr);
-    return IMPORT_REFUSED;
+    return command_fail(IMPORT_REFUSED, "change or delete that in etcd first");
 }
 
 /* ---- reading all of etcd, without copying it */

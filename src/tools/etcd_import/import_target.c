@@ -4,9 +4,9 @@
 
 #include <holdfast/base64.h>
 #include <holdfast/clock.h>
+#include <holdfast/json_tree.h>
 #include <holdfast/text.h>
 
-#include <cjson/cJSON.h>
 #include <stdlib.h>
 
 enum { STEP_TIMEOUT_MIN_MS = 60 * 1000 };
@@ -24,24 +24,17 @@ static struct holdfast_result *post(struct target *target, struct slice step, ui
     return result;
 }
 
-static uint64_t number_of(const cJSON *object, const char *name)
-{
-    double number = cJSON_GetNumberValue(cJSON_GetObjectItem(object, name));
-    return number >= 0 && number <= (double)IMPORT_REVISION_MAX ? (uint64_t)number : 0;
-}
-
 static int read_response(struct target *target, struct holdfast_bytes text)
 {
     cJSON *response = cJSON_ParseWithLength(text.data, text.size);
-    const char *digest = cJSON_GetStringValue(cJSON_GetObjectItem(response, "digest"));
+    const char *digest = tree_text(response, "digest");
     bool valid = digest != NULL && text_read_id(slice_text(digest), &target->digest);
-    target->revision = number_of(response, "revision");
-    target->contents = number_of(response, "contents");
-    target->is_exact = cJSON_IsTrue(cJSON_GetObjectItem(response, "exact"));
+    target->revision = tree_number(response, "revision", 0);
+    target->contents = tree_number(response, "contents", 0);
+    target->is_exact = tree_is_true(response, "exact");
     cJSON_Delete(response);
-    if (!valid)
-        fputs("holdfast: the cluster sent an invalid response\n", stderr);
-    return valid ? COMMAND_OK : COMMAND_NO_CLUSTER;
+    return valid ? COMMAND_OK
+                 : command_fail(COMMAND_NO_CLUSTER, "the cluster sent an invalid response");
 }
 
 static int report(const struct holdfast_result *result)
@@ -59,10 +52,8 @@ static int report(const struct holdfast_result *result)
 static int submit(struct target *target, const struct import_step *step, uint32_t timeout_ms)
 {
     struct blob *command = command_encode_import(step);
-    if (command == NULL) {
-        fputs("holdfast: etcd sent a key with impossible revisions\n", stderr);
-        return COMMAND_NO_CLUSTER;
-    }
+    if (command == NULL)
+        return command_fail(COMMAND_NO_CLUSTER, "etcd sent a key with impossible revisions");
     struct holdfast_result *result = post(target, blob_slice(command), timeout_ms);
     int status =
         result->error == HOLDFAST_OK ? read_response(target, result->json) : report(result);

@@ -9,7 +9,7 @@
 #include <holdfast/readonly.h>
 #include <holdfast/text.h>
 
-enum { INSPECT_VIEW_US = 50 * 1000 };
+enum { KEY_SHOWN_MAX = 128 };
 
 /* What `inspect state` can show. */
 enum inspect_table {
@@ -28,9 +28,10 @@ struct inspect {
     bool json, export;
     uint64_t from, to, limit; /* UINT64_MAX: no bound */
     struct slice prefix;
-    size_t table;     /* enum inspect_table */
-    uint64_t damaged; /* damaged items found */
-    FILE *out;        /* buffers output while a view is open */
+    size_t table;            /* enum inspect_table */
+    uint64_t shown, damaged; /* items */
+    struct kv_op *ops;       /* for decoding the log */
+    FILE *out;               /* buffers output while a view is open */
     char *text;
     size_t text_size;
 };
@@ -42,8 +43,8 @@ int inspect_meta(struct inspect *inspect);
 
 /* On failure, prints an error and sets *status to the exit status. */
 struct readonly *inspect_open(struct inspect *inspect, enum readonly_env which, int *status);
-/* Prints what was written to inspect->out. */
-void inspect_print(struct inspect *inspect);
+/* Prints what was written to inspect->out; `arg` is that struct inspect. */
+void inspect_print(void *arg);
 /* The same, and closes.  Returns `status`, or says what failed. */
 int inspect_close(struct inspect *inspect, struct readonly *readonly, const char *what,
                   enum err err, int status);
@@ -52,11 +53,7 @@ int inspect_close(struct inspect *inspect, struct readonly *readonly, const char
  * nothing for other commands.  With `json` nothing is written to `out`. */
 void inspect_write_auth(FILE *out, struct json *json, const struct command *command);
 
-/* inspect_idempotency.c; with `json` nothing is written to `out`. */
-void inspect_write_idempotency_key(FILE *out, struct json *json,
-                                   const struct idempotency *idempotency);
-bool inspect_is_idempotency_row(const struct readonly_item *item);
-void inspect_write_idempotency_row(FILE *out, struct json *json, const struct readonly_item *item);
+void inspect_write_member_json(struct json *json, const struct member_info *member);
 
 /* inspect_keys.c: keys, their history and leases, read through the state machine. */
 MUST_CHECK enum err inspect_walk_keys(struct inspect *inspect, struct readonly *readonly);

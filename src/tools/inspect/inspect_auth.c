@@ -5,8 +5,6 @@
 
 #include <inttypes.h>
 
-enum { KEY_SHOWN_MAX = 128 };
-
 /* ---- roles */
 
 static void write_areas(FILE *out, uint32_t areas)
@@ -76,21 +74,17 @@ static void write_role_json(struct json *json, const struct auth_role *role)
 
 static void write_token(FILE *out, const struct auth_token *token)
 {
-    char time[TEXT_TIME_MAX];
     fprintf(out, "%s %016" PRIx64 " %.*s:", token->certificate ? "certificate" : "token", token->id,
             (int)token->name.size, (const char *)token->name.data);
     for (uint32_t i = 0; i < token->n_roles; i++)
         fprintf(out, "%s%.*s", i > 0 ? "," : " ", (int)token->roles[i].size,
                 (const char *)token->roles[i].data);
-    if (token->expires_ms == 0)
-        return;
-    text_time(token->expires_ms, time);
-    fprintf(out, "  expires %s", time);
+    if (token->expires_ms != 0)
+        fprintf(out, "  expires %s", TIME_TEXT(token->expires_ms));
 }
 
 static void write_token_json(struct json *json, const struct auth_token *token)
 {
-    char time[TEXT_TIME_MAX];
     json_id(json, "id", token->id);
     json_string(json, "name", token->name);
     json_bool(json, "certificate", token->certificate);
@@ -98,10 +92,8 @@ static void write_token_json(struct json *json, const struct auth_token *token)
     for (uint32_t i = 0; i < token->n_roles; i++)
         json_string(json, NULL, token->roles[i]);
     json_close(json, ']');
-    if (token->expires_ms == 0)
-        return;
-    text_time(token->expires_ms, time);
-    json_text(json, "expires", time);
+    if (token->expires_ms != 0)
+        json_text(json, "expires", TIME_TEXT(token->expires_ms));
 }
 
 /* ---- edits */

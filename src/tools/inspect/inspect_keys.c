@@ -6,14 +6,13 @@
 
 #include <inttypes.h>
 
-enum { PREVIEW_MAX = 64, KEY_SHOWN_MAX = 128 };
+enum { PREVIEW_MAX = 64 };
 
 const char *const inspect_table_names[] = { "kv",   "history",     "leases", "members",
                                             "auth", "idempotency", "meta",   NULL };
 
 struct keys_walk {
     struct inspect *inspect;
-    uint64_t shown;
     struct json json;           /* the line that is being written */
     struct blob *after;         /* the last key shown of a lease that has more; or NULL */
     uint64_t lease;             /* the last one shown */
@@ -24,7 +23,7 @@ struct keys_walk {
 
 static bool wants_more(const struct keys_walk *walk)
 {
-    return walk->shown < walk->inspect->limit;
+    return walk->inspect->shown < walk->inspect->limit;
 }
 
 /* NULL: the line is text. */
@@ -43,15 +42,13 @@ static void end_line(struct keys_walk *walk)
         json_print_object(&walk->json, walk->inspect->out);
     else
         fputc('\n', walk->inspect->out);
-    walk->shown++;
+    walk->inspect->shown++;
 }
 
 static void write_item(FILE *out, const struct kv_item *item)
 {
-    char size[TEXT_SIZE_MAX];
-    text_size(item->value.size, size);
     fprintf(out, "  created %" PRIu64 "  version %" PRIu64 "  %s  ", item->create_revision,
-            item->version, size);
+            item->version, SIZE_TEXT(item->value.size));
     text_quote(out, item->value, PREVIEW_MAX);
     if (item->lease != 0)
         fprintf(out, "  lease %016" PRIx64, item->lease);
@@ -115,7 +112,7 @@ static bool export_key(void *arg, const struct kv_item *item, struct key_lease l
     if (lease.ttl_ms != 0 && !lease.single)
         json_id(json, "lease", item->lease);
     json_print_object(json, walk->inspect->out);
-    walk->shown++;
+    walk->inspect->shown++;
     return wants_more(walk);
 }
 
@@ -201,9 +198,9 @@ static enum err show_leased_keys(struct keys_walk *walk, struct statemachine *sm
 static enum err show_leases(void *arg, struct statemachine *sm, bool *done)
 {
     struct keys_walk *walk = arg;
-    uint64_t end = walk->shown + PAGE_KEYS_MAX;
+    uint64_t end = walk->inspect->shown + PAGE_KEYS_MAX;
     enum err err = OK;
-    while (err == OK && walk->shown < end && wants_more(walk)) {
+    while (err == OK && walk->inspect->shown < end && wants_more(walk)) {
         if (walk->after == NULL) {
             const struct lease *lease = statemachine_next_lease(sm, walk->lease);
             if (lease == NULL)
@@ -215,7 +212,7 @@ static enum err show_leases(void *arg, struct statemachine *sm, bool *done)
         }
         err = show_leased_keys(walk, sm);
     }
-    *done = walk->shown < end || !wants_more(walk);
+    *done = walk->inspect->shown < end || !wants_more(walk);
     return err;
 }
 
@@ -230,7 +227,7 @@ static void print_view(void *arg)
 enum err inspect_walk_keys(struct inspect *inspect, struct readonly *readonly)
 {
     struct keys_walk keys = { .inspect = inspect, .at = { .revision = 1 } };
-    struct walk walk = { readonly, INSPECT_VIEW_US, &keys, NULL, print_view };
+    struct walk walk = { .readonly = readonly, .arg = &keys, .after_view = print_view };
     if (inspect->prefix.size > KEY_SIZE_MAX)
         return OK; /* no key is this long */
     if (inspect->table == INSPECT_KV)

@@ -1,8 +1,6 @@
 /* inspect_log.c - `holdfast inspect log`: a line for each entry. */
 #include "inspect.h"
 
-#include <holdfast/text.h>
-
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -63,7 +61,6 @@ static void write_comparison(FILE *out, const struct kv_op *op)
 
 static void write_op(FILE *out, const struct kv_op *op)
 {
-    char size[TEXT_SIZE_MAX];
     if (op->type == KV_GUARD || op->type == KV_SKIP)
         fprintf(out, op->type == KV_GUARD ? "skip %u unless " : "skip %u", op->skip);
     if (op->type == KV_SKIP)
@@ -81,8 +78,7 @@ static void write_op(FILE *out, const struct kv_op *op)
     if (op->has_max)
         fprintf(out, " max %" PRId64, op->max);
     if (op->type == KV_SET || op->value.size > 0) {
-        text_size(op->value.size, size);
-        fprintf(out, " = %s ", size);
+        fprintf(out, " = %s ", SIZE_TEXT(op->value.size));
         text_quote(out, op->value, PREVIEW_MAX);
     }
     if (op->as_of != 0)
@@ -210,24 +206,21 @@ struct decoded {
     struct configuration configuration;
 };
 
-static const char *const kinds[] = { "noop",    "program", "announce", "auth",
-                                     "members", "unknown", "damaged" };
-
 static const char *kind_name(const struct decoded *decoded)
 {
+    static const char *const kinds[] = { "noop",    "program", "announce", "auth",
+                                         "members", "unknown", "damaged" };
     unsigned type = decoded->kind == OTHER ? decoded->command.type : 0;
     if (type == COMMAND_SET_LEASE || type == COMMAND_END_LEASE || type == COMMAND_RENEW_LEASE ||
         type == COMMAND_LEASE_TIME || type == COMMAND_LEASE_AGES)
         return "lease";
-    if (type == COMMAND_BACKUP_VERIFIED)
-        return "backup";
-    if (type == COMMAND_IMPORT)
-        return "import";
-    if (type == COMMAND_LIMITS)
-        return "window";
-    if (type == COMMAND_COMPACT || type == COMMAND_TIME)
-        return type == COMMAND_TIME ? "time" : "compact";
-    return type == COMMAND_JUMP ? "jump" : kinds[decoded->kind];
+    return type == COMMAND_BACKUP_VERIFIED ? "backup"
+           : type == COMMAND_IMPORT        ? "import"
+           : type == COMMAND_LIMITS        ? "window"
+           : type == COMMAND_COMPACT       ? "compact"
+           : type == COMMAND_TIME          ? "time"
+           : type == COMMAND_JUMP          ? "jump"
+                                           : kinds[decoded->kind];
 }
 
 static void decode(const struct readonly_entry *entry, struct kv_op *ops, struct decoded *out)
@@ -323,14 +316,6 @@ static void write_ops(FILE *out, const struct command *command)
         fprintf(out, "; and %" PRIu32 " more", command->n - OPS_SHOWN_MAX);
 }
 
-static void write_ops_json(struct json *json, const struct command *command)
-{
-    json_open(json, "ops", '[');
-    for (uint32_t i = 0; i < command->n; i++)
-        write_op_json(json, &command->ops[i]);
-    json_close(json, ']');
-}
-
 static bool may_have_header(const struct decoded *decoded)
 {
     return decoded->kind == PROGRAM || decoded->kind == OTHER;
@@ -368,14 +353,14 @@ static void write_description(FILE *out, const struct decoded *decoded)
         fputs("does not match its checksum", out);
         break;
     }
-    if (may_have_header(decoded))
-        inspect_write_idempotency_key(out, NULL, &command->idempotency);
+    if (may_have_header(decoded) && command->idempotency.key.size > 0)
+        fprintf(out, "  idempotency key %.*s", (int)command->idempotency.key.size,
+                (const char *)command->idempotency.key.data);
 }
 
 static void write_json(FILE *out, const struct readonly_entry *entry, const struct decoded *decoded)
 {
     struct json json;
-    char time[TEXT_TIME_MAX];
     json_init_object(&json);
     json_u64(&json, "index", entry->index);
     json_text(&json, "kind", kind_name(decoded));
@@ -385,21 +370,22 @@ static void write_json(FILE *out, const struct readonly_entry *entry, const stru
     } else {
         json_u64(&json, "term", entry->record.term);
         json_u64(&json, "time_ms", entry->record.time_ms);
-        text_time(entry->record.time_ms, time);
-        json_text(&json, "time", time);
+        json_text(&json, "time", TIME_TEXT(entry->record.time_ms));
     }
     const struct command *command = &decoded->command;
     if (may_have_header(decoded) && command->as != 0)
         json_id(&json, "by_token", command->as);
-    if (may_have_header(decoded))
-        inspect_write_idempotency_key(out, &json, &command->idempotency);
+    if (may_have_header(decoded) && command->idempotency.done.size > 0)
+        json_string(&json, "idempotency_done", command->idempotency.done);
+    if (may_have_header(decoded) && command->idempotency.key.size > 0)
+        json_string(&json, "idempotency_key", command->idempotency.key);
     if (decoded->kind == PROGRAM) {
-        write_ops_json(&json, command);
+        json_open(&json, "ops", '[');
+        for (uint32_t i = 0; i < command->n; i++)
+            write_op_json(&json, &command->ops[i]);
+        json_close(&json, ']');
     } else if (decoded->kind == ANNOUNCE) {
-        json_id(&json, "id", decoded->command.member.id);
-        json_bytes(&json, "name", decoded->command.member.name);
-        json_bytes(&json, "raft_addr", decoded->command.member.raft_addr);
-        json_bytes(&json, "http_addr", decoded->command.member.http_addr);
+        inspect_write_member_json(&json, &command->member);
     } else if (decoded->kind == OTHER) {
         write_auth_json(&json, &decoded->command);
     } else if (decoded->kind == CONFIGURATION) {
@@ -416,27 +402,19 @@ void inspect_write_entry(FILE *out, bool json, const struct readonly_entry *entr
     if (json) {
         write_json(out, entry, &decoded);
     } else {
-        char time[TEXT_TIME_MAX] = "-", size[TEXT_SIZE_MAX], term[24] = "-";
-        text_size(entry->bytes.size, size);
+        char time[TEXT_TIME_MAX] = "-", term[24] = "-";
         if (entry->err == OK) {
             text_time(entry->record.time_ms, time);
             snprintf(term, sizeof term, "%" PRIu64, entry->record.term);
         }
         fprintf(out, "%-8" PRIu64 "  term %-4s %-8s  %-24s  %9s  ", entry->index, term,
-                kind_name(&decoded), time, size);
+                kind_name(&decoded), time, SIZE_TEXT(entry->bytes.size));
         write_description(out, &decoded);
         fputc('\n', out);
     }
 }
 
 /* ---- the walk */
-
-struct log_walk {
-    struct inspect *inspect;
-    struct kv_op *ops;
-    raft_index last; /* to be shown */
-    uint64_t shown;
-};
 
 static void write_missing(struct inspect *inspect, raft_index from, raft_index to)
 {
@@ -457,46 +435,37 @@ static void write_missing(struct inspect *inspect, raft_index from, raft_index t
 static bool on_entry(void *arg, const struct readonly_entry *entry, raft_index expected,
                      raft_term term)
 {
-    struct log_walk *walk = arg;
-    struct inspect *inspect = walk->inspect;
+    struct inspect *inspect = arg;
     (void)term;
-    if (entry->index > expected && expected <= walk->last)
-        write_missing(inspect, expected, entry->index > walk->last ? walk->last : entry->index - 1);
-    if (entry->index > walk->last)
+    if (entry->index > expected && expected <= inspect->to)
+        write_missing(inspect, expected,
+                      entry->index > inspect->to ? inspect->to : entry->index - 1);
+    if (entry->index > inspect->to)
         return false;
     inspect->damaged += entry->err != OK;
-    inspect_write_entry(inspect->out, inspect->json, entry, walk->ops);
-    return ++walk->shown < inspect->limit && entry->index < walk->last;
+    inspect_write_entry(inspect->out, inspect->json, entry, inspect->ops);
+    return ++inspect->shown < inspect->limit && entry->index < inspect->to;
 }
 
-static void print_view(void *arg)
+/* Lowers inspect->to to the last entry.  False with the exit status: there is nothing to show. */
+static bool find_range(struct inspect *inspect, struct readonly *readonly, int *status)
 {
-    const struct log_walk *walk = arg;
-    inspect_print(walk->inspect);
-}
-
-/* False with the exit status: there is nothing to be shown. */
-static bool find_range(struct inspect *inspect, struct readonly *readonly, raft_index *last,
-                       int *status)
-{
-    raft_index first;
+    raft_index first, last;
     uint64_t base = 0;
     char holds[80] = "is empty";
-    if (readonly_bounds(readonly, &first, last) != OK) { /* show what can be read */
+    if (readonly_bounds(readonly, &first, &last) != OK) { /* show what can be read */
         inspect->damaged++;
-        *last = inspect->to;
         return true;
     }
     readonly_number(readonly, "base_index", &base);
-    *status = COMMAND_OK;
-    if (*last == 0 && inspect->from == 0 && inspect->to == UINT64_MAX)
+    if (last == 0 && inspect->from == 0 && inspect->to == UINT64_MAX)
         return false; /* nothing was ever written, or all is in the state */
-    if (*last > 0 && inspect->from <= *last && inspect->to > base) {
-        *last = inspect->to < *last ? inspect->to : *last;
+    if (last > 0 && inspect->from <= last && inspect->to > base) {
+        inspect->to = inspect->to < last ? inspect->to : last;
         return true;
     }
-    if (*last > 0)
-        snprintf(holds, sizeof holds, "holds entries %" PRIu64 " to %" PRIu64, first, *last);
+    if (last > 0)
+        snprintf(holds, sizeof holds, "holds entries %" PRIu64 " to %" PRIu64, first, last);
     *status = usage_error("the log %s; choose --first and --last in that range%s", holds,
                           base > 0 ? " (earlier entries are in the state)" : "");
     return false;
@@ -508,14 +477,13 @@ int inspect_log(struct inspect *inspect)
     struct readonly *readonly = inspect_open(inspect, READONLY_LOG, &status);
     if (readonly == NULL)
         return status;
-    struct log_walk log = { .inspect = inspect, .last = UINT64_MAX };
-    struct walk walk = { readonly, INSPECT_VIEW_US, &log, NULL, print_view };
+    struct walk walk = { .readonly = readonly, .arg = inspect, .after_view = inspect_print };
     enum err err = readonly_begin(readonly);
-    bool any = err != OK || find_range(inspect, readonly, &log.last, &status);
+    bool any = err == OK && find_range(inspect, readonly, &status);
     readonly_end(readonly);
-    log.ops = memory_new_array(PROGRAM_OPS_MAX, sizeof *log.ops);
-    if (err == OK && any)
+    inspect->ops = memory_new_array(PROGRAM_OPS_MAX, sizeof *inspect->ops);
+    if (any)
         err = walk_log(&walk, inspect->from, on_entry);
-    free(log.ops);
+    free(inspect->ops);
     return inspect_close(inspect, readonly, "log", err, status);
 }

@@ -6,8 +6,6 @@
 #include <holdfast/tools.h>
 
 #include <inttypes.h>
-#include <stddef.h>
-#include <string.h>
 
 struct command_options {
     const char *data_dir, *id;
@@ -55,32 +53,22 @@ static const struct usage usage = {
 static bool check(struct command_options *options, const char *what)
 {
     struct inspect *inspect = &options->inspect;
-    if (inspect->from > inspect->to) {
-        usage_error("--first=%" PRIu64 " is after --last=%" PRIu64, inspect->from, inspect->to);
-        return false;
-    }
-    if ((options->prefix != NULL || inspect->table != INSPECT_KV) && strcmp(what, "state") != 0) {
-        usage_error("--prefix and --table are for inspect state");
-        return false;
-    }
-    if ((inspect->from > 0 || inspect->to < UINT64_MAX) && strcmp(what, "log") != 0) {
-        usage_error("--first and --last are for inspect log");
-        return false;
-    }
-    if (inspect->export && (inspect->table != INSPECT_KV || strcmp(what, "state") != 0)) {
-        usage_error("--export is for inspect state, without --table");
-        return false;
-    }
-    if (options->prefix != NULL) {
+    if (inspect->from > inspect->to)
+        return print_failure("--first=%" PRIu64 " is after --last=%" PRIu64, inspect->from,
+                             inspect->to);
+    if ((options->prefix != NULL || inspect->table != INSPECT_KV) && strcmp(what, "state") != 0)
+        return print_failure("--prefix and --table are for inspect state");
+    if ((inspect->from > 0 || inspect->to < UINT64_MAX) && strcmp(what, "log") != 0)
+        return print_failure("--first and --last are for inspect log");
+    if (inspect->export && (inspect->table != INSPECT_KV || strcmp(what, "state") != 0))
+        return print_failure("--export is for inspect state, without --table");
+    if (options->prefix != NULL)
         inspect->prefix = slice_text(options->prefix);
-        if (options->percent &&
-            !percent_decode(inspect->prefix, false, (unsigned char *)options->prefix,
-                            &inspect->prefix.size)) {
-            usage_error("with --percent a %% in --prefix must be followed by two hexadecimal "
-                        "digits; %%25 is the percent sign itself");
-            return false;
-        }
-    }
+    if (options->percent &&
+        !percent_decode(inspect->prefix, false, (unsigned char *)options->prefix,
+                        &inspect->prefix.size))
+        return print_failure("with --percent a %% in --prefix must be followed by two hexadecimal "
+                             "digits; %%25 is the percent sign itself");
     return offline_find_directory(options->data_dir, options->id, inspect->path);
 }
 

@@ -1,8 +1,6 @@
 /* inspect_meta.c - `holdfast inspect meta`: metadata of both environments. */
 #include "inspect.h"
 
-#include <holdfast/text.h>
-
 #include <inttypes.h>
 
 struct meta_print {
@@ -36,13 +34,6 @@ static bool on_row(void *arg, struct slice key, struct slice text)
     return true;
 }
 
-static void write_size(FILE *out, const char *what, uint64_t bytes)
-{
-    char size[TEXT_SIZE_MAX];
-    text_size(bytes, size);
-    fprintf(out, "  %-22s %s\n", what, size);
-}
-
 static const char *name_of(enum readonly_env which)
 {
     return which == READONLY_LOG ? "log" : "state";
@@ -71,8 +62,8 @@ static enum err write_text(struct readonly *readonly, enum readonly_env which,
         fprintf(out, "  %-22s none\n", "(entries)");
     fprintf(out, "  %-22s %" PRIu64 " of %" PRIu64 " bytes\n", "(pages in use)",
             stats->page_bytes > 0 ? stats->used_bytes / stats->page_bytes : 0, stats->page_bytes);
-    write_size(out, "(file)", stats->file_bytes);
-    write_size(out, "(map)", stats->map_bytes);
+    fprintf(out, "  %-22s %s\n", "(file)", SIZE_TEXT(stats->file_bytes));
+    fprintf(out, "  %-22s %s\n", "(map)", SIZE_TEXT(stats->map_bytes));
     return err;
 }
 
@@ -129,8 +120,7 @@ static int show(struct inspect *inspect, enum readonly_env which)
     if (!is_damaged)
         return status;
     fflush(stdout);
-    fprintf(stderr, "holdfast: %s\n", message);
-    return COMMAND_NOT_FOUND;
+    return command_fail(COMMAND_NOT_FOUND, "%s", message);
 }
 
 int inspect_meta(struct inspect *inspect)

@@ -20,13 +20,13 @@ struct readonly *inspect_open(struct inspect *inspect, enum readonly_env which, 
         return NULL;
     }
     inspect->out = open_memstream(&inspect->text, &inspect->text_size);
-    if (inspect->out == NULL)
-        abort();
+    require_memory(inspect->out != NULL);
     return readonly;
 }
 
-void inspect_print(struct inspect *inspect)
+void inspect_print(void *arg)
 {
+    struct inspect *inspect = arg;
     fflush(inspect->out);
     fwrite(inspect->text, 1, inspect->text_size, stdout);
     rewind(inspect->out);
@@ -42,7 +42,6 @@ int inspect_close(struct inspect *inspect, struct readonly *readonly, const char
     if (err == OK)
         return status;
     fflush(stdout);
-    fprintf(stderr, "holdfast: the %s in %s cannot be read further: %s\n", what, inspect->path,
-            err == ERR_CORRUPT ? "a page is damaged" : err_text(err));
-    return COMMAND_NOT_FOUND;
+    return command_fail(COMMAND_NOT_FOUND, "the %s in %s cannot be read further: %s", what,
+                        inspect->path, err == ERR_CORRUPT ? "a page is damaged" : err_text(err));
 }

@@ -2,11 +2,55 @@
  * has the tables whose rows wire.h can decode; the others are in inspect_keys.c. */
 #include "inspect.h"
 
-#include <holdfast/text.h>
-
 #include <inttypes.h>
 
-enum { KEY_SHOWN_MAX = 128 };
+/* ---- idempotency keys, with their stored results */
+
+static bool is_idempotency_row(const struct readonly_item *item)
+{
+    if (item->key.size == 0 || *(const char *)item->key.data != IDEMPOTENCY_ROW)
+        return false;
+    if (item->key.size == 1)
+        return idempotency_clock_decode(item->content, &(struct idempotency_clock){ 0 });
+    return idempotency_row_decode(item->key, item->content, &(struct idempotency_row){ 0 });
+}
+
+static void write_idempotency_clock(FILE *out, struct json *json, struct slice value)
+{
+    struct idempotency_clock clock;
+    idempotency_clock_decode(value, &clock);
+    if (json != NULL)
+        json_u64(json, "idempotency_clock_ms", clock.elapsed_ms);
+    else
+        fprintf(out, "idempotency clock at %" PRIu64 " ms", clock.elapsed_ms);
+}
+
+static void write_idempotency_row(FILE *out, struct json *json, const struct readonly_item *item)
+{
+    static struct kv_result results[PROGRAM_OPS_MAX];
+    struct command_result result;
+    struct idempotency_row row;
+    if (!idempotency_row_decode(item->key, item->content, &row)) {
+        write_idempotency_clock(out, json, item->content);
+        return;
+    }
+    if (result_decode(row.result, results, &result) != OK)
+        result = (struct command_result){ .err = ERR_CORRUPT };
+    if (json == NULL) {
+        fprintf(out, "idempotency key %.*s: %s at revision %" PRIu64 ", until %" PRIu64 " ms",
+                (int)row.key.size, (const char *)row.key.data, err_name(result.err),
+                result.revision, row.since_ms + row.window_ms);
+        if (row.owner != 0)
+            fprintf(out, ", token %016" PRIx64, row.owner);
+        return;
+    }
+    json_string(json, "idempotency_key", row.key);
+    json_text(json, "answer", err_name(result.err));
+    json_u64(json, "revision", result.revision);
+    json_u64(json, "until_ms", row.since_ms + row.window_ms);
+    if (row.owner != 0)
+        json_id(json, "token", row.owner);
+}
 
 /* ---- one item */
 
@@ -24,7 +68,7 @@ static void write_member(FILE *out, const struct member_info *member)
             (const char *)member->http_addr.data);
 }
 
-static void write_member_json(struct json *json, const struct member_info *member)
+void inspect_write_member_json(struct json *json, const struct member_info *member)
 {
     json_id(json, "id", member->id);
     json_bytes(json, "name", member->name);
@@ -35,8 +79,7 @@ static void write_member_json(struct json *json, const struct member_info *membe
 /* Eight bytes, big-endian. */
 static void write_clock(FILE *out, struct json *json, struct slice content)
 {
-    char time[TEXT_TIME_MAX];
-    text_time(big_endian_get(content.data, 8), time);
+    const char *time = TIME_TEXT(big_endian_get(content.data, 8));
     if (json != NULL)
         json_text(json, "clock", time);
     else
@@ -63,7 +106,7 @@ static bool decode(const struct readonly_item *item, struct command *command)
     if (item->table == TABLE_META)
         return true;
     if (item->table == TABLE_IDEMPOTENCY)
-        return inspect_is_idempotency_row(item);
+        return is_idempotency_row(item);
     if (is_clock(item))
         return item->content.size == 8;
     if (command_decode(item->content, NULL, command) != OK)
@@ -104,13 +147,13 @@ void inspect_write_item(FILE *out, bool as_json, const struct readonly_item *ite
         fprintf(out, "%.*s  ", (int)item->key.size, (const char *)item->key.data);
         text_quote(out, item->content, META_TEXT_MAX);
     } else if (item->table == TABLE_IDEMPOTENCY) {
-        inspect_write_idempotency_row(out, json, item);
+        write_idempotency_row(out, json, item);
     } else if (is_clock(item)) {
         write_clock(out, json, item->content);
     } else if (item->table == TABLE_AUTH) {
         inspect_write_auth(out, json, &command);
     } else if (as_json) {
-        write_member_json(json, &command.member);
+        inspect_write_member_json(json, &command.member);
     } else {
         write_member(out, &command.member);
     }
@@ -122,34 +165,22 @@ void inspect_write_item(FILE *out, bool as_json, const struct readonly_item *ite
 
 /* ---- the walk */
 
-struct state_walk {
-    struct inspect *inspect;
-    uint64_t shown;
-};
-
 static bool on_item(void *arg, const struct readonly_item *item)
 {
-    struct state_walk *walk = arg;
+    struct inspect *inspect = arg;
     struct command command;
-    walk->inspect->damaged += !decode(item, &command);
-    inspect_write_item(walk->inspect->out, walk->inspect->json, item);
-    return ++walk->shown < walk->inspect->limit;
-}
-
-static void print_view(void *arg)
-{
-    const struct state_walk *walk = arg;
-    inspect_print(walk->inspect);
+    inspect->damaged += !decode(item, &command);
+    inspect_write_item(inspect->out, inspect->json, item);
+    return ++inspect->shown < inspect->limit;
 }
 
 int inspect_state(struct inspect *inspect)
 {
     int status = COMMAND_OK;
-    struct state_walk state = { .inspect = inspect };
     struct readonly *readonly = inspect_open(inspect, READONLY_STATE, &status);
     if (readonly == NULL)
         return status;
-    struct walk walk = { readonly, INSPECT_VIEW_US, &state, NULL, print_view };
+    struct walk walk = { .readonly = readonly, .arg = inspect, .after_view = inspect_print };
     enum err err = inspect->table < INSPECT_MEMBERS
                        ? inspect_walk_keys(inspect, readonly)
                        : walk_state(&walk, stored_in[inspect->table], inspect->prefix, on_item);

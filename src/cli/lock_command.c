@@ -4,22 +4,16 @@
  * libholdfast renews the lock.  If that fails, the command is asked to exit when a quarter of the
  * time to live is left, and killed before another client can acquire the lock.  Nothing that can
  * block comes before that: no message, no request, and no wait for a process. */
-#include "../interrupt.h"
-#include "../session.h"
-#include "descendants.h"
+#include "interrupt.h"
+#include "session.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/descriptors.h>
-#include <holdfast/limits.h>
 
-#include <cjson/cJSON.h>
+#include <dirent.h>
 #include <errno.h>
 #include <pthread.h>
-#include <signal.h>
-#include <stdatomic.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/prctl.h>
 #include <sys/time.h>
 #include <sys/wait.h>
@@ -84,26 +78,24 @@ static void on_retry(void *arg, const char *why)
 
 /* A wait without a limit begins only if the cluster serves a read within --timeout.  Other errors
  * are left to the request for the lock. */
-static int check_cluster(struct session *session, const struct client_flags *flags,
-                         const char *name)
+static int check_cluster(struct session *session, const char *name)
 {
     char prefix[LOCK_NAME_MAX + 2];
     snprintf(prefix, sizeof prefix, "%s/", name);
     struct holdfast_result *result = client_first_key(session, holdfast_text(prefix));
     if (client_status_of(result) == COMMAND_NO_CLUSTER)
-        return client_fail(session, flags, result);
+        return client_fail(session, result);
     if (result->n_kvs > 0 && result->kvs[0].lease != NULL && isatty(STDERR_FILENO))
         fputs("holdfast: waiting for the lock; --wait sets a limit\n", stderr);
     holdfast_result_free(result);
     return COMMAND_OK;
 }
 
-static int fail_held(struct session *session, const struct client_flags *flags,
-                     struct holdfast_result *result)
+static int fail_held(struct session *session, struct holdfast_result *result)
 {
     char holder[TABLE_CELL_MAX], hint[TABLE_CELL_MAX + 64] = "allow more time with --wait";
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
-    client_cell(cJSON_GetObjectItemCaseSensitive(json, "error"), "holder", holder);
+    client_cell(tree_get(json, "error"), "holder", holder);
     cJSON_Delete(json);
     for (char *c = holder; *c != '\0'; c++) {
         if ((unsigned char)*c < ' ')
@@ -111,14 +103,14 @@ static int fail_held(struct session *session, const struct client_flags *flags,
     }
     if (holder[0] != '\0')
         snprintf(hint, sizeof hint, "the holder is \"%s\"; allow more time with --wait", holder);
-    return client_fail_with(session, flags, result, hint);
+    return client_fail_with(session, result, hint);
 }
 
 /* COMMAND_OK, or the exit status after a message.  Blocks the signals that hold() waits for; an
  * interrupt before that ends the process. */
-static int acquire(struct lock *lock, struct session *session, const struct client_flags *flags,
-                   const char *name)
+static int acquire(struct lock *lock, struct session *session, const char *name)
 {
+    const struct client_flags *flags = &session->flags;
     struct holdfast_lease_options options = HOLDFAST_LEASE_OPTIONS_INIT;
     char host[100] = "", own[128];
     gethostname(host, sizeof host - 1);
@@ -140,9 +132,9 @@ static int acquire(struct lock *lock, struct session *session, const struct clie
         interrupt_exit(cancelled_by);
     }
     if (result->error == HOLDFAST_CONDITION_FAILED)
-        return fail_held(session, flags, result);
+        return fail_held(session, result);
     if (result->error != HOLDFAST_OK)
-        return client_fail(session, flags, result);
+        return client_fail(session, result);
     snprintf(lock->token, sizeof lock->token, "%llu",
              (unsigned long long)holdfast_lease_token(lock->lease));
     holdfast_result_free(result);
@@ -169,12 +161,81 @@ static bool print_token(const struct lock *lock)
     return error == 0;
 }
 
+/* ---- the processes that the command has started, directly or not
+ *
+ * They are found in /proc.  A process group would miss the jobs of a shell, and would take the
+ * terminal away from the other commands of a pipeline. */
+
+enum { DEPTH_MAX = 1024, INHERITED_MAX = 64, FOUND_MAX = 32768 };
+
+/* Children from before exec, such as the tee of `> >(tee log)`, are not the command's. */
+static pid_t inherited[INHERITED_MAX];
+static size_t n_inherited;
+
+/* 0: unknown. */
+static pid_t parent_of(pid_t pid)
+{
+    char text[256];
+    snprintf(text, sizeof text, "/proc/%ld/stat", (long)pid);
+    FILE *file = fopen(text, "re");
+    if (file == NULL)
+        return 0;
+    text[fread(text, 1, sizeof text - 1, file)] = '\0';
+    fclose(file);
+    const char *end = strrchr(text, ')'); /* "pid (name) S parent" */
+    return end != NULL && strlen(end) > 4 ? (pid_t)strtol(end + 4, NULL, 10) : 0;
+}
+
+static bool descends(pid_t pid, pid_t from)
+{
+    for (int depth = 0; pid > 0 && depth < DEPTH_MAX; depth++) {
+        for (size_t i = 0; i < n_inherited; i++) {
+            if (inherited[i] == pid)
+                return false;
+        }
+        pid = parent_of(pid);
+        if (pid == from)
+            return true;
+    }
+    return false;
+}
+
+static size_t find_descendants(pid_t *found, size_t max)
+{
+    char self[24] = "";
+    size_t n = 0;
+    /* The /proc of another namespace has different pids. */
+    if (readlink("/proc/self", self, sizeof self - 1) < 0 || strtol(self, NULL, 10) != getpid())
+        return 0;
+    DIR *all = opendir("/proc");
+    if (all == NULL)
+        return 0;
+    for (const struct dirent *entry; n < max && (entry = readdir(all)) != NULL;) {
+        pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
+        if (descends(pid, getpid()))
+            found[n++] = pid;
+    }
+    closedir(all);
+    return n;
+}
+
+/* Signals all but `except`, and returns how many were reached.  Signal 0 only counts. */
+static size_t descendants_signal(int signal, pid_t except)
+{
+    static pid_t found[FOUND_MAX];
+    size_t n = find_descendants(found, FOUND_MAX), reached = 0;
+    for (size_t i = 0; i < n; i++)
+        reached += found[i] != except && kill(found[i], signal) == 0;
+    return reached;
+}
+
 /* ---- the command */
 
 static bool start(struct lock *lock, char **argv)
 {
     pid_t parent = getpid();
-    descendants_adopt();
+    n_inherited = find_descendants(inherited, INHERITED_MAX);
+    prctl(PR_SET_CHILD_SUBREAPER, 1); /* the command's orphans become children of this process */
     lock->child = fork();
     if (lock->child == 0) {
         sigprocmask(SIG_SETMASK, &lock->mask_before, NULL);
@@ -324,7 +385,7 @@ static _Noreturn void exit_lost(const struct lock *lock)
     _exit(COMMAND_NO_CLUSTER);
 }
 
-int client_lock(struct session *session, const struct client_flags *flags, int argc, char **argv)
+int client_lock(struct session *session, int argc, char **argv)
 {
     static const int awaited[] = { SIGCHLD, SIGUSR1, SIGUSR2, SIGTSTP, SIGTTIN, SIGTTOU };
     struct lock lock = { 0 };
@@ -336,9 +397,9 @@ int client_lock(struct session *session, const struct client_flags *flags, int a
     for (size_t i = 0; i < sizeof awaited / sizeof awaited[0]; i++)
         sigaddset(&lock.signals, awaited[i]);
     interrupt_add_signals(&lock.signals);
-    int status = flags->wait.given ? COMMAND_OK : check_cluster(session, flags, argv[0]);
+    int status = session->flags.wait.given ? COMMAND_OK : check_cluster(session, argv[0]);
     if (status == COMMAND_OK)
-        status = acquire(&lock, session, flags, argv[0]);
+        status = acquire(&lock, session, argv[0]);
     if (status != COMMAND_OK)
         return status;
     bool started = argc == 1 ? print_token(&lock) : start(&lock, argv + 1);
