@@ -20,7 +20,8 @@ enum command_status {
 /* Prints "holdfast: " and a message to standard error; returns `status`. */
 int command_fail(int status, const char *format, ...) __attribute__((format(printf, 2, 3)));
 #define usage_error(...) command_fail(COMMAND_USAGE, __VA_ARGS__)
-#define print_failure(...) command_fail(false, __VA_ARGS__) /* where false or 0 means failure */
+#define print_failure(...) command_fail(false, __VA_ARGS__) /* returns false, not an exit status   \
+                                                             */
 
 /* ---- flags */
 

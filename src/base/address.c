@@ -71,12 +71,14 @@ int address_connect(const char *host, const char *port, int timeout_s, int *look
         return -1;
     for (const struct addrinfo *one = all; one != NULL && connected < 0; one = one->ai_next) {
         int fd = socket(one->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+        if (fd < 0)
+            continue;
         setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
         setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
         tcp_setup_client(fd);
         if (connect(fd, one->ai_addr, one->ai_addrlen) == 0)
             connected = fd;
-        else if (fd >= 0)
+        else
             close(fd);
     }
     freeaddrinfo(all);

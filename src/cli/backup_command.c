@@ -405,7 +405,8 @@ static int back_up_to_file(struct session *session, const char *file)
     return status;
 }
 
-/* Keeps the new backup and the --keep - 1 before it.  Files with other names are never touched. */
+/* Keeps the new backup and the --keep - 1 before it, and as many that are dated after it.  Files
+ * with other names are never touched. */
 static int back_up_to_folder(struct session *session, const char *path)
 {
     struct backup_folder folder;

@@ -52,8 +52,10 @@ static bool is_hung(const struct holdfast_result *info, const char *id)
 {
     cJSON *json = cJSON_ParseWithLength(info->json.data, info->json.size), *member;
     bool hung = false;
-    cJSON_ArrayForEach(member, tree_get(json, "members")) hung |=
-        strcmp(CELL(member, "id"), id) == 0 && strcmp(CELL(member, "health"), "hung") == 0;
+    cJSON_ArrayForEach(member, tree_get(json, "members"))
+    {
+        hung |= strcmp(CELL(member, "id"), id) == 0 && strcmp(CELL(member, "health"), "hung") == 0;
+    }
     cJSON_Delete(json);
     return hung;
 }

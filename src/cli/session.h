@@ -28,7 +28,7 @@ struct lock_wait {
 };
 
 struct client_flags {
-    struct holdfast_call call; /* those of its members that a flag can fill directly */
+    struct holdfast_call call; /* what flags fill directly; requests take session->call instead */
     /* how to reach the cluster; in the shell these are given at startup */
     struct connect connect;
     /* any command */

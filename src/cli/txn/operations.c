@@ -46,11 +46,12 @@ static bool read_option(char *word, bool percent, struct holdfast_op *op,
         op->extras = extras;
     } else if (pops && slice_equal(name, slice_text("value"))) {
         op->value = holdfast_text(text);
-    } else
+    } else {
         return print_failure(
             "unexpected \"%.100s\": an operation may end with ttl= or lease=, an add with "
             "min= or max=, and a pop with to= or value=",
             word);
+    }
     return true;
 }
 

@@ -30,9 +30,11 @@ static char *fetch(const struct etcd *etcd, const char *path)
     struct holdfast *http;
     options.timeout_ms = 1000 * (uint32_t)config->timeout_s;
     options.answer_max = DOCUMENT_BYTES_MAX;
-    options.cacert = config->cacert;
-    options.cert = config->cert;
-    options.key = config->cert != NULL && config->key != NULL ? config->key : config->cert;
+    if (config->tls) {
+        options.cacert = config->cacert;
+        options.cert = config->cert;
+        options.key = config->cert != NULL && config->key != NULL ? config->key : config->cert;
+    }
     if (holdfast_open(etcd->url, &options, &http, NULL) != HOLDFAST_OK)
         return NULL;
     struct holdfast_result *result = holdfast_document(http, path, &call);

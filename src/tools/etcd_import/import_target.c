@@ -33,6 +33,7 @@ static int read_response(struct target *target, struct holdfast_bytes text)
     target->contents = tree_number(response, "contents", 0);
     target->is_exact = tree_is_true(response, "exact");
     cJSON_Delete(response);
+    valid &= target->revision <= IMPORT_REVISION_MAX && target->contents <= IMPORT_REVISION_MAX;
     return valid ? COMMAND_OK
                  : command_fail(COMMAND_NO_CLUSTER, "the cluster sent an invalid response");
 }
