@@ -57,7 +57,7 @@ void tracer_add_child(struct tracer *tracer, const struct trace_context *of, con
                       uint64_t began_us, uint64_t ended_us);
 
 struct tracer_stats {
-    uint64_t spans, dropped, failures; /* failures: of requests to the collector */
+    uint64_t spans, dropped;
 };
 void tracer_stats(struct tracer *tracer, struct tracer_stats *out);
 

@@ -5,11 +5,9 @@
 
 #include "audit_writer.h"
 #include "credential.h"
-#include "login_token.h"
 #include "rate_limiter.h"
 #include "recent_keys.h"
 #include "root_tokens.h"
-#include "token_cache.h"
 
 #include <holdfast/budget.h>
 #include <holdfast/clock.h>
@@ -39,9 +37,9 @@ struct admission {
     struct audit *audit;
     struct rate_limiter *requests, *bytes, *identity_requests, *identity_bytes;
     struct rate_limiter *failures, *refusals; /* refusals: lines about them in the audit log */
-    struct recent_keys *verified;             /* tokens that the cluster has recognised */
-    struct recent_keys *logins;               /* login tokens, with the time of their last use */
-    struct recent_keys *bad_guesses;
+    struct recent_keys verified;              /* tokens that the cluster has recognised */
+    struct recent_keys logins;                /* login tokens, with the time of their last use */
+    struct recent_keys bad_guesses;
     atomic_uint_fast64_t failures_until_ms;   /* all failures have expired by then */
     atomic_uint_fast64_t omitted, omitted_ms; /* count since the last report; its time */
 };
@@ -64,9 +62,6 @@ bool admission_open(const struct admission_config *config, struct admission **ou
     admission->identity_bytes = rate_limiter_new(config->identity_bytes, SECOND_MS, SENDERS_MAX);
     admission->failures = rate_limiter_new(FAILURES, FAILURES_MS, SENDERS_MAX);
     admission->refusals = rate_limiter_new(REFUSALS, REFUSALS_MS, SENDERS_MAX);
-    admission->verified = recent_keys_new();
-    admission->logins = recent_keys_new();
-    admission->bad_guesses = recent_keys_new();
     if ((!given(config->root_token_file) ||
          root_tokens_open(config->root_token_file, &admission->root_tokens, why)) &&
         (!given(config->audit_log) || audit_open(config->audit_log, &admission->audit, why))) {
@@ -89,9 +84,6 @@ void admission_close(struct admission *admission)
     rate_limiter_free(admission->identity_bytes);
     rate_limiter_free(admission->failures);
     rate_limiter_free(admission->refusals);
-    free(admission->verified);
-    free(admission->logins);
-    free(admission->bad_guesses);
     free(admission);
 }
 
@@ -108,6 +100,52 @@ void admission_set_limits(struct admission *admission, const struct admission_co
     rate_limiter_set_limit(admission->bytes, config->request_bytes);
     rate_limiter_set_limit(admission->identity_requests, config->identity_rate);
     rate_limiter_set_limit(admission->identity_bytes, config->identity_bytes);
+}
+
+/* ---- a cache of recent Authorization headers for each thread, to save a SHA-256 per request.
+ * Validity is not cached: it is checked for each request. */
+
+enum { CACHED_HEADER_SIZE = 7 + TOKEN_TEXT_SIZE }; /* "Bearer " and a token of the cluster */
+enum { SLOTS = 64, WORDS = (CACHED_HEADER_SIZE + 7) / 8 };
+
+static _Thread_local struct {
+    uint64_t header[WORDS]; /* zero-padded; all zeros: a free slot */
+    uint64_t id;
+    unsigned char digest[AUTH_DIGEST_SIZE];
+} slots[SLOTS];
+
+/* By the last digits of the token's id. */
+static size_t slot_of(struct slice authorization)
+{
+    const unsigned char *bytes = authorization.data;
+    return ((size_t)bytes[24] * 7 + bytes[25]) % SLOTS;
+}
+
+static bool token_cache_find(struct slice authorization, struct credential *out)
+{
+    uint64_t words[WORDS] = { 0 }, difference = 0;
+    if (authorization.size != CACHED_HEADER_SIZE)
+        return false;
+    size_t slot = slot_of(authorization);
+    memcpy(words, authorization.data, CACHED_HEADER_SIZE);
+    for (int i = 0; i < WORDS; i++) /* constant time */
+        difference |= words[i] ^ slots[slot].header[i];
+    if (difference != 0)
+        return false;
+    out->kind = CREDENTIAL_TOKEN;
+    out->id = slots[slot].id;
+    memcpy(out->digest, slots[slot].digest, sizeof out->digest);
+    return true;
+}
+
+static void token_cache_add(struct slice authorization, const struct credential *credential)
+{
+    if (authorization.size != CACHED_HEADER_SIZE)
+        return;
+    size_t slot = slot_of(authorization);
+    memcpy(slots[slot].header, authorization.data, CACHED_HEADER_SIZE);
+    slots[slot].id = credential->id;
+    memcpy(slots[slot].digest, credential->digest, sizeof credential->digest);
 }
 
 /* ---- credentials */
@@ -152,7 +190,7 @@ static bool is_login_token(const struct admission *admission, struct slice text,
     if (!login_token_read(text, out))
         return false;
     uint64_t key = secret_key_of(admission, &text, 1);
-    if (recent_keys_get(admission->logins, key) != 0 || login_token_is_signed(text))
+    if (recent_keys_get(&admission->logins, key) != 0 || login_token_is_signed(text))
         out->login.key = key;
     return out->login.key != 0;
 }
@@ -163,7 +201,7 @@ bool admission_login_expired(const struct admission *admission, const struct cre
     if (credential->login.key == 0)
         return false;
     uint64_t used_ms = max_u64(credential->login.issued_ms,
-                               recent_keys_get(admission->logins, credential->login.key));
+                               recent_keys_get(&admission->logins, credential->login.key));
     return wall_ms > used_ms && wall_ms - used_ms >= admission->login_ttl_ms;
 }
 
@@ -172,7 +210,7 @@ void admission_renew_login(struct admission *admission, const struct credential 
                            uint64_t wall_ms)
 {
     if (credential->login.key != 0 && !admission_login_expired(admission, credential, wall_ms))
-        recent_keys_set(admission->logins, credential->login.key, wall_ms);
+        recent_keys_set(&admission->logins, credential->login.key, wall_ms);
 }
 
 bool admission_identify(struct admission *admission, const char *authorization,
@@ -222,12 +260,11 @@ uint64_t admission_address_key(const struct admission *admission, const char *ad
 {
     static const unsigned char mapped[12] = { [10] = 0xff, [11] = 0xff };
     unsigned char ip[16];
-    char text[INET6_ADDRSTRLEN];
+    char text[INET6_ADDRSTRLEN] = "";
     size_t size = strcspn(address, "%"); /* a scope may follow */
     if (size >= sizeof text)
         return 0;
     memcpy(text, address, size);
-    text[size] = '\0';
     if (inet_pton(AF_INET, text, ip) == 1)
         return hash_of(admission, CREDENTIAL_NONE, ip, 4);
     if (inet_pton(AF_INET6, text, ip) != 1)
@@ -248,7 +285,7 @@ void admission_set_verified(struct admission *admission, const struct credential
                             bool is_verified)
 {
     if (credential->kind == CREDENTIAL_TOKEN)
-        recent_keys_set(admission->verified, hash_of_token(admission, credential), is_verified);
+        recent_keys_set(&admission->verified, hash_of_token(admission, credential), is_verified);
 }
 
 uint64_t admission_client_key(const struct admission *admission,
@@ -261,7 +298,7 @@ uint64_t admission_client_key(const struct admission *admission,
     if (credential->kind != CREDENTIAL_TOKEN)
         return address_key;
     uint64_t token = hash_of_token(admission, credential);
-    return recent_keys_get(admission->verified, token) != 0 ? token : address_key;
+    return recent_keys_get(&admission->verified, token) != 0 ? token : address_key;
 }
 
 uint64_t admission_bytes_wait_ms(struct admission *admission, uint64_t client_key, size_t own,
@@ -345,13 +382,13 @@ uint64_t admission_guess_key(const struct admission *admission, uint64_t login_k
 
 bool admission_guess_has_failed(const struct admission *admission, uint64_t guess_key)
 {
-    return recent_keys_get(admission->bad_guesses, guess_key) != 0;
+    return recent_keys_get(&admission->bad_guesses, guess_key) != 0;
 }
 
 void admission_count_bad_login(struct admission *admission, uint64_t login_key, uint64_t guess_key,
                                uint64_t now_ms)
 {
-    recent_keys_set(admission->bad_guesses, guess_key, max_u64(now_ms, 1));
+    recent_keys_set(&admission->bad_guesses, guess_key, max_u64(now_ms, 1));
     rate_limiter_charge(admission->failures, login_key, 1, now_ms);
 }
 

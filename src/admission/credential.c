@@ -2,10 +2,8 @@
  *
  * A token is hf_ID_SECRET: the id finds it in the replicated state, where only the digest of SECRET
  * is stored. 32 random bytes need no salt and no slow hash.  A user has a password instead, whose
- * scrypt hash signs its login tokens (login_token.c). */
+ * scrypt hash signs its login tokens. */
 #include "credential.h"
-
-#include "login_token.h"
 
 #include <holdfast/base64.h>
 #include <holdfast/clock.h>
@@ -13,7 +11,9 @@
 #include <holdfast/text.h>
 #include <holdfast/values.h>
 
+#include <ctype.h>
 #include <inttypes.h>
+#include <openssl/err.h>
 #include <openssl/evp.h>
 #include <sha256.h>
 #include <stdio.h>
@@ -40,23 +40,21 @@ void credential_digest(struct slice secret, unsigned char out[AUTH_DIGEST_SIZE])
     SHA256_Final(out, &sha256);
 }
 
-static bool is_base64url(const char *text, size_t size)
+/* Both kinds of token begin with hf_ID_. */
+static bool read_id(const char *text, uint64_t *id)
 {
-    for (size_t i = 0; i < size; i++)
-        if (!((text[i] >= 'a' && text[i] <= 'z') || (text[i] >= 'A' && text[i] <= 'Z') ||
-              (text[i] >= '0' && text[i] <= '9') || text[i] == '-' || text[i] == '_'))
-            return false;
-    return true;
+    return memcmp(text, "hf_", PREFIX_SIZE) == 0 && text[SECRET_AT - 1] == '_' &&
+           text_read_id(slice_of(text + PREFIX_SIZE, ID_SIZE), id);
 }
 
 bool credential_is_token(struct slice secret, struct credential *out)
 {
     const char *text = secret.data;
-    if (secret.size != TOKEN_TEXT_SIZE || memcmp(text, "hf_", PREFIX_SIZE) != 0 ||
-        text[SECRET_AT - 1] != '_' ||
-        !text_read_id(slice_of(text + PREFIX_SIZE, ID_SIZE), &out->id) ||
-        !is_base64url(text + SECRET_AT, SECRET_SIZE))
+    if (secret.size != TOKEN_TEXT_SIZE || !read_id(text, &out->id))
         return false;
+    for (const char *c = text + SECRET_AT; c < text + TOKEN_TEXT_SIZE; c++)
+        if (!isalnum((unsigned char)*c) && *c != '-' && *c != '_')
+            return false;
     credential_digest(slice_of(text + SECRET_AT, SECRET_SIZE), out->digest);
     return true;
 }
@@ -78,6 +76,110 @@ void token_make(struct auth_token *token, char text[TOKEN_TEXT_SIZE + 1])
     ASSERT(size == SECRET_SIZE);
     text[TOKEN_TEXT_SIZE] = '\0';
     credential_digest(slice_of(text + SECRET_AT, SECRET_SIZE), token->digest);
+}
+
+/* ---- A login token proves that a node saw the user's password at a certain time.
+ *
+ * The password's hash is an Ed25519 private key, and the cluster stores the digest of the public
+ * key.  A token is hf_ID_REST, where REST has the public key, the time, and a signature of id and
+ * time.  So any node can check it and a login writes nothing, yet neither an old token nor a backup
+ * is enough to make a new one. */
+
+enum { LOGIN_KEY_SIZE = 32, MESSAGE_SIZE = 16 };
+
+struct fields {
+    unsigned char public_key[LOGIN_KEY_SIZE];
+    unsigned char issued_ms[8];
+    unsigned char signature[64];
+};
+
+_Static_assert(SECRET_AT + (4 * sizeof(struct fields) + 2) / 3 == LOGIN_TOKEN_SIZE,
+               "the length must match admission.h");
+
+static void write_message(uint64_t user, const struct fields *fields,
+                          unsigned char out[MESSAGE_SIZE])
+{
+    big_endian_put(out, user, 8);
+    memcpy(out + 8, fields->issued_ms, sizeof fields->issued_ms);
+}
+
+/* No other token has this digest, since the secret of one is longer than a key. */
+static void digest_key(const struct fields *fields, unsigned char out[AUTH_DIGEST_SIZE])
+{
+    credential_digest(slice_of(fields->public_key, sizeof fields->public_key), out);
+}
+
+/* Signs a token with the user's private `key`.  `digest` is what the cluster stores for that key.
+ * False: there is no memory. */
+static bool login_token_make(uint64_t user, const unsigned char key[LOGIN_KEY_SIZE],
+                             uint64_t wall_ms, char text[LOGIN_TOKEN_SIZE + 1],
+                             unsigned char digest[AUTH_DIGEST_SIZE])
+{
+    struct fields fields;
+    unsigned char message[MESSAGE_SIZE];
+    size_t key_size = sizeof fields.public_key, signature_size = sizeof fields.signature;
+    big_endian_put(fields.issued_ms, wall_ms, sizeof fields.issued_ms);
+    write_message(user, &fields, message);
+    EVP_PKEY *pair = EVP_PKEY_new_raw_private_key(EVP_PKEY_ED25519, NULL, key, LOGIN_KEY_SIZE);
+    EVP_MD_CTX *signer = EVP_MD_CTX_new();
+    bool made =
+        pair != NULL && signer != NULL &&
+        EVP_PKEY_get_raw_public_key(pair, fields.public_key, &key_size) == 1 &&
+        EVP_DigestSignInit(signer, NULL, NULL, NULL, pair) == 1 &&
+        EVP_DigestSign(signer, fields.signature, &signature_size, message, sizeof message) == 1;
+    EVP_MD_CTX_free(signer);
+    EVP_PKEY_free(pair);
+    if (!made)
+        return false;
+    snprintf(text, LOGIN_TOKEN_SIZE + 1, "hf_%016" PRIx64 "_", user);
+    base64_encode(BASE64_URL, slice_of(&fields, sizeof fields), text + SECRET_AT);
+    text[LOGIN_TOKEN_SIZE] = '\0';
+    digest_key(&fields, digest);
+    return true;
+}
+
+static bool decode(struct slice token, uint64_t *user, struct fields *fields)
+{
+    const char *text = token.data;
+    unsigned char bytes[BASE64_DECODED_MAX(LOGIN_TOKEN_SIZE - SECRET_AT)];
+    size_t size;
+    if (token.size != LOGIN_TOKEN_SIZE || !read_id(text, user) ||
+        !base64_decode(BASE64_URL, slice_of(text + SECRET_AT, token.size - SECRET_AT), bytes,
+                       &size))
+        return false;
+    memcpy(fields, bytes, sizeof *fields);
+    return true;
+}
+
+bool login_token_read(struct slice text, struct credential *out)
+{
+    struct fields fields;
+    if (!decode(text, &out->id, &fields))
+        return false;
+    digest_key(&fields, out->digest);
+    out->login.issued_ms = big_endian_get(fields.issued_ms, sizeof fields.issued_ms);
+    return true;
+}
+
+bool login_token_is_signed(struct slice text)
+{
+    struct fields fields;
+    unsigned char message[MESSAGE_SIZE];
+    uint64_t user;
+    if (!decode(text, &user, &fields))
+        return false;
+    write_message(user, &fields, message);
+    EVP_PKEY *key =
+        EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, NULL, fields.public_key, LOGIN_KEY_SIZE);
+    EVP_MD_CTX *verifier = EVP_MD_CTX_new();
+    bool valid = key != NULL && verifier != NULL &&
+                 EVP_DigestVerifyInit(verifier, NULL, NULL, NULL, key) == 1 &&
+                 EVP_DigestVerify(verifier, fields.signature, sizeof fields.signature, message,
+                                  sizeof message) == 1;
+    EVP_MD_CTX_free(verifier);
+    EVP_PKEY_free(key);
+    ERR_clear_error(); /* TLS connections on this thread share the queue */
+    return valid;
 }
 
 /* ---- passwords */

@@ -1,4 +1,4 @@
-/* credential.h - parses the Authorization header. */
+/* credential.h - parses the Authorization header, and the tokens in it. */
 #ifndef ADMISSION_CREDENTIAL_H
 #define ADMISSION_CREDENTIAL_H
 
@@ -19,5 +19,10 @@ bool credential_read(const char *authorization, struct authorization *out, char 
 /* The secret has the form of a token of the cluster: fills in `id` and `digest`. */
 bool credential_is_token(struct slice secret, struct credential *out);
 void credential_digest(struct slice secret, unsigned char out[AUTH_DIGEST_SIZE]);
+
+/* If the text looks like a login token, fills in `id`, `digest` and `login.issued_ms`.  Do not
+ * trust them before the signature is verified. */
+bool login_token_read(struct slice text, struct credential *out);
+bool login_token_is_signed(struct slice text); /* takes about 0.1 ms */
 
 #endif

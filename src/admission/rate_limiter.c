@@ -43,8 +43,6 @@ struct rate_limiter *rate_limiter_new(uint64_t limit, uint32_t period_ms, uint32
 
 void rate_limiter_free(struct rate_limiter *limiter)
 {
-    if (limiter == NULL)
-        return;
     pthread_mutex_destroy(&limiter->mutex);
     free(limiter);
 }

@@ -8,24 +8,11 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
-enum { WAYS = 8, SETS = SENDERS_MAX / WAYS };
+enum { WAYS = RECENT_WAYS, SETS = SENDERS_MAX / WAYS };
 _Static_assert((int)SENDERS_MAX >= 4 * (int)TOKENS_MAX,
                "all tokens must fit, even if spread unevenly");
 
-struct slot {
-    atomic_uint_fast64_t key, time_ms; /* time 0: free */
-};
-
-struct recent_keys {
-    struct slot sets[SETS][WAYS];
-};
-
-struct recent_keys *recent_keys_new(void)
-{
-    return memory_new(sizeof(struct recent_keys));
-}
-
-static unsigned find(const struct slot *set, uint64_t key)
+static unsigned find(const struct recent_slot *set, uint64_t key)
 {
     unsigned way = 0;
     while (way < WAYS && set[way].key != key)
@@ -34,7 +21,7 @@ static unsigned find(const struct slot *set, uint64_t key)
 }
 
 /* Among equal times, the key decides. */
-static unsigned find_oldest(const struct slot *set, uint64_t key)
+static unsigned find_oldest(const struct recent_slot *set, uint64_t key)
 {
     unsigned oldest = (unsigned)(key / SETS % WAYS);
     for (unsigned way = 0; way < WAYS; way++)
@@ -45,7 +32,7 @@ static unsigned find_oldest(const struct slot *set, uint64_t key)
 
 uint64_t recent_keys_get(const struct recent_keys *recent, uint64_t key)
 {
-    const struct slot *set = recent->sets[key % SETS];
+    const struct recent_slot *set = recent->sets[key % SETS];
     unsigned way = find(set, key);
     uint64_t time_ms = way < WAYS ? set[way].time_ms : 0;
     return time_ms != 0 && set[way].key == key ? time_ms : 0; /* unless it was evicted meanwhile */
@@ -53,7 +40,7 @@ uint64_t recent_keys_get(const struct recent_keys *recent, uint64_t key)
 
 void recent_keys_set(struct recent_keys *recent, uint64_t key, uint64_t time_ms)
 {
-    struct slot *set = recent->sets[key % SETS];
+    struct recent_slot *set = recent->sets[key % SETS];
     if (recent_keys_get(recent, key) == time_ms)
         return;
     unsigned way = find(set, key);

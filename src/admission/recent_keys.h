@@ -3,11 +3,19 @@
 #ifndef ADMISSION_RECENT_KEYS_H
 #define ADMISSION_RECENT_KEYS_H
 
+#include <holdfast/limits.h>
+
+#include <stdatomic.h>
 #include <stdint.h>
 
-struct recent_keys;
+enum { RECENT_WAYS = 8 };
 
-struct recent_keys *recent_keys_new(void); /* release it with free() */
+struct recent_keys { /* zeros: empty */
+    struct recent_slot {
+        atomic_uint_fast64_t key, time_ms; /* time 0: free */
+    } sets[SENDERS_MAX / RECENT_WAYS][RECENT_WAYS];
+};
+
 uint64_t recent_keys_get(const struct recent_keys *recent, uint64_t key); /* 0: it is absent */
 void recent_keys_set(struct recent_keys *recent, uint64_t key, uint64_t time_ms); /* 0 removes it */
 

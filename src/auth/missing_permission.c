@@ -1,14 +1,10 @@
 /* missing_permission.c - the name of a missing permission, for error messages. */
 #include <holdfast/auth.h>
+#include <holdfast/text.h>
 
 #include <stdio.h>
 
 enum { KEY_TEXT_MAX = 88 }; /* two keys and the words around them fit AUTH_WHY_MAX */
-
-static const char *name_of(enum auth_access access)
-{
-    return access == ACCESS_WRITE ? "write" : "read";
-}
 
 /* In quotes; a long one is cut: "abc...". */
 static const char *quote(struct slice key, char out[KEY_TEXT_MAX])
@@ -32,16 +28,17 @@ static const char *quote(struct slice key, char out[KEY_TEXT_MAX])
 void auth_describe_key(enum auth_access access, struct slice key, char out[AUTH_WHY_MAX + 1])
 {
     char text[KEY_TEXT_MAX];
-    snprintf(out, AUTH_WHY_MAX + 1, "%s on key %s", name_of(access), quote(key, text));
+    snprintf(out, AUTH_WHY_MAX + 1, "%s on key %s", auth_access_name(access), quote(key, text));
 }
 
 void auth_describe_prefix(enum auth_access access, struct slice prefix, char out[AUTH_WHY_MAX + 1])
 {
     char text[KEY_TEXT_MAX];
     if (prefix.size == 0)
-        snprintf(out, AUTH_WHY_MAX + 1, "%s on all keys", name_of(access));
+        snprintf(out, AUTH_WHY_MAX + 1, "%s on all keys", auth_access_name(access));
     else
-        snprintf(out, AUTH_WHY_MAX + 1, "%s on prefix %s", name_of(access), quote(prefix, text));
+        snprintf(out, AUTH_WHY_MAX + 1, "%s on prefix %s", auth_access_name(access),
+                 quote(prefix, text));
 }
 
 void auth_describe_range(enum auth_access access, struct slice lower, struct slice upper,
@@ -52,26 +49,22 @@ void auth_describe_range(enum auth_access access, struct slice lower, struct sli
     if (lower.size <= KEY_SIZE_MAX && slice_equal(slice_prefix_end(lower, end), upper))
         auth_describe_prefix(access, lower, out);
     else if (upper.size == 0)
-        snprintf(out, AUTH_WHY_MAX + 1, "%s on all keys from %s on", name_of(access),
+        snprintf(out, AUTH_WHY_MAX + 1, "%s on all keys from %s on", auth_access_name(access),
                  quote(lower, from));
     else if (lower.size == 0)
-        snprintf(out, AUTH_WHY_MAX + 1, "%s on all keys before %s", name_of(access),
+        snprintf(out, AUTH_WHY_MAX + 1, "%s on all keys before %s", auth_access_name(access),
                  quote(upper, to));
     else
-        snprintf(out, AUTH_WHY_MAX + 1, "%s on keys from %s to %s", name_of(access),
+        snprintf(out, AUTH_WHY_MAX + 1, "%s on keys from %s to %s", auth_access_name(access),
                  quote(lower, from), quote(upper, to));
 }
 
 void auth_describe_areas(uint32_t areas, char out[AUTH_WHY_MAX + 1])
 {
-    size_t at = (size_t)snprintf(out, AUTH_WHY_MAX + 1, "admin on ");
-    const char *all = areas == AREA_ALL ? auth_area_name(areas) : NULL;
-    if (all != NULL) {
-        snprintf(out + at, AUTH_WHY_MAX + 1 - at, "\"%s\"", all);
-        return;
-    }
-    for (uint32_t area = 1, n = 0; area <= areas && area < AREA_ALL; area <<= 1)
+    char names[AUTH_WHY_MAX / 2] = "";
+    for (uint32_t area = 1; area < AREA_ALL; area <<= 1)
         if ((areas & area) != 0)
-            at += (size_t)snprintf(out + at, AUTH_WHY_MAX + 1 - at, "%s\"%s\"",
-                                   n++ > 0 ? " and " : "", auth_area_name(area));
+            text_append(names, sizeof names, "\" and \"", auth_area_name(area));
+    snprintf(out, AUTH_WHY_MAX + 1, "admin on \"%s\"",
+             areas == AREA_ALL ? auth_area_name(areas) : names);
 }

@@ -1,7 +1,7 @@
 /* cluster_log.c - logs the state of the cluster: the leader, a lost majority, the progress of a
  * learner. Only observes. */
 #include "process.h"
-#include "systemd_notify.h"
+#include "supervisor.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/text.h>

@@ -29,7 +29,7 @@ static const int crash_signals[] = { SIGSEGV, SIGABRT, SIGFPE };
 
 /* For signal handlers and any thread. */
 static struct {
-    char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2];
+    char path[DATA_PATH_MAX];
     char **argv;
     char *doctor_command;
     _Atomic uint64_t restart_from_ms;
@@ -72,8 +72,9 @@ static void on_panic(enum exit_status status)
                   watch.doctor_command);
 }
 
-enum startup_check server_watch_damage(const struct process *process, const char *path)
+enum startup_check server_watch_damage(const struct process *process)
 {
+    const char *path = process->path;
     static char server[] = "server";
     struct sigaction action = { .sa_sigaction = on_crash, .sa_flags = SA_SIGINFO | SA_ONSTACK };
     enum startup_check check = data_directory_check_due(path);

@@ -3,7 +3,6 @@
  * operator knows whether it does, so no command deletes anything.  A command that moves data fails
  * when it is repeated, because its target exists. */
 #include "process.h"
-#include "statx.h"
 
 #include <holdfast/readonly.h>
 #include <holdfast/text.h>
@@ -44,17 +43,6 @@ void server_aside_path(const char *path, char out[ASIDE_PATH_MAX])
         snprintf(out, ASIDE_PATH_MAX, "%s.old%u", path, n);
 }
 
-/* A mount point cannot be renamed, and a renamed link would take the node off its disk. */
-static bool is_movable(const char *path)
-{
-    char copy[DATA_PATH_MAX];
-    struct statx found;
-    snprintf(copy, sizeof copy, "%s", path);
-    return statx(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, STATX_TYPE, &found) != 0 ||
-           (!S_ISLNK(found.stx_mode) && (found.stx_attributes & STATX_ATTR_MOUNT_ROOT) == 0 &&
-            access(dirname(copy), W_OK) == 0);
-}
-
 char *server_aside_command(const char *path)
 {
     static const char *const parts[] = { "log", "state", "state.old", "snapshot.incoming" };
@@ -62,7 +50,7 @@ char *server_aside_command(const char *path)
     size_t size;
     FILE *out = open_memstream(&text, &size);
     require_memory(out != NULL);
-    if (is_movable(path)) {
+    if (server_is_movable(path)) {
         server_aside_path(path, aside);
         fputs("mv -T", out);
         server_print_word(out, path);

@@ -2,8 +2,7 @@
  * mistyped address must not be stored in it.  A node that has run before waits for an address or a
  * name that is missing, since at boot these may come late. */
 #include "process.h"
-#include "systemd_notify.h"
-#include "waiting.h"
+#include "supervisor.h"
 
 #include <holdfast/address.h>
 

@@ -1,7 +1,6 @@
 /* mount_check.c - keeps a node from starting empty below a mount point whose disk comes late. Alone
  * it would serve no data, and a cluster would refuse it for good. */
 #include "process.h"
-#include "statx.h"
 
 #include <fcntl.h>
 #include <libgen.h>
@@ -9,6 +8,14 @@
 #include <mntent.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#ifndef STATX_TYPE /* musl before 1.2.5 */
+#include <linux/stat.h>
+#include <sys/syscall.h>
+#define statx(...) syscall(SYS_statx, __VA_ARGS__)
+#endif
 
 /* The real path of the longest part of `path` that exists. */
 static bool resolve_existing(char *path, char out[PATH_MAX])
@@ -35,11 +42,11 @@ static bool is_unmounted(const char *folder)
            (found.stx_attributes_mask & ~found.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
 }
 
-bool server_check_mounts(const struct options *options, char *why)
+bool server_check_mounts(const struct process *process, char *why)
 {
     char path[DATA_PATH_MAX], real[PATH_MAX], folder[PATH_MAX];
     bool is_missing = false;
-    server_data_path(options, path, sizeof path);
+    strcpy(path, process->path);
     FILE *table = resolve_existing(path, real) ? setmntent("/etc/fstab", "re") : NULL;
     if (table == NULL)
         return true;
@@ -52,4 +59,14 @@ bool server_check_mounts(const struct options *options, char *why)
                   "the data directory is on a disk that /etc/fstab lists, but that is not mounted; "
                   "choose another --data-dir, or run: mount '%.300s'",
                   folder);
+}
+
+bool server_is_movable(const char *path)
+{
+    char copy[DATA_PATH_MAX];
+    struct statx found;
+    snprintf(copy, sizeof copy, "%s", path);
+    return statx(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, STATX_TYPE, &found) != 0 ||
+           (!S_ISLNK(found.stx_mode) && (found.stx_attributes & STATX_ATTR_MOUNT_ROOT) == 0 &&
+            access(dirname(copy), W_OK) == 0);
 }

@@ -31,11 +31,11 @@ static bool read_own_address(const struct flag *flag, const char *text, void *at
     if (!address_is_any(address))
         return true;
     const char *port = strrchr(address, ':');
-    snprintf(why, WHY_MAX,
-             "%s is a wildcard address that others cannot connect to; to listen there, use "
-             "--%.4s-listen=%s --%.4s-addr=HOST%s with the name or address of this machine as HOST",
-             address, flag->name, address, flag->name, port);
-    return false;
+    return reject(
+        why,
+        "%s is a wildcard address that others cannot connect to; to listen there, use "
+        "--%.4s-listen=%s --%.4s-addr=HOST%s with the name or address of this machine as HOST",
+        address, flag->name, address, flag->name, port);
 }
 
 static bool read_addresses(const struct flag *flag, const char *text, void *at, char *why)
@@ -44,13 +44,10 @@ static bool read_addresses(const struct flag *flag, const char *text, void *at, 
     (void)flag;
     if (!value_addresses(text, at, why))
         return false;
-    for (uint32_t i = 0; i < list->n; i++) {
-        if (address_is_any(list->at[i])) {
-            snprintf(why, WHY_MAX, "%s does not identify a machine: use the other node's raft-addr",
-                     list->at[i]);
-            return false;
-        }
-    }
+    for (uint32_t i = 0; i < list->n; i++)
+        if (address_is_any(list->at[i]))
+            return reject(why, "%s does not identify a machine: use the other node's raft-addr",
+                          list->at[i]);
     return true;
 }
 
@@ -73,11 +70,9 @@ static bool read_member(const struct flag *flag, const char *text, void *at, cha
 static bool read_list(const struct flag *flag, const char *text, void *at, char *why)
 {
     size_t size = strlen(text);
-    if (size >= OPTION_LIST_MAX || strpbrk(text, " \t;") != NULL) {
-        snprintf(why, WHY_MAX, "expected at most %d bytes, separated by commas without spaces: %s",
-                 OPTION_LIST_MAX - 1, flag->argument);
-        return false;
-    }
+    if (size >= OPTION_LIST_MAX || strpbrk(text, " \t;") != NULL)
+        return reject(why, "expected at most %d bytes, separated by commas without spaces: %s",
+                      OPTION_LIST_MAX - 1, flag->argument);
     memcpy(at, text, size + 1);
     return true;
 }

@@ -1,7 +1,7 @@
 /* process.c - `holdfast server`: opens a node's modules, runs it until a signal, and closes them in
  * reverse order. */
 #include "process.h"
-#include "systemd_notify.h"
+#include "supervisor.h"
 
 #include <holdfast/address.h>
 #include <holdfast/clock.h>
@@ -185,13 +185,12 @@ static int open_memory(struct process *process, const struct storage_options *op
 
 static int open_lmdb(struct process *process, struct storage_options *options)
 {
-    const struct options *asked = &process->options;
-    char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], message[STORAGE_MESSAGE_MAX];
-    server_data_path(asked, path, sizeof path);
+    const char *path = process->path;
+    char message[STORAGE_MESSAGE_MAX];
 
-    options->log_map_bytes = asked->log_map_bytes;
-    options->state_map_bytes = asked->state_map_bytes;
-    process->check = server_watch_damage(process, path);
+    options->log_map_bytes = process->options.log_map_bytes;
+    options->state_map_bytes = process->options.state_map_bytes;
+    process->check = server_watch_damage(process);
     if (storage_check_maps(options, message) != OK)
         return refuse_start(message);
     enum err err = data_directory_open(path, &process->config.identity, process->check,
@@ -254,19 +253,19 @@ static int check_address(struct process *process)
 {
     struct log_store *log = process->log;
     struct identity *identity = &process->config.identity;
-    if (strcmp(process->stored_raft_addr, process->options.raft_addr) != 0) {
-        bool has_moved = process->stored_raft_addr[0] != '\0'; /* else it was just recovered */
-        if (has_moved && !process->may_move)
-            return refuse_move(process);
-        struct log_job *job = log_job_new(0, 1);
-        snprintf(job->meta[0].key, META_KEY_MAX, "raft_addr");
-        snprintf(job->meta[0].text, META_TEXT_MAX, "%s", process->options.raft_addr);
-        log->ops->submit(log, job);
-        if (has_moved)
-            log_info("the raft address has changed", "from=%s to=%s", process->stored_raft_addr,
-                     process->options.raft_addr);
-        memcpy(identity->raft_addr, process->options.raft_addr, sizeof identity->raft_addr);
-    }
+    if (strcmp(process->stored_raft_addr, process->options.raft_addr) == 0)
+        return EXIT_STATUS_OK;
+    bool has_moved = process->stored_raft_addr[0] != '\0'; /* else it was just recovered */
+    if (has_moved && !process->may_move)
+        return refuse_move(process);
+    struct log_job *job = log_job_new(0, 1);
+    snprintf(job->meta[0].key, META_KEY_MAX, "raft_addr");
+    snprintf(job->meta[0].text, META_TEXT_MAX, "%s", process->options.raft_addr);
+    log->ops->submit(log, job);
+    if (has_moved)
+        log_info("the raft address has changed", "from=%s to=%s", process->stored_raft_addr,
+                 process->options.raft_addr);
+    memcpy(identity->raft_addr, process->options.raft_addr, sizeof identity->raft_addr);
     return EXIT_STATUS_OK;
 }
 
@@ -425,17 +424,7 @@ static void network_statistics(void *arg, struct network_stats *out)
 
 static int open_gate(struct process *process)
 {
-    const struct options *options = &process->options;
-    const struct admission_config config = {
-        .auth = options->auth,
-        .root_token_file = options->root_token_file,
-        .login_ttl_ms = options->auth_token_ttl_ms,
-        .audit_log = options->audit_log,
-        .request_rate = options->request_rate,
-        .request_bytes = options->request_bytes,
-        .identity_rate = options->identity_rate,
-        .identity_bytes = options->identity_bytes,
-    };
+    const struct admission_config config = server_admission_config(&process->options);
     char why[WHY_MAX];
     return admission_open(&config, &process->admission, why) ? EXIT_STATUS_OK : refuse_start(why);
 }
@@ -459,11 +448,6 @@ static int open_server(struct process *process)
         .auth_is_optional = options->optional.auth,
         .open_discovery = options->open_discovery,
         .redirect = options->redirect,
-        .default_timeout_ms = (uint32_t)options->timeout_ms,
-        .max_timeout_ms = (uint32_t)options->timeout_max_ms,
-        .idempotency_window_ms = (uint32_t)options->idempotency_window_ms,
-        .watch_progress_ms = (uint32_t)options->watch_progress_ms,
-        .slow_ms = (uint32_t)options->slow_ms,
         .connections_max = process->descriptors.clients,
         .request_size_max = (uint32_t)options->request_size_max,
         .now_ms = clocks.now_ms,
@@ -480,6 +464,7 @@ static int open_server(struct process *process)
         .storage = options->storage == STORAGE_MEMORY ? "memory" : "lmdb",
     };
     char message[HTTP_MESSAGE_MAX];
+    server_live_api_settings(options, &config);
     if (api_new(process->loop.base, &config, process->node, &process->api, message) != OK)
         return postpone_start(message);
     transport_set_handler(process->transport, api_handle, process->api);
@@ -491,7 +476,7 @@ static int find_cluster(struct process *process)
     char why[WHY_MAX];
     if (process->must_ask_id)
         server_ask_cluster_id(process);
-    if (process->must_discover && !server_discover(process, &process->stopped_early, why))
+    if (process->must_discover && !server_discover(process, why))
         return refuse_start(why);
     if (!process->stopped_early && process->must_join && !server_join(process, why))
         return refuse_start(why);
@@ -515,22 +500,14 @@ static int open_all(struct process *process)
     enum err err = server_check_addresses(process, why);
     if (err != OK)
         return err == ERR_IO ? refuse_start(why) : postpone_start(why);
-    int status = find_cluster(process);
-    if (status == EXIT_STATUS_OK && !process->stopped_early)
-        status = open_stores(process);
-    if (process->stopped_early)
-        return status;
-    if (status == EXIT_STATUS_OK)
-        status = check_address(process);
-    if (status == EXIT_STATUS_OK)
-        status = open_transport(process);
-    if (status == EXIT_STATUS_OK)
-        status = open_node(process);
-    if (status == EXIT_STATUS_OK)
-        status = check_removed(process);
-    if (status == EXIT_STATUS_OK)
-        status = open_gate(process);
-    return status == EXIT_STATUS_OK ? open_server(process) : status;
+    static int (*const steps[])(struct process *) = { find_cluster,   open_stores, check_address,
+                                                      open_transport, open_node,   check_removed,
+                                                      open_gate,      open_server };
+    int status = EXIT_STATUS_OK;
+    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++)
+        if (status == EXIT_STATUS_OK && !process->stopped_early)
+            status = steps[i](process);
+    return status;
 }
 
 /* ---- running and closing, top down; also after a partial start */
@@ -539,8 +516,7 @@ static int open_all(struct process *process)
 static void warn_of_insecure_settings(const struct process *process)
 {
     const struct options *options = &process->options;
-    char host[256], why[ADDRESS_WHY_MAX];
-    uint16_t port;
+    char host[256];
     bool has_roots = options->root_token_file[0] != '\0';
     if (options->optional.peer_tls || options->optional.client_tls || options->optional.auth)
         log_warn("some protections are optional, because of --optional",
@@ -556,8 +532,8 @@ static void warn_of_insecure_settings(const struct process *process)
                      : "anyone who can reach the client port can read and change all data",
                  "listen=%s advice=\"see docs/SECURITY.md: --tls-cert, --tls-key, --auth\"",
                  options->http_listen);
-    if (process->client_tls != NULL && address_parse(options->http_addr, true, host, &port, why) &&
-        !tls_own_matches_host(process->client_tls, host))
+    if (process->client_tls != NULL &&
+        !tls_own_matches_host(process->client_tls, server_host_of(options->http_addr, host)))
         log_warn("clients will refuse this node: its certificate does not name its --http-addr",
                  "host=%s certificate=%s", host, options->tls_cert);
 }
@@ -593,12 +569,6 @@ static void run(struct process *process)
         panic(EXIT_STATUS_IO, "the event loop failed");
 }
 
-static void free_event(struct event *event)
-{
-    if (event != NULL)
-        event_free(event);
-}
-
 static void close_all(struct process *process)
 {
     server_locator_free(process->locator);
@@ -611,27 +581,23 @@ static void close_all(struct process *process)
         process->log->ops->close(process->log);
     if (process->state != NULL)
         process->state->ops->close(process->state);
-    if (process->node != NULL)
-        node_free(process->node);
-    if (process->api != NULL)
-        api_free(process->api);
+    node_free(process->node);
+    api_free(process->api);
     tracer_free(process->tracer);
     admission_close(process->admission);
     if (process->transport != NULL)
         transport_set_handler(process->transport, NULL, NULL);
-    if (process->transport != NULL)
-        transport_free(process->transport);
-    if (process->disk != NULL)
-        memory_disk_free(process->disk);
+    transport_free(process->transport);
+    memory_disk_free(process->disk);
     data_directory_close(process->directory);
-    free_event(process->sigterm);
-    free_event(process->sigint);
-    free_event(process->sighup);
-    free_event(process->stop_timer);
-    free_event(process->tls_timer);
-    free_event(process->watch_timer);
+    struct event *events[] = { process->sigterm,    process->sigint,    process->sighup,
+                               process->stop_timer, process->tls_timer, process->watch_timer };
+    for (size_t i = 0; i < sizeof events / sizeof events[0]; i++)
+        if (events[i] != NULL)
+            event_free(events[i]);
     loop_fini(&process->loop);
-    server_close_tls(process);
+    tls_free(process->client_tls);
+    tls_free(process->peer_tls);
 }
 
 int server_command(int argc, char **argv)
@@ -655,6 +621,7 @@ int server_command(int argc, char **argv)
         log_setup((enum log_level)process->options.log_level,
                   (enum log_format)process->options.log_format, process->options.id);
         etcd_settings_warn_of_variables();
+        server_data_path(&process->options, process->path, sizeof process->path);
         enum err err = server_identity(process, why);
         if (err != OK)
             status = err == ERR_NOT_FOUND ? postpone_start(why) : refuse_start_for(err, why);

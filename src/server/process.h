@@ -10,14 +10,13 @@
 
 #include <stdio.h>
 
-struct cJSON;
-
 enum { DATA_PATH_MAX = OPTION_PATH_MAX + NODE_NAME_MAX + 2, ASIDE_PATH_MAX = DATA_PATH_MAX + 16 };
 
 struct process {
     int argc;
     char **argv; /* as it was started */
     struct options options;
+    char path[DATA_PATH_MAX]; /* of the data directory */
     struct node_config config;
     struct descriptors descriptors;
     uint64_t memory_bytes; /* --memory, or what was detected */
@@ -78,9 +77,9 @@ enum err server_identity(struct process *process, char *why);
 bool server_bootstrap(struct process *process, char *why);
 
 /* --discover: returns when this node can bootstrap a cluster (its identity is filled in), or join
- * one (must_join and options.join are set), or a signal came (*stopped).  False with a message in
- * `why`. */
-bool server_discover(struct process *process, bool *stopped, char *why);
+ * one (must_join and options.join are set), or a signal came (stopped_early).  False with a
+ * message in `why`. */
+bool server_discover(struct process *process, char *why);
 
 /* --join: asks until a member accepts this node, and fills in cluster, id (unless it is set) and
  * members. False with a message in `why` if the cluster refuses. */
@@ -91,8 +90,6 @@ void server_ask_cluster_id(struct process *process);
 /* From now on, looks for silent members, also at the addresses that the flags name. */
 void server_locator_start(struct process *process);
 void server_locator_free(struct locator *locator); /* NULL is fine */
-/* Reads a JSON member that holds an id: 16 hexadecimal digits. */
-bool server_read_id(const struct cJSON *object, const char *name, uint64_t *out);
 /* This data directory is that of a node that joined. */
 bool server_has_joined(const struct identity *identity);
 /* If the node has run here before, waits until its addresses exist.  False: a signal came. */
@@ -101,7 +98,9 @@ bool server_await_addresses(const struct process *process);
  * http_check_address comes with a message in `why`. */
 enum err server_check_addresses(struct process *process, char *why);
 /* False with a message in `why` if the disk of the data directory is not mounted. */
-bool server_check_mounts(const struct options *options, char *why);
+bool server_check_mounts(const struct process *process, char *why);
+/* A mount point cannot be renamed, and a renamed link would take the node off its disk. */
+bool server_is_movable(const char *path);
 /* The cluster refuses this node permanently: logs the command to join again, and ends the process.
  */
 _Noreturn void server_refused(const struct process *process, const char *why);
@@ -125,9 +124,9 @@ int server_after_removal(const struct process *process);
 /* Warns if this node has a cluster of its own, although its flags name other nodes. */
 void server_warn_if_alone(const struct process *process);
 
-/* From now on damage or a crash makes the next start check the data directory `path`.  Returns the
- * check that is due now. */
-enum startup_check server_watch_damage(const struct process *process, const char *path);
+/* From now on damage or a crash makes the next start check the data directory.  Returns the check
+ * that is due now. */
+enum startup_check server_watch_damage(const struct process *process);
 /* Called when startup fails with EXIT_STATUS_CORRUPT.  Restarts with a check, at most once. */
 void server_damage_at_start(void);
 /* Executes the program again, with the same arguments.  Returns only if that fails. */
@@ -139,7 +138,8 @@ void server_forbid_restart(void);
 /* Reads certificates and keys.  False with a message in `why`, also if the raft port would be
  * unprotected without --insecure. */
 bool server_open_tls(struct process *process, char *why);
-void server_close_tls(struct process *process);
+/* Returns `host`, which is "" if the address is invalid. */
+const char *server_host_of(const char *address, char host[256]);
 /* Reloads the TLS files that have changed, or all of them if `now`. */
 void server_reload_tls(struct process *process, bool now, struct reloaded *out /* or NULL */);
 /* From now on changed files are noticed. */
@@ -147,6 +147,8 @@ void server_watch_tls(struct process *process);
 
 /* The settings that may change while the node runs. */
 void server_live_settings(const struct options *options, struct node_config *config);
+void server_live_api_settings(const struct options *options, struct api_config *config);
+struct admission_config server_admission_config(const struct options *options);
 /* Reads options, certificates and keys again; an api_reload_fn, `process` is the argument. */
 bool server_reload(void *process, struct reloaded *out, char *why);
 

@@ -5,7 +5,7 @@
  * as a new node.  If it was removed while it ran, an exit would undo the removal in that way, so it
  * waits to be stopped. */
 #include "process.h"
-#include "waiting.h"
+#include "supervisor.h"
 
 #include <holdfast/command_line.h>
 #include <holdfast/log.h>
@@ -27,8 +27,8 @@ static int wait_for_stop(void)
 
 static int start_anew(const struct process *process)
 {
-    char path[DATA_PATH_MAX], aside[ASIDE_PATH_MAX];
-    server_data_path(&process->options, path, sizeof path);
+    const char *path = process->path;
+    char aside[ASIDE_PATH_MAX];
     server_aside_path(path, aside);
     if (rename(path, aside) != 0) {
         const char *why = strerror(errno);

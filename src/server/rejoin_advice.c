@@ -11,7 +11,7 @@
 #include <string.h>
 
 /* As server_stored_peers; if none are known, those of the flags. */
-static void list_others(const struct process *process, const char *path, char out[PEER_LIST_MAX])
+static void list_others(const struct process *process, char out[PEER_LIST_MAX])
 {
     struct node_member members[MEMBERS_MAX];
     uint32_t n = process->node != NULL ? node_members(process->node, members) : 0;
@@ -23,7 +23,7 @@ static void list_others(const struct process *process, const char *path, char ou
         listed++;
     }
     if (process->node == NULL)
-        server_stored_peers(path, out);
+        server_stored_peers(process->path, out);
     const struct options *options = &process->options;
     const struct address_list *given = options->peers.n > 0 ? &options->peers : &options->join;
     if (given->n == 0 || (out[0] != '\0' && strcmp(out, "ADDRESS") != 0))
@@ -67,20 +67,18 @@ static char *start_command(const struct process *process, char *before, const ch
 
 char *server_rejoin_command(const struct process *process, const char *join, const char *replace)
 {
-    char path[DATA_PATH_MAX], others[PEER_LIST_MAX];
-    server_data_path(&process->options, path, sizeof path);
+    char others[PEER_LIST_MAX];
     if (join == NULL) {
-        list_others(process, path, others);
+        list_others(process, others);
         join = others[0] != '\0' ? others : "ADDRESS";
     }
-    return start_command(process, server_aside_command(path), "join", join, replace);
+    return start_command(process, server_aside_command(process->path), "join", join, replace);
 }
 
 void server_advise_on_damage(const struct process *process)
 {
-    char path[DATA_PATH_MAX], others[PEER_LIST_MAX];
-    server_data_path(&process->options, path, sizeof path);
-    server_stored_peers(path, others);
+    char others[PEER_LIST_MAX];
+    server_stored_peers(process->path, others);
     if (process->options.witness) {
         char *replace = server_rejoin_command(process, NULL, process->options.id);
         log_error("run this to replace the witness", "command=\"%s\"", replace);
@@ -93,7 +91,7 @@ void server_advise_on_damage(const struct process *process)
                   "command=\"%s\"", rejoin);
         free(rejoin);
     }
-    char *recover = server_tool_command("recover", path);
+    char *recover = server_tool_command("recover", process->path);
     log_error(others[0] != '\0'
                   ? "if the majority is lost for good, run this to see what can be saved here"
                   : "this node has the only copy of the data; run this to see what can be saved",
@@ -103,13 +101,13 @@ void server_advise_on_damage(const struct process *process)
 
 void server_advise_on_first_start(const struct process *process, const char *first, bool restored)
 {
-    char path[DATA_PATH_MAX], recover[64], *before = NULL;
+    char recover[64], *before = NULL;
     bool is_first = strcmp(first, process->options.raft_addr) == 0;
-    server_data_path(&process->options, path, sizeof path);
     snprintf(recover, sizeof recover, "recover --yes --from-cluster=%016" PRIx64,
              process->config.identity.cluster);
     if (restored) /* else the start recreates the directory, as long as it is unused */
-        before = is_first ? server_tool_command(recover, path) : server_aside_command(path);
+        before = is_first ? server_tool_command(recover, process->path)
+                          : server_aside_command(process->path);
     char *command = start_command(process, before, is_first ? "peers" : "join", first, NULL);
     log_info("if the missing members have never run and cannot start now, stop the running nodes, "
              "and run on each the command that it logged last; only one may begin without --join",
@@ -154,8 +152,8 @@ void server_refused(const struct process *process, const char *why)
 {
     const char *by =
         process->node != NULL ? node_address(process->node, process->refused_by) : NULL;
-    if (strncmp(why, REFUSAL_DUPLICATE, strlen(REFUSAL_DUPLICATE)) ==
-        0) /* --replace would evict it */
+    /* --replace would evict the other node. */
+    if (slice_has_prefix(slice_text(why), slice_text(REFUSAL_DUPLICATE)))
         panic(
             EXIT_STATUS_REFUSED,
             "the cluster refuses this node: %s; keep only one of the two directories, and start a "
@@ -172,17 +170,14 @@ void server_refused(const struct process *process, const char *why)
 
 void server_superseded(const struct process *process, const char *raft_addr)
 {
-    char path[DATA_PATH_MAX];
-    server_data_path(&process->options, path, sizeof path);
     advise_new_volume(process);
     log_error("to set this node's data aside and join the newer cluster, run this",
               "command=\"%s\"", server_rejoin_command(process, raft_addr, NULL));
     log_error("to continue with the old cluster instead, stop all nodes of the newer one, run "
               "this, and start this node again",
-              "command=\"%s\"", server_tool_command("resume", path));
+              "command=\"%s\"", server_tool_command("resume", process->path));
     panic(EXIT_STATUS_REFUSED,
           "this node stops and keeps its data: it had no lasting leader, and found a cluster at %s "
-          "that "
-          "was recovered or restored from its own",
+          "that was recovered or restored from its own",
           raft_addr);
 }

@@ -12,23 +12,37 @@ static bool is_same(const struct flag *flag, const struct options *a, const stru
     return memcmp((const char *)a + flag->at, (const char *)b + flag->at, option_size(flag)) == 0;
 }
 
+void server_live_api_settings(const struct options *options, struct api_config *config)
+{
+    config->default_timeout_ms = (uint32_t)options->timeout_ms;
+    config->max_timeout_ms = (uint32_t)options->timeout_max_ms;
+    config->idempotency_window_ms = (uint32_t)options->idempotency_window_ms;
+    config->watch_progress_ms = (uint32_t)options->watch_progress_ms;
+    config->slow_ms = (uint32_t)options->slow_ms;
+}
+
+struct admission_config server_admission_config(const struct options *options)
+{
+    return (struct admission_config){ .auth = options->auth,
+                                      .root_token_file = options->root_token_file,
+                                      .login_ttl_ms = options->auth_token_ttl_ms,
+                                      .audit_log = options->audit_log,
+                                      .request_rate = options->request_rate,
+                                      .request_bytes = options->request_bytes,
+                                      .identity_rate = options->identity_rate,
+                                      .identity_bytes = options->identity_bytes };
+}
+
 static void apply(struct process *process)
 {
     const struct options *options = &process->options;
     server_live_settings(options, &process->config);
     log_set_level((enum log_level)options->log_level);
     node_reconfigure(process->node, &process->config);
-    const struct api_config api = { .default_timeout_ms = (uint32_t)options->timeout_ms,
-                                    .max_timeout_ms = (uint32_t)options->timeout_max_ms,
-                                    .watch_progress_ms = (uint32_t)options->watch_progress_ms,
-                                    .idempotency_window_ms =
-                                        (uint32_t)options->idempotency_window_ms,
-                                    .slow_ms = (uint32_t)options->slow_ms };
+    struct api_config api = { 0 };
+    server_live_api_settings(options, &api);
     api_reconfigure(process->api, &api);
-    const struct admission_config admission = { .request_rate = options->request_rate,
-                                                .request_bytes = options->request_bytes,
-                                                .identity_rate = options->identity_rate,
-                                                .identity_bytes = options->identity_bytes };
+    const struct admission_config admission = server_admission_config(options);
     admission_set_limits(process->admission, &admission);
 }
 

@@ -43,12 +43,13 @@ static bool is_exposed(const struct options *options)
            !address_is_loopback(options->raft_listen, true);
 }
 
-static void host_of(const char *address, char host[256])
+const char *server_host_of(const char *address, char host[256])
 {
     char ignored[ADDRESS_WHY_MAX];
     uint16_t port;
     if (!address_parse(address, true, host, &port, ignored))
         host[0] = '\0';
+    return host;
 }
 
 /* Tokens would cross the network in plain text. */
@@ -63,7 +64,7 @@ static bool check_tokens(const struct options *options, char *why)
     if (options->optional.client_tls)
         return reject(why, "while client-tls is optional, clients can send their tokens in plain "
                            "text: add --insecure until it is required");
-    host_of(options->http_addr, host);
+    server_host_of(options->http_addr, host);
     return reject(why,
                   "clients would send their tokens to %.80s in plain text: create a certificate "
                   "(holdfast cert init; holdfast cert issue %s %.60s) and add --tls-cert=%s.crt "
@@ -77,7 +78,7 @@ static bool check_own_name(const struct process *process, char *why)
 {
     const struct options *options = &process->options;
     char host[256];
-    host_of(options->raft_addr, host);
+    server_host_of(options->raft_addr, host);
     return tls_own_matches_host(process->peer_tls, host) ||
            reject(why,
                   "the certificate %.200s does not name %.100s, the host of raft-addr: issue one "
@@ -91,7 +92,7 @@ static bool refuse_exposed(const struct options *options, char *why)
     if (options->optional.peer_tls)
         return reject(why, "while peer-tls is optional, other machines can read and change all "
                            "data through the raft port: add --insecure until it is required");
-    host_of(options->raft_addr, host);
+    server_host_of(options->raft_addr, host);
     if (options->join.n > 0 || options->discover.kind != DISCOVER_NONE)
         return reject(
             why,
@@ -128,12 +129,6 @@ bool server_open_tls(struct process *process, char *why)
             return true;
     }
     return options->insecure || !is_exposed(options) || refuse_exposed(options, why);
-}
-
-void server_close_tls(struct process *process)
-{
-    tls_free(process->client_tls);
-    tls_free(process->peer_tls);
 }
 
 /* ---- while the node runs */

@@ -1,14 +1,18 @@
 /* tracer.c - samples requests and exports their spans.  Spans wait in a queue; the tracer's
  * thread takes them once a second, or when the queue is half full. */
-#include "otlp.h"
 
 #include <holdfast/clock.h>
+#include <holdfast/hex.h>
 #include <holdfast/job_queue.h>
+#include <holdfast/json.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 #include <holdfast/thread.h>
+#include <holdfast/trace.h>
 
 #include <curl/curl.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -28,9 +32,94 @@ struct tracer {
     pthread_t thread;
     struct job_queue spans;
     _Atomic uint64_t stop_ms; /* exports are aborted from this time on; 0: not stopping */
-    _Atomic uint64_t exported, dropped, failures;
+    _Atomic uint64_t exported, dropped;
     uint64_t logged_ms; /* used only by the thread */
 };
+
+/* ---- OTLP/HTTP JSON: the message ExportTraceServiceRequest.  Times are wall-clock times here. */
+
+enum { KIND_INTERNAL = 1, KIND_SERVER = 2, STATUS_ERROR = 2 }; /* of the protocol */
+
+static void write_id(struct json *out, const char *name, const unsigned char *id, size_t size)
+{
+    char text[33];
+    hex_encode(slice_of(id, size), text);
+    json_text(out, name, text);
+}
+
+/* 64-bit numbers are strings in protobuf's JSON. */
+static void write_time(struct json *out, const char *name, uint64_t us)
+{
+    char text[32];
+    snprintf(text, sizeof text, "%" PRIu64 "000", us);
+    json_text(out, name, text);
+}
+
+static void write_attribute(struct json *out, const char *key, const char *kind, const char *value)
+{
+    json_open(out, NULL, '{');
+    json_text(out, "key", key);
+    json_open(out, "value", '{');
+    json_text(out, kind, value);
+    json_close(out, '}');
+    json_close(out, '}');
+}
+
+static void write_span(struct json *out, const struct trace_span *span)
+{
+    static const unsigned char none[8];
+    char status[16];
+    json_open(out, NULL, '{');
+    write_id(out, "traceId", span->context.trace, 16);
+    write_id(out, "spanId", span->context.span, 8);
+    if (memcmp(span->parent, none, sizeof none) != 0)
+        write_id(out, "parentSpanId", span->parent, 8);
+    json_text(out, "name", span->name);
+    json_u64(out, "kind", span->server ? KIND_SERVER : KIND_INTERNAL);
+    write_time(out, "startTimeUnixNano", span->began_us);
+    write_time(out, "endTimeUnixNano", span->ended_us);
+    if (span->status != 0) {
+        snprintf(status, sizeof status, "%d", span->status);
+        json_open(out, "attributes", '[');
+        write_attribute(out, "http.response.status_code", "intValue", status);
+        write_attribute(out, "http.route", "stringValue", span->name);
+        json_close(out, ']');
+    }
+    if (span->status >= 500) {
+        json_open(out, "status", '{');
+        json_u64(out, "code", STATUS_ERROR);
+        json_close(out, '}');
+    }
+    json_close(out, '}');
+}
+
+static void otlp_write(struct json *out, const char *node, const struct trace_span *spans, size_t n)
+{
+    json_open(out, NULL, '{');
+    json_open(out, "resourceSpans", '[');
+    json_open(out, NULL, '{');
+    json_open(out, "resource", '{');
+    json_open(out, "attributes", '[');
+    write_attribute(out, "service.name", "stringValue", "holdfast");
+    write_attribute(out, "service.instance.id", "stringValue", node);
+    json_close(out, ']');
+    json_close(out, '}');
+    json_open(out, "scopeSpans", '[');
+    json_open(out, NULL, '{');
+    json_open(out, "scope", '{');
+    json_text(out, "name", "holdfast");
+    json_text(out, "version", PACKAGE_VERSION);
+    json_close(out, '}');
+    json_open(out, "spans", '[');
+    for (size_t i = 0; i < n; i++)
+        write_span(out, &spans[i]);
+    json_close(out, ']');
+    json_close(out, '}');
+    json_close(out, ']');
+    json_close(out, '}');
+    json_close(out, ']');
+    json_close(out, '}');
+}
 
 /* ---- the thread */
 
@@ -48,7 +137,7 @@ static int is_out_of_time(void *arg, curl_off_t a, curl_off_t b, curl_off_t c, c
 }
 
 /* NULL: the collector has them. */
-static const char *post(struct tracer *tracer, struct slice body, bool last, char *why)
+static const char *post(struct tracer *tracer, struct slice body, bool last, char why[64])
 {
     CURL *curl = curl_easy_init();
     struct curl_slist *headers = curl_slist_append(NULL, "Content-Type: application/json");
@@ -87,7 +176,6 @@ static void export(struct tracer *tracer, const struct trace_span *spans, size_t
     json_fini(&body);
     tracer->exported += why == NULL ? n : 0;
     tracer->dropped += why != NULL ? n : 0;
-    tracer->failures += why != NULL;
     uint64_t now_ms = clock_monotonic_ms();
     if (why != NULL && (tracer->logged_ms == 0 || now_ms - tracer->logged_ms > LOG_AGAIN_MS)) {
         tracer->logged_ms = now_ms;
@@ -203,5 +291,5 @@ void tracer_add_child(struct tracer *tracer, const struct trace_context *of, con
 
 void tracer_stats(struct tracer *tracer, struct tracer_stats *out)
 {
-    *out = (struct tracer_stats){ tracer->exported, tracer->dropped, tracer->failures };
+    *out = (struct tracer_stats){ tracer->exported, tracer->dropped };
 }

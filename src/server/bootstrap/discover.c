@@ -16,6 +16,7 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 enum {
@@ -58,20 +59,9 @@ static void run_loop_for(struct discoverer *discoverer, uint32_t ms)
 
 /* ---- this node's reply */
 
-static void write_whois(struct json *json, const struct discovery *discovery)
-{
-    json_id(json, "waits", discovery->nonce);
-    json_text(json, "raft_addr", discovery->raft_addr);
-    json_u64(json, "expect", discovery->expect);
-    json_open(json, "ready", '[');
-    for (uint32_t i = 0; i < discovery->ready.n; i++)
-        json_text(json, NULL, discovery->ready.at[i]);
-    json_close(json, ']');
-}
-
 static void on_request(void *arg, struct http_request *request)
 {
-    const struct discoverer *discoverer = arg;
+    const struct discovery *discovery = arg;
     struct json json;
     if (http_request_method(request) != HTTP_GET ||
         !slice_equal(http_request_path(request), slice_text("/raft/whois"))) {
@@ -79,19 +69,14 @@ static void on_request(void *arg, struct http_request *request)
         return;
     }
     json_init_object(&json);
-    write_whois(&json, &discoverer->discovery);
-    json_close(&json, '}');
-    http_reply(request, 200, "application/json", NULL, 0, json_slice(&json));
-    json_fini(&json);
-}
-
-static bool open_port(struct discoverer *discoverer, char *why)
-{
-    char message[HTTP_MESSAGE_MAX];
-    if (question_listen(discoverer->base, discoverer->options, discoverer->tls, on_request,
-                        discoverer, &discoverer->server, message) == OK)
-        return true;
-    return reject(why, "--raft-listen: %s", message);
+    json_id(&json, "waits", discovery->nonce);
+    json_text(&json, "raft_addr", discovery->raft_addr);
+    json_u64(&json, "expect", discovery->expect);
+    json_open(&json, "ready", '[');
+    for (uint32_t i = 0; i < discovery->ready.n; i++)
+        json_text(&json, NULL, discovery->ready.at[i]);
+    json_close(&json, ']');
+    question_reply(request, &json);
 }
 
 /* ---- the other nodes' replies */
@@ -124,13 +109,13 @@ static void read_reply(const struct discovery *discovery, struct slice text,
         cJSON_Delete(json);
         return;
     }
-    if (server_read_id(json, "waits", &out->nonce) && read_set(json, "ready", &out->set) &&
+    if (answer_id(json, "waits", &out->nonce) && read_set(json, "ready", &out->set) &&
         cJSON_IsNumber(expect)) {
         out->kind = WHOIS_WAITING;
         out->expect = expect->valuedouble >= 0 && expect->valuedouble <= VOTERS_MAX
                           ? (uint32_t)expect->valuedouble
                           : 0;
-    } else if (server_read_id(json, "cluster_id", &out->cluster) &&
+    } else if (answer_id(json, "cluster_id", &out->cluster) &&
                read_set(json, "first_members", &out->set)) {
         out->kind = WHOIS_MEMBER;
         cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(json, "vacant"))
@@ -147,13 +132,10 @@ static void on_reply(void *arg, const struct http_client_response *response)
 {
     struct whois_request *whois_request = arg;
     struct whois_reply *reply = whois_request->reply;
-    char host[256], why[ADDRESS_WHY_MAX];
-    uint16_t port;
     whois_request->discoverer->n_pending--;
     if (response->status == 200)
         read_reply(&whois_request->discoverer->discovery, blob_slice(response->body), reply);
-    if (reply->kind != WHOIS_NONE && !(address_parse(reply->raft_addr, false, host, &port, why) &&
-                                       tls_matches_host(response->connection, host))) {
+    if (reply->kind != WHOIS_NONE && !certificate_names(response->connection, reply->raft_addr)) {
         log_warn("a node's certificate does not name the host of its raft address",
                  "asked=%s raft_addr=%s", reply->contact, reply->raft_addr);
         reply->kind = WHOIS_NONE;
@@ -163,17 +145,12 @@ static void on_reply(void *arg, const struct http_client_response *response)
 static void send_whois(struct discoverer *discoverer, const char *contact)
 {
     struct round *round = &discoverer->round;
-    struct http_client_request request = {
-        .address = contact,
-        .tls = discoverer->tls,
-        .any_host = true, /* DNS gives addresses, certificates have names: the answer says which */
-        .method = "GET",
-        .path = "/raft/whois",
-        .headers = "",
-        .response_max = WHOIS_MAX,
-        .connect_timeout_ms = REQUEST_TIMEOUT_MS,
-        .response_timeout_ms = REQUEST_TIMEOUT_MS,
-    };
+    struct http_client_request request =
+        question_request(discoverer->tls, 0, contact, slice_text(""));
+    request.any_host =
+        true; /* DNS gives addresses, certificates have names: the answer says which */
+    request.response_max = WHOIS_MAX;
+    request.connect_timeout_ms = request.response_timeout_ms = REQUEST_TIMEOUT_MS;
     for (uint32_t i = 0; i < round->n; i++)
         if (strcmp(round->replies[i].contact, contact) == 0)
             return;
@@ -196,18 +173,15 @@ static void on_resolved(void *arg, const void *query)
     discoverer->query = *(const struct discover_query *)query;
 }
 
-static bool resolve(struct discoverer *discoverer, struct contacts *out, char *why)
+static bool resolve(struct discoverer *discoverer, char *why)
 {
-    const struct options *options = discoverer->options;
-    discoverer->lookup = discover_lookup(discoverer->base, &options->discover, options->dns_server,
-                                         on_resolved, discoverer);
+    discoverer->lookup =
+        discover_lookup(discoverer->base, discoverer->options, on_resolved, discoverer);
     if (discoverer->lookup == NULL)
         return reject(why, "cannot start a lookup: too many threads or open files");
     while (discoverer->lookup != NULL)
         run_loop_for(discoverer, POLL_MS);
-    *out = discoverer->query.found;
-    memcpy(why, discoverer->query.why, WHY_MAX);
-    return discoverer->query.good;
+    return discoverer->query.good || reject(why, "%s", discoverer->query.why);
 }
 
 /* ---- rounds */
@@ -245,18 +219,14 @@ static enum discovery_verdict run_rounds(struct discoverer *discoverer)
     uint32_t pause_ms = PAUSE_MIN_MS;
     while (!discoverer->ending) {
         char why[WHY_MAX];
-        struct contacts seen;
         enum discovery_verdict verdict = DISCOVERY_WAIT;
-        if (resolve(discoverer, &seen, why)) {
-            run_round(discoverer, &seen);
+        if (resolve(discoverer, why)) {
+            run_round(discoverer, &discoverer->query.found);
             verdict = discovery_decide(&discoverer->discovery, &discoverer->round, why);
         }
         if (verdict != DISCOVERY_WAIT)
             return verdict;
-        bool fresh = log_reason(discoverer, why);
-        pause_ms = fresh                             ? PAUSE_MIN_MS
-                   : pause_ms * 3 / 2 < PAUSE_MAX_MS ? pause_ms * 3 / 2
-                                                     : PAUSE_MAX_MS;
+        pause_ms = log_reason(discoverer, why) ? PAUSE_MIN_MS : MIN(pause_ms * 3 / 2, PAUSE_MAX_MS);
         uint64_t until_ms = clock_monotonic_ms() + pause_ms;
         while (!discoverer->ending && clock_monotonic_ms() < until_ms)
             run_loop_for(discoverer, POLL_MS);
@@ -272,12 +242,9 @@ static void on_signal(int number, short what, void *arg)
 
 static void close_discoverer(struct discoverer *discoverer)
 {
-    if (discoverer->server != NULL)
-        http_server_free(discoverer->server);
-    if (discoverer->sigterm != NULL)
-        event_free(discoverer->sigterm);
-    if (discoverer->sigint != NULL)
-        event_free(discoverer->sigint);
+    http_server_free(discoverer->server);
+    event_free(discoverer->sigterm);
+    event_free(discoverer->sigint);
     event_base_free(discoverer->base);
     free(discoverer);
 }
@@ -298,21 +265,23 @@ static struct discoverer *open_discoverer(const struct process *process, char *w
     if (discoverer->sigterm == NULL || discoverer->sigint == NULL ||
         event_add(discoverer->sigterm, NULL) != 0 || event_add(discoverer->sigint, NULL) != 0)
         panic(EXIT_STATUS_IO, "cannot set up signal handlers");
-    if (open_port(discoverer, why))
+    char message[HTTP_MESSAGE_MAX];
+    if (question_listen(discoverer->base, discoverer->options, discoverer->tls, on_request,
+                        &discoverer->discovery, &discoverer->server, message) == OK)
         return discoverer;
+    reject(why, "--raft-listen: %s", message);
     close_discoverer(discoverer);
     return NULL;
 }
 
-bool server_discover(struct process *process, bool *stopped, char *why)
+bool server_discover(struct process *process, char *why)
 {
     struct options *options = &process->options;
     struct discoverer *discoverer = open_discoverer(process, why);
-    *stopped = false;
     if (discoverer == NULL)
         return false;
     enum discovery_verdict verdict = run_rounds(discoverer);
-    *stopped = verdict == DISCOVERY_WAIT;
+    process->stopped_early = verdict == DISCOVERY_WAIT;
     options->join.n = options->peers.n = 0;
     if (verdict == DISCOVERY_BOOTSTRAP)
         for (uint32_t i = 0; i < discoverer->discovery.ready.n; i++)

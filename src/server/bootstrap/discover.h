@@ -14,6 +14,7 @@
 #define SERVER_BOOTSTRAP_DISCOVER_H
 
 #include <holdfast/lookup.h>
+#include <holdfast/options.h>
 #include <holdfast/values.h>
 
 enum { CONTACTS_MAX = 32 };
@@ -25,22 +26,17 @@ struct contacts {
     char at[CONTACTS_MAX][ADDRESS_MAX + 1];
 };
 
-/* Asks DNS; may take seconds.  `server` is IP:port, or "" for those of resolv.conf.  A name that is
- * not there, or not yet, is found at no address.  False with a message in `why` (WHY_MAX bytes):
- * DNS could not be asked. */
-bool discover_resolve(const struct discover_source *source, const char *server,
-                      struct contacts *out, char *why);
-
-/* The same off the event loop; `done` gets a struct discover_query.  Returns as lookup_start. */
+/* A name that is not there, or not yet, is found at no address. */
 struct discover_query {
     struct discover_source source;
-    char server[ADDRESS_MAX + 1];
-    bool good;
+    char server[ADDRESS_MAX + 1]; /* IP:port, or "" for those of resolv.conf */
+    bool good;                    /* else DNS could not be asked: see `why` */
     struct contacts found;
     char why[WHY_MAX];
 };
-struct lookup *discover_lookup(struct event_base *base, const struct discover_source *source,
-                               const char *server, lookup_done_fn *done, void *arg);
+/* Asks DNS, off the event loop; `done` gets a struct discover_query.  Returns as lookup_start. */
+struct lookup *discover_lookup(struct event_base *base, const struct options *options,
+                               lookup_done_fn *done, void *arg);
 
 enum whois_kind {
     WHOIS_NONE,    /* none, or not that of a Holdfast node */

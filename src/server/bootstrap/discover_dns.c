@@ -141,36 +141,26 @@ static bool add_services(struct dns_client *client, const char *name, struct con
     return n >= 0;
 }
 
-bool discover_resolve(const struct discover_source *source, const char *server,
-                      struct contacts *out, char *why)
-{
-    struct dns_client *client = calloc(1, sizeof *client);
-    memset(out, 0, sizeof *out);
-    if (client == NULL || !resolver_open(client, server)) {
-        snprintf(why, WHY_MAX, "cannot set up the resolver");
-        free(client);
-        return false;
-    }
-    client->why = why;
-    bool good = source->kind == DISCOVER_SRV
-                    ? add_services(client, source->name, out)
-                    : add_addresses(client, source->name, source->port, UINT32_MAX, out);
-    res_nclose(&client->resolver);
-    free(client);
-    qsort(out->at, out->n, sizeof out->at[0], text_compare);
-    return good;
-}
-
 static void run_query(void *arg)
 {
     struct discover_query *job = arg;
-    job->good = discover_resolve(&job->source, job->server, &job->found, job->why);
+    const struct discover_source *source = &job->source;
+    struct dns_client client = { .why = job->why };
+    if (!resolver_open(&client, job->server)) {
+        reject(job->why, "cannot set up the resolver");
+        return;
+    }
+    job->good = source->kind == DISCOVER_SRV
+                    ? add_services(&client, source->name, &job->found)
+                    : add_addresses(&client, source->name, source->port, UINT32_MAX, &job->found);
+    res_nclose(&client.resolver);
+    qsort(job->found.at, job->found.n, sizeof job->found.at[0], text_compare);
 }
 
-struct lookup *discover_lookup(struct event_base *base, const struct discover_source *source,
-                               const char *server, lookup_done_fn *done, void *arg)
+struct lookup *discover_lookup(struct event_base *base, const struct options *options,
+                               lookup_done_fn *done, void *arg)
 {
-    struct discover_query job = { .source = *source };
-    snprintf(job.server, sizeof job.server, "%s", server);
+    struct discover_query job = { .source = options->discover };
+    snprintf(job.server, sizeof job.server, "%s", options->dns_server);
     return lookup_start(base, run_query, &job, sizeof job, done, arg);
 }

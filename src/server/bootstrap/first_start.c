@@ -41,18 +41,6 @@ static bool join_members(struct node_config *config, char *why)
     return true;
 }
 
-static bool ids_differ(const struct node_config *config, char *why)
-{
-    for (uint32_t i = 0; i < config->n_members; i++) {
-        for (uint32_t j = i + 1; j < config->n_members; j++) {
-            if (config->members[i].id == config->members[j].id)
-                return reject(why, "the addresses %s and %s give the same node id: change one",
-                              config->members[i].raft_addr, config->members[j].raft_addr);
-        }
-    }
-    return true;
-}
-
 void server_live_settings(const struct options *options, struct node_config *config)
 {
     config->linger_ms = (uint32_t)options->linger_ms;
@@ -166,9 +154,9 @@ static bool join_identity(struct process *process, bool *known, enum err *cause,
     const struct options *options = &process->options;
     struct identity *identity = &process->config.identity;
     bool discovers = options->discover.kind != DISCOVER_NONE;
-    char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], message[STORAGE_MESSAGE_MAX];
+    const char *path = process->path;
+    char message[STORAGE_MESSAGE_MAX];
     enum err err = ERR_NOT_FOUND;
-    server_data_path(options, path, sizeof path);
     if (options->storage == STORAGE_LMDB)
         err = data_directory_act_as_owner(path, message);
     if (err == OK) {
@@ -196,7 +184,7 @@ static bool join_identity(struct process *process, bool *known, enum err *cause,
             use_stored_members(process);
         return true;
     }
-    if (options->storage == STORAGE_LMDB && !server_check_mounts(options, why)) {
+    if (options->storage == STORAGE_LMDB && !server_check_mounts(process, why)) {
         *cause = ERR_NOT_FOUND;
         return false;
     }
@@ -221,12 +209,17 @@ bool server_first_members(const struct options *options, struct node_config *con
     for (uint32_t i = 0; i < options->peers.n; i++)
         add_member(config, options->peers.at[i]);
     qsort(config->members, config->n_members, sizeof config->members[0], by_address);
-    if (!join_members(config, why) || !ids_differ(config, why))
+    if (!join_members(config, why))
         return false;
 
     raft_id ids[MEMBERS_MAX];
-    for (uint32_t i = 0; i < config->n_members; i++)
+    for (uint32_t i = 0; i < config->n_members; i++) {
         ids[i] = config->members[i].id;
+        for (uint32_t j = i + 1; j < config->n_members; j++)
+            if (ids[i] == config->members[j].id)
+                return reject(why, "the addresses %s and %s give the same node id: change one",
+                              config->members[i].raft_addr, config->members[j].raft_addr);
+    }
     identity->cluster = cluster_id_of(ids, config->n_members);
     identity->id = id_of_address(options->raft_addr);
     memcpy(identity->name, options->id, sizeof identity->name);

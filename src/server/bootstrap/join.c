@@ -53,27 +53,19 @@ static void write_request(struct json *json, const struct process *process)
 
 /* ---- the response */
 
-bool server_read_id(const cJSON *object, const char *name, uint64_t *out)
-{
-    const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(object, name));
-    return text != NULL && text_read_id(slice_text(text), out);
-}
-
 /* The cluster's id and lineage. */
 static bool read_cluster(const cJSON *json, struct identity *identity)
 {
-    const char *lineage = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "lineage"));
-    return server_read_id(json, "cluster_id", &identity->cluster) &&
+    const char *lineage = answer_text(json, "lineage");
+    return answer_id(json, "cluster_id", &identity->cluster) &&
            (lineage == NULL || lineage_parse(lineage, &identity->lineage));
 }
 
 static bool read_member(const cJSON *json, struct node_peer *out)
 {
-    const char *raft_addr =
-        cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "raft_addr"));
-    const char *role = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "role"));
-    if (!server_read_id(json, "id", &out->id) || out->id == 0 || raft_addr == NULL ||
-        role == NULL || !address_valid(slice_text(raft_addr)))
+    const char *raft_addr = answer_raft_addr(json);
+    const char *role = answer_text(json, "role");
+    if (!answer_id(json, "id", &out->id) || out->id == 0 || raft_addr == NULL || role == NULL)
         return false;
     snprintf(out->raft_addr, sizeof out->raft_addr, "%s", raft_addr);
     out->learner = strcmp(role, "learner") == 0;
@@ -87,7 +79,7 @@ static bool read_response(struct process *process, struct slice text)
     const cJSON *member;
     bool good = read_cluster(json, &config->identity);
     if (config->identity.incarnation_chosen)
-        good = good && server_read_id(json, "id", &config->identity.id) && config->identity.id != 0;
+        good = good && answer_id(json, "id", &config->identity.id) && config->identity.id != 0;
     config->n_members = 0;
     cJSON_ArrayForEach(member, cJSON_GetObjectItemCaseSensitive(json, "first_members")) good =
         good && config->n_members < MEMBERS_MAX &&
@@ -117,7 +109,7 @@ struct refusal {
 
 static void copy_text(const cJSON *object, const char *name, char *out, size_t size)
 {
-    const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(object, name));
+    const char *text = answer_text(object, name);
     snprintf(out, size, "%s", text != NULL ? text : "");
 }
 
@@ -177,39 +169,31 @@ static void log_waiting(const struct refusal *refusal, const char *asked, uint64
 
 enum joining { JOINING_RETRY, JOINING_DONE, JOINING_REFUSED };
 
-static enum joining ask_member(struct process *process, unsigned key, const char *address,
-                               struct question *question, struct refusal *refusal,
-                               unsigned *unknown, char *why)
+static enum joining judge_response(struct process *process, const char *address,
+                                   const struct http_client_response *response,
+                                   struct refusal *refusal, unsigned *unknown, char *why)
 {
-    enum joining result = JOINING_RETRY;
-    struct http_client_response response;
-    question_ask(question, key, address, &response);
-    if (response.status == 200 && read_response(process, blob_slice(response.body))) {
-        result = JOINING_DONE;
-    } else if (response.status == 200) {
-        snprintf(why, WHY_MAX, "the response from %.200s is not from a Holdfast node", address);
-        result = JOINING_REFUSED;
+    if (response->status == 200 && read_response(process, blob_slice(response->body)))
+        return JOINING_DONE;
+    read_refusal(response, refusal);
+    if (response->status == 200) {
+        reject(why, "the response from %.200s is not from a Holdfast node", address);
+    } else if (strcmp(refusal->code, "tls_required") == 0) {
+        reject(why, "this cluster accepts only authenticated nodes: copy the cluster key from "
+                    "another node and add --cluster-key-file=FILE, or add --peer-cert, "
+                    "--peer-key and --peer-ca if the others have them");
+    } else if (is_final(refusal, unknown)) {
+        if (process->must_discover && !process->options.rejoin &&
+            strstr(refusal->message, "--replace") != NULL)
+            log_info("with --rejoin, a node that has lost its data replaces the member of its "
+                     "own name and address by itself",
+                     "");
+        reject(why, "the cluster refuses this node: %s%s%s", refusal->message,
+               refusal->hint[0] != '\0' ? "; " : "", refusal->hint);
     } else {
-        read_refusal(&response, refusal);
-        if (strcmp(refusal->code, "tls_required") == 0) {
-            snprintf(why, WHY_MAX,
-                     "this cluster accepts only authenticated nodes: copy the cluster key from "
-                     "another node and add --cluster-key-file=FILE, or add --peer-cert, "
-                     "--peer-key and --peer-ca if the others have them");
-            result = JOINING_REFUSED;
-        } else if (is_final(refusal, unknown)) {
-            if (process->must_discover && !process->options.rejoin &&
-                strstr(refusal->message, "--replace") != NULL)
-                log_info("with --rejoin, a node that has lost its data replaces the member of its "
-                         "own name and address by itself",
-                         "");
-            snprintf(why, WHY_MAX, "the cluster refuses this node: %s%s%s", refusal->message,
-                     refusal->hint[0] != '\0' ? "; " : "", refusal->hint);
-            result = JOINING_REFUSED;
-        }
+        return JOINING_RETRY;
     }
-    blob_unref(response.body);
-    return result;
+    return JOINING_REFUSED;
 }
 
 static enum joining ask_members(struct process *process, struct question *question, char *why)
@@ -218,11 +202,14 @@ static enum joining ask_members(struct process *process, struct question *questi
     uint64_t logged_ms = 0;
     unsigned unknown = 0, tries = 0;
     for (uint32_t i = 0;; i = (i + 1) % join->n) {
+        struct http_client_response response;
         struct refusal refusal;
         if (strcmp(join->at[i], process->options.raft_addr) == 0)
             continue;
+        question_ask(question, tries++ / join->n, join->at[i], &response);
         enum joining result =
-            ask_member(process, tries++ / join->n, join->at[i], question, &refusal, &unknown, why);
+            judge_response(process, join->at[i], &response, &refusal, &unknown, why);
+        blob_unref(response.body);
         if (result != JOINING_RETRY)
             return result;
         log_waiting(&refusal, join->at[i], &logged_ms);
@@ -293,7 +280,7 @@ void server_ask_cluster_id(struct process *process)
         struct refusal refusal;
         question_ask(&question, tries / peers->n, address, &response);
         cJSON *json = cJSON_ParseWithLength((const char *)response.body->data, response.body->size);
-        if (server_read_id(json, "cluster_id", &cluster) && cluster != 0 &&
+        if (answer_id(json, "cluster_id", &cluster) && cluster != 0 &&
             awaits_same_members(json, identity))
             read_cluster(json, identity);
         read_refusal(&response, &refusal);

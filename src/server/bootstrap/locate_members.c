@@ -71,20 +71,6 @@ static bool is_accounted_for(const struct node *node, const char *contact)
     return false;
 }
 
-static bool certificate_names(struct bufferevent *connection, const char *address)
-{
-    char host[256], why[ADDRESS_WHY_MAX];
-    uint16_t port;
-    return address_parse(address, false, host, &port, why) && tls_matches_host(connection, host);
-}
-
-/* NULL: missing or invalid. */
-static const char *read_raft_addr(const cJSON *object)
-{
-    const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(object, "raft_addr"));
-    return text != NULL && address_valid(slice_text(text)) ? text : NULL;
-}
-
 /* As for a greeting, a certificate must name both hosts, to prevent impersonation. */
 static void note_address(struct locator *locator, struct bufferevent *connection, raft_id id,
                          const char *raft_addr)
@@ -109,9 +95,9 @@ static void greet_unknown_members(struct node *node, const cJSON *whois)
     const cJSON *members = cJSON_GetObjectItemCaseSensitive(whois, "members");
     for (int i = 0; i < MEMBERS_MAX; i++) {
         const cJSON *member = cJSON_GetArrayItem(members, i);
-        const char *raft_addr = read_raft_addr(member);
+        const char *raft_addr = answer_raft_addr(member);
         uint64_t id;
-        if (raft_addr != NULL && server_read_id(member, "id", &id))
+        if (raft_addr != NULL && answer_id(member, "id", &id))
             node_greet_if_unknown(node, id, raft_addr);
     }
 }
@@ -164,7 +150,7 @@ static void relay_question(struct locate_request *request, struct bufferevent *c
                            const char *join)
 {
     cJSON *json = cJSON_Parse(join);
-    const char *raft_addr = join[0] != '\0' ? read_raft_addr(json) : request->contact;
+    const char *raft_addr = join[0] != '\0' ? answer_raft_addr(json) : request->contact;
     if (raft_addr != NULL && certificate_names(connection, raft_addr))
         send_question(request, request->locator->process->options.raft_listen, slice_text(join),
                       on_answered);
@@ -182,12 +168,12 @@ static void on_reply(void *arg, const struct http_client_response *response)
     if (response->status != 200)
         return;
     cJSON *json = cJSON_ParseWithLength((const char *)response->body->data, response->body->size);
-    const char *join = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(json, "join"));
-    const char *raft_addr = read_raft_addr(json);
-    if (join != NULL && server_read_id(json, "ticket", &request->ticket)) {
+    const char *join = answer_text(json, "join");
+    const char *raft_addr = answer_raft_addr(json);
+    if (join != NULL && answer_id(json, "ticket", &request->ticket)) {
         relay_question(request, response->connection, join);
-    } else if (!locator->bootstrapping && server_read_id(json, "cluster_id", &cluster) &&
-               server_read_id(json, "id", &id) &&
+    } else if (!locator->bootstrapping && answer_id(json, "cluster_id", &cluster) &&
+               answer_id(json, "id", &id) &&
                cluster == node_identity(locator->process->node)->cluster && raft_addr != NULL) {
         note_address(locator, response->connection, id, raft_addr);
         if (locator->seeks_leader)
@@ -248,8 +234,7 @@ static void on_timer(int fd, short what, void *arg)
     for (uint32_t i = 0; i < options->peers.n; i++)
         send_whois(locator, options->peers.at[i]);
     if (options->discover.kind != DISCOVER_NONE && locator->lookup == NULL)
-        locator->lookup = discover_lookup(process->loop.base, &options->discover,
-                                          options->dns_server, on_resolved, locator);
+        locator->lookup = discover_lookup(process->loop.base, options, on_resolved, locator);
 }
 
 void server_locator_start(struct process *process)

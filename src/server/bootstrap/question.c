@@ -7,6 +7,7 @@
 #include <holdfast/json.h>
 #include <holdfast/panic.h>
 #include <holdfast/text.h>
+#include <holdfast/tls.h>
 
 #include <event2/event.h>
 #include <stdlib.h>
@@ -58,18 +59,47 @@ void question_refuse(struct http_request *request)
     http_reply(request, 503, "application/json", NULL, 0, slice_text(body));
 }
 
+void question_reply(struct http_request *request, struct json *json)
+{
+    json_close(json, '}');
+    http_reply(request, 200, "application/json", NULL, 0, json_slice(json));
+    json_fini(json);
+}
+
+const char *answer_text(const cJSON *object, const char *name)
+{
+    return cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(object, name));
+}
+
+const char *answer_raft_addr(const cJSON *object)
+{
+    const char *text = answer_text(object, "raft_addr");
+    return text != NULL && address_valid(slice_text(text)) ? text : NULL;
+}
+
+bool answer_id(const cJSON *object, const char *name, uint64_t *out)
+{
+    const char *text = answer_text(object, name);
+    return text != NULL && text_read_id(slice_text(text), out);
+}
+
+bool certificate_names(struct bufferevent *connection, const char *address)
+{
+    char host[256], why[ADDRESS_WHY_MAX];
+    uint16_t port;
+    return address_parse(address, false, host, &port, why) && tls_matches_host(connection, host);
+}
+
 /* ---- a member fetches the question */
 
 /* Another cluster may still list this node's address. */
 static bool is_from_member(const struct question *question, struct http_request *request)
 {
     const char *sender = http_request_header(request, RAFT_ADDR_HEADER);
-    char host[256], why[ADDRESS_WHY_MAX];
-    uint16_t port;
+    char host[256];
     for (uint32_t i = 0; sender != NULL && i < question->members->n; i++)
         if (strcmp(sender, question->members->at[i]) == 0)
-            return address_parse(sender, false, host, &port, why) &&
-                   http_request_matches_host(request, host);
+            return http_request_matches_host(request, server_host_of(sender, host));
     return false;
 }
 
@@ -79,9 +109,7 @@ static void hand_out(const struct question *question, struct http_request *reque
     json_init_object(&json);
     json_id(&json, "ticket", question->ticket);
     json_string(&json, "join", question->join);
-    json_close(&json, '}');
-    http_reply(request, 200, "application/json", NULL, 0, json_slice(&json));
-    json_fini(&json);
+    question_reply(request, &json);
 }
 
 static bool take_answer(struct question *question, struct http_request *request)

@@ -14,6 +14,9 @@
 
 #include <holdfast/http.h>
 #include <holdfast/http_client.h>
+#include <holdfast/json.h>
+
+#include <cjson/cJSON.h>
 
 #define QUESTION_STATUS_HEADER "Holdfast-Status"
 
@@ -48,5 +51,15 @@ MUST_CHECK enum err question_listen(struct event_base *base, const struct option
                                     struct http_server **out, char *message);
 /* The response of such a node to any request that it does not expect. */
 void question_refuse(struct http_request *request);
+
+/* Closes the outermost object, and sends it with status 200. */
+void question_reply(struct http_request *request, struct json *json);
+
+/* Members of a response.  NULL or false: missing or invalid. */
+const char *answer_text(const cJSON *object, const char *name);
+const char *answer_raft_addr(const cJSON *object);
+bool answer_id(const cJSON *object, const char *name, uint64_t *out);
+/* Whether the other side's certificate names the host of this address. */
+bool certificate_names(struct bufferevent *connection, const char *address);
 
 #endif

@@ -1,7 +1,10 @@
-/* systemd_notify.c - the protocol of sd_notify(3): datagrams to the socket in NOTIFY_SOCKET.  The
+/* supervisor.c - the protocol of sd_notify(3): datagrams to the socket in NOTIFY_SOCKET.  The
  * event loop feeds the watchdog itself, so a loop that hangs is restarted. */
-#include "systemd_notify.h"
+#include "supervisor.h"
 
+#include <holdfast/clock.h>
+
+#include <signal.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
@@ -38,4 +41,36 @@ void systemd_watchdog(uint64_t now_ms)
         return;
     due_ms = now_ms + strtoull(interval, NULL, 10) / 1000 / 3;
     systemd_notify("WATCHDOG=1");
+}
+
+/* ---- waiting, with sigtimedwait: as process 1 of a container, the server would not get the
+ * signals for which it has no handler */
+
+static sigset_t stop_signals(void)
+{
+    sigset_t stops;
+    sigemptyset(&stops);
+    sigaddset(&stops, SIGTERM);
+    sigaddset(&stops, SIGINT);
+    return stops;
+}
+
+void waiting_begin(void)
+{
+    sigset_t stops = stop_signals();
+    signal(SIGHUP, SIG_IGN);
+    pthread_sigmask(SIG_BLOCK, &stops, NULL);
+}
+
+bool waiting_is_stopped(void)
+{
+    sigset_t stops = stop_signals();
+    systemd_watchdog(clock_monotonic_ms());
+    return sigtimedwait(&stops, NULL, &(struct timespec){ .tv_sec = 1 }) >= 0;
+}
+
+void waiting_end(void)
+{
+    sigset_t stops = stop_signals();
+    pthread_sigmask(SIG_UNBLOCK, &stops, NULL);
 }
