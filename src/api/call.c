@@ -5,8 +5,6 @@
  * to the loop and gets them back. */
 #include "call.h"
 #include "client_budgets.h"
-#include "copying_writes.h"
-#include "monitoring/trace_spans.h"
 
 #include <holdfast/admission.h>
 #include <holdfast/overload.h>
@@ -68,7 +66,8 @@ void call_stop_streams(struct worker *worker)
 
 void call_end(struct call *call)
 {
-    call_release_all(call);
+    for (enum api_budget which = 0; which < API_BUDGETS; which++)
+        call_release(call, which, call->held[which]);
     unprotected_calls_end(call);
     if (call->submitted) {
         call->abandoned = true; /* from here on the node's thread may free it */
@@ -115,6 +114,57 @@ void call_from_main(struct call *call, struct worker *worker, void (*next)(struc
         post_to(call, &worker->from_main, next);
     else
         next(call);
+}
+
+/* ---- copying writes.  A revert, or a put that keeps its value, writes far more than its request
+ * carries, and only its result says how much.  So under a limit on bytes per second, a client's
+ * copying writes run one at a time.  The queue belongs to the node's thread. */
+
+static bool copying_is_metered(const struct call *call)
+{
+    const struct op *op = &call->op;
+    struct command command;
+    if (!call->is_metered || op->type != OP_WRITE || op->write.command == NULL ||
+        !admission_limits_bytes(call->worker->api->config.admission) ||
+        command_decode(blob_slice(op->write.command), call->worker->ops, &command) != OK)
+        return false;
+    for (uint32_t i = 0; i < command.n; i++) {
+        const struct kv_op *step = &command.ops[i];
+        if (step->keep_value || (step->type == KV_REVERT && !step->dry_run))
+            return true;
+    }
+    return false;
+}
+
+static struct call *first_of_client(struct api *api, uint64_t client_key)
+{
+    struct call *call;
+    TAILQ_FOREACH (call, &api->copying.calls, copying.link)
+        if (call->client_key == client_key)
+            break;
+    return call;
+}
+
+static void make_due(struct api *api, struct call *call)
+{
+    call->copying.next_due = api->copying.due;
+    api->copying.due = call;
+}
+
+/* Charges the bytes that the call has copied, and schedules its client's next call. */
+static void copying_end(struct call *call, uint64_t now_ms)
+{
+    struct api *api = call->worker->api;
+    const struct command_result *result = op_write_result(&call->op);
+    bool has_copied = result != NULL && result->err == OK && !result->replayed;
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; has_copied && i < result->n; i++)
+        bytes += result->results[i].put_bytes;
+    admission_charge(api->config.admission, call->client_key, bytes, now_ms);
+    TAILQ_REMOVE(&api->copying.calls, call, copying.link);
+    struct call *next = first_of_client(api, call->client_key);
+    if (next != NULL)
+        make_due(api, next);
 }
 
 /* ---- one operation */
@@ -219,7 +269,8 @@ static void submit_due_copying(struct api *api)
     if (api->copying.is_submitting)
         return;
     api->copying.is_submitting = true;
-    for (struct call *call; (call = copying_next(api)) != NULL;) {
+    for (struct call *call; (call = api->copying.due) != NULL;) {
+        api->copying.due = call->copying.next_due;
         uint64_t now_ms = call_now_ms(call);
         uint64_t wait_ms = admission_bytes_wait_ms(api->config.admission, call->client_key,
                                                    call->metered_bytes, now_ms);
@@ -248,12 +299,15 @@ static void on_op_completed(struct op *op)
 
 static void submit(struct call *call)
 {
-    if (call->copying.is_metered) {
-        copying_begin(call);
-        submit_due_copying(call->worker->api);
-    } else {
-        node_submit(call->worker->api->node, &call->op);
+    struct api *api = call->worker->api;
+    if (!call->copying.is_metered) {
+        node_submit(api->node, &call->op);
+        return;
     }
+    TAILQ_INSERT_TAIL(&api->copying.calls, call, copying.link);
+    if (first_of_client(api, call->client_key) == call)
+        make_due(api, call);
+    submit_due_copying(api);
 }
 
 struct op *call_prepare(struct call *call, enum op_type type)
@@ -410,12 +464,6 @@ struct blob *call_command(const struct call *call)
     return op_is_write(&call->op) ? call->op.write.command : call->earlier_command;
 }
 
-uint64_t call_now_ms(const struct call *call)
-{
-    const struct api_config *config = &call->worker->api->config;
-    return config->now_ms(config->arg);
-}
-
 uint64_t call_wall_ms(const struct call *call)
 {
     const struct api_config *config = &call->worker->api->config;
@@ -427,6 +475,16 @@ struct slice call_path_rest(const struct call *call)
     struct slice path = http_request_path(call->http);
     size_t skip = strlen(call->route->path);
     return slice_of((const char *)path.data + skip, path.size - skip);
+}
+
+bool path_strip_suffix(struct slice *rest, const char *suffix)
+{
+    size_t size = strlen(suffix);
+    if (rest->size < size ||
+        memcmp((const char *)rest->data + rest->size - size, suffix, size) != 0)
+        return false;
+    rest->size -= size;
+    return true;
 }
 
 void call_limit_timeout(struct call *call)

@@ -44,7 +44,6 @@ struct route {
     enum route_class class;
     uint64_t parameters; /* PARAM_ bits */
     void (*handle)(struct call *call);
-    enum { FOR_CLIENTS, FOR_BOTH, FOR_NODES } callers; /* the ports it is served on */
     enum route_needs needs;
 };
 
@@ -102,7 +101,7 @@ struct call {
     bool gives_way;                   /* it must end, because other clients need what it holds */
     bool is_metered;
     size_t metered_bytes; /* of the request */
-    struct {              /* see copying_writes.h */
+    struct {              /* see "copying writes" in call.c */
         bool is_metered;
         TAILQ_ENTRY(call) link;
         struct call *next_due;
@@ -129,6 +128,11 @@ struct call {
                          * request */
     char *location;     /* owned */
 };
+
+static inline uint64_t call_now_ms(const struct call *call)
+{
+    return call->worker->api->config.now_ms(call->worker->api->config.arg);
+}
 
 static inline uint64_t call_now_us(const struct call *call)
 {
@@ -179,9 +183,10 @@ struct blob *call_command(const struct call *call);
 void call_continue(struct call *call);
 /* Caps the timeout at one second, for probes and for queries that can do without the leader. */
 void call_limit_timeout(struct call *call);
-uint64_t call_now_ms(const struct call *call);
 uint64_t call_wall_ms(const struct call *call);
 struct slice call_path_rest(const struct call *call); /* what follows the route's prefix */
+/* Takes `suffix` off *rest.  False: it does not end so. */
+bool path_strip_suffix(struct slice *rest, const char *suffix);
 /* Run `next` on the node's thread when called on `worker`'s, and vice versa. */
 void call_to_main(struct call *call, struct worker *worker, void (*next)(struct call *));
 void call_from_main(struct call *call, struct worker *worker, void (*next)(struct call *));
@@ -209,6 +214,9 @@ void call_reply_object(struct call *call, int status, struct json *out);
 struct http_stream *call_reply_stream(struct call *call, const char *content_type,
                                       const struct http_header *more, size_t n_more, uint64_t size,
                                       const struct http_stream_events *events);
+/* "https://" or "http://".  Assumes that all nodes accept the same scheme.  While TLS is optional,
+ * a client keeps the one that it uses; `secure`: its request arrived through TLS. */
+const char *api_url_scheme(const struct api *api, bool secure);
 /* call->etag as a header's value. */
 const char *call_etag(const struct call *call, char out[ETAG_TEXT_MAX]);
 /* For metrics, limits and the audit log; call_reply* do it themselves. */
@@ -286,6 +294,11 @@ void call_log_default_refusal(const struct call *call, enum default_refusal kind
 /* Fills call->idempotency if the route takes these headers; the parameters have been read.  False:
  * a header is malformed. */
 bool idempotency_read(struct call *call, struct problem *problem);
+
+/* ---- monitoring/trace_spans.c; only with a tracer in the configuration */
+
+void spans_begin(struct call *call);
+void spans_end(const struct call *call, int status, uint64_t took_us);
 
 /* ---- etcd/ */
 

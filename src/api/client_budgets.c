@@ -104,9 +104,3 @@ void call_release_op(struct call *call)
     call_release(call, BUDGET_WATCHES, call->held[BUDGET_WATCHES]);
     call_release(call, BUDGET_WRITES, call->held[BUDGET_WRITES]);
 }
-
-void call_release_all(struct call *call)
-{
-    for (enum api_budget which = 0; which < API_BUDGETS; which++)
-        call_release(call, which, call->held[which]);
-}

@@ -17,7 +17,6 @@ void call_release(struct call *call, enum api_budget which, uint64_t amount);
 /* The same for call->op, while the node has it. */
 bool call_hold_op(struct call *call);
 void call_release_op(struct call *call);
-void call_release_all(struct call *call);
 
 /* Starts the worker's timer `give_way` if a budget is overdrawn. */
 void budgets_check(struct worker *worker);

@@ -50,6 +50,8 @@ void backup_get(struct call *call);
 void backup_verified_post(struct call *call);
 void defrag_post(struct call *call);
 void watch_get(struct call *call);
+void watch_cookie_post(struct call *call);
+void watch_cookie_delete(struct call *call);
 void roles_list(struct call *call);
 void roles_get(struct call *call);
 void roles_put(struct call *call);
@@ -70,10 +72,26 @@ void info_member_text(struct json *out, const char *name, const char *text);
 void info_write_cluster(struct json *out, const struct identity *identity); /* id and lineage */
 void info_write_leader(struct json *out, const struct call *call, const struct node_status *status,
                        const struct node_cluster *cluster);
+const struct node_member *info_find_member(const struct node_cluster *cluster,
+                                           raft_id id);          /* or NULL */
+const char *info_member_label(const struct node_member *member); /* its name, or else its address */
+/* When the first certificate expires, in seconds since 1970; 0: there is none. */
+int64_t info_certificate_expiry(const struct api *api);
+/* What may be wrong with this node; holdfast-api(7) says what each alarm means. */
+enum { ALARMS = 14 };
+struct alarm {
+    const char *name;
+    bool is_raised;
+};
+void alarms_of(const struct api *api, const struct node_status *status, struct alarm out[ALARMS]);
 void info_write_alarms(struct json *out, const struct api *api, const struct node_status *status);
 /* Writes an item as an object.  `lease` may be NULL. */
 void kv_write_item(struct json *out, const struct kv_item *item, bool with_value,
                    const struct key_lease *lease);
+/* The page's keys, or only its folders: those that are text as the array `name`, and any others as
+ * `name_b64`. */
+void kv_write_keys(struct json *out, const char *name, const char *name_b64,
+                   const struct kv_page *page, bool only_folders);
 /* Answers a GET with call->op.get.item, and its remaining time to live if it has one. */
 void kv_reply_item(struct call *call);
 /* The request's header Accept names this media type. */
@@ -90,6 +108,10 @@ struct cJSON *kv_parse_body(struct call *call, struct problem *problem); /* plai
  * Operations that pass also fit into a command. */
 bool kv_request_fits(const struct call *call, const char *subject, size_t size,
                      struct problem *problem);
+/* The Authorization header that the request's cookie stands for; false: it has no such cookie. */
+enum { WATCH_COOKIE_CREDENTIAL_MAX = 768 }; /* enough for every valid Authorization header */
+bool watch_cookie_read(const struct http_request *request,
+                       char out[WATCH_COOKIE_CREDENTIAL_MAX + 1]);
 /* Answers a DELETE of a role or token. */
 void auth_deleted(struct call *call);
 

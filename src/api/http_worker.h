@@ -113,7 +113,7 @@ struct api {
     bool hasher_stopped;
     struct budget budgets[API_BUDGETS];
     struct budget buffers;      /* of the connections of all workers */
-    struct {                    /* see copying_writes.h */
+    struct {                    /* see "copying writes" in call.c */
         struct call_list calls; /* only the first call of each client is ready or submitted */
         struct call *due;
         bool is_submitting;

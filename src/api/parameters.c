@@ -293,18 +293,15 @@ bool parameters_parse(const struct http_request *request, uint64_t accepted,
         return true;
     if (!refuse_unknown(request, accepted, problem))
         return false;
+    struct reading reading = { .defaults = defaults, .out = out, .problem = problem };
+    reading.is_put = http_request_method(request) == HTTP_PUT;
     for (size_t i = 0; i < PARAMETERS; i++) {
-        struct reading reading = { table[i].name,
-                                   { NULL, 0 },
-                                   defaults,
-                                   out,
-                                   (char *)out + table[i].to,
-                                   problem,
-                                   http_request_method(request) == HTTP_PUT };
         if ((accepted & table[i].bit) == 0 ||
             !http_request_query(request, table[i].name, &reading.value))
             continue;
         out->given |= table[i].bit;
+        reading.name = table[i].name;
+        reading.to = (char *)out + table[i].to;
         if (table[i].read != NULL && !table[i].read(&reading))
             return false;
     }

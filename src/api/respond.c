@@ -1,8 +1,6 @@
 /* respond.c - turns a call's result into an HTTP response: the common headers, the JSON error
  * object with its hint and outcome, redirects to the leader, and the request counters. */
 #include "call.h"
-#include "monitoring/tls_status.h"
-#include "monitoring/trace_spans.h"
 #include "rest/watch_format.h"
 #include "security/audit_line.h"
 
@@ -11,6 +9,7 @@
 #include <holdfast/memory_limit.h>
 #include <holdfast/panic.h>
 #include <holdfast/text.h>
+#include <holdfast/tls.h>
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -82,6 +81,12 @@ static void add(struct reply_headers *h, const char *name, const char *value)
 {
     ASSERT(h->n < sizeof h->at / sizeof h->at[0]);
     h->at[h->n++] = (struct http_header){ name, value };
+}
+
+const char *api_url_scheme(const struct api *api, bool secure)
+{
+    bool https = tls_is_optional(api->config.tls) ? secure : api->config.tls != NULL;
+    return https ? "https://" : "http://";
 }
 
 void reply_common_headers(const struct worker *worker, bool secure,
@@ -170,11 +175,9 @@ static void add_call_headers(const struct call *call, int status, struct reply_h
 static void fail_memory_limit(struct call *call)
 {
     struct problem problem;
-    struct failure failure = { .problem = &problem, .outcome = OUTCOME_NOT_APPLIED };
     bool applied = call->is_write;
-
-    if (applied)
-        failure.outcome = OUTCOME_APPLIED;
+    struct failure failure = { &problem,
+                               .outcome = applied ? OUTCOME_APPLIED : OUTCOME_NOT_APPLIED };
     problem_set(&problem, ERR_OVERLOADED, "",
                 "%slarge requests and responses in flight have reached the memory limit of "
                 "%" PRIu64 " bytes",
@@ -233,9 +236,9 @@ struct http_stream *call_reply_stream(struct call *call, const char *content_typ
 
 void call_charge(struct call *call, uint64_t bytes)
 {
-    const struct api_config *config = &call->worker->api->config;
     if (call->is_metered)
-        admission_charge(config->admission, call->client_key, bytes, config->now_ms(config->arg));
+        admission_charge(call->worker->api->config.admission, call->client_key, bytes,
+                         call_now_ms(call));
 }
 
 void call_reply_json(struct call *call, int status, struct json *out)
@@ -253,6 +256,7 @@ void call_reply_object(struct call *call, int status, struct json *out)
 
 /* ---- errors */
 
+static const char GENERAL_HINT[] = "see holdfast-api(7)";
 static const char *const hints[ERR_COUNT] = {
     [ERR_TOO_LARGE] = "holdfast-api(7) lists the limits",
     [ERR_KEY_NOT_FOUND] = "GET /kv?prefix= lists all keys",
@@ -294,18 +298,23 @@ static const char *const hints[ERR_COUNT] = {
     [ERR_INTERNAL] = "see the node's log",
 };
 
-/* The hint for an error whose message does not already give advice. */
-static const char *default_hint(enum err err, enum outcome outcome)
-{
-    if (outcome == OUTCOME_UNKNOWN)
-        return "read the keys to learn whether the write was applied, or write with If-Match";
-    return hints[err] != NULL ? hints[err] : "see holdfast-api(7)";
-}
-
 /* Internal errors are reported to clients as ERR_INTERNAL. */
 static enum err public_err(enum err err)
 {
     return err >= ERR_INTERNAL ? ERR_INTERNAL : err;
+}
+
+/* The problem's own hint, or else the usual one for its error. */
+static const char *hint_of(const struct problem *problem, enum outcome outcome, bool has_key)
+{
+    const char *usual = hints[public_err(problem->err)];
+    if (problem->hint[0] != '\0')
+        return problem->hint;
+    if (outcome == OUTCOME_UNKNOWN)
+        return has_key
+                   ? "retry the request on any node with the same Idempotency-Key"
+                   : "read the keys to learn whether the write was applied, or write with If-Match";
+    return usual != NULL ? usual : GENERAL_HINT;
 }
 
 void reply_write_time(struct json *out, const char *name, uint64_t time_ms)
@@ -366,8 +375,6 @@ void call_fail_with(struct call *call, const struct failure *failure)
 {
     const struct problem *problem = failure->problem;
     enum err err = public_err(problem->err);
-    const char *hint =
-        problem->hint[0] != '\0' ? problem->hint : default_hint(err, failure->outcome);
     struct json out;
 
     if (call->dialect != NULL) {
@@ -377,9 +384,7 @@ void call_fail_with(struct call *call, const struct failure *failure)
     json_init(&out);
     /* Without a key, retrying a write is not safe while the first one may still be applied. */
     bool has_key = call->idempotency.key.size > 0;
-    if (has_key && failure->outcome == OUTCOME_UNKNOWN && problem->hint[0] == '\0')
-        hint = "retry the request on any node with the same Idempotency-Key";
-    write_error(&out, err_name(err), problem->message, hint,
+    write_error(&out, err_name(err), problem->message, hint_of(problem, failure->outcome, has_key),
                 err_retryable(err) && !failure->is_final &&
                     (has_key || failure->outcome == OUTCOME_NOT_APPLIED),
                 failure);
@@ -402,9 +407,8 @@ void call_write_problem(struct json *out, const struct problem *problem, uint64_
     const struct failure failure = { .outcome = OUTCOME_NOT_APPLIED,
                                      .oldest_revision =
                                          err == ERR_COMPACTED ? oldest_revision : 0 };
-    const char *hint =
-        problem->hint[0] != '\0' ? problem->hint : default_hint(err, OUTCOME_NOT_APPLIED);
-    write_error(out, err_name(err), problem->message, hint, err_retryable(err), &failure);
+    write_error(out, err_name(err), problem->message, hint_of(problem, OUTCOME_NOT_APPLIED, false),
+                err_retryable(err), &failure);
 }
 
 void call_reject(struct call *call, enum err err, const char *hint, const char *format, ...)
@@ -646,7 +650,7 @@ size_t reply_error_body(void *arg, int status, const char *code, const char *mes
     (void)arg, (void)status;
 
     json_init(&json);
-    write_error(&json, code, message, default_hint(ERR_BAD_REQUEST, OUTCOME_NOT_APPLIED), false,
+    write_error(&json, code, message, GENERAL_HINT, false,
                 &(struct failure){ .outcome = OUTCOME_NOT_APPLIED });
     json_end(&json);
     size_t used = json.size <= size ? json.size : 0;

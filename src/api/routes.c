@@ -1,7 +1,6 @@
 /* routes.c - the table of REST routes, and the dispatch of a request to its handler.  To add a
  * route, add a row here and the handler to handlers.h, and describe it in holdfast-api(7). */
 #include "handlers.h"
-#include "security/watch_cookie.h"
 
 #include <holdfast/grpc.h>
 #include <holdfast/text.h>
@@ -12,132 +11,116 @@ enum { READ_METHODS = HTTP_GET | HTTP_HEAD };
 
 /* The last word of a row is the required permission (call.h).  The compiler rejects a row without a
  * valid word. */
-#define ROUTE(methods, path, prefix, label, class, parameters, handle, callers, needs)             \
-    { methods, path, prefix, label, class, parameters, handle, callers, NEEDS_##needs }
+#define ROUTE(methods, path, prefix, label, class, parameters, handle, needs)                      \
+    { methods, path, prefix, label, CLASS_##class, parameters, handle, NEEDS_##needs }
 
 static const struct route table[] = {
     /* keys; the most frequent first */
-    ROUTE(READ_METHODS, "/kv/", true, "GET /kv/{key}", CLASS_READ,
-          PARAMS_READ | PARAM_RAW | PARAMS_PAST, kv_get, FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_PUT, "/kv/", true, "PUT /kv/{key}", CLASS_WRITE,
-          PARAMS_WRITE | PARAM_IF_REVISION | PARAM_RAW | PARAM_TTL | PARAM_LEASE, kv_put,
-          FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_DELETE, "/kv/", true, "DELETE /kv/{key}", CLASS_WRITE,
-          PARAMS_WRITE | PARAM_IF_REVISION, kv_delete, FOR_CLIENTS, KEYS),
-    ROUTE(READ_METHODS, "/kv", false, "GET /kv", CLASS_LIST,
-          PARAMS_READ | PARAMS_LIST | PARAM_KEY | PARAM_RAW, list_get, FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_PUT, "/kv", false, "PUT /kv?key=", CLASS_WRITE,
+    ROUTE(READ_METHODS, "/kv/", true, "GET /kv/{key}", READ, PARAMS_READ | PARAM_RAW | PARAMS_PAST,
+          kv_get, KEYS),
+    ROUTE(HTTP_PUT, "/kv/", true, "PUT /kv/{key}", WRITE,
+          PARAMS_WRITE | PARAM_IF_REVISION | PARAM_RAW | PARAM_TTL | PARAM_LEASE, kv_put, KEYS),
+    ROUTE(HTTP_DELETE, "/kv/", true, "DELETE /kv/{key}", WRITE, PARAMS_WRITE | PARAM_IF_REVISION,
+          kv_delete, KEYS),
+    ROUTE(READ_METHODS, "/kv", false, "GET /kv", LIST,
+          PARAMS_READ | PARAMS_LIST | PARAM_KEY | PARAM_RAW, list_get, KEYS),
+    ROUTE(HTTP_PUT, "/kv", false, "PUT /kv?key=", WRITE,
           PARAMS_WRITE | PARAM_IF_REVISION | PARAM_RAW | PARAM_KEY | PARAM_TTL | PARAM_LEASE,
-          kv_put, FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_DELETE, "/kv", false, "DELETE /kv", CLASS_WRITE,
-          PARAMS_WRITE | PARAM_IF_REVISION | PARAM_KEY | PARAM_PREFIX, kv_collection_delete,
-          FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_POST, "/touch", false, "POST /touch", CLASS_WRITE,
-          PARAMS_WRITE | PARAM_IF_REVISION | PARAM_KEY | PARAM_TTL, kv_touch, FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_POST, "/batch", false, "POST /batch", CLASS_BATCH, PARAMS_WRITE, batch_post,
-          FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_POST, "/txn", false, "POST /txn", CLASS_BATCH, PARAMS_WRITE, txn_post, FOR_CLIENTS,
+          kv_put, KEYS),
+    ROUTE(HTTP_DELETE, "/kv", false, "DELETE /kv", WRITE,
+          PARAMS_WRITE | PARAM_IF_REVISION | PARAM_KEY | PARAM_PREFIX, kv_collection_delete, KEYS),
+    ROUTE(HTTP_POST, "/touch", false, "POST /touch", WRITE,
+          PARAMS_WRITE | PARAM_IF_REVISION | PARAM_KEY | PARAM_TTL, kv_touch, KEYS),
+    ROUTE(HTTP_POST, "/batch", false, "POST /batch", BATCH, PARAMS_WRITE, batch_post, KEYS),
+    ROUTE(HTTP_POST, "/txn", false, "POST /txn", BATCH, PARAMS_WRITE, txn_post, KEYS),
+    ROUTE(HTTP_GET, "/watch", false, "GET /watch", OTHER, PARAMS_READ | PARAMS_WATCH, watch_get,
           KEYS),
-    ROUTE(HTTP_GET, "/watch", false, "GET /watch", CLASS_OTHER, PARAMS_READ | PARAMS_WATCH,
-          watch_get, FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_POST, "/watch/cookie", false, "POST /watch/cookie", CLASS_OTHER, PARAM_TIMEOUT,
-          watch_cookie_post, FOR_CLIENTS, IDENTITY),
-    ROUTE(HTTP_DELETE, "/watch/cookie", false, "DELETE /watch/cookie", CLASS_OTHER, PARAM_TIMEOUT,
-          watch_cookie_delete, FOR_CLIENTS, NOTHING),
-    ROUTE(READ_METHODS, "/history", false, "GET /history", CLASS_LIST, PARAMS_READ | PARAMS_HISTORY,
-          past_history, FOR_CLIENTS, KEYS),
-    ROUTE(READ_METHODS, "/usage", false, "GET /usage", CLASS_LIST,
-          PARAMS_READ | PARAM_PREFIX | PARAM_START, usage_get, FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_POST, "/revert", false, "POST /revert", CLASS_WRITE, PARAMS_WRITE, revert_post,
-          FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_POST, "/compact", false, "POST /compact", CLASS_OTHER, PARAMS_FORWARDED,
-          past_compact, FOR_CLIENTS, OPERATE),
-    ROUTE(READ_METHODS, "/leases", false, "GET /leases", CLASS_OTHER,
-          PARAMS_READ | PARAM_LIMIT | PARAM_CURSOR, lease_list, FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_POST, "/leases", false, "POST /leases", CLASS_WRITE, PARAMS_WRITE, lease_grant,
-          FOR_CLIENTS, KEYS),
-    ROUTE(READ_METHODS, "/leases/", true, "GET /leases/{lease}", CLASS_OTHER,
-          PARAMS_FORWARDED | PARAM_CURSOR, lease_get, FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_POST, "/leases/", true, "POST /leases/{lease}/keepalive", CLASS_WRITE,
-          PARAMS_FORWARDED, lease_post, FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_DELETE, "/leases/", true, "DELETE /leases/{lease}", CLASS_WRITE, PARAMS_WRITE,
-          lease_delete, FOR_CLIENTS, KEYS),
-    ROUTE(READ_METHODS, "/locks/", true, "GET /locks/{lock}", CLASS_OTHER, PARAMS_READ, lock_get,
-          FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_POST, "/locks/", true, "POST /locks/{lock}", CLASS_WRITE,
-          PARAM_TIMEOUT | PARAM_TTL | PARAM_WAIT | PARAM_IDEMPOTENCY, lock_take, FOR_CLIENTS, KEYS),
-    ROUTE(HTTP_DELETE, "/locks/", true, "DELETE /locks/{lock}", CLASS_WRITE,
-          PARAM_TIMEOUT | PARAM_LEASE | PARAM_IDEMPOTENCY, lock_release, FOR_CLIENTS, KEYS),
+    ROUTE(HTTP_POST, "/watch/cookie", false, "POST /watch/cookie", OTHER, PARAM_TIMEOUT,
+          watch_cookie_post, IDENTITY),
+    ROUTE(HTTP_DELETE, "/watch/cookie", false, "DELETE /watch/cookie", OTHER, PARAM_TIMEOUT,
+          watch_cookie_delete, NOTHING),
+    ROUTE(READ_METHODS, "/history", false, "GET /history", LIST, PARAMS_READ | PARAMS_HISTORY,
+          past_history, KEYS),
+    ROUTE(READ_METHODS, "/usage", false, "GET /usage", LIST,
+          PARAMS_READ | PARAM_PREFIX | PARAM_START, usage_get, KEYS),
+    ROUTE(HTTP_POST, "/revert", false, "POST /revert", WRITE, PARAMS_WRITE, revert_post, KEYS),
+    ROUTE(HTTP_POST, "/compact", false, "POST /compact", OTHER, PARAMS_FORWARDED, past_compact,
+          OPERATE),
+    ROUTE(READ_METHODS, "/leases", false, "GET /leases", OTHER,
+          PARAMS_READ | PARAM_LIMIT | PARAM_CURSOR, lease_list, KEYS),
+    ROUTE(HTTP_POST, "/leases", false, "POST /leases", WRITE, PARAMS_WRITE, lease_grant, KEYS),
+    ROUTE(READ_METHODS, "/leases/", true, "GET /leases/{lease}", OTHER,
+          PARAMS_FORWARDED | PARAM_CURSOR, lease_get, KEYS),
+    ROUTE(HTTP_POST, "/leases/", true, "POST /leases/{lease}/keepalive", WRITE, PARAMS_FORWARDED,
+          lease_post, KEYS),
+    ROUTE(HTTP_DELETE, "/leases/", true, "DELETE /leases/{lease}", WRITE, PARAMS_WRITE,
+          lease_delete, KEYS),
+    ROUTE(READ_METHODS, "/locks/", true, "GET /locks/{lock}", OTHER, PARAMS_READ, lock_get, KEYS),
+    ROUTE(HTTP_POST, "/locks/", true, "POST /locks/{lock}", WRITE,
+          PARAM_TIMEOUT | PARAM_TTL | PARAM_WAIT | PARAM_IDEMPOTENCY, lock_take, KEYS),
+    ROUTE(HTTP_DELETE, "/locks/", true, "DELETE /locks/{lock}", WRITE,
+          PARAM_TIMEOUT | PARAM_LEASE | PARAM_IDEMPOTENCY, lock_release, KEYS),
     /* the node and the cluster */
-    ROUTE(READ_METHODS, "/cluster/info", false, "GET /cluster/info", CLASS_OTHER, PARAM_TIMEOUT,
-          cluster_info, FOR_CLIENTS, IDENTITY),
-    ROUTE(READ_METHODS, "/cluster/members", false, "GET /cluster/members", CLASS_OTHER,
-          PARAM_TIMEOUT, cluster_members, FOR_CLIENTS, IDENTITY),
-    ROUTE(HTTP_POST, "/cluster/members", false, "POST /cluster/members", CLASS_OTHER,
-          PARAMS_FORWARDED, members_add, FOR_BOTH, MEMBERS),
-    ROUTE(HTTP_DELETE, "/cluster/members/", true, "DELETE /cluster/members/{member}", CLASS_OTHER,
-          PARAMS_FORWARDED | PARAM_FORCE, members_delete, FOR_CLIENTS, MEMBERS),
+    ROUTE(READ_METHODS, "/cluster/info", false, "GET /cluster/info", OTHER, PARAM_TIMEOUT,
+          cluster_info, IDENTITY),
+    ROUTE(READ_METHODS, "/cluster/members", false, "GET /cluster/members", OTHER, PARAM_TIMEOUT,
+          cluster_members, IDENTITY),
+    ROUTE(HTTP_POST, "/cluster/members", false, "POST /cluster/members", OTHER, PARAMS_FORWARDED,
+          members_add, MEMBERS),
+    ROUTE(HTTP_DELETE, "/cluster/members/", true, "DELETE /cluster/members/{member}", OTHER,
+          PARAMS_FORWARDED | PARAM_FORCE, members_delete, MEMBERS),
     ROUTE(HTTP_POST, "/cluster/members/", true, "POST /cluster/members/{member}/promote|replace",
-          CLASS_OTHER, PARAMS_FORWARDED | PARAM_FORCE, members_post, FOR_CLIENTS, MEMBERS),
-    ROUTE(HTTP_POST, "/cluster/leader", false, "POST /cluster/leader", CLASS_OTHER,
-          PARAMS_FORWARDED, members_leader, FOR_CLIENTS, MEMBERS),
-    ROUTE(HTTP_POST, "/cluster/finalize", false, "POST /cluster/finalize", CLASS_OTHER,
-          PARAMS_FORWARDED, members_finalize, FOR_CLIENTS, ROOT),
-    ROUTE(HTTP_GET, "/snapshot", false, "GET /snapshot", CLASS_OTHER, PARAMS_READ, backup_get,
-          FOR_CLIENTS, BACKUP),
-    ROUTE(HTTP_POST, "/snapshot/verified", false, "POST /snapshot/verified", CLASS_OTHER,
-          PARAMS_FORWARDED, backup_verified_post, FOR_CLIENTS, BACKUP),
-    ROUTE(HTTP_POST, "/defrag", false, "POST /defrag", CLASS_OTHER,
-          PARAM_TIMEOUT | PARAM_CONSISTENCY, defrag_post, FOR_CLIENTS, OPERATE),
-    ROUTE(HTTP_POST, "/import", false, "POST /import", CLASS_OTHER, PARAMS_WRITE, import_post,
-          FOR_CLIENTS, OPERATE),
+          OTHER, PARAMS_FORWARDED | PARAM_FORCE, members_post, MEMBERS),
+    ROUTE(HTTP_POST, "/cluster/leader", false, "POST /cluster/leader", OTHER, PARAMS_FORWARDED,
+          members_leader, MEMBERS),
+    ROUTE(HTTP_POST, "/cluster/finalize", false, "POST /cluster/finalize", OTHER, PARAMS_FORWARDED,
+          members_finalize, ROOT),
+    ROUTE(HTTP_GET, "/snapshot", false, "GET /snapshot", OTHER, PARAMS_READ, backup_get, BACKUP),
+    ROUTE(HTTP_POST, "/snapshot/verified", false, "POST /snapshot/verified", OTHER,
+          PARAMS_FORWARDED, backup_verified_post, BACKUP),
+    ROUTE(HTTP_POST, "/defrag", false, "POST /defrag", OTHER, PARAM_TIMEOUT | PARAM_CONSISTENCY,
+          defrag_post, OPERATE),
+    ROUTE(HTTP_POST, "/import", false, "POST /import", OTHER, PARAMS_WRITE, import_post, OPERATE),
     /* roles and tokens */
-    ROUTE(READ_METHODS, "/auth/whoami", false, "GET /auth/whoami", CLASS_OTHER, PARAMS_READ,
-          tokens_whoami, FOR_CLIENTS, IDENTITY),
-    ROUTE(READ_METHODS, "/auth/roles", false, "GET /auth/roles", CLASS_OTHER, PARAMS_READ,
-          roles_list, FOR_CLIENTS, AUTH),
-    ROUTE(READ_METHODS, "/auth/roles/", true, "GET /auth/roles/{role}", CLASS_OTHER, PARAMS_READ,
-          roles_get, FOR_CLIENTS, AUTH),
-    ROUTE(HTTP_PUT, "/auth/roles/", true, "PUT /auth/roles/{role}", CLASS_OTHER, PARAMS_WRITE,
-          roles_put, FOR_CLIENTS, AUTH),
-    ROUTE(HTTP_DELETE, "/auth/roles/", true, "DELETE /auth/roles/{role}", CLASS_OTHER, PARAMS_WRITE,
-          roles_delete, FOR_CLIENTS, AUTH),
-    ROUTE(READ_METHODS, "/auth/tokens", false, "GET /auth/tokens", CLASS_OTHER, PARAMS_READ,
-          tokens_list, FOR_CLIENTS, AUTH),
-    ROUTE(HTTP_POST, "/auth/tokens", false, "POST /auth/tokens", CLASS_OTHER, PARAMS_WRITE,
-          tokens_post, FOR_CLIENTS, AUTH),
-    ROUTE(HTTP_DELETE, "/auth/tokens/", true, "DELETE /auth/tokens/{token}", CLASS_OTHER,
-          PARAMS_WRITE, tokens_delete, FOR_CLIENTS, AUTH),
-    ROUTE(READ_METHODS, "/status", false, "GET /status", CLASS_OTHER, 0, info_status, FOR_CLIENTS,
-          IDENTITY),
-    ROUTE(READ_METHODS, "/stats", false, "GET /stats", CLASS_OTHER, 0, stats_get, FOR_CLIENTS,
-          IDENTITY),
-    ROUTE(READ_METHODS, "/metrics", false, "GET /metrics", CLASS_OTHER, 0, metrics_get, FOR_CLIENTS,
-          IDENTITY),
-    ROUTE(READ_METHODS, "/ui", false, "GET /ui", CLASS_OTHER, 0, console_get, FOR_CLIENTS, NOTHING),
-    ROUTE(READ_METHODS, "/ui/", true, "GET /ui/{file}", CLASS_OTHER, 0, console_get, FOR_CLIENTS,
-          NOTHING),
-    ROUTE(HTTP_POST, "/admin/reload", false, "POST /admin/reload", CLASS_OTHER, PARAM_TIMEOUT,
-          reload_post, FOR_CLIENTS, OPERATE),
-    ROUTE(READ_METHODS, "/health", false, "GET /health", CLASS_OTHER,
-          PARAM_TIMEOUT | PARAM_SERIALIZABLE | PARAM_EXCLUDE, health_get, FOR_CLIENTS, OPTIONAL),
-    ROUTE(READ_METHODS, "/livez", false, "GET /livez", CLASS_OTHER, PARAM_VERBOSE | PARAM_EXCLUDE,
-          health_livez, FOR_CLIENTS, PROBE),
-    ROUTE(READ_METHODS, "/livez/", true, "GET /livez/{check}", CLASS_OTHER, PARAM_VERBOSE,
-          health_check, FOR_CLIENTS, PROBE),
-    ROUTE(READ_METHODS, "/readyz", false, "GET /readyz", CLASS_OTHER, PARAM_VERBOSE | PARAM_EXCLUDE,
-          health_readyz, FOR_CLIENTS, PROBE),
-    ROUTE(READ_METHODS, "/readyz/", true, "GET /readyz/{check}", CLASS_OTHER, PARAM_VERBOSE,
-          health_check, FOR_CLIENTS, PROBE),
-    ROUTE(READ_METHODS, "/leader", false, "GET /leader", CLASS_OTHER, 0, health_leader, FOR_CLIENTS,
+    ROUTE(READ_METHODS, "/auth/whoami", false, "GET /auth/whoami", OTHER, PARAMS_READ,
+          tokens_whoami, IDENTITY),
+    ROUTE(READ_METHODS, "/auth/roles", false, "GET /auth/roles", OTHER, PARAMS_READ, roles_list,
+          AUTH),
+    ROUTE(READ_METHODS, "/auth/roles/", true, "GET /auth/roles/{role}", OTHER, PARAMS_READ,
+          roles_get, AUTH),
+    ROUTE(HTTP_PUT, "/auth/roles/", true, "PUT /auth/roles/{role}", OTHER, PARAMS_WRITE, roles_put,
+          AUTH),
+    ROUTE(HTTP_DELETE, "/auth/roles/", true, "DELETE /auth/roles/{role}", OTHER, PARAMS_WRITE,
+          roles_delete, AUTH),
+    ROUTE(READ_METHODS, "/auth/tokens", false, "GET /auth/tokens", OTHER, PARAMS_READ, tokens_list,
+          AUTH),
+    ROUTE(HTTP_POST, "/auth/tokens", false, "POST /auth/tokens", OTHER, PARAMS_WRITE, tokens_post,
+          AUTH),
+    ROUTE(HTTP_DELETE, "/auth/tokens/", true, "DELETE /auth/tokens/{token}", OTHER, PARAMS_WRITE,
+          tokens_delete, AUTH),
+    ROUTE(READ_METHODS, "/status", false, "GET /status", OTHER, 0, info_status, IDENTITY),
+    ROUTE(READ_METHODS, "/stats", false, "GET /stats", OTHER, 0, stats_get, IDENTITY),
+    ROUTE(READ_METHODS, "/metrics", false, "GET /metrics", OTHER, 0, metrics_get, IDENTITY),
+    ROUTE(READ_METHODS, "/ui", false, "GET /ui", OTHER, 0, console_get, NOTHING),
+    ROUTE(READ_METHODS, "/ui/", true, "GET /ui/{file}", OTHER, 0, console_get, NOTHING),
+    ROUTE(HTTP_POST, "/admin/reload", false, "POST /admin/reload", OTHER, PARAM_TIMEOUT,
+          reload_post, OPERATE),
+    ROUTE(READ_METHODS, "/health", false, "GET /health", OTHER,
+          PARAM_TIMEOUT | PARAM_SERIALIZABLE | PARAM_EXCLUDE, health_get, OPTIONAL),
+    ROUTE(READ_METHODS, "/livez", false, "GET /livez", OTHER, PARAM_VERBOSE | PARAM_EXCLUDE,
+          health_livez, PROBE),
+    ROUTE(READ_METHODS, "/livez/", true, "GET /livez/{check}", OTHER, PARAM_VERBOSE, health_check,
           PROBE),
-    ROUTE(READ_METHODS, "/version", false, "GET /version", CLASS_OTHER, 0, info_version,
-          FOR_CLIENTS, DISCOVERY),
-    ROUTE(READ_METHODS, "/openapi.json", false, "GET /openapi.json", CLASS_OTHER, 0, openapi_get,
-          FOR_CLIENTS, IDENTITY),
-    ROUTE(READ_METHODS, "/", false, "GET /", CLASS_OTHER, 0, info_routes, FOR_CLIENTS, IDENTITY),
-    ROUTE(HTTP_GET, "/raft/whois", false, "GET /raft/whois", CLASS_OTHER, 0, cluster_whois,
-          FOR_NODES, PEER),
+    ROUTE(READ_METHODS, "/readyz", false, "GET /readyz", OTHER, PARAM_VERBOSE | PARAM_EXCLUDE,
+          health_readyz, PROBE),
+    ROUTE(READ_METHODS, "/readyz/", true, "GET /readyz/{check}", OTHER, PARAM_VERBOSE, health_check,
+          PROBE),
+    ROUTE(READ_METHODS, "/leader", false, "GET /leader", OTHER, 0, health_leader, PROBE),
+    ROUTE(READ_METHODS, "/version", false, "GET /version", OTHER, 0, info_version, DISCOVERY),
+    ROUTE(READ_METHODS, "/openapi.json", false, "GET /openapi.json", OTHER, 0, openapi_get,
+          IDENTITY),
+    ROUTE(READ_METHODS, "/", false, "GET /", OTHER, 0, info_routes, IDENTITY),
+    ROUTE(HTTP_GET, "/raft/whois", false, "GET /raft/whois", OTHER, 0, cluster_whois, PEER),
 };
 
 enum { ROUTES = sizeof table / sizeof table[0] };
@@ -149,11 +132,13 @@ const struct route *routes_all(size_t *n)
     return table;
 }
 
+/* The raft port serves only its own routes, and the request to join. */
 static bool path_matches(const struct route *route, struct slice path, bool from_node)
 {
     struct slice own = slice_text(route->path);
-    return route->callers != (from_node ? FOR_CLIENTS : FOR_NODES) &&
-           (route->prefix ? slice_has_prefix(path, own) : slice_equal(path, own));
+    bool is_on_port =
+        route->needs == NEEDS_PEER ? from_node : !from_node || route->handle == members_add;
+    return is_on_port && (route->prefix ? slice_has_prefix(path, own) : slice_equal(path, own));
 }
 
 /* ---- no such route */
@@ -176,7 +161,7 @@ static const struct route *nearest_route(struct slice path)
             asked.size = (size_t)(slash - bytes) + 1;
         }
         if (own.size < 3 || own.size > NEAR_MAX || asked.size > NEAR_MAX ||
-            table[i].callers == FOR_NODES)
+            table[i].needs == NEEDS_PEER)
             continue;
         size_t steps = text_distance(asked, own);
         if (steps < best_distance) {
@@ -185,18 +170,6 @@ static const struct route *nearest_route(struct slice path)
         }
     }
     return near;
-}
-
-static void refuse_path(struct call *call, struct slice path)
-{
-    struct problem problem;
-    const struct route *near = nearest_route(path);
-
-    problem_set(&problem, ERR_NO_ROUTE, "", "there is nothing at %s", problem_quote(path).text);
-    if (near != NULL)
-        snprintf(problem.hint, sizeof problem.hint,
-                 "did you mean %s? GET / lists the available paths", strchr(near->label, '/'));
-    call_fail(call, &problem);
 }
 
 /* Answers 404 or 405. */
@@ -211,15 +184,18 @@ static void refuse_route(struct call *call, enum http_method method, struct slic
                   { HTTP_POST, "POST" },
                   { HTTP_DELETE, "DELETE" } };
     uint32_t methods = 0;
-    char allow[64] = "";
-    struct problem problem;
+    char allow[64] = "", hint[PROBLEM_TEXT_MAX] = "";
     const char *used = "this method";
 
     for (size_t i = 0; i < ROUTES; i++)
         if (path_matches(&table[i], path, false))
             methods |= table[i].methods;
     if (methods == 0) {
-        refuse_path(call, path);
+        const struct route *near = nearest_route(path);
+        if (near != NULL)
+            snprintf(hint, sizeof hint, "did you mean %s? GET / lists the available paths",
+                     strchr(near->label, '/'));
+        call_reject(call, ERR_NO_ROUTE, hint, "there is nothing at %s", problem_quote(path).text);
         return;
     }
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
@@ -228,11 +204,10 @@ static void refuse_route(struct call *call, enum http_method method, struct slic
         if (methods & names[i].method)
             text_append(allow, sizeof allow, ", ", names[i].name);
     }
-    problem_set(&problem, ERR_METHOD_NOT_ALLOWED, "", "%s does not support %s",
-                problem_quote(path).text, used);
-    snprintf(problem.hint, sizeof problem.hint, "allowed methods: %s", allow);
+    snprintf(hint, sizeof hint, "allowed methods: %s", allow);
     call->allow = allow;
-    call_fail(call, &problem);
+    call_reject(call, ERR_METHOD_NOT_ALLOWED, hint, "%s does not support %s",
+                problem_quote(path).text, used);
 }
 
 /* ---- the request's route */

@@ -4,7 +4,6 @@
  * Above all it forwards no changes of the members: it cannot know whether a client may make them.
  * A credential that it cannot verify is not wrong, so such a client is sent on as well. */
 #include "handlers.h"
-#include "monitoring/tls_status.h"
 
 #include <holdfast/text.h>
 

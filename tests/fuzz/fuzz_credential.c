@@ -55,8 +55,8 @@ static void check_role(struct slice body)
     } else {
         FUZZ_MUST(problem.err != OK && problem.message[0] != '\0');
     }
-    json_free(second);
-    json_free(tree);
+    cJSON_Delete(second);
+    cJSON_Delete(tree);
 }
 
 static void check_token(struct slice body)
@@ -73,7 +73,7 @@ static void check_token(struct slice body)
     } else {
         FUZZ_MUST(problem.err != OK && problem.message[0] != '\0');
     }
-    json_free(tree);
+    cJSON_Delete(tree);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -5,7 +5,6 @@
 #include "src/client/internal.h"
 #include "src/api/rest/batch_parser.h"
 #include "src/api/rest/json_reader.h"
-#include "src/api/rest/txn_parser.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <unistr.h>
@@ -39,13 +38,13 @@ static void fuzz_value(struct slice body)
         buffer_text(&text, "}");
         FUZZ_MUST(json_read_value(slice_of(text.data, text.size), &again_tree, &again, &problem));
         FUZZ_MUST(slice_equal(again, value));
-        json_free(again_tree);
+        cJSON_Delete(again_tree);
         buffer_free(&text);
     } else {
         check_problem(&problem);
     }
-    json_free(tree);
-    json_free(slow_tree);
+    cJSON_Delete(tree);
+    cJSON_Delete(slow_tree);
 }
 
 /* ---- batch */
@@ -116,7 +115,7 @@ static void check_reencoded(const struct kv_op *ops, uint32_t n)
     struct cJSON *tree = json_parse(slice_of(text.data, text.size), &problem);
     FUZZ_MUST(tree != NULL && batch_read(tree, again, &n_again, &problem) && n_again == n);
     check_same(ops, again, n);
-    json_free(tree);
+    cJSON_Delete(tree);
     buffer_free(&text);
 }
 
@@ -149,7 +148,7 @@ static void fuzz_batch(struct slice body)
         check_problem(&problem);
         FUZZ_MUST(!batch_read_fast(body, ops, &n));
     }
-    json_free(tree);
+    cJSON_Delete(tree);
 }
 
 /* ---- transactions */
@@ -172,7 +171,7 @@ static void fuzz_txn(struct slice body)
     } else {
         check_problem(&problem);
     }
-    json_free(tree);
+    cJSON_Delete(tree);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

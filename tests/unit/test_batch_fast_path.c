@@ -27,7 +27,7 @@ static bool agrees(struct slice body)
         ck_assert(slice_equal(fast[i].key, slow[i].key));
         ck_assert(slice_equal(fast[i].value, slow[i].value));
     }
-    json_free(tree);
+    cJSON_Delete(tree);
     return true;
 }
 

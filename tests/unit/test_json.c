@@ -281,7 +281,7 @@ static const char *read_object(const char *body, struct json_value *values)
     struct cJSON *tree = json_parse(slice_text(body), &problem);
     bool good = tree != NULL && json_read_object(tree, specs, 4, "here: ", values, &problem);
     if (tree != NULL)
-        json_free(tree);
+        cJSON_Delete(tree);
     return good ? NULL : problem.message;
 }
 
@@ -361,7 +361,7 @@ static void read_by(bool slowly, struct slice body, struct outcome_of *out)
             memcpy(out->value, value.data, value.size);
         out->size = value.size;
     }
-    json_free(tree);
+    cJSON_Delete(tree);
 }
 
 static bool expect_same(struct slice body)

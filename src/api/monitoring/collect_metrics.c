@@ -1,7 +1,7 @@
 /* collect_metrics.c - collects what /stats and /metrics report: from the node, then from thread to
  * thread, since each reads its own counters. */
+#include "../handlers.h"
 #include "metrics.h"
-#include "tls_status.h"
 
 #include <holdfast/log.h>
 
@@ -75,7 +75,7 @@ static void visit_main(struct call *call)
             config->network_stats(config->arg, &collected->network);
         if (config->tracer != NULL)
             tracer_stats(config->tracer, &collected->tracer);
-        collected->certificate_expiry_s = (uint64_t)tls_status_expiry(api);
+        collected->certificate_expiry_s = (uint64_t)info_certificate_expiry(api);
         collected->log_lines_dropped = log_dropped_lines();
         collected->loop_cpu_us = config->cpu_us(config->arg);
         collected->space_low = collected->status.space_low;

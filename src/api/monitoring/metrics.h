@@ -46,9 +46,10 @@ struct metric {
 
 extern const struct metric metrics_table[];
 extern const size_t metrics_n;
+extern const char *const route_class_names[ROUTE_CLASSES];
 const void *metric_value(const struct metric *metric, const struct collected *collected);
 
-/* etcd_metrics.c: rows for /metrics whose names follow "etcd_". */
+/* Rows for /metrics whose names follow "etcd_". */
 extern const struct metric etcd_metrics_table[];
 extern const size_t etcd_metrics_n;
 void etcd_metrics_derive(struct collected *collected);

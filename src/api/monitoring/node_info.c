@@ -1,16 +1,17 @@
-/* node_info.c - information about this node: /status, /version, and the list of routes. */
+/* node_info.c - information about this node: /status with its alarms, /version, and the routes. */
 #include "../handlers.h"
-#include "alarms.h"
-#include "tls_status.h"
 
+#include <holdfast/admission.h>
+#include <holdfast/limits.h>
 #include <holdfast/overload.h>
 #include <holdfast/text.h>
+#include <holdfast/tls.h>
 
 #include <event2/event.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { WAITING_SILENCE_MS = 2000 };
+enum { WAITING_SILENCE_MS = 2000, SLOW_DISK_US = 250 * 1000, DAY_S = 24 * 60 * 60 };
 
 const char *info_state_name(enum raft_role role)
 {
@@ -33,6 +34,19 @@ void info_member_text(struct json *out, const char *name, const char *text)
         json_null(out, name);
 }
 
+const struct node_member *info_find_member(const struct node_cluster *cluster, raft_id id)
+{
+    for (uint32_t i = 0; i < cluster->n; i++)
+        if (cluster->at[i].id == id)
+            return &cluster->at[i];
+    return NULL;
+}
+
+const char *info_member_label(const struct node_member *member)
+{
+    return member->name[0] != '\0' ? member->name : member->raft_addr;
+}
+
 void info_write_cluster(struct json *out, const struct identity *identity)
 {
     char lineage[LINEAGE_TEXT_MAX];
@@ -45,30 +59,90 @@ void info_write_cluster(struct json *out, const struct identity *identity)
 void info_write_leader(struct json *out, const struct call *call, const struct node_status *status,
                        const struct node_cluster *cluster)
 {
-    const char *name = NULL;
+    const struct node_member *leader = info_find_member(cluster, status->leader);
     char url[ADDRESS_MAX + sizeof "https://"] = "";
 
-    for (uint32_t i = 0; i < cluster->n; i++)
-        if (cluster->at[i].id == status->leader)
-            name = cluster->at[i].name;
     info_member_id(out, "leader", status->leader);
-    info_member_text(out, "leader_name", name);
+    info_member_text(out, "leader_name", leader != NULL ? leader->name : NULL);
     if (status->leader != 0 && status->leader_http[0] != '\0')
         stpcpy(stpcpy(url, api_url_scheme(call->worker->api, call->is_secure)),
                status->leader_http);
     info_member_text(out, "leader_url", url);
 }
 
+/* ---- certificates */
+
+int64_t info_certificate_expiry(const struct api *api)
+{
+    int64_t clients = api->config.tls != NULL ? tls_expires(api->config.tls) : 0;
+    int64_t peers = api->config.peer_tls != NULL ? tls_expires(api->config.peer_tls) : 0;
+    return clients == 0 || (peers != 0 && peers < clients) ? peers : clients;
+}
+
+/* Until the first certificate expires, negative from then on; INT64_MAX: there is none. */
+static int64_t days_left(const struct api *api, uint64_t wall_ms)
+{
+    int64_t first = info_certificate_expiry(api), left = first - (int64_t)(wall_ms / 1000);
+    return first == 0 ? INT64_MAX : left < 0 ? -1 - -left / DAY_S : left / DAY_S;
+}
+
+static const char *tls_kind(const struct tls *tls)
+{
+    return tls == NULL ? "none" : tls_expires(tls) != 0 ? "certificate" : "cluster_key";
+}
+
+static void write_tls(struct json *out, const struct api *api, uint64_t wall_ms)
+{
+    int64_t first = info_certificate_expiry(api), days = days_left(api, wall_ms);
+    json_open(out, "tls", '{');
+    json_text(out, "clients", tls_kind(api->config.tls));
+    json_text(out, "peers", tls_kind(api->config.peer_tls));
+    if (first > 0)
+        reply_write_time(out, "expires", (uint64_t)first * 1000);
+    else
+        json_null(out, "expires");
+    json_u64_or_null(out, "days_left", first > 0, days > 0 ? (uint64_t)days : 0);
+    json_close(out, '}');
+}
+
+/* ---- alarms.  An alarm has no state of its own, so it ends with its cause. */
+
+void alarms_of(const struct api *api, const struct node_status *status, struct alarm out[ALARMS])
+{
+    const struct admission *admission = api->config.admission;
+    bool has_auth_flag = admission != NULL && admission_requires_auth(admission);
+    bool requires_auth = status->auth_enabled || (has_auth_flag && !api->config.auth_is_optional);
+    const struct alarm all[] = {
+        { "disk_stalled", status->disk_stalled },
+        { "disk_slow",
+          status->log_write_us > SLOW_DISK_US || (status->degraded >> DEGRADED_DISK & 1) },
+        { "network_slow", status->degraded >> DEGRADED_NETWORK & 1 },
+        { "clock_wrong", status->degraded >> DEGRADED_CLOCK & 1 },
+        { "no_space", status->no_space },
+        { "quota", status->at_quota },
+        { "state_damaged", status->repairing },
+        { "state_differs", status->divergence == DIVERGENCE_CONFIRMED },
+        { "state_undecided", status->divergence == DIVERGENCE_UNDECIDED },
+        { "certificate_expires", days_left(api, status->wall_ms) < CERTIFICATE_WARN_DAYS },
+        { "auth_open", status->has_identities && !requires_auth },
+        { "importing", status->importing },
+        { "split", status->split },
+        { "unknown_entry", status->unknown_entry != 0 },
+    };
+    _Static_assert(sizeof all / sizeof all[0] == ALARMS, "ALARMS counts the rows");
+    memcpy(out, all, sizeof all);
+}
+
 /* ---- /status */
 
 void info_write_alarms(struct json *out, const struct api *api, const struct node_status *status)
 {
-    bool raised[ALARMS];
-    alarms_of(api, status, raised);
+    struct alarm alarms[ALARMS];
+    alarms_of(api, status, alarms);
     json_open(out, "alarms", '[');
     for (int i = 0; i < ALARMS; i++)
-        if (raised[i])
-            json_text(out, NULL, alarm_name((enum alarm)i));
+        if (alarms[i].is_raised)
+            json_text(out, NULL, alarms[i].name);
     json_close(out, ']');
 }
 
@@ -178,9 +252,9 @@ static void write_transfer(struct json *out, const struct node_cluster *cluster,
     char what[PROGRESS_TEXT_MAX], text[PROGRESS_TEXT_MAX];
     uint64_t remaining_ms = progress_remaining_ms(&transfer->progress);
     snprintf(what, sizeof what, "%s", kinds[transfer->kind].what);
-    for (const struct node_member *to = cluster->at; to < cluster->at + cluster->n; to++)
-        if (to->id == transfer->to)
-            text_append(what, sizeof what, " to ", to->name[0] != '\0' ? to->name : to->raft_addr);
+    const struct node_member *to = info_find_member(cluster, transfer->to);
+    if (to != NULL)
+        text_append(what, sizeof what, " to ", info_member_label(to));
     progress_text(what, &transfer->progress, text);
     json_open(out, NULL, '{');
     json_text(out, "kind", kinds[transfer->kind].name);
@@ -259,7 +333,7 @@ static void write_redundancy(struct json *out, const struct node_status *status,
     json_open(out, "can_lead", '[');
     for (const struct node_member *at = cluster->at; at < cluster->at + cluster->n; at++)
         if (at->can_lead && (at->id != status->id || status->refused_by_mark == 0))
-            json_text(out, NULL, at->name[0] != '\0' ? at->name : at->raft_addr);
+            json_text(out, NULL, info_member_label(at));
     json_close(out, ']');
 }
 
@@ -304,7 +378,7 @@ static void status_done(struct call *call)
     json_text(&out, "storage", api->config.storage);
     json_text(&out, "version", PACKAGE_VERSION);
     json_u64(&out, "cluster_version", status->cluster_version);
-    json_u64(&out, "uptime_ms", api->config.now_ms(api->config.arg) - api->started_ms);
+    json_u64(&out, "uptime_ms", call_now_ms(call) - api->started_ms);
     json_u64(&out, "time_ms", status->wall_ms);
     json_bool(&out, "stopping", status->stopping);
     if (status->bootstrapping)
@@ -316,7 +390,7 @@ static void status_done(struct call *call)
     write_integrity(&out, status);
     write_space(&out, status);
     write_set_aside(&out, api->config.data_path);
-    tls_status_write(&out, api, status->wall_ms);
+    write_tls(&out, api, status->wall_ms);
     unprotected_calls_write(&out, call);
     info_write_alarms(&out, api, status);
     write_limits_reached(&out);
@@ -364,7 +438,7 @@ void info_routes(struct call *call)
     json_text(&out, "documentation", "man 7 holdfast-api");
     json_open(&out, "routes", '[');
     for (size_t i = 0; i < api->n_routes; i++)
-        if (api->routes[i].callers != FOR_NODES)
+        if (api->routes[i].needs != NEEDS_PEER)
             json_text(&out, NULL, api->routes[i].label);
     json_close(&out, ']');
     call_reply_object(call, 200, &out);

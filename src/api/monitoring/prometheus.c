@@ -4,10 +4,9 @@
  * see the first event; only etcd's rarer methods appear with their first call.  Leader-only values
  * are 0 on other nodes. */
 #include "../handlers.h"
-#include "alarms.h"
 #include "metrics.h"
-#include "tls_status.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/overload.h>
 #include <holdfast/panic.h>
 
@@ -115,16 +114,13 @@ static void put_requests(FILE *out, const struct api *api, const struct collecte
     for (int err = OK + 1; err <= ERR_INTERNAL; err++)
         fprintf(out, "holdfast_http_errors_total{error=\"%s\"} %" PRIu64 "\n",
                 err_name((enum err)err), collected->errors[err]);
-    static const char *const labels[ROUTE_CLASSES] = {
-        [CLASS_READ] = "kind=\"read\",",   [CLASS_WRITE] = "kind=\"write\",",
-        [CLASS_LIST] = "kind=\"list\",",   [CLASS_BATCH] = "kind=\"batch\",",
-        [CLASS_OTHER] = "kind=\"other\",",
-    };
     begin(out, "holdfast_http_request_seconds", "histogram",
           "Time from a complete request to its response.");
-    for (size_t i = 0; i < ROUTE_CLASSES; i++)
-        put_histogram(out, "holdfast_http_request_seconds", labels[i], UNIT_US,
-                      &collected->latency[i]);
+    for (size_t i = 0; i < ROUTE_CLASSES; i++) {
+        char label[32];
+        snprintf(label, sizeof label, "kind=\"%s\",", route_class_names[i]);
+        put_histogram(out, "holdfast_http_request_seconds", label, UNIT_US, &collected->latency[i]);
+    }
 }
 
 /* ---- the node and its cluster */
@@ -141,44 +137,44 @@ static void put_messages(FILE *out, const struct node_stats *stats)
     }
 }
 
-static void put_if_known(FILE *out, const char *name, bool known, uint64_t number)
+#define UNKNOWN UINT64_MAX
+
+static void put_gauge(FILE *out, const char *name, uint64_t number, const char *help)
 {
-    if (known)
-        fprintf(out, "holdfast_%s %" PRIu64 "\n", name, number);
+    begin(out, name, "gauge", help);
+    if (number != UNKNOWN)
+        fprintf(out, "%s %" PRIu64 "\n", name, number);
     else
-        fprintf(out, "holdfast_%s NaN\n", name);
+        fprintf(out, "%s NaN\n", name);
 }
 
 static void put_status(FILE *out, const struct api *api, const struct collected *collected)
 {
     const struct node_status *status = &collected->status;
-    bool raised[ALARMS];
+    bool has_revision = node_status_has_revision(status);
+    struct alarm alarms[ALARMS];
 
     begin(out, "holdfast_info", "gauge", "This node.");
     fputs("holdfast_info{name=\"", out);
     put_label(out, api->identity.name);
     fprintf(out, "\",id=\"%016" PRIx64 "\",cluster=\"%016" PRIx64 "\",version=\"%s\"} 1\n",
             api->identity.id, api->identity.cluster, PACKAGE_VERSION);
-    begin(out, "holdfast_is_leader", "gauge", "1 if this node is the leader.");
-    fprintf(out, "holdfast_is_leader %d\n", status->role == RAFT_LEADER);
-    begin(out, "holdfast_is_witness", "gauge", "1 on a witness.");
-    fprintf(out, "holdfast_is_witness %d\n", status->witness);
-    begin(out, "holdfast_has_leader", "gauge", "1 if this node knows a leader.");
-    fprintf(out, "holdfast_has_leader %d\n", status->leader != 0);
-    begin(out, "holdfast_lag_entries", "gauge",
-          "Entries that the leader has committed and this node has not applied.");
-    fprintf(out, "holdfast_lag_entries %" PRIu64 "\n",
-            status->leader_commit > status->applied ? status->leader_commit - status->applied : 0);
-    begin(out, "holdfast_catching_up", "gauge", "1 until this node has caught up after its start.");
-    fprintf(out, "holdfast_catching_up %d\n", status->catching_up);
-    begin(out, "holdfast_revision", "gauge", "Revision of the store; NaN while catching up.");
-    put_if_known(out, "revision", node_status_has_revision(status), status->revision);
-    begin(out, "holdfast_keys", "gauge", "Number of keys; NaN while catching up.");
-    put_if_known(out, "keys", node_status_has_revision(status), status->keys);
+    put_gauge(out, "holdfast_is_leader", status->role == RAFT_LEADER,
+              "1 if this node is the leader.");
+    put_gauge(out, "holdfast_is_witness", status->witness, "1 on a witness.");
+    put_gauge(out, "holdfast_has_leader", status->leader != 0, "1 if this node knows a leader.");
+    put_gauge(out, "holdfast_lag_entries", excess(status->leader_commit, status->applied),
+              "Entries that the leader has committed and this node has not applied.");
+    put_gauge(out, "holdfast_catching_up", status->catching_up,
+              "1 until this node has caught up after its start.");
+    put_gauge(out, "holdfast_revision", has_revision ? status->revision : UNKNOWN,
+              "Revision of the store; NaN while catching up.");
+    put_gauge(out, "holdfast_keys", has_revision ? status->keys : UNKNOWN,
+              "Number of keys; NaN while catching up.");
     begin(out, "holdfast_alarm", "gauge", "1 while this node raises the alarm.");
-    alarms_of(api, status, raised);
+    alarms_of(api, status, alarms);
     for (int i = 0; i < ALARMS; i++)
-        fprintf(out, "holdfast_alarm{alarm=\"%s\"} %d\n", alarm_name((enum alarm)i), raised[i]);
+        fprintf(out, "holdfast_alarm{alarm=\"%s\"} %d\n", alarms[i].name, alarms[i].is_raised);
 }
 
 static void put_limits(FILE *out)
@@ -202,14 +198,6 @@ static uint64_t member_lag(const struct collected *collected, raft_id id)
     return 0;
 }
 
-static void put_member(FILE *out, const char *metric, const struct node_member *member,
-                       double value)
-{
-    fprintf(out, "holdfast_%s{member=\"", metric);
-    put_label(out, member->name[0] != '\0' ? member->name : member->raft_addr);
-    fprintf(out, "\"} %.9g\n", value);
-}
-
 static void put_members(FILE *out, const struct collected *collected)
 {
     const struct node_cluster *cluster = &collected->cluster;
@@ -219,51 +207,57 @@ static void put_members(FILE *out, const struct collected *collected)
         voters += cluster->at[i].voter;
     fprintf(out, "holdfast_members{kind=\"voter\"} %u\nholdfast_members{kind=\"learner\"} %u\n",
             voters, cluster->n - voters);
-    begin(out, "holdfast_voters_may_fail", "gauge",
-          "How many more voters may fail, by their health and links; NaN except on the leader.");
-    if (collected->has_progress)
-        fprintf(out, "holdfast_voters_may_fail %u\n", collected->view.may_fail);
-    else
-        fputs("holdfast_voters_may_fail NaN\n", out);
-    begin(out, "holdfast_member_silence_seconds", "gauge",
-          "Time since this node last heard from a member; +Inf: never.");
-    for (uint32_t i = 0; i < cluster->n; i++)
-        put_member(out, "member_silence_seconds", &cluster->at[i],
-                   cluster->at[i].silence_ms == UINT64_MAX
-                       ? HUGE_VAL
-                       : (double)cluster->at[i].silence_ms / 1000);
-    begin(out, "holdfast_member_acknowledge_seconds", "gauge",
-          "How long a member takes to acknowledge entries, smoothed; only on the leader.");
-    for (uint32_t i = 0; i < cluster->n; i++)
-        put_member(out, "member_acknowledge_seconds", &cluster->at[i],
-                   (double)cluster->at[i].acknowledge_us / 1e6);
-    begin(out, "holdfast_member_can_lead", "gauge", "1 if a member leads, or could take over now.");
-    for (uint32_t i = 0; i < cluster->n; i++)
-        put_member(out, "member_can_lead", &cluster->at[i], cluster->at[i].can_lead);
-    begin(out, "holdfast_member_lag_entries", "gauge",
-          "Entries of the leader's log that a member has not acknowledged; only on the leader.");
-    for (uint32_t i = 0; i < cluster->n; i++)
-        put_member(out, "member_lag_entries", &cluster->at[i],
-                   cluster->at[i].witness ? 0 : (double)member_lag(collected, cluster->at[i].id));
+    put_gauge(
+        out, "holdfast_voters_may_fail",
+        collected->has_progress ? collected->view.may_fail : UNKNOWN,
+        "How many more voters may fail, by their health and links; NaN except on the leader.");
 }
 
-static void put_member_health(FILE *out, const struct node_cluster *cluster)
+static void put_by_member(FILE *out, const struct node_cluster *cluster, const double *values,
+                          const char *name, const char *help)
 {
-    const struct node_member *member, *end = cluster->at + cluster->n;
-    begin(out, "holdfast_member_round_trip_seconds", "gauge",
-          "Round trip to a member, the best of the last five; 0: it does not answer.");
-    for (member = cluster->at; member < end; member++)
-        put_member(out, "member_round_trip_seconds", member, member->round_trip_us / 1e6);
-    begin(out, "holdfast_member_clock_ahead_seconds", "gauge",
-          "Lower bound on how far a member's clock is ahead of this node's.");
-    for (member = cluster->at; member < end; member++)
-        put_member(out, "member_clock_ahead_seconds", member, (double)member->clock_ahead_ms / 1e3);
+    begin(out, name, "gauge", help);
+    for (uint32_t i = 0; i < cluster->n; i++) {
+        fprintf(out, "%s{member=\"", name);
+        put_label(out, info_member_label(&cluster->at[i]));
+        fprintf(out, "\"} %.9g\n", values[i]);
+    }
+}
+
+static void put_member_health(FILE *out, const struct collected *collected)
+{
+    const struct node_cluster *cluster = &collected->cluster;
+    double silence[MEMBERS_MAX], acknowledge[MEMBERS_MAX], can_lead[MEMBERS_MAX], lag[MEMBERS_MAX],
+        round_trip[MEMBERS_MAX], ahead[MEMBERS_MAX];
+    for (uint32_t i = 0; i < cluster->n; i++) {
+        const struct node_member *member = &cluster->at[i];
+        silence[i] = member->silence_ms == UINT64_MAX ? HUGE_VAL : (double)member->silence_ms / 1e3;
+        acknowledge[i] = (double)member->acknowledge_us / 1e6;
+        can_lead[i] = member->can_lead;
+        lag[i] = member->witness ? 0 : (double)member_lag(collected, member->id);
+        round_trip[i] = member->round_trip_us / 1e6;
+        ahead[i] = (double)member->clock_ahead_ms / 1e3;
+    }
+    put_by_member(out, cluster, silence, "holdfast_member_silence_seconds",
+                  "Time since this node last heard from a member; +Inf: never.");
+    put_by_member(out, cluster, acknowledge, "holdfast_member_acknowledge_seconds",
+                  "How long a member takes to acknowledge entries, smoothed; only on the leader.");
+    put_by_member(out, cluster, can_lead, "holdfast_member_can_lead",
+                  "1 if a member leads, or could take over now.");
+    put_by_member(
+        out, cluster, lag, "holdfast_member_lag_entries",
+        "Entries of the leader's log that a member has not acknowledged; only on the leader.");
+    put_by_member(out, cluster, round_trip, "holdfast_member_round_trip_seconds",
+                  "Round trip to a member, the best of the last five; 0: it does not answer.");
+    put_by_member(out, cluster, ahead, "holdfast_member_clock_ahead_seconds",
+                  "Lower bound on how far a member's clock is ahead of this node's.");
     begin(out, "holdfast_member_degraded", "gauge",
           "1 while a member reports that its disk, network or clock is bad.");
-    for (member = cluster->at; member < end; member++)
+    for (const struct node_member *member = cluster->at; member < cluster->at + cluster->n;
+         member++)
         for (int i = 0; i < DEGRADATIONS; i++) {
             fputs("holdfast_member_degraded{member=\"", out);
-            put_label(out, member->name[0] != '\0' ? member->name : member->raft_addr);
+            put_label(out, info_member_label(member));
             fprintf(out, "\",cause=\"%s\"} %d\n", degradation_name((enum degradation)i),
                     member->measured.degraded >> i & 1);
         }
@@ -348,9 +342,8 @@ static void put_methods(FILE *out, const struct collected *collected)
 
 /* ---- the process, by the names that Prometheus' own clients use */
 
-static void put_process(FILE *out, const struct api *api)
+static void put_process(FILE *out, uint64_t uptime_ms)
 {
-    const struct api_config *config = &api->config;
     struct rusage usage;
     unsigned long long size = 0, resident = 0;
     FILE *statm = fopen("/proc/self/statm", "re");
@@ -371,8 +364,7 @@ static void put_process(FILE *out, const struct api *api)
                 (double)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e6,
             resident * (unsigned long long)sysconf(_SC_PAGESIZE));
     begin(out, "holdfast_uptime_seconds", "gauge", "Time since this node started.");
-    fprintf(out, "holdfast_uptime_seconds %.3f\n",
-            (double)(config->now_ms(config->arg) - api->started_ms) / 1000);
+    fprintf(out, "holdfast_uptime_seconds %.3f\n", (double)uptime_ms / 1000);
 }
 
 static void reply(struct call *call)
@@ -385,7 +377,7 @@ static void reply(struct call *call)
     require_memory(out != NULL);
     put_status(out, api, collected);
     put_members(out, collected);
-    put_member_health(out, &collected->cluster);
+    put_member_health(out, collected);
     put_table(out, "holdfast_", metrics_table, metrics_n, collected);
     put_messages(out, &collected->node);
     put_requests(out, api, collected);
@@ -393,7 +385,7 @@ static void reply(struct call *call)
     put_table(out, "etcd_", etcd_metrics_table, etcd_metrics_n, collected);
     put_peer_failures(out, collected);
     put_methods(out, collected);
-    put_process(out, api);
+    put_process(out, call_now_ms(call) - api->started_ms);
     require_memory(fclose(out) == 0);
     call_reply(call, 200, "text/plain; version=0.0.4; charset=utf-8", slice_of(text, size));
     free(text);

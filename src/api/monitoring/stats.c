@@ -74,13 +74,9 @@ static void write_requests(struct json *out, const struct api *api,
 
 static void write_latency(struct json *out, const struct collected *collected)
 {
-    static const char *const names[ROUTE_CLASSES] = {
-        [CLASS_READ] = "read",   [CLASS_WRITE] = "write", [CLASS_LIST] = "list",
-        [CLASS_BATCH] = "batch", [CLASS_OTHER] = "other",
-    };
     json_open(out, "latency_us", '{');
     for (size_t i = 0; i < ROUTE_CLASSES; i++)
-        write_histogram(out, names[i], &collected->latency[i]);
+        write_histogram(out, route_class_names[i], &collected->latency[i]);
     json_close(out, '}');
 }
 
@@ -146,7 +142,7 @@ static void reply(struct call *call)
     struct json out;
 
     json_init_object(&out);
-    json_u64(&out, "uptime_ms", api->config.now_ms(api->config.arg) - api->started_ms);
+    json_u64(&out, "uptime_ms", call_now_ms(call) - api->started_ms);
     write_requests(&out, api, collected);
     write_latency(&out, collected);
     write_threads(&out, api, collected);

@@ -1,7 +1,6 @@
 /* batch.c - POST /batch and POST /txn.  Each is one program, applied entirely or not at all. */
 #include "../handlers.h"
 #include "batch_parser.h"
-#include "txn_parser.h"
 
 #include "json_reader.h"
 
@@ -141,7 +140,7 @@ void batch_post(struct call *call)
         call_write(call, command_encode_program(ops, n), batch_reply);
     else
         call_fail_example(call, &problem, example);
-    json_free(tree);
+    cJSON_Delete(tree);
 }
 
 void txn_post(struct call *call)
@@ -163,5 +162,5 @@ void txn_post(struct call *call)
     } else {
         call_fail_example(call, &problem, example);
     }
-    json_free(tree);
+    cJSON_Delete(tree);
 }

@@ -274,7 +274,7 @@ bool batch_read(const struct cJSON *tree, struct kv_op *ops, uint32_t *n, struct
     if (!operations.present)
         return problem_invalid(problem, "member \"operations\" is missing");
     *n = 0;
-    for (const struct cJSON *at = operations.first; at != NULL; at = json_next(at)) {
+    for (const struct cJSON *at = operations.first; at != NULL; at = at->next) {
         if (*n == BATCH_OPS_MAX)
             return problem_set(problem, ERR_TOO_LARGE, "split the batch",
                                "the batch has more than %d operations", BATCH_OPS_MAX);

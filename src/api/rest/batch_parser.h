@@ -21,6 +21,15 @@ bool batch_read_fast(struct slice body, struct kv_op *ops, uint32_t *n);
 bool batch_read_operation(const struct cJSON *element, const char *where, bool of_txn,
                           struct kv_op *op, struct problem *problem);
 
+/* As command_encode_txn wants them. */
+struct txn {
+    struct kv_op *ops; /* BATCH_OPS_MAX elements, set by the caller */
+    uint32_t n_if, n_then, n_else;
+};
+
+/* As batch_read, for POST /txn (txn_parser.c). */
+bool txn_read(const struct cJSON *tree, struct txn *txn, struct problem *problem);
+
 /* The name of an operation's type, and the member that holds its key. */
 const char *batch_type_name(const struct kv_op *op);
 const char *batch_key_member(const struct kv_op *op);

@@ -40,11 +40,6 @@ struct cJSON *json_parse(struct slice body, struct problem *problem)
     return NULL;
 }
 
-void json_free(struct cJSON *tree)
-{
-    cJSON_Delete(tree);
-}
-
 static bool read_text(const cJSON *node, enum json_type type, const char *where,
                       struct json_value *value, struct problem *problem)
 {
@@ -113,7 +108,6 @@ static bool read_member(const cJSON *node, enum json_type type, const char *wher
     case JSON_ARRAY:
         break;
     }
-    ASSERT(type == JSON_ARRAY);
     if (!cJSON_IsArray(node))
         return problem_invalid(problem, "%smember \"%s\" is %s; it must be an array, as in [...]",
                                where, node->string, type_of(node));
@@ -142,7 +136,6 @@ void json_drop_unknown(struct cJSON *object, const struct json_member_spec *spec
 bool json_read_object(const struct cJSON *object, const struct json_member_spec *specs, size_t n,
                       const char *where, struct json_value *values, struct problem *problem)
 {
-    ASSERT(n <= JSON_MEMBERS_MAX);
     memset(values, 0, n * sizeof *values);
     if (!cJSON_IsObject(object))
         return problem_invalid(problem, "%sit is %s; it must be an object, as in {...}", where,
@@ -168,11 +161,6 @@ bool json_read_object(const struct cJSON *object, const struct json_member_spec 
     return true;
 }
 
-bool json_is_object(const struct cJSON *any)
-{
-    return cJSON_IsObject(any);
-}
-
 bool json_read_any(const struct cJSON *any, enum json_type type, const char *where,
                    struct json_value *value, struct problem *problem)
 {
@@ -188,11 +176,6 @@ bool json_read_text(const struct cJSON *element, const char *where, struct slice
                                type_of(element));
     *out = slice_text(element->valuestring);
     return true;
-}
-
-const struct cJSON *json_next(const struct cJSON *element)
-{
-    return element->next;
 }
 
 bool json_looks_like_object(struct slice body)

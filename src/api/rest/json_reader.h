@@ -4,9 +4,8 @@
 
 #include "../problem.h"
 
+#include <cjson/cJSON.h>
 #include <stdint.h>
-
-struct cJSON;
 
 enum json_type {
     JSON_STRING,
@@ -24,8 +23,6 @@ struct json_member_spec {
     enum json_type type;
 };
 
-enum { JSON_MEMBERS_MAX = 24 };
-
 struct json_value {
     bool present;
     struct slice text;         /* STRING, and BASE64 decoded; lives as long as the tree */
@@ -33,12 +30,11 @@ struct json_value {
     int64_t integer;           /* INTEGER: a whole number between -2^53 and 2^53, or a larger one in
                                 * a string */
     const struct cJSON *first; /* ARRAY: its first element or NULL */
-    const struct cJSON *any;   /* ANY: for json_read_any, or json_read_object if json_is_object */
+    const struct cJSON *any;   /* ANY: for json_read_any, or json_read_object for an object */
 };
 
 /* Parses a whole body, whose outermost value must be an object.  NULL: `problem` says why. */
 struct cJSON *json_parse(struct slice body, struct problem *problem);
-void json_free(struct cJSON *tree);
 
 /* Reads the members of `object` into `values`, in the order of the specs.  An unknown or
  * repeated member or a wrong type is a problem; an absent one is not.  `where` begins the
@@ -48,7 +44,6 @@ bool json_read_object(const struct cJSON *object, const struct json_member_spec 
 /* Removes the members of a parsed body that json_read_object would call unknown. */
 void json_drop_unknown(struct cJSON *object, const struct json_member_spec *specs, size_t n);
 
-bool json_is_object(const struct cJSON *any);
 /* Reads a JSON_ANY value as `type`. */
 bool json_read_any(const struct cJSON *any, enum json_type type, const char *where,
                    struct json_value *value, struct problem *problem);
@@ -56,9 +51,6 @@ bool json_read_any(const struct cJSON *any, enum json_type type, const char *whe
 /* An array's element that must be a string. */
 bool json_read_text(const struct cJSON *element, const char *where, struct slice *out,
                     struct problem *problem);
-
-/* Array elements, one after the other; NULL at the end. */
-const struct cJSON *json_next(const struct cJSON *element);
 
 /* The body of a PUT: {"value": text} or {"value_b64": base64}.  `*value` is borrowed from the
  * body or from `*tree`, which the caller frees (it may be NULL) when it is done with it. */

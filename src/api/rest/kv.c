@@ -1,7 +1,6 @@
 /* kv.c - the handlers of /kv for one key (GET, HEAD, PUT, DELETE), for a delete by prefix, and
  * of /touch.  Each validates the request and submits one operation. */
 #include "../handlers.h"
-#include "../monitoring/tls_status.h"
 #include "json_reader.h"
 
 #include <holdfast/admission.h>
@@ -237,7 +236,7 @@ void kv_put(struct call *call)
         call_fail(call, &problem);
     else
         call_write(call, command_encode_program(&op, 1), put_done);
-    json_free(tree);
+    cJSON_Delete(tree);
 }
 
 /* ---- POST /touch */

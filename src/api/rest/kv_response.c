@@ -38,6 +38,25 @@ void kv_write_item(struct json *out, const struct kv_item *item, bool with_value
     json_close(out, '}');
 }
 
+void kv_write_keys(struct json *out, const char *name, const char *name_b64,
+                   const struct kv_page *page, bool only_folders)
+{
+    struct kv_item item;
+    bool has_binary = false;
+    for (int pass = 0; pass <= has_binary; pass++) {
+        json_open(out, pass == 0 ? name : name_b64, '[');
+        for (size_t at = 0; kv_page_next(page, &at, &item);) {
+            if (only_folders && item.revision != 0)
+                continue;
+            if (json_is_text(item.key) == (pass == 0))
+                json_bytes(out, NULL, item.key);
+            else
+                has_binary = true;
+        }
+        json_close(out, ']');
+    }
+}
+
 /* `ttl_ms`: the remaining time to live, or NULL. */
 static void reply_item(struct call *call, struct kv_item *item, const struct key_lease *lease,
                        const uint64_t *ttl_ms)

@@ -12,20 +12,17 @@
 
 /* ---- one lease */
 
-/* The id of /leases/{lease}, followed by `suffix`.  False: the call has been
- * answered. */
+/* The id of /leases/{lease}, followed by `suffix`.  False: the call has been answered. */
 static bool read_id(struct call *call, const char *suffix, uint64_t *id)
 {
-    size_t end = strlen(suffix);
     struct slice rest = call_path_rest(call);
-    if (rest.size >= end && memcmp((const char *)rest.data + rest.size - end, suffix, end) == 0) {
-        if (text_read_id(slice_of(rest.data, rest.size - end), id) && *id != 0)
-            return true;
+    if (!path_strip_suffix(&rest, suffix))
+        call_reject(call, ERR_NO_ROUTE, "POST /leases/{lease}/keepalive renews a lease",
+                    "there is nothing at this path");
+    else if (!text_read_id(rest, id) || *id == 0)
         call_fail_err(call, ERR_NO_LEASE, err_text(ERR_NO_LEASE));
-        return false;
-    }
-    call_reject(call, ERR_NO_ROUTE, "POST /leases/{lease}/keepalive renews a lease",
-                "there is nothing at this path");
+    else
+        return true;
     return false;
 }
 
@@ -34,22 +31,6 @@ static void write_lease(struct json *out, const struct lease_entry *lease)
     json_id(out, "lease", lease->info.id);
     json_u64(out, "ttl_ms", lease->info.ttl_ms);
     json_u64(out, "keys_count", lease->n_keys);
-}
-
-/* Writes the text keys, or the others in base64.  True: none were skipped. */
-static bool write_keys(struct json *out, const struct kv_page *keys, bool text)
-{
-    struct kv_item item;
-    bool all = true;
-    json_open(out, text ? "keys" : "keys_b64", '[');
-    for (size_t at = 0; kv_page_next(keys, &at, &item);) {
-        if (json_is_text(item.key) == text)
-            json_bytes(out, NULL, item.key);
-        else
-            all = false;
-    }
-    json_close(out, ']');
-    return all;
 }
 
 struct lease_query {
@@ -73,8 +54,7 @@ static void reply_lease(struct call *call)
     json_init_object(&out);
     write_lease(&out, &lease->entry);
     json_u64(&out, "left_ms", query->left_ms);
-    if (!write_keys(&out, &lease->keys.items, true))
-        write_keys(&out, &lease->keys.items, false);
+    kv_write_keys(&out, "keys", "keys_b64", &lease->keys.items, false);
     json_bool(&out, "more", lease->keys.more);
     if (lease->keys.more)
         cursor_write(&out, query->digest, 0, blob_slice(lease->keys.last));
@@ -113,15 +93,12 @@ void lease_get(struct call *call)
 
 static void on_revoked(struct call *call)
 {
-    struct command command;
+    uint64_t id;
     struct json out;
-    if (call->op.err != OK ||
-        command_decode(blob_slice(call->op.write.command), call->worker->ops, &command) != OK) {
-        call_fail_op(call);
+    if (call_op_failed(call) || !read_id(call, "", &id))
         return;
-    }
     json_init_object(&out);
-    json_id(&out, "lease", command.lease.id);
+    json_id(&out, "lease", id);
     json_u64(&out, "deleted", call->op.write.result->results[0].deleted);
     json_u64(&out, "revision", call->op.write.result->revision);
     call_reply_object(call, 200, &out);
@@ -191,7 +168,7 @@ void lease_grant(struct call *call)
                  lease.ttl_ms < LEASE_TTL_MIN_MS || lease.ttl_ms > LEASE_TTL_MAX_MS))
         good = problem_set(&problem, ERR_BAD_REQUEST, example,
                            "member \"ttl\" must be a duration from 1s to 9000000000s");
-    json_free(tree);
+    cJSON_Delete(tree);
     if (good)
         call_write(call, command_encode_lease(&lease), on_granted);
     else

@@ -11,25 +11,6 @@ struct list {
     unsigned char after[]; /* a key is shorter than its cursor */
 };
 
-/* "prefixes" has the folders that are text.  "prefixes_b64" has the others, if there are any. */
-static void write_folders(struct json *out, const struct kv_page *items, bool as_text)
-{
-    struct kv_item item;
-    bool is_open = as_text;
-    if (as_text)
-        json_open(out, "prefixes", '[');
-    for (size_t at = 0; kv_page_next(items, &at, &item);) {
-        if (item.revision != 0 || json_is_text(item.key) != as_text)
-            continue;
-        if (!is_open)
-            json_open(out, "prefixes_b64", '[');
-        is_open = true;
-        json_bytes(out, NULL, item.key);
-    }
-    if (is_open)
-        json_close(out, ']');
-}
-
 static void on_listed(struct call *call)
 {
     const struct list *list = call->ctx;
@@ -49,10 +30,8 @@ static void on_listed(struct call *call)
             kv_write_item(&out, &item, !call->op.list.query.keys_only,
                           item.lease != 0 ? &call->op.list.leases[i] : NULL);
     json_close(&out, ']');
-    if (call->op.list.query.delimiter.size > 0) {
-        write_folders(&out, &page->items, true);
-        write_folders(&out, &page->items, false);
-    }
+    if (call->op.list.query.delimiter.size > 0)
+        kv_write_keys(&out, "prefixes", "prefixes_b64", &page->items, true);
     json_u64(&out, "count", page->n);
     json_bool(&out, "more", page->more);
     if (page->more)

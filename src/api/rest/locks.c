@@ -256,7 +256,7 @@ void lock_take(struct call *call)
         else
             grant_lease(call);
     }
-    json_free(tree);
+    cJSON_Delete(tree);
 }
 
 /* ---- GET /locks/{lock} */

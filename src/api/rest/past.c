@@ -176,7 +176,7 @@ void past_compact(struct call *call)
     struct cJSON *tree = json_parse(http_request_body(call->http), &problem);
     bool good = tree != NULL && json_read_object(tree, specs, MEMBERS, "", values, &problem) &&
                 past_read_when(&values[TO], "to", &to, &problem);
-    json_free(tree);
+    cJSON_Delete(tree);
     if (!good) {
         call_fail_example(
             call, &problem,

@@ -18,7 +18,7 @@ struct reverting {
 static void clear_reverting(void *ctx)
 {
     struct reverting *reverting = ctx;
-    json_free(reverting->tree);
+    cJSON_Delete(reverting->tree);
 }
 
 /* ---- the response */

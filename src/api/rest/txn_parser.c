@@ -2,7 +2,6 @@
  *
  * {"key":"a","revision":{"gte":5,"lt":9}} are two comparisons with one key: each has one aspect and
  * one relation. */
-#include "txn_parser.h"
 
 #include "batch_parser.h"
 #include "json_reader.h"
@@ -104,7 +103,7 @@ static bool read_aspect(struct reading *r, unsigned member, const struct cJSON *
     char where[64];
     bool some = false;
 
-    if (!json_is_object(any))
+    if (!cJSON_IsObject(any))
         return json_read_any(any, aspects[member].type, r->where, &value, r->problem) &&
                add_comparison(r, aspects[member].aspect, RELATION_EQ, &value);
     snprintf(where, sizeof where, "%s\"%s\": ", r->where, members[member].name);
@@ -176,7 +175,7 @@ static bool read_comparison(struct reading *r, const struct cJSON *element)
 static bool read_operations(struct txn *txn, const char *name, const struct cJSON *first,
                             uint32_t *n, struct problem *problem)
 {
-    for (const struct cJSON *at = first; at != NULL; at = json_next(at)) {
+    for (const struct cJSON *at = first; at != NULL; at = at->next) {
         char where[40];
         snprintf(where, sizeof where, "\"%s\", operation %u: ", name, *n);
         if (!check_capacity(txn, problem) ||
@@ -199,7 +198,7 @@ bool txn_read(const struct cJSON *tree, struct txn *txn, struct problem *problem
     txn->n_if = txn->n_then = txn->n_else = 0;
     if (!json_read_object(tree, specs, 3, "", parts, problem))
         return false;
-    for (const struct cJSON *at = parts[0].first; at != NULL; at = json_next(at)) {
+    for (const struct cJSON *at = parts[0].first; at != NULL; at = at->next) {
         snprintf(reading.where, sizeof reading.where, "comparison %u: ", number++);
         if (!read_comparison(&reading, at))
             return false;

@@ -223,7 +223,7 @@ static void write_body(struct audit_line *line, struct slice body)
         if (text != NULL)
             audit_bytes(line, names[i], slice_text(text));
     }
-    json_free(tree);
+    cJSON_Delete(tree);
 }
 
 static void write_request(struct audit_line *line, struct call *call)

@@ -7,8 +7,8 @@
  * sender as a member of the cluster, or as a node that holds its key and may join; nothing in a
  * client's request can claim that. */
 #include "../client_budgets.h"
+#include "../handlers.h"
 #include "audit_line.h"
-#include "watch_cookie.h"
 
 #include <holdfast/admission.h>
 #include <holdfast/log.h>

@@ -6,12 +6,6 @@
 
 #include <holdfast/tls.h>
 
-static uint64_t now_ms(const struct call *call)
-{
-    const struct api_config *config = &call->worker->api->config;
-    return config->now_ms(config->arg);
-}
-
 void unprotected_calls_begin(struct call *call, enum protection protection)
 {
     struct unprotected_calls *calls = &call->worker->api->unprotected;
@@ -22,7 +16,7 @@ void unprotected_calls_begin(struct call *call, enum protection protection)
     pthread_mutex_lock(&calls->lock);
     record->total++;
     record->open++;
-    record->last_ms = now_ms(call);
+    record->last_ms = call_now_ms(call);
     memcpy(record->last_from, from, sizeof from);
     pthread_mutex_unlock(&calls->lock);
 }
@@ -36,7 +30,7 @@ void unprotected_calls_end(struct call *call)
         call->lacks[i] = false;
         pthread_mutex_lock(&calls->lock);
         calls->without[i].open--;
-        calls->without[i].last_ms = now_ms(call);
+        calls->without[i].last_ms = call_now_ms(call);
         pthread_mutex_unlock(&calls->lock);
     }
 }
@@ -52,7 +46,7 @@ static void write_record(struct json *out, const struct call *call, const char *
     json_u64(out, "requests", record.total);
     json_u64(out, "open", record.open);
     if (record.total > 0) {
-        json_u64(out, "quiet_ms", record.open > 0 ? 0 : now_ms(call) - record.last_ms);
+        json_u64(out, "quiet_ms", record.open > 0 ? 0 : call_now_ms(call) - record.last_ms);
         json_text(out, "last_from", record.last_from);
     }
     json_close(out, '}');

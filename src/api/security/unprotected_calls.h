@@ -8,7 +8,6 @@
 
 #include <pthread.h>
 
-struct api;
 struct call;
 
 enum protection { PROTECTION_TLS, PROTECTION_AUTH, PROTECTIONS };

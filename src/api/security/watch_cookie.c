@@ -1,11 +1,12 @@
-/* watch_cookie.c - POST /watch/cookie returns the request's Authorization header as a cookie, which
- * scripts cannot read.  Nodes store nothing, so the cookie is valid wherever the token is.
+/* watch_cookie.c - how a browser's EventSource signs in; it cannot send an Authorization header.
+ * POST /watch/cookie returns the request's Authorization header as a cookie, which scripts cannot
+ * read.  Nodes store nothing, so the cookie is valid wherever the token is.
  *
  * A browser adds cookies to requests that other pages cause.  That is harmless here: the cookie
  * counts only for server-sent events, which change nothing, and only after the check of the page's
  * origin (cross_origin.c).  It has no Path, so the browser sends it only below /watch, even if a
  * proxy adds a prefix. */
-#include "watch_cookie.h"
+#include "../handlers.h"
 #include "cross_origin.h"
 
 #include <holdfast/base64.h>

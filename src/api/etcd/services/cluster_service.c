@@ -3,7 +3,7 @@
  * To etcd's clients, a learner is a member that waits to be promoted.  One that gets its vote
  * automatically is shown as an unstarted voter until it has the vote: without a name or client URL.
  */
-#include "../../monitoring/tls_status.h"
+#include "../../handlers.h"
 #include "services.h"
 
 #include <stdlib.h>
@@ -28,14 +28,6 @@ static struct member_change *change_of(struct call *call)
     return &((struct members *)call->rpc->state)->change;
 }
 
-static const struct node_member *find(const struct node_cluster *cluster, raft_id id)
-{
-    for (uint32_t i = 0; i < cluster->n; i++)
-        if (cluster->at[i].id == id)
-            return &cluster->at[i];
-    return NULL;
-}
-
 /* ---- responses */
 
 static char *url_of(struct arena *arena, const char *scheme, const char *address)
@@ -48,7 +40,7 @@ static char *url_of(struct arena *arena, const char *scheme, const char *address
 static Etcd__Member *describe(struct call *call, raft_id id, const char *raft_addr, bool learner)
 {
     const struct api *api = call->worker->api;
-    const struct node_member *known = find(call->op.cluster, id);
+    const struct node_member *known = info_find_member(call->op.cluster, id);
     struct arena *arena = &call->rpc->arena;
     Etcd__Member *member = MESSAGE_NEW(arena, member);
     member->id = id;
@@ -189,7 +181,7 @@ static const struct node_member *take_member(struct call *call, enum member_chan
     const Etcd__MemberRequest *request = call->rpc->request;
     if (rpc_failed(call, 0))
         return NULL;
-    const struct node_member *member = find(call->op.cluster, request->id);
+    const struct node_member *member = info_find_member(call->op.cluster, request->id);
     *change_of(call) = (struct member_change){ .type = type, .id = request->id };
     if (member == NULL)
         rpc_fail(call, NO_MEMBER);
@@ -275,7 +267,7 @@ static void move_leader(struct call *call)
     if (rpc_failed(call, 0))
         return;
     const Etcd__MoveLeaderRequest *request = call->rpc->request;
-    const struct node_member *target = find(call->op.cluster, request->targetid);
+    const struct node_member *target = info_find_member(call->op.cluster, request->targetid);
     *change_of(call) = (struct member_change){ .type = MEMBER_LEAD, .id = request->targetid };
     if (target == NULL || !target->voter || target->witness)
         rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "bad leader transferee"));

@@ -6,13 +6,11 @@
 
 /* kv_service.c */
 void etcd_range(struct call *call);
+void etcd_range_stream(struct call *call);
 void etcd_put(struct call *call);
 void etcd_delete(struct call *call);
 void etcd_txn(struct call *call);
 void etcd_compact(struct call *call);
-
-/* range_stream.c */
-void etcd_range_stream(struct call *call);
 
 /* auth_login.c */
 void etcd_login(struct call *call);

@@ -20,7 +20,7 @@ static bool read_areas(const struct cJSON *first, const char *where, struct auth
                        struct problem *problem)
 {
     out->scope = GRANT_ADMIN;
-    for (const struct cJSON *at = first; at != NULL; at = json_next(at)) {
+    for (const struct cJSON *at = first; at != NULL; at = at->next) {
         struct slice name;
         if (!json_read_text(at, where, &name, problem))
             return false;
@@ -37,17 +37,11 @@ static bool read_areas(const struct cJSON *first, const char *where, struct auth
 static bool read_access(const struct json_value *value, const char *where,
                         struct auth_permission *out, struct problem *problem)
 {
-    if (value->present && slice_equal(value->text, slice_text("read")))
-        out->access = ACCESS_READ;
-    else if (value->present && slice_equal(value->text, slice_text("write")))
-        out->access = ACCESS_WRITE;
-    else if (value->present && slice_equal(value->text, slice_text("write-only")))
-        out->access = ACCESS_WRITE_ONLY;
-    else
-        return problem_set(problem, ERR_BAD_REQUEST, "write includes read",
-                           "%smember \"access\" must be \"read\", \"write\" or \"write-only\"",
-                           where);
-    return true;
+    for (out->access = ACCESS_READ; out->access <= ACCESS_WRITE_ONLY; out->access++)
+        if (slice_equal(value->text, slice_text(auth_access_name(out->access))))
+            return true;
+    return problem_set(problem, ERR_BAD_REQUEST, "write includes read",
+                       "%smember \"access\" must be \"read\", \"write\" or \"write-only\"", where);
 }
 
 static bool read_permission(const struct cJSON *object, const char *where,
@@ -119,7 +113,7 @@ bool role_read(struct slice body, struct cJSON **tree, struct auth_role *out,
     if (!permissions.present)
         return problem_set(problem, ERR_BAD_REQUEST, permission_example,
                            "member \"permissions\" is missing");
-    for (const struct cJSON *at = permissions.first; at != NULL; at = json_next(at)) {
+    for (const struct cJSON *at = permissions.first; at != NULL; at = at->next) {
         char where[32];
         snprintf(where, sizeof where, "permission %u: ", out->n + 1);
         if (out->n == ROLE_PERMISSIONS_MAX)
@@ -164,7 +158,7 @@ void role_write_permissions(struct json *out, const struct auth_role *role)
 
 static bool read_roles(const struct cJSON *first, struct auth_token *out, struct problem *problem)
 {
-    for (const struct cJSON *at = first; at != NULL; at = json_next(at)) {
+    for (const struct cJSON *at = first; at != NULL; at = at->next) {
         if (out->n_roles == TOKEN_ROLES_MAX)
             return problem_set(problem, ERR_TOO_LARGE, "put the permissions into fewer roles",
                                "a token can have at most %d roles", TOKEN_ROLES_MAX);
@@ -213,7 +207,7 @@ bool token_check(const struct auth_token *token, struct problem *problem)
                                problem_quote(token->name).text, IDENTITY_NAME_MAX);
     for (uint32_t i = 0; i < token->n_roles; i++) {
         struct slice role = token->roles[i];
-        if (!auth_name_valid(role) && !slice_equal(role, slice_text(AUTH_ROOT)))
+        if (!auth_name_storable(role))
             return problem_set(problem, ERR_NO_ROLE, "", "there is no role %s",
                                problem_quote(role).text);
         for (uint32_t j = 0; j < i; j++)

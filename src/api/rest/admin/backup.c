@@ -8,6 +8,7 @@
 #include "../../handlers.h"
 
 #include <holdfast/log.h>
+#include <holdfast/text.h>
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -43,27 +44,23 @@ static void send_chunk(struct call *call)
 {
     struct backup *backup = call->ctx;
     struct op *op = &call->op;
-    const struct api_config *config = &call->worker->api->config;
-    if (backup->stream == NULL) {
+    if (backup->stream != NULL && op->err != OK && op->err != ERR_SHUTTING_DOWN)
+        log_warn("cannot read the whole snapshot", "err=%s", err_name(op->err));
+    if (backup->stream == NULL || op->err != OK) {
         end_stream(call);
-    } else if (op->err != OK) {
-        if (op->err != ERR_SHUTTING_DOWN)
-            log_warn("cannot read the whole snapshot", "err=%s", err_name(op->err));
-        end_stream(call);
-    } else {
-        struct blob *bytes = blob_ref(op->backup_read.bytes);
-        op_clear(op);
-        backup->offset += bytes->size;
-        bool ready = http_stream_send(backup->stream, bytes);
-        if (backup->offset < backup->file.info.size) {
-            if (ready)
-                read_chunk(call);
-            return;
-        }
+        return;
+    }
+    struct blob *bytes = blob_ref(op->backup_read.bytes);
+    op_clear(op);
+    backup->offset += bytes->size;
+    bool ready = http_stream_send(backup->stream, bytes);
+    if (backup->offset >= backup->file.info.size) {
         log_info("sent a snapshot to a client", "index=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64,
                  backup->file.info.index, backup->file.info.size,
-                 config->now_ms(config->arg) - backup->began_ms);
+                 call_now_ms(call) - backup->began_ms);
         end_stream(call);
+    } else if (ready) {
+        read_chunk(call);
     }
 }
 
@@ -101,19 +98,15 @@ static void begin_stream(struct call *call)
     char index[NUMBER_TEXT], term[NUMBER_TEXT], revision[NUMBER_TEXT], keys[NUMBER_TEXT];
     char digest[NUMBER_TEXT], checksum[NUMBER_TEXT], name[96];
 
-    snprintf(index, sizeof index, "%" PRIu64, info->index);
-    snprintf(term, sizeof term, "%" PRIu64, info->term);
-    snprintf(revision, sizeof revision, "%" PRIu64, info->revision);
-    snprintf(keys, sizeof keys, "%" PRIu64, info->keys);
     snprintf(digest, sizeof digest, "%016" PRIx64, info->digest);
     snprintf(checksum, sizeof checksum, "%016" PRIx64, info->checksum);
     snprintf(name, sizeof name, "attachment; filename=\"holdfast-%" PRIu64 ".backup\"",
              info->revision);
     const struct http_header headers[SNAPSHOT_HEADERS] = {
-        { "Holdfast-Snapshot-Index", index },
-        { "Holdfast-Snapshot-Term", term },
-        { "Holdfast-Snapshot-Revision", revision },
-        { "Holdfast-Snapshot-Keys", keys },
+        { "Holdfast-Snapshot-Index", text_number(info->index, index).data },
+        { "Holdfast-Snapshot-Term", text_number(info->term, term).data },
+        { "Holdfast-Snapshot-Revision", text_number(info->revision, revision).data },
+        { "Holdfast-Snapshot-Keys", text_number(info->keys, keys).data },
         { "Holdfast-Snapshot-Digest", digest },
         { "Holdfast-Snapshot-Checksum", checksum },
         { "Content-Disposition", name },
@@ -152,17 +145,14 @@ static void on_snapshot_created(struct call *call)
 
 static void on_read_barrier(struct call *call)
 {
-    if (call->op.err == OK)
+    if (!call_op_failed(call))
         call_submit(call, OP_BACKUP_OPEN, on_snapshot_created);
-    else
-        call_fail_op(call);
 }
 
 void backup_get(struct call *call)
 {
-    const struct api_config *config = &call->worker->api->config;
     struct backup *backup = call->ctx = memory_new(sizeof *backup);
-    backup->began_ms = config->now_ms(config->arg);
+    backup->began_ms = call_now_ms(call);
     call_submit(call, OP_BARRIER, on_read_barrier);
 }
 

@@ -96,10 +96,8 @@ static void write_info_member(struct json *out, const struct node_member *member
 
 static const char *label_of(const struct node_cluster *cluster, raft_id id)
 {
-    for (const struct node_member *at = cluster->at; at < cluster->at + cluster->n; at++)
-        if (at->id == id)
-            return at->name[0] != '\0' ? at->name : at->raft_addr;
-    return "another member";
+    const struct node_member *member = info_find_member(cluster, id);
+    return member != NULL ? info_member_label(member) : "another member";
 }
 
 static void write_weaknesses(struct json *out, const struct node_cluster *cluster,

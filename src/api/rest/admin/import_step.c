@@ -76,7 +76,7 @@ void import_post(struct call *call)
     struct problem problem;
     struct cJSON *tree = kv_parse_body(call, &problem);
     struct blob *command = tree != NULL ? read_step(call, tree, &problem) : NULL;
-    json_free(tree);
+    cJSON_Delete(tree);
     if (command != NULL)
         call_write(call, command, on_applied);
     else

@@ -58,14 +58,11 @@ static bool find_member(const struct node_cluster *cluster, struct slice text, r
 /* /cluster/members/{member}[/action]: the part between, if the action follows. */
 static bool path_member(struct call *call, const char *action, struct problem *problem)
 {
-    size_t tail = strlen(action);
     struct slice name = call_path_rest(call);
-    if (tail > 0 && (name.size <= tail ||
-                     memcmp((const char *)name.data + name.size - tail, action, tail) != 0))
+    if (action[0] != '\0' && (!path_strip_suffix(&name, action) || name.size == 0))
         return problem_set(problem, ERR_NO_ROUTE, "POST /cluster/members/{id}/promote or /replace",
                            "there is nothing at %s",
                            problem_quote(http_request_path(call->http)).text);
-    name.size -= tail;
     return find_member(call->op.cluster, name, &change_of(call)->id, problem);
 }
 
@@ -204,7 +201,7 @@ static bool read_address(const struct json_value *value, struct member_change *c
                          struct problem *problem)
 {
     if (!value->present)
-        return problem_set(problem, ERR_BAD_REQUEST, "", "member \"raft_addr\" is missing");
+        return problem_invalid(problem, "member \"raft_addr\" is missing");
     if (!address_valid(value->text))
         return problem_set(problem, ERR_BAD_REQUEST, "host:port, as in db4.example.net:9001",
                            "%s is not a valid raft address", problem_quote(value->text).text);
@@ -358,7 +355,7 @@ static void add(struct call *call)
     bool good = read_body(call, &tree, values, &problem) && is_compatible(call, values, &problem) &&
                 read_add(call->op.cluster, values, change_of(call), &problem) &&
                 certificate_matches(call, change_of(call), &problem);
-    json_free(tree);
+    cJSON_Delete(tree);
     submit_or_fail(call, good, &problem);
 }
 
@@ -397,22 +394,19 @@ static bool read_replace(const struct node_cluster *cluster, const struct json_v
 
 static void promote_or_replace(struct call *call)
 {
-    static const char promote[] = "/promote";
     struct member_change *change = change_of(call);
     struct json_value values[BODY_MEMBERS];
     struct problem problem;
     struct cJSON *tree = NULL;
     struct slice path = http_request_path(call->http);
-    size_t tail = sizeof promote - 1;
-    bool promotes =
-        path.size > tail && memcmp((const char *)path.data + path.size - tail, promote, tail) == 0;
+    bool promotes = path_strip_suffix(&path, "/promote");
 
     change->type = MEMBER_PROMOTE;
     change->force = call->parameters.force;
-    bool good = path_member(call, promotes ? promote : "/replace", &problem) &&
+    bool good = path_member(call, promotes ? "/promote" : "/replace", &problem) &&
                 (promotes || (read_body(call, &tree, values, &problem) &&
                               read_replace(call->op.cluster, values, change, &problem)));
-    json_free(tree);
+    cJSON_Delete(tree);
     submit_or_fail(call, good, &problem);
 }
 
@@ -433,7 +427,7 @@ static void transfer_leader(struct call *call)
     bool good = read_body(call, &tree, values, &problem) &&
                 (!values[BODY_TO].present || find_member(call->op.cluster, values[BODY_TO].text,
                                                          &change_of(call)->id, &problem));
-    json_free(tree);
+    cJSON_Delete(tree);
     submit_or_fail(call, good, &problem);
 }
 

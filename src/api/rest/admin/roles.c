@@ -101,7 +101,7 @@ void roles_put(struct call *call)
         call_write(call, command_encode_role(&role), on_role_set);
     else
         call_fail(call, &problem);
-    json_free(tree);
+    cJSON_Delete(tree);
 }
 
 void auth_deleted(struct call *call)

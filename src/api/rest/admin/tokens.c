@@ -91,7 +91,7 @@ void tokens_post(struct call *call)
     } else {
         call_fail(call, &problem);
     }
-    json_free(tree);
+    cJSON_Delete(tree);
 }
 
 /* ---- DELETE /auth/tokens/{token} */
@@ -131,10 +131,7 @@ static void reply_whoami(struct call *call, const char *kind, const struct auth_
     for (uint32_t i = 0; list != NULL && i < list->n_roles; i++)
         if (role_decode(blob_slice(list->roles[i]), &role))
             role_write_permissions(&out, &role);
-    bool root = token == NULL;
-    for (uint32_t i = 0; token != NULL && i < token->n_roles; i++)
-        root = root || slice_equal(token->roles[i], slice_text(AUTH_ROOT));
-    if (root)
+    if (token == NULL || auth_has_role(token, slice_text(AUTH_ROOT)))
         role_write_permissions(&out, auth_root_role());
     json_close(&out, ']');
     token_write_expiry(&out, token != NULL ? token->expires_ms : 0);
