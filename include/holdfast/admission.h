@@ -9,7 +9,6 @@
 #define HOLDFAST_ADMISSION_H
 
 #include <holdfast/auth.h>
-#include <holdfast/blob.h>
 
 struct admission_config {
     bool auth;                              /* requests need an identity */

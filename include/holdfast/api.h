@@ -4,10 +4,8 @@
 #define HOLDFAST_API_H
 
 #include <holdfast/admission.h>
-#include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/node.h>
-#include <holdfast/peer.h>
 #include <holdfast/trace.h>
 
 struct event_base;

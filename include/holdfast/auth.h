@@ -9,9 +9,6 @@
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 
-#include <stdbool.h>
-#include <stdint.h>
-
 /* ---- credentials */
 
 enum credential_kind {

@@ -1,6 +1,5 @@
 /* admission.c - identifies a request's credential, and applies the rate limits.  Limits are
  * keyed by a seeded hash of the identity or the address, the client key. */
-#include <holdfast/admission.h>
 #include <holdfast/arithmetic.h>
 
 #include "audit_writer.h"
@@ -11,12 +10,10 @@
 
 #include <holdfast/budget.h>
 #include <holdfast/clock.h>
-#include <holdfast/limits.h>
 #include <holdfast/values.h>
 
 #include <arpa/inet.h>
 #include <sha256.h>
-#include <stdatomic.h>
 #include <stdlib.h>
 #include <xxhash.h>
 

@@ -16,7 +16,6 @@
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <sha256.h>
-#include <stdio.h>
 #include <strings.h>
 
 enum {

@@ -9,7 +9,6 @@
 #include <holdfast/blob.h>
 
 #include <pthread.h>
-#include <stdatomic.h>
 #include <stdlib.h>
 
 enum { WAYS = 8 };

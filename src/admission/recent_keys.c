@@ -3,10 +3,6 @@
 #include "recent_keys.h"
 
 #include <holdfast/blob.h>
-#include <holdfast/limits.h>
-
-#include <stdatomic.h>
-#include <stdlib.h>
 
 enum { WAYS = RECENT_WAYS, SETS = SENDERS_MAX / WAYS };
 _Static_assert((int)SENDERS_MAX >= 4 * (int)TOKENS_MAX,

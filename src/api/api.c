@@ -1,12 +1,10 @@
 /* api.c - starts and stops the client APIs of a node: creates the HTTP workers, and shuts them
  * down in an order that leaves no call waiting for a node that is gone. */
-#include "call.h"
 #include "client_budgets.h"
 #include "security/password_hasher.h"
 
 #include <holdfast/panic.h>
 
-#include <stdio.h>
 #include <stdlib.h>
 
 /* The worker on the main loop listens only if there are no HTTP threads. */

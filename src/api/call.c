@@ -6,7 +6,6 @@
 #include "call.h"
 #include "client_budgets.h"
 
-#include <holdfast/admission.h>
 #include <holdfast/overload.h>
 
 #include <stdlib.h>

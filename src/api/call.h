@@ -15,10 +15,6 @@
 #define API_CALL_H
 
 #include "http_worker.h"
-#include "problem.h"
-#include <holdfast/json.h>
-
-#include <stddef.h>
 
 /* What a client must be allowed to do before a route's handler runs (request_checks.c). */
 enum route_needs {

@@ -16,10 +16,6 @@
 
 #include <holdfast/api.h>
 #include <holdfast/budget.h>
-#include <holdfast/histogram.h>
-#include <holdfast/limits.h>
-
-#include <stdatomic.h>
 
 struct call;
 struct route;

@@ -2,12 +2,8 @@
  * each parameter's name, bit and parser; a route accepts only the bits that it lists. */
 #include "parameters.h"
 
-#include <holdfast/limits.h>
 #include <holdfast/pattern.h>
 #include <holdfast/text.h>
-
-#include <stddef.h>
-#include <stdio.h>
 
 /* One parameter that is being read. */
 struct reading {

@@ -7,9 +7,6 @@
 #include <holdfast/http.h>
 #include <holdfast/node.h>
 
-#include <stdatomic.h>
-#include <stdint.h>
-
 /* Each parameter is a bit; a route names those that it takes.  An enum would hold only 31. */
 #define PARAM_TIMEOUT (UINT64_C(1) << 0)
 #define PARAM_REDIRECT (UINT64_C(1) << 1)

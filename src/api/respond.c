@@ -4,7 +4,6 @@
 #include "rest/watch_format.h"
 #include "security/audit_line.h"
 
-#include <holdfast/admission.h>
 #include <holdfast/log.h>
 #include <holdfast/memory_limit.h>
 #include <holdfast/panic.h>
@@ -13,7 +12,6 @@
 
 #include <inttypes.h>
 #include <stdarg.h>
-#include <stdio.h>
 
 const int reply_statuses[STATUS_SLOTS] = {
     200, 201, 204, 304, 307, 400, 401, 403, 404, 405, 409,

@@ -5,8 +5,6 @@
 #include <holdfast/grpc.h>
 #include <holdfast/text.h>
 
-#include <stdio.h>
-
 enum { READ_METHODS = HTTP_GET | HTTP_HEAD };
 
 /* The last word of a row is the required permission (call.h).  The compiler rejects a row without a

@@ -7,8 +7,6 @@
 
 #include <holdfast/text.h>
 
-#include <stdio.h>
-
 static bool needs_no_data(const struct route *route)
 {
     static void (*const served[])(struct call *) = {

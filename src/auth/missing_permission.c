@@ -2,8 +2,6 @@
 #include <holdfast/auth.h>
 #include <holdfast/text.h>
 
-#include <stdio.h>
-
 enum { KEY_TEXT_MAX = 88 }; /* two keys and the words around them fit AUTH_WHY_MAX */
 
 /* In quotes; a long one is cut: "abc...". */

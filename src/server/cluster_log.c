@@ -6,10 +6,8 @@
 #include <holdfast/clock.h>
 #include <holdfast/text.h>
 
-#include <event2/event.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 enum {
     CHECK_MS = 200,

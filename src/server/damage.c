@@ -10,13 +10,9 @@
 #include "process.h"
 
 #include <holdfast/clock.h>
-#include <holdfast/log.h>
-#include <holdfast/panic.h>
 
 #include <errno.h>
 #include <signal.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/auxv.h>
 #include <sys/prctl.h>
 #include <unistd.h>

@@ -7,11 +7,7 @@
 #include <holdfast/readonly.h>
 #include <holdfast/text.h>
 
-#include <fcntl.h>
 #include <libgen.h>
-#include <limits.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 void server_print_word(FILE *out, const char *word)

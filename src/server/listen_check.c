@@ -6,8 +6,6 @@
 
 #include <holdfast/address.h>
 
-#include <string.h>
-
 static enum err can_listen(const char *kind, const char *address, const char *listen, char *why)
 {
     char message[HTTP_MESSAGE_MAX];

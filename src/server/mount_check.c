@@ -7,7 +7,6 @@
 #include <limits.h>
 #include <mntent.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

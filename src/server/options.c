@@ -1,7 +1,6 @@
 /* options.c - loads and validates the server's options.  Precedence, highest first: flags,
  * environment, configuration file, defaults. */
 #include <holdfast/address.h>
-#include <holdfast/blob.h>
 #include <holdfast/cgroup.h>
 #include <holdfast/etcd_settings.h>
 #include <holdfast/options.h>
@@ -10,7 +9,6 @@
 #include <ctype.h>
 #include <sched.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 
 /* `where` begins the message in `why`. */

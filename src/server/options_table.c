@@ -1,12 +1,9 @@
 /* options_table.c - the options of the server: their names, what they take, and their defaults. */
 #include <holdfast/address.h>
-#include <holdfast/http.h>
 #include <holdfast/memory_limit.h>
 #include <holdfast/options.h>
 
 #include <arpa/inet.h>
-#include <stddef.h>
-#include <string.h>
 
 /* ---- values that only the server takes */
 

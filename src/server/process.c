@@ -5,10 +5,8 @@
 
 #include <holdfast/address.h>
 #include <holdfast/clock.h>
-#include <holdfast/command_line.h>
 #include <holdfast/etcd_settings.h>
 #include <holdfast/memory_limit.h>
-#include <holdfast/panic.h>
 #include <holdfast/text.h>
 #include <holdfast/tls.h>
 
@@ -16,9 +14,7 @@
 #include <event2/event.h>
 #include <inttypes.h>
 #include <signal.h>
-#include <stddef.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
 

@@ -8,8 +8,6 @@
 #include <holdfast/descriptors.h>
 #include <holdfast/server.h>
 
-#include <stdio.h>
-
 enum { DATA_PATH_MAX = OPTION_PATH_MAX + NODE_NAME_MAX + 2, ASIDE_PATH_MAX = DATA_PATH_MAX + 16 };
 
 struct process {

@@ -7,14 +7,8 @@
 #include "process.h"
 #include "supervisor.h"
 
-#include <holdfast/command_line.h>
-#include <holdfast/log.h>
-#include <holdfast/panic.h>
-
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 static int wait_for_stop(void)
 {

@@ -2,13 +2,10 @@
  * data directory aside and repeat the node's flags, except those for bootstrapping and joining. */
 #include "process.h"
 
-#include <holdfast/log.h>
-#include <holdfast/panic.h>
 #include <holdfast/text.h>
 
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 /* As server_stored_peers; if none are known, those of the flags. */
 static void list_others(const struct process *process, char out[PEER_LIST_MAX])

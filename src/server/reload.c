@@ -5,7 +5,6 @@
 #include <holdfast/text.h>
 
 #include <stdlib.h>
-#include <string.h>
 
 static bool is_same(const struct flag *flag, const struct options *a, const struct options *b)
 {

@@ -8,7 +8,6 @@
 #include <holdfast/values.h>
 
 #include <stdlib.h>
-#include <sys/stat.h>
 
 /* ---- the files */
 

@@ -4,7 +4,6 @@
 #include <holdfast/trace.h>
 
 #include <stdio.h>
-#include <string.h>
 
 static bool read_hex(const char *text, unsigned char *out, size_t size)
 {

@@ -5,7 +5,6 @@
 #include "../call.h"
 
 #include <holdfast/grpc.h>
-#include <holdfast/json.h>
 
 struct rpc_error {
     enum grpc_code code;

@@ -9,8 +9,6 @@
  * limit, measuring needs such scans too.  No client paces those, so they share one deadline. */
 #include "range_read.h"
 
-#include "encoder.h"
-
 #include <sys/param.h>
 
 enum { BATCH_BYTES = 4 * 1024 * 1024 }; /* RANGE_PAGE_BYTES while memory is short */

@@ -6,10 +6,7 @@
 #include "../handlers.h"
 #include "../security/audit_line.h"
 
-#include <holdfast/panic.h>
-
 #include <event2/event.h>
-#include <stdlib.h>
 
 /* ---- memory */
 

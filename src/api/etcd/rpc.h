@@ -6,7 +6,6 @@
 #ifndef API_ETCD_RPC_H
 #define API_ETCD_RPC_H
 
-#include "../call.h"
 #include "encoder.h"
 #include "errors.h"
 

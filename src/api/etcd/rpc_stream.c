@@ -3,7 +3,6 @@
 #include "rpc_stream.h"
 
 #include <holdfast/overload.h>
-#include <holdfast/panic.h>
 
 #include <event2/event.h>
 

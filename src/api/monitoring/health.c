@@ -1,8 +1,6 @@
 /* health.c - health probes: loop liveness, node readiness and cluster availability. */
 #include "../handlers.h"
 
-#include <stdio.h>
-
 /* As in etcd, an unknown name is no error: a probe may be written for another version. */
 static bool is_excluded(const struct call *call, const char *name)
 {

@@ -2,7 +2,6 @@
  * for /metrics, and gives its offset in struct collected. */
 #include "metrics.h"
 
-#include <string.h>
 #include <sys/param.h>
 
 #define ROW(section, name, metric, kind, unit, member, help)                                       \

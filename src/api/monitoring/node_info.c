@@ -1,14 +1,11 @@
 /* node_info.c - information about this node: /status with its alarms, /version, and the routes. */
 #include "../handlers.h"
 
-#include <holdfast/admission.h>
-#include <holdfast/limits.h>
 #include <holdfast/overload.h>
 #include <holdfast/text.h>
 #include <holdfast/tls.h>
 
 #include <event2/event.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 enum { WAITING_SILENCE_MS = 2000, SLOW_DISK_US = 250 * 1000, DAY_S = 24 * 60 * 60 };

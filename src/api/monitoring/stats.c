@@ -4,9 +4,6 @@
 
 #include <holdfast/memory_limit.h>
 
-#include <stdio.h>
-#include <string.h>
-
 static void write_histogram(struct json *out, const char *name, const struct histogram *h)
 {
     json_open(out, name, '{');

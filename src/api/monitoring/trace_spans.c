@@ -2,8 +2,6 @@
  * stage (queue, log, replicate, apply), computed afterwards from the op's timing. */
 #include "../call.h"
 
-#include <string.h>
-
 _Static_assert(offsetof(struct trace_context, sampled) == FORWARD_TRACE_SIZE,
                "a context begins with the two ids that are forwarded");
 

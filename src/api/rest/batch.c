@@ -4,10 +4,6 @@
 
 #include "json_reader.h"
 
-#include <holdfast/limits.h>
-
-#include <stdio.h>
-
 /* ---- the response */
 
 static void write_listed(struct json *out, const struct kv_result *result)

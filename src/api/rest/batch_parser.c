@@ -7,10 +7,7 @@
 #include "json_reader.h"
 
 #include <holdfast/admission.h>
-#include <holdfast/limits.h>
 #include <holdfast/text.h>
-
-#include <stdio.h>
 
 enum {
     MEMBER_TYPE,

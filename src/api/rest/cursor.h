@@ -7,8 +7,6 @@
 #include <holdfast/json.h>
 #include <holdfast/node.h>
 
-#include <stdint.h>
-
 /* version, digest of the query, revision of the list, last key, checksum; in base64 */
 enum {
     CURSOR_BYTES_MAX = 1 + 8 + 8 + KEY_SIZE_MAX + 8,

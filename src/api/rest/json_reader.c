@@ -5,11 +5,7 @@
 #include "../json_scan.h"
 
 #include <holdfast/base64.h>
-#include <holdfast/panic.h>
 #include <holdfast/text.h>
-
-#include <cjson/cJSON.h>
-#include <stdio.h>
 
 static const char *type_of(const cJSON *node)
 {

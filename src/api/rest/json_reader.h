@@ -5,7 +5,6 @@
 #include "../problem.h"
 
 #include <cjson/cJSON.h>
-#include <stdint.h>
 
 enum json_type {
     JSON_STRING,

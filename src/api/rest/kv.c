@@ -3,10 +3,6 @@
 #include "../handlers.h"
 #include "json_reader.h"
 
-#include <holdfast/admission.h>
-#include <holdfast/limits.h>
-
-#include <stdio.h>
 #include <strings.h>
 
 /* The key of /kv/{key} or ?key=, into call->key.  False: the call has been answered. */

@@ -4,11 +4,7 @@
 #include "cursor.h"
 #include "json_reader.h"
 
-#include <holdfast/admission.h>
 #include <holdfast/text.h>
-
-#include <stdio.h>
-#include <stdlib.h>
 
 /* ---- one lease */
 

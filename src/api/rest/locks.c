@@ -10,8 +10,6 @@
 #include "../lock_queue.h"
 #include "json_reader.h"
 
-#include <holdfast/admission.h>
-
 enum {
     LOCK_TTL_MS = 15 * 1000,
     RECONNECT_MS = 1000, /* for a client with an idempotency key, before it loses its place */

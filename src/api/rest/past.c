@@ -7,8 +7,6 @@
 
 #include <holdfast/text.h>
 
-#include <inttypes.h>
-
 /* ---- WHEN */
 
 bool past_read_when(const struct json_value *value, const char *name, struct when *out,

@@ -4,7 +4,6 @@
 #include "json_reader.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 struct reverting {
     struct cJSON *tree; /* holds the key */

@@ -3,7 +3,6 @@
 #include "watch_format.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 /* ---- the frame of a line */
 

@@ -11,11 +11,8 @@
 #include "../rest/batch_parser.h"
 #include "../rest/json_reader.h"
 
-#include <holdfast/admission.h>
 #include <holdfast/text.h>
 
-#include <cjson/cJSON.h>
-#include <stdio.h>
 #include <time.h>
 
 enum { TRUNCATED_SIZE = 128, TRUNCATED_OPERATIONS = 8 }; /* for refused requests */

@@ -10,10 +10,8 @@
 #include "../handlers.h"
 #include "audit_line.h"
 
-#include <holdfast/admission.h>
 #include <holdfast/log.h>
 #include <holdfast/overload.h>
-#include <holdfast/values.h>
 
 #include <inttypes.h>
 

@@ -7,12 +7,10 @@
  * origin (cross_origin.c).  It has no Path, so the browser sends it only below /watch, even if a
  * proxy adds a prefix. */
 #include "../handlers.h"
-#include "cross_origin.h"
 
 #include <holdfast/base64.h>
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <strings.h>
 
 enum { VALUE_MAX = BASE64_ENCODED_SIZE(WATCH_COOKIE_CREDENTIAL_MAX), ATTRIBUTES_MAX = 128 };

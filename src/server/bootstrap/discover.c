@@ -4,20 +4,12 @@
 #include "discover.h"
 #include "question.h"
 
-#include <holdfast/address.h>
 #include <holdfast/clock.h>
-#include <holdfast/http_client.h>
-#include <holdfast/json.h>
-#include <holdfast/panic.h>
-#include <holdfast/tls.h>
 
-#include <cjson/cJSON.h>
 #include <event2/event.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 enum {
     POLL_MS = 10,       /* polls for the end of a lookup, and for answers */

@@ -15,7 +15,6 @@
 
 #include <holdfast/lookup.h>
 #include <holdfast/options.h>
-#include <holdfast/values.h>
 
 enum { CONTACTS_MAX = 32 };
 

@@ -29,9 +29,7 @@
 #include <holdfast/text.h>
 #include <holdfast/wire.h>
 
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 /* ---- sets */
 

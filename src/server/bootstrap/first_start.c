@@ -6,7 +6,6 @@
 #include <holdfast/memory_limit.h>
 
 #include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 
 enum { CACHE_BYTES_DEFAULT_MAX = 64 * 1024 * 1024 };

@@ -8,14 +8,9 @@
 #include "question.h"
 
 #include <holdfast/clock.h>
-#include <holdfast/json.h>
-#include <holdfast/panic.h>
 #include <holdfast/text.h>
 
-#include <cjson/cJSON.h>
 #include <inttypes.h>
-#include <stdlib.h>
-#include <string.h>
 
 enum { RETRY_MS = 500, LOG_AGAIN_MS = 10 * 1000, UNKNOWN_MAX = 20 };
 

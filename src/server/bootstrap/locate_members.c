@@ -13,16 +13,9 @@
 #include "discover.h"
 #include "question.h"
 
-#include <holdfast/address.h>
-#include <holdfast/http_client.h>
-#include <holdfast/panic.h>
-#include <holdfast/tls.h>
-
-#include <cjson/cJSON.h>
 #include <event2/event.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 enum {
     FIRST_ROUND_MS = 250,

@@ -4,14 +4,11 @@
 
 #include <holdfast/address.h>
 #include <holdfast/clock.h>
-#include <holdfast/json.h>
-#include <holdfast/panic.h>
 #include <holdfast/text.h>
 #include <holdfast/tls.h>
 
 #include <event2/event.h>
 #include <stdlib.h>
-#include <string.h>
 
 enum { REQUEST_TIMEOUT_MS = 5000, RESPONSE_MAX = 1024 * 1024 };
 

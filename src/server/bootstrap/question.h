@@ -12,7 +12,6 @@
 
 #include "../process.h"
 
-#include <holdfast/http.h>
 #include <holdfast/http_client.h>
 #include <holdfast/json.h>
 

@@ -6,10 +6,6 @@
 #include "../../security/password_hasher.h"
 #include "services.h"
 
-#include <holdfast/values.h>
-
-#include <stdio.h>
-
 #define FAILED ETCD_ERROR(INVALID_ARGUMENT, "authentication failed, invalid user ID or password")
 
 struct login {

@@ -3,7 +3,6 @@
 #include "services.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <sys/param.h>
 
 /* ---- status and alarms */

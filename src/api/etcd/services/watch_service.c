@@ -15,9 +15,6 @@
 
 #include <holdfast/arithmetic.h>
 
-#include <bsd/sys/tree.h>
-#include <stdio.h>
-
 enum {
     NO_WATCHER = -1,
     RESUMED_MAX = 16,    /* stalled watchers that resume at a time */

@@ -5,10 +5,7 @@
 #include "../../parameters.h"
 #include "../json_reader.h"
 
-#include <holdfast/limits.h>
 #include <holdfast/text.h>
-
-#include <stdio.h>
 
 static const char permission_example[] =
     "{\"prefix\":\"app/\",\"access\":\"read\"}, {\"key\":\"a\",\"access\":\"write\"} or "

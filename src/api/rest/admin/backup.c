@@ -11,7 +11,6 @@
 #include <holdfast/text.h>
 
 #include <inttypes.h>
-#include <stdio.h>
 
 enum { NUMBER_TEXT = 24, SNAPSHOT_HEADERS = 7 };
 

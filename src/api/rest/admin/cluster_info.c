@@ -4,8 +4,6 @@
 
 #include <holdfast/arithmetic.h>
 
-#include <stdio.h>
-
 /* Submits the op with a buffer for the members. */
 static void submit_with_members(struct call *call, enum op_type type, void (*finish)(struct call *))
 {

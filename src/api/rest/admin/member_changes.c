@@ -11,7 +11,6 @@
 #include <holdfast/text.h>
 
 #include <inttypes.h>
-#include <stdio.h>
 
 /* What the ops write to, and what is asked for. */
 struct request {

@@ -10,8 +10,6 @@
 
 #include <cjson/cJSON.h>
 #include <ctype.h>
-#include <pthread.h>
-#include <stdio.h>
 
 extern const unsigned char api_openapi_json[];
 extern const size_t api_openapi_json_size;

@@ -2,8 +2,6 @@
  */
 #include "../../handlers.h"
 
-#include <string.h>
-
 struct reload {
     bool good;
     struct reloaded reloaded;

@@ -6,8 +6,6 @@
 #include "../json_reader.h"
 #include "auth_json.h"
 
-#include <holdfast/admission.h>
-
 /* ---- GET /auth/tokens */
 
 static void on_listed(struct call *call)
