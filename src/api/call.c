@@ -444,10 +444,26 @@ void call_read_auth(struct call *call, bool own, void (*finish)(struct call *))
     call_submit_op(call, finish);
 }
 
-void call_change(struct call *call, const struct member_change *change,
-                 void (*finish)(struct call *))
+struct members {
+    struct node_cluster cluster;
+    struct member_change change;
+};
+
+void call_read_members(struct call *call, enum op_type type, void (*finish)(struct call *))
 {
-    call_prepare(call, OP_CHANGE)->change.request = change;
+    struct members *members = call->ctx = memory_new(sizeof *members);
+    call->op.cluster = &members->cluster;
+    call_submit(call, type, finish);
+}
+
+struct member_change *call_change_of(struct call *call)
+{
+    return &((struct members *)call->ctx)->change;
+}
+
+void call_change(struct call *call, void (*finish)(struct call *))
+{
+    call_prepare(call, OP_CHANGE)->change.request = call_change_of(call);
     call_submit_op(call, finish);
 }
 

@@ -168,8 +168,11 @@ void call_list(struct call *call, const struct list_query *query, uint64_t revis
 void call_resolve(struct call *call, struct when when, void (*finish)(struct call *));
 void call_watch(struct call *call, struct watch_cursor *cursor, void (*finish)(struct call *));
 void call_read_auth(struct call *call, bool own, void (*finish)(struct call *));
-void call_change(struct call *call, const struct member_change *change,
-                 void (*finish)(struct call *));
+/* As call_submit, and call->op.cluster gets the members.  Takes call->ctx, which then also holds
+ * the change that call_change submits. */
+void call_read_members(struct call *call, enum op_type type, void (*finish)(struct call *));
+struct member_change *call_change_of(struct call *call);
+void call_change(struct call *call, void (*finish)(struct call *));
 /* Closes a backup in a call of its own. */
 void call_close_backup(struct worker *worker, uint64_t id);
 

@@ -38,6 +38,17 @@ bool json_scan_plain(struct json_scan *s, struct slice *out)
     return true;
 }
 
+bool json_read_signed(const char *text, int64_t *out)
+{
+    bool negative = text[0] == '-';
+    uint64_t number;
+    if (!slice_number(slice_text(text + negative), &number) ||
+        number > (uint64_t)INT64_MAX + negative)
+        return false;
+    *out = (int64_t)(negative ? 0 - number : number);
+    return true;
+}
+
 /* ---- the validator */
 
 struct validator {

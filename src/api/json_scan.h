@@ -21,6 +21,9 @@ bool json_scan_body(struct slice body, struct problem *problem);
  * strings, because cJSON rounds those above 2^53.  NULL: `problem` says why. */
 struct cJSON *json_scan_next(struct slice *text, struct problem *problem);
 
+/* A 64-bit integer that was sent as a string. */
+bool json_read_signed(const char *text, int64_t *out);
+
 /* ---- single tokens, for fast paths that read a frequent body without building a tree
  *
  * Each function skips white space first.  After a mismatch, leave the body to the general parser,

@@ -5,6 +5,9 @@
 #include <holdfast/pattern.h>
 #include <holdfast/text.h>
 
+const char *const consistency_names[] = { "linearizable", "lease", "stale", "serializable",
+                                          "available" };
+
 /* One parameter that is being read. */
 struct reading {
     const char *name;
@@ -96,11 +99,14 @@ static bool read_wait(const struct reading *r)
     return true;
 }
 
+bool parameters_read_ttl(struct slice text, uint64_t *ms)
+{
+    return text_read_duration(text, ms) && *ms >= LEASE_TTL_MIN_MS && *ms <= LEASE_TTL_MAX_MS;
+}
+
 static bool read_ttl(const struct reading *r)
 {
-    uint64_t *ms = r->to;
-    return (text_read_duration(r->value, ms) && *ms >= LEASE_TTL_MIN_MS &&
-            *ms <= LEASE_TTL_MAX_MS) ||
+    return parameters_read_ttl(r->value, r->to) ||
            fail_invalid(r, "a duration from 1s to 9000000000s, such as 30s");
 }
 
@@ -124,15 +130,10 @@ static bool read_timeline(const struct reading *r)
 
 static bool read_consistency(const struct reading *r)
 {
-    if (slice_equal(r->value, slice_text("linearizable")))
-        r->out->consistency = CONSISTENCY_LINEARIZABLE;
-    else if (slice_equal(r->value, slice_text("lease")))
-        r->out->consistency = CONSISTENCY_LEASE;
-    else if (slice_equal(r->value, slice_text("stale")))
-        r->out->consistency = CONSISTENCY_STALE;
-    else
-        return fail_invalid(r, "linearizable, lease or stale");
-    return true;
+    for (r->out->consistency = 0; r->out->consistency <= CONSISTENCY_STALE; r->out->consistency++)
+        if (slice_equal(r->value, slice_text(consistency_names[r->out->consistency])))
+            return true;
+    return fail_invalid(r, "linearizable, lease or stale");
 }
 
 static bool read_revision(const struct reading *r)

@@ -87,6 +87,8 @@ bool parameters_parse(const struct http_request *request, uint64_t accepted,
                       const struct parameter_defaults *defaults, struct parameters *out,
                       struct problem *problem);
 
+bool parameters_read_ttl(struct slice text, uint64_t *ms); /* within the limits of a lease */
+
 /* An ETag is a revision in double quotes.  Where one URL has two forms, the raw one's ends so. */
 #define ETAG_RAW_END "-raw\""
 
@@ -98,6 +100,7 @@ bool parameters_condition(const struct http_request *request, const struct param
 /* A checksum of the values of the parameters in `bits`, independent of their order. */
 uint64_t parameters_checksum(const struct http_request *request, uint64_t bits);
 
+extern const char *const consistency_names[]; /* by enum consistency */
 /* The name of one parameter bit; NULL if unknown. */
 const char *parameters_name(uint64_t bit);
 

@@ -67,9 +67,6 @@ static void count(struct call *call, int status)
         spans_end(call, status, took_us);
 }
 
-static const char *const consistencies[] = { "linearizable", "lease", "stale", "serializable",
-                                             "available" };
-
 static const char *digits_of(uint64_t number, char out[TEXT_NUMBER_MAX])
 {
     return text_number(number, out).data;
@@ -135,7 +132,7 @@ static void add_browser_headers(const struct call *call, int status, struct repl
 static void add_call_headers(const struct call *call, int status, struct reply_headers *h)
 {
     if (call->is_read) {
-        add(h, "Holdfast-Consistency", consistencies[call->parameters.consistency]);
+        add(h, "Holdfast-Consistency", consistency_names[call->parameters.consistency]);
         if (call->parameters.consistency == CONSISTENCY_STALE && call->op.err == OK &&
             status == 200) {
             if (call->op.read.staleness_ms == UINT64_MAX)

@@ -58,7 +58,6 @@ bool witness_port_refuses(struct call *call)
     if (needs_no_data(call->route) && (!is_unverified || call->is_anonymous))
         return false;
     call->op.need.identity = false;
-    call->op.cluster = call->ctx = memory_new(sizeof *call->op.cluster);
-    call_submit(call, OP_STATUS, name_nodes);
+    call_read_members(call, OP_STATUS, name_nodes);
     return true;
 }

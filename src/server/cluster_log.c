@@ -69,10 +69,10 @@ static void on_refused(void *arg, raft_id peer, const char *why)
 {
     struct process *process = arg;
     process->refused_by = peer;
-    if (node_exists(process))
-        log_late_start(process, peer, why);
-    if (node_exists(process))
-        process->events.on_refused(process->events.arg, peer, why);
+    if (!node_exists(process))
+        return;
+    log_late_start(process, peer, why);
+    process->events.on_refused(process->events.arg, peer, why);
 }
 
 struct network_events cluster_log_events(struct process *process)
@@ -110,17 +110,14 @@ static uint64_t silence_limit_ms(const struct process *process)
 
 struct voter_count {
     uint32_t voters, seen, needed, witnesses;
-    bool bootstrapping;
-    bool has_data;
     char first[ADDRESS_MAX + 1]; /* the lowest address seen of a node with data */
-    bool stateless;              /* under repair: it needs one other member, not a majority */
     char silent[600];            /* addresses of the others */
 };
 
-static void count_voters(const struct process *process, struct voter_count *out)
+static void count_voters(const struct process *process, const struct node_status *status,
+                         struct voter_count *out)
 {
     struct node_member members[MEMBERS_MAX];
-    struct node_status status;
     uint32_t n = node_members(process->node, members);
     *out = (struct voter_count){ 0 };
     for (uint32_t i = 0; i < n; i++) {
@@ -136,11 +133,7 @@ static void count_voters(const struct process *process, struct voter_count *out)
                  (out->first[0] == '\0' || strcmp(members[i].raft_addr, out->first) < 0))
             memcpy(out->first, members[i].raft_addr, sizeof out->first);
     }
-    node_status(process->node, &status);
-    out->bootstrapping = status.bootstrapping;
-    out->has_data = status.applied > 0;
-    out->stateless = status.stateless;
-    out->needed = status.bootstrapping ? out->voters : out->voters / 2 + 1;
+    out->needed = status->bootstrapping ? out->voters : out->voters / 2 + 1;
 }
 
 /* Since this process started.  Counted by the node, because a short term can fall between two
@@ -154,7 +147,7 @@ static bool had_leader_before(const struct process *process)
 
 /* Until the first leader this is a normal start, reported as info; afterwards a warning, once per
  * loss. */
-static void log_waiting(struct process *process, uint64_t now)
+static void log_waiting(struct process *process, const struct node_status *status, uint64_t now)
 {
     struct voter_count e;
     bool had_leader = had_leader_before(process);
@@ -162,9 +155,10 @@ static void log_waiting(struct process *process, uint64_t now)
         (!had_leader && process->waiting_logged_ms != 0 &&
          now - process->waiting_logged_ms < WAITING_AGAIN_MS))
         return;
-    count_voters(process, &e);
-    process->quorum_lost = had_leader && !e.stateless && e.seen < e.needed;
-    if (e.stateless && (!had_leader || process->waiting_logged_ms == 0))
+    count_voters(process, status, &e);
+    /* Under repair it needs one other member, not a majority. */
+    process->quorum_lost = had_leader && !status->stateless && e.seen < e.needed;
+    if (status->stateless && (!had_leader || process->waiting_logged_ms == 0))
         log_warn("waiting for another member to repair the state from",
                  "advice=\"start the other members; one is enough; if all are lost or damaged, "
                  "stop this node and run holdfast recover with its flags\"");
@@ -174,7 +168,7 @@ static void log_waiting(struct process *process, uint64_t now)
     else if (!had_leader || process->waiting_logged_ms == 0)
         log_write(had_leader ? LOG_LEVEL_WARN : LOG_LEVEL_INFO,
                   e.seen >= e.needed ? "waiting for a leader"
-                  : e.bootstrapping
+                  : status->bootstrapping
                       ? "a new cluster starts once all of its initial members are running"
                       : "waiting for a majority",
                   "seen=%u of=%u needed=%u silent=%s", e.seen, e.voters, e.needed, e.silent);
@@ -183,19 +177,19 @@ static void log_waiting(struct process *process, uint64_t now)
 
 /* Again whenever the command changes.  A peer that refuses this node runs in another cluster, and
  * says so itself. */
-static void log_first_start(struct process *process, uint64_t now)
+static void log_first_start(struct process *process, const struct node_status *status, uint64_t now)
 {
     struct voter_count count;
     if (now - process->waiting_since_ms < silence_limit_ms(process) || process->refused_by != 0 ||
         process->options.storage != STORAGE_LMDB)
         return;
-    count_voters(process, &count);
+    count_voters(process, status, &count);
     /* Never back to a higher address: that node may have been stopped to follow the advice. */
     if (count.seen == count.needed || count.first[0] == '\0' ||
         (process->advised_first[0] != '\0' && strcmp(count.first, process->advised_first) >= 0))
         return;
     memcpy(process->advised_first, count.first, sizeof count.first);
-    server_advise_on_first_start(process, count.first, count.has_data);
+    server_advise_on_first_start(process, count.first, status->applied > 0);
 }
 
 /* The cases in which enough voters run, and still elect no leader. */
@@ -205,7 +199,7 @@ static void log_witness(struct process *process, const struct node_status *statu
     if (now - process->waiting_since_ms < silence_limit_ms(process) ||
         (process->witness_logged_ms != 0 && now - process->witness_logged_ms < ADVICE_AGAIN_MS))
         return;
-    count_voters(process, &count);
+    count_voters(process, status, &count);
     if (status->refused_by_mark != 0)
         log_error("the witness refuses this node, which lacks writes that another node has",
                   "waits_for=%s last_index=%" PRIu64 " mark=%" PRIu64
@@ -267,10 +261,10 @@ static void on_timer(int fd, short what, void *arg)
     if (status.leader != 0)
         log_found(process, now);
     else
-        log_waiting(process, now);
+        log_waiting(process, &status, now);
     log_witness(process, &status, now);
     if (status.bootstrapping)
-        log_first_start(process, now);
+        log_first_start(process, &status, now);
     if (status.leader != process->leader && (status.leader == 0 || log_leader(process, &status)))
         process->leader = status.leader;
 }

@@ -10,15 +10,6 @@
 #include <errno.h>
 #include <stdlib.h>
 
-static int wait_for_stop(void)
-{
-    waiting_begin();
-    log_info("waiting to be stopped; at its next start this node joins as a new member", "");
-    while (!waiting_is_stopped())
-        continue;
-    return EXIT_STATUS_OK;
-}
-
 static int start_anew(const struct process *process)
 {
     const char *path = process->path;
@@ -42,5 +33,11 @@ static int start_anew(const struct process *process)
 
 int server_after_removal(const struct process *process)
 {
-    return process->after_removal == REMOVAL_WAIT ? wait_for_stop() : start_anew(process);
+    if (process->after_removal == REMOVAL_REJOIN)
+        return start_anew(process);
+    waiting_begin();
+    log_info("waiting to be stopped; at its next start this node joins as a new member", "");
+    while (!waiting_is_stopped())
+        continue;
+    return EXIT_STATUS_OK;
 }

@@ -72,28 +72,29 @@ char *server_rejoin_command(const struct process *process, const char *join, con
     return start_command(process, server_aside_command(process->path), "join", join, replace);
 }
 
+/* Takes the command. */
+static void log_command(const char *sentence, char *command)
+{
+    log_error(sentence, "command=\"%s\"", command);
+    free(command);
+}
+
 void server_advise_on_damage(const struct process *process)
 {
     char others[PEER_LIST_MAX];
     server_stored_peers(process->path, others);
     if (process->options.witness) {
-        char *replace = server_rejoin_command(process, NULL, process->options.id);
-        log_error("run this to replace the witness", "command=\"%s\"", replace);
-        free(replace);
+        log_command("run this to replace the witness",
+                    server_rejoin_command(process, NULL, process->options.id));
         return;
     }
-    if (others[0] != '\0') {
-        char *rejoin = server_rejoin_command(process, others, process->options.id);
-        log_error("if the other members have a leader, run this to fetch the data from them",
-                  "command=\"%s\"", rejoin);
-        free(rejoin);
-    }
-    char *recover = server_tool_command("recover", process->path);
-    log_error(others[0] != '\0'
-                  ? "if the majority is lost for good, run this to see what can be saved here"
-                  : "this node has the only copy of the data; run this to see what can be saved",
-              "command=\"%s\"", recover);
-    free(recover);
+    if (others[0] != '\0')
+        log_command("if the other members have a leader, run this to fetch the data from them",
+                    server_rejoin_command(process, others, process->options.id));
+    log_command(others[0] != '\0'
+                    ? "if the majority is lost for good, run this to see what can be saved here"
+                    : "this node has the only copy of the data; run this to see what can be saved",
+                server_tool_command("recover", process->path));
 }
 
 void server_advise_on_first_start(const struct process *process, const char *first, bool restored)
@@ -157,22 +158,21 @@ void server_refused(const struct process *process, const char *why)
             "further member with an empty one, its own --id and --raft-addr, and --join=%s",
             why, by != NULL ? by : "ADDRESS");
     advise_new_volume(process);
-    char *command = server_rejoin_command(process, by, process->options.id);
-    log_error(process->options.witness
-                  ? "run this to replace the witness"
-                  : "to rejoin the cluster and fetch all data from the other members, run this",
-              "command=\"%s\"", command);
+    log_command(process->options.witness
+                    ? "run this to replace the witness"
+                    : "to rejoin the cluster and fetch all data from the other members, run this",
+                server_rejoin_command(process, by, process->options.id));
     panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", why);
 }
 
 void server_superseded(const struct process *process, const char *raft_addr)
 {
     advise_new_volume(process);
-    log_error("to set this node's data aside and join the newer cluster, run this",
-              "command=\"%s\"", server_rejoin_command(process, raft_addr, NULL));
-    log_error("to continue with the old cluster instead, stop all nodes of the newer one, run "
-              "this, and start this node again",
-              "command=\"%s\"", server_tool_command("resume", process->path));
+    log_command("to set this node's data aside and join the newer cluster, run this",
+                server_rejoin_command(process, raft_addr, NULL));
+    log_command("to continue with the old cluster instead, stop all nodes of the newer one, run "
+                "this, and start this node again",
+                server_tool_command("resume", process->path));
     panic(EXIT_STATUS_REFUSED,
           "this node stops and keeps its data: it had no lasting leader, and found a cluster at %s "
           "that was recovered or restored from its own",

@@ -13,29 +13,6 @@ enum { CHECK_MS = 5000, WARN_AGAIN_MS = 24 * 60 * 60 * 1000, DAY_S = 24 * 60 * 6
 
 /* ---- the start */
 
-static struct tls *open_client_tls(const struct options *options, char *why)
-{
-    const struct tls_files files = { .certificate = options->tls_cert,
-                                     .key = options->tls_key,
-                                     .ca = options->tls_client_ca,
-                                     .crl = options->tls_client_crl,
-                                     .required = options->tls_client_required,
-                                     .optional = options->optional.client_tls };
-    return tls_new(&files, why);
-}
-
-static struct tls *open_peer_tls(const struct options *options, char *why)
-{
-    const struct tls_files files = { .certificate = options->peer_cert,
-                                     .key = options->peer_key,
-                                     .ca = options->peer_ca,
-                                     .crl = options->peer_crl,
-                                     .cluster_key = options->cluster_key_file,
-                                     .both = true,
-                                     .optional = options->optional.peer_tls };
-    return tls_new(&files, why);
-}
-
 /* Without TLS, any host that reaches the raft port can read, change and destroy everything. */
 static bool is_exposed(const struct options *options)
 {
@@ -114,15 +91,28 @@ static bool refuse_exposed(const struct options *options, char *why)
 bool server_open_tls(struct process *process, char *why)
 {
     const struct options *options = &process->options;
+    const struct tls_files clients = { .certificate = options->tls_cert,
+                                       .key = options->tls_key,
+                                       .ca = options->tls_client_ca,
+                                       .crl = options->tls_client_crl,
+                                       .required = options->tls_client_required,
+                                       .optional = options->optional.client_tls };
+    const struct tls_files peers = { .certificate = options->peer_cert,
+                                     .key = options->peer_key,
+                                     .ca = options->peer_ca,
+                                     .crl = options->peer_crl,
+                                     .cluster_key = options->cluster_key_file,
+                                     .both = true,
+                                     .optional = options->optional.peer_tls };
     if (!check_tokens(options, why))
         return false;
     if (options->tls_cert[0] != '\0') {
-        process->client_tls = open_client_tls(options, why);
+        process->client_tls = tls_new(&clients, why);
         if (process->client_tls == NULL)
             return false;
     }
     if (options->cluster_key_file[0] != '\0' || options->peer_cert[0] != '\0') {
-        process->peer_tls = open_peer_tls(options, why);
+        process->peer_tls = tls_new(&peers, why);
         if (process->peer_tls == NULL || !check_own_name(process, why))
             return false;
         if (!options->optional.peer_tls)

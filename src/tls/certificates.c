@@ -10,6 +10,7 @@
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <time.h>
 
 /* ---- reading the files */
@@ -155,10 +156,8 @@ int64_t certificates_expire(const SSL_CTX *context)
         return 0;
     int64_t first = expiry_of(own);
     SSL_CTX_get0_chain_certs((SSL_CTX *)context, &chain);
-    for (int i = 0; i < sk_X509_num(chain); i++) {
-        int64_t next = expiry_of(sk_X509_value(chain, i));
-        first = next < first ? next : first;
-    }
+    for (int i = 0; i < sk_X509_num(chain); i++)
+        first = MIN(first, expiry_of(sk_X509_value(chain, i)));
     return first;
 }
 

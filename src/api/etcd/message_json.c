@@ -111,17 +111,6 @@ void message_write_json(struct json *out, const char *name, const ProtobufCMessa
 static void *read_message(struct arena *arena, const ProtobufCMessageDescriptor *type,
                           const cJSON *object, struct problem *problem);
 
-static bool read_signed(const char *text, int64_t *out)
-{
-    bool negative = text[0] == '-';
-    uint64_t number;
-    if (!slice_number(slice_text(text + negative), &number) ||
-        number > (uint64_t)INT64_MAX + negative)
-        return false;
-    *out = (int64_t)(negative ? 0 - number : number);
-    return true;
-}
-
 static bool read_enum(const ProtobufCEnumDescriptor *type, const char *text, unsigned *out)
 {
     const ProtobufCEnumValue *named = protobuf_c_enum_descriptor_get_value_by_name(type, text);
@@ -152,7 +141,7 @@ static const char *read_scalar(struct arena *arena, const ProtobufCFieldDescript
         *(protobuf_c_boolean *)out = cJSON_IsTrue(item);
         return cJSON_IsBool(item) ? NULL : "true or false";
     case PROTOBUF_C_TYPE_INT64:
-        return text != NULL && read_signed(text, out) ? NULL : "a 64-bit integer";
+        return text != NULL && json_read_signed(text, out) ? NULL : "a 64-bit integer";
     case PROTOBUF_C_TYPE_UINT64:
         return text != NULL && slice_number(slice_text(text), out) ? NULL : "an unsigned integer";
     case PROTOBUF_C_TYPE_ENUM:

@@ -81,7 +81,7 @@ static const struct method methods[] = {
 
     METHOD("v3lockpb.Lock/Lock", "/lock/lock", lock_request, lock, WRITE, KEYS),
     METHOD("v3lockpb.Lock/Unlock", "/lock/unlock", unlock_request, unlock, WRITE, KEYS),
-    METHOD(ELECTION "Campaign", "/election/campaign", lock_request, campaign, WRITE, KEYS),
+    METHOD(ELECTION "Campaign", "/election/campaign", lock_request, lock, WRITE, KEYS),
     METHOD(ELECTION "Proclaim", "/election/proclaim", proclaim_request, proclaim, WRITE, KEYS),
     METHOD(ELECTION "Resign", "/election/resign", proclaim_request, resign, WRITE, KEYS),
     METHOD(ELECTION "Leader", "/election/leader", lock_request, leader, READ, KEYS),

@@ -8,7 +8,6 @@
 #ifndef API_ETCD_RANGE_READ_H
 #define API_ETCD_RANGE_READ_H
 
-#include "key_range.h"
 #include "rpc.h"
 #include "sorter.h"
 

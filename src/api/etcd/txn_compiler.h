@@ -2,7 +2,6 @@
 #ifndef API_ETCD_TXN_COMPILER_H
 #define API_ETCD_TXN_COMPILER_H
 
-#include "key_range.h"
 #include "rpc.h"
 
 struct program {

@@ -78,7 +78,6 @@ static void visit_main(struct call *call)
         collected->certificate_expiry_s = (uint64_t)info_certificate_expiry(api);
         collected->log_lines_dropped = log_dropped_lines();
         collected->loop_cpu_us = config->cpu_us(config->arg);
-        collected->space_low = collected->status.space_low;
         etcd_metrics_derive(collected);
         call_from_main(call, call->worker, collected->finish);
     } else {

@@ -137,57 +137,42 @@ void health_readyz(struct call *call)
 
 /* ---- /livez/CHECK and /readyz/CHECK: one of etcd's checks */
 
-/* Each returns why it fails, or NULL. */
-static const char *check_read(const struct call *call)
+enum check { LIVE, LOCAL_READ, READ, DATA, VOTER, CHECKS };
+static const char *const check_paths[CHECKS] = { "/livez/serializable_read",
+                                                 "/readyz/serializable_read",
+                                                 "/readyz/linearizable_read",
+                                                 "/readyz/data_corruption", "/readyz/non_learner" };
+
+static enum check check_of(const struct call *call)
 {
-    return call->op.err != OK ? err_text(call->op.err) : NULL;
+    enum check check = 0;
+    while (check < CHECKS &&
+           !slice_equal(http_request_path(call->http), slice_text(check_paths[check])))
+        check++;
+    return check;
 }
 
-static const char *check_local_read(const struct call *call)
+/* NULL: it passes.  LIVE always does, since a restart would not end a catch-up. */
+static const char *why_failed(const struct call *call, enum check check)
 {
-    if (call->node.witness)
+    const struct node_status *node = &call->node;
+    if (check == LOCAL_READ && node->witness)
         return err_text(ERR_WITNESS);
-    return call->node.catching_up || call->node.bypassed ? "this node is catching up"
-           : call->node.disk_stalled                     ? "the disk of this node has stalled"
-                                                         : NULL;
-}
-
-static const char *check_data(const struct call *call)
-{
-    bool is_corrupt = call->node.divergence != DIVERGENCE_NONE || call->node.repairing;
-    return is_corrupt ? "alarm activated: CORRUPT" : NULL;
-}
-
-static const char *check_voter(const struct call *call)
-{
-    return call->node.learner ? "this node is a learner" : NULL;
-}
-
-static const struct check {
-    const char *path;
-    enum op_type op;
-    const char *(*why_failed)(const struct call *call);
-} checks[] = {
-    { "/livez/serializable_read", OP_STATUS, NULL }, /* a restart would not end a catch-up */
-    { "/readyz/serializable_read", OP_STATUS, check_local_read },
-    { "/readyz/linearizable_read", OP_BARRIER, check_read },
-    { "/readyz/data_corruption", OP_STATUS, check_data },
-    { "/readyz/non_learner", OP_STATUS, check_voter },
-};
-
-static const struct check *check_of(const struct call *call)
-{
-    for (size_t i = 0; i < sizeof checks / sizeof checks[0]; i++)
-        if (slice_equal(http_request_path(call->http), slice_text(checks[i].path)))
-            return &checks[i];
-    return NULL;
+    if (check == LOCAL_READ && (node->catching_up || node->bypassed))
+        return "this node is catching up";
+    if (check == LOCAL_READ && node->disk_stalled)
+        return "the disk of this node has stalled";
+    if (check == READ && call->op.err != OK)
+        return err_text(call->op.err);
+    if (check == DATA && (node->divergence != DIVERGENCE_NONE || node->repairing))
+        return "alarm activated: CORRUPT";
+    return check == VOTER && node->learner ? "this node is a learner" : NULL;
 }
 
 static void check_done(struct call *call)
 {
-    const struct check *check = check_of(call);
-    const char *name = strrchr(check->path, '/') + 1;
-    const char *why = check->why_failed != NULL ? check->why_failed(call) : NULL;
+    const char *name = strrchr(check_paths[check_of(call)], '/') + 1;
+    const char *why = why_failed(call, check_of(call));
     char line[256];
     if (why == NULL)
         snprintf(line, sizeof line, "[+]%s ok\n", name);
@@ -198,8 +183,7 @@ static void check_done(struct call *call)
 
 void health_check(struct call *call)
 {
-    const struct check *check = check_of(call);
-    if (check == NULL) {
+    if (check_of(call) == CHECKS) {
         call_reject(call, ERR_NO_ROUTE,
                     "/livez has serializable_read; /readyz also has linearizable_read, "
                     "data_corruption and non_learner",
@@ -207,7 +191,7 @@ void health_check(struct call *call)
         return;
     }
     call_limit_timeout(call);
-    call_submit(call, check->op, check_done);
+    call_submit(call, check_of(call) == READ ? OP_BARRIER : OP_STATUS, check_done);
 }
 
 /* ---- /leader: for load balancers, which look at the status alone */

@@ -212,8 +212,6 @@ const struct metric metrics_table[] = {
     ROW(NULL, NULL, "log_last_index", GAUGE, ONE, status.last, "Last entry in the log."),
     ROW(NULL, NULL, "fewer_copies_seconds", GAUGE, MS, status.fewer_copies_ms,
         "For how long the witness has stood in for a node; 0: it does not."),
-    ROW(NULL, NULL, "space_low", GAUGE, ONE, space_low,
-        "1 if the quota or this node's disk will soon refuse writes."),
     ROW(NULL, NULL, "quota_bytes", GAUGE, ONE, status.quota,
         "Quota of the data (--quota); 0: none."),
     ROW(NULL, NULL, "loop_cpu_seconds_total", COUNTER, US, loop_cpu_us,

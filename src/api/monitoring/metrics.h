@@ -9,7 +9,6 @@
 /* Everything that one request for statistics gathers, from the node and from all threads. */
 struct collected {
     struct node_status status;
-    uint64_t space_low; /* of `status`, as a number */
     struct node_stats node;
     struct node_cluster cluster;
     struct leader_view view; /* if `has_progress` */

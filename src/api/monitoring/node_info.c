@@ -262,14 +262,6 @@ static void write_transfer(struct json *out, const struct node_cluster *cluster,
     json_close(out, '}');
 }
 
-static void write_progress(struct json *out, const struct node_cluster *cluster)
-{
-    json_open(out, "progress", '[');
-    for (uint32_t i = 0; i < cluster->n_transfers; i++)
-        write_transfer(out, cluster, &cluster->transfers[i]);
-    json_close(out, ']');
-}
-
 static void write_integrity(struct json *out, const struct node_status *status)
 {
     json_bool(out, "scrubbing", status->scrubbing);
@@ -383,7 +375,10 @@ static void status_done(struct call *call)
     write_links(&out, call->op.cluster);
     write_redundancy(&out, status, call->op.cluster);
     write_fetch(&out, status);
-    write_progress(&out, call->op.cluster);
+    json_open(&out, "progress", '[');
+    for (uint32_t i = 0; i < call->op.cluster->n_transfers; i++)
+        write_transfer(&out, call->op.cluster, &call->op.cluster->transfers[i]);
+    json_close(&out, ']');
     write_integrity(&out, status);
     write_space(&out, status);
     write_set_aside(&out, api->config.data_path);
@@ -405,8 +400,7 @@ void info_status(struct call *call)
         call->op.need.areas = AREA_BACKUP;
         call->refused = NULL;
     }
-    call->op.cluster = call->ctx = memory_new(sizeof *call->op.cluster);
-    call_submit(call, OP_STATUS, status_done);
+    call_read_members(call, OP_STATUS, status_done);
 }
 
 /* ---- /version and / */

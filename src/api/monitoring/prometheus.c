@@ -166,6 +166,8 @@ static void put_status(FILE *out, const struct api *api, const struct collected 
               "Entries that the leader has committed and this node has not applied.");
     put_gauge(out, "holdfast_catching_up", status->catching_up,
               "1 until this node has caught up after its start.");
+    put_gauge(out, "holdfast_space_low", status->space_low,
+              "1 if the quota or this node's disk will soon refuse writes.");
     put_gauge(out, "holdfast_revision", has_revision ? status->revision : UNKNOWN,
               "Revision of the store; NaN while catching up.");
     put_gauge(out, "holdfast_keys", has_revision ? status->keys : UNKNOWN,

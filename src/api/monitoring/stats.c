@@ -4,12 +4,17 @@
 
 #include <holdfast/memory_limit.h>
 
+static uint64_t mean(uint64_t total, uint64_t n)
+{
+    return n > 0 ? total / n : 0;
+}
+
 static void write_histogram(struct json *out, const char *name, const struct histogram *h)
 {
     json_open(out, name, '{');
     json_u64(out, "count", h->count);
     json_u64(out, "total", h->total);
-    json_u64(out, "mean", h->count > 0 ? h->total / h->count : 0);
+    json_u64(out, "mean", mean(h->total, h->count));
     json_u64(out, "p50", histogram_quantile(h, 500));
     json_u64(out, "p90", histogram_quantile(h, 900));
     json_u64(out, "p99", histogram_quantile(h, 990));
@@ -52,10 +57,9 @@ static void write_requests(struct json *out, const struct api *api,
             char status[16] = "other";
             if (counts->by_status[slot] == 0)
                 continue;
-            if (!opened) {
+            if (!opened)
                 json_open(out, reply_row_name(api, i), '{');
-                opened = true;
-            }
+            opened = true;
             if (slot < STATUS_SLOTS - 1)
                 snprintf(status, sizeof status, "%d", reply_statuses[slot]);
             json_u64(out, status, counts->by_status[slot]);
@@ -82,19 +86,12 @@ static void write_messages(struct json *out, const char *name, const uint64_t *c
     json_open(out, name, '{');
     for (int type = 0; type < RAFT_MSG_TYPES; type++) {
         char word[32];
-        size_t i = 0;
-        const char *from = raft_msg_type_name((enum raft_msg_type)type);
-        for (; from[i] != '\0' && i < sizeof word - 1; i++)
-            word[i] = from[i] == '-' ? '_' : from[i]; /* as all names in JSON */
-        word[i] = '\0';
+        snprintf(word, sizeof word, "%s", raft_msg_type_name((enum raft_msg_type)type));
+        for (char *c = word; (c = strchr(c, '-')) != NULL;)
+            *c = '_'; /* as all names in JSON */
         json_u64(out, word, counts[type]);
     }
     json_close(out, '}');
-}
-
-static uint64_t mean(uint64_t total, uint64_t n)
-{
-    return n > 0 ? total / n : 0;
 }
 
 static void write_node(struct json *out, const struct collected *collected)

@@ -159,8 +159,7 @@ static bool read_expiry(struct reading *r, struct kv_op *op)
     if (op->keep_lease)
         return true;
     op->lease = op->type != KV_TOUCH ? random_id() : 0;
-    return (text_read_duration(ttl->text, &op->ttl_ms) && op->ttl_ms >= LEASE_TTL_MIN_MS &&
-            op->ttl_ms <= LEASE_TTL_MAX_MS) ||
+    return parameters_read_ttl(ttl->text, &op->ttl_ms) ||
            problem_invalid(r->problem, "%smember \"ttl\" must be a duration from 1s to 9000000000s",
                            r->where);
 }
@@ -203,34 +202,24 @@ static bool read_claim(struct reading *r, struct kv_op *op)
                        "%sneither of \"prefix\" and \"to\" may begin with the other", r->where);
 }
 
-/* The index in `types`; TYPES: `problem` says what is wrong. */
-static unsigned read_type(struct reading *r)
-{
-    unsigned i = 0;
-    if (!r->values[MEMBER_TYPE].present) {
-        problem_invalid(r->problem, "%smember \"type\" is missing", r->where);
-        return TYPES;
-    }
-    while (i < TYPES && !slice_equal(r->values[MEMBER_TYPE].text, slice_text(types[i].name)))
-        i++;
-    if (i == TYPES)
-        problem_set(r->problem, ERR_BAD_REQUEST,
-                    "known types: set, get, delete, delete_prefix, add, list, append, pop, touch",
-                    "%sunknown type %s", r->where, problem_quote(r->values[MEMBER_TYPE].text).text);
-    return i;
-}
-
 bool batch_read_operation(const struct cJSON *element, const char *where, bool of_txn,
                           struct kv_op *op, struct problem *problem)
 {
-    struct reading reading = { .problem = problem, .where = where };
-    struct reading *r = &reading;
+    struct reading *r = &(struct reading){ .problem = problem, .where = where };
 
     if (!json_read_object(element, members, MEMBERS, where, r->values, problem))
         return false;
-    unsigned i = read_type(r);
+    const struct json_value *type = &r->values[MEMBER_TYPE];
+    if (!type->present)
+        return problem_invalid(problem, "%smember \"type\" is missing", where);
+    unsigned i = 0;
+    while (i < TYPES && !slice_equal(type->text, slice_text(types[i].name)))
+        i++;
     if (i == TYPES)
-        return false;
+        return problem_set(
+            problem, ERR_BAD_REQUEST,
+            "known types: set, get, delete, delete_prefix, add, list, append, pop, touch",
+            "%sunknown type %s", where, problem_quote(type->text).text);
     for (unsigned member = MEMBER_KEY; member < MEMBERS; member++) {
         if (!r->values[member].present)
             continue;
@@ -271,7 +260,7 @@ bool batch_read(const struct cJSON *tree, struct kv_op *ops, uint32_t *n, struct
     if (!operations.present)
         return problem_invalid(problem, "member \"operations\" is missing");
     *n = 0;
-    for (const struct cJSON *at = operations.first; at != NULL; at = at->next) {
+    for (const struct cJSON *at = operations.first; at != NULL; at = at->next, ++*n) {
         if (*n == BATCH_OPS_MAX)
             return problem_set(problem, ERR_TOO_LARGE, "split the batch",
                                "the batch has more than %d operations", BATCH_OPS_MAX);
@@ -279,7 +268,6 @@ bool batch_read(const struct cJSON *tree, struct kv_op *ops, uint32_t *n, struct
         snprintf(where, sizeof where, "operation %u: ", *n);
         if (!batch_read_operation(at, where, false, &ops[*n], problem))
             return false;
-        ++*n;
     }
     return *n > 0 ||
            problem_invalid(problem, "the batch is empty; it must have at least one operation");

@@ -52,26 +52,12 @@ static bool read_text(const cJSON *node, enum json_type type, const char *where,
     return true;
 }
 
-/* As a JSON number it is exact up to 2^53 only. */
-static bool read_integer(const cJSON *node, const char *where, struct json_value *value,
-                         struct problem *problem)
+/* JSON numbers are exact only up to 2^53. */
+static bool is_exact_integer(const cJSON *node)
 {
-    const char *text = cJSON_IsString(node) ? node->valuestring : "";
-    bool negative = *text == '-';
-    uint64_t number = 0;
-    if (cJSON_IsNumber(node) && node->valuedouble > -9007199254740992.0 &&
-        node->valuedouble < 9007199254740992.0 &&
-        node->valuedouble == (double)(int64_t)node->valuedouble) {
-        value->integer = (int64_t)node->valuedouble;
-        return true;
-    }
-    if (!slice_number(slice_text(text + negative), &number) ||
-        number > (uint64_t)INT64_MAX + negative)
-        return problem_set(problem, ERR_BAD_REQUEST,
-                           "quote numbers of more than 15 digits: \"9223372036854775807\"",
-                           "%smember \"%s\" must be a 64-bit integer", where, node->string);
-    value->integer = negative ? (int64_t)(0 - number) : (int64_t)number;
-    return true;
+    return cJSON_IsNumber(node) && node->valuedouble > -9007199254740992.0 &&
+           node->valuedouble < 9007199254740992.0 &&
+           node->valuedouble == (double)(int64_t)node->valuedouble;
 }
 
 static bool read_member(const cJSON *node, enum json_type type, const char *where,
@@ -82,16 +68,20 @@ static bool read_member(const cJSON *node, enum json_type type, const char *wher
     case JSON_BASE64:
         return read_text(node, type, where, value, problem);
     case JSON_COUNT:
-        if (!cJSON_IsNumber(node) || node->valuedouble < 0 ||
-            node->valuedouble >= 9007199254740992.0 ||
-            node->valuedouble != (double)(uint64_t)node->valuedouble)
+        if (!is_exact_integer(node) || node->valuedouble < 0)
             return problem_invalid(problem,
                                    "%smember \"%s\" must be a whole number from 0 to 2^53 - 1",
                                    where, node->string);
         value->count = (uint64_t)node->valuedouble;
         return true;
     case JSON_INTEGER:
-        return read_integer(node, where, value, problem);
+        if (is_exact_integer(node))
+            value->integer = (int64_t)node->valuedouble;
+        else if (!cJSON_IsString(node) || !json_read_signed(node->valuestring, &value->integer))
+            return problem_set(problem, ERR_BAD_REQUEST,
+                               "quote numbers of more than 15 digits: \"9223372036854775807\"",
+                               "%smember \"%s\" must be a 64-bit integer", where, node->string);
+        return true;
     case JSON_ANY:
         value->any = node;
         return true;

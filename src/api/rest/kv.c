@@ -8,6 +8,7 @@
 /* The key of /kv/{key} or ?key=, into call->key.  False: the call has been answered. */
 static bool read_key(struct call *call)
 {
+    struct problem problem;
     if (call->parameters.given & PARAM_KEY) {
         call->key = call->parameters.key;
         return true;
@@ -20,14 +21,9 @@ static bool read_key(struct call *call)
         return false;
     }
     call->key = call_path_rest(call);
-    if (call->key.size >= 1 && call->key.size <= KEY_SIZE_MAX)
+    if (problem_check_key(&problem, "", call->key, false))
         return true;
-    if (call->key.size == 0)
-        call_reject(call, ERR_BAD_REQUEST, "to list keys, omit the trailing slash: GET /kv",
-                    "the key is empty; a key must have 1 to %d bytes", KEY_SIZE_MAX);
-    else
-        call_reject(call, ERR_TOO_LARGE, "", "the key has %zu bytes; at most %d are allowed",
-                    call->key.size, KEY_SIZE_MAX);
+    call_fail_example(call, &problem, "to list keys, omit the trailing slash: GET /kv");
     return false;
 }
 

@@ -160,8 +160,7 @@ void lease_grant(struct call *call)
     struct problem problem;
     struct cJSON *tree = json_parse(http_request_body(call->http), &problem);
     bool good = tree != NULL && json_read_object(tree, &spec, 1, "", &ttl, &problem);
-    if (good && (!ttl.present || !text_read_duration(ttl.text, &lease.ttl_ms) ||
-                 lease.ttl_ms < LEASE_TTL_MIN_MS || lease.ttl_ms > LEASE_TTL_MAX_MS))
+    if (good && (!ttl.present || !parameters_read_ttl(ttl.text, &lease.ttl_ms)))
         good = problem_set(&problem, ERR_BAD_REQUEST, example,
                            "member \"ttl\" must be a duration from 1s to 9000000000s");
     cJSON_Delete(tree);

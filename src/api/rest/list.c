@@ -86,16 +86,16 @@ static void get_page(struct call *call)
 
 void list_get(struct call *call)
 {
-    if ((call->parameters.given & (PARAM_KEY | PARAM_RAW)) == 0) {
+    uint64_t given = call->parameters.given;
+    if ((given & (PARAM_KEY | PARAM_RAW)) == 0)
         get_page(call);
-    } else if ((call->parameters.given & PARAM_KEY) == 0) {
-        call_reject(call, ERR_BAD_REQUEST, "",
-                    "parameter \"raw\" is for a single key, not for a list");
-    } else if (call->parameters.given & PARAMS_LIST & ~PARAMS_PAST) {
-        call_reject(
-            call, ERR_BAD_REQUEST, "",
+    else if ((given & PARAM_KEY) == 0)
+        call_fail_err(call, ERR_BAD_REQUEST,
+                      "parameter \"raw\" is for a single key, not for a list");
+    else if (given & PARAMS_LIST & ~PARAMS_PAST)
+        call_fail_err(
+            call, ERR_BAD_REQUEST,
             "parameter \"key\" selects one key; it cannot be combined with list parameters");
-    } else {
+    else
         kv_get(call);
-    }
 }

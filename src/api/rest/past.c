@@ -62,16 +62,6 @@ static bool read_cursor(const struct call *call, uint64_t *revision, struct kv_p
     return true;
 }
 
-static void write_change(struct json *out, const struct kv_change *change, uint64_t time_ms,
-                         bool with_value)
-{
-    json_open(out, NULL, '{');
-    json_u64(out, "revision", change->item.revision);
-    reply_write_time(out, "time", time_ms);
-    watch_write_change(out, change, with_value);
-    json_close(out, '}');
-}
-
 static void on_history(struct call *call)
 {
     const struct history_result *page = &call->op.history.page;
@@ -81,8 +71,13 @@ static void on_history(struct call *call)
         return;
     json_init_object(&out);
     json_open(&out, "changes", '[');
-    for (size_t at = 0, i = 0; kv_page_next_change(&page->changes, &at, &change); i++)
-        write_change(&out, &change, page->times_ms[i], !call->parameters.keys_only);
+    for (size_t at = 0, i = 0; kv_page_next_change(&page->changes, &at, &change); i++) {
+        json_open(&out, NULL, '{');
+        json_u64(&out, "revision", change.item.revision);
+        reply_write_time(&out, "time", page->times_ms[i]);
+        watch_write_change(&out, &change, !call->parameters.keys_only);
+        json_close(&out, '}');
+    }
     json_close(&out, ']');
     json_u64(&out, "count", page->n);
     json_bool(&out, "more", page->more);

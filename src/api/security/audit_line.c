@@ -159,10 +159,7 @@ static void write_grants(struct json *out, const struct command *command)
         role_write_permissions(out, &role);
         json_close(out, ']');
     } else if (command->type == COMMAND_SET_TOKEN && token_decode(command->subject, &token)) {
-        json_open(out, "roles", '[');
-        for (uint32_t i = 0; i < token.n_roles; i++)
-            json_string(out, NULL, token.roles[i]);
-        json_close(out, ']');
+        token_write_roles(out, &token);
     }
 }
 

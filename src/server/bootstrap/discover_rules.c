@@ -121,9 +121,8 @@ static bool may_leave_set(const struct discovery *discovery, const struct round 
     uint32_t free_nodes = 0;
     for (uint32_t i = 0; i < left->n; i++) {
         const struct whois_reply *reply = reply_of(round, left->at[i]);
-        if (strcmp(left->at[i], discovery->raft_addr) == 0)
-            free_nodes++;
-        else if (reply != NULL && !same(&reply->set, left))
+        if (strcmp(left->at[i], discovery->raft_addr) == 0 ||
+            (reply != NULL && !same(&reply->set, left)))
             free_nodes++;
     }
     if (left->n == 0 || left->n - free_nodes < left->n / 2 + 1)

@@ -93,19 +93,6 @@ static void use_stored_members(struct process *process)
     }
 }
 
-/* *same: --peers names the members that the directory was made for. */
-static bool compare_members(struct process *process, bool *same, char *why)
-{
-    struct identity stored = process->config.identity;
-    if (!server_first_members(&process->options, &process->config, why))
-        return false;
-    *same = process->config.identity.cluster == stored.cluster &&
-            process->config.identity.id == stored.id;
-    process->config.identity = stored;
-    process->config.n_members = 0;
-    return true;
-}
-
 /* Clears a directory whose bootstrap never completed, if this start names other members (the first
  * may have had a mistyped address) or joins instead.  A witness's peers may have been restored
  * since.  *cleared: it was cleared. */
@@ -119,8 +106,12 @@ static bool clear_if_unused(struct process *process, const char *path, bool *cle
     if ((!has_peers && !joins) || server_has_joined(stored))
         return true;
     bool has_witness = stored->witness || process->options.witness;
-    if (!joins && !has_witness && !compare_members(process, &same, why))
-        return false;
+    if (!joins && !has_witness) {
+        struct node_config asked = process->config;
+        if (!server_first_members(&process->options, &asked, why))
+            return false;
+        same = asked.identity.cluster == stored->cluster && asked.identity.id == stored->id;
+    }
     enum err err = same ? ERR_NOT_FOUND : data_directory_clear_unused(path, message);
     if (err != OK && err != ERR_NOT_FOUND)
         return reject(why, "%s", message);

@@ -11,23 +11,6 @@
 #define NO_MEMBER ETCD_ERROR(NOT_FOUND, "member not found")
 #define URL_EXISTS ETCD_ERROR(FAILED_PRECONDITION, "Peer URLs already exists")
 
-struct members {
-    struct node_cluster cluster;
-    struct member_change change;
-};
-
-static void read_members(struct call *call, enum op_type type, void (*next)(struct call *))
-{
-    struct members *members = rpc_state(call, sizeof *members);
-    call->op.cluster = &members->cluster;
-    call_submit(call, type, next);
-}
-
-static struct member_change *change_of(struct call *call)
-{
-    return &((struct members *)call->rpc->state)->change;
-}
-
 /* ---- responses */
 
 static char *url_of(struct arena *arena, const char *scheme, const char *address)
@@ -64,7 +47,7 @@ static int by_id(const void *one, const void *other)
 
 static void reply_members(struct call *call, Etcd__Member **members, size_t n)
 {
-    const struct member_change *change = change_of(call);
+    const struct member_change *change = call_change_of(call);
     Etcd__Header header = rpc_header(call, 0);
     Etcd__MembersResponse list = ETCD__MEMBERS_RESPONSE__INIT;
     Etcd__MemberAddResponse added = ETCD__MEMBER_ADD_RESPONSE__INIT;
@@ -104,11 +87,11 @@ void etcd_member_list(struct call *call)
     const Etcd__MemberListRequest *request = call->rpc->request;
     bool latest = call_node(call)->leader != 0 && call->op.credential.kind != CREDENTIAL_NONE;
     if (request->linearizable) {
-        read_members(call, OP_BARRIER, reply_latest_members);
+        call_read_members(call, OP_BARRIER, reply_latest_members);
         return;
     }
     call_limit_timeout(call);
-    read_members(call, latest ? OP_BARRIER : OP_STATUS, reply_local_members);
+    call_read_members(call, latest ? OP_BARRIER : OP_STATUS, reply_local_members);
 }
 
 /* ---- changes */
@@ -121,7 +104,7 @@ static bool change_failed(struct call *call)
         rpc_fail(call, NO_MEMBER);
     else if (op->err == ERR_MEMBER_EXISTS)
         rpc_fail(call, URL_EXISTS);
-    else if (op->err == ERR_QUORUM_AT_RISK && change_of(call)->type == MEMBER_PROMOTE)
+    else if (op->err == ERR_QUORUM_AT_RISK && call_change_of(call)->type == MEMBER_PROMOTE)
         rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "can only promote a learner member which is "
                                                        "in sync with leader"));
     else if (op->err == ERR_QUORUM_AT_RISK || op->err == ERR_CHANGE_UNDER_WAY)
@@ -151,7 +134,7 @@ static void on_changed(struct call *call)
 static bool take_address(struct call *call, char **urls, size_t n)
 {
     const struct node_cluster *cluster = call->op.cluster;
-    struct member_change *change = change_of(call);
+    struct member_change *change = call_change_of(call);
     const char *url = n > 0 ? urls[0] : "";
     const char *address = strncmp(url, "http://", 7) == 0    ? url + 7
                           : strncmp(url, "https://", 8) == 0 ? url + 8
@@ -182,7 +165,7 @@ static const struct node_member *take_member(struct call *call, enum member_chan
     if (rpc_failed(call, 0))
         return NULL;
     const struct node_member *member = info_find_member(call->op.cluster, request->id);
-    *change_of(call) = (struct member_change){ .type = type, .id = request->id };
+    *call_change_of(call) = (struct member_change){ .type = type, .id = request->id };
     if (member == NULL)
         rpc_fail(call, NO_MEMBER);
     return member;
@@ -191,27 +174,27 @@ static const struct node_member *take_member(struct call *call, enum member_chan
 static void add(struct call *call)
 {
     const Etcd__MemberAddRequest *request = call->rpc->request;
-    *change_of(call) = (struct member_change){ .type = MEMBER_ADD,
-                                               .id = random_id() | 1,
-                                               .stay_learner = request->islearner };
+    *call_change_of(call) = (struct member_change){ .type = MEMBER_ADD,
+                                                    .id = random_id() | 1,
+                                                    .stay_learner = request->islearner };
     if (!rpc_failed(call, 0) && take_address(call, request->peerurls, request->n_peerurls))
-        call_change(call, change_of(call), on_changed);
+        call_change(call, on_changed);
 }
 
 void etcd_member_add(struct call *call)
 {
-    read_members(call, OP_BARRIER, add);
+    call_read_members(call, OP_BARRIER, add);
 }
 
 static void remove_member(struct call *call)
 {
     if (take_member(call, MEMBER_REMOVE) != NULL)
-        call_change(call, change_of(call), on_changed);
+        call_change(call, on_changed);
 }
 
 void etcd_member_remove(struct call *call)
 {
-    read_members(call, OP_BARRIER, remove_member);
+    call_read_members(call, OP_BARRIER, remove_member);
 }
 
 static void promote(struct call *call)
@@ -220,12 +203,12 @@ static void promote(struct call *call)
     if (member != NULL && member->voter)
         rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "can only promote a learner member"));
     else if (member != NULL)
-        call_change(call, change_of(call), on_changed);
+        call_change(call, on_changed);
 }
 
 void etcd_member_promote(struct call *call)
 {
-    read_members(call, OP_BARRIER, promote);
+    call_read_members(call, OP_BARRIER, promote);
 }
 
 /* Only the member itself can announce a new address. */
@@ -240,7 +223,7 @@ static void update(struct call *call)
     const struct node_member *member = take_member(call, MEMBER_MOVE);
     if (member == NULL || !take_address(call, request->peerurls, request->n_peerurls))
         return;
-    if (strcmp(member->raft_addr, change_of(call)->raft_addr) == 0)
+    if (strcmp(member->raft_addr, call_change_of(call)->raft_addr) == 0)
         reply_local_members(call);
     else
         rpc_fail(call, restart_instead);
@@ -248,7 +231,7 @@ static void update(struct call *call)
 
 void etcd_member_update(struct call *call)
 {
-    read_members(call, OP_BARRIER, update);
+    call_read_members(call, OP_BARRIER, update);
 }
 
 /* ---- the leader */
@@ -268,14 +251,14 @@ static void move_leader(struct call *call)
         return;
     const Etcd__MoveLeaderRequest *request = call->rpc->request;
     const struct node_member *target = info_find_member(call->op.cluster, request->targetid);
-    *change_of(call) = (struct member_change){ .type = MEMBER_LEAD, .id = request->targetid };
+    *call_change_of(call) = (struct member_change){ .type = MEMBER_LEAD, .id = request->targetid };
     if (target == NULL || !target->voter || target->witness)
         rpc_fail(call, ETCD_ERROR(FAILED_PRECONDITION, "bad leader transferee"));
     else
-        call_change(call, change_of(call), on_leader_moved);
+        call_change(call, on_leader_moved);
 }
 
 void etcd_move_leader(struct call *call)
 {
-    read_members(call, OP_BARRIER, move_leader);
+    call_read_members(call, OP_BARRIER, move_leader);
 }

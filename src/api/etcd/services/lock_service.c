@@ -61,7 +61,8 @@ static void reply_won(struct call *call)
     leader.rev = (int64_t)waiter->position;
     leader.lease = (int64_t)waiter->lease;
     campaign.leader = &leader;
-    rpc_reply(call, call->rpc->method->handle == etcd_campaign ? (void *)&campaign : &lock);
+    bool is_campaign = strstr(call->route->label, "Campaign") != NULL;
+    rpc_reply(call, is_campaign ? (void *)&campaign : &lock);
 }
 
 static void on_waited(struct call *call, enum lock_wait_result result)
@@ -101,11 +102,6 @@ void etcd_lock(struct call *call)
     }
     const struct lease_info lease = { .id = waiter->lease, .ttl_ms = DEFAULT_TTL_MS };
     call_write(call, command_encode_lease(&lease), enqueue);
-}
-
-void etcd_campaign(struct call *call)
-{
-    etcd_lock(call); /* only the response differs */
 }
 
 /* ---- Unlock, Proclaim and Resign */

@@ -69,7 +69,6 @@ void etcd_snapshot(struct call *call);
 /* lock_service.c */
 void etcd_lock(struct call *call);
 void etcd_unlock(struct call *call);
-void etcd_campaign(struct call *call);
 void etcd_proclaim(struct call *call);
 void etcd_resign(struct call *call);
 void etcd_leader(struct call *call);

@@ -226,14 +226,19 @@ void token_write_expiry(struct json *out, uint64_t expires_ms)
     json_text(out, "expires", time);
 }
 
-void token_write_members(struct json *out, const struct auth_token *token)
+void token_write_roles(struct json *out, const struct auth_token *token)
 {
-    json_id(out, "id", token->id);
-    json_string(out, "name", token->name);
     json_open(out, "roles", '[');
     for (uint32_t i = 0; i < token->n_roles; i++)
         json_string(out, NULL, token->roles[i]);
     json_close(out, ']');
+}
+
+void token_write_members(struct json *out, const struct auth_token *token)
+{
+    json_id(out, "id", token->id);
+    json_string(out, "name", token->name);
+    token_write_roles(out, token);
     token_write_expiry(out, token->expires_ms);
     json_bool(out, "certificate", token->certificate);
     if (token->generation != 0)

@@ -26,6 +26,7 @@ bool token_check(const struct auth_token *token, struct problem *problem);
 void role_write_permissions(struct json *out, const struct auth_role *role);
 /* The members that each response about a token has; the caller opens and closes the object. */
 void token_write_members(struct json *out, const struct auth_token *token);
+void token_write_roles(struct json *out, const struct auth_token *token);
 void token_write_expiry(struct json *out, uint64_t expires_ms);
 
 #endif

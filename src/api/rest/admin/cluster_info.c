@@ -4,14 +4,6 @@
 
 #include <holdfast/arithmetic.h>
 
-/* Submits the op with a buffer for the members. */
-static void submit_with_members(struct call *call, enum op_type type, void (*finish)(struct call *))
-{
-    call->op.cluster = call->ctx = memory_new(sizeof *call->op.cluster);
-    call_limit_timeout(call);
-    call_submit(call, type, finish);
-}
-
 /* The leader's reply.  NULL if it was unreachable; the response then uses the local view. */
 static const struct leader_view *leader_reply(const struct call *call)
 {
@@ -177,7 +169,8 @@ static void info_done(struct call *call)
 
 void cluster_info(struct call *call)
 {
-    submit_with_members(call, OP_INFO, info_done);
+    call_limit_timeout(call);
+    call_read_members(call, OP_INFO, info_done);
 }
 
 /* ---- /cluster/members */
@@ -219,7 +212,8 @@ static void members_done(struct call *call)
 
 void cluster_members(struct call *call)
 {
-    submit_with_members(call, OP_INFO, members_done);
+    call_limit_timeout(call);
+    call_read_members(call, OP_INFO, members_done);
 }
 
 /* ---- /raft/whois: a node without a data directory (--discover) learns that this one belongs to a
@@ -259,5 +253,5 @@ static void whois_done(struct call *call)
 
 void cluster_whois(struct call *call)
 {
-    submit_with_members(call, OP_STATUS, whois_done);
+    call_read_members(call, OP_STATUS, whois_done);
 }

@@ -12,24 +12,6 @@
 
 #include <inttypes.h>
 
-/* What the ops write to, and what is asked for. */
-struct request {
-    struct node_cluster cluster;
-    struct member_change change;
-};
-
-static void read_members(struct call *call, void (*next)(struct call *))
-{
-    struct request *request = call->ctx = memory_new(sizeof *request);
-    call->op.cluster = &request->cluster;
-    call_submit(call, OP_STATUS, next);
-}
-
-static struct member_change *change_of(struct call *call)
-{
-    return &((struct request *)call->ctx)->change;
-}
-
 /* ---- resolving a member */
 
 static bool parse_id(struct slice text, raft_id *out)
@@ -62,7 +44,7 @@ static bool path_member(struct call *call, const char *action, struct problem *p
         return problem_set(problem, ERR_NO_ROUTE, "POST /cluster/members/{id}/promote or /replace",
                            "there is nothing at %s",
                            problem_quote(http_request_path(call->http)).text);
-    return find_member(call->op.cluster, name, &change_of(call)->id, problem);
+    return find_member(call->op.cluster, name, &call_change_of(call)->id, problem);
 }
 
 /* ---- changes */
@@ -79,7 +61,7 @@ static void fail_change(struct call *call)
         snprintf(hint, sizeof hint, "try again when it is done");
     if (op->outcome == OUTCOME_UNKNOWN)
         snprintf(hint, sizeof hint, "GET /cluster/%s shows whether the change was made",
-                 change_of(call)->type == MEMBER_FINALIZE ? "info" : "members");
+                 call_change_of(call)->type == MEMBER_FINALIZE ? "info" : "members");
     if (op->err == ERR_QUORUM_AT_RISK && address != NULL)
         snprintf(hint, sizeof hint,
                  "start or repair that member; if it is lost for good, remove it first: holdfast "
@@ -136,13 +118,13 @@ static void on_changed(struct call *call)
     const struct configuration *now = call->op.change.configuration;
     struct json out;
     json_init_object(&out);
-    if (change_of(call)->type == MEMBER_LEAD) {
+    if (call_change_of(call)->type == MEMBER_LEAD) {
         info_member_id(&out, "leader", call->node.leader);
-    } else if (change_of(call)->type == MEMBER_FINALIZE) {
+    } else if (call_change_of(call)->type == MEMBER_FINALIZE) {
         json_u64(&out, "cluster_version", now->members.version);
     } else {
         info_write_cluster(&out, &call->worker->api->identity);
-        json_id(&out, "id", subject_of(change_of(call), now));
+        json_id(&out, "id", subject_of(call_change_of(call), now));
         write_configuration(&out, "members", now);
         write_configuration(&out, "first_members", cluster->knows_first ? &cluster->first : now);
     }
@@ -341,7 +323,7 @@ static bool certificate_matches(const struct call *call, const struct member_cha
 static void submit_or_fail(struct call *call, bool good, const struct problem *problem)
 {
     if (good)
-        call_change(call, change_of(call), on_changed);
+        call_change(call, on_changed);
     else
         call_fail(call, problem);
 }
@@ -352,20 +334,20 @@ static void add(struct call *call)
     struct problem problem;
     struct cJSON *tree;
     bool good = read_body(call, &tree, values, &problem) && is_compatible(call, values, &problem) &&
-                read_add(call->op.cluster, values, change_of(call), &problem) &&
-                certificate_matches(call, change_of(call), &problem);
+                read_add(call->op.cluster, values, call_change_of(call), &problem) &&
+                certificate_matches(call, call_change_of(call), &problem);
     cJSON_Delete(tree);
     submit_or_fail(call, good, &problem);
 }
 
 void members_add(struct call *call)
 {
-    read_members(call, add);
+    call_read_members(call, OP_STATUS, add);
 }
 
 static void remove_member(struct call *call)
 {
-    struct member_change *change = change_of(call);
+    struct member_change *change = call_change_of(call);
     struct problem problem;
     change->type = MEMBER_REMOVE;
     change->force = call->parameters.force;
@@ -374,7 +356,7 @@ static void remove_member(struct call *call)
 
 void members_delete(struct call *call)
 {
-    read_members(call, remove_member);
+    call_read_members(call, OP_STATUS, remove_member);
 }
 
 static bool read_replace(const struct node_cluster *cluster, const struct json_value *values,
@@ -393,7 +375,7 @@ static bool read_replace(const struct node_cluster *cluster, const struct json_v
 
 static void promote_or_replace(struct call *call)
 {
-    struct member_change *change = change_of(call);
+    struct member_change *change = call_change_of(call);
     struct json_value values[BODY_MEMBERS];
     struct problem problem;
     struct cJSON *tree = NULL;
@@ -412,7 +394,7 @@ static void promote_or_replace(struct call *call)
 /* POST /cluster/members/{member}/promote and /replace. */
 void members_post(struct call *call)
 {
-    read_members(call, promote_or_replace);
+    call_read_members(call, OP_STATUS, promote_or_replace);
 }
 
 /* ---- the leader */
@@ -422,28 +404,28 @@ static void transfer_leader(struct call *call)
     struct json_value values[BODY_MEMBERS];
     struct problem problem;
     struct cJSON *tree;
-    change_of(call)->type = MEMBER_LEAD;
+    call_change_of(call)->type = MEMBER_LEAD;
     bool good = read_body(call, &tree, values, &problem) &&
                 (!values[BODY_TO].present || find_member(call->op.cluster, values[BODY_TO].text,
-                                                         &change_of(call)->id, &problem));
+                                                         &call_change_of(call)->id, &problem));
     cJSON_Delete(tree);
     submit_or_fail(call, good, &problem);
 }
 
 void members_leader(struct call *call)
 {
-    read_members(call, transfer_leader);
+    call_read_members(call, OP_STATUS, transfer_leader);
 }
 
 /* ---- the cluster version */
 
 static void finalize(struct call *call)
 {
-    change_of(call)->type = MEMBER_FINALIZE;
-    call_change(call, change_of(call), on_changed);
+    call_change_of(call)->type = MEMBER_FINALIZE;
+    call_change(call, on_changed);
 }
 
 void members_finalize(struct call *call)
 {
-    read_members(call, finalize);
+    call_read_members(call, OP_STATUS, finalize);
 }

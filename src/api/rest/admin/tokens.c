@@ -105,7 +105,6 @@ void tokens_delete(struct call *call)
 
 /* ---- GET /auth/whoami */
 
-/* `token`: NULL for root and for any client while auth is off; both have full access. */
 static void reply_whoami(struct call *call, const char *kind, const struct auth_token *token,
                          const struct auth_list *list)
 {
@@ -113,26 +112,20 @@ static void reply_whoami(struct call *call, const char *kind, const struct auth_
     struct json out;
     json_init_object(&out);
     json_bool(&out, "auth", call->op.credential.kind != CREDENTIAL_UNCHECKED);
-    if (token != NULL)
+    if (token->name.size > 0)
         json_string(&out, "identity", token->name);
     else
-        info_member_text(&out, "identity",
-                         call->op.credential.kind == CREDENTIAL_ROOT ? AUTH_ROOT : NULL);
+        json_null(&out, "identity");
     json_text(&out, "kind", kind);
-    json_open(&out, "roles", '[');
-    for (uint32_t i = 0; token != NULL && i < token->n_roles; i++)
-        json_string(&out, NULL, token->roles[i]);
-    if (token == NULL)
-        json_text(&out, NULL, AUTH_ROOT);
-    json_close(&out, ']');
+    token_write_roles(&out, token);
     json_open(&out, "permissions", '[');
     for (uint32_t i = 0; list != NULL && i < list->n_roles; i++)
         if (role_decode(blob_slice(list->roles[i]), &role))
             role_write_permissions(&out, &role);
-    if (token == NULL || auth_has_role(token, slice_text(AUTH_ROOT)))
+    if (auth_has_role(token, slice_text(AUTH_ROOT)))
         role_write_permissions(&out, auth_root_role());
     json_close(&out, ']');
-    token_write_expiry(&out, token != NULL ? token->expires_ms : 0);
+    token_write_expiry(&out, token->expires_ms);
     call_reply_object(call, 200, &out);
 }
 
@@ -150,12 +143,15 @@ static void on_own_token_read(struct call *call)
                      &token, list);
 }
 
+/* Root has full access, and so has any client while auth is off. */
 void tokens_whoami(struct call *call)
 {
-    if (call->op.credential.kind == CREDENTIAL_UNCHECKED)
-        reply_whoami(call, "anyone", NULL, NULL);
-    else if (call->op.credential.kind == CREDENTIAL_ROOT)
-        reply_whoami(call, "root", NULL, NULL);
+    bool is_root = call->op.credential.kind == CREDENTIAL_ROOT;
+    const struct auth_token full = { .name = slice_text(is_root ? AUTH_ROOT : ""),
+                                     .n_roles = 1,
+                                     .roles = { slice_text(AUTH_ROOT) } };
+    if (is_root || call->op.credential.kind == CREDENTIAL_UNCHECKED)
+        reply_whoami(call, is_root ? "root" : "anyone", &full, NULL);
     else
         call_read_auth(call, true, on_own_token_read);
 }
