@@ -72,8 +72,8 @@ void info_member_text(struct json *out, const char *name, const char *text);
 void info_write_cluster(struct json *out, const struct identity *identity); /* id and lineage */
 void info_write_leader(struct json *out, const struct call *call, const struct node_status *status,
                        const struct node_cluster *cluster);
-const struct node_member *info_find_member(const struct node_cluster *cluster,
-                                           raft_id id);          /* or NULL */
+/* NULL: there is no such member. */
+const struct node_member *info_find_member(const struct node_cluster *cluster, raft_id id);
 const char *info_member_label(const struct node_member *member); /* its name, or else its address */
 /* When the first certificate expires, in seconds since 1970; 0: there is none. */
 int64_t info_certificate_expiry(const struct api *api);

@@ -139,8 +139,8 @@ static void send_whois(struct discoverer *discoverer, const char *contact)
     struct round *round = &discoverer->round;
     struct http_client_request request =
         question_request(discoverer->tls, 0, contact, slice_text(""));
-    request.any_host =
-        true; /* DNS gives addresses, certificates have names: the answer says which */
+    /* DNS gives addresses, certificates have names: the answer says which. */
+    request.any_host = true;
     request.response_max = WHOIS_MAX;
     request.connect_timeout_ms = request.response_timeout_ms = REQUEST_TIMEOUT_MS;
     for (uint32_t i = 0; i < round->n; i++)
