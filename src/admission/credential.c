@@ -52,7 +52,7 @@ bool credential_is_token(struct slice secret, struct credential *out)
     if (secret.size != TOKEN_TEXT_SIZE || !read_id(text, &out->id))
         return false;
     for (const char *c = text + SECRET_AT; c < text + TOKEN_TEXT_SIZE; c++)
-        if (!isalnum((unsigned char)*c) && *c != '-' && *c != '_')
+        if (!(isascii(*c) && isalnum(*c)) && *c != '-' && *c != '_')
             return false;
     credential_digest(slice_of(text + SECRET_AT, SECRET_SIZE), out->digest);
     return true;

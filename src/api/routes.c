@@ -10,7 +10,9 @@ enum { READ_METHODS = HTTP_GET | HTTP_HEAD };
 /* The last word of a row is the required permission (call.h).  The compiler rejects a row without a
  * valid word. */
 #define ROUTE(methods, path, prefix, label, class, parameters, handle, needs)                      \
-    { methods, path, prefix, label, CLASS_##class, parameters, handle, NEEDS_##needs }
+    {                                                                                              \
+        methods, path, prefix, label, CLASS_##class, parameters, handle, NEEDS_##needs             \
+    }
 
 static const struct route table[] = {
     /* keys; the most frequent first */
@@ -130,13 +132,20 @@ const struct route *routes_all(size_t *n)
     return table;
 }
 
-/* The raft port serves only its own routes, and the request to join. */
+/* The raft port does not authenticate clients.  So it serves only its own routes, and the request
+ * to join. */
+static bool is_served(const struct route *route, bool on_raft_port)
+{
+    if (route->needs == NEEDS_PEER)
+        return on_raft_port;
+    return !on_raft_port || route->handle == members_add;
+}
+
 static bool path_matches(const struct route *route, struct slice path, bool from_node)
 {
     struct slice own = slice_text(route->path);
-    bool is_on_port =
-        route->needs == NEEDS_PEER ? from_node : !from_node || route->handle == members_add;
-    return is_on_port && (route->prefix ? slice_has_prefix(path, own) : slice_equal(path, own));
+    return is_served(route, from_node) &&
+           (route->prefix ? slice_has_prefix(path, own) : slice_equal(path, own));
 }
 
 /* ---- no such route */

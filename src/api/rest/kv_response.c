@@ -43,7 +43,7 @@ void kv_write_keys(struct json *out, const char *name, const char *name_b64,
 {
     struct kv_item item;
     bool has_binary = false;
-    for (int pass = 0; pass <= has_binary; pass++) {
+    for (int pass = 0; pass < (has_binary ? 2 : 1); pass++) {
         json_open(out, pass == 0 ? name : name_b64, '[');
         for (size_t at = 0; kv_page_next(page, &at, &item);) {
             if (only_folders && item.revision != 0)

@@ -91,7 +91,7 @@ static void on_revoked(struct call *call)
 {
     uint64_t id;
     struct json out;
-    if (call_op_failed(call) || !read_id(call, "", &id))
+    if (call_op_failed(call) || !read_id(call, "", &id)) /* it was valid before the write */
         return;
     json_init_object(&out);
     json_id(&out, "lease", id);

@@ -253,5 +253,6 @@ static void whois_done(struct call *call)
 
 void cluster_whois(struct call *call)
 {
+    call_limit_timeout(call);
     call_read_members(call, OP_STATUS, whois_done);
 }
