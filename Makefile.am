@@ -27,7 +27,7 @@ noinst_HEADERS = include/holdfast/address.h include/holdfast/api.h include/holdf
 
 # Top to bottom: each archive links only what is behind it.
 PROGRAM_ARCHIVES = libcli.a libtools.a libserver.a libapi.a libadmission.a libnode.a libstatemachine.a libstorage.a \
-	libpeer.a libhttp.a libtls.a libtrace.a libwire.a libauth.a libraft.a libbase.a
+	libpeer.a libdial.a libhttp.a libtls.a libtrace.a libwire.a libauth.a libraft.a libbase.a
 PROGRAM_LIBS = $(PROGRAM_ARCHIVES) libclient.la libbase.a $(LIBRARY_LIBS)
 
 # Writes a rule's files as arrays named after folder and file, so that the program needs no files beside it.
@@ -48,6 +48,7 @@ include src/storage/include.am
 include src/statemachine/include.am
 include src/tls/include.am
 include src/http/include.am
+include src/dial/include.am
 include src/peer/include.am
 include src/node/include.am
 include src/admission/include.am

@@ -1,6 +1,6 @@
 /* http.h - a strict HTTP server on top of evhttp.
  *
- * It parses requests and enforces limits and deadlines.  A handler gets only complete, unambiguous
+ * It checks requests and enforces limits and deadlines.  A handler gets only complete, unambiguous
  * requests within the limits, and answers each exactly once, immediately or later.
  *
  * A server, its connections and its requests belong to the thread that runs its event base. Another
@@ -19,6 +19,9 @@
 struct bufferevent;
 struct event_base;
 struct evbuffer;
+struct h2_stream;
+struct http_request;
+struct http_server;
 struct tls;
 
 enum http_method {
@@ -30,7 +33,16 @@ enum http_method {
     HTTP_OTHER = 1 << 5, /* OPTIONS, TRACE, CONNECT, PATCH: answer 405 */
 };
 
-struct h2_stream;
+enum { HTTP_HEADERS_MAX = 32 }; /* that a handler may give to one response */
+struct http_header {
+    const char *name, *value; /* copied by http_reply; no CR, LF or NUL in them (ASSERT) */
+};
+
+/* Called from the event loop for a request that has been pending for evict_after_ms or longer.  If
+ * the client has disconnected, true closes the connection.  If its connection is needed for others,
+ * true promises a response soon, of whatever kind. */
+enum http_cancel_reason { HTTP_HUNG_UP, HTTP_CONNECTION_NEEDED };
+typedef bool http_cancel_fn(void *arg, struct http_request *request, enum http_cancel_reason why);
 
 struct http_config {
     const char *address; /* host:port; host may be a name, an IPv4 address or [IPv6] */
@@ -57,11 +69,12 @@ struct http_config {
      * between them (budget.h), and limits that are reached are recorded (overload.h).  Returns the
      * client that a new connection belongs to; `arg` is the handler's. */
     uint64_t (*client_of)(void *arg, const char *address);
+    http_cancel_fn *cancel; /* or NULL */
+    /* Adds headers to the errors that the server itself reports: fills at most `max` elements and
+     * returns their number.  The strings are valid until the next call.  Or NULL. */
+    size_t (*error_headers)(void *arg, bool secure, struct http_header *out, size_t max);
     struct tls *tls; /* NULL: plain.  The handshake has headers_timeout_ms */
 };
-
-struct http_request;
-struct http_server;
 
 /* Writes a connection's output to its socket immediately, instead of in the next loop iteration.
  * EV_WRITE must be disabled; it is enabled if something is left.  No other function writes to a
@@ -93,8 +106,7 @@ void http_server_pause(struct http_server *server);
 void http_server_resume(struct http_server *server);
 /* Stops accepting; open connections are closed after their current response. */
 void http_server_stop(struct http_server *server);
-uint32_t http_server_pending(const struct http_server *server); /* unanswered requests */
-void http_server_free(struct http_server *server);              /* closes all connections */
+void http_server_free(struct http_server *server); /* closes all connections */
 
 struct http_stats {
     uint64_t connections_open, connections_total;
@@ -137,10 +149,6 @@ bool http_request_query_has(const struct http_request *request, const char *name
 const char *http_request_unknown_query(const struct http_request *request,
                                        const char *const *known);
 
-struct http_header {
-    const char *name, *value; /* copied by http_reply; no CR, LF or NUL in them (ASSERT) */
-};
-
 /* Answers and frees a request.  `body` is copied; a HEAD request gets only the headers. */
 void http_reply(struct http_request *request, int status, const char *content_type,
                 const struct http_header *headers, size_t n_headers, struct slice body);
@@ -174,10 +182,9 @@ void http_stream_abort(struct http_stream *stream); /* the same, but it always c
 
 /* Takes a connection over from HTTP: answers 101, followed by `first`.  From then on the handler
  * gets all input. */
-struct bufferevent;
 struct http_tunnel;
 struct http_tunnel_events {
-    /* Removes what it can use from `input`, which holds at most input_max bytes.  False closes the
+    /* Removes what it can use from `input`, and must limit what it leaves there.  False closes the
      * connection. */
     bool (*input)(void *arg, struct evbuffer *input);
     /* The connection has ended, and the tunnel is invalid. */
@@ -188,8 +195,7 @@ struct http_tunnel_events {
 /* NULL: the connection has ended already; `on_close` is not called. */
 struct http_tunnel *http_reply_tunnel(struct http_request *request,
                                       const struct http_header *headers, size_t n_headers,
-                                      struct slice first, size_t input_max,
-                                      const struct http_tunnel_events *events);
+                                      struct slice first, const struct http_tunnel_events *events);
 /* For writing, with http_write_now.  Valid as long as the tunnel. */
 struct bufferevent *http_tunnel_connection(struct http_tunnel *tunnel);
 /* Closes the connection; `on_close` is called. */
@@ -206,19 +212,6 @@ void http_request_set_client(struct http_request *request, uint64_t client);
 /* Marks the connection as a cluster member's: limits of memory do not apply, and it is the last to
  * be closed for others. */
 void http_request_trust(struct http_request *request);
-
-/* Called from the event loop for a request that has been pending for evict_after_ms or longer.  If
- * the client has disconnected, true closes the connection.  If its connection is needed for others,
- * true promises a response soon, of whatever kind. */
-enum http_cancel_reason { HTTP_HUNG_UP, HTTP_CONNECTION_NEEDED };
-typedef bool http_cancel_fn(void *arg, struct http_request *request, enum http_cancel_reason why);
-void http_server_set_cancel(struct http_server *server,
-                            http_cancel_fn *cancel); /* none by default */
-
-/* Adds headers to the errors that the server itself reports.  Fills at most `max` elements and
- * returns their number; the strings are valid until the next call.  None by default. */
-typedef size_t http_error_headers_fn(void *arg, bool secure, struct http_header *out, size_t max);
-void http_server_set_error_headers(struct http_server *server, http_error_headers_fn *headers);
 
 /* A pointer for the handler's own use while the request is pending. */
 void http_request_set_user(struct http_request *request, void *user);

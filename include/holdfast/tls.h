@@ -85,12 +85,6 @@ bool tls_why_failed(struct bufferevent *bev, char *out, size_t size);
 
 /* Writes a TLS connection's output in one piece.  Unwritten bytes stay in the buffer. */
 void tls_write_now(struct bufferevent *bev);
-/* The same for bytes outside the output buffer; only the unwritten rest is buffered.  This is
- * cheaper, because buffered bytes make libevent poll the socket. */
-void tls_write(struct bufferevent *bev, struct evbuffer *bytes);
-/* Input that OpenSSL holds back is read in the next loop iteration.  To be called when input was
- * removed or reading enabled: libevent alone would wait for the socket. */
-void tls_resume_reading(struct bufferevent *bev);
 /* Bytes written to the socket so far. */
 uint64_t tls_written(struct bufferevent *bev);
 /* Notifies the peer that no more data will be sent. */

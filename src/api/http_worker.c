@@ -81,22 +81,12 @@ static struct http_config listen_config(const struct worker *worker)
         .body_timeout_ms = BODY_TIMEOUT_MS,
         .idle_timeout_ms = IDLE_TIMEOUT_MS,
         .write_timeout_ms = TCP_SILENCE_MS,
+        .cancel = on_cancel,
+        .error_headers = on_error_headers,
         /* On the main loop, below the peers; on a worker, equal to the tasks that deliver
          * results. */
         .priority = event_base_get_npriorities(worker->base) - 1,
     };
-}
-
-static enum err listen_with(struct worker *worker, const struct http_config *http,
-                            http_handler_fn *handler, struct http_server **out, char *message)
-{
-    enum err err =
-        http_server_new(worker->base, http, handler, reply_error_body, worker, out, message);
-    if (err == OK) {
-        http_server_set_error_headers(*out, on_error_headers);
-        http_server_set_cancel(*out, on_cancel);
-    }
-    return err;
 }
 
 static uint64_t client_of(void *arg, const char *address)
@@ -116,7 +106,8 @@ enum err worker_listen(struct worker *worker, const struct worker *port_owner, c
     http.grpc_too_large = ETCD_TOO_LARGE_TEXT;
     http.grpc_message_max = worker->api->config.request_size_max;
     http.grpc_starts_early = etcd_starts_early;
-    return listen_with(worker, &http, on_request, &worker->http, message);
+    return http_server_new(worker->base, &http, on_request, reply_error_body, worker, &worker->http,
+                           message);
 }
 
 /* Their responses contain no client data. */
@@ -153,7 +144,8 @@ enum err worker_listen_probes(struct worker *worker, char *message)
      * one piece and is answered immediately. */
     http.evict_after_ms = PROBE_EVICT_AFTER_MS;
     http.headers_timeout_ms = http.idle_timeout_ms = PROBE_TIMEOUT_MS;
-    return listen_with(worker, &http, on_probe, &worker->probes, message);
+    return http_server_new(worker->base, &http, on_probe, reply_error_body, worker, &worker->probes,
+                           message);
 }
 
 /* ---- a worker's thread */
@@ -233,7 +225,12 @@ static bool init_worker(struct worker *worker)
 {
     const struct timeval interval = { 0, REFRESH_MS * 1000 };
     worker->has_thread = true;
-    worker->base = event_base_new();
+    struct event_config *config = event_config_new();
+    if (config == NULL)
+        return false;
+    event_config_set_flag(config, EVENT_BASE_FLAG_EPOLL_USE_CHANGELIST); /* as for the main loop */
+    worker->base = event_base_new_with_config(config);
+    event_config_free(config);
     if (worker->base == NULL || event_base_priority_init(worker->base, PRIORITIES) != 0)
         return false;
     task_outbox_init(&worker->to_main, worker->base, &worker->api->inbox);

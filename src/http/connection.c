@@ -1,30 +1,67 @@
-/* connection.c - a connection's lifecycle: adopts the sockets that evhttp accepts, reads them,
- * counts their buffered bytes, and closes them, immediately or after the last response.
+/* connection.c - a connection's lifecycle: passes an accepted socket to evhttp, counts its buffered
+ * bytes, and closes it, immediately or after the last response.
  *
- * libevent's reading would cost three more system calls for each request: an ioctl before the
- * read, and two changes to the epoll set, because evhttp disables reading until the response.  So
- * the event `readable` reads instead, and is removed only if input arrives too early.  With TLS
- * libevent must read; the event then only keeps the socket in the epoll set during a request. */
+ * The event `readable` fills the input of a plain connection, because libevent 2.1 takes only 4 KiB
+ * in each loop iteration, with two system calls.  With TLS, it only keeps the socket in the epoll
+ * set while a request is handled. */
 #include "connection.h"
 
-#include "accept.h"
-#include "connection_tls.h"
-#include "evhttp_internals.h"
-
+#include <holdfast/log.h>
+#include <holdfast/overload.h>
 #include <holdfast/panic.h>
 #include <holdfast/tcp.h>
 
 #include <errno.h>
-#include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdlib.h>
 #include <sys/param.h>
-#include <sys/socket.h>
 
 enum {
-    INPUT_SLACK = 4 * 1024, /* above headers_max: what a client may send ahead */
     UNSENT_MAX = 32 * 1024, /* in the kernel; a client that does not read gets about twice that */
+    LOG_AGAIN_MS = 10 * 1000,
 };
+
+/* ---- accepting; while it pauses, clients wait in the listen backlog */
+
+static void set_paused(struct http_server *server, bool paused)
+{
+    server->paused = paused;
+    for (unsigned i = 0; i < server->listeners.n; i++) {
+        struct evconnlistener *listener = evhttp_bound_socket_get_listener(server->sockets[i]);
+        (void)(paused ? evconnlistener_disable(listener) : evconnlistener_enable(listener));
+    }
+}
+
+void accept_pause(struct http_server *server)
+{
+    event_active(server->at_limit, EV_TIMEOUT, 0);
+    if (server->paused)
+        return;
+    server->stats.connections_refused++;
+    server->paused_ms = server->now_ms;
+    if (server->config.client_of != NULL)
+        overload_record(OVERLOAD_CONNECTIONS);
+    set_paused(server, true);
+}
+
+void accept_resume(struct http_server *server)
+{
+    if (server->paused && !server->paused_by_owner &&
+        server->stats.connections_open < server->config.connections_max)
+        set_paused(server, false);
+}
+
+void http_server_pause(struct http_server *server)
+{
+    server->paused_by_owner = true;
+    set_paused(server, true);
+}
+
+void http_server_resume(struct http_server *server)
+{
+    server->paused_by_owner = false;
+    accept_resume(server);
+}
 
 /* ---- phases and bytes */
 
@@ -36,32 +73,22 @@ void connection_set_phase(struct connection *connection, enum phase phase)
         event_add(connection->readable, NULL);
 }
 
-void connection_limit_input(struct connection *connection, size_t size)
-{
-    if (connection->secure && size != connection->input_max)
-        bufferevent_setwatermark(connection->bev, EV_READ, 0, size);
-    connection->input_max = size;
-}
-
-void connection_expect_body(struct connection *connection, size_t size)
-{
-    connection_limit_input(connection, connection->server->config.headers_max + INPUT_SLACK + size);
-}
-
 static void on_readable(evutil_socket_t fd, short what, void *arg)
 {
     struct connection *connection = arg;
     struct http_server *server = connection->server;
     struct evbuffer *input = bufferevent_get_input(connection->bev);
-    size_t held = evbuffer_get_length(input);
+    size_t most = server->io_size;
     (void)what;
     if (connection->secure || connection->phase == PHASE_HANDLING ||
-        connection->phase == PHASE_WRITING || held >= connection->input_max) {
+        connection->phase == PHASE_WRITING) {
         event_del(connection->readable);
         return;
     }
+    if (connection->phase <= PHASE_BODY) /* a request arrives; what follows it is not counted */
+        most =
+            MIN(most, server->config.headers_max + connection->body_left + connection->chunks.left);
     bool discards = connection->phase == PHASE_CLOSING; /* in the kernel, without a copy */
-    size_t most = discards ? server->io_size : MIN(server->io_size, connection->input_max - held);
     ssize_t size = recv(fd, server->read_buffer, most, discards ? MSG_TRUNC : 0);
     if (size > 0 && !discards) {
         evbuffer_unfreeze(input, 0);
@@ -78,22 +105,28 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
 /* One event is added before the other is removed, so the epoll set does not change. */
 void connection_resume_reading(struct connection *connection)
 {
-    if (connection->secure) {
+    /* At the end of the input, evhttp would drop a pipelined request that it has yet to parse. */
+    if (connection->secure && connection->phase != PHASE_HANDLING) {
         bufferevent_enable(connection->bev, EV_READ);
         event_del(connection->readable);
-        tls_resume_reading(connection->bev);
     } else {
         event_add(connection->readable, NULL);
         bufferevent_disable(connection->bev, EV_READ);
     }
 }
 
+/* Without evhttp's write callback: with TLS a late call would end the next request. */
+void connection_let_evhttp_read(struct connection *connection, bool allowed)
+{
+    const struct evhttp_callbacks *evhttp = &connection->evhttp;
+    bufferevent_setcb(connection->bev, allowed ? evhttp->on_read : NULL, NULL, evhttp->on_event,
+                      connection->evcon);
+}
+
 void connection_drain(struct connection *connection)
 {
     struct evbuffer *input = bufferevent_get_input(connection->bev);
-    connection->editing = true;
     evbuffer_drain(input, evbuffer_get_length(input));
-    connection->editing = false;
 }
 
 void connection_set_buffered(struct connection *connection, size_t bytes)
@@ -109,16 +142,6 @@ void connection_set_buffered(struct connection *connection, size_t bytes)
         server->buffered_peak = server->buffered;
 }
 
-void connection_reserve(struct connection *connection, size_t bytes)
-{
-    connection_set_buffered(connection, connection->buffered + bytes);
-}
-
-void connection_release(struct connection *connection)
-{
-    connection_set_buffered(connection, 0);
-}
-
 void connection_set_client(struct connection *connection, uint64_t client)
 {
     struct http_server *server = connection->server;
@@ -129,51 +152,52 @@ void connection_set_client(struct connection *connection, uint64_t client)
     connection->client = client;
 }
 
-/* ---- setup */
+/* ---- closing */
 
-static void defer(struct connection *connection)
+/* A client that uses http:// by mistake gets a readable error instead of TLS bytes.  The request is
+ * not parsed. */
+static void reply_to_plain_http(int fd)
 {
-    if (connection->is_deferred)
+    static const char response[] =
+        "HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\nContent-Length: 112\r\n"
+        "Connection: close\r\n\r\n"
+        "{\"error\":{\"code\":\"tls_required\",\"message\":\"this port speaks https\","
+        "\"hint\":\"write https:// instead of http://\"}}\n";
+    char unread[4096];
+    /* Closing with unread input would reset the connection, and the client might lose the
+     * response. */
+    for (int i = 0; i < 8 && recv(fd, unread, sizeof unread, MSG_DONTWAIT) > 0; i++)
+        ;
+    (void)!send(fd, response, sizeof response - 1, MSG_DONTWAIT | MSG_NOSIGNAL);
+}
+
+static void log_handshake_failure(struct connection *connection, const char *why)
+{
+    struct http_server *server = connection->server;
+    char *host;
+    server->handshakes_failed++;
+    if (server->handshake_logged_ms != 0 &&
+        server->now_ms - server->handshake_logged_ms < LOG_AGAIN_MS)
         return;
-    connection->is_deferred = true;
-    TAILQ_INSERT_TAIL(&connection->server->deferred, connection, deferred);
-    event_active(connection->server->defer, EV_TIMEOUT, 0);
+    evhttp_connection_get_peer(connection->evcon, &host, &(ev_uint16_t){ 0 });
+    log_warn("refused a connection without valid TLS", "from=%s why=\"%s\" since_last=%u", host,
+             why, server->handshakes_failed);
+    server->handshake_logged_ms = server->now_ms;
+    server->handshakes_failed = 0;
 }
 
-struct connection *connection_new(struct http_server *server)
+/* Notifies the client, or logs why the handshake failed. */
+static void close_tls(struct connection *connection)
 {
-    struct connection *connection = memory_new(sizeof *connection);
-    connection->secure = connection->opening = server->accepts_secure;
-    if (connection->secure)
-        connection->bev = tls_accept(server->config.tls, server->base);
-    else /* since libevent 2.2, evhttp leaves closing the socket to the bufferevent */
-        connection->bev = bufferevent_socket_new(server->base, -1, BEV_OPT_CLOSE_ON_FREE);
-    require_memory(connection->bev != NULL);
-    if (connection->secure)
-        connection->tls_version = tls_version(server->config.tls);
-    bufferevent_set_max_single_read(connection->bev, server->io_size);
-    bufferevent_set_max_single_write(connection->bev, server->io_size);
-    connection->server = server;
-    connection->since_ms = server->now_ms;
-    connection_expect_body(connection, 0);
-    TAILQ_INSERT_TAIL(&server->connections, connection, entry);
-    defer(connection);
-    budget_add(&server->connection_budget, connection->client, 1);
-    server->stats.connections_open++;
-    server->stats.connections_total++;
-    if (server->stats.connections_open >= server->config.connections_max)
-        accept_pause(server);
-    return connection;
-}
-
-/* The handler may read the body until it replies, so evhttp must not free that. */
-static void detach_request(struct http_request *request)
-{
-    request->connection = NULL;
-    if (request->answered)
-        request->ev = NULL;
-    else
-        evhttp_request_own(request->ev);
+    char why[128];
+    if (tls_is_open(connection->bev)) {
+        tls_close_notify(connection->bev);
+        return;
+    }
+    if (tls_why_failed(connection->bev, why, sizeof why))
+        reply_to_plain_http(connection->fd);
+    if (why[0] != '\0')
+        log_handshake_failure(connection, why);
 }
 
 /* evhttp is about to free the connection. */
@@ -181,87 +205,30 @@ static void on_gone(struct evhttp_connection *evcon, void *arg)
 {
     struct connection *connection = arg;
     struct http_server *server = connection->server;
-    void (*on_close)(void *) = connection->on_close;
-    void *on_close_arg = connection->on_close_arg;
+    struct http_request *request = connection->request;
     (void)evcon;
     if (connection->secure)
-        connection_tls_close(connection);
+        close_tls(connection);
     tcp_prepare_close(connection->fd);
     evbuffer_remove_cb_entry(bufferevent_get_input(connection->bev), connection->input_watch);
-    connection_release(connection);
-    if (connection->request != NULL)
-        detach_request(connection->request);
+    connection_set_buffered(connection, 0);
+    if (request != NULL) {
+        request->connection = NULL;
+        if (request->answered)
+            request->ev = NULL;
+        else /* the handler may read it until it replies */
+            evhttp_request_own(request->ev);
+    }
     event_free(connection->readable);
     server->by_fd[connection->fd] = NULL;
-    if (connection->is_deferred)
-        TAILQ_REMOVE(&server->deferred, connection, deferred);
     TAILQ_REMOVE(&server->connections, connection, entry);
     budget_add(&server->connection_budget, connection->client, -1);
     server->stats.connections_open--;
     accept_resume(server);
-    header_list_clear(&connection->headers);
-    free(connection->partial);
+    if (connection->on_close != NULL)
+        connection->on_close(connection->on_close_arg);
     free(connection);
-    if (on_close != NULL)
-        on_close(on_close_arg);
 }
-
-/* Not in connection_new: evhttp then sets the descriptor, which resets the priority.  So does the
- * end of a TLS handshake. */
-static void set_priority(struct connection *connection)
-{
-    int priority = connection->server->priority;
-    if (bufferevent_priority_set(connection->bev, priority) == 0)
-        return;
-    /* An active event keeps its priority: make it active again. */
-    bufferevent_disable(connection->bev, EV_READ);
-    bufferevent_priority_set(connection->bev, priority);
-    bufferevent_enable(connection->bev, EV_READ);
-}
-
-void connection_opened(struct connection *connection)
-{
-    connection->opening = false;
-    set_priority(connection);
-}
-
-static void identify_by_address(struct connection *connection)
-{
-    struct http_server *server = connection->server;
-    char *address = NULL;
-    ev_uint16_t port;
-    evhttp_connection_get_peer(connection->evcon, &address, &port);
-    if (server->config.client_of != NULL && address != NULL)
-        connection->address_client = server->config.client_of(server->arg, address);
-    connection_set_client(connection, connection->address_client);
-}
-
-static void adopt(struct connection *connection)
-{
-    struct http_server *server = connection->server;
-    int unsent = UNSENT_MAX;
-    connection->evcon = evhttp_internals_connection(connection->bev);
-    evhttp_connection_set_closecb(connection->evcon, on_gone, connection);
-    connection->fd = bufferevent_getfd(connection->bev);
-    ASSERT(connection->fd >= 0);
-    identify_by_address(connection);
-    set_priority(connection);
-    connection->readable = http_event_new(server->base, server->priority, connection->fd,
-                                          EV_READ | EV_PERSIST, on_readable, connection);
-    connection_resume_reading(connection);
-    if (!server->config.large_io)
-        (void)setsockopt(connection->fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, sizeof unsent);
-    if ((size_t)connection->fd >= server->by_fd_size) {
-        size_t size = (size_t)connection->fd * 2 + 64;
-        server->by_fd = memory_grow(server->by_fd, size, sizeof *server->by_fd);
-        for (size_t i = server->by_fd_size; i < size; i++)
-            server->by_fd[i] = NULL;
-        server->by_fd_size = size;
-    }
-    server->by_fd[connection->fd] = connection;
-}
-
-/* ---- shutdown */
 
 void connection_abort(struct connection *connection)
 {
@@ -269,11 +236,16 @@ void connection_abort(struct connection *connection)
     evhttp_connection_free(connection->evcon);
 }
 
+size_t connection_unsent(const struct connection *connection)
+{
+    return evbuffer_get_length(bufferevent_get_output(connection->bev));
+}
+
 static void on_event(struct bufferevent *bev, short what, void *arg)
 {
     struct connection *connection = arg;
     if (connection->phase == PHASE_CLOSING && (what & BEV_EVENT_EOF) != 0 &&
-        evbuffer_get_length(bufferevent_get_output(bev)) > 0) {
+        connection_unsent(connection) > 0) {
         connection->input_closed = true;
         bufferevent_disable(bev, EV_READ);
     } else {
@@ -287,16 +259,6 @@ void connection_take_over(struct connection *connection, bufferevent_data_cb on_
     bufferevent_setcb(connection->bev, on_read, on_written, on_event, connection);
 }
 
-void connection_close_gracefully(struct connection *connection)
-{
-    connection_drain(connection);
-    /* evhttp leaves a body with a length in the input until it is complete. */
-    if (connection->phase == PHASE_BODY && !connection->head.chunked)
-        connection_release(connection);
-    connection_set_phase(connection, PHASE_CLOSING);
-    defer(connection);
-}
-
 static void on_closing_written(struct bufferevent *bev, void *arg)
 {
     struct connection *connection = arg;
@@ -305,7 +267,7 @@ static void on_closing_written(struct bufferevent *bev, void *arg)
         return;
     }
     /* With TLS the write callbacks are deferred, so there may be more output. */
-    if (evbuffer_get_length(bufferevent_get_output(bev)) > 0)
+    if (connection_unsent(connection) > 0)
         return;
     /* If the client still sends, closing now could reset the connection before it reads the
      * response. */
@@ -316,25 +278,77 @@ static void on_closing_written(struct bufferevent *bev, void *arg)
     connection->shut = true;
 }
 
-static void start_closing(struct connection *connection)
+void connection_close_gracefully(struct connection *connection)
 {
-    struct evbuffer *output = bufferevent_get_output(connection->bev);
+    connection_drain(connection);
+    /* evhttp leaves a body with a length in the input until it is complete. */
+    if (connection->phase == PHASE_BODY && !connection->head.chunked)
+        connection_set_buffered(connection, 0);
+    connection_set_phase(connection, PHASE_CLOSING);
     connection_take_over(connection, NULL, on_closing_written);
     connection_resume_reading(connection);
     bufferevent_enable(connection->bev, EV_WRITE);
-    if (evbuffer_get_length(output) == 0)
-        on_closing_written(connection->bev, connection);
+    on_closing_written(connection->bev, connection);
 }
 
-void connection_handle_deferred(struct http_server *server)
+/* ---- opening */
+
+void connection_set_priority(struct connection *connection)
 {
-    struct connection *connection;
-    while ((connection = TAILQ_FIRST(&server->deferred)) != NULL) {
-        TAILQ_REMOVE(&server->deferred, connection, deferred);
-        connection->is_deferred = false;
-        if (connection->evcon == NULL)
-            adopt(connection);
-        if (connection->phase == PHASE_CLOSING)
-            start_closing(connection);
+    int priority = connection->server->priority;
+    if (bufferevent_priority_set(connection->bev, priority) == 0)
+        return;
+    /* An active event keeps its priority: make it active again. */
+    bufferevent_disable(connection->bev, EV_READ);
+    bufferevent_priority_set(connection->bev, priority);
+    bufferevent_enable(connection->bev, EV_READ);
+}
+
+static void add_to_server(struct http_server *server, struct connection *connection)
+{
+    char *address;
+    if ((size_t)connection->fd >= server->by_fd_size) {
+        server->by_fd_size = (size_t)connection->fd * 2 + 64;
+        server->by_fd = memory_grow(server->by_fd, server->by_fd_size, sizeof *server->by_fd);
     }
+    server->by_fd[connection->fd] = connection;
+    TAILQ_INSERT_TAIL(&server->connections, connection, entry);
+    evhttp_connection_get_peer(connection->evcon, &address, &(ev_uint16_t){ 0 });
+    if (server->config.client_of != NULL)
+        connection->client = server->config.client_of(server->arg, address);
+    connection->address_client = connection->client;
+    budget_add(&server->connection_budget, connection->client, 1);
+    server->stats.connections_total++;
+    if (++server->stats.connections_open >= server->config.connections_max)
+        accept_pause(server);
+}
+
+struct connection *connection_new(struct http_server *server, int fd, struct sockaddr *address,
+                                  int address_size, bool secure)
+{
+    struct connection *connection = memory_new(sizeof *connection);
+    struct bufferevent *bev = secure
+                                  ? tls_accept(server->config.tls, server->base)
+                                  : bufferevent_socket_new(server->base, -1, BEV_OPT_CLOSE_ON_FREE);
+    require_memory(bev != NULL);
+    bufferevent_set_max_single_read(bev, server->io_size);
+    bufferevent_set_max_single_write(bev, server->io_size);
+    connection->server = server;
+    connection->fd = fd;
+    connection->secure = connection->opening = secure;
+    connection->tls_version = secure ? tls_version(server->config.tls) : 0;
+    connection->since_ms = server->now_ms;
+    connection->readable = http_event_new(server->base, server->priority, fd, EV_READ | EV_PERSIST,
+                                          on_readable, connection);
+    connection->bev = server->accepted = bev;
+    server->evhttp_accept.call(NULL, fd, address, address_size, server->evhttp_accept.arg);
+    connection->evcon = evhttp_internals_connection(bev, &connection->evhttp);
+    evhttp_connection_set_closecb(connection->evcon, on_gone, connection);
+    connection_let_evhttp_read(connection, false);
+    connection_set_priority(connection);
+    connection_resume_reading(connection);
+    if (!server->config.large_io)
+        (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){ UNSENT_MAX }, sizeof(int));
+    add_to_server(server, connection);
+    return connection;
 }

@@ -7,7 +7,6 @@
 
 #include <event2/bufferevent.h>
 #include <event2/http.h>
-#include <event2/http_struct.h>
 #include <event2/listener.h>
 #include <string.h>
 
@@ -33,21 +32,19 @@ static inline struct accept_callback evhttp_internals_accept(struct evconnlisten
     return (struct accept_callback){ head.call, head.arg };
 }
 
-/* The connection of an accepted socket, before its first request. */
-static inline struct evhttp_connection *evhttp_internals_connection(struct bufferevent *bev)
+struct evhttp_callbacks {
+    bufferevent_data_cb on_read, on_written;
+    bufferevent_event_cb on_event;
+};
+
+/* The connection of an accepted socket, before its first request, and evhttp's callbacks for it. */
+static inline struct evhttp_connection *evhttp_internals_connection(struct bufferevent *bev,
+                                                                    struct evhttp_callbacks *out)
 {
     void *evcon;
-    bufferevent_getcb(bev, NULL, NULL, NULL, &evcon);
+    bufferevent_getcb(bev, &out->on_read, &out->on_written, &out->on_event, &evcon);
     ASSERT(evhttp_connection_get_bufferevent(evcon) == bev);
     return evcon;
-}
-
-/* Frees a request whose response the caller has sent.  evhttp writes nothing; it restores its
- * callbacks and enables reading, or frees the connection if the request asked to close it. */
-static inline void evhttp_internals_finish(struct evhttp_request *request)
-{
-    request->chunked = 0; /* after a chunked request, evhttp would write a last chunk */
-    evhttp_send_reply_end(request);
 }
 
 #endif

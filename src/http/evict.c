@@ -54,7 +54,7 @@ static bool would_help(const struct connection *c, const struct need *need)
     const struct budget_victim *victim = &need->victim;
     bool bytes = need->limit == OVERLOAD_BUFFERS;
     struct budget *budget = bytes ? c->server->byte_budget : &c->server->connection_budget;
-    return c != need->except && !c->is_deferred && !c->in_use && (!bytes || c->buffered > 0) &&
+    return c != need->except && !c->in_use && (!bytes || c->buffered > 0) &&
            (c->client & CLIENT_IDENTITY) == (victim->client & CLIENT_IDENTITY) &&
            budget_held(budget, c->client) >= victim->held - MIN(victim->excess, victim->held / 2);
 }
@@ -85,7 +85,8 @@ static bool evict(struct http_server *server, struct need need, enum step step)
     for (c = TAILQ_FIRST(&server->connections); c != NULL && highest > 0; c = next) {
         next = TAILQ_NEXT(c, entry);
         if (score_of(c, &need, step) <= highest / 2 ||
-            (step == WAITING && !server->cancel(server->arg, c->request, HTTP_CONNECTION_NEEDED)))
+            (step == WAITING &&
+             !server->config.cancel(server->arg, c->request, HTTP_CONNECTION_NEEDED)))
             continue;
         server->stats.connections_evicted++;
         record(server, need.limit);
@@ -120,13 +121,15 @@ static bool evict_flood(struct http_server *server, struct need need)
 
 void evict_for_connections(struct http_server *server)
 {
+    if (!server->paused || server->paused_by_owner)
+        return;
     struct need need = { OVERLOAD_CONNECTIONS, budget_victim(&server->connection_budget),
                          server->config.connections_max / EVICT_FRACTION + 1, NULL };
     need.victim.excess = UINT64_MAX; /* the length of the listen backlog is unknown */
     if (evict(server, need, IDLE) || evict_flood(server, need) || evict(server, need, STREAMING) ||
         evict(server, need, TRUSTED))
         return;
-    if (server->cancel != NULL)
+    if (server->config.cancel != NULL)
         evict(server, need, WAITING);
     if (server->config.client_of != NULL &&
         server->now_ms - server->paused_ms >= 2 * (uint64_t)server->config.evict_after_ms) {

@@ -4,7 +4,7 @@
 
 #include "server_state.h"
 
-/* Closes the least useful connections, if any.  From the event loop only. */
+/* If a limit has paused accepting, closes the least useful connections.  From the loop only. */
 void evict_for_connections(struct http_server *server);
 /* Whether `bytes` more of large bodies and responses fit, perhaps after closing connections. */
 bool evict_for_bytes(struct connection *connection, size_t bytes);

@@ -5,7 +5,8 @@
  * stays silent is plain, and is then subject to the usual timeouts and limits. */
 #include "first_byte.h"
 
-#include <holdfast/panic.h>
+#include "connection.h"
+#include "request/input_filter.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -24,8 +25,7 @@ struct silent_socket {
 static void hand_over(struct http_server *server, int fd, struct sockaddr *address, int size,
                       bool secure)
 {
-    server->accepts_secure = secure;
-    server->evhttp_accept.call(NULL, fd, address, size, server->evhttp_accept.arg);
+    input_filter_attach(connection_new(server, fd, address, size, secure));
 }
 
 static void forget(struct silent_socket *silent)

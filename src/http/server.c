@@ -1,21 +1,16 @@
 /* server.c - the HTTP server: creation, listening, and passing requests to the handler. */
-#include "accept.h"
 #include "connection.h"
 #include "evict.h"
 #include "first_byte.h"
 #include "grpc/h2.h"
-#include "listen.h"
-#include "request/input_filter.h"
 #include "request/request.h"
-#include "response/error_response.h"
+#include "response/reply.h"
 #include "timeouts.h"
 
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
 
-#include <event2/listener.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 enum { IO_SIZE = 64 * 1024, IO_SIZE_LARGE = 1024 * 1024 };
 
@@ -40,54 +35,46 @@ static void on_accept_error(struct evconnlistener *listener, void *arg)
     log_warn("accepting paused", "error=\"%s\" open=%llu", strerror(error),
              (unsigned long long)server->stats.connections_open);
     accept_pause(server);
-    server->out_of_fds = true;
-    event_active(server->defer, EV_TIMEOUT, 0);
 }
 
-/* evhttp asks for the bufferevent of a socket that it has accepted.  It would serve the socket
- * itself if it got NULL. */
-static struct bufferevent *on_accepted(struct event_base *base, void *server)
+/* evhttp asks for the bufferevent of the socket that connection_new passes to it. */
+static struct bufferevent *on_accepted(struct event_base *base, void *arg)
 {
-    struct connection *connection = connection_new(server);
+    const struct http_server *server = arg;
     (void)base;
-    input_filter_attach(connection);
-    return connection->bev;
+    return server->accepted;
 }
 
-static void on_deferred(evutil_socket_t fd, short what, void *arg)
+static void on_at_limit(evutil_socket_t fd, short what, void *server)
 {
-    struct http_server *server = arg;
     (void)fd, (void)what;
-    connection_handle_deferred(server);
-    if (server->out_of_fds || server->stats.connections_open >= server->config.connections_max)
-        evict_for_connections(server);
-    server->out_of_fds = false;
+    evict_for_connections(server);
 }
 
 /* ---- dispatch */
 
-static struct connection *connection_of(const struct http_server *server, struct evhttp_request *ev)
-{
-    struct evhttp_connection *evcon = evhttp_request_get_connection(ev);
-    int fd = bufferevent_getfd(evhttp_connection_get_bufferevent(evcon));
-    ASSERT(fd >= 0 && (size_t)fd < server->by_fd_size && server->by_fd[fd] != NULL);
-    ASSERT(server->by_fd[fd]->evcon == evcon);
-    return server->by_fd[fd];
-}
-
 static void on_request(struct evhttp_request *ev, void *arg)
 {
     struct http_server *server = arg;
-    struct connection *connection = connection_of(server, ev);
+    struct evhttp_connection *evcon = evhttp_request_get_connection(ev);
+    struct connection *connection =
+        server->by_fd[bufferevent_getfd(evhttp_connection_get_bufferevent(evcon))];
     struct refusal refusal;
-    ASSERT(connection->phase == PHASE_HANDLING && connection->request == NULL);
-    struct http_request *request = request_new(connection, ev, &refusal);
+    ASSERT(connection->evcon == evcon && connection->request == NULL);
+    if (connection->phase != PHASE_HANDLING) { /* evhttp and the filter disagree on its end */
+        connection_abort(connection);
+        return;
+    }
+    struct http_request *request =
+        request_new(connection, connection->head.method, evhttp_request_get_uri(ev), &refusal);
+    request->ev = ev;
+    request->headers.name_sizes = connection->head.name_sizes;
+    connection->request = request;
     if (refusal.status != 0) {
         struct error_response error;
         refuse_describe(connection, &refusal, &error);
         connection->head.close = true;
-        http_reply(request, refusal.status, "application/json", error.headers,
-                   error.response.n_headers, slice_of(error.body, error.response.body_size));
+        reply_send(request, &error.response, error.body);
         return;
     }
     server->stats.requests++;
@@ -118,6 +105,7 @@ static void set_up_evhttp(struct http_server *server)
                                 (ev_ssize_t)server->config.headers_max + REQUEST_LINE_MAX + 1024);
     evhttp_set_max_body_size(server->evhttp, (ev_ssize_t)server->config.body_max + 1024);
     evhttp_set_allowed_methods(server->evhttp, UINT16_MAX); /* the handler answers 405 */
+    evhttp_set_default_content_type(server->evhttp, NULL);
     evhttp_set_bevcb(server->evhttp, on_accepted, server);
     evhttp_set_gencb(server->evhttp, on_request, server);
 }
@@ -138,8 +126,6 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
     int priorities = event_base_get_npriorities(base);
     server->base = base;
     server->config = *config;
-    server->config.address = NULL;
-    server->config.port_owner = NULL;
     server->priority = config->priority < priorities ? config->priority : priorities - 1;
     budget_init(&server->connection_budget, config->connections_max);
     budget_init(&server->own_byte_budget, config->buffered_max);
@@ -149,32 +135,14 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
     server->error_body = error_body;
     server->arg = arg;
     TAILQ_INIT(&server->connections);
-    TAILQ_INIT(&server->deferred);
-    /* The highest priority: adoption must precede the connection's own events. */
-    server->defer = http_event_new(base, 0, -1, EV_PERSIST, on_deferred, server);
-    server->tick = http_event_new(base, 0, -1, EV_PERSIST, timeouts_on_tick, server);
-    timeouts_tick(server);
+    server->at_limit = http_event_new(base, 0, -1, 0, on_at_limit, server);
+    timeouts_start(server);
     set_up_evhttp(server);
     server->io_size = config->large_io ? IO_SIZE_LARGE : IO_SIZE;
     server->read_buffer = memory_grow(NULL, server->io_size, 1);
-    server->tls_output = evbuffer_new();
-    require_memory(server->tls_output != NULL);
     start_listening(server, &listeners);
-    uint32_t interval_ms = timeouts_interval_ms(config);
-    struct timeval interval = { interval_ms / 1000, interval_ms % 1000 * 1000 };
-    event_add(server->tick, &interval);
     *out = server;
     return OK;
-}
-
-void http_server_set_error_headers(struct http_server *server, http_error_headers_fn *headers)
-{
-    server->error_headers = headers;
-}
-
-void http_server_set_cancel(struct http_server *server, http_cancel_fn *cancel)
-{
-    server->cancel = cancel;
 }
 
 uint16_t http_server_port(const struct http_server *server)
@@ -187,7 +155,6 @@ void http_server_stop(struct http_server *server)
     struct connection *next;
     if (server->stopping)
         return;
-    connection_handle_deferred(server);
     first_byte_close_all(server);
     server->stopping = true;
     for (unsigned i = 0; i < server->listeners.n; i++)
@@ -202,29 +169,19 @@ void http_server_stop(struct http_server *server)
     }
 }
 
-uint32_t http_server_pending(const struct http_server *server)
-{
-    return server->pending;
-}
-
 void http_server_free(struct http_server *server)
 {
     if (server == NULL)
         return;
     http_server_stop(server);
     struct connection *connection;
-    TAILQ_FOREACH (connection, &server->connections, entry) {
+    TAILQ_FOREACH (connection, &server->connections, entry)
         if (connection->phase == PHASE_H2)
             h2_flush(connection);
-        if (connection->request != NULL)
-            connection->request->server = NULL;
-    }
     evhttp_free(server->evhttp);
     ASSERT(TAILQ_EMPTY(&server->connections));
-    evbuffer_free(server->tls_output);
-    event_free(server->defer);
+    event_free(server->at_limit);
     event_free(server->tick);
-    free(server->writer.head);
     free(server->read_buffer);
     free(server->by_fd);
     free(server);

@@ -2,7 +2,7 @@
  *
  * A request's path: bufferevent input -> input_filter.c (evhttp sees only validated input) ->
  * evhttp's parser -> server.c -> the handler -> reply.c, stream.c or tunnel.c.  Files further down
- * that path use those further up; below all of them are connection.c and accept.c.
+ * that path use those further up; below all of them is connection.c.
  *
  * The phases of a connection:
  *
@@ -14,9 +14,9 @@
 
 #include "evhttp_internals.h"
 #include "listen.h"
-#include "request/head_parser.h"
+#include "request/guard.h"
+#include "request/header_list.h"
 #include "request/query.h"
-#include "response/response_writer.h"
 
 #include <holdfast/budget.h>
 #include <holdfast/http.h>
@@ -40,13 +40,12 @@ enum phase {
 };
 
 struct connection {
-    TAILQ_ENTRY(connection) entry;    /* of server->connections */
-    TAILQ_ENTRY(connection) deferred; /* of server->deferred */
-    bool is_deferred;                 /* waits to be adopted (evcon is NULL) or to leave */
+    TAILQ_ENTRY(connection) entry; /* of server->connections */
     struct http_server *server;
     struct bufferevent *bev;
-    struct evhttp_connection *evcon; /* NULL until adopted */
-    struct event *readable;
+    struct evhttp_connection *evcon;
+    struct evhttp_callbacks evhttp;
+    struct event *readable; /* see connection.c */
     struct evbuffer_cb_entry *input_watch;
     int fd;
     bool secure;                             /* TLS */
@@ -55,23 +54,18 @@ struct connection {
     char common_name[IDENTITY_NAME_MAX + 1]; /* of its certificate, once it was asked for */
 
     enum phase phase;
-    uint64_t since_ms;               /* when the phase began, or its last progress */
-    struct http_request *request;    /* the one that the handler has */
-    struct evhttp_request *answered; /* WRITING: evhttp's request, until all is written */
-    void (*on_close)(void *arg);     /* of a stream or tunnel */
+    uint64_t since_ms;              /* when the phase began, or its last progress */
+    struct http_request *request;   /* the one that the handler has */
+    struct evhttp_request *unended; /* WRITING: a stream that ends once all is written */
+    void (*on_close)(void *arg);    /* of a stream or tunnel */
     void *on_close_arg;
     struct h2 *h2;      /* H2 */
     bool in_use;        /* H2: its handlers are running, so it must not be closed for others */
-    bool editing;       /* we change the input ourselves */
     bool shut;          /* CLOSING: the last response is sent */
     bool input_closed;  /* CLOSING: the client sends no more, but may still read */
-    size_t input_max;   /* reading pauses at this length of the input */
     uint64_t unwritten; /* WRITING: output left at the last tick; TLS: bytes written until then */
 
-    unsigned char *partial; /* an incomplete head, hidden from evhttp */
-    size_t partial_size;
-    struct head head;            /* of the current request; head.target is not valid */
-    struct header_list headers;  /* of that request, until its body is complete */
+    struct head head;            /* of the current request */
     uint64_t body_left;          /* BODY, with a length */
     struct chunk_scanner chunks; /* BODY, chunked */
     uint64_t body_size;          /* received so far, plus a large head */
@@ -86,44 +80,37 @@ struct connection {
     bool cancelled;              /* HANDLING: the handler was asked to answer soon, and will */
 };
 
-TAILQ_HEAD(connection_list, connection);
-
 struct http_server {
     struct event_base *base;
     struct evhttp *evhttp;
-    struct http_config config; /* without `address` and `port_owner` */
+    struct http_config config; /* `address` and `port_owner` are no longer valid */
     int priority;
     http_handler_fn *handler;
     http_error_body_fn *error_body;
-    http_error_headers_fn *error_headers; /* or NULL */
-    http_cancel_fn *cancel;               /* or NULL */
     void *arg;
 
-    struct evhttp_bound_socket *sockets[8];
+    struct evhttp_bound_socket *sockets[ADDRESS_SOCKETS_MAX];
     struct listeners listeners;
     struct accept_callback evhttp_accept;
-    bool accepts_secure;               /* during that call: the socket speaks TLS */
+    struct bufferevent *accepted;      /* during that call: for the socket */
     LIST_HEAD(, silent_socket) silent; /* not passed to evhttp yet (first_byte.c) */
     uint32_t n_silent;
     bool stopping;
     bool paused_by_owner; /* do not accept yet */
     bool paused;          /* not accepting: at the limit, or out of descriptors */
-    bool out_of_fds;      /* out of descriptors */
 
-    struct connection_list connections, deferred;
+    TAILQ_HEAD(, connection) connections;
     struct connection **by_fd;
     size_t by_fd_size;
     size_t io_size; /* of one read or write, and of read_buffer */
     void *read_buffer;
-    struct evbuffer *tls_output; /* empty between calls: a response on its way through TLS */
-    struct event *defer;         /* activated manually: handles `deferred` */
-    struct event *tick;          /* the one timer */
-    uint64_t now_ms;             /* of the last tick: precise enough for deadlines */
+    struct event *at_limit; /* activated when accepting pauses */
+    struct event *tick;     /* the one timer */
+    uint64_t now_ms;        /* of the last tick: precise enough for deadlines */
     unsigned ticks;
-    struct response_writer writer; /* with the date of the last tick */
+    char date[40];                /* of the last tick, for the Date header */
     uint64_t handshake_logged_ms; /* when a failed one was logged last, and how many failed since */
     uint32_t handshakes_failed;
-    uint32_t pending;
     size_t buffered; /* by connections: large bodies and unsent responses */
     struct budget connection_budget, own_byte_budget, *byte_budget;
     uint64_t paused_ms;   /* when accepting paused, or connections were last asked to give way */
@@ -135,12 +122,12 @@ struct http_server {
 struct http_request {
     bool answered;
     bool secure;                   /* it arrived through TLS */
-    struct http_server *server;    /* NULL once the server was freed */
+    struct http_server *server;    /* valid while `connection` is */
     struct connection *connection; /* NULL once it is gone */
     struct evhttp_request *ev;     /* owned by this request once the connection is gone */
     struct h2_stream *stream;      /* instead of `ev`, with `body`; or NULL */
     struct slice body;
-    struct header_list headers; /* borrowed from `stream`, if there is one */
+    struct header_list headers; /* borrowed from `stream`; with `ev`, only name_sizes is set */
     enum http_method method;
     struct slice target, path;
     char peer[HTTP_PEER_MAX]; /* the client's address, which stays when the connection is gone */

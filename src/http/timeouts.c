@@ -5,44 +5,37 @@
  * deadline, so a request needs neither a timer nor the current time. */
 #include "timeouts.h"
 
-#include "accept.h"
 #include "connection.h"
-#include "connection_tls.h"
 #include "evict.h"
 #include "grpc/h2.h"
-#include "response/error_response.h"
+#include "response/response.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/tcp.h>
 
-#include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/param.h>
-#include <sys/socket.h>
 
 enum {
     INTERVAL_MIN_MS = 5,
     INTERVAL_MAX_MS = 500,
     LINGER_MS = 2000,
-    TICKS_PER_CHECK = 8 /* whether a client is still there */
+    TICKS_PER_CHECK = 8,        /* whether a client is still there */
+    TICKS_PER_EXPIRY_CHECK = 4, /* of its certificate */
 };
 
-uint32_t timeouts_interval_ms(const struct http_config *config)
+static uint32_t interval_ms(const struct http_config *config)
 {
-    const uint32_t timeouts[] = { config->headers_timeout_ms, config->body_timeout_ms,
-                                  config->idle_timeout_ms, config->write_timeout_ms };
-    uint32_t interval = INTERVAL_MAX_MS;
-    for (size_t i = 0; i < sizeof timeouts / sizeof timeouts[0]; i++)
-        if (timeouts[i] / 8 < interval)
-            interval = timeouts[i] / 8;
-    return interval > INTERVAL_MIN_MS ? interval : INTERVAL_MIN_MS;
+    uint32_t shortest = MIN(MIN(config->headers_timeout_ms, config->body_timeout_ms),
+                            MIN(config->idle_timeout_ms, config->write_timeout_ms));
+    return MAX(MIN(shortest / 8, INTERVAL_MAX_MS), INTERVAL_MIN_MS);
 }
 
-void timeouts_tick(struct http_server *server)
+static void update_time(struct http_server *server)
 {
     server->now_ms = clock_monotonic_ms();
-    evutil_date_rfc1123(server->writer.date, sizeof server->writer.date, NULL);
+    evutil_date_rfc1123(server->date, sizeof server->date, NULL);
 }
 
 static void refuse_timed_out(struct connection *connection, const char *what, uint32_t limit_ms)
@@ -87,7 +80,7 @@ static bool has_vanished(const struct connection *connection)
 static void check_output(struct connection *connection)
 {
     struct http_server *server = connection->server;
-    size_t left = evbuffer_get_length(bufferevent_get_output(connection->bev));
+    size_t left = connection_unsent(connection);
     bool waits_for_us = connection->on_close != NULL && left == 0;
     /* TLS removes a large piece from the output when all of it is written. */
     uint64_t progress = connection->secure ? tls_written(connection->bev) : left;
@@ -112,8 +105,9 @@ static void check_pending_request(struct connection *connection, uint64_t passed
             abort_timed_out(connection);
         return;
     }
-    if (passed_ms >= server->config.evict_after_ms && server->cancel != NULL &&
-        has_hung_up(connection) && server->cancel(server->arg, connection->request, HTTP_HUNG_UP))
+    if (passed_ms >= server->config.evict_after_ms && server->config.cancel != NULL &&
+        has_hung_up(connection) &&
+        server->config.cancel(server->arg, connection->request, HTTP_HUNG_UP))
         connection_abort(connection);
 }
 
@@ -158,31 +152,51 @@ static void check_deadline(struct connection *connection, uint64_t at_ms)
     }
 }
 
-void timeouts_on_tick(evutil_socket_t fd, short what, void *arg)
+/* Rechecks a TLS client after a reload, and when its certificate expires. */
+static bool is_still_accepted(struct connection *connection)
+{
+    struct tls *tls = connection->server->config.tls;
+    unsigned version = tls_version(tls);
+    /* A node whose certificate expires keeps its connections; otherwise the cluster would stop at
+     * that moment. */
+    if (!connection->trusted &&
+        (connection->server->ticks + (unsigned)connection->fd) % TICKS_PER_EXPIRY_CHECK == 0 &&
+        tls_has_expired(connection->bev))
+        return false;
+    if (connection->tls_version == version)
+        return true;
+    connection->tls_version = version;
+    return tls_is_accepted(tls, connection->bev);
+}
+
+static void on_tick(evutil_socket_t fd, short what, void *arg)
 {
     struct http_server *server = arg;
     struct connection *next;
     uint64_t previous_ms = server->now_ms;
-    (void)fd;
-    (void)what;
-    timeouts_tick(server);
+    (void)fd, (void)what;
+    update_time(server);
     server->ticks++;
     /* What arrived while the loop stalled is not read yet: that time counts only from the next
      * tick on. */
-    bool is_late =
-        server->now_ms - previous_ms > 2 * (uint64_t)timeouts_interval_ms(&server->config);
+    bool is_late = server->now_ms - previous_ms > 2 * (uint64_t)interval_ms(&server->config);
     for (struct connection *c = TAILQ_FIRST(&server->connections); c != NULL; c = next) {
         next = TAILQ_NEXT(c, entry);
-        if (c->is_deferred)
-            continue;
-        if (c->secure && !connection_tls_is_valid(c))
+        if (c->secure && !is_still_accepted(c))
             connection_abort(c);
         else
             check_deadline(c, is_late ? previous_ms : server->now_ms);
     }
     evict_overdraft(server);
     evict_trim(server);
-    if (server->paused && !server->paused_by_owner)
-        evict_for_connections(server);
+    evict_for_connections(server);
     accept_resume(server);
+}
+
+void timeouts_start(struct http_server *server)
+{
+    uint32_t ms = interval_ms(&server->config);
+    update_time(server);
+    server->tick = http_event_new(server->base, 0, -1, EV_PERSIST, on_tick, server);
+    event_add(server->tick, &(struct timeval){ ms / 1000, ms % 1000 * 1000 });
 }

@@ -4,9 +4,7 @@
 
 #include "server_state.h"
 
-/* Updates the server's time and Date. */
-void timeouts_tick(struct http_server *server);
-uint32_t timeouts_interval_ms(const struct http_config *config);
-void timeouts_on_tick(evutil_socket_t fd, short what, void *server); /* the timer's callback */
+/* Creates server->tick, which also keeps the server's time and Date current. */
+void timeouts_start(struct http_server *server);
 
 #endif

@@ -86,8 +86,7 @@ struct http_tunnel *endpoint_upgrade(struct endpoint *endpoint, raft_id from,
                                            { PROCESS_HEADER, endpoint->process } };
     unsigned char envelope[ENVELOPE_SIZE];
     body_envelope(endpoint, from, 0, envelope);
-    return http_reply_tunnel(request, headers, 3, slice_of(envelope, sizeof envelope),
-                             LENGTH_PREFIX_SIZE + PEER_BODY_MAX, events);
+    return http_reply_tunnel(request, headers, 3, slice_of(envelope, sizeof envelope), events);
 }
 
 static enum verdict decode_and_deliver(struct endpoint *endpoint, struct blob *body,

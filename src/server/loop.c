@@ -161,7 +161,9 @@ static struct event_base *new_base(void)
 {
     const struct timeval most = { .tv_usec = CLIENTS_WITHIN_MS * 1000 };
     struct event_config *config = event_config_new();
+    /* evhttp switches reading and writing on and off several times for each request. */
     if (config == NULL ||
+        event_config_set_flag(config, EVENT_BASE_FLAG_EPOLL_USE_CHANGELIST) != 0 ||
         event_config_set_max_dispatch_interval(config, &most, -1, LOOP_PRIORITY_CLIENTS) != 0)
         return NULL;
     struct event_base *base = event_base_new_with_config(config);
@@ -172,7 +174,7 @@ static struct event_base *new_base(void)
 bool loop_init(struct loop *loop)
 {
     /* With these set, libevent uses malloc and memset instead of calloc, which in glibc bypasses
-     * the thread's cache of free blocks.  evhttp allocates six such blocks for each request. */
+     * the thread's cache of free blocks.  evhttp allocates many such blocks for each request. */
     event_set_mem_functions(malloc, realloc, free);
     memset(loop, 0, sizeof *loop);
     loop->armed_ms = UINT64_MAX;

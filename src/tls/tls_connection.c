@@ -1,9 +1,9 @@
 /* tls_connection.c - TLS connections as bufferevents.
  *
  * libevent's bufferevents for OpenSSL have gaps that a server would notice: each piece of output
- * becomes a record and a system call of its own, input that OpenSSL has read already is forgotten
- * when reading pauses, and a connection closes without notifying the peer.  The functions here fill
- * these gaps. */
+ * becomes a record and a system call of its own, and a connection closes without notifying the
+ * peer.  The functions here fill these gaps.  A read watermark must not be used: libevent would
+ * forget the input that OpenSSL has read already. */
 #include "tls_private.h"
 
 #include "tls_state.h"
@@ -14,8 +14,6 @@
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
 #include <event2/bufferevent_ssl.h>
-#include <event2/bufferevent_struct.h>
-#include <event2/event.h>
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
 #include <stdio.h>
@@ -209,8 +207,9 @@ bool tls_why_failed(struct bufferevent *bev, char *out, size_t size)
 
 /* ---- input and output */
 
-static void write_from(struct bufferevent *bev, struct evbuffer *bytes)
+void tls_write_now(struct bufferevent *bev)
 {
+    struct evbuffer *bytes = bufferevent_get_output(bev);
     SSL *ssl = bufferevent_openssl_get_ssl(bev);
     size_t size = evbuffer_get_length(bytes);
     if (size == 0 || size > WRITE_MAX || !SSL_is_init_finished(ssl))
@@ -223,27 +222,6 @@ static void write_from(struct bufferevent *bev, struct evbuffer *bytes)
     if (SSL_write(ssl, data, (int)size) > 0)
         evbuffer_drain(bytes, size);
     ERR_clear_error();
-}
-
-void tls_write_now(struct bufferevent *bev)
-{
-    write_from(bev, bufferevent_get_output(bev));
-}
-
-void tls_write(struct bufferevent *bev, struct evbuffer *bytes)
-{
-    struct evbuffer *out = bufferevent_get_output(bev);
-    if (evbuffer_get_length(out) == 0)
-        write_from(bev, bytes);
-    if (evbuffer_get_length(bytes) > 0)
-        require_memory(evbuffer_add_buffer(out, bytes) == 0);
-}
-
-void tls_resume_reading(struct bufferevent *bev)
-{
-    SSL *ssl = bufferevent_openssl_get_ssl(bev);
-    if (ssl != NULL && SSL_pending(ssl) > 0)
-        event_active(&bev->ev_read, EV_READ, 0);
 }
 
 uint64_t tls_written(struct bufferevent *bev)

@@ -242,7 +242,7 @@ static void check_json(int status, struct slice body)
 
 static bool begins_response(const char *at, const char *stop)
 {
-    return at == stop || (stop - at > 9 && memcmp(at, "HTTP/1.1 ", 9) == 0);
+    return at == stop || (stop - at > 9 && memcmp(at, "HTTP/1.", 7) == 0);
 }
 
 void rest_server_check_responses(void)

@@ -13,6 +13,7 @@ static struct event_base *base;
 static struct evhttp *server;
 static struct bufferevent *bev;
 static struct evhttp_connection *evcon;
+static struct evhttp_callbacks callbacks;
 static struct evhttp_request *request;
 static struct accept_callback evhttp_accept;
 static int client;
@@ -60,7 +61,7 @@ static void set_up(void)
     ck_assert_int_eq(connect(client, (struct sockaddr *)&address, size), 0);
     for (bev = NULL; bev == NULL;)
         event_base_loop(base, EVLOOP_ONCE);
-    evcon = evhttp_internals_connection(bev);
+    evcon = evhttp_internals_connection(bev, &callbacks);
 }
 
 static void tear_down(void)
@@ -83,13 +84,15 @@ static void feed_chunked_request(void)
     ck_assert_int_eq(bufferevent_get_enabled(bev), 0);
 }
 
-START_TEST(finishing_writes_nothing_and_restores_the_callbacks)
+START_TEST(the_write_callback_ends_a_response_and_restores_the_callbacks)
 {
     for (int i = 0; i < 2; i++) {
         feed_chunked_request();
+        evhttp_send_reply(request, 200, NULL, NULL);
         bufferevent_setcb(bev, NULL, NULL, NULL, NULL);
-        evhttp_internals_finish(request);
-        ck_assert_uint_eq(evbuffer_get_length(bufferevent_get_output(bev)), 0);
+        while (evbuffer_get_length(bufferevent_get_output(bev)) > 0)
+            event_base_loop(base, EVLOOP_ONCE);
+        callbacks.on_written(bev, evcon);
         ck_assert_int_eq(bufferevent_get_enabled(bev), EV_READ);
     }
 }
@@ -127,7 +130,7 @@ int main(void)
     TCase *tcase = tcase_create("assumptions");
     suite_add_tcase(suite, tcase);
     tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_add_test(tcase, finishing_writes_nothing_and_restores_the_callbacks);
+    tcase_add_test(tcase, the_write_callback_ends_a_response_and_restores_the_callbacks);
     tcase_add_test(tcase, the_close_callback_can_keep_a_pending_request);
     tcase_add_test(tcase, freeing_a_connection_closes_its_socket);
     SRunner *runner = srunner_create(suite);

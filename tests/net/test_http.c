@@ -118,7 +118,7 @@ END_TEST
 
 START_TEST(unknown_methods_are_passed_to_the_handler)
 {
-    static const char *const methods[] = { "PATCH", "OPTIONS", "TRACE", "BREW", "get" };
+    static const char *const methods[] = { "PATCH", "OPTIONS", "TRACE", "CONNECT", "BREW", "get" };
     for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
         char text[128];
         int fd = tool_connect(port);
@@ -267,7 +267,7 @@ START_TEST(a_post_without_a_length_has_no_body)
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         char path[3] = { '/', (char)('a' + i), '\0' };
         exchange(fd, texts[i], strlen(texts[i]), path);
-        check_status(texts[i], 200);
+        ck_assert_msg(strncmp(got + strlen("HTTP/1.x"), " 200 ", 5) == 0, "%s: %s", texts[i], got);
     }
     exchange(fd, GET("/next"), strlen(GET("/next")), "/next");
     check_status("the connection is still in step", 200);
@@ -290,6 +290,19 @@ START_TEST(an_error_reaches_a_client_that_has_half_closed)
         close(fd);
     }
     wait_open(0);
+}
+END_TEST
+
+START_TEST(pipelined_requests_of_a_client_that_has_half_closed_are_answered)
+{
+    bool closed;
+    int fd = tool_connect(port);
+    ck_assert(tool_send_text(base, fd, GET("/one") POST("/two", "2", "ab") GET("/three")));
+    ck_assert_int_eq(shutdown(fd, SHUT_WR), 0);
+    tool_read(base, fd, got, sizeof got, NULL, WAIT_MS, &closed);
+    ck_assert_uint_eq(count_text("HTTP/1.1 200 "), 3);
+    ck_assert(closed);
+    close(fd);
 }
 END_TEST
 
@@ -399,12 +412,10 @@ START_TEST(replying_to_a_disconnected_client_is_safe)
         close(fd);
         tool_turn(base, 20);
     }
-    ck_assert_uint_eq(http_server_pending(server), 4);
     static char large[1024 * 1024];
     for (int i = 0; i < 4; i++)
         reply(held[i], 200, slice_of(large, sizeof large));
     wait_open(0);
-    ck_assert_uint_eq(http_server_pending(server), 0);
     check_alive();
 }
 END_TEST
@@ -417,7 +428,6 @@ START_TEST(a_stopped_server_completes_pending_requests_and_closes)
     wait_held(1);
     wait_open(2);
     http_server_stop(server);
-    ck_assert_uint_eq(http_server_pending(server), 1);
     ck_assert_uint_eq(tool_read(base, idle, got, sizeof got, NULL, WAIT_MS, &closed), 0);
     ck_assert(closed);
     reply(held[0], 200, slice_text("the last"));
@@ -497,6 +507,7 @@ int main(void)
     tcase_add_test(tcase, a_head_request_that_is_refused_gets_no_body);
     tcase_add_test(tcase, a_post_without_a_length_has_no_body);
     tcase_add_test(tcase, an_error_reaches_a_client_that_has_half_closed);
+    tcase_add_test(tcase, pipelined_requests_of_a_client_that_has_half_closed_are_answered);
     tcase_add_test(tcase, an_error_follows_the_responses_to_earlier_requests);
     tcase_add_test(tcase, pipelined_requests_are_answered_in_order_however_they_are_split);
     tcase_add_test(tcase, a_request_may_come_byte_by_byte);

@@ -338,7 +338,7 @@ static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_
 START_TEST(a_request_whose_client_has_hung_up_holds_no_connection)
 {
     fixture_restart(HELD);
-    http_server_set_cancel(server, on_cancel);
+    server->config.cancel = on_cancel;
     memset(n_cancelled, 0, sizeof n_cancelled);
     int gone = tool_connect(port), waits = tool_connect(port);
     ck_assert(tool_send_text(base, gone, GET("/hold") GET("/next")));
@@ -361,7 +361,7 @@ START_TEST(at_the_connection_limit_the_oldest_requests_are_cancelled)
 {
     int fds[CONNECTIONS + 1];
     fixture_restart(HELD);
-    http_server_set_cancel(server, on_cancel);
+    server->config.cancel = on_cancel;
     memset(n_cancelled, 0, sizeof n_cancelled);
     for (int i = 0; i < CONNECTIONS; i++) {
         fds[i] = tool_connect(port);

@@ -1,7 +1,8 @@
 /* test_http_parser.c - the pure parsers of the HTTP server: percent-encoding, queries, heads and
  * chunks. */
-#include "src/http/request/head_parser.h"
+#include "src/http/request/guard.h"
 #include <holdfast/percent.h>
+#include "src/http/request/header_list.h"
 #include "src/http/request/query.h"
 
 #include <check.h>
@@ -112,11 +113,21 @@ END_TEST
 
 enum { HEADERS_MAX = 16 * 1024, BODY_MAX = 1000 };
 
+enum scan { SCAN_MORE, SCAN_END, SCAN_REFUSED };
+
+static enum scan scan_head(const unsigned char *data, size_t size, size_t seen, size_t headers_max,
+                           size_t *end, struct refusal *refusal)
+{
+    if (!head_scan(data, size, seen, headers_max, end, refusal))
+        return SCAN_REFUSED;
+    return *end > 0 ? SCAN_END : SCAN_MORE;
+}
+
 static int parse_head(const char *text, size_t size, struct head *head, struct refusal *refusal)
 {
     size_t end = 0;
     refusal->status = 0;
-    switch (head_scan((const unsigned char *)text, size, 0, HEADERS_MAX, &end, refusal)) {
+    switch (scan_head((const unsigned char *)text, size, 0, HEADERS_MAX, &end, refusal)) {
     case SCAN_MORE:
         return -1;
     case SCAN_REFUSED:
@@ -124,35 +135,18 @@ static int parse_head(const char *text, size_t size, struct head *head, struct r
     case SCAN_END:
         break;
     }
-    struct header_list headers = { 0 };
-    char framing[FRAMING_SIZE_MAX];
-    bool valid = head_parse((const unsigned char *)text, end, BODY_MAX, head, &headers, refusal);
-    header_list_clear(&headers);
-    ck_assert(!valid || head_write_framing(head, framing) <= end);
-    return valid ? 0 : refusal->status;
+    return head_check((const unsigned char *)text, end, BODY_MAX, head, refusal) ? 0 : refusal->status;
 }
 
-START_TEST(the_framing_of_a_head_is_kept_without_its_other_headers)
+START_TEST(the_number_of_headers_is_limited)
 {
-    static const char *const cases[][2] = {
-        { "GET /kv/a HTTP/1.1\r\nHost: a\r\nAccept: b\r\n\r\n", "GET / HTTP/1.1\r\n\r\n" },
-        { "GET / HTTP/1.0\r\n\r\n", "GET / HTTP/1.0\r\n\r\n" },
-        { "GET / HTTP/1.0\r\nConnection:keep-alive\r\n\r\n", "GET / HTTP/1.1\r\n\r\n" },
-        { "PUT / HTTP/1.0\r\nContent-Length:5\r\n\r\n",
-          "PUT / HTTP/1.0\r\nContent-Length:5\r\n\r\n" },
-        { "HEAD / HTTP/1.1\r\nHost:\r\nContent-Length:5\r\n\r\n", "GET / HTTP/1.1\r\n\r\n" },
-        { "POST / HTTP/1.1\r\nHost:\r\nTransfer-Encoding:chunked\r\nExpect:100-continue\r\n"
-          "Connection:close\r\n\r\n",
-          "PUT / HTTP/1.1\r\nConnection:close\r\nExpect:100-continue\r\n"
-          "Transfer-Encoding:chunked\r\n\r\n" },
-    };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct head head;
-        struct refusal refusal;
-        char framing[FRAMING_SIZE_MAX];
-        ck_assert_int_eq(parse_head(cases[i][0], strlen(cases[i][0]), &head, &refusal), 0);
-        ck_assert_uint_eq(head_write_framing(&head, framing), strlen(cases[i][1]));
-        ck_assert_str_eq(framing, cases[i][1]);
+    struct head head;
+    struct refusal refusal;
+    char text[4096], *at = stpcpy(text, "GET / HTTP/1.0\r\n");
+    for (int n = 1; n <= HEADER_COUNT_MAX + 1; n++) {
+        at = stpcpy(at, "a:\r\n");
+        strcpy(at, "\r\n");
+        ck_assert_int_eq(parse_head(text, strlen(text), &head, &refusal), n > HEADER_COUNT_MAX ? 431 : 0);
     }
 }
 END_TEST
@@ -196,7 +190,6 @@ START_TEST(a_plain_request_passes)
     ck_assert_int_eq(head.method, HTTP_PUT);
     ck_assert(head.has_body && !head.chunked && !head.close && !head.http10);
     ck_assert_uint_eq(head.content_length, 12);
-    ck_assert(slice_equal(head.target, slice_text("/kv/a?x=1")));
 }
 END_TEST
 
@@ -254,6 +247,7 @@ START_TEST(malformed_request_heads_are_refused)
         { 411, PUT "\r\n" },
         { 413, PUT "Content-Length: 1001\r\n\r\n" },
         { 417, PUT "Content-Length: 1\r\nExpect: magic\r\n\r\n" },
+        { 417, PUT "Content-Length: 1\r\nExpect:\t100-continue\r\n\r\n" },
         { 400, "\x16\x03\x01\x02" }, /* TLS */
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -337,7 +331,7 @@ START_TEST(a_request_head_is_found_however_it_is_split)
         for (size_t seen = 0; seen < size && seen < whole; seen++) {
             size_t end = 0;
             struct refusal refusal;
-            enum scan scan = head_scan((const unsigned char *)text, size, seen, HEADERS_MAX, &end,
+            enum scan scan = scan_head((const unsigned char *)text, size, seen, HEADERS_MAX, &end,
                                        &refusal);
             ck_assert_msg(scan == (size < whole ? SCAN_MORE : SCAN_END), "size %zu seen %zu", size,
                           seen);
@@ -353,19 +347,19 @@ START_TEST(long_headers_and_a_long_uri_get_different_errors)
     size_t end, most = strcspn(GET, "\n") + 1 + HEADERS_MAX;
     struct refusal refusal;
     memset(text, 'a', sizeof text);
-    ck_assert_int_eq(head_scan(text, sizeof text - 1, 0, HEADERS_MAX, &end, &refusal), SCAN_MORE);
-    ck_assert_int_eq(head_scan(text, sizeof text, 0, HEADERS_MAX, &end, &refusal), SCAN_REFUSED);
+    ck_assert_int_eq(scan_head(text, sizeof text - 1, 0, HEADERS_MAX, &end, &refusal), SCAN_MORE);
+    ck_assert_int_eq(scan_head(text, sizeof text, 0, HEADERS_MAX, &end, &refusal), SCAN_REFUSED);
     ck_assert_int_eq(refusal.status, 414);
     memcpy(text, GET, strlen(GET));
-    ck_assert_int_eq(head_scan(text, most, 0, HEADERS_MAX, &end, &refusal), SCAN_MORE);
-    ck_assert_int_eq(head_scan(text, most + 1, 0, HEADERS_MAX, &end, &refusal), SCAN_REFUSED);
+    ck_assert_int_eq(scan_head(text, most, 0, HEADERS_MAX, &end, &refusal), SCAN_MORE);
+    ck_assert_int_eq(scan_head(text, most + 1, 0, HEADERS_MAX, &end, &refusal), SCAN_REFUSED);
     ck_assert_int_eq(refusal.status, 431);
     ck_assert_ptr_nonnull(strstr(refusal.message, "16384"));
     /* One byte too many, and the empty line within the same read. */
     memcpy(text + most - 3, "\r\n\r\n", 4);
-    ck_assert_int_eq(head_scan(text, most + 1, 0, HEADERS_MAX, &end, &refusal), SCAN_REFUSED);
+    ck_assert_int_eq(scan_head(text, most + 1, 0, HEADERS_MAX, &end, &refusal), SCAN_REFUSED);
     memcpy(text + most - 4, "\r\n\r\n", 4);
-    ck_assert_int_eq(head_scan(text, most + 1, 0, HEADERS_MAX, &end, &refusal), SCAN_END);
+    ck_assert_int_eq(scan_head(text, most + 1, 0, HEADERS_MAX, &end, &refusal), SCAN_END);
 }
 END_TEST
 
@@ -379,12 +373,13 @@ static enum scan scan_chunks(const char *text, size_t step, size_t *total, int *
     *total = 0;
     for (size_t at = 0; at < size; at += step) {
         size_t used, n = size - at < step ? size - at : step;
-        enum scan scan =
-            chunk_scan(&scanner, (const unsigned char *)text + at, n, BODY_MAX, &used, &refusal);
-        *total += used;
+        bool valid = chunk_scan(&scanner, (const unsigned char *)text + at, n, BODY_MAX, &used, &refusal);
         *status = refusal.status;
-        if (scan != SCAN_MORE)
-            return scan;
+        if (!valid)
+            return SCAN_REFUSED;
+        *total += used;
+        if (scanner.state == CHUNK_END)
+            return SCAN_END;
     }
     return SCAN_MORE;
 }
@@ -442,7 +437,7 @@ int main(void)
     tcase_add_test(tcase, query_decoding_stays_within_its_buffer);
     tcase_add_test(tcase, a_malformed_query_is_refused);
     tcase_add_test(tcase, a_plain_request_passes);
-    tcase_add_test(tcase, the_framing_of_a_head_is_kept_without_its_other_headers);
+    tcase_add_test(tcase, the_number_of_headers_is_limited);
     tcase_add_test(tcase, a_header_name_has_only_token_characters);
     tcase_add_test(tcase, the_first_header_of_a_name_is_found_in_any_case);
     tcase_add_test(tcase, malformed_request_heads_are_refused);

@@ -226,16 +226,13 @@ static bool starts_early(const struct h2_stream *stream)
 
 static void start_call(struct h2_stream *stream)
 {
-    struct http_server *server = h2_server_of(stream);
     struct slice body = slice_of("", 0);
     const char *path = grpc_header(stream, ":path");
     if (stream->header_status != 0 || path == NULL) {
         refuse_call(stream, GRPC_INVALID_ARGUMENT, "the headers are invalid or too large");
     } else if (peek(stream, &body) || starts_early(stream)) {
-        stream->request =
-            request_of_stream(stream->h2->connection, stream, path, stream->headers, body);
-        server->stats.requests++;
-        server->handler(server->arg, stream->request);
+        h2_stream_call_handler(stream, request_new(stream->h2->connection, HTTP_POST, path, NULL),
+                               body);
     } else if (stream->input_ended) {
         refuse_call(stream, GRPC_INVALID_ARGUMENT, "the call ended without a message");
     }

@@ -158,7 +158,7 @@ static bool is_flooding(const struct h2 *h2)
 {
     const struct http_server *server = h2->connection->server;
     size_t queued = nghttp2_session_get_outbound_queue_size(h2->session);
-    bool blocked = evbuffer_get_length(bufferevent_get_output(h2->connection->bev)) > 0;
+    bool blocked = connection_unsent(h2->connection) > 0;
     return queued > FRAMES_QUEUED_MAX ||
            (blocked && queued > REFUSALS_QUEUED_MAX &&
             !budget_allows(server->byte_budget, h2->connection->client, 0));
@@ -241,7 +241,7 @@ void h2_tick(struct connection *connection)
         if (since_ms < connection->since_ms)
             connection->since_ms = since_ms;
     }
-    if (!may_pause && evbuffer_get_length(bufferevent_get_output(connection->bev)) > 0 &&
+    if (!may_pause && connection_unsent(connection) > 0 &&
         server->now_ms - h2->written_ms > server->config.write_timeout_ms) {
         server->stats.timeouts++;
         connection_abort(connection);
@@ -281,16 +281,13 @@ static void open_session(struct h2 *h2)
     nghttp2_option_del(option);
 }
 
-bool h2_is_preface(const struct connection *connection, struct slice head)
-{
-    bool is_first = connection->head.method == 0;
-    return is_first && connection->server->config.grpc_too_large != NULL &&
-           slice_equal(head, slice_text("PRI * HTTP/2.0\r\n\r\n"));
-}
-
-void h2_start(struct connection *connection)
+bool h2_start_if_preface(struct connection *connection, struct slice head)
 {
     struct http_server *server = connection->server;
+    bool is_first = connection->head.method == 0;
+    if (!is_first || server->config.grpc_too_large == NULL ||
+        !slice_equal(head, slice_text("PRI * HTTP/2.0\r\n\r\n")))
+        return false;
     struct h2 *h2 = connection->h2 = memory_new(sizeof *h2);
     h2->connection = connection;
     h2->last_active_ms = server->now_ms;
@@ -301,7 +298,7 @@ void h2_start(struct connection *connection)
     connection->on_close = on_close;
     connection->on_close_arg = h2;
     connection_set_phase(connection, PHASE_H2);
-    connection_expect_body(connection, WINDOW); /* all input is taken as it arrives */
     connection_take_over(connection, on_read, on_written);
     bufferevent_disable(connection->bev, EV_WRITE);
+    return true;
 }

@@ -4,10 +4,9 @@
 
 #include "../server_state.h"
 
-/* This complete head is the beginning of HTTP/2's preface, on a connection that may speak it. */
-bool h2_is_preface(const struct connection *connection, struct slice head);
-/* Takes the connection away from evhttp.  Its input begins with the preface. */
-void h2_start(struct connection *connection);
+/* Takes the connection away from evhttp if `head` begins HTTP/2's preface, and it may speak that.
+ */
+bool h2_start_if_preface(struct connection *connection, struct slice head);
 /* Enforces the deadlines; may end the connection. */
 void h2_tick(struct connection *connection);
 /* Sends GOAWAY: the connection closes once the calls in progress have ended. */

@@ -1,13 +1,11 @@
 /* h2_http.c - a stream that carries an ordinary request.  Proxies send those on the same connection
  * as gRPC calls.
  *
- * The head is checked by writing it as HTTP/1.1 for head_parser.c, so both versions have the same
+ * The head is checked by writing it as HTTP/1.1 for guard.c, so both versions have the same
  * rules.  The handler gets the request when its body is complete. */
 #include "h2_http.h"
 
 #include "../request/request.h"
-#include "../response/error_response.h"
-#include "h2_state.h"
 
 #include <holdfast/panic.h>
 
@@ -33,24 +31,18 @@ static ssize_t read_output(nghttp2_session *session, int32_t id, uint8_t *out, s
 }
 
 /* nghttp2 copies the headers, and turns their names to lower case. */
-static void submit_head(struct h2_stream *stream, const struct response *response, bool has_length)
+void h2_http_send_head(struct h2_stream *stream, const struct response *response)
 {
     const nghttp2_data_provider body = { .source.ptr = stream, .read_callback = read_output };
-    nghttp2_nv *headers = memory_new_array(response->n_headers + 4, sizeof *headers);
-    char status[12], length[24];
-    size_t n = 0;
-    snprintf(status, sizeof status, "%d", response->status);
-    snprintf(length, sizeof length, "%zu", response->body_size);
-    headers[n++] = (nghttp2_nv)HEADER(":status", status);
-    headers[n++] = (nghttp2_nv)HEADER("date", h2_server_of(stream)->writer.date);
-    if (response_has_body(response->status) && response->content_type != NULL)
-        headers[n++] = (nghttp2_nv)HEADER("content-type", response->content_type);
-    if (response_has_body(response->status) && has_length)
-        headers[n++] = (nghttp2_nv)HEADER("content-length", length);
+    char digits[TEXT_NUMBER_MAX];
+    const char *status = text_number((uint64_t)response->status, digits).data;
+    nghttp2_nv headers[2 + sizeof response->headers / sizeof *response->headers] = {
+        HEADER(":status", status), HEADER("date", h2_server_of(stream)->date)
+    };
     for (size_t i = 0; i < response->n_headers; i++)
-        headers[n++] = (nghttp2_nv)HEADER(response->headers[i].name, response->headers[i].value);
-    nghttp2_submit_response(stream->h2->session, stream->id, headers, n, &body);
-    free(headers);
+        headers[2 + i] = (nghttp2_nv)HEADER(response->headers[i].name, response->headers[i].value);
+    nghttp2_submit_response(stream->h2->session, stream->id, headers, 2 + response->n_headers,
+                            &body);
     stream->responding = true;
     h2_wake(stream->h2);
 }
@@ -83,26 +75,11 @@ void h2_http_end(struct h2_stream *stream, bool complete)
 void h2_http_reply(struct h2_stream *stream, const struct response *response, struct slice body)
 {
     if (!stream->closed) {
-        submit_head(stream, response, true);
+        h2_http_send_head(stream, response);
         stream->output_ms = h2_server_of(stream)->now_ms;
         require_memory(body.size == 0 || evbuffer_add(stream->output, body.data, body.size) == 0);
     }
     h2_http_end(stream, true);
-}
-
-bool h2_http_open(struct h2_stream *stream, const struct response *response,
-                  const struct http_stream_events *events)
-{
-    if (stream->closed)
-        return false;
-    stream->events = *events;
-    submit_head(stream, response, response->body_size != HTTP_STREAM_LIVE);
-    return true;
-}
-
-bool h2_http_fits(struct h2_stream *stream, size_t size)
-{
-    return stream->closed || h2_stream_fits(stream, size);
 }
 
 void h2_http_send(struct h2_stream *stream, struct blob *bytes)
@@ -114,11 +91,6 @@ void h2_http_send(struct h2_stream *stream, struct blob *bytes)
     resume_output(stream);
     http_add_blob(stream->output, bytes);
     h2_stream_count_output(stream);
-}
-
-bool h2_http_is_behind(const struct h2_stream *stream)
-{
-    return stream->behind || stream->closed;
 }
 
 /* ---- the request */
@@ -134,8 +106,7 @@ static void refuse_request(struct h2_stream *stream, const struct refusal *refus
     struct error_response error;
     refuse_describe(stream->h2->connection, refusal, &error);
     bool is_head = strcmp(header(stream, ":method"), "HEAD") == 0;
-    h2_http_reply(stream, &error.response,
-                  slice_of(error.body, is_head ? 0 : error.response.body_size));
+    h2_http_reply(stream, &error.response, is_head ? slice_of(NULL, 0) : error.body);
 }
 
 /* A refusal has a body, so a client that withholds its window keeps the stream beyond the limit.
@@ -145,9 +116,7 @@ static void refuse_memory_limit(struct h2_stream *stream)
     struct refusal refusal;
     if (stream->request != NULL) /* its input is complete, and the handler limits its output */
         return;
-    refusal_set(&refusal, 429, "overloaded",
-                "large requests and responses in flight have reached the memory limit of %zu bytes",
-                h2_server_of(stream)->config.buffered_max);
+    refusal_overloaded(&refusal, h2_server_of(stream));
     stream->is_over_limit = true;
     if (++stream->h2->refusals <= REFUSALS_MAX &&
         !refuse_wants_silence(&refusal, slice_text(header(stream, "accept")))) {
@@ -190,7 +159,6 @@ static bool check_head(struct h2_stream *stream, struct refusal *refusal)
     const struct http_config *config = &h2_server_of(stream)->config;
     const nghttp2_nv go_on = HEADER(":status", "100");
     struct head head;
-    struct header_list copies = { 0 };
     char *text = NULL;
     size_t size = 0;
     if (stream->header_status == 400)
@@ -202,9 +170,7 @@ static bool check_head(struct h2_stream *stream, struct refusal *refusal)
     require_memory(out != NULL);
     write_as_http1(out, stream);
     require_memory(fclose(out) == 0);
-    bool valid =
-        head_parse((const unsigned char *)text, size, config->body_max, &head, &copies, refusal);
-    header_list_clear(&copies);
+    bool valid = head_check((const unsigned char *)text, size, config->body_max, &head, refusal);
     free(text);
     if (!valid)
         return false;
@@ -227,7 +193,6 @@ static bool check_body(const struct h2_stream *stream, struct refusal *refusal)
 
 static void start_request(struct h2_stream *stream)
 {
-    struct http_server *server = h2_server_of(stream);
     struct refusal refusal;
     if ((stream->method == 0 && !check_head(stream, &refusal)) || !check_body(stream, &refusal)) {
         refuse_request(stream, &refusal);
@@ -238,14 +203,12 @@ static void start_request(struct h2_stream *stream)
     stream->taken = evbuffer_get_length(stream->input);
     struct slice body = slice_of(evbuffer_pullup(stream->input, -1), stream->taken);
     require_memory(body.size == 0 || body.data != NULL);
-    stream->request = request_of_head(stream->h2->connection, stream, stream->method,
-                                      stream->headers, body, &refusal);
-    if (refusal.status != 0) {
+    stream->request =
+        request_new(stream->h2->connection, stream->method, header(stream, ":path"), &refusal);
+    if (refusal.status != 0)
         refuse_request(stream, &refusal);
-        return;
-    }
-    server->stats.requests++;
-    server->handler(server->arg, stream->request);
+    else
+        h2_stream_call_handler(stream, stream->request, body);
 }
 
 const struct h2_protocol h2_http_protocol = { add_input, start_request, refuse_memory_limit };

@@ -96,6 +96,9 @@ void h2_wake(struct h2 *h2); /* there is something to write */
 void h2_stream_recount(struct h2_stream *stream);
 void h2_stream_count_output(struct h2_stream *stream);
 bool h2_stream_fits(struct h2_stream *stream, size_t more);
+/* Takes the request, and lends it the stream's headers and `body`. */
+void h2_stream_call_handler(struct h2_stream *stream, struct http_request *request,
+                            struct slice body);
 /* Calls the handler with the stream's events, or frees the stream.  Not inside nghttp2's
  * callbacks. */
 void h2_stream_dispatch(struct h2_stream *stream);

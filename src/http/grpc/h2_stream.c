@@ -144,6 +144,18 @@ int h2_stream_take_output(struct h2_stream *stream, uint8_t *out, size_t size)
 
 /* ---- events */
 
+void h2_stream_call_handler(struct h2_stream *stream, struct http_request *request,
+                            struct slice body)
+{
+    struct http_server *server = request->server;
+    stream->request = request;
+    request->stream = stream;
+    request->headers = stream->headers;
+    request->body = body;
+    server->stats.requests++;
+    server->handler(server->arg, request);
+}
+
 static void report_loss(struct h2_stream *stream)
 {
     struct http_server *server = stream->request->server;
@@ -152,8 +164,8 @@ static void report_loss(struct h2_stream *stream)
     stream->close_reported = true;
     if (stream->events.on_close != NULL)
         stream->events.on_close(stream->events.arg);
-    else if (server->cancel != NULL)
-        server->cancel(server->arg, stream->request, HTTP_HUNG_UP);
+    else if (server->config.cancel != NULL)
+        server->config.cancel(server->arg, stream->request, HTTP_HUNG_UP);
 }
 
 void h2_stream_dispatch(struct h2_stream *stream)

@@ -1,9 +1,8 @@
 /* chunked_body.c - the framing of chunked bodies.
  *
- * evhttp buffers a chunk-size line without bound, takes "0x5" and "+5" as sizes, does not require
- * the CRLF after a chunk, and merges trailers into the headers.  It sees only the part of a
- * chunked body that was validated here. */
-#include "head_parser.h"
+ * evhttp buffers a chunk-size line without bound, takes "0x5" and "+5" as sizes, and does not
+ * require the CRLF after a chunk.  It sees only the part of a body that was validated here. */
+#include "guard.h"
 #include <holdfast/hex.h>
 
 enum { SIZE_DIGITS_MAX = 8 };
@@ -59,8 +58,8 @@ static bool take_byte(struct chunk_scanner *scanner, unsigned char c, size_t bod
     }
 }
 
-enum scan chunk_scan(struct chunk_scanner *scanner, const unsigned char *data, size_t size,
-                     size_t body_max, size_t *used, struct refusal *refusal)
+bool chunk_scan(struct chunk_scanner *scanner, const unsigned char *data, size_t size,
+                size_t body_max, size_t *used, struct refusal *refusal)
 {
     size_t at = 0;
     while (at < size && scanner->state != CHUNK_END) {
@@ -71,9 +70,9 @@ enum scan chunk_scan(struct chunk_scanner *scanner, const unsigned char *data, s
             if (scanner->left == 0)
                 scanner->state = CHUNK_DATA_CR;
         } else if (!take_byte(scanner, data[at++], body_max, refusal)) {
-            return SCAN_REFUSED;
+            return false;
         }
     }
     *used = at;
-    return scanner->state == CHUNK_END ? SCAN_END : SCAN_MORE;
+    return true;
 }

@@ -48,7 +48,7 @@ const char *header_list_find(const struct header_list *list, const char *name)
 {
     struct http_header header;
     size_t size = strlen(name);
-    if ((list->name_sizes >> size % 64 & 1) == 0)
+    if (!header_list_may_have(list, size))
         return NULL;
     for (size_t at = 0; at < list->size;)
         if (read_entry(list, &at, &header).name == size && strcasecmp(header.name, name) == 0)

@@ -1,5 +1,4 @@
-/* header_list.h - the headers of a request in one allocation, for both versions of HTTP.  As in
- * HTTP/2, the target is the header ":path". */
+/* header_list.h - the headers of an HTTP/2 request in one allocation. */
 #ifndef HTTP_REQUEST_HEADER_LIST_H
 #define HTTP_REQUEST_HEADER_LIST_H
 
@@ -13,6 +12,11 @@ struct header_list {
 };
 
 void header_list_add(struct header_list *list, struct slice name, struct slice value);
+/* False: it has no header whose name has this size. */
+static inline bool header_list_may_have(const struct header_list *list, size_t name_size)
+{
+    return (list->name_sizes >> name_size % 64 & 1) != 0;
+}
 /* The value of the first header with this name, in any case; or NULL. */
 const char *header_list_find(const struct header_list *list, const char *name);
 /* Iterates; *at begins at 0. */

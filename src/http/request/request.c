@@ -5,9 +5,7 @@
 
 #include <holdfast/percent.h>
 
-#include <holdfast/panic.h>
-
-#include <stdlib.h>
+#include <event2/keyvalq_struct.h>
 
 static void decode_target(struct http_request *request, struct refusal *refusal)
 {
@@ -15,6 +13,7 @@ static void decode_target(struct http_request *request, struct refusal *refusal)
     const char *mark = memchr(target, '?', request->target.size);
     size_t path_size = mark != NULL ? (size_t)(mark - target) : request->target.size;
     size_t size;
+    refusal->status = 0;
     if (!percent_decode(slice_of(target, path_size), false, request->space, &size)) {
         refusal_bad(refusal, "a percent sign in the path must be followed by two hex digits");
         return;
@@ -28,61 +27,26 @@ static void decode_target(struct http_request *request, struct refusal *refusal)
         refusal_bad(refusal, wrong);
 }
 
-static struct http_request *allocate(struct connection *connection, const char *target, size_t size)
+struct http_request *request_new(struct connection *connection, enum http_method method,
+                                 const char *target, struct refusal *refusal)
 {
-    /* Not zeroed: `query` and `space` are large, and mostly unused. */
-    struct http_request *request = memory_grow(NULL, 1, size);
-    memset(request, 0, offsetof(struct http_request, query.parameters));
+    /* The rest is not zeroed: it is large, and mostly unused. */
+    const size_t zeroed = offsetof(struct http_request, query.parameters);
+    struct http_request *request =
+        memory_grow(NULL, 1, refusal != NULL ? sizeof *request + strlen(target) + 1 : zeroed);
+    memset(request, 0, zeroed);
     request->server = connection->server;
     request->connection = connection;
     request->secure = connection->secure;
-    request->target = slice_text(target);
+    request->method = method;
+    request->path = request->target = slice_text(target);
     request->address_client = connection->address_client;
     /* The address from accept(): it cannot be queried once the client has reset the connection. */
-    char *address = NULL;
+    char *address;
     evhttp_connection_get_peer(connection->evcon, &address, &(ev_uint16_t){ 0 });
-    *stpncpy(request->peer, address != NULL ? address : "", sizeof request->peer - 1) = '\0';
-    return request;
-}
-
-struct http_request *request_of_stream(struct connection *connection, struct h2_stream *stream,
-                                       const char *path, struct header_list headers,
-                                       struct slice body)
-{
-    struct http_request *request = /* it has no query */
-        allocate(connection, path, offsetof(struct http_request, query.parameters));
-    request->stream = stream;
-    request->method = HTTP_POST;
-    request->path = request->target;
-    request->headers = headers;
-    request->body = body;
-    return request;
-}
-
-struct http_request *request_of_head(struct connection *connection, struct h2_stream *stream,
-                                     enum http_method method, struct header_list headers,
-                                     struct slice body, struct refusal *refusal)
-{
-    const char *uri = header_list_find(&headers, ":path");
-    struct http_request *request = allocate(connection, uri, sizeof *request + strlen(uri) + 1);
-    request->stream = stream;
-    request->method = method;
-    request->headers = headers;
-    request->body = body;
-    refusal->status = 0;
-    decode_target(request, refusal);
-    return request;
-}
-
-struct http_request *request_new(struct connection *connection, struct evhttp_request *ev,
-                                 struct refusal *refusal)
-{
-    struct http_request *request = request_of_head(connection, NULL, connection->head.method,
-                                                   connection->headers, slice_of(NULL, 0), refusal);
-    request->ev = ev;
-    connection->headers = (struct header_list){ 0 };
-    connection->request = request;
-    connection->server->pending++;
+    *stpncpy(request->peer, address, sizeof request->peer - 1) = '\0';
+    if (refusal != NULL)
+        decode_target(request, refusal);
     return request;
 }
 
@@ -138,24 +102,41 @@ void http_request_peer(const struct http_request *request, char out[HTTP_PEER_MA
 
 const char *http_request_header(const struct http_request *request, const char *name)
 {
-    return header_list_find(&request->headers, name);
+    if (request->ev == NULL)
+        return header_list_find(&request->headers, name);
+    if (!header_list_may_have(&request->headers, strlen(name)))
+        return NULL;
+    const char *value = evhttp_find_header(evhttp_request_get_input_headers(request->ev), name);
+    return value != NULL ? value + strspn(value, " \t") : NULL; /* evhttp leaves a tab */
 }
 
+static bool find_cookie(struct http_header header, const char *name, struct slice *value)
+{
+    size_t size = strlen(name);
+    if (strcasecmp(header.name, "Cookie") != 0)
+        return false;
+    for (const char *pair = header.value; *pair != '\0'; pair += strcspn(pair, ";")) {
+        pair += strspn(pair, "; \t");
+        if (strncmp(pair, name, size) == 0 && pair[size] == '=') {
+            *value = slice_of(pair + size + 1, strcspn(pair + size + 1, "; "));
+            return true;
+        }
+    }
+    return false;
+}
+
+/* HTTP/2 has one header for each cookie, and a proxy may pass them on that way. */
 bool http_request_cookie(const struct http_request *request, const char *name, struct slice *value)
 {
     struct http_header header;
-    size_t size = strlen(name);
-    for (size_t at = 0; header_list_next(&request->headers, &at, &header);) {
-        if (strcasecmp(header.name, "Cookie") != 0) /* HTTP/2 has one header for each cookie */
-            continue;
-        for (const char *pair = header.value; *pair != '\0'; pair += strcspn(pair, ";")) {
-            pair += strspn(pair, "; ");
-            if (strncmp(pair, name, size) == 0 && pair[size] == '=') {
-                *value = slice_of(pair + size + 1, strcspn(pair + size + 1, "; "));
+    const struct evkeyval *field;
+    if (request->ev != NULL)
+        TAILQ_FOREACH (field, evhttp_request_get_input_headers(request->ev), next)
+            if (find_cookie((struct http_header){ field->key, field->value }, name, value))
                 return true;
-            }
-        }
-    }
+    for (size_t at = 0; header_list_next(&request->headers, &at, &header);)
+        if (find_cookie(header, name, value))
+            return true;
     return false;
 }
 

@@ -4,17 +4,9 @@
 
 #include "../server_state.h"
 
-/* Takes the connection's headers.  Sets refusal->status if the target is invalid (else 0); the
- * request must then be answered with it. */
-struct http_request *request_new(struct connection *connection, struct evhttp_request *ev,
-                                 struct refusal *refusal);
-/* For a gRPC call.  Everything is borrowed. */
-struct http_request *request_of_stream(struct connection *connection, struct h2_stream *stream,
-                                       const char *path, struct header_list headers,
-                                       struct slice body);
-/* For any other request; `stream` is NULL with HTTP/1. `refusal` as for request_new. */
-struct http_request *request_of_head(struct connection *connection, struct h2_stream *stream,
-                                     enum http_method method, struct header_list headers,
-                                     struct slice body, struct refusal *refusal);
+/* Borrows `target`.  If that is invalid, refusal->status is not 0, and the request must be answered
+ * with it.  `refusal` NULL: a gRPC call, whose target is not decoded and has no query. */
+struct http_request *request_new(struct connection *connection, enum http_method method,
+                                 const char *target, struct refusal *refusal);
 
 #endif

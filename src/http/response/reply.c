@@ -1,11 +1,10 @@
-/* reply.c - the usual way to answer: a response in one piece.
+/* reply.c - answers through evhttp; usually with a response in one piece.
  *
- * It is written to the socket or the connection's output, and evhttp is notified that the request
- * is done. */
+ * While a response is sent, the connection has our callbacks.  evhttp's would read on, and drop the
+ * response if the client has shut down its sending side. */
 #include "reply.h"
 
 #include "../connection.h"
-#include "../evhttp_internals.h"
 #include "../evict.h"
 #include "../grpc/h2_http.h"
 #include "../request/input_filter.h"
@@ -18,7 +17,6 @@ void reply_drop(struct http_request *request)
 {
     if (request->connection == NULL && request->ev != NULL)
         evhttp_request_free(request->ev);
-    header_list_clear(&request->headers);
     free(request);
 }
 
@@ -26,36 +24,51 @@ struct connection *reply_claim(struct http_request *request)
 {
     ASSERT(!request->answered);
     request->answered = true;
-    if (request->server != NULL)
-        request->server->pending--;
     struct connection *connection = request->connection;
     if (connection == NULL)
         reply_drop(request);
     return connection;
 }
 
-static void begin_response(struct connection *connection, struct response *response)
+/* Fails for a line break, too. */
+static void add_header(struct evhttp_request *ev, const char *name, const char *value)
 {
-    connection->head.close = connection->head.close || connection->gives_way;
-    response->close = connection->head.close || connection->server->stopping;
-    response->keep_alive10 = connection->head.http10;
+    int failed = evhttp_add_header(evhttp_request_get_output_headers(ev), name, value);
+    ASSERT(!failed);
+}
+
+static void set_head(struct http_request *request, const struct response *response)
+{
+    struct connection *connection = request->connection;
+    struct evhttp_request *ev = request->ev;
+    add_header(ev, "Date", connection->server->date);
+    for (size_t i = 0; i < response->n_headers; i++)
+        add_header(ev, response->headers[i].name, response->headers[i].value);
+    connection->head.close |= connection->gives_way || connection->server->stopping;
+    if (connection->head.close)
+        add_header(ev, "Connection", "close");
+    if (connection->head.close && connection->head.http10) /* or evhttp confirms a keep-alive */
+        evhttp_clear_headers(evhttp_request_get_input_headers(ev));
     connection->unwritten = UINT64_MAX;
     connection_set_phase(connection, PHASE_WRITING);
 }
 
-static void write_response(struct connection *connection, struct response *response,
-                           struct slice body, struct evbuffer *out)
+void reply_flush(struct connection *connection, size_t before, bufferevent_data_cb on_written)
 {
-    struct http_server *server = connection->server;
-    size_t before = evbuffer_get_length(out);
-    begin_response(connection, response);
-    response_write(out, &server->writer, response, body);
-    server->stats.bytes_out += evbuffer_get_length(out) - before;
+    connection->server->stats.bytes_out += connection_unsent(connection) - before;
+    connection_take_over(connection, NULL, on_written);
+    bufferevent_disable(connection->bev, before > 0 ? EV_READ : EV_READ | EV_WRITE);
+    if (before == 0)
+        http_write_now(connection->bev);
 }
 
-void reply_write(struct connection *connection, struct response *response, struct slice body)
+void reply_start(struct http_request *request, const struct response *response,
+                 bufferevent_data_cb on_written)
 {
-    write_response(connection, response, body, bufferevent_get_output(connection->bev));
+    size_t before = connection_unsent(request->connection);
+    set_head(request, response);
+    evhttp_send_reply_start(request->ev, response->status, NULL);
+    reply_flush(request->connection, before, on_written);
 }
 
 /* With TLS callbacks are deferred, so this one may be for earlier output. */
@@ -64,61 +77,73 @@ static void finish_if_written(struct bufferevent *bev, void *arg)
     struct connection *connection = arg;
     struct http_server *server = connection->server;
     int fd = connection->fd;
-    if (evbuffer_get_length(bufferevent_get_output(bev)) > 0) {
-        connection_take_over(connection, NULL, finish_if_written);
+    if (connection_unsent(connection) > 0)
         return;
-    }
-    input_filter_next(connection);
-    evhttp_internals_finish(connection->answered);
-    if (server->by_fd[fd] != NULL) /* else evhttp has closed it */
-        connection_resume_reading(connection);
+    if (connection->unended != NULL)
+        evhttp_send_reply_end(connection->unended);
+    else
+        connection->evhttp.on_written(bev, connection->evcon);
+    if (server->by_fd[fd] != NULL) /* else evhttp has closed it, as the client asked */
+        input_filter_next(connection);
 }
 
-void reply_end(struct http_request *request)
+static void finish(struct http_request *request, struct evhttp_request *unended)
 {
     struct connection *connection = request->connection;
+    /* The header is sent.  evhttp would now close at once, which may reset the connection before
+     * the client has read the response. */
+    if (connection->head.close)
+        evhttp_remove_header(evhttp_request_get_output_headers(request->ev), "Connection");
     connection->request = NULL;
-    connection->answered = request->ev;
+    connection->unended = unended;
     reply_drop(request);
+    connection_take_over(connection, NULL, finish_if_written);
     finish_if_written(connection->bev, connection);
 }
 
-void http_reply(struct http_request *request, int status, const char *content_type,
-                const struct http_header *headers, size_t n_headers, struct slice body)
+void reply_end(struct http_request *request, bool chunked)
 {
-    struct response response = { .status = status,
-                                 .content_type = content_type,
-                                 .headers = headers,
-                                 .n_headers = n_headers,
-                                 .body_size = body.size };
-    if (!response_has_body(status) || request->method == HTTP_HEAD)
+    if (chunked) {
+        size_t before = connection_unsent(request->connection);
+        evhttp_send_reply_end(request->ev);
+        reply_flush(request->connection, before, NULL);
+    }
+    finish(request, chunked ? NULL : request->ev);
+}
+
+void reply_send(struct http_request *request, const struct response *response, struct slice body)
+{
+    if (!response_has_body(response->status) || request->method == HTTP_HEAD)
         body.size = 0;
     if (request->stream != NULL) {
-        h2_http_reply(request->stream, &response, body);
+        h2_http_reply(request->stream, response, body);
         return;
     }
     struct connection *connection = reply_claim(request);
     if (connection == NULL)
         return;
-    if (connection->secure) {
-        write_response(connection, &response, body, connection->server->tls_output);
-        tls_write(connection->bev, connection->server->tls_output);
-        http_write_now(connection->bev);
-    } else {
-        begin_response(connection, &response);
-        struct slice head = response_head(&connection->server->writer, &response);
-        response_send_plain(connection->bev, head, body);
-        connection->server->stats.bytes_out += head.size + body.size;
-    }
-    size_t left = evbuffer_get_length(bufferevent_get_output(connection->bev));
-    if (left > SMALL_BODY_MAX)
-        connection_reserve(connection, left);
-    reply_end(request);
+    struct evbuffer *out = evhttp_request_get_output_buffer(request->ev);
+    size_t before = connection_unsent(connection);
+    require_memory(body.size == 0 || evbuffer_add(out, body.data, body.size) == 0);
+    set_head(request, response);
+    evhttp_send_reply(request->ev, response->status, response_reason(response->status), NULL);
+    reply_flush(connection, before, NULL);
+    if (connection_unsent(connection) > SMALL_BODY_MAX)
+        connection_set_buffered(connection, connection->buffered + connection_unsent(connection));
+    finish(request, NULL);
+}
+
+void http_reply(struct http_request *request, int status, const char *content_type,
+                const struct http_header *headers, size_t n_headers, struct slice body)
+{
+    struct response response;
+    response_init(&response, status, content_type, body.size, headers, n_headers);
+    reply_send(request, &response, body);
 }
 
 bool http_reply_fits(struct http_request *request, size_t size)
 {
-    if (size <= SMALL_BODY_MAX || request->server == NULL || request->connection == NULL ||
+    if (size <= SMALL_BODY_MAX || request->connection == NULL ||
         evict_for_bytes(request->connection, size))
         return true;
     /* The client may have pipelined more such requests. */

@@ -27,7 +27,7 @@ static void on_written(struct bufferevent *bev, void *arg)
     struct connection *connection = arg;
     struct http_tunnel *tunnel = connection->on_close_arg;
     /* TLS callbacks are deferred, so more may have been added. */
-    if (evbuffer_get_length(bufferevent_get_output(bev)) > 0)
+    if (connection_unsent(connection) > 0)
         return;
     bufferevent_disable(bev, EV_WRITE);
     if (tunnel->events.on_written != NULL)
@@ -44,22 +44,20 @@ static void on_close(void *arg)
 
 struct http_tunnel *http_reply_tunnel(struct http_request *request,
                                       const struct http_header *headers, size_t n_headers,
-                                      struct slice first, size_t input_max,
-                                      const struct http_tunnel_events *events)
+                                      struct slice first, const struct http_tunnel_events *events)
 {
     struct connection *connection = reply_claim(request);
     if (connection == NULL)
         return NULL;
-    struct response response = { .status = 101, .headers = headers, .n_headers = n_headers };
+    struct response response;
+    response_init(&response, 101, NULL, 0, headers, n_headers);
     struct http_tunnel *tunnel = memory_new(sizeof *tunnel);
-    tunnel->request = request;
-    tunnel->events = *events;
+    *tunnel = (struct http_tunnel){ request, *events };
     connection->on_close = on_close;
     connection->on_close_arg = tunnel;
-    reply_write(connection, &response, slice_of(NULL, 0));
+    reply_start(request, &response, NULL);
     connection_set_phase(connection, PHASE_TUNNEL);
     connection_take_over(connection, on_read, on_written);
-    connection_limit_input(connection, input_max);
     connection_resume_reading(connection);
     require_memory(bufferevent_write(connection->bev, first.data, first.size) == 0);
     http_write_now(connection->bev);

@@ -1,6 +1,6 @@
 /* dial.h - makes a TCP connection to a host, at whichever of its addresses accepts one. */
-#ifndef HTTP_DIAL_H
-#define HTTP_DIAL_H
+#ifndef DIAL_DIAL_H
+#define DIAL_DIAL_H
 
 #include <holdfast/http_client.h>
 

@@ -1,4 +1,4 @@
-/* client.c - the HTTP client for all requests between nodes: discovery, joining, and the greeting
+/* http_client.c - the client for all requests between nodes: discovery, joining, and the greeting
  * that opens a peer link.  It resolves, connects, shakes hands, sends one request and reads the
  * response, or reports the step that failed.  Each step has a timeout of its own, so round trips do
  * not add up.

@@ -1,12 +1,13 @@
-/* head_parser.h - validates the bytes of a request; pure. */
-#ifndef HTTP_REQUEST_HEAD_PARSER_H
-#define HTTP_REQUEST_HEAD_PARSER_H
+/* guard.h - rejects requests that evhttp would misread; pure. */
+#ifndef HTTP_REQUEST_GUARD_H
+#define HTTP_REQUEST_GUARD_H
 
-#include "header_list.h"
+#include <holdfast/http.h>
 
 enum {
     TARGET_SIZE_MAX = 96 * 1024, /* a list's query: three percent-encoded keys and a cursor */
     REQUEST_LINE_MAX = TARGET_SIZE_MAX + 32,
+    HEADER_COUNT_MAX = 256, /* evhttp allocates about 100 bytes for each, however short */
 };
 
 /* Why a request is refused; `status` 0: it is not. */
@@ -22,36 +23,26 @@ bool refusal_set(struct refusal *refusal, int status, const char *code, const ch
 /* Sets 400 bad_request; returns false. */
 bool refusal_bad(struct refusal *refusal, const char *sentence);
 
-/* A valid head. */
+/* What the limits and deadlines need to know before evhttp has the whole request. */
 struct head {
     enum http_method method;
     bool body_unread; /* no body is read after this method, whatever the head says */
     bool http10;
     bool close; /* the client wants the connection closed after the response */
     bool has_body, chunked;
-    bool expects_continue;
     uint64_t content_length; /* if has_body and not chunked */
-    struct slice target;     /* path and query, within the bytes given */
+    uint64_t name_sizes;     /* of its headers, as in struct header_list */
 };
-
-enum scan { SCAN_MORE, SCAN_END, SCAN_REFUSED };
 
 /* Searches data[0..size) for the empty line that ends a head; the first `seen` bytes were searched
  * before.  Refuses a NUL, a line feed without a carriage return, and a request line or headers
- * that are too long.  At SCAN_END *end is the size of the head. */
-enum scan head_scan(const unsigned char *data, size_t size, size_t seen, size_t headers_max,
-                    size_t *end, struct refusal *refusal);
+ * that are too long.  *end is the size of the head, or 0 if it is incomplete. */
+bool head_scan(const unsigned char *data, size_t size, size_t seen, size_t headers_max, size_t *end,
+               struct refusal *refusal);
 
-/* Validates a complete head, with its empty line, that head_scan has accepted.  Adds its target
- * and headers to `headers`, some of them even if it is invalid. */
-bool head_parse(const unsigned char *data, size_t size, size_t body_max, struct head *head,
-                struct header_list *headers, struct refusal *refusal);
-
-enum { FRAMING_SIZE_MAX = 128 };
-
-/* Writes the shortest head that has the same framing: how the body ends, and whether the connection
- * stays open.  Returns its size, which is at most that of the original. */
-size_t head_write_framing(const struct head *head, char out[FRAMING_SIZE_MAX]);
+/* Validates a complete head, with its empty line, that head_scan has accepted. */
+bool head_check(const unsigned char *data, size_t size, size_t body_max, struct head *head,
+                struct refusal *refusal);
 
 enum chunk_state {
     CHUNK_SIZE, /* within the digits of a size */
@@ -72,8 +63,8 @@ struct chunk_scanner {
     uint64_t total; /* data of all chunks announced so far */
 };
 
-/* Scans data[0..size) up to the end of the body; *used is the number of bytes scanned. */
-enum scan chunk_scan(struct chunk_scanner *scanner, const unsigned char *data, size_t size,
-                     size_t body_max, size_t *used, struct refusal *refusal);
+/* Validates data[0..size), up to the end of the body: the state is CHUNK_END then. */
+bool chunk_scan(struct chunk_scanner *scanner, const unsigned char *data, size_t size,
+                size_t body_max, size_t *used, struct refusal *refusal);
 
 #endif

@@ -1,11 +1,10 @@
-/* head_parser.c - strict parsing of a request's head.
+/* guard.c - checks a request's head before evhttp parses it.
  *
  * evhttp's parser accepts bare line feeds, folded headers, NULs that cut a value, "+5" as a length,
  * repeated lengths, absolute URIs and requests without Host: each a way to make two programs see
- * two different requests in the same bytes.  All of them are rejected here. */
-#include "head_parser.h"
-
-#include <holdfast/text.h>
+ * two different requests in the same bytes.  All of them are rejected here, and so is
+ * whatever evhttp would answer itself, with an HTML page. */
+#include "guard.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -13,7 +12,7 @@
 
 enum {
     CONTENT_LENGTH_DIGITS_MAX = 15,
-    METHOD_SIZE_MIN = 3, /* so that the framing fits into the original head */
+    METHOD_SIZE_MIN = 3, /* evhttp rejects a shorter request line */
 };
 
 bool refusal_set(struct refusal *refusal, int status, const char *code, const char *format, ...)
@@ -43,58 +42,47 @@ static bool is_token_character(unsigned char c)
     return tokens[c] > ' ';
 }
 
+static bool refuse_long_target(struct refusal *refusal)
+{
+    return refusal_set(refusal, 414, "uri_too_long", "the path and query are limited to %d bytes",
+                       TARGET_SIZE_MAX);
+}
+
 /* `size`: of the head so far. */
-static bool is_too_long(const unsigned char *data, size_t size, size_t headers_max,
-                        struct refusal *refusal)
+static bool check_size(const unsigned char *data, size_t size, size_t headers_max,
+                       struct refusal *refusal)
 {
     if (size <= headers_max)
-        return false;
+        return true;
     const unsigned char *line_end = memchr(data, '\n', size);
     size_t line = line_end != NULL ? (size_t)(line_end - data) + 1 : size;
     if (line > REQUEST_LINE_MAX)
-        refusal_set(refusal, 414, "uri_too_long", "the path and query are limited to %d bytes",
-                    TARGET_SIZE_MAX);
-    else if (size - line > headers_max)
-        refusal_set(refusal, 431, "headers_too_large", "the headers are limited to %zu bytes",
-                    headers_max);
-    else
-        return false;
-    return true;
+        return refuse_long_target(refusal);
+    return size - line <= headers_max ||
+           refusal_set(refusal, 431, "headers_too_large", "the headers are limited to %zu bytes",
+                       headers_max);
 }
 
-enum scan head_scan(const unsigned char *data, size_t size, size_t seen, size_t headers_max,
-                    size_t *end, struct refusal *refusal)
+bool head_scan(const unsigned char *data, size_t size, size_t seen, size_t headers_max, size_t *end,
+               struct refusal *refusal)
 {
-    if (size == 0)
-        return SCAN_MORE;
-    if (!is_token_character(data[0])) {
-        refusal_bad(refusal, "this is not an HTTP request; this port speaks plain HTTP/1.1");
-        return SCAN_REFUSED;
+    *end = 0;
+    if (size > 0 && !is_token_character(data[0]))
+        return refusal_bad(refusal, "this is not an HTTP request; this port speaks plain HTTP/1.1");
+    for (size_t at = seen; at < size && *end == 0;) {
+        const unsigned char *line_feed = memchr(data + at, '\n', size - at);
+        size_t next = line_feed != NULL ? (size_t)(line_feed - data) + 1 : size;
+        if (memchr(data + at, '\0', next - at) != NULL)
+            return refusal_bad(refusal, "there is a NUL byte in the headers");
+        if (line_feed != NULL && line_feed[-1] != '\r')
+            return refusal_bad(refusal, "a header line ends without a carriage return");
+        if (!check_size(data, next, headers_max, refusal))
+            return false;
+        if (line_feed != NULL && line_feed[-2] == '\n') /* the first byte is neither CR nor LF */
+            *end = next;
+        at = next;
     }
-    const unsigned char *stop = data + size;
-    for (const unsigned char *at = data + seen; at < stop; at++) {
-        const unsigned char *line_feed = memchr(at, '\n', (size_t)(stop - at));
-        const unsigned char *line_stop = line_feed != NULL ? line_feed : stop;
-        if (memchr(at, '\0', (size_t)(line_stop - at)) != NULL) {
-            refusal_bad(refusal, "there is a NUL byte in the headers");
-            return SCAN_REFUSED;
-        }
-        if (line_feed == NULL)
-            break;
-        if (line_feed == data || line_feed[-1] != '\r') {
-            refusal_bad(refusal, "a header line ends without a carriage return");
-            return SCAN_REFUSED;
-        }
-        size_t here = (size_t)(line_feed - data) + 1;
-        if (is_too_long(data, here, headers_max, refusal))
-            return SCAN_REFUSED;
-        if (here >= 4 && line_feed[-2] == '\n') {
-            *end = here;
-            return SCAN_END;
-        }
-        at = line_feed;
-    }
-    return is_too_long(data, size, headers_max, refusal) ? SCAN_REFUSED : SCAN_MORE;
+    return true;
 }
 
 /* ---- the request line */
@@ -113,27 +101,18 @@ static inline bool is_word(struct slice text, const char *word) /* case-insensit
     return text.size == strlen(word) && strncasecmp(text.data, word, text.size) == 0;
 }
 
-static void parse_method(struct slice name, struct head *head)
+static void note_method(struct slice name, struct head *head)
 {
-    static const struct {
-        const char *name;
-        enum http_method method;
-        bool body_unread;
-    } methods[] = {
-        { "GET", HTTP_GET, false },       { "PUT", HTTP_PUT, false },
-        { "POST", HTTP_POST, false },     { "DELETE", HTTP_DELETE, false },
-        { "HEAD", HTTP_HEAD, true },      { "OPTIONS", HTTP_OTHER, false },
-        { "CONNECT", HTTP_OTHER, false }, { "PATCH", HTTP_OTHER, false },
-    };
+    /* In the order of enum http_method. */
+    static const char *const names[] = { "GET", "HEAD", "PUT", "POST", "DELETE" };
     head->method = HTTP_OTHER;
-    head->body_unread = true; /* TRACE and unknown methods */
-    for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
-        if (slice_equal(name, slice_text(methods[i].name))) {
-            head->method = methods[i].method;
-            head->body_unread = methods[i].body_unread;
-            return;
-        }
-    }
+    for (unsigned i = 0; i < sizeof names / sizeof names[0]; i++)
+        if (slice_equal(name, slice_text(names[i])))
+            head->method = 1 << i;
+    head->body_unread = (head->method & (HTTP_HEAD | HTTP_OTHER)) != 0 &&
+                        !slice_equal(name, slice_text("OPTIONS")) &&
+                        !slice_equal(name, slice_text("CONNECT")) &&
+                        !slice_equal(name, slice_text("PATCH"));
 }
 
 static bool check_target(struct slice target, struct refusal *refusal)
@@ -145,8 +124,7 @@ static bool check_target(struct slice target, struct refusal *refusal)
     if (target.size > 1 && at[1] == '/')
         return refusal_bad(refusal, "the path begins with two slashes");
     if (target.size > TARGET_SIZE_MAX)
-        return refusal_set(refusal, 414, "uri_too_long",
-                           "the path and query are limited to %d bytes", TARGET_SIZE_MAX);
+        return refuse_long_target(refusal);
     for (size_t i = 0; i < target.size; i++)
         if (at[i] < 0x21 || at[i] == 0x7f || at[i] == '#')
             return refusal_bad(refusal,
@@ -154,7 +132,7 @@ static bool check_target(struct slice target, struct refusal *refusal)
     return true;
 }
 
-static bool parse_request_line(struct slice line, struct head *head, struct refusal *refusal)
+static bool check_request_line(struct slice line, struct head *head, struct refusal *refusal)
 {
     const char *begin = line.data, *stop = begin + line.size;
     const char *first = memchr(begin, ' ', line.size);
@@ -163,10 +141,9 @@ static bool parse_request_line(struct slice line, struct head *head, struct refu
         return refusal_bad(refusal, "the request line must be 'METHOD /path HTTP/1.1'");
     struct slice method = slice_of(begin, (size_t)(first - begin));
     struct slice version = slice_of(second + 1, (size_t)(stop - second - 1));
-    head->target = slice_of(first + 1, (size_t)(second - first - 1));
     if (!is_token(method) || method.size < METHOD_SIZE_MIN)
         return refusal_bad(refusal, "the method must be a token of at least three characters");
-    parse_method(method, head);
+    note_method(method, head);
     head->http10 = slice_equal(version, slice_text("HTTP/1.0"));
     if (!head->http10 && !slice_equal(version, slice_text("HTTP/1.1"))) {
         if (version.size == 8 && memcmp(version.data, "HTTP/", 5) == 0)
@@ -174,7 +151,7 @@ static bool parse_request_line(struct slice line, struct head *head, struct refu
                                "only HTTP/1.1 and HTTP/1.0 are supported");
         return refusal_bad(refusal, "the request line must be 'METHOD /path HTTP/1.1'");
     }
-    return check_target(head->target, refusal);
+    return check_target(slice_of(first + 1, (size_t)(second - first - 1)), refusal);
 }
 
 /* ---- headers */
@@ -203,21 +180,20 @@ static bool check_once(bool *seen, const char *name, struct refusal *refusal)
     return *seen = true;
 }
 
-static bool parse_content_length(struct slice value, struct head *head, struct refusal *refusal)
+static bool check_content_length(struct slice value, struct head *head, struct refusal *refusal)
 {
     if (value.size > CONTENT_LENGTH_DIGITS_MAX || !slice_number(value, &head->content_length))
         return refusal_bad(refusal, "Content-Length is not a number of bytes");
-    head->has_body = head->has_body || head->content_length > 0;
     return true;
 }
 
-static bool parse_transfer_encoding(struct slice value, struct head *head, struct refusal *refusal)
+static bool check_transfer_encoding(struct slice value, struct head *head, struct refusal *refusal)
 {
     if (!is_word(value, "chunked"))
         return refusal_bad(refusal, "the only supported Transfer-Encoding is chunked");
     if (head->http10)
         return refusal_bad(refusal, "HTTP/1.0 does not support Transfer-Encoding");
-    head->chunked = head->has_body = true;
+    head->chunked = true;
     return true;
 }
 
@@ -233,7 +209,7 @@ static bool check_host(struct slice value, struct refusal *refusal)
 }
 
 /* A list of words. */
-static void parse_connection(struct slice value, struct seen *seen, struct head *head)
+static void note_connection(struct slice value, struct seen *seen, struct head *head)
 {
     const char *at = value.data, *stop = at + value.size;
     while (at < stop) {
@@ -249,8 +225,8 @@ static void parse_connection(struct slice value, struct seen *seen, struct head 
     seen->connection = true;
 }
 
-static bool parse_header(struct slice line, struct seen *seen, struct head *head,
-                         struct header_list *headers, struct refusal *refusal)
+static bool check_header(struct slice line, struct seen *seen, struct head *head,
+                         struct refusal *refusal)
 {
     const char *begin = line.data;
     const char *colon = memchr(begin, ':', line.size);
@@ -263,34 +239,35 @@ static bool parse_header(struct slice line, struct seen *seen, struct head *head
     const unsigned char *at = value.data;
     if (!is_token(name))
         return refusal_bad(refusal, "a header name is invalid");
+    head->name_sizes |= UINT64_C(1) << name.size % 64;
     for (size_t i = 0; i < value.size; i++)
         if ((at[i] < ' ' && at[i] != '\t') || at[i] == 0x7f)
             return refusal_bad(refusal, "a header contains a control character");
-    header_list_add(headers, name, value);
     if (is_word(name, "Host"))
         return check_once(&seen->host, "Host", refusal) && check_host(value, refusal);
     if (is_word(name, "Content-Length"))
         return check_once(&seen->length, "Content-Length", refusal) &&
-               parse_content_length(value, head, refusal);
+               check_content_length(value, head, refusal);
     if (is_word(name, "Authorization"))
         return check_once(&seen->authorization, "Authorization", refusal);
     if (is_word(name, "Transfer-Encoding"))
         return check_once(&seen->coding, "Transfer-Encoding", refusal) &&
-               parse_transfer_encoding(value, head, refusal);
-    if (is_word(name, "Expect"))
+               check_transfer_encoding(value, head, refusal);
+    if (is_word(name, "Expect")) /* evhttp would take a leading tab for a part of the value */
         return check_once(&seen->expect, "Expect", refusal) &&
-               (is_word(value, "100-continue") ||
+               ((is_word(value, "100-continue") &&
+                 memchr(begin, '\t', (size_t)((const char *)value.data - begin)) == NULL) ||
                 refusal_set(refusal, 417, "expectation_failed",
                             "the only supported Expect value is 100-continue"));
     if (is_word(name, "Connection"))
-        parse_connection(value, seen, head);
+        note_connection(value, seen, head);
     return true;
 }
 
 /* ---- the whole head */
 
-static bool check_head(const struct seen *seen, size_t body_max, struct head *head,
-                       struct refusal *refusal)
+static bool check_combination(const struct seen *seen, size_t body_max, struct head *head,
+                              struct refusal *refusal)
 {
     if (!seen->host && !head->http10)
         return refusal_bad(refusal, "the Host header is missing");
@@ -301,46 +278,28 @@ static bool check_head(const struct seen *seen, size_t body_max, struct head *he
         return refusal_set(refusal, 411, "length_required", "PUT needs a Content-Length");
     if (head->content_length > body_max)
         return refusal_set(refusal, 413, "too_large", "the body is limited to %zu bytes", body_max);
+    head->has_body = head->chunked || head->content_length > 0;
     head->close = head->close || (head->http10 && !seen->keep_alive);
-    head->expects_continue = seen->expect && !head->http10;
     return true;
 }
 
-bool head_parse(const unsigned char *data, size_t size, size_t body_max, struct head *head,
-                struct header_list *headers, struct refusal *refusal)
+bool head_check(const unsigned char *data, size_t size, size_t body_max, struct head *head,
+                struct refusal *refusal)
 {
     struct seen seen = { 0 };
     const unsigned char *at = data, *stop = data + size - 2; /* the empty line */
     memset(head, 0, sizeof *head);
-    while (at < stop) {
+    for (unsigned n = 0; at < stop; n++) {
+        if (n > HEADER_COUNT_MAX)
+            return refusal_set(refusal, 431, "headers_too_large",
+                               "a request is limited to %d headers", HEADER_COUNT_MAX);
         const unsigned char *line_feed = memchr(at, '\n', (size_t)(stop - at));
         struct slice line = slice_of(at, (size_t)(line_feed - at) - 1);
-        bool fine = at == data ? parse_request_line(line, head, refusal)
-                               : parse_header(line, &seen, head, headers, refusal);
+        bool fine = at == data ? check_request_line(line, head, refusal)
+                               : check_header(line, &seen, head, refusal);
         if (!fine)
             return false;
         at = line_feed + 1;
     }
-    header_list_add(headers, slice_text(":path"), head->target);
-    return check_head(&seen, body_max, head, refusal);
-}
-
-/* Each line stands for one of the original that is at least as long. */
-size_t head_write_framing(const struct head *head, char out[FRAMING_SIZE_MAX])
-{
-    char digits[TEXT_NUMBER_MAX];
-    bool has_body = head->has_body && !head->body_unread;
-    char *at = stpcpy(out, has_body ? "PUT / " : "GET / ");
-    at = stpcpy(at, head->http10 && head->close ? "HTTP/1.0\r\n" : "HTTP/1.1\r\n");
-    if (head->close && !head->http10)
-        at = stpcpy(at, "Connection:close\r\n");
-    if (has_body && head->expects_continue)
-        at = stpcpy(at, "Expect:100-continue\r\n");
-    if (has_body && head->chunked) {
-        at = stpcpy(at, "Transfer-Encoding:chunked\r\n");
-    } else if (has_body) {
-        at = stpcpy(at, "Content-Length:");
-        at = stpcpy(slice_copy(at, text_number(head->content_length, digits)), "\r\n");
-    }
-    return (size_t)(stpcpy(at, "\r\n") - out);
+    return check_combination(&seen, body_max, head, refusal);
 }

@@ -1,0 +1,46 @@
+/* direct_write.c - adds to a connection's output, and sends it without waiting for the loop. */
+#include <holdfast/http.h>
+#include <holdfast/panic.h>
+#include <holdfast/tls.h>
+
+#include <event2/buffer.h>
+#include <event2/bufferevent.h>
+#include <event2/event.h>
+
+enum {
+    DIRECT_WRITE_MAX = 64 * 1024,
+    COPY_MAX = 4 * 1024, /* a larger blob is referenced */
+};
+
+/* Most output fits into the socket's buffer.  Writing it here saves a loop iteration and two
+ * changes to the epoll set, and TLS makes one record of it.  An error will be seen by libevent's
+ * next write or read. */
+void http_write_now(struct bufferevent *bev)
+{
+    struct evbuffer *out = bufferevent_get_output(bev);
+    if (tls_is_secure(bev)) {
+        tls_write_now(bev);
+    } else if (evbuffer_get_length(out) <= DIRECT_WRITE_MAX) {
+        evbuffer_unfreeze(out, 1);
+        (void)evbuffer_write(out, bufferevent_getfd(bev));
+        evbuffer_freeze(out, 1);
+    }
+    if (evbuffer_get_length(out) > 0)
+        bufferevent_enable(bev, EV_WRITE);
+}
+
+static void unref(const void *data, size_t size, void *blob)
+{
+    (void)data, (void)size;
+    blob_unref(blob);
+}
+
+void http_add_blob(struct evbuffer *out, struct blob *blob)
+{
+    bool copy = blob->size <= COPY_MAX;
+    int failed = copy ? evbuffer_add(out, blob->data, blob->size)
+                      : evbuffer_add_reference(out, blob->data, blob->size, unref, blob);
+    require_memory(failed == 0);
+    if (copy)
+        blob_unref(blob);
+}

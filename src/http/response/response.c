@@ -1,0 +1,105 @@
+/* response.c - assembles the heads of responses, and sends the errors that the server itself
+ * reports: malformed, too large or too slow requests.  The server's owner formats their bodies. */
+#include "response.h"
+
+#include "../connection.h"
+
+#include <holdfast/panic.h>
+
+void response_init(struct response *response, int status, const char *content_type, uint64_t size,
+                   const struct http_header *headers, size_t n_headers)
+{
+    struct http_header *at = response->headers;
+    ASSERT(n_headers <= HTTP_HEADERS_MAX);
+    if (response_has_body(status) && content_type != NULL)
+        *at++ = (struct http_header){ "Content-Type", content_type };
+    if (response_has_body(status) && size != UINT64_MAX) /* evhttp would omit it for HEAD */
+        *at++ = (struct http_header){ "Content-Length", text_number(size, response->length).data };
+    for (size_t i = 0; i < n_headers; i++)
+        *at++ = headers[i];
+    response->status = status;
+    response->n_headers = (size_t)(at - response->headers);
+}
+
+const char *response_reason(int status)
+{
+    static const char *const reasons[] = {
+        [0] = "Bad Request",
+        [8] = "Request Timeout",
+        [11] = "Length Required",
+        [13] = "Content Too Large",
+        [14] = "URI Too Long",
+        [17] = "Expectation Failed",
+        [22] = "Unprocessable Content",
+        [29] = "Too Many Requests",
+        [31] = "Request Header Fields Too Large",
+    };
+    if (status == 504 || status == 505)
+        return status == 504 ? "Gateway Timeout" : "HTTP Version Not Supported";
+    return status >= 400 && status <= 431 ? reasons[status - 400] : NULL;
+}
+
+bool refusal_overloaded(struct refusal *refusal, const struct http_server *server)
+{
+    return refusal_set(
+        refusal, 429, "overloaded",
+        "large requests and responses in flight have reached the memory limit of %zu bytes",
+        server->config.buffered_max);
+}
+
+void refuse_describe(const struct connection *connection, const struct refusal *refusal,
+                     struct error_response *out)
+{
+    struct http_server *server = connection->server;
+    struct http_header headers[HTTP_HEADERS_MAX];
+    size_t n = 0, size = 0;
+    server->stats.rejected_requests++;
+    if (server->error_body != NULL)
+        size = server->error_body(server->arg, refusal->status, refusal->code, refusal->message,
+                                  out->text, sizeof out->text);
+    if (server->config.error_headers != NULL)
+        n = server->config.error_headers(server->arg, connection->secure, headers,
+                                         HTTP_HEADERS_MAX - 1);
+    if (refusal->status == 429)
+        headers[n++] = (struct http_header){ "Retry-After", "1" };
+    out->body = slice_of(out->text, size);
+    response_init(&out->response, refusal->status, "application/json", size, headers, n);
+}
+
+bool refuse_wants_silence(const struct refusal *refusal, struct slice headers)
+{
+    static const char type[] = "text/event-stream";
+    return (refusal->status == 408 || refusal->status == 429) && headers.size > 0 &&
+           memmem(headers.data, headers.size, type, sizeof type - 1) != NULL;
+}
+
+/* evhttp has no way to answer a request before it is complete. */
+static void write_head(struct evbuffer *out, const char *date, const struct response *head)
+{
+    require_memory(evbuffer_add_printf(out, "HTTP/1.1 %d %s\r\nDate: %s\r\n", head->status,
+                                       response_reason(head->status), date) > 0);
+    for (const struct http_header *h = head->headers; h < head->headers + head->n_headers; h++)
+        require_memory(evbuffer_add_printf(out, "%s: %s\r\n", h->name, h->value) > 0);
+    require_memory(evbuffer_add_printf(out, "Connection: close\r\n\r\n") > 0);
+}
+
+void refuse(struct connection *connection, const struct refusal *refusal)
+{
+    struct evbuffer *in = bufferevent_get_input(connection->bev);
+    struct evbuffer *out = bufferevent_get_output(connection->bev);
+    size_t before = evbuffer_get_length(out);
+    struct slice unparsed = { 0 };
+    bool is_head = false; /* a HEAD has no PHASE_BODY */
+    struct error_response error;
+    if (connection->phase == PHASE_HEAD) {
+        unparsed = slice_of(evbuffer_pullup(in, -1), evbuffer_get_length(in));
+        is_head = slice_has_prefix(unparsed, slice_text("HEAD "));
+    }
+    refuse_describe(connection, refusal, &error);
+    if (!refuse_wants_silence(refusal, unparsed)) {
+        write_head(out, connection->server->date, &error.response);
+        require_memory(evbuffer_add(out, error.body.data, is_head ? 0 : error.body.size) == 0);
+    }
+    connection->server->stats.bytes_out += evbuffer_get_length(out) - before;
+    connection_close_gracefully(connection);
+}
