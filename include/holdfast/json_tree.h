@@ -18,6 +18,13 @@ static inline char *tree_text(const cJSON *object, const char *name)
     return cJSON_GetStringValue(tree_get(object, name));
 }
 
+/* Adds the member, or replaces it. */
+static inline void tree_set_text(cJSON *object, const char *name, const char *text)
+{
+    cJSON_DeleteItemFromObjectCaseSensitive(object, name);
+    cJSON_AddStringToObject(object, name, text);
+}
+
 static inline bool tree_is_true(const cJSON *object, const char *name)
 {
     return cJSON_IsTrue(tree_get(object, name));

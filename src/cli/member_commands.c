@@ -9,7 +9,7 @@ static void explain_role(cJSON *member)
     bool stays = tree_is_true(member, "stays_learner");
     snprintf(text, sizeof text, "%.20s%s%.20s%s", CELL(member, "role"),
              replaces[0] != '\0' ? ", replaces " : "", replaces, stays ? ", stays" : "");
-    cJSON_ReplaceItemInObjectCaseSensitive(member, "role", cJSON_CreateString(text));
+    tree_set_text(member, "role", text);
 }
 
 static void print_members(cJSON *json)

@@ -51,16 +51,15 @@ static void add_status(struct status_table *status_table, const char *address,
     char state[24];
     if (cJSON_IsNumber(percent)) { /* it gets the whole state from the leader */
         snprintf(state, sizeof state, "fetching %.0f%%", percent->valuedouble);
-        cJSON_ReplaceItemInObjectCaseSensitive(row, "state", cJSON_CreateString(state));
+        tree_set_text(row, "state", state);
     }
     if (tree_is_true(row, "witness")) {
-        cJSON_ReplaceItemInObjectCaseSensitive(row, "state", cJSON_CreateString("witness"));
+        tree_set_text(row, "state", "witness");
         cJSON_DeleteItemFromObjectCaseSensitive(row, "commit_index");
         cJSON_DeleteItemFromObjectCaseSensitive(row, "applied_index");
     }
     if (status->leader_name[0] == '\0')
-        cJSON_ReplaceItemInObjectCaseSensitive(row, "leader_name",
-                                               cJSON_CreateString(status->leader));
+        tree_set_text(row, "leader_name", status->leader);
     cJSON_AddStringToObject(row, "endpoint", address);
     cJSON_AddItemToArray(status_table->rows, row);
 }

@@ -85,7 +85,7 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
         event_del(connection->readable);
         return;
     }
-    if (connection->phase <= PHASE_BODY) /* a request arrives; what follows it is not counted */
+    if (connection->phase <= PHASE_BODY) /* pipelined bytes are not counted, so read few */
         most =
             MIN(most, server->config.headers_max + connection->body_left + connection->chunks.left);
     bool discards = connection->phase == PHASE_CLOSING; /* in the kernel, without a copy */
@@ -105,7 +105,7 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
 /* One event is added before the other is removed, so the epoll set does not change. */
 void connection_resume_reading(struct connection *connection)
 {
-    /* At the end of the input, evhttp would drop a pipelined request that it has yet to parse. */
+    /* With TLS, do not read while a complete request waits for evhttp: on EOF it would drop it. */
     if (connection->secure && connection->phase != PHASE_HANDLING) {
         bufferevent_enable(connection->bev, EV_READ);
         event_del(connection->readable);

@@ -81,8 +81,8 @@ struct http_tunnel *endpoint_upgrade(struct endpoint *endpoint, raft_id from,
                                      struct http_request *request,
                                      const struct http_tunnel_events *events)
 {
-    const struct http_header headers[] = { { "Connection", "Upgrade" },
-                                           { "Upgrade", STREAM_PROTOCOL },
+    const struct http_header headers[] = { { "Upgrade", STREAM_PROTOCOL },
+                                           { "Connection", "Upgrade" },
                                            { PROCESS_HEADER, endpoint->process } };
     unsigned char envelope[ENVELOPE_SIZE];
     body_envelope(endpoint, from, 0, envelope);

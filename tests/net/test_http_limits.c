@@ -459,6 +459,25 @@ START_TEST(large_bodies_are_refused_at_the_memory_limit)
 }
 END_TEST
 
+START_TEST(tiny_chunks_count_with_the_buffers_that_they_keep)
+{
+    enum { CHUNKS = 20 };
+    fixture_restart(HELD);
+    int fd = tool_connect(port);
+    ck_assert(tool_send_text(base, fd, "PUT /a HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n"));
+    for (int i = 0; i < CHUNKS; i++) {
+        uint64_t before = stats().bytes_in;
+        ck_assert(tool_send_text(base, fd, i == 0 ? "1\r\nX" : "\r\n1\r\nX"));
+        while (stats().bytes_in == before)
+            tool_turn(base, 1);
+    }
+    ck_assert_uint_ge(stats().bytes_buffered, CHUNKS * 1024);
+    exchange(fd, "\r\n0\r\n\r\n", 7, "XXXXXXXXXXXXXXXXXXXX");
+    check_status("tiny chunks", 200);
+    close(fd);
+}
+END_TEST
+
 START_TEST(an_unread_response_counts_against_the_memory_limit)
 {
     char path[4096];
@@ -576,6 +595,7 @@ int main(void)
     tcase_add_test(tcase, at_the_connection_limit_the_oldest_requests_are_cancelled);
     tcase_add_test(tcase, at_the_connection_limit_the_longest_idle_are_evicted);
     tcase_add_test(tcase, large_bodies_are_refused_at_the_memory_limit);
+    tcase_add_test(tcase, tiny_chunks_count_with_the_buffers_that_they_keep);
     tcase_add_test(tcase, an_unread_response_counts_against_the_memory_limit);
     tcase_add_test(tcase, trusted_connections_are_exempt_from_the_memory_limit);
     tcase_add_test(tcase, running_out_of_descriptors_pauses_accepting);

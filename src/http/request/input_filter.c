@@ -17,6 +17,8 @@
 
 #include <sys/param.h>
 
+enum { READ_BUFFER_BYTES = 8 * 1024 }; /* what libevent allocates for one read with TLS */
+
 /* Counts a head or a body that is no longer small; `size` is the total so far. */
 static bool count_input(struct connection *connection, size_t size, struct refusal *refusal)
 {
@@ -59,8 +61,12 @@ static bool scan_chunks(struct connection *connection, size_t added, struct refu
 static bool filter_body(struct connection *connection, size_t added, struct refusal *refusal)
 {
     bool chunked = connection->head.chunked;
-    if (!count_body(connection, added, refusal) ||
-        (chunked && !scan_chunks(connection, added, refusal)))
+    if (chunked && !scan_chunks(connection, added, refusal))
+        return false;
+    /* If a read ends with a chunk's data, evhttp keeps the whole buffer instead of copying it. */
+    if (chunked && connection->chunks.state == CHUNK_DATA_CR)
+        connection->body_size += READ_BUFFER_BYTES;
+    if (!count_body(connection, added, refusal))
         return false;
     connection->body_left -= MIN(added, connection->body_left);
     if (chunked ? connection->chunks.state == CHUNK_END : connection->body_left == 0)

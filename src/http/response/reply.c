@@ -97,6 +97,9 @@ static void finish(struct http_request *request, struct evhttp_request *unended)
      * the client has read the response. */
     if (connection->head.close)
         evhttp_remove_header(evhttp_request_get_output_headers(request->ev), "Connection");
+    if (connection->head.close && connection->head.http10)
+        evhttp_add_header(evhttp_request_get_input_headers(request->ev), "Connection",
+                          "keep-alive");
     connection->request = NULL;
     connection->unended = unended;
     reply_drop(request);
