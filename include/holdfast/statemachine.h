@@ -120,6 +120,7 @@ struct buffer_usage {
     uint64_t segments;       /* of the keys of the rows that are not appended */
     uint64_t index_pages;    /* pages that a flush probably rewrites in the other tables */
     uint64_t swept_pages;    /* the same in TABLE_REVISIONS, for rows that are deleted */
+    uint64_t freed_bytes;    /* about the size of the rows that the sweep has deleted */
 };
 /* The size of those pages, in a store that may have fewer. */
 uint64_t buffer_rewritten_bytes(const struct buffer_usage *buffer, const struct state_stats *store);

@@ -25,10 +25,11 @@ static uint64_t rewritten_bytes(const struct node *node, const struct buffer_usa
     return buffer_rewritten_bytes(buffer, &space_last_sample(node)->state);
 }
 
-/* The buffer, and the pages that LMDB holds during its flush. */
+/* The buffer, and the pages that LMDB holds during its flush, or has to read to free them. */
 static uint64_t memory_bytes(const struct node *node, const struct buffer_usage *buffer)
 {
-    return buffer->bytes + max_u64(buffer->bytes, buffer->charge) + rewritten_bytes(node, buffer);
+    return buffer->bytes + max_u64(buffer->bytes, buffer->charge) + rewritten_bytes(node, buffer) +
+           (node->state->exceeds_memory ? buffer->freed_bytes : 0);
 }
 
 /* The open part, with its pages, may take 3/4.  The rest is for writes during its flush. */

@@ -14,7 +14,8 @@
 #include <stdlib.h>
 
 enum {
-    WORK_SWEEP = WORK_ROW_MIN,    /* to queue one change, or to delete one */
+    WORK_SWEEP = WORK_ROW_MIN, /* to queue one change, or to delete one */
+    PAGE_SIZE_USUAL = 4096,
     SWEEP_QUEUE_MAX = 256 * 1024, /* 4 MiB; beyond that, the oldest are deleted early */
 };
 
@@ -222,9 +223,12 @@ static enum err delete_oldest(struct mvcc *mvcc, uint64_t *work)
     struct obsolete_change change = sweep_queue_pop(&mvcc->obsolete);
     struct slice position =
         position_encode((struct kv_position){ change.revision, change.sub }, buf);
-    mvcc_spend(mvcc, work, WORK_SWEEP);
+    /* The flush reads each page that it frees. */
+    uint64_t pages = mvcc->tables.store->exceeds_memory ? change.size / PAGE_SIZE_USUAL : 0;
+    mvcc_spend(mvcc, work, WORK_SWEEP * (1 + pages));
     enum err err = change.is_tombstone ? forget_deleted(mvcc, position, work) : OK;
     mvcc->tables.open.swept_bytes = change.size;
+    mvcc->tables.open.freed_bytes += change.size;
     if (err == OK)
         buffer_delete(&mvcc->tables.open, TABLE_REVISIONS, position);
     else

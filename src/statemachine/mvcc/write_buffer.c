@@ -171,6 +171,7 @@ struct buffer_usage buffer_usage_of(const struct write_buffer *buffer)
                                   .appended_bytes = buffer->appended_bytes,
                                   .charge = buffer->charge,
                                   .segments = buffer->segments,
+                                  .freed_bytes = buffer->freed_bytes,
                                   .index_pages = buffer->page_shares[0] / PAGE_SHARES,
                                   .swept_pages = buffer->page_shares[1] / PAGE_SHARES };
 }

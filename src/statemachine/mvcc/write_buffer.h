@@ -37,8 +37,8 @@ struct buffer_table {
 struct write_buffer { /* zeros: empty */
     struct buffer_table tables[STATE_TABLES];
     size_t n;
-    uint64_t bytes, appended_bytes, charge, segments; /* see struct buffer_usage */
-    uint64_t page_shares[2];                          /* of the other tables, of TABLE_REVISIONS */
+    uint64_t bytes, appended_bytes, charge, segments, freed_bytes; /* see struct buffer_usage */
+    uint64_t page_shares[2]; /* of the other tables, of TABLE_REVISIONS */
     /* Hints for the estimate of pages, set by the writer: */
     bool dense;         /* it changes neighbouring keys, which share pages */
     bool scattered;     /* it inserts changes between older ones */

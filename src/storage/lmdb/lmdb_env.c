@@ -74,6 +74,7 @@ enum err lmdb_err(int code)
         return ERR_NO_SPACE;
     case LMDB_TRUNCATED:
     case MDB_CORRUPTED:
+    case MDB_BAD_TXN: /* a prefetch has met a damaged page */
     case MDB_PAGE_NOTFOUND:
     case MDB_INVALID:
     case MDB_VERSION_MISMATCH:
@@ -124,6 +125,7 @@ static const char *advice(int code)
     case LMDB_TRUNCATED:
     case MDB_INVALID:
     case MDB_CORRUPTED:
+    case MDB_BAD_TXN: /* a prefetch has met a damaged page */
     case MDB_PAGE_NOTFOUND:
     case MDB_VERSION_MISMATCH:
     case MDB_INCOMPATIBLE:

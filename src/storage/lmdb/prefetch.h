@@ -5,8 +5,8 @@
 
 #include "state_env.h"
 
-/* The loop sets `store` and `wake`.  A view leaves all fields zero: it has no thread, and calls
- * posix_fadvise itself. */
+/* The loop sets `store` and `wake`.  Other threads leave all fields zero, and call posix_fadvise
+ * themselves. */
 struct prefetcher {
     struct state_store *store; /* has the counters */
     struct storage_options wake;

@@ -77,7 +77,18 @@ static struct state_lmdb *self(struct state_store *store)
 
 /* ---- writing, on the writer's thread */
 
-enum { CHANGES_AHEAD = 256 }; /* their pages are read in parallel */
+/* For the changes after number `i`, so that the disk reads them in parallel.  LMDB also reads each
+ * part that it deletes. */
+static void request_pages(struct state_env *env, MDB_txn *txn, const struct state_job *job,
+                          size_t i)
+{
+    enum { LEAVES_AHEAD = 256, PARTS_AHEAD = 32 };
+    if (i % LEAVES_AHEAD == 0)
+        readahead_changes(env, txn, &job->changes[i], MIN(LEAVES_AHEAD, job->n - i));
+    const struct state_change *later = &job->changes[MIN(i + PARTS_AHEAD, job->n - 1)];
+    if (later->value.data == NULL)
+        prefetch_row(&(struct prefetcher){ 0 }, env, txn, later->table, later->key);
+}
 
 struct flush {
     struct state_lmdb *state;
@@ -88,14 +99,14 @@ struct flush {
 static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attempt)
 {
     struct flush *flush = arg;
-    const struct state_env *env = flush->state->writing;
+    struct state_env *env = flush->state->writing;
     (void)attempt;
     flush->bytes = 0;
     flush->used_before = lmdb_txn_used_bytes(txn, env->dbis, STATE_DATABASES);
     for (size_t i = 0; i < flush->job->n; i++) {
         const struct state_change *change = &flush->job->changes[i];
-        if (i % CHANGES_AHEAD == 0 && txn->code == 0 && atomic_load(&env->exceeds_memory))
-            readahead_changes(env, txn->txn, change, MIN(CHANGES_AHEAD, flush->job->n - i));
+        if (txn->code == 0 && atomic_load(&env->exceeds_memory))
+            request_pages(env, txn->txn, flush->job, i);
         if (change->value.data == NULL)
             table_delete(txn, env->dbis, change->table, change->key);
         else
@@ -384,8 +395,6 @@ static enum err state_get(struct state_store *store, enum state_table table, str
     int code = table_get(state->txn, state->env->dbis, table, key, &stored, &copy, &state->parts);
     if (copy != NULL)
         keep_copy(state, copy);
-    if (code == MDB_BAD_TXN) /* the prefetch has met a damaged page */
-        code = MDB_CORRUPTED;
     enum err err = code == MDB_NOTFOUND ? check_absent(state, table, key) : OK;
     if (code != 0)
         return err != OK ? err : lmdb_err(code);
