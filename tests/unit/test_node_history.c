@@ -470,6 +470,29 @@ START_TEST(an_urgent_sweep_leaves_space_in_the_write_buffer_for_writes)
 }
 END_TEST
 
+START_TEST(a_flush_of_a_cold_state_frees_no_more_than_the_write_buffer_holds)
+{
+    static const char value[CACHE / 16];
+    const struct kv_op set = { KV_SET, .key = slice_text("k"), .value = slice_of(value, sizeof value) };
+    start((struct cluster_options){ .cache_bytes = CACHE });
+    for (int i = 0; i < 100; i++)
+        must_apply(command_encode_program(&set, 1));
+    cluster_run(cluster, 2000);
+    cluster_state(cluster, leader)->exceeds_memory = true;
+    struct op op = { .type = OP_BARRIER, .read.min_swept = statemachine_revision(state_of(leader)) };
+    must_apply(command_encode_compact(op.read.min_swept));
+    struct buffer_usage open, sealed;
+    uint64_t most = 0;
+    for (submit(leader, &op); op.user != NULL; cluster_step(cluster, cluster_now(cluster) + 1)) {
+        statemachine_buffer_usage(state_of(leader), &open, &sealed);
+        most = max_u64(most, sealed.freed_bytes);
+    }
+    ck_assert_int_eq(finish(&op), OK);
+    ck_assert(most > CACHE / 2 && most <= CACHE);
+    cluster_free(cluster);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("node history");
@@ -489,6 +512,7 @@ int main(void)
     tcase_add_test(all, a_recent_change_is_delivered_before_long_searches_of_the_history_end);
     tcase_add_test(all, the_write_buffer_stays_within_its_limit);
     tcase_add_test(all, an_urgent_sweep_leaves_space_in_the_write_buffer_for_writes);
+    tcase_add_test(all, a_flush_of_a_cold_state_frees_no_more_than_the_write_buffer_holds);
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);
