@@ -101,7 +101,8 @@ static int help_command(int argc, char **argv)
 {
     if (argc > 1 && argv[1][0] != '-' && strcmp(argv[1], "help") != 0) {
         char flag[] = "--help";
-        char *asked[] = { argv[1], flag, NULL };
+        char *asked[] = { argv[1], argc > 2 && strcmp(argv[2], "--help-all") == 0 ? argv[2] : flag,
+                          NULL };
         return run(2, asked);
     }
     puts("usage: holdfast COMMAND [FLAGS]\n\nnodes and their data:");

@@ -223,6 +223,21 @@ START_TEST(a_read_that_makes_progress_holds_back_the_sweep_for_five_minutes)
 }
 END_TEST
 
+START_TEST(a_sweep_that_is_demanded_waits_until_a_read_pauses)
+{
+    uint32_t reader = compact_under_a_read();
+    struct op op = { .type = OP_BARRIER, .read.min_swept = statemachine_compacted(state_of(reader)) };
+    submit(reader, &op);
+    for (int i = 0; i < 20; i++) {
+        cluster_run(cluster, 500);
+        ck_assert_int_eq(resumed_read(reader, 3), OK);
+    }
+    ck_assert(cluster_run_until(cluster, is_done, &op, 2500));
+    ck_assert_int_eq(finish(&op), OK);
+    cluster_free(cluster);
+}
+END_TEST
+
 START_TEST(a_read_that_has_stopped_loses_its_hold_within_a_minute)
 {
     uint32_t reader = compact_under_a_read();
@@ -513,6 +528,7 @@ int main(void)
     tcase_add_test(all, the_write_buffer_stays_within_its_limit);
     tcase_add_test(all, an_urgent_sweep_leaves_space_in_the_write_buffer_for_writes);
     tcase_add_test(all, a_flush_of_a_cold_state_frees_no_more_than_the_write_buffer_holds);
+    tcase_add_test(all, a_sweep_that_is_demanded_waits_until_a_read_pauses);
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -24,20 +24,15 @@ void response_init(struct response *response, int status, const char *content_ty
 
 const char *response_reason(int status)
 {
-    static const char *const reasons[] = {
-        [0] = "Bad Request",
-        [8] = "Request Timeout",
-        [11] = "Length Required",
-        [13] = "Content Too Large",
-        [14] = "URI Too Long",
-        [17] = "Expectation Failed",
-        [22] = "Unprocessable Content",
-        [29] = "Too Many Requests",
-        [31] = "Request Header Fields Too Large",
+    static const char *const reasons[600] = {
+        [307] = "Temporary Redirect", [400] = "Bad Request",
+        [408] = "Request Timeout",    [411] = "Length Required",
+        [413] = "Content Too Large",  [414] = "URI Too Long",
+        [417] = "Expectation Failed", [422] = "Unprocessable Content",
+        [429] = "Too Many Requests",  [431] = "Request Header Fields Too Large",
+        [504] = "Gateway Timeout",    [505] = "HTTP Version Not Supported",
     };
-    if (status == 504 || status == 505)
-        return status == 504 ? "Gateway Timeout" : "HTTP Version Not Supported";
-    return status >= 400 && status <= 431 ? reasons[status - 400] : NULL;
+    return (unsigned)status < 600 ? reasons[status] : NULL;
 }
 
 bool refusal_overloaded(struct refusal *refusal, const struct http_server *server)

@@ -31,9 +31,10 @@ struct retention {
     uint64_t frozen_bytes;      /* see limit_for_copies; 0: the history may grow */
     uint64_t held[2];   /* the oldest revision read in this period and the last; UINT64_MAX: none */
     uint64_t period_ms; /* when this one ends */
-    uint64_t target, target_ms; /* the compaction revision to sweep to, and since when */
-    bool is_worthwhile;         /* sweeping to `target` frees a step */
-    bool needs_space;           /* the sweep under way began because space is short */
+    uint64_t active, active_until_ms; /* the oldest revision that is being read right now */
+    uint64_t target, target_ms;       /* the compaction revision to sweep to, and since when */
+    bool is_worthwhile;               /* sweeping to `target` frees a step */
+    bool needs_space;                 /* the sweep under way began because space is short */
 };
 
 void retention_start(struct node *node)
@@ -160,7 +161,13 @@ bool retention_compacted_early(const struct node *node)
 
 void retention_hold(struct node *node, uint64_t revision)
 {
-    node->retention->held[0] = min_u64(node->retention->held[0], revision);
+    struct retention *retention = node->retention;
+    retention->held[0] = min_u64(retention->held[0], revision);
+    if (revision <= retention->active || revision < node->demanded_sweep ||
+        node->now_ms >= retention->active_until_ms) {
+        retention->active = revision;
+        retention->active_until_ms = node->now_ms + SWEEP_DELAY_MIN_MS;
+    }
 }
 
 static void expire_holds(struct retention *retention, uint64_t now_ms)
@@ -188,10 +195,12 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
     }
     uint64_t waited_ms = now_ms - retention->target_ms;
     uint64_t held = min_u64(retention->held[0], retention->held[1]);
+    bool cuts_off_a_read =
+        now_ms < retention->active_until_ms && retention->active < node->demanded_sweep;
     retention->needs_space = free_bytes / 2 <= unswept;
     if (free_bytes <= unswept / 2) /* soon writes would be refused */
         statemachine_begin_sweep(node->sm, UINT64_MAX);
-    else if (node->demanded_sweep > statemachine_horizon(node->sm))
+    else if (node->demanded_sweep > statemachine_horizon(node->sm) && !cuts_off_a_read)
         statemachine_begin_sweep(node->sm, node->demanded_sweep);
     else if (retention->needs_space || space_last_sample(node)->is_tight)
         statemachine_begin_sweep(node->sm, held);
