@@ -11,6 +11,9 @@
 #include <errno.h>
 #include <event2/event.h>
 #include <linux/sockios.h>
+#include <malloc.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/ioctl.h>
@@ -459,22 +462,56 @@ START_TEST(large_bodies_are_refused_at_the_memory_limit)
 }
 END_TEST
 
-START_TEST(tiny_chunks_count_with_the_buffers_that_they_keep)
+static size_t heap_bytes(void)
 {
-    enum { CHUNKS = 20 };
+    struct mallinfo2 info = mallinfo2();
+    return info.uordblks + info.hblkhd;
+}
+
+START_TEST(tiny_chunks_do_not_keep_a_buffer_each)
+{
+    enum { CHUNKS = 200 };
     fixture_restart(HELD);
     int fd = tool_connect(port);
+    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){ 1 }, sizeof(int));
     ck_assert(tool_send_text(base, fd, "PUT /a HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n"));
+    size_t heap = heap_bytes();
     for (int i = 0; i < CHUNKS; i++) {
         uint64_t before = stats().bytes_in;
         ck_assert(tool_send_text(base, fd, i == 0 ? "1\r\nX" : "\r\n1\r\nX"));
         while (stats().bytes_in == before)
             tool_turn(base, 1);
     }
-    ck_assert_uint_ge(stats().bytes_buffered, CHUNKS * 1024);
+    ck_assert_uint_lt(heap_bytes(), heap + CHUNKS * 512);
     exchange(fd, "\r\n0\r\n\r\n", 7, "XXXXXXXXXXXXXXXXXXXX");
     check_status("tiny chunks", 200);
     close(fd);
+}
+END_TEST
+
+static void on_stream(void *calls)
+{
+    ++*(int *)calls;
+}
+
+START_TEST(the_body_of_a_request_counts_for_as_long_as_its_stream_lasts)
+{
+    enum { SIZE = 100000 };
+    static const char head[] = POST("/hold", "100000", ""), bytes[SIZE];
+    int calls = 0;
+    fixture_restart(HELD);
+    int fd = tool_connect(port);
+    ck_assert(tool_send_text(base, fd, head) && tool_send(base, fd, bytes, SIZE));
+    wait_held(1);
+    struct http_stream *stream = http_reply_stream(held[0], "text/plain", NULL, 0, HTTP_STREAM_LIVE,
+                                                   &(struct http_stream_events){ on_stream, on_stream, &calls });
+    while (http_stream_send(stream, blob_copy(slice_of(bytes, SIZE))))
+        continue;
+    while (calls == 0)
+        tool_read(base, fd, got, sizeof got, NULL, 10, NULL);
+    ck_assert_uint_eq(stats().bytes_buffered, SIZE);
+    close(fd);
+    wait_open(0);
 }
 END_TEST
 
@@ -595,7 +632,8 @@ int main(void)
     tcase_add_test(tcase, at_the_connection_limit_the_oldest_requests_are_cancelled);
     tcase_add_test(tcase, at_the_connection_limit_the_longest_idle_are_evicted);
     tcase_add_test(tcase, large_bodies_are_refused_at_the_memory_limit);
-    tcase_add_test(tcase, tiny_chunks_count_with_the_buffers_that_they_keep);
+    tcase_add_test(tcase, tiny_chunks_do_not_keep_a_buffer_each);
+    tcase_add_test(tcase, the_body_of_a_request_counts_for_as_long_as_its_stream_lasts);
     tcase_add_test(tcase, an_unread_response_counts_against_the_memory_limit);
     tcase_add_test(tcase, trusted_connections_are_exempt_from_the_memory_limit);
     tcase_add_test(tcase, running_out_of_descriptors_pauses_accepting);

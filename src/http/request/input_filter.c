@@ -17,8 +17,6 @@
 
 #include <sys/param.h>
 
-enum { READ_BUFFER_BYTES = 8 * 1024 }; /* what libevent allocates for one read with TLS */
-
 /* Counts a head or a body that is no longer small; `size` is the total so far. */
 static bool count_input(struct connection *connection, size_t size, struct refusal *refusal)
 {
@@ -61,13 +59,12 @@ static bool scan_chunks(struct connection *connection, size_t added, struct refu
 static bool filter_body(struct connection *connection, size_t added, struct refusal *refusal)
 {
     bool chunked = connection->head.chunked;
-    if (chunked && !scan_chunks(connection, added, refusal))
+    if (!count_body(connection, added, refusal) ||
+        (chunked && !scan_chunks(connection, added, refusal)))
         return false;
-    /* If a read ends with a chunk's data, evhttp keeps the whole buffer instead of copying it. */
-    if (chunked && connection->chunks.state == CHUNK_DATA_CR)
-        connection->body_size += READ_BUFFER_BYTES;
-    if (!count_body(connection, added, refusal))
-        return false;
+    /* If the input ends with a chunk's data, evhttp keeps a whole buffer for even one byte. */
+    if (chunked)
+        connection_let_evhttp_read(connection, connection->chunks.state != CHUNK_DATA_CR);
     connection->body_left -= MIN(added, connection->body_left);
     if (chunked ? connection->chunks.state == CHUNK_END : connection->body_left == 0)
         connection_set_phase(connection, PHASE_HANDLING);
@@ -148,8 +145,23 @@ void input_filter_attach(struct connection *connection)
     require_memory(connection->input_watch != NULL);
 }
 
+/* One pipelined byte would keep the whole buffer of the last request. */
+static void copy_to_small_buffer(struct connection *connection, struct evbuffer *input, size_t size)
+{
+    struct blob *rest = blob_new(size);
+    evbuffer_cb_clear_flags(input, connection->input_watch, EVBUFFER_CB_ENABLED);
+    evbuffer_remove(input, rest->data, size);
+    require_memory(evbuffer_prepend(input, rest->data, size) == 0);
+    evbuffer_cb_set_flags(input, connection->input_watch, EVBUFFER_CB_ENABLED);
+    blob_unref(rest);
+}
+
 void input_filter_next(struct connection *connection)
 {
+    struct evbuffer *input = bufferevent_get_input(connection->bev);
+    size_t ahead = evbuffer_get_length(input);
+    if (ahead > 0 && connection->buffered > 0)
+        copy_to_small_buffer(connection, input, ahead);
     connection_let_evhttp_read(connection, false);
     connection_set_buffered(connection, 0);
     if (connection->head.close || connection->server->stopping) {
@@ -157,7 +169,6 @@ void input_filter_next(struct connection *connection)
         return;
     }
     connection_set_phase(connection, PHASE_IDLE);
-    size_t ahead = evbuffer_get_length(bufferevent_get_input(connection->bev));
     if (ahead > 0)
         filter_input(connection, ahead);
     connection_resume_reading(connection);

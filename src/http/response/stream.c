@@ -20,9 +20,10 @@ struct http_stream {
     struct http_request *request; /* HTTP/1 */
     struct h2_stream *h2;         /* or HTTP/2 */
     struct http_stream_events events;
-    uint64_t missing;  /* of the announced size */
-    size_t unsent_max; /* a client with more unsent bytes is lagging */
-    bool lagging;      /* `ready` is due */
+    uint64_t missing;     /* of the announced size */
+    size_t unsent_max;    /* a client with more unsent bytes is lagging */
+    size_t request_bytes; /* HTTP/1: counted for its head and body, which stay in memory */
+    bool lagging;         /* `ready` is due */
 };
 
 static void on_written(struct bufferevent *bev, void *arg)
@@ -35,7 +36,7 @@ static void on_written(struct bufferevent *bev, void *arg)
     if (!stream->lagging || left > stream->unsent_max)
         return;
     stream->lagging = false;
-    connection_set_buffered(connection, 0);
+    connection_set_buffered(connection, stream->request_bytes);
     stream->events.ready(stream->events.arg);
 }
 
@@ -92,6 +93,7 @@ struct http_stream *http_reply_stream(struct http_request *request, const char *
     /* Thousands of streams may stay open for a long time, and the query is no longer needed. */
     request = memory_grow(request, 1, offsetof(struct http_request, query));
     connection->request = stream->request = request;
+    stream->request_bytes = connection->buffered;
     connection->on_close = on_close;
     connection->on_close_arg = stream;
     connection->streaming = size == HTTP_STREAM_LIVE;
