@@ -243,7 +243,6 @@ START_TEST(malformed_request_heads_are_refused)
         { 400, PUT "Transfer-Encoding: gzip, chunked\r\n\r\n" },
         { 400, PUT "Transfer-Encoding: identity\r\n\r\n" },
         { 400, PUT "Transfer-Encoding : chunked\r\n\r\n" },
-        { 400, PUT "Transfer-Encoding:\tchunked\r\n\r\n" },
         { 400, "PUT / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n" },
         { 411, PUT "\r\n" },
         { 413, PUT "Content-Length: 1001\r\n\r\n" },

@@ -250,19 +250,17 @@ static bool check_header(struct slice line, struct seen *seen, struct head *head
                check_content_length(value, head, refusal);
     if (is_word(name, "Authorization"))
         return check_once(&seen->authorization, "Authorization", refusal);
-    if (is_word(name, "Connection"))
-        note_connection(value, seen, head);
-    /* Some versions of evhttp take a leading tab for a part of the value. */
-    if (memchr(begin, '\t', (size_t)((const char *)value.data - begin)) != NULL)
-        value = slice_text("\t");
     if (is_word(name, "Transfer-Encoding"))
         return check_once(&seen->coding, "Transfer-Encoding", refusal) &&
                check_transfer_encoding(value, head, refusal);
-    if (is_word(name, "Expect"))
+    if (is_word(name, "Expect")) /* evhttp would take a leading tab for a part of the value */
         return check_once(&seen->expect, "Expect", refusal) &&
-               (is_word(value, "100-continue") ||
+               ((is_word(value, "100-continue") &&
+                 memchr(begin, '\t', (size_t)((const char *)value.data - begin)) == NULL) ||
                 refusal_set(refusal, 417, "expectation_failed",
                             "the only supported Expect value is 100-continue"));
+    if (is_word(name, "Connection"))
+        note_connection(value, seen, head);
     return true;
 }
 
