@@ -147,7 +147,8 @@ bool allocation_begin_write(struct allocation *allocation, MDB_env *env, uint64_
     if (!allocation->copies_on_write)
         return true;
     own_claim_bytes = bytes + margin_bytes(allocation, env);
-    if ((claimed_bytes += own_claim_bytes) <= files_disk(file_of(env).fd).free_bytes)
+    uint64_t others = atomic_fetch_add(&claimed_bytes, own_claim_bytes);
+    if (others + own_claim_bytes <= files_disk(file_of(env).fd).free_bytes)
         return true;
     allocation_end_write();
     return false;
@@ -297,9 +298,11 @@ uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t b
         uint64_t step = allocation_step_bytes(allocation, env);
         bytes = howmany(MAX(bytes, file.length), step) * step;
         /* Asks first, because ext4 keeps the blocks of a failed attempt. */
-        if (excess(bytes, file.block_bytes) + reserve_bytes > files_disk(file.fd).free_bytes)
-            allocation->refusal = ENOSPC;
-        else if ((allocation->refusal = allocate(file.fd, allocation->owned_bytes, bytes)) == 0)
+        bool fits =
+            excess(bytes, file.block_bytes) + reserve_bytes <= files_disk(file.fd).free_bytes;
+        int refusal = fits ? allocate(file.fd, allocation->owned_bytes, bytes) : ENOSPC;
+        allocation->refusal = refusal;
+        if (refusal == 0)
             allocation->owned_bytes = bytes;
     }
     return writable_bytes(allocation, env);

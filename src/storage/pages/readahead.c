@@ -49,7 +49,8 @@ void readahead_adjust(struct state_env *env, MDB_txn *txn, uint64_t used_bytes)
     bool exceeds = used_bytes > (exceeded ? memory_limit() / 5 * 2 : memory_limit() / 2);
     if (exceeds == exceeded)
         return;
-    void *map = env->map = find_map(txn, env->dbis[TABLE_META]);
+    void *map = find_map(txn, env->dbis[TABLE_META]);
+    env->map = map;
     if (map != NULL)
         madvise(map, lmdb_map_bytes(env->env), exceeds ? MADV_RANDOM : MADV_NORMAL);
     atomic_store(&env->exceeds_memory, exceeds);
