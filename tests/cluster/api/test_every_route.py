@@ -290,7 +290,7 @@ def describe(where, location, value):
     return f"{where}, {'.'.join(map(str, location))} {value.label}"
 
 
-class EveryRoute(unittest.TestCase):
+class Walk(unittest.TestCase):
     def setUp(self):
         self.faults, self.sent = [], 0
 
@@ -364,6 +364,8 @@ class EveryRoute(unittest.TestCase):
         self.assertEqual([node.stop() for node in fixture.nodes], [0, 0, 0], "the nodes exit cleanly, without leaks")
         self.assertEqual(len(self.faults), 0, "no answer is wrong (see above)")
 
+
+class AllFeatures(Walk):
     def test_all_routes_work_with_tls_auth_audit_tracing_and_threads(self):
         with Fixture(True) as fixture:
             fixture.prepare()
@@ -371,11 +373,6 @@ class EveryRoute(unittest.TestCase):
             self.assertGreater(Collector.received, 0, "spans were sent")
             with open(fixture.leader_node.file("audit"), encoding="utf-8") as audit:
                 self.assertTrue([json.loads(line) for line in audit], "the audit log has lines, all of them JSON")
-
-    def test_all_routes_work_without_optional_features(self):
-        with Fixture(False) as fixture:
-            fixture.prepare()
-            self.try_all(fixture, {"anonymous": None})
 
 
 if __name__ == "__main__":

@@ -1,0 +1,15 @@
+#!/usr/bin/env python3
+"""The requests of test_every_route.py, to a cluster without optional features.  Both are long, so they run side by side."""
+from support.cluster import main
+from test_every_route import Fixture, Walk
+
+
+class NoFeatures(Walk):
+    def test_all_routes_work_without_optional_features(self):
+        with Fixture(False) as fixture:
+            fixture.prepare()
+            self.try_all(fixture, {"anonymous": None})
+
+
+if __name__ == "__main__":
+    main()
