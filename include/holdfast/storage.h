@@ -17,6 +17,8 @@
 #include <holdfast/shortage.h>
 #include <holdfast/wire.h>
 
+enum { PAGE_BYTES = 4096 }; /* the usual size, for estimates */
+
 /* A store's allocated and available space.  Allocated pages that are neither in use nor pinned can
  * hold rows of any size. */
 struct store_space {

@@ -75,7 +75,7 @@ void info_write_leader(struct json *out, const struct call *call, const struct n
 /* NULL: there is no such member. */
 const struct node_member *info_find_member(const struct node_cluster *cluster, raft_id id);
 const char *info_member_label(const struct node_member *member); /* its name, or else its address */
-/* When the first certificate expires, in seconds since 1970; 0: there is none. */
+/* When the first certificate expires, in seconds since 1970; 0 without certificates. */
 int64_t info_certificate_expiry(const struct api *api);
 /* What may be wrong with this node; holdfast-api(7) says what each alarm means. */
 enum { ALARMS = 14 };

@@ -6,6 +6,8 @@
  * "nothing left this machine" is reported only if the callback never ran. */
 #include "internal.h"
 
+#include <holdfast/arithmetic.h>
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
@@ -293,7 +295,8 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
     buffer_format(&url, "%s", node);
     buffer_text(&url, request->target);
     /* The node times out slightly before we do, so that its response still arrives. */
-    uint32_t node_ms = timeout_ms - timeout_ms / 10;
+    uint64_t margin_ms = max_u64(timeout_ms / 10, min_u64(timeout_ms / 2, MARGIN_MIN_MS));
+    uint32_t node_ms = timeout_ms - (uint32_t)margin_ms;
     if (request->takes_timeout)
         buffer_format(&url, "%ctimeout=%ums", strchr(request->target, '?') == NULL ? '?' : '&',
                       node_ms);

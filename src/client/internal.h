@@ -25,6 +25,7 @@ enum {
     BACKOFF_MAX_MS = 400,
     REDIRECTS_MAX = 4,
     WRITE_AGAIN_MIN_MS = 50, /* with less time left a write is not tried again */
+    MARGIN_MIN_MS = 50,      /* between the node's timeout and ours */
     LEARN_MS = 500,          /* timeout for fetching the members */
     LEARN_EVERY_MS = 30 * 1000,
     SILENCE_MAX_S = 60, /* of a slow response */

@@ -72,6 +72,19 @@ START_TEST(put_sends_the_bytes_and_the_condition)
 }
 END_TEST
 
+/* Otherwise a node's "not applied" comes too late, and the outcome is unknown. */
+START_TEST(a_short_timeout_leaves_the_node_time_to_respond)
+{
+    fake_respond(a, 200, NULL, PUT_DONE);
+    open_a(300);
+    holdfast_result_free(holdfast_put(db, holdfast_text("k"), holdfast_text("v"), NULL));
+    struct fake_request q = fake_request(a, 0);
+    const char *timeout = strstr(q.target, "timeout=");
+    ck_assert_ptr_nonnull(timeout);
+    ck_assert_uint_le(strtoul(timeout + strlen("timeout="), NULL, 10), 250);
+}
+END_TEST
+
 START_TEST(an_empty_value_is_put)
 {
     fake_respond(a, 200, NULL, PUT_DONE);
@@ -411,6 +424,7 @@ int main(void)
     TCase *tokens = tcase_create("tokens"), *cases[] = { responses, endpoints, tokens };
     tcase_add_test(responses, get_returns_value_and_revisions);
     tcase_add_test(responses, get_decodes_base64_values);
+    tcase_add_test(responses, a_short_timeout_leaves_the_node_time_to_respond);
     tcase_add_test(responses, put_sends_the_bytes_and_the_condition);
     tcase_add_test(responses, an_empty_value_is_put);
     tcase_add_loop_test(responses, any_key_reaches_the_server_unchanged, 0, COUNT(key_cases));

@@ -489,6 +489,28 @@ START_TEST(tiny_chunks_do_not_keep_a_buffer_each)
 }
 END_TEST
 
+START_TEST(a_pipelined_byte_does_not_keep_the_buffer_of_the_last_body)
+{
+    enum { SIZE = 500000, CONNECTIONS = 8 };
+    static const char head[] = POST("/hold", "500000", "");
+    static char body_and_a_byte[SIZE + 1] = { [SIZE] = 'G' };
+    int fds[CONNECTIONS];
+    fixture_restart(HELD);
+    size_t heap = heap_bytes();
+    for (int i = 0; i < CONNECTIONS; i++) {
+        fds[i] = tool_connect(port);
+        ck_assert(tool_send_text(base, fds[i], head) && tool_send(base, fds[i], body_and_a_byte, SIZE + 1));
+        wait_held((uint32_t)i + 1);
+        reply(held[i], 200, slice_text("done"));
+        tool_read(base, fds[i], got, sizeof got, "done", WAIT_MS, NULL);
+    }
+    ck_assert_uint_lt(heap_bytes(), heap + CONNECTIONS * 8192);
+    for (int i = 0; i < CONNECTIONS; i++)
+        close(fds[i]);
+    wait_open(0);
+}
+END_TEST
+
 static void on_stream(void *calls)
 {
     ++*(int *)calls;
@@ -633,6 +655,7 @@ int main(void)
     tcase_add_test(tcase, at_the_connection_limit_the_longest_idle_are_evicted);
     tcase_add_test(tcase, large_bodies_are_refused_at_the_memory_limit);
     tcase_add_test(tcase, tiny_chunks_do_not_keep_a_buffer_each);
+    tcase_add_test(tcase, a_pipelined_byte_does_not_keep_the_buffer_of_the_last_body);
     tcase_add_test(tcase, the_body_of_a_request_counts_for_as_long_as_its_stream_lasts);
     tcase_add_test(tcase, an_unread_response_counts_against_the_memory_limit);
     tcase_add_test(tcase, trusted_connections_are_exempt_from_the_memory_limit);

@@ -76,7 +76,7 @@ int64_t info_certificate_expiry(const struct api *api)
     return clients == 0 || (peers != 0 && peers < clients) ? peers : clients;
 }
 
-/* Until the first certificate expires, negative from then on; INT64_MAX: there is none. */
+/* Until the first certificate expires, then negative.  INT64_MAX without certificates. */
 static int64_t days_left(const struct api *api, uint64_t wall_ms)
 {
     int64_t first = info_certificate_expiry(api), left = first - (int64_t)(wall_ms / 1000);

@@ -11,6 +11,7 @@
 #include "../rest/batch_parser.h"
 #include "../rest/json_reader.h"
 
+#include <holdfast/json_tree.h>
 #include <holdfast/text.h>
 
 #include <time.h>
@@ -213,7 +214,7 @@ static void write_body(struct audit_line *line, struct slice body)
     struct problem problem;
     cJSON *tree = body.size > 0 ? json_parse(body, &problem) : NULL;
     for (size_t i = 0; cJSON_IsObject(tree) && i < sizeof names / sizeof names[0]; i++) {
-        const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(tree, names[i]));
+        const char *text = tree_text(tree, names[i]);
         if (text != NULL)
             audit_bytes(line, names[i], slice_text(text));
     }

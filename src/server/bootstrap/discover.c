@@ -84,7 +84,7 @@ static bool read_address(const cJSON *item, char out[ADDRESS_MAX + 1])
 
 static bool read_set(const cJSON *json, const char *name, struct address_list *out)
 {
-    const cJSON *item, *array = cJSON_GetObjectItemCaseSensitive(json, name);
+    const cJSON *item, *array = tree_get(json, name);
     bool good = cJSON_IsArray(array);
     out->n = 0;
     cJSON_ArrayForEach(item, array) good =
@@ -96,8 +96,8 @@ static void read_reply(const struct discovery *discovery, struct slice text,
                        struct whois_reply *out)
 {
     cJSON *json = cJSON_ParseWithLength(text.data, text.size);
-    const cJSON *expect = cJSON_GetObjectItemCaseSensitive(json, "expect"), *item;
-    if (!read_address(cJSON_GetObjectItemCaseSensitive(json, "raft_addr"), out->raft_addr)) {
+    const cJSON *expect = tree_get(json, "expect"), *item;
+    if (!read_address(tree_get(json, "raft_addr"), out->raft_addr)) {
         cJSON_Delete(json);
         return;
     }
@@ -110,7 +110,7 @@ static void read_reply(const struct discovery *discovery, struct slice text,
     } else if (answer_id(json, "cluster_id", &out->cluster) &&
                read_set(json, "first_members", &out->set)) {
         out->kind = WHOIS_MEMBER;
-        cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(json, "vacant"))
+        cJSON_ArrayForEach(item, tree_get(json, "vacant"))
         {
             const char *address = cJSON_GetStringValue(item);
             if (address != NULL && strcmp(address, discovery->raft_addr) == 0)

@@ -51,7 +51,7 @@ static void write_request(struct json *json, const struct process *process)
 /* The cluster's id and lineage. */
 static bool read_cluster(const cJSON *json, struct identity *identity)
 {
-    const char *lineage = answer_text(json, "lineage");
+    const char *lineage = tree_text(json, "lineage");
     return answer_id(json, "cluster_id", &identity->cluster) &&
            (lineage == NULL || lineage_parse(lineage, &identity->lineage));
 }
@@ -59,7 +59,7 @@ static bool read_cluster(const cJSON *json, struct identity *identity)
 static bool read_member(const cJSON *json, struct node_peer *out)
 {
     const char *raft_addr = answer_raft_addr(json);
-    const char *role = answer_text(json, "role");
+    const char *role = tree_text(json, "role");
     if (!answer_id(json, "id", &out->id) || out->id == 0 || raft_addr == NULL || role == NULL)
         return false;
     snprintf(out->raft_addr, sizeof out->raft_addr, "%s", raft_addr);
@@ -76,14 +76,14 @@ static bool read_response(struct process *process, struct slice text)
     if (config->identity.incarnation_chosen)
         good = good && answer_id(json, "id", &config->identity.id) && config->identity.id != 0;
     config->n_members = 0;
-    cJSON_ArrayForEach(member, cJSON_GetObjectItemCaseSensitive(json, "first_members")) good =
+    cJSON_ArrayForEach(member, tree_get(json, "first_members")) good =
         good && config->n_members < MEMBERS_MAX &&
         read_member(member, &config->members[config->n_members++]);
     /* For information only: the members it joined, shortened if necessary. */
     char *out = config->identity.members;
     size_t used = (size_t)snprintf(out, META_TEXT_MAX, "%s", JOINED), first = used;
     struct node_peer peer;
-    cJSON_ArrayForEach(member, cJSON_GetObjectItemCaseSensitive(json, "members"))
+    cJSON_ArrayForEach(member, tree_get(json, "members"))
     {
         good = good && read_member(member, &peer);
         if (good && used + strlen(peer.raft_addr) + 2 < META_TEXT_MAX)
@@ -104,14 +104,14 @@ struct refusal {
 
 static void copy_text(const cJSON *object, const char *name, char *out, size_t size)
 {
-    const char *text = answer_text(object, name);
+    const char *text = tree_text(object, name);
     snprintf(out, size, "%s", text != NULL ? text : "");
 }
 
 static void read_refusal(const struct http_client_response *response, struct refusal *out)
 {
     cJSON *json = cJSON_ParseWithLength((const char *)response->body->data, response->body->size);
-    const cJSON *error = cJSON_GetObjectItemCaseSensitive(json, "error");
+    const cJSON *error = tree_get(json, "error");
     out->failure = response->failure;
     copy_text(error, "code", out->code, sizeof out->code);
     copy_text(error, "message", out->message, sizeof out->message);
@@ -252,13 +252,12 @@ static bool awaits_same_members(const cJSON *whois, const struct identity *ident
 {
     char members[META_TEXT_MAX] = "";
     const cJSON *item;
-    cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(whois, "first_members"))
+    cJSON_ArrayForEach(item, tree_get(whois, "first_members"))
     {
         if (cJSON_IsString(item))
             text_append(members, sizeof members, ",", item->valuestring);
     }
-    return cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(whois, "bootstrapping")) &&
-           strcmp(members, identity->members) == 0;
+    return tree_is_true(whois, "bootstrapping") && strcmp(members, identity->members) == 0;
 }
 
 /* After any other answer it keeps the id of its flags, and is refused like any node. */

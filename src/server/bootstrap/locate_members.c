@@ -85,7 +85,7 @@ static void note_address(struct locator *locator, struct bufferevent *connection
 
 static void greet_unknown_members(struct node *node, const cJSON *whois)
 {
-    const cJSON *members = cJSON_GetObjectItemCaseSensitive(whois, "members");
+    const cJSON *members = tree_get(whois, "members");
     for (int i = 0; i < MEMBERS_MAX; i++) {
         const cJSON *member = cJSON_GetArrayItem(members, i);
         const char *raft_addr = answer_raft_addr(member);
@@ -161,7 +161,7 @@ static void on_reply(void *arg, const struct http_client_response *response)
     if (response->status != 200)
         return;
     cJSON *json = cJSON_ParseWithLength((const char *)response->body->data, response->body->size);
-    const char *join = answer_text(json, "join");
+    const char *join = tree_text(json, "join");
     const char *raft_addr = answer_raft_addr(json);
     if (join != NULL && answer_id(json, "ticket", &request->ticket)) {
         relay_question(request, response->connection, join);

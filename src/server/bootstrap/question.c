@@ -63,20 +63,15 @@ void question_reply(struct http_request *request, struct json *json)
     json_fini(json);
 }
 
-const char *answer_text(const cJSON *object, const char *name)
-{
-    return cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(object, name));
-}
-
 const char *answer_raft_addr(const cJSON *object)
 {
-    const char *text = answer_text(object, "raft_addr");
+    const char *text = tree_text(object, "raft_addr");
     return text != NULL && address_valid(slice_text(text)) ? text : NULL;
 }
 
 bool answer_id(const cJSON *object, const char *name, uint64_t *out)
 {
-    const char *text = answer_text(object, name);
+    const char *text = tree_text(object, name);
     return text != NULL && text_read_id(slice_text(text), out);
 }
 

@@ -14,8 +14,7 @@
 
 #include <holdfast/http_client.h>
 #include <holdfast/json.h>
-
-#include <cjson/cJSON.h>
+#include <holdfast/json_tree.h>
 
 #define QUESTION_STATUS_HEADER "Holdfast-Status"
 
@@ -55,7 +54,6 @@ void question_refuse(struct http_request *request);
 void question_reply(struct http_request *request, struct json *json);
 
 /* Members of a response.  NULL or false: missing or invalid. */
-const char *answer_text(const cJSON *object, const char *name);
 const char *answer_raft_addr(const cJSON *object);
 bool answer_id(const cJSON *object, const char *name, uint64_t *out);
 /* Whether the other side's certificate names the host of this address. */

@@ -14,8 +14,7 @@
 #include <stdlib.h>
 
 enum {
-    WORK_SWEEP = WORK_ROW_MIN, /* to queue one change, or to delete one */
-    PAGE_SIZE_USUAL = 4096,
+    WORK_SWEEP = WORK_ROW_MIN,    /* to queue one change, or to delete one */
     SWEEP_QUEUE_MAX = 256 * 1024, /* 4 MiB; beyond that, the oldest are deleted early */
 };
 
@@ -224,8 +223,7 @@ static enum err delete_oldest(struct mvcc *mvcc, uint64_t *work)
     struct slice position =
         position_encode((struct kv_position){ change.revision, change.sub }, buf);
     /* The flush reads each page that it frees. */
-    uint64_t pages =
-        mvcc->tables.store->exceeds_memory ? (uint64_t)change.size / PAGE_SIZE_USUAL : 0;
+    uint64_t pages = mvcc->tables.store->exceeds_memory ? (uint64_t)change.size / PAGE_BYTES : 0;
     mvcc_spend(mvcc, work, WORK_SWEEP * (1 + pages));
     enum err err = change.is_tombstone ? forget_deleted(mvcc, position, work) : OK;
     mvcc->tables.open.swept_bytes = change.size;

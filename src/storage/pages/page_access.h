@@ -2,11 +2,9 @@
 #ifndef STORAGE_PAGES_PAGE_ACCESS_H
 #define STORAGE_PAGES_PAGE_ACCESS_H
 
-#include <holdfast/blob.h>
+#include <holdfast/storage.h>
 
 #include <lmdb.h>
-
-enum { PAGE_BYTES = 4096 }; /* the usual size, for estimates */
 
 /* The largest value that takes only one page. */
 uint32_t page_capacity(uint32_t page_size);

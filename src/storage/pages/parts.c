@@ -186,9 +186,9 @@ static void request_pages(MDB_cursor *cursor, const void *id, struct readahead *
 /* A scan mostly continues in the next page, where the processor does not look ahead by itself. */
 static void prefetch_next_page(MDB_val part)
 {
-    enum { CACHE_LINE = 64, USUAL_PAGE = 4096 };
+    enum { CACHE_LINE = 64 };
     for (size_t at = 0; at < part.mv_size; at += CACHE_LINE)
-        __builtin_prefetch((const char *)part.mv_data + USUAL_PAGE + at);
+        __builtin_prefetch((const char *)part.mv_data + PAGE_BYTES + at);
 }
 
 struct blob *parts_read(MDB_txn *txn, MDB_dbi dbi, const void *id, struct parts_reader *reader)

@@ -1,6 +1,6 @@
 /* readahead.c - does what MDB_NORDAHEAD does, for an environment that is open already, and
- * requests pages before they are needed.  The leaves of a table lie all over the file, so the tree
- * tells which come next.  All of it is advice, so errors do not matter. */
+ * requests pages before they are needed.  A table's leaves are scattered over the file, so the next
+ * ones are found through the tree.  These calls are only hints, so their errors are ignored. */
 #include "readahead.h"
 #include "cold_pages.h"
 #include "page_format.h"

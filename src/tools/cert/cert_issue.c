@@ -41,7 +41,7 @@ static void cert_path(char out[CERT_PATH_MAX], const char *dir, const char *name
         snprintf(out, CERT_PATH_MAX, "%.3800s/%s.%s", dir, name, ending);
 }
 
-/* NULL: there is none. */
+/* NULL if the file is missing or invalid. */
 static X509 *cert_read(const char *path)
 {
     FILE *file = fopen(path, "re");

@@ -216,7 +216,7 @@ static const char *kind_name(const struct decoded *decoded)
         return "lease";
     return type == COMMAND_BACKUP_VERIFIED ? "backup"
            : type == COMMAND_IMPORT        ? "import"
-           : type == COMMAND_LIMITS        ? "window"
+           : type == COMMAND_LIMITS        ? "limits"
            : type == COMMAND_COMPACT       ? "compact"
            : type == COMMAND_TIME          ? "time"
            : type == COMMAND_JUMP          ? "jump"
@@ -271,7 +271,8 @@ static void write_auth(FILE *out, const struct command *command)
         fprintf(out, "compact at revision %" PRIu64, command->revision);
         break;
     case COMMAND_LIMITS:
-        fprintf(out, "window %" PRIu64 ", quota %" PRIu64, command->charge_limit, command->quota);
+        fprintf(out, "charge limit %" PRIu64 ", quota %" PRIu64, command->charge_limit,
+                command->quota);
         break;
     case COMMAND_BACKUP_VERIFIED:
         fputs("a backup was verified", out);
@@ -295,7 +296,7 @@ static void write_auth_json(struct json *json, const struct command *command)
     else if (command->type == COMMAND_IMPORT)
         json_u64(json, "import_bytes", command->import.items.size);
     else if (command->type == COMMAND_LIMITS)
-        json_u64(json, "window", command->charge_limit);
+        json_u64(json, "charge_limit", command->charge_limit);
     else if (command->type == COMMAND_JUMP)
         json_u64(json, "min_revision", command->revision);
     else if (command->type == COMMAND_DELETE_ROLE || command->type == COMMAND_DELETE_TOKEN)

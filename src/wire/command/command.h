@@ -8,7 +8,7 @@
 
 /* ---- command_header.c: the optional header of a command */
 
-struct command_header { /* zeros: there is none */
+struct command_header { /* all zero for a command without one */
     bool has_identity;
     uint64_t token;
     uint32_t generation;

@@ -107,7 +107,7 @@ class Inspect(NodeWithKeys):
         entries = lines("inspect", "log", self.where)
         self.assertEqual([entry["index"] for entry in entries],
                          list(range(self.status["log_first_index"], self.status["log_last_index"] + 1)))
-        self.assertEqual({entry["kind"] for entry in entries}, {"members", "announce", "window", "program"})
+        self.assertEqual({entry["kind"] for entry in entries}, {"members", "announce", "limits", "program"})
         sets = {op.get("key", op.get("key_b64")): op for entry in entries for op in entry.get("ops", ())}
         self.assertEqual(sets["key3"], {"op": "set", "key": "key3", "value": "value-0003"})
         binary = sets[base64.b64encode(BINARY).decode()]

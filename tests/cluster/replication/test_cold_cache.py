@@ -67,6 +67,15 @@ class LargerThanMemory(unittest.TestCase):
         def list_page():
             self.assertEqual(ask(node, "GET", "/kv?prefix=small/&limit=900").body.count(small.encode()), 900)
 
+        def put_many():
+            """More cold leaves than are fetched ahead at once, and values around the largest size that is."""
+            sets = [{"type": "set", "key": key, "value": value} for key, value in many.items()]
+            self.assertEqual(ask(node, "POST", "/batch", {"operations": sets}).status, 200)
+
+        def list_mixed():
+            listed = {kv["key"]: kv["value"] for kv in ask(node, "GET", "/kv?prefix=small/000&limit=900").json()["kvs"]}
+            self.assertEqual(listed, {key: many.get(key, small) for key in (f"small/000{i:03}" for i in range(200))})
+
         def cost(read):
             """With a cold cache: (faults, bytes)."""
             node.stop()
@@ -81,6 +90,7 @@ class LargerThanMemory(unittest.TestCase):
             return faults, size
 
         small = "x" * 1000
+        many = {f"small/{i // 5:03}{i % 5 * 40:03}": "y" * (16383 + i if i < 3 else 10) for i in range(900)}
         with Cluster(1, "--memory=64MiB") as cluster:
             node = cluster.wait_ready()
             self.assertEqual(ask(node, "PUT", "/kv/large", {"value": VALUE}).status, 200)
@@ -105,6 +115,8 @@ class LargerThanMemory(unittest.TestCase):
             for i in range(90): # now the values of adjacent keys are far apart
                 self.assertEqual(ask(node, "POST", "/batch", {"operations": sets[i::90]}).status, 200)
             wait_for("the values of a list are fetched ahead", lambda: cost(list_page) and prefetched_bytes(node) > 0)
+            cost(put_many)
+            cost(list_mixed)
 
 
 class ColdCache(unittest.TestCase):

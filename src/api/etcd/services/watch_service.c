@@ -140,7 +140,7 @@ static bool next_event(const struct event_format *format, const struct kv_page *
     return false;
 }
 
-/* The revision of the first change that passes the filters; UINT64_MAX: there is none. */
+/* The revision of the first change that passes the filters, or UINT64_MAX if none does. */
 static uint64_t events_first_revision(const struct event_format *format,
                                       const struct kv_page *changes)
 {
