@@ -8,6 +8,7 @@
  * A lock's key can be deleted while its lease lives, so each renewal also checks the key. */
 #include "internal.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/json_tree.h>
 
 #include <inttypes.h>
@@ -39,11 +40,6 @@ struct holdfast_lease {
     bool stopped;      /* closed or lost */
     uint64_t until_ms; /* 0: revoked */
 };
-
-static uint64_t min_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 /* ---- renewing */
 

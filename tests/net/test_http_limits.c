@@ -491,7 +491,7 @@ END_TEST
 
 START_TEST(a_pipelined_byte_does_not_keep_the_buffer_of_the_last_body)
 {
-    enum { SIZE = 500000, CONNECTIONS = 8 };
+    enum { SIZE = 500000 };
     static const char head[] = POST("/hold", "500000", "");
     static char body_and_a_byte[SIZE + 1] = { [SIZE] = 'G' };
     int fds[CONNECTIONS];
