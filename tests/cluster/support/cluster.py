@@ -40,8 +40,6 @@ PATIENCE = float(os.environ.get("HOLDFAST_PATIENCE", "1"))
 
 # Half of the tests have HTTP threads, as nodes on larger machines do.  The name of the test decides, not this machine.
 os.environ.setdefault("HOLDFAST_HTTP_THREADS", str(zlib.crc32(os.path.basename(sys.argv[0]).encode()) % 2 * 2))
-# `holdfast lock` exits at once when it has lost its lock, without joining its threads.
-os.environ.setdefault("TSAN_OPTIONS", f"report_thread_leaks=0 suppressions='{TOP}/tests/tsan_suppressions.txt'")
 
 # A process that waits for a CPU for longer than the default election timeout must not cause an election.
 if PATIENCE > 1:
