@@ -4,6 +4,8 @@
 #include "src/http/server_state.h"
 #include "src/peer/transport.h"
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/socket.h>
 
@@ -423,39 +425,22 @@ START_TEST(large_frames_arrive_intact_in_messages_within_the_size_limit)
 }
 END_TEST
 
-static int by_value(const void *a, const void *b)
-{
-    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-    return x < y ? -1 : x > y;
-}
-
-static uint64_t median_round_us(size_t size, bool pairs)
-{
-    enum { ROUNDS = 41 };
-    uint64_t times[ROUNDS];
-    struct network *network = transport_network(nodes[0].transport);
-    for (int i = 0; i < ROUNDS; i++) {
-        uint32_t responses = nodes[0].responses;
-        uint64_t start = clock_monotonic_us();
-        if (pairs) /* a frame that is lent and a small one that is copied: two writes */
-            network->ops->send(network, nodes[1].id, LANE_BULK, false, frame_of("x", size));
-        network->ops->send(network, nodes[1].id, LANE_BULK, false, frame_of("?", pairs ? 1 : size));
-        WAIT(nodes[0].responses, responses + 1);
-        times[i] = clock_monotonic_us() - start;
-    }
-    qsort(times, ROUNDS, sizeof times[0], by_value);
-    return times[ROUNDS / 2];
-}
-
-/* What a delayed acknowledgement costs would stand out: 40 ms against a fraction of one. */
+/* With Nagle's algorithm, a small frame may wait 40 ms for the delayed acknowledgement of the last. */
 START_TEST(no_round_trip_waits_for_a_delayed_tcp_ack)
 {
-    uint64_t small = median_round_us(20, false);
-    uint64_t medium = median_round_us(20 * 1000, true);
-    uint64_t large = median_round_us(100 * 1000, true);
-    ck_assert_msg(medium < 30 * small + 1000 && large < 60 * small + 1000,
-                  "median rounds: %llu, %llu, %llu us", (unsigned long long)small,
-                  (unsigned long long)medium, (unsigned long long)large);
+    int ends = 0;
+    send_text(&nodes[0], &nodes[1], LANE_BULK, false, "?");
+    WAIT(nodes[0].responses, 1);
+    for (int fd = 3; fd < 1024; fd++) {
+        struct sockaddr_storage peer;
+        int is_on;
+        if (getpeername(fd, (struct sockaddr *)&peer, &(socklen_t){ sizeof peer }) != 0 ||
+            getsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &is_on, &(socklen_t){ sizeof is_on }) != 0)
+            continue;
+        ck_assert_msg(is_on, "descriptor %d lacks TCP_NODELAY", fd);
+        ends++;
+    }
+    ck_assert_int_ge(ends, 2);
 }
 END_TEST
 
