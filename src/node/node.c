@@ -687,6 +687,7 @@ enum err node_new(const struct node_config *config, const struct node_host *host
     node->stateless = state->damaged;
     node->snapshots = snapshots;
     node->network = network;
+    node->peers = memory_new_array(PEERS_MAX, sizeof *node->peers);
     node->on_step = on_step;
     node->complete = status_complete;
     node->on_admission = on_admission;

@@ -54,8 +54,6 @@ static bool evict_if_full(struct node *node)
 
 struct peer *peers_add(struct node *node, raft_id id, const char *raft_addr)
 {
-    if (node->peers == NULL)
-        node->peers = memory_new_array(PEERS_MAX, sizeof *node->peers);
     if (!evict_if_full(node))
         return NULL;
     struct peer *peer = &node->peers[node->n_peers++];

@@ -17,8 +17,8 @@ struct crash_shared {
     unsigned die_at;       /* the step, from 1; 0: never */
     bool power_loss;
     uint64_t seed;         /* of what a power loss keeps */
-    int fail_flush;        /* errno that each fdatasync of the child returns; 0: none */
-    int fail_write;        /* errno that each pwrite and writev of a page or more returns */
+    atomic_int fail_flush; /* errno that each fdatasync of the child returns; 0: none */
+    atomic_int fail_write; /* errno that each pwrite and writev of a page or more returns */
     atomic_uint no_space;   /* number of fallocate calls that fail with ENOSPC */
     atomic_uint steps;     /* passed so far */
     char where[64];        /* the step at which it died */
