@@ -364,7 +364,7 @@ void client_print_rows(const cJSON *rows, size_t columns, const char *const *hea
 {
     struct table table = { .columns = columns };
     char cells[TABLE_COLUMNS_MAX][TABLE_CELL_MAX];
-    const char *row[TABLE_COLUMNS_MAX];
+    const char *row[TABLE_COLUMNS_MAX] = { 0 };
     const cJSON *object;
     table_add(&table, headings);
     cJSON_ArrayForEach(object, rows)

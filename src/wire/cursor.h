@@ -48,7 +48,7 @@ static inline struct slice read_slice(struct reader *reader, size_t size)
 static inline uint64_t read_number(struct reader *reader, size_t size)
 {
     const unsigned char *bytes = read_bytes(reader, size);
-    return bytes != NULL ? little_endian_get(bytes, size) : 0;
+    return reader->bad ? 0 : little_endian_get(bytes, size);
 }
 
 static inline uint8_t read_u8(struct reader *reader)

@@ -311,7 +311,7 @@ static void upgrade(int fd)
 START_TEST(hostile_requests_for_calls_cause_one_call_at_a_time)
 {
     static const unsigned char request[] = { 0, 200, ANSWER_ECHO + 1, ANSWER_CALL + LANE_BULK, 8, 7, 6, 5, 4, 3, 2, 1 };
-    static const char *const endings[] = { "\xff\xff\xff\xff", "\x03\x00\x00\x00" "abc", "\x10" };
+    static const char *const endings[] = { "\xff\xff\xff\xff", "\x03\x00\x00\x00xyz", "\x10" };
     unsigned char flood[1000 * sizeof request];
     char got[64];
     uint16_t port;

@@ -92,7 +92,7 @@ START_TEST(a_range_and_the_index_allow_what_each_key_allows)
     for (int round = 0; round < 400; round++) {
         enum auth_access access = round % 2 ? ACCESS_READ : ACCESS_WRITE;
         for (uint32_t i = 0; i < role.n; i++)
-            role.permissions[i] = (struct auth_permission){ .scope = scopes[rand_r(&seed) % 3], .access = 1 + rand_r(&seed) % 3,
+            role.permissions[i] = (struct auth_permission){ .scope = scopes[rand_r(&seed) % 3], .access = 1 + (unsigned)rand_r(&seed) % 3,
                 .key = named[(size_t)rand_r(&seed) % n_named], .end = named[(size_t)rand_r(&seed) % n_named] };
         auth_index_init(&index, &rights, access);
         for (size_t from = 1; from < n; from++) {
