@@ -494,19 +494,18 @@ START_TEST(a_pipelined_byte_does_not_keep_the_buffer_of_the_last_body)
     enum { SIZE = 500000 };
     static const char head[] = POST("/hold", "500000", "");
     static char body_and_a_byte[SIZE + 1] = { [SIZE] = 'G' };
-    int fds[CONNECTIONS];
+    size_t heap[2]; /* without and with the byte */
     fixture_restart(HELD);
-    size_t heap = heap_bytes();
-    for (int i = 0; i < CONNECTIONS; i++) {
-        fds[i] = tool_connect(port);
-        ck_assert(tool_send_text(base, fds[i], head) && tool_send(base, fds[i], body_and_a_byte, SIZE + 1));
-        wait_held((uint32_t)i + 1);
-        reply(held[i], 200, slice_text("done"));
-        tool_read(base, fds[i], got, sizeof got, "done", WAIT_MS, NULL);
+    int fd = tool_connect(port);
+    for (uint32_t ahead = 0; ahead < 2; ahead++) {
+        ck_assert(tool_send_text(base, fd, head) && tool_send(base, fd, body_and_a_byte, SIZE + ahead));
+        wait_held(ahead + 1);
+        reply(held[ahead], 200, slice_text("done"));
+        tool_read(base, fd, got, sizeof got, "done", WAIT_MS, NULL);
+        heap[ahead] = heap_bytes();
     }
-    ck_assert_uint_lt(heap_bytes(), heap + CONNECTIONS * 8192);
-    for (int i = 0; i < CONNECTIONS; i++)
-        close(fds[i]);
+    ck_assert_uint_lt(heap[1], heap[0] + 32 * 1024);
+    close(fd);
     wait_open(0);
 }
 END_TEST
