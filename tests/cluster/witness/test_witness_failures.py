@@ -139,8 +139,10 @@ class Processes(unittest.TestCase):
         self.assertIn("holdfast recover", a.get("key").json()["error"]["hint"])
         wait_for("doctor names the loss", lambda: "only copy of acknowledged writes" in doctor_problems(b))
         self.assertNotRegex(run("doctor", f"--endpoints={b.url}").stdout, "the network|start all members")
+        a.pause() # a digest check at its last index would stop the other node, too
         for _ in range(100): # now only a snapshot would bring the first node up to date
-            b.put("key", b"other")
+            self.assertEqual(b.put("key", b"other").status, 200)
+        a.resume()
         wait_for("the leader has compacted", lambda: b.status()["log_first_index"] > a.status()["log_last_index"] + 1)
         wait_for("it follows", lambda: a.status()["leader"])
         for node in self.cluster.nodes:
