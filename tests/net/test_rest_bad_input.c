@@ -33,7 +33,7 @@ static void tear_down(void)
     rest_expect(response, 200);
     ck_assert_double_eq(rest_number(response, "count"), 1);
     ck_assert_double_eq(rest_number(response, "revision"), 2);
-    ck_assert(api_idle(rest.server));
+    rest_until_idle(&rest);
     rest_fini(&rest);
     one_node_free(one);
 }

@@ -353,6 +353,7 @@ class Page(unittest.TestCase):
     def until(self, who, read, expected):
         with contextlib.suppress(AssertionError):
             wait_for(who, lambda: read() == expected, 60, 0.1)
+            return # a second look may find the console empty: it reloads its view when a leader returns
         got = read()
         self.assertTrue(got == expected, f"{who} has {[name[:50] for name in got[:9]]}, {len(got)} in all; "
                                          f"expected: {[name[:50] for name in expected[:9]]}, {len(expected)} in all")
