@@ -136,12 +136,29 @@ int file_sync_directory(const char *path)
     return code;
 }
 
+bool file_is_replaceable(const char *path, char *why)
+{
+    struct stat found;
+    if (lstat(path, &found) != 0 || S_ISREG(found.st_mode))
+        return true; /* if the path cannot be examined, writing to it reports the reason */
+    const char *kind = S_ISLNK(found.st_mode)    ? "a symbolic link"
+                       : S_ISDIR(found.st_mode)  ? "a directory"
+                       : S_ISFIFO(found.st_mode) ? "a pipe"
+                       : S_ISSOCK(found.st_mode) ? "a socket"
+                                                 : "a device";
+    return reject(why, "%.500s is %s, not a regular file, and was not replaced; %s", path, kind,
+                  S_ISLNK(found.st_mode) ? "name the file that it points to, or remove the link"
+                                         : "name a regular file");
+}
+
 bool file_write_whole(const char *path, const void *data, size_t size, unsigned mode, bool replace,
                       char *why)
 {
     char draft[PATH_SIZE_MAX];
     if (snprintf(draft, sizeof draft, "%s.new.XXXXXX", path) >= (int)sizeof draft)
         return reject(why, "the path %.100s... is too long", path);
+    if (replace && !file_is_replaceable(path, why))
+        return false;
     int fd = mkostemp(draft, O_CLOEXEC);
     if (fd < 0)
         return reject(why, "cannot create %s: %s", draft, shortage_strerror(errno, draft));

@@ -2,6 +2,8 @@
  * script on standard input. */
 #include "session.h"
 
+#include <holdfast/secret_file.h>
+
 #include <editline/readline.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -21,9 +23,12 @@ static struct holdfast_result *completion_keys;
  * only its owner can read it. */
 static bool history_path(char *path, size_t size)
 {
+    char why[WHY_MAX];
     const char *home = getenv("HOME");
     if (home == NULL || home[0] != '/' ||
         (size_t)snprintf(path, size, "%s/.holdfast_history", home) >= size)
+        return false;
+    if (!file_is_replaceable(path, why))
         return false;
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (fd < 0)

@@ -130,7 +130,7 @@ static bool choose_ports(struct demo *demo)
         if (!hold_port(demo, &demo->nodes[i].http_port) ||
             !hold_port(demo, &demo->nodes[i].raft_port))
             return false;
-    file = fopen(path, "we");
+    file = fopen(path, "wxe");
     if (file == NULL)
         return print_error("cannot write", path);
     for (unsigned i = 0; i < demo->n_nodes; i++) {
