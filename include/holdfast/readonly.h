@@ -56,6 +56,9 @@ MUST_CHECK enum err readonly_rows(struct readonly *readonly, readonly_row_fn *fn
 /* The same without LMDB, for a file that may be damaged: the sound rows that can be reached.  They
  * live only during the call. */
 void directory_scan_rows(const char *path, enum readonly_env which, readonly_row_fn *fn, void *arg);
+/* ERR_FOREIGN, with advice in `message`: a sound row of the log or the state names a format or a
+ * cluster version that this program does not support.  Reads as directory_scan_rows does. */
+MUST_CHECK enum err directory_scan_versions(const char *path, char *message);
 /* ERR_CORRUPT, with details in `message`: such a row is damaged or missing. */
 MUST_CHECK enum err readonly_verify_meta(struct readonly *readonly, char *message);
 /* One such row; false if absent, or not text shorter than `size` bytes. */

@@ -1,6 +1,8 @@
 /* directory_scan.c - lists the contents of a data directory, and finds the process that holds its
  * lock, without changing or locking anything. */
 #include "../files.h"
+#include "../format_version.h"
+#include "../meta_rows.h"
 #include "../pages/page_check.h"
 #include "../snapshot/snapshot_swap.h"
 #include "../value_checksum.h"
@@ -109,4 +111,36 @@ void directory_scan_rows(const char *path, enum readonly_env which, readonly_row
     enum err ignored = pages_check(fd, &visitor);
     (void)ignored;
     close(fd);
+}
+
+/* ---- versions */
+
+struct versions {
+    char format[META_TEXT_MAX], cluster[META_TEXT_MAX]; /* "": no sound row was found */
+};
+
+static bool note_version(void *arg, struct slice key, struct slice text)
+{
+    struct versions *versions = arg;
+    char *copy = slice_equal(key, slice_text("format"))               ? versions->format
+                 : slice_equal(key, slice_text(META_CLUSTER_VERSION)) ? versions->cluster
+                                                                      : NULL;
+    if (copy != NULL)
+        snprintf(copy, META_TEXT_MAX, "%.*s", (int)text.size, (const char *)text.data);
+    return true;
+}
+
+static enum err check_versions(const char *path, enum readonly_env which, char *message)
+{
+    struct versions found = { 0 };
+    const char *ours = which == READONLY_LOG ? LOG_FORMAT : STATE_FORMAT;
+    directory_scan_rows(path, which, note_version, &found);
+    return format_check(path, ours, found.format[0] != '\0' ? found.format : ours, found.cluster,
+                        message);
+}
+
+enum err directory_scan_versions(const char *path, char *message)
+{
+    enum err err = check_versions(path, READONLY_LOG, message);
+    return err == OK ? check_versions(path, READONLY_STATE, message) : err;
 }

@@ -248,6 +248,12 @@ int doctor_offline(struct report *report, const char *path)
     enum err err = directory_scan(path, &check.directory, message);
     if (err != OK)
         return usage_error("%s", message);
+    /* Another version may lay out any part differently.  The checks below would call that damage,
+     * and their advice would replace a sound directory. */
+    if (directory_scan_versions(check.path, message) != OK) {
+        problem(report, "version", "", "nothing was checked, because %s", message);
+        return report_end(report);
+    }
     prepare_advice(&check);
     check_layout(&check);
     if (!check.is_witness) /* its files do not grow */

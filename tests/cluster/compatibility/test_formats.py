@@ -11,7 +11,7 @@ import unittest
 
 from support import ram_disk
 from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, Connection, ask, main
-from support.commands import backup, output_of, restore
+from support.commands import backup, output_of, restore, run
 from support.peer_protocol import FORMAT_VERSION, Body, checksum, envelope, xxhash
 
 setUpModule = ram_disk.use_in_module
@@ -65,6 +65,20 @@ class Files(unittest.TestCase):
             pathlib.Path(file + ".later").write_bytes(header + checksum(header) + bytes(480))
             self.refused_untouched(cluster.directory, f"backup format {newest + 1}.*or a later one",
                                    "restore", file + ".later", f"--data-dir={cluster.directory}/other")
+
+    def test_doctor_does_not_judge_a_later_version_by_the_rules_of_this_one(self):
+        with Cluster(1, environment=PATIENT) as cluster:
+            node, _ = stopped_with_backup(cluster)
+            for i, (name, row, text) in enumerate([("log", "format", "holdfast-log 999"), ("state", "format", "holdfast-state 999"),
+                                                   ("state", "cluster_version", "999")]):
+                copy = shutil.copytree(node.data, f"{cluster.directory}/copy{i}")
+                set_row(f"{copy}/{name}", row, text)
+                for environment, table in ("log", "log"), ("state", "leases"), ("state", "meta"):
+                    subprocess.run(["mdb_load", "-T", "-s", table, f"{copy}/{environment}"], text=True, check=True,
+                                   capture_output=True, input="a new kind\nof row\n")
+                done = run("doctor", f"--data-dir={copy}")
+                self.assertEqual(done.returncode, 1)
+                self.assertRegex(done.stdout, r"^problem +version: .*999.*the program that wrote it.*\n1 problem, 0 warnings\n$")
 
     def test_unknown_rows_of_meta_are_ignored(self):
         with Cluster(1, environment=PATIENT) as cluster:
