@@ -19,8 +19,9 @@ uint64_t checksums_xxh3(const struct checksums *sums);
 void checksums_sha256(const struct checksums *sums, char out[SHA256_TEXT_MAX]);
 void checksums_sha256_bytes(const struct checksums *sums, unsigned char out[SHA256_SIZE]);
 
-/* `<file>.sha256`, as `sha256sum -c` reads it in that directory; durable.  0 or errno. */
-int checksums_write(const char *file, const char *sha256);
+/* `<file>.sha256`, as `sha256sum -c` reads it in that directory; durable.  False with a message in
+ * `why` (WHY_MAX bytes). */
+bool checksums_write(const char *file, const char *sha256, char *why);
 /* Reads `<file>.sha256`.  0; ENOENT: missing; EINVAL: malformed; or errno. */
 int checksums_read(const char *file, char sha256[SHA256_TEXT_MAX]);
 /* SHA-256 of what is in the file now. 0 or errno. */

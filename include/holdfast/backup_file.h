@@ -6,6 +6,12 @@
 
 enum { BACKUP_MESSAGE_MAX = 2 * STORAGE_MESSAGE_MAX };
 
+/* Where a backup lies in the history of its data. */
+struct backup_position {
+    uint64_t timeline; /* see statemachine_timeline */
+    uint64_t revision;
+};
+
 struct backup_file {
     const char *path;
     struct snapshot_info info;
@@ -14,15 +20,27 @@ struct backup_file {
     struct statemachine *sm;      /* only to be read */
     struct moment oldest, latest; /* of its history */
     char message[BACKUP_MESSAGE_MAX]; /* after an error: what is wrong, and what to do */
+    /* After an error in the contents, the same without the path and the advice, such as "is cut
+     * off at byte 512"; otherwise "". */
+    char fault[STORAGE_MESSAGE_MAX];
     struct snapshot_file file;
 };
 
-/* Verifies all of the file first.  Borrows `path`.  ERR_CORRUPT: it is damaged, or no backup;
+/* The one check of a backup: `backup`, `doctor`, `restore` and `export` all accept the same files.
+ * Verifies all of the file first.  Borrows `path`.  ERR_CORRUPT: it is damaged, or no backup;
  * ERR_FOREIGN: it is from etcd, or from another version; ERR_IO: it cannot be read. */
 MUST_CHECK enum err backup_file_open(const char *path, struct backup_file *out);
 void backup_file_close(struct backup_file *backup); /* also after an error */
 /* Prints the message of that error, and returns the exit status. */
 int backup_file_fail(const struct backup_file *backup, enum err err);
+
+/* The part of that check that needs only the log index and term of a backup, which a node announces
+ * before it sends the file.  Returns NULL, or the fault. */
+const char *backup_file_check_index(uint64_t index, uint64_t term);
+
+/* Reads only the beginning of the file, and so does not notice damage further on.  False: it cannot
+ * be read, or does not begin like a backup in a format that this program knows. */
+bool backup_file_read_position(const char *path, struct backup_position *out);
 
 /* The revision that --at means in this backup; NULL: its latest.  ERR_BAD_REQUEST: it is no WHEN,
  * or the backup does not cover it. */

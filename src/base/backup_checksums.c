@@ -5,6 +5,7 @@
 #include <holdfast/hex.h>
 #include <holdfast/panic.h>
 #include <holdfast/secret_file.h>
+#include <holdfast/values.h>
 
 #include <errno.h>
 #include <fcntl.h>
@@ -73,39 +74,25 @@ void checksums_sha256(const struct checksums *sums, char out[SHA256_TEXT_MAX])
     hex_encode(slice_of(digest, sizeof digest), out);
 }
 
-static int sum_name(char out[SUMS_PATH_MAX], const char *file, const char *end)
+static int sum_name(char out[SUMS_PATH_MAX], const char *file)
 {
-    return snprintf(out, SUMS_PATH_MAX, "%s.sha256%s", file, end) < SUMS_PATH_MAX ? 0
-                                                                                  : ENAMETOOLONG;
+    return snprintf(out, SUMS_PATH_MAX, "%s.sha256", file) < SUMS_PATH_MAX ? 0 : ENAMETOOLONG;
 }
 
-int checksums_write(const char *file, const char *sha256)
+bool checksums_write(const char *file, const char *sha256, char *why)
 {
-    char name[SUMS_PATH_MAX], part[SUMS_PATH_MAX];
+    char name[SUMS_PATH_MAX], line[SHA256_TEXT_MAX + SUMS_PATH_MAX];
     const char *slash = strrchr(file, '/');
-    int code = sum_name(name, file, "");
-    if (code == 0)
-        code = sum_name(part, file, ".part");
-    if (code != 0)
-        return code;
-    (void)unlink(part); /* it may be a link, or another user's file */
-    FILE *out = fopen(part, "wxe");
-    if (out == NULL)
-        return errno;
-    fprintf(out, "%s  %s\n", sha256, slash != NULL ? slash + 1 : file);
-    if (fflush(out) != 0 || fsync(fileno(out)) != 0)
-        code = errno;
-    if (fclose(out) != 0 && code == 0)
-        code = errno;
-    if (code == 0 && rename(part, name) != 0)
-        code = errno;
-    return code == 0 ? file_sync_directory(file) : code;
+    if (sum_name(name, file) != 0)
+        return reject(why, "the path %.100s... is too long", file);
+    snprintf(line, sizeof line, "%s  %s\n", sha256, slash != NULL ? slash + 1 : file);
+    return file_write_whole(name, line, strlen(line), 0644, true, why);
 }
 
 int checksums_read(const char *file, char sha256[SHA256_TEXT_MAX])
 {
     char name[SUMS_PATH_MAX], line[SHA256_TEXT_MAX] = "";
-    int code = sum_name(name, file, "");
+    int code = sum_name(name, file);
     FILE *in = code == 0 ? fopen(name, "re") : NULL;
     if (in == NULL)
         return code != 0 ? code : errno;

@@ -1,29 +1,27 @@
 /* backup_command.c - holdfast backup: downloads a snapshot from any node into a file.
  *
  * The file appears under its name only when it is complete, verified and flushed.  Its SHA-256 goes
- * into a second file.  After that it is reported to the cluster, and old backups are deleted. */
+ * into a second file.  After that it is reported to the cluster, and old backups are deleted
+ * (backup_rotation.h). */
 #include "interrupt.h"
 #include "session.h"
 
 #include <holdfast/backup_checksums.h>
+#include <holdfast/backup_file.h>
+#include <holdfast/backup_folder.h>
+#include <holdfast/backup_rotation.h>
 #include <holdfast/clock.h>
 #include <holdfast/descriptors.h>
 #include <holdfast/json.h>
-#include <holdfast/node.h>
 #include <holdfast/secret_file.h>
 #include <holdfast/shortage.h>
-#include <holdfast/verify.h>
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <fnmatch.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 struct target {
@@ -34,8 +32,10 @@ struct target {
     struct holdfast_snapshot snapshot;
     char node[HOLDFAST_URL_MAX];
     uint64_t written;
-    int code; /* errno of what failed here; 0: nothing */
-    bool cut; /* standard output cannot be rewound */
+    const char *fault;               /* why the announced snapshot could not be restored; or NULL */
+    struct backup_position position; /* once the file is verified */
+    int code;                        /* errno of what failed here; 0: nothing */
+    bool cut;                        /* standard output cannot be rewound */
 };
 
 /* ---- the sink */
@@ -53,7 +53,10 @@ static bool on_begin(void *arg, const struct holdfast_snapshot *snapshot)
     target->written = 0;
     progress_line_clear();
     checksums_reset(target->sums);
-    return target->code == 0 && !target->cut;
+    /* Standard output cannot be verified afterwards, so it gets the check that needs no file. */
+    if (target->file == NULL)
+        target->fault = backup_file_check_index(snapshot->index, snapshot->term);
+    return target->code == 0 && !target->cut && target->fault == NULL;
 }
 
 static bool on_data(void *arg, const void *data, size_t size)
@@ -69,79 +72,7 @@ static bool on_data(void *arg, const void *data, size_t size)
     return true;
 }
 
-/* ---- a directory of backups, named after their time so that they sort by age */
-
-struct backup_folder {
-    int fd; /* locked */
-    const char *path;
-    char name[64], file[SUMS_PATH_MAX]; /* of the new backup, without and with `path` */
-};
-
-#define DIGITS3 "[0-9][0-9][0-9]"
-/* holdfast-20261225T093000.123Z.backup */
-#define NAME_PATTERN                                                                               \
-    "holdfast-[0-9][0-9]" DIGITS3 DIGITS3 "T" DIGITS3 DIGITS3 "." DIGITS3 "Z.backup"
-
-static int is_backup(const struct dirent *entry)
-{
-    return fnmatch(NAME_PATTERN, entry->d_name, 0) == 0;
-}
-
-static int is_unfinished(const struct dirent *entry)
-{
-    return fnmatch(NAME_PATTERN ".part", entry->d_name, 0) == 0;
-}
-
-static int newest_first(const struct dirent **a, const struct dirent **b)
-{
-    return strcmp((*b)->d_name, (*a)->d_name);
-}
-
-/* The checksum file goes first, so that none is ever left without its backup. */
-static int remove_backup(const struct backup_folder *folder, const char *name)
-{
-    char sum[NAME_MAX + 16];
-    snprintf(sum, sizeof sum, "%s.sha256", name);
-    bool good = (unlinkat(folder->fd, sum, 0) == 0 || errno == ENOENT) &&
-                unlinkat(folder->fd, name, 0) == 0;
-    return good ? 0 : errno;
-}
-
-/* Names that are later than the new one come from a clock that was wrong then, or is wrong now.
- * Either side may hold the good backups, so `spared` counts for each of them separately. */
-static int remove_oldest(const struct backup_folder *folder, int (*matches)(const struct dirent *),
-                         uint64_t spared, unsigned *removed)
-{
-    struct dirent **entries;
-    int n = scandir(folder->path, &entries, matches, newest_first), code = 0;
-    if (n < 0)
-        return errno;
-    uint64_t later = 0, earlier = 0;
-    for (int i = 0; i < n; i++) {
-        int order = strcmp(entries[i]->d_name, folder->name);
-        bool is_surplus = order != 0 && (order > 0 ? ++later : ++earlier) > spared;
-        if (is_surplus && code == 0 && (code = remove_backup(folder, entries[i]->d_name)) == 0)
-            ++*removed;
-        free(entries[i]);
-    }
-    free(entries);
-    return code;
-}
-
-static int choose_name(struct backup_folder *folder)
-{
-    uint64_t now_ms = clock_wall_ms();
-    time_t seconds = (time_t)(now_ms / 1000);
-    struct tm parts;
-    char when[32];
-    if (gmtime_r(&seconds, &parts) == NULL ||
-        strftime(when, sizeof when, "%Y%m%dT%H%M%S", &parts) == 0)
-        return EOVERFLOW;
-    snprintf(folder->name, sizeof folder->name, "holdfast-%s.%03uZ.backup", when,
-             (unsigned)(now_ms % 1000));
-    int size = snprintf(folder->file, sizeof folder->file, "%s/%s", folder->path, folder->name);
-    return size < (int)sizeof folder->file ? 0 : ENAMETOOLONG;
-}
+/* ---- taking turns */
 
 /* Some network file systems cannot lock; that counts as success. */
 static bool try_lock(int fd)
@@ -160,22 +91,6 @@ static void wait_for_lock(int fd, const char *path)
     fflush(stderr);
     while (!try_lock(fd))
         usleep(POLL_US);
-}
-
-/* Creates the directory if necessary, and removes what killed backups have left.  0 or errno. */
-static int open_folder(struct backup_folder *folder, const char *path)
-{
-    unsigned removed = 0;
-    *folder = (struct backup_folder){ .fd = -1, .path = path };
-    int code = mkdir(path, 0700) == 0 ? 0 : errno;
-    if (code != 0 && access(path, F_OK) != 0)
-        return code;
-    folder->fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (folder->fd < 0)
-        return errno;
-    wait_for_lock(folder->fd, path);
-    code = choose_name(folder);
-    return code == 0 ? remove_oldest(folder, is_unfinished, 0, &removed) : code;
 }
 
 /* ---- the file */
@@ -233,8 +148,22 @@ static void create_part(struct target *target)
     pthread_sigmask(SIG_SETMASK, &before, NULL);
 }
 
+/* Checks the backup's name, and the names of the two files that go with it. */
+static bool check_names(const char *file, char *why)
+{
+    static const char *const suffixes[] = { "", ".part", ".sha256" };
+    for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
+        char name[SUMS_PATH_MAX];
+        snprintf(name, sizeof name, "%s%s", file, suffixes[i]);
+        if (!file_is_replaceable(name, why))
+            return false;
+    }
+    return true;
+}
+
 static int open_target(struct target *target, const char *file, bool force)
 {
+    char why[WHY_MAX];
     struct stat found;
     target->fd = STDOUT_FILENO;
     if (strcmp(file, "-") == 0)
@@ -244,6 +173,8 @@ static int open_target(struct target *target, const char *file, bool force)
                    : COMMAND_OK;
     if (strpbrk(file, "\n\\") != NULL || strlen(file) > SUMS_PATH_MAX - 32)
         return usage_error("the file name is too long, or contains a backslash or a line break");
+    if (!check_names(file, why))
+        return usage_error("%s, or - for standard output", why);
     target->file = file;
     snprintf(target->part, sizeof target->part, "%s.part", file);
     while (force || lstat(file, &found) != 0) {
@@ -265,7 +196,7 @@ static int open_target(struct target *target, const char *file, bool force)
 /* Flushes the file, gives it its final name, and writes the checksum file. */
 static int finish_file(struct target *target, const char *sha256)
 {
-    char old[SUMS_PATH_MAX + 16];
+    char old[SUMS_PATH_MAX + 16], why[WHY_MAX];
     int code = fsync(target->fd) == 0 ? 0 : errno;
     snprintf(old, sizeof old, "%s.sha256", target->file);
     if (code == 0 && unlink(old) != 0 && errno != ENOENT)
@@ -274,9 +205,10 @@ static int finish_file(struct target *target, const char *sha256)
         code = errno;
     if (code == 0)
         code = file_sync_directory(target->file);
-    if (code == 0)
-        code = checksums_write(target->file, sha256);
-    return code == 0 ? COMMAND_OK : refuse_file("finish", target->file, code);
+    if (code != 0)
+        return refuse_file("finish", target->file, code);
+    return checksums_write(target->file, sha256, why) ? COMMAND_OK
+                                                      : command_fail(COMMAND_NOT_FOUND, "%s", why);
 }
 
 static int check(const struct target *target)
@@ -291,17 +223,55 @@ static int check(const struct target *target)
                         target->node, name);
 }
 
-/* As `restore` will: every block and row of the file. */
-static int verify(const struct target *target)
+static int refuse_copy(const struct target *target, const char *fault)
 {
-    struct verifier verifier;
-    verifier_init(&verifier, &node_state_checks);
-    enum err err = verify_snapshot(&verifier, target->part);
-    if (err == OK && verifier.info.checksum == target->snapshot.checksum)
-        return COMMAND_OK;
     return command_fail(COMMAND_NOT_FOUND,
                         "the copy from %s is not a valid backup: it %s; see: holdfast doctor",
-                        target->node, err != OK ? verifier.fault : "has changed on this disk");
+                        target->node, fault);
+}
+
+/* Opens the download as `restore` will, and notes its position. */
+static int verify(struct target *target)
+{
+    struct backup_file backup;
+    int status = COMMAND_OK;
+    if (backup_file_open(target->part, &backup) != OK)
+        status = backup.fault[0] != '\0' ? refuse_copy(target, backup.fault)
+                                         : command_fail(COMMAND_NOT_FOUND, "%s", backup.message);
+    else if (backup.info.checksum != target->snapshot.checksum)
+        status = refuse_copy(target, "has changed on this disk");
+    else
+        target->position =
+            (struct backup_position){ statemachine_timeline(backup.sm), backup.info.revision };
+    backup_file_close(&backup);
+    return status;
+}
+
+/* Completes a sentence about protected backups: "kept 3 backups ...". */
+static const char *const protections[] = {
+    [BACKUP_OTHER_TIMELINE] =
+        "from another timeline: this cluster does not descend from that data, "
+        "and may have started empty after losing it",
+    [BACKUP_LATER_REVISION] =
+        "with a later revision than the new one: the node that was asked lags "
+        "behind, or has lost writes",
+    [BACKUP_UNREADABLE] = "that this program cannot read; holdfast doctor --backup=FILE says why",
+};
+
+/* A job that always writes to the same file with --force must not lose the only good backup either,
+ * so the rule of the rotation applies.  A file that is not a backup is replaced as requested. */
+static int check_replaced_backup(const struct target *target)
+{
+    struct backup_position old;
+    if (!backup_file_read_position(target->file, &old))
+        return COMMAND_OK;
+    enum backup_fate fate = backup_rotation_compare(old, target->position);
+    if (fate == BACKUP_EXPIRED)
+        return COMMAND_OK;
+    return command_fail(COMMAND_NOT_FOUND,
+                        "%s was not replaced, because it is a backup %s; name another file, or "
+                        "remove that one first",
+                        target->file, protections[fate]);
 }
 
 /* The backup is good even if the cluster does not learn of it. */
@@ -354,9 +324,11 @@ static int fetch(struct session *session, struct target *target)
         holdfast_result_free(result);
         return check(target);
     }
-    if (target->code == 0 && !target->cut)
+    if (target->code == 0 && !target->cut && target->fault == NULL)
         return client_fail(session, result);
     holdfast_result_free(result);
+    if (target->fault != NULL)
+        return refuse_copy(target, target->fault);
     if (target->cut)
         return command_fail(COMMAND_NO_CLUSTER,
                             "the transfer was interrupted, so the output is not a valid backup; "
@@ -373,6 +345,8 @@ static int save(struct session *session, struct target *target)
     checksums_sha256(target->sums, sha256);
     if (status == COMMAND_OK && target->file != NULL)
         status = verify(target);
+    if (status == COMMAND_OK && target->file != NULL)
+        status = check_replaced_backup(target);
     if (status == COMMAND_OK && target->file != NULL)
         status = finish_file(target, sha256);
     if (status == COMMAND_OK)
@@ -392,7 +366,8 @@ static int save(struct session *session, struct target *target)
     return status;
 }
 
-static int back_up_to_file(struct session *session, const char *file)
+static int back_up_to_file(struct session *session, const char *file,
+                           struct backup_position *position)
 {
     struct target target = { .fd = -1 };
     unfinished = &target;
@@ -402,32 +377,91 @@ static int back_up_to_file(struct session *session, const char *file)
         status = save(session, &target);
     interrupt_restore();
     unfinished = NULL;
+    *position = target.position;
     return status;
 }
 
-/* Keeps the new backup and the --keep - 1 before it, and as many that are dated after it.  Files
- * with other names are never touched. */
-static int back_up_to_folder(struct session *session, const char *path)
+/* ---- a directory of backups */
+
+/* Says why the backups with this fate were kept, and how to remove them. */
+static void report_protected(const char *folder, const struct stored_backup *backups, size_t n,
+                             const enum backup_fate *fates, enum backup_fate fate)
 {
-    struct backup_folder folder;
-    unsigned removed = 0;
-    int code = open_folder(&folder, path), status = COMMAND_NOT_FOUND;
+    uint64_t count = 0;
+    for (size_t i = 0; i < n; i++)
+        count += fates[i] == fate;
+    if (count == 0)
+        return;
+    fflush(stdout);
+    fprintf(stderr, "holdfast: kept %s %s. If that data is no longer needed, run: rm",
+            COUNTED(count, "backup"), protections[fate]);
+    for (size_t i = 0; i < n; i++)
+        if (fates[i] == fate)
+            backup_folder_print_files(stderr, folder, backups[i].name);
+    fputc('\n', stderr);
+}
+
+static int rotate(const struct client_flags *flags, const char *folder,
+                  const struct stored_backup *newest)
+{
+    struct stored_backup *backups;
+    size_t n;
+    uint64_t removed = 0;
+    int code = backup_folder_list(folder, &backups, &n);
     if (code != 0)
-        refuse_file("use the directory", path, code);
-    else
-        status = back_up_to_file(session, folder.file);
-    if (status == COMMAND_OK &&
-        (code = remove_oldest(&folder, is_backup, session->flags.backups_kept - 1, &removed)) != 0)
-        status = refuse_file("delete an old backup in", path, code);
-    if (removed > 0 && !session->flags.json)
+        return refuse_file("list the backups in", folder, code);
+    enum backup_fate *fates = memory_grow(NULL, n + 1, sizeof *fates);
+    backup_rotation_decide(backups, n, newest, flags->backups_kept, fates);
+    for (size_t i = 0; i < n && code == 0; i++)
+        if (fates[i] == BACKUP_EXPIRED &&
+            (code = backup_folder_remove(folder, backups[i].name)) == 0)
+            removed++;
+    if (removed > 0 && !flags->json)
         printf("deleted %s\n", COUNTED(removed, "old backup"));
-    if (folder.fd >= 0)
-        close(folder.fd);
+    report_protected(folder, backups, n, fates, BACKUP_OTHER_TIMELINE);
+    report_protected(folder, backups, n, fates, BACKUP_LATER_REVISION);
+    report_protected(folder, backups, n, fates, BACKUP_UNREADABLE);
+    free(fates);
+    free(backups);
+    return code == 0 ? COMMAND_OK : refuse_file("delete an old backup in", folder, code);
+}
+
+/* Creates the directory if necessary, and waits for its lock.  Returns 0 or an errno. */
+static int lock_folder(const char *folder, int *fd)
+{
+    int code = mkdir(folder, 0700) == 0 ? 0 : errno;
+    if (code != 0 && access(folder, F_OK) != 0)
+        return code;
+    *fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (*fd < 0)
+        return errno;
+    wait_for_lock(*fd, folder);
+    return 0;
+}
+
+static int back_up_to_folder(struct session *session, const char *folder)
+{
+    struct stored_backup newest = { .is_readable = true };
+    char file[SUMS_PATH_MAX];
+    int fd = -1, code = lock_folder(folder, &fd);
+    if (code == 0)
+        code = backup_folder_remove_unfinished(folder);
+    if (code == 0)
+        code = backup_folder_new_name(clock_wall_ms(), newest.name);
+    if (code == 0 && snprintf(file, sizeof file, "%s/%s", folder, newest.name) >= (int)sizeof file)
+        code = ENAMETOOLONG;
+    int status = code == 0 ? back_up_to_file(session, file, &newest.position)
+                           : refuse_file("use the directory", folder, code);
+    if (status == COMMAND_OK)
+        status = rotate(&session->flags, folder, &newest);
+    if (fd >= 0)
+        close(fd);
     return status;
 }
 
 int client_backup(struct session *session, int argc, char **argv)
 {
+    struct backup_position position;
     struct stat found;
     (void)argc;
     if (session->flags.backups_kept > 0 && strcmp(argv[0], "-") == 0)
@@ -438,5 +472,5 @@ int client_backup(struct session *session, int argc, char **argv)
         return usage_error("%s is a directory: name a file, or say how many backups to keep in it "
                            "with --keep=N",
                            argv[0]);
-    return back_up_to_file(session, argv[0]);
+    return back_up_to_file(session, argv[0], &position);
 }

@@ -1,10 +1,12 @@
-/* backup_file.c - verifies and opens a backup for restore, doctor and export. */
+/* backup_file.c - verifies and opens a backup for backup, restore, doctor and export. */
 #include <holdfast/backup_checksums.h>
 #include <holdfast/backup_file.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
 #include <holdfast/node.h>
 #include <holdfast/readonly.h>
+#include <holdfast/row_stream.h>
+#include <holdfast/text.h>
 #include <holdfast/thread.h>
 #include <holdfast/verify.h>
 
@@ -94,11 +96,22 @@ static enum err check_sha256(struct backup_file *backup)
     return OK;
 }
 
+const char *backup_file_check_index(uint64_t index, uint64_t term)
+{
+    if (index == 0)
+        return "is from a node that had not received any data yet";
+    if (term == 0 || term > INDEX_OR_TERM_MAX || index > INDEX_OR_TERM_MAX)
+        return "has an impossible log index or term";
+    return NULL;
+}
+
 static enum err check_contents(struct backup_file *backup)
 {
     struct verifier verifier;
     verifier_init(&verifier, &node_state_checks);
     enum err err = snapshot_file_open(backup->path, &verifier, &backup->file);
+    if (err != OK)
+        snprintf(backup->fault, sizeof backup->fault, "%s", verifier.fault);
     if (verifier.unsupported)
         return fail(backup, ERR_FOREIGN, "the backup %s", verifier.fault);
     if (err == ERR_IO)
@@ -110,15 +123,11 @@ static enum err check_contents(struct backup_file *backup)
                     backup->path, verifier.fault);
     backup->info = verifier.info;
     backup->origin = verifier.origin;
-    if (backup->info.index == 0)
-        return fail(backup, ERR_CORRUPT,
-                    "%s is from a node that had not received any data yet; use another backup",
-                    backup->path);
-    if (backup->info.term == 0 || backup->info.term > INDEX_OR_TERM_MAX ||
-        backup->info.index > INDEX_OR_TERM_MAX)
-        return fail(backup, ERR_CORRUPT,
-                    "%s has an impossible log index or term; use another backup", backup->path);
-    return OK;
+    const char *fault = backup_file_check_index(backup->info.index, backup->info.term);
+    if (fault == NULL)
+        return OK;
+    snprintf(backup->fault, sizeof backup->fault, "%s", fault);
+    return fail(backup, ERR_CORRUPT, "%s %s; use another backup", backup->path, fault);
 }
 
 struct hashing {
@@ -182,6 +191,38 @@ int backup_file_fail(const struct backup_file *backup, enum err err)
 {
     return command_fail(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE, "%s%s",
                         backup->message, err == ERR_CORRUPT ? "; nothing was changed" : "");
+}
+
+/* ---- its position */
+
+/* The table `meta` comes first in a backup.  ERR_NOT_FOUND stops the decoder behind it. */
+static enum err take_position(void *arg, const struct stream_row *row)
+{
+    struct backup_position *position = arg;
+    bool is_valid = true;
+    if (row->table != TABLE_META)
+        return ERR_NOT_FOUND;
+    if (slice_equal(row->key, slice_text("timeline")))
+        is_valid = text_read_id(row->value, &position->timeline);
+    else if (slice_equal(row->key, slice_text("revision")))
+        is_valid = text_read_number(row->value, &position->revision);
+    return is_valid ? OK : ERR_CORRUPT;
+}
+
+bool backup_file_read_position(const char *path, struct backup_position *out)
+{
+    struct row_decoder decoder = { .take = take_position, .arg = out };
+    unsigned char bytes[ROW_STREAM_ALIGNMENT]; /* so no read goes past the end of the stream */
+    enum err err = OK;
+    *out = (struct backup_position){ .revision = 1 }; /* a state without writes lacks that row */
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd < 0)
+        return false;
+    for (ssize_t got; err == OK && !decoder.ended && (got = read(fd, bytes, sizeof bytes)) > 0;)
+        err = row_decoder_feed(&decoder, slice_of(bytes, (size_t)got));
+    close(fd);
+    row_stream_fini(&decoder.stream);
+    return err == ERR_NOT_FOUND || (err == OK && decoder.ended);
 }
 
 /* ---- its history */

@@ -1,12 +1,14 @@
 """The command line as a whole: commands, help, versions, and the manual that names every flag."""
+import contextlib
 import os
 import re
+import stat
 import subprocess
 import unittest
 
 from support import ram_disk
 from support.cluster import PATIENCE, PROGRAM, TOP, Cluster, SharedCluster, main, wait_for
-from support.commands import Program
+from support.commands import Program, run_on_terminal
 
 setUpModule = ram_disk.use_in_module
 
@@ -181,6 +183,40 @@ class Client(SharedCluster):
         for words in ["revert", "undone", f"--to={revision}"], ["compact", "--to=now"]:
             self.assertIn("would", self.output(*words, "--yes", "--dry-run"))
             self.assertNotIn("would", self.output(*words, "--yes"))
+
+    def test_no_command_replaces_anything_but_a_regular_file(self):
+        folder = os.path.join(self.cluster.directory, "files")
+        os.mkdir(folder)
+        for words in ["keygen", f"{folder}/key"], ["cert", "init", f"--dir={folder}"], ["cert", "issue", f"--dir={folder}", "a"]:
+            self.assertEqual(run(*words)[0], 0)
+        backup = ["backup", f"{folder}/b", "--force", f"--endpoints={self.cluster.nodes[0].url}"]
+        kinds = {"a symbolic link": lambda path: os.symlink(path + ".real", path), "a pipe": os.mkfifo}
+        if os.geteuid() == 0:
+            with contextlib.suppress(PermissionError): # a container may forbid it
+                os.mknod(f"{folder}/null", stat.S_IFCHR | 0o600, os.stat("/dev/null").st_rdev)
+                kinds["a device"] = lambda path: os.link(f"{folder}/null", path)
+        cases = [(name, kind, backup) for name in ("b", "b.part", "b.sha256") for kind in kinds]
+        cases += [(name, "a symbolic link", words) for name, words in (
+            ("key", ["keygen", "--add", f"{folder}/key"]), ("ca.crt", ["cert", "init", "--renew", f"--dir={folder}"]),
+            ("a.crt", ["cert", "issue", "--renew", f"--dir={folder}", "a"]), ("ca.crl", ["cert", "revoke", f"--dir={folder}", "a"]))]
+        for name, kind, words in cases:
+            with self.subTest(name, kind=kind):
+                path = f"{folder}/{name}"
+                if existed := os.path.exists(path):
+                    os.rename(path, path + ".real")
+                kinds[kind](path)
+                before = os.lstat(path).st_ino, sorted(os.listdir(folder))
+                code, _, errors = run(*words)
+                after = os.lstat(path).st_ino, sorted(os.listdir(folder))
+                os.unlink(path)
+                if existed:
+                    os.rename(path + ".real", path)
+                self.assertEqual((code, after), (2, before), errors)
+                self.assertIn(f"{path} is {kind}, not a regular file", errors)
+
+        os.mkfifo(f"{folder}/.holdfast_history") # opening it would block the shell
+        status, _ = run_on_terminal("shell", backup[-1], typed="get a\nquit\n", env={**os.environ, "HOME": folder, "TERM": "dumb"})
+        self.assertEqual(status, 0)
 
     def test_health_is_one_line(self):
         self.assertRegex(self.output("health"), r"\Ahttp://\S+ is healthy.*\n\Z")

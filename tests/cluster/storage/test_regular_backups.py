@@ -4,12 +4,14 @@ import http.server
 import os
 import pathlib
 import re
+import shutil
+import subprocess
 import threading
 import time
 import unittest
 
 from support.cluster import PROGRAM, STABLE_LEADER, TOP, Cluster, ask, main, metrics, series, wait_for
-from support.commands import Program, run
+from support.commands import Program, restore, run
 
 
 def last_backup(node):
@@ -86,8 +88,9 @@ class RegularBackups(unittest.TestCase):
             self.assertEqual(names(folder), with_sums(made[1:]))
             others = ["holdfast-2026.backup", "notes.txt"]
             future = "holdfast-29990101T000000.000Z.backup"
-            for name in *others, future, made[0] + ".part":
+            for name in *others, made[0] + ".part":
                 (folder / name).touch()
+            shutil.copy(folder / made[1], folder / future)
             before = [name for name in names(folder) if not name.endswith(".part")]
 
             good = ask(node, "GET", "/snapshot")
@@ -111,6 +114,77 @@ class RegularBackups(unittest.TestCase):
             self.assertIn("deleted 3 old backups", done.stdout)
             self.assertEqual(names(folder), sorted(others + with_sums([os.path.basename(done.stdout.split(": ")[0])])))
 
+    def rotate(self, node, folder):
+        """Backs up with --keep=1.  Returns the new backup's name, and the warnings."""
+        done = self.back_up(node.url, folder, "--keep=1", "--timeout=60s")
+        return os.path.basename(done.stdout.split(": ")[0]), done.stderr
+
+    def test_a_backup_displaces_only_those_that_it_continues(self):
+        with Cluster(1) as cluster:
+            node, folder = cluster.wait_ready(), pathlib.Path(cluster.directory, "my backups")
+            single, earlier = pathlib.Path(cluster.directory, "single"), f"{cluster.directory}/earlier"
+            node.stop()
+            shutil.copytree(node.data, earlier)
+            cluster.start().wait_ready()
+            for _ in range(10):
+                self.assertEqual(node.put("key", b"precious").status, 200)
+            good, _ = self.rotate(node, folder)
+            shutil.copy(folder / good, single)
+
+            def lose_data():
+                node.stop()
+                shutil.rmtree(node.data)
+
+            def assert_good_is_protected(reason):
+                for _ in range(2):
+                    newest, warning = self.rotate(node, folder)
+                    self.assertEqual(names(folder), with_sums([good, newest]))
+                self.assertRegex(warning, f"kept 1 backup {reason}.* run: rm .*{good}")
+                self.assertIn(reason, self.back_up(node.url, single, "--force", "--timeout=60s", status=1).stderr)
+                self.assertEqual(single.read_bytes(), (folder / good).read_bytes())
+                return newest
+
+            lose_data()
+            shutil.copytree(earlier, node.data)
+            cluster.start().wait_ready()
+            for name in with_sums([assert_good_is_protected("with a later revision")]):
+                (folder / name).unlink()
+
+            lose_data()
+            cluster.start().wait_ready()
+            for _ in range(20): # a higher revision does not make up for the timeline
+                self.assertEqual(node.put("other", b"").status, 200)
+            of_empty_cluster = assert_good_is_protected("from another timeline")
+
+            lose_data()
+            restore(cluster, str(folder / good), "--min-revision=1")
+            cluster.start().wait_ready()
+            of_restored_cluster, warning = self.rotate(node, folder)
+            self.assertEqual(names(folder), with_sums([of_empty_cluster, of_restored_cluster]))
+            subprocess.run(warning.split("run: ")[1], shell=True, check=True)
+            self.assertEqual(names(folder), with_sums([of_restored_cluster]))
+
+            node.stop()
+            self.assertEqual(run("recover", "--yes", "--min-revision=1", *node.flags()).returncode, 0)
+            cluster.start().wait_ready()
+            unreadable, link = (f"holdfast-2020010{day}T000000.000Z.backup" for day in (1, 2))
+            (folder / unreadable).write_bytes(b"from a later release")
+            (folder / link).symlink_to(single)
+            newest, warning = self.rotate(node, folder)
+            self.assertEqual(names(folder), [unreadable, link, *with_sums([newest])])
+            self.assertIn("kept 1 backup that this program cannot read", warning)
+            self.back_up(node.url, single, "--force", "--timeout=60s")
+
+    def test_a_node_without_data_gives_no_backup(self):
+        cluster = Cluster(2)
+        self.addCleanup(cluster.close_and_check_logs)
+        node, folder = cluster.nodes[0].start(), pathlib.Path(cluster.directory, "backups")
+        wait_for("it waits for the other node", node.status)
+        for words in (folder, "--keep=1"), (folder / "file",), ("-",):
+            done = self.back_up(node.url, *words, "--consistency=stale", "--timeout=60s", status=1)
+            self.assertIn("had not received any data", done.stderr)
+            self.assertEqual((done.stdout, names(folder)), ("", []))
+
     def test_the_commands_of_the_timer_and_the_cron_job_keep_seven(self):
         unit = pathlib.Path(TOP, "debian/holdfast.holdfast-backup.service").read_text("utf-8")
         manifest = pathlib.Path(TOP, "examples/kubernetes/holdfast.yaml").read_text("utf-8")
@@ -120,11 +194,13 @@ class RegularBackups(unittest.TestCase):
         self.assertIn(f"mountPath: {job[1]} ", manifest)
         with Cluster(1) as cluster:
             node = cluster.wait_ready()
+            old = f"{cluster.directory}/old"
+            self.back_up(node.url, old, "--timeout=60s")
             for command, path, *flags in timer, job:
                 folder = pathlib.Path(cluster.directory, os.path.basename(path))
                 folder.mkdir()
                 for day in range(1, 10):
-                    (folder / f"holdfast-2020010{day}T000000.000Z.backup").touch()
+                    shutil.copy(old, folder / f"holdfast-2020010{day}T000000.000Z.backup")
                 done = run(command, str(folder), *(flag.replace("http://holdfast:8001", node.url) for flag in flags),
                            env={**os.environ, "HOLDFAST_ENDPOINTS": node.url})
                 self.assertEqual(done.returncode, 0, done.stderr)
