@@ -13,6 +13,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/err.h>
 #include <holdfast/histogram.h>
+#include <holdfast/obstacle.h>
 #include <holdfast/op.h>
 #include <holdfast/peer.h>
 #include <holdfast/progress.h>
@@ -185,18 +186,18 @@ struct node_status {
     uint64_t quota;                  /* 0: no quota */
     bool fetching;                   /* a snapshot; progress is in the next two */
     uint64_t fetch_bytes, fetch_size;
-    raft_index unknown_entry; /* the leader has sent this, and it needs a newer program; or 0 */
-    uint16_t cluster_version; /* of the current configuration (wire.h) */
-    bool bootstrapping;       /* waits for all initial members to start */
-    bool voter, learner;      /* in the active configuration; neither: not a member (yet) */
-    bool witness;             /* `last` is its mark */
-    uint64_t fewer_copies_ms; /* for so long a witness has stood in for a node; 0: it does not */
-    bool bypassed;            /* it stands in for this node, which is therefore not ready */
-    bool blocked; /* the leader's entries reach no majority, or not this node: a link is blocked */
+    raft_index unknown_entry;   /* the leader has sent this, and it needs a newer program; or 0 */
+    uint16_t cluster_version;   /* of the current configuration (wire.h) */
+    bool bootstrapping;         /* waits for all initial members to start */
+    bool voter, learner;        /* in the active configuration; neither: not a member (yet) */
+    bool witness;               /* `last` is its mark */
+    uint64_t fewer_copies_ms;   /* for so long a witness has stood in for a node; 0: it does not */
+    bool bypassed;              /* it stands in for this node, which is therefore not ready */
     raft_index refused_by_mark; /* no leader, and the witness's mark at this index is ahead; or 0 */
     char waits_for[128];        /* then: the silent voters with data, separated by commas */
     raft_index leader_commit;   /* as last reported by the leader; 0: never */
     char leader_http[ADDRESS_MAX + 1]; /* "" if not known */
+    struct obstacles obstacles;        /* why this node cannot serve clients now */
 };
 void node_status(const struct node *node, struct node_status *out);
 

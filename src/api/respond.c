@@ -590,10 +590,9 @@ void call_fail_op(struct call *call)
     problem_set(&problem, op->err, "", "%s", err_text(public_err(op->err)));
     if (op->err == ERR_CORRUPT || op->err == ERR_IO)
         problem_set(&problem, op->err, "", "the stored data could not be read");
-    if (op->err == ERR_SHUTTING_DOWN && call->node.repairing)
-        problem_set(&problem, op->err, "", "this node is repairing its damaged state");
-    if (op->err == ERR_SHUTTING_DOWN && call->node.unknown_entry != 0)
-        problem_set(&problem, op->err, "", "this node needs the version that the leader runs");
+    const struct obstacle *fault = obstacles_first_fault(&call->node.obstacles);
+    if (op->err == ERR_SHUTTING_DOWN && fault != NULL && fault->refusal == op->err)
+        problem_set(&problem, op->err, "", "%s", fault->why);
     if (op->err == ERR_NO_SPACE) {
         call_explain_no_space(call, &problem);
         failure.is_final = exceeds_quota(op);

@@ -37,9 +37,7 @@ static void refuse_entry(struct node *node, const struct raft_msg *msg, raft_ind
                   "data and serves no clients: install the version that the leader runs",
                   "index=%" PRIu64 " has=\"%s\" leader=%s leader_supports=%u supported=%u", index,
                   unknown, peer->raft_addr, peer->cluster_version, cluster_version_supported());
-    reads_refuse_all(node, ERR_SHUTTING_DOWN);
-    writes_refuse_all(node, ERR_SHUTTING_DOWN);
-    watches_refuse_all(node, ERR_SHUTTING_DOWN);
+    node_wake(node); /* which ends the requests in flight */
 }
 
 /* Converts records to Raft core entries, which have no payload except for configurations.  Returns
@@ -83,13 +81,6 @@ static bool keep_essential(struct node *node, const struct record *records, stru
     }
     msg->append.n = n;
     return n > 0 || !matches;
-}
-
-static void note_fresh(struct node *node)
-{
-    raft_index commit;
-    uint64_t now = node_now(node), fresh = raft_freshness(node->raft, now, &commit);
-    reads_note_fresh(node, fresh, commit);
 }
 
 void inbox_want_snapshot(struct node *node)
@@ -144,7 +135,7 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
         return;
     node->leader_commit = msg->type == RAFT_HEARTBEAT ? msg->heartbeat.commit : msg->append.commit;
     node->leader_contact_ms = node_now(node);
-    note_fresh(node);
+    reads_update_freshness(node);
 }
 
 /* A greeting is a FRAME_INFO that needs no reply. */

@@ -2,6 +2,7 @@
  * passes events between the modules. */
 #include "health/health.h"
 #include "health/latency.h"
+#include "health/serving.h"
 #include "health/space.h"
 #include "membership/configs.h"
 #include "membership/membership.h"
@@ -30,6 +31,17 @@ struct timers {
 
 static const char REMOVED_ROW[] = "removed";
 
+/* Some obstacles also end the requests that were accepted before they arose (serving.c). */
+static void end_refused_requests(struct node *node)
+{
+    enum err refusal = serving_refusal(node, GATE_IN_FLIGHT);
+    if (refusal == OK)
+        return;
+    reads_refuse_all(node, refusal);
+    writes_refuse_all(node, refusal);
+    watches_refuse_all(node, refusal);
+}
+
 static void note_removed(struct node *node, const char *why)
 {
     if (node->removed)
@@ -37,8 +49,7 @@ static void note_removed(struct node *node, const char *why)
     node->removed = true;
     log_warn("this node was removed from the cluster", "why=\"%s\"", why);
     log_writer_save_row(node, REMOVED_ROW, why);
-    writes_refuse_all(node, ERR_SHUTTING_DOWN);
-    reads_refuse_all(node, ERR_SHUTTING_DOWN);
+    end_refused_requests(node);
 }
 
 static void check_removed(struct node *node)
@@ -178,9 +189,12 @@ static void on_admission(struct node *node, struct op *op)
 
 /* ---- submitting */
 
-static bool needs_state(const struct op *op)
+/* Requests about the node itself are never refused: they explain why others are. */
+static enum err client_refusal(const struct node *node, const struct op *op)
 {
-    return op->type != OP_STATUS && op->type != OP_INFO && op->type != OP_SCAN_WATCHES;
+    if (op->type == OP_STATUS || op->type == OP_INFO || op->type == OP_SCAN_WATCHES)
+        return OK;
+    return serving_refusal(node, op->type == OP_CHANGE ? GATE_MEMBER_CHANGE : GATE_CLIENT);
 }
 
 static void authorize(struct node *node, struct op *op, bool catching_up)
@@ -202,6 +216,7 @@ static void authorize(struct node *node, struct op *op, bool catching_up)
 void node_submit(struct node *node, struct op *op)
 {
     bool catching_up = node_is_catching_up(node);
+    enum err refusal = client_refusal(node, op);
     op_clear_result(op);
     op->err = OK;
     op->outcome = OUTCOME_NOT_APPLIED;
@@ -213,11 +228,8 @@ void node_submit(struct node *node, struct op *op)
         op->read.consistency = catching_up ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE;
     if (node_awaits_jump(node))
         op->read.consistency = CONSISTENCY_LINEARIZABLE;
-    if (node_is_witness(node) && op->type != OP_STATUS && op->type != OP_INFO &&
-        op->type != OP_CHANGE)
-        node_complete(node, op, ERR_WITNESS);
-    else if (needs_state(op) && (repair_is_in_progress(node) || node->unknown.index != 0))
-        node_complete(node, op, ERR_SHUTTING_DOWN);
+    if (refusal != OK)
+        node_complete(node, op, refusal);
     else if (op->at_leader && status_redirect_to_leader(node, op))
         return;
     else if (op_is_write(op) && op->write.command == NULL)
@@ -365,6 +377,7 @@ static void tick(struct node *node)
     peers_expire(node, node->now_ms);
     promise_expire(node, node->now_ms);
     repair_tick(node);
+    reads_update_freshness(node); /* a leader gets no heartbeats that would do this */
     /* An earlier run's announcement may have been applied since this run checked its own. */
     if (node->timers->announce_ms == UINT64_MAX && !announced(node))
         node->timers->announce_ms = node->now_ms;
@@ -411,11 +424,8 @@ static void apply(struct node *node)
 
 static void compare_digests(struct node *node)
 {
-    if (!digest_run(node, node->now_ms))
-        return;
-    reads_refuse_all(node, ERR_STATE_DIFFERS);
-    writes_refuse_all(node, ERR_STATE_DIFFERS);
-    watches_refuse_all(node, ERR_STATE_DIFFERS);
+    if (digest_run(node, node->now_ms))
+        end_refused_requests(node);
 }
 
 static void fetch(struct node *node)
@@ -464,6 +474,7 @@ static const struct node_task {
     { latency_run, NULL, latency_start, STATE(latency), .witness = true },
     { core_run, core_deadline, STATE(core), .witness = true },
     { split_run, NULL, split_start, STATE(split), .witness = true },
+    { .run = end_refused_requests, .witness = true },
     { leadership_run, NULL, leadership_start, STATE(leadership) },
     { apply, NULL, apply_start, STATE(applying), .share = 2 },
     { watches_run, watches_deadline, watches_start, watches_fini, STATE(watches), .share = 2 },

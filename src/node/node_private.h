@@ -109,6 +109,10 @@ struct node {
     uint64_t leader_contact_ms; /* when that was; 0: never */
     uint64_t leader_lost_ms;    /* when `leader` last became 0; 0: never */
 
+    /* The applied state holds all that was committed anywhere before this time (reads.c).
+     * 0: no such time is known. */
+    uint64_t fresh_ms;
+
     /* requests of clients */
     uint64_t n_writes, writes_bytes, n_reads;
     uint64_t state_waited_us, log_waited_us; /* the stores' waited_us when this iteration began */

@@ -2,6 +2,7 @@
 
 #include "health/health.h"
 #include "health/latency.h"
+#include "health/serving.h"
 #include "health/space.h"
 #include "membership/configs.h"
 #include "membership/membership.h"
@@ -110,8 +111,7 @@ void node_status(const struct node *node, struct node_status *out)
     out->bootstrapping = configs_bootstrapping(node);
     out->voter = configs_is_voter(node, out->id);
     out->learner = !out->voter && configuration_slot(configs_current(node), out->id) >= 0;
-    out->blocked = node->leader != 0 && (blocked_between(node, out->id, node->leader) ||
-                                         blocked_from_majority(node, node->leader));
+    serving_obstacles(node, &out->obstacles);
     leader_http(node, out->leader_http);
     witness_status(node, out);
 }

@@ -316,7 +316,6 @@ static void expect_divergence(enum state_divergence divergence, const char *want
     ck_assert_str_eq(alarms, wanted);
     free(alarms);
     ck_assert_str_eq(rest_text(response, "digest"), "0000000000000abc");
-    ck_assert_ptr_nonnull(strstr(rest_get(&rest, "/readyz")->body, "[-]state differs\n"));
 }
 
 START_TEST(status_names_state_and_alarms)
@@ -406,27 +405,41 @@ START_TEST(cluster_info_without_a_leader_reports_the_local_view)
 }
 END_TEST
 
+/* One obstacle of each kind that the probes tell apart.  The node's own are in serving.c. */
+static const struct obstacle
+    stalled = { "disk_stalled", "disk stalled", "the disk has stalled", PART_DISK,
+                .etcd_check = "serializable_read" },
+    leaderless = { "no_leader", "leader unknown", "no leader", PART_LEADER,
+                   .etcd_check = "linearizable_read", .is_waiting = true },
+    stopping = { "shutting_down", "node stopping", "it is stopping", PART_NODE,
+                 .refusal = ERR_SHUTTING_DOWN },
+    differs = { "state_differs", "state differs", "its data differs", PART_STATE,
+                .etcd_check = "data_corruption", .etcd_alarm = "CORRUPT" },
+    witness = { "witness", "witness without data", "a witness", PART_NODE,
+                .etcd_check = "serializable_read", .is_permanent = true };
+
 START_TEST(health_reports_the_cause_of_failure)
 {
     static const struct {
         enum err err;
-        bool stalled, full, stopping;
+        const struct obstacle *obstacle;
+        bool full;
         int status;
         const char *code, *why;
     } rows[] = {
-        { OK, false, false, false, 200, NULL, NULL },
-        { ERR_TIMEOUT, false, false, false, 503, "timeout", "did not finish in time" },
-        { ERR_NO_LEADER, true, false, false, 503, "no_leader", "no leader" },
-        { OK, true, false, false, 503, "disk_stalled", "disk" },
-        { OK, false, true, false, 503, "no_space", "full" },
-        { OK, true, true, true, 503, "shutting_down", "stopping" },
-        { ERR_STATE_DIFFERS, false, false, false, 503, "state_differs", "differs" },
+        { OK, NULL, false, 200, NULL, NULL },
+        { ERR_TIMEOUT, NULL, false, 503, "timeout", "did not finish in time" },
+        { ERR_NO_LEADER, NULL, false, 503, "no_leader", "no leader" },
+        { OK, &stalled, false, 503, "disk_stalled", "disk" },
+        { ERR_TIMEOUT, &stalled, false, 503, "disk_stalled", "disk" },
+        { OK, NULL, true, 503, "no_space", "full" },
+        { OK, &stopping, true, 503, "shutting_down", "stopping" },
+        { ERR_STATE_DIFFERS, &differs, false, 503, "state_differs", "differs" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         node->err = rows[i].err;
-        node->status.disk_stalled = rows[i].stalled;
+        node->status.obstacles = (struct obstacles){ rows[i].obstacle != NULL, { rows[i].obstacle } };
         node->status.no_space = rows[i].full;
-        node->status.stopping = rows[i].stopping;
         const struct rest_response *response = rest_get(&rest, "/health");
         rest_expect(response, rows[i].status);
         ck_assert(cJSON_IsTrue(rest_member(response, "healthy")) == (rows[i].status == 200));
@@ -439,13 +452,44 @@ START_TEST(health_reports_the_cause_of_failure)
 }
 END_TEST
 
+START_TEST(all_probes_report_the_same_obstacle)
+{
+    static const struct {
+        const struct obstacle *obstacle;
+        const char *fails[5], *passes[4];
+    } rows[] = {
+        { &stalled,
+          { "/readyz", "/health", "/health?serializable", "/readyz/serializable_read" },
+          { "/readyz?exclude=serializable_read", "/readyz/data_corruption" } },
+        { &leaderless,
+          { "/readyz", "/health", "/readyz/linearizable_read" },
+          { "/readyz?exclude=linearizable_read", "/health?serializable" } },
+        { &differs,
+          { "/readyz", "/health?exclude=NOSPACE", "/readyz/data_corruption" },
+          { "/readyz?exclude=data_corruption", "/health?exclude=CORRUPT" } },
+        { &witness, { "/readyz", "/readyz?exclude=serializable_read" }, { "/health" } },
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        node->status.obstacles = (struct obstacles){ 1, { rows[i].obstacle } };
+        for (const char *const *path = rows[i].fails; *path != NULL; path++)
+            rest_expect(rest_get(&rest, *path), 503);
+        for (const char *const *path = rows[i].passes; *path != NULL; path++)
+            rest_expect(rest_get(&rest, *path), 200);
+        rest_expect(rest_get(&rest, "/livez/serializable_read"), 200);
+        const cJSON *codes = rest_member(rest_get(&rest, "/status"), "not_ready");
+        ck_assert_str_eq(cJSON_GetArrayItem(codes, 0)->valuestring, rows[i].obstacle->code);
+        ck_assert_ptr_nonnull(strstr(rest_get(&rest, "/metrics")->body, "\nholdfast_ready 0\n"));
+    }
+}
+END_TEST
+
 START_TEST(health_probes_detect_a_node_that_cannot_serve)
 {
-    node->status.disk_stalled = true;
+    node->status.obstacles = (struct obstacles){ 1, { &stalled } };
     rest_expect_body(rest_get(&rest, "/readyz"), 503,
                      "[+]leader ok\n[-]disk stalled\n[+]node ok\n[+]state ok\n");
     node->status.leader = 0;
-    node->status.stopping = true;
+    node->status.obstacles = (struct obstacles){ 3, { &stopping, &leaderless, &stalled } };
     rest_expect_body(rest_get(&rest, "/readyz?verbose"), 503,
                      "[-]leader unknown\n[-]disk stalled\n[-]node stopping\n[+]state ok\n");
     rest_expect_body(rest_get(&rest, "/livez?verbose"), 200, "[+]loop ok\n");
@@ -551,6 +595,7 @@ int main(void)
     tcase_add_test(tcase, cluster_info_comes_from_the_leader);
     tcase_add_test(tcase, cluster_info_without_a_leader_reports_the_local_view);
     tcase_add_test(tcase, health_reports_the_cause_of_failure);
+    tcase_add_test(tcase, all_probes_report_the_same_obstacle);
     tcase_add_test(tcase, health_probes_detect_a_node_that_cannot_serve);
     tcase_add_test(tcase, shutdown_completes_pending_requests_and_refuses_new_ones);
     tcase_add_test(tcase, the_server_can_be_freed_with_requests_pending);

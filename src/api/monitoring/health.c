@@ -1,10 +1,13 @@
-/* health.c - health probes: loop liveness, node readiness and cluster availability. */
+/* health.c - health probes: loop liveness, node readiness and cluster availability.  All of them
+ * report the node's obstacles (obstacle.h), and differ only in their form and in what they skip. */
 #include "../handlers.h"
+
+#include <holdfast/obstacle.h>
 
 /* As in etcd, an unknown name is no error: a probe may be written for another version. */
 static bool is_excluded(const struct call *call, const char *name)
 {
-    return http_request_query_has(call->http, "exclude", name);
+    return name != NULL && http_request_query_has(call->http, "exclude", name);
 }
 
 /* ---- /health: a real linearizable read, and this node's known faults */
@@ -14,42 +17,33 @@ struct fault {
 };
 
 /* `exclude` takes the names of etcd's alarms. */
+static bool fails_health(const struct call *call, const struct obstacle *obstacle)
+{
+    return !obstacle->is_permanent && !is_excluded(call, obstacle->etcd_alarm) &&
+           !(obstacle->is_waiting && call->parameters.serializable);
+}
+
+/* An obstacle explains a failed read better than the read's error does.  A node that has no space
+ * for new data can serve, but is not healthy. */
 static struct fault find_fault(const struct call *call)
 {
     const struct node_status *status = &call->node;
-    bool checks_data = !is_excluded(call, "CORRUPT"), checks_space = !is_excluded(call, "NOSPACE");
-    bool repairing = status->repairing && checks_data;
-    enum err err = repairing ? OK : call->op.err; /* the repair explains the read's error */
-    if (status->unknown_entry != 0)
-        return (struct fault){ "unknown_entry",
-                               "this node needs the version that the leader runs" };
+    enum err err = call->op.err;
+    for (uint32_t i = 0; i < status->obstacles.n; i++)
+        if (fails_health(call, status->obstacles.at[i]))
+            return (struct fault){ status->obstacles.at[i]->code, status->obstacles.at[i]->why };
     if (err == ERR_TIMEOUT)
         return (struct fault){ err_name(err), "a linearizable read did not finish in time" };
     if (err != OK)
         return (struct fault){ err_name(err), err_text(err) };
-    if (status->stopping)
-        return (struct fault){ "shutting_down", "this node is stopping" };
-    if (repairing)
-        return (struct fault){ "state_damaged", "this node is repairing its damaged state" };
-    if (status->disk_stalled)
-        return (struct fault){ "disk_stalled", "the disk of this node has stalled" };
-    if (status->blocked)
-        return (struct fault){ "link_blocked",
-                               "the leader's heartbeats arrive, but not its entries" };
-    if (status->divergence != DIVERGENCE_NONE && checks_data)
-        return (struct fault){ "state_differs",
-                               "this node's data differs from the other members'" };
-    if (status->at_quota && checks_space)
-        return (struct fault){ "no_space", "the data has used up its quota" };
-    if (status->no_space && checks_space)
-        return (struct fault){ "no_space", "the storage of this node is full" };
+    if (status->no_space && !is_excluded(call, "NOSPACE"))
+        return (struct fault){ "no_space", status->at_quota ? "the data has used up its quota"
+                                                            : "the storage of this node is full" };
     return (struct fault){ 0 };
 }
 
 static void health_done(struct call *call)
 {
-    if (call->node.witness && call->node.leader == 0 && !call->parameters.serializable)
-        call->op.err = ERR_NO_LEADER;
     struct fault fault = find_fault(call);
     const char *why = fault.why;
     struct json out;
@@ -78,6 +72,8 @@ void health_get(struct call *call)
 
 /* ---- /livez and /readyz: local checks only */
 
+enum { LINE_BYTES_MAX = 40 }; /* of a line with an obstacle's label */
+
 static void add_line(char *text, size_t size, bool good, const char *what)
 {
     size_t used = strlen(text);
@@ -102,32 +98,38 @@ void health_livez(struct call *call)
     call_submit(call, OP_STATUS, livez_done); /* which the node's loop completes */
 }
 
-/* `exclude` takes the names of etcd's checks, and skips our equivalent checks. */
+/* Adds a line for each obstacle of this part, or one that says that the part has no obstacle.
+ * `exclude` takes the names of etcd's checks.  False: the part fails the probe. */
+static bool add_part(const struct call *call, enum node_part part, char *lines, size_t size)
+{
+    static const char *const fine[NODE_PARTS] = { [PART_LEADER] = "leader ok",
+                                                  [PART_DISK] = "disk ok",
+                                                  [PART_NODE] = "node ok",
+                                                  [PART_STATE] = "state ok" };
+    const struct obstacles *obstacles = &call->node.obstacles;
+    bool has_obstacle = false, passes = true;
+    for (uint32_t i = 0; i < obstacles->n; i++) {
+        const struct obstacle *obstacle = obstacles->at[i];
+        if (obstacle->part != part)
+            continue;
+        has_obstacle = true;
+        if (!obstacle->is_permanent && is_excluded(call, obstacle->etcd_check))
+            continue;
+        passes = false;
+        add_line(lines, size, false, obstacle->label);
+    }
+    if (!has_obstacle)
+        add_line(lines, size, true, fine[part]);
+    return passes;
+}
+
 static void readyz_done(struct call *call)
 {
-    const struct node_status *status = &call->node;
-    bool reads = !is_excluded(call, "serializable_read");
-    bool differs = status->divergence != DIVERGENCE_NONE && !is_excluded(call, "data_corruption");
-    bool catching_up = (status->catching_up || status->bypassed) && reads;
-    bool stalled = status->disk_stalled && reads;
-    bool needs_leader = !is_excluded(call, "linearizable_read"), has_leader = status->leader != 0;
-    char lines[160] = "";
-
-    if (needs_leader)
-        add_line(lines, sizeof lines, has_leader, has_leader ? "leader ok" : "leader unknown");
-    if (needs_leader && status->blocked)
-        add_line(lines, sizeof lines, false, "link blocked");
-    if (reads)
-        add_line(lines, sizeof lines, !stalled, stalled ? "disk stalled" : "disk ok");
-    add_line(lines, sizeof lines, !status->stopping,
-             status->stopping ? "node stopping" : "node ok");
-    add_line(lines, sizeof lines, !differs && !catching_up,
-             differs       ? "state differs"
-             : catching_up ? "state catching up"
-                           : "state ok");
-    if (status->witness)
-        add_line(lines, sizeof lines, false, "witness without data");
-    reply_lines(call, strstr(lines, "[-]") == NULL, lines);
+    char lines[(OBSTACLES_MAX + NODE_PARTS) * LINE_BYTES_MAX] = "";
+    bool is_ready = true;
+    for (enum node_part part = 0; part < NODE_PARTS; part++)
+        is_ready &= add_part(call, part, lines, sizeof lines);
+    reply_lines(call, is_ready, lines);
 }
 
 void health_readyz(struct call *call)
@@ -152,26 +154,28 @@ static enum check check_of(const struct call *call)
     return check;
 }
 
+static const char *check_name(enum check check)
+{
+    return strrchr(check_paths[check], '/') + 1;
+}
+
 /* NULL: it passes.  LIVE always does, since a restart would not end a catch-up. */
 static const char *why_failed(const struct call *call, enum check check)
 {
-    const struct node_status *node = &call->node;
-    if (check == LOCAL_READ && node->witness)
-        return err_text(ERR_WITNESS);
-    if (check == LOCAL_READ && (node->catching_up || node->bypassed))
-        return "this node is catching up";
-    if (check == LOCAL_READ && node->disk_stalled)
-        return "the disk of this node has stalled";
+    const struct obstacles *obstacles = &call->node.obstacles;
+    for (uint32_t i = 0; i < obstacles->n && check != LIVE; i++) {
+        const struct obstacle *obstacle = obstacles->at[i];
+        if (obstacle->etcd_check != NULL && strcmp(obstacle->etcd_check, check_name(check)) == 0)
+            return check == DATA ? "alarm activated: CORRUPT" : obstacle->why;
+    }
     if (check == READ && call->op.err != OK)
         return err_text(call->op.err);
-    if (check == DATA && (node->divergence != DIVERGENCE_NONE || node->repairing))
-        return "alarm activated: CORRUPT";
-    return check == VOTER && node->learner ? "this node is a learner" : NULL;
+    return check == VOTER && call->node.learner ? "this node is a learner" : NULL;
 }
 
 static void check_done(struct call *call)
 {
-    const char *name = strrchr(check_paths[check_of(call)], '/') + 1;
+    const char *name = check_name(check_of(call));
     const char *why = why_failed(call, check_of(call));
     char line[256];
     if (why == NULL)

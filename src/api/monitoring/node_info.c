@@ -132,6 +132,14 @@ void alarms_of(const struct api *api, const struct node_status *status, struct a
 
 /* ---- /status */
 
+static void write_obstacles(struct json *out, const struct obstacles *obstacles)
+{
+    json_open(out, "not_ready", '[');
+    for (uint32_t i = 0; i < obstacles->n; i++)
+        json_text(out, NULL, obstacles->at[i]->code);
+    json_close(out, ']');
+}
+
 void info_write_alarms(struct json *out, const struct api *api, const struct node_status *status)
 {
     struct alarm alarms[ALARMS];
@@ -370,6 +378,7 @@ static void status_done(struct call *call)
     json_u64(&out, "uptime_ms", call_now_ms(call) - api->started_ms);
     json_u64(&out, "time_ms", status->wall_ms);
     json_bool(&out, "stopping", status->stopping);
+    write_obstacles(&out, &status->obstacles);
     if (status->bootstrapping)
         write_waiting(&out, call->op.cluster);
     write_links(&out, call->op.cluster);

@@ -162,6 +162,8 @@ static void put_status(FILE *out, const struct api *api, const struct collected 
               "1 if this node is the leader.");
     put_gauge(out, "holdfast_is_witness", status->witness, "1 on a witness.");
     put_gauge(out, "holdfast_has_leader", status->leader != 0, "1 if this node knows a leader.");
+    put_gauge(out, "holdfast_ready", obstacles_allow_serving(&status->obstacles),
+              "1 if this node can serve clients, as /readyz says.");
     put_gauge(out, "holdfast_lag_entries", excess(status->leader_commit, status->applied),
               "Entries that the leader has committed and this node has not applied.");
     put_gauge(out, "holdfast_catching_up", status->catching_up,

@@ -3,6 +3,7 @@
  * iteration share one request to the Raft core, or to the leader. */
 #include "requests.h"
 
+#include "../health/serving.h"
 #include "../health/space.h"
 #include "../replication/replication.h"
 #include "fair_queue.h"
@@ -37,9 +38,8 @@ struct reads {
     uint32_t n_large_results; /* those of them above RESULT_BYTES_MAX */
     uint64_t ask_ms;          /* the leader is not asked before this */
 
-    /* how fresh the applied state is */
-    uint64_t fresh_ms;      /* it holds all that was committed anywhere before; 0: not known */
-    uint64_t fresh_next_ms; /* the same once fresh_next_commit is applied; 0: none */
+    /* node->fresh_ms becomes `fresh_next_ms` once `fresh_next_commit` is applied; 0: none. */
+    uint64_t fresh_next_ms;
     raft_index fresh_next_commit;
 };
 
@@ -75,12 +75,14 @@ static void done(struct node *node, struct op *op, enum err err, uint64_t stalen
 
 /* ---- freshness */
 
-void reads_note_fresh(struct node *node, uint64_t fresh_ms, raft_index commit)
+/* The applied state holds all that was committed anywhere before `fresh_ms`, once `commit` is
+ * applied. */
+static void note_fresh(struct node *node, uint64_t fresh_ms, raft_index commit)
 {
-    if (fresh_ms <= node->reads->fresh_ms)
+    if (fresh_ms <= node->fresh_ms)
         return;
     if (commit <= statemachine_applied(node->sm)) {
-        node->reads->fresh_ms = fresh_ms;
+        node->fresh_ms = fresh_ms;
         node->reads->fresh_next_ms = 0;
     } else if (node->reads->fresh_next_ms == 0) {
         node->reads->fresh_next_ms = fresh_ms;
@@ -88,14 +90,19 @@ void reads_note_fresh(struct node *node, uint64_t fresh_ms, raft_index commit)
     }
 }
 
-static uint64_t staleness_of(struct node *node)
+void reads_update_freshness(struct node *node)
 {
     raft_index commit;
-    uint64_t now = node_now(node), fresh = raft_freshness(node->raft, now, &commit);
-    reads_note_fresh(node, fresh, commit);
-    if (node->reads->fresh_ms == 0)
+    uint64_t fresh_ms = raft_freshness(node->raft, node_now(node), &commit);
+    note_fresh(node, fresh_ms, commit);
+}
+
+static uint64_t staleness_of(struct node *node)
+{
+    reads_update_freshness(node);
+    if (node->fresh_ms == 0)
         return UINT64_MAX; /* has never heard of a leader */
-    return excess(now, node->reads->fresh_ms);
+    return excess(node_now(node), node->fresh_ms);
 }
 
 /* ---- serving */
@@ -149,8 +156,9 @@ static void queue_large(struct node *node, struct op *op)
 
 static void serve(struct node *node, struct op *op)
 {
-    if (node_is_diverged(node)) {
-        done(node, op, ERR_STATE_DIFFERS, 0);
+    enum err refusal = serving_refusal(node, GATE_IN_FLIGHT);
+    if (refusal != OK) {
+        done(node, op, refusal, 0);
         return;
     }
     if (op->read.stage == READ_ADMISSION || op->read.stage == READ_AUTH_RECHECK) {
@@ -233,10 +241,9 @@ void reads_submit(struct node *node, struct op *op)
     op->read.stage = READ_STATE;
     op->read.view.revision = op->read.awaited_pages = op->read.page_waits = 0;
     op->read.min_revision = max_u64(op->read.min_revision, op->read.revision + (op->read.sub > 0));
-    if (node->stopping || node->removed)
-        done(node, op, ERR_SHUTTING_DOWN, 0);
-    else if (node_is_diverged(node))
-        done(node, op, ERR_STATE_DIFFERS, 0);
+    enum err refusal = serving_refusal(node, GATE_DATA);
+    if (refusal != OK)
+        done(node, op, refusal, 0);
     else if (node->n_reads > READS_MAX)
         done(node, op, ERR_OVERLOADED, 0);
     else if (op->read.consistency == CONSISTENCY_STALE)
@@ -251,8 +258,9 @@ void reads_submit(struct node *node, struct op *op)
 static void submit_for_admission(struct node *node, struct op *op, bool is_over_limit)
 {
     node->n_reads++;
-    if (node->stopping || node->removed)
-        done(node, op, ERR_SHUTTING_DOWN, 0);
+    enum err refusal = serving_refusal(node, GATE_DATA);
+    if (refusal != OK)
+        done(node, op, refusal, 0);
     else if (is_over_limit || node->n_reads > READS_MAX)
         done(node, op, ERR_OVERLOADED, 0);
     else
@@ -278,7 +286,7 @@ void reads_submit_index_only(struct node *node, struct op *op)
 {
     node->n_reads++;
     op->read.stage = READ_INDEX_ONLY;
-    if (node->n_reads > READS_MAX || node->stopping || node_is_diverged(node))
+    if (node->n_reads > READS_MAX || serving_refusal(node, GATE_DATA) != OK)
         done(node, op, ERR_OVERLOADED, 0);
     else
         gather(node, op);
@@ -365,7 +373,7 @@ void reads_on_index(struct node *node, uint64_t tag, bool ok, raft_index index)
         return;
     }
     node->catch_up_index = min_u64(node->catch_up_index, index);
-    reads_note_fresh(node, round->begun_ms, index);
+    note_fresh(node, round->begun_ms, index);
     round->active = false;
     struct op_list ready = TAILQ_HEAD_INITIALIZER(ready);
     TAILQ_CONCAT(&ready, &round->ops, link);
@@ -398,7 +406,7 @@ void reads_applied(struct node *node)
 {
     raft_index applied = statemachine_applied(node->sm);
     if (node->reads->fresh_next_ms != 0 && applied >= node->reads->fresh_next_commit) {
-        node->reads->fresh_ms = node->reads->fresh_next_ms;
+        node->fresh_ms = node->reads->fresh_next_ms;
         node->reads->fresh_next_ms = 0;
     }
     struct op *op, *next;

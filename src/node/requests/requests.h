@@ -76,9 +76,8 @@ void reads_applied(struct node *node); /* the applied or the readable index has 
 void reads_new_leader(struct node *node);
 void reads_peer_lost(struct node *node, raft_id peer);
 
-/* The applied state holds all that was committed anywhere before `fresh_ms`, once `commit` is
- * applied. */
-void reads_note_fresh(struct node *node, uint64_t fresh_ms, raft_index commit);
+/* Advances node->fresh_ms as far as the Raft core's latest confirmation allows. */
+void reads_update_freshness(struct node *node);
 
 /* ---- queries.c: reads the state */
 

@@ -5,6 +5,7 @@
  * so a change costs as much for one watch as for ten thousand.  Its watches then read from there,
  * one after the other; each is submitted again for what follows. */
 
+#include "../health/serving.h"
 #include "range_index.h"
 #include "requests.h"
 
@@ -255,9 +256,9 @@ void watches_submit(struct node *node, struct op *op)
     op->watch.topic = NULL;
     all->n++;
     TAILQ_INSERT_TAIL(&all->ops, op, link);
-    if (node->stopping || node_is_diverged(node) || all->n > WATCHES_MAX) {
-        enum err refusal = node_is_diverged(node) ? ERR_STATE_DIFFERS : ERR_OVERLOADED;
-        done(node, op, node->stopping ? ERR_SHUTTING_DOWN : refusal);
+    enum err refusal = serving_refusal(node, GATE_DATA);
+    if (refusal != OK || all->n > WATCHES_MAX) {
+        done(node, op, refusal != OK ? refusal : ERR_OVERLOADED);
     } else if (is_gone || is_at_end(node, cursor)) {
         done(node, op, is_gone ? ERR_COMPACTED : OK);
     } else if (cursor->next.revision > statemachine_revision(node->sm)) {

@@ -8,6 +8,7 @@
 #include "requests.h"
 
 #include "../health/health.h"
+#include "../health/serving.h"
 #include "../health/space.h"
 #include "../membership/configs.h"
 #include "../replication/flush_policy.h"
@@ -104,17 +105,16 @@ static uint64_t in_flight(const struct node *node)
     return raft_last_index(node->raft) - statemachine_applied(node->sm);
 }
 
-static bool is_too_late(const struct node *node, const struct op *op)
+static enum err refusal_of(const struct node *node, const struct op *op)
 {
-    return (node->stopping && !op->write.is_cleanup) || node->removed;
+    return serving_refusal(node, op->write.is_cleanup ? GATE_CLEANUP : GATE_DATA);
 }
 
 static enum err check(const struct node *node, const struct op *op)
 {
-    if (is_too_late(node, op))
-        return ERR_SHUTTING_DOWN;
-    if (node_is_diverged(node))
-        return ERR_STATE_DIFFERS;
+    enum err refusal = refusal_of(node, op);
+    if (refusal != OK)
+        return refusal;
     if (op->write.command->size > COMMAND_SIZE_MAX)
         return ERR_TOO_LARGE;
     bool at_limit =
@@ -492,7 +492,7 @@ bool writes_are_proposed(const struct node *node)
  * write back and forth. */
 static void retry(struct node *node, struct op *op)
 {
-    if (is_too_late(node, op) || op->write.local_only)
+    if (refusal_of(node, op) != OK || op->write.local_only)
         done(node, op, ERR_NO_LEADER, OUTCOME_NOT_APPLIED);
     else
         defer(node, op);

@@ -7,6 +7,7 @@
  * slot.  A transfer is ended if it holds space that writes need. */
 #include "snapshots.h"
 
+#include "../health/serving.h"
 #include "../health/space.h"
 #include "../membership/configs.h"
 #include "../replication/replication.h"
@@ -360,7 +361,7 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
 void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
 {
     struct snapshot_sender *s = node->sender;
-    if (node->snapshots == NULL || node->stopping || node_is_diverged(node))
+    if (node->snapshots == NULL || serving_refusal(node, GATE_DATA) != OK)
         return;
     struct receiver *receiver = find_follower(s, from);
     if (receiver != NULL && receiver->opening) { /* asks again while its snapshot is being made */
@@ -448,10 +449,9 @@ void sender_on_read(struct node *node, raft_id from, const struct frame *frame)
 static void begin_backup(struct node *node, struct op *op)
 {
     struct receiver *slot;
-    if (node->stopping) {
-        node_complete(node, op, ERR_SHUTTING_DOWN);
-    } else if (node_is_diverged(node)) {
-        node_complete(node, op, ERR_STATE_DIFFERS);
+    enum err refusal = serving_refusal(node, GATE_DATA);
+    if (refusal != OK) {
+        node_complete(node, op, refusal);
     } else if (node->snapshots == NULL || (slot = take_backup_slot(node)) == NULL) {
         node_complete(node, op, ERR_OVERLOADED);
     } else {

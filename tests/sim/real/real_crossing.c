@@ -436,7 +436,10 @@ static bool is_blocked(uint32_t i)
 {
     struct node_status status;
     node_status(w->node[i].node, &status);
-    return status.blocked;
+    for (uint32_t n = 0; n < status.obstacles.n; n++)
+        if (strcmp(status.obstacles.at[n]->code, "link_blocked") == 0)
+            return true;
+    return false;
 }
 
 /* The leader needs no link with entries: it is alone, or a witness is enough. */

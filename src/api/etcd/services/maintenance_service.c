@@ -9,9 +9,13 @@
 
 static bool is_raised(const struct node_status *node, Etcd__AlarmType type)
 {
-    return type == ETCD__ALARM_TYPE__NOSPACE
-               ? node->no_space || node->at_quota
-               : node->divergence != DIVERGENCE_NONE || node->repairing;
+    const char *name = etcd__alarm_type__descriptor.values[type].name;
+    for (uint32_t i = 0; i < node->obstacles.n; i++) {
+        const char *alarm = node->obstacles.at[i]->etcd_alarm;
+        if (alarm != NULL && strcmp(alarm, name) == 0)
+            return true;
+    }
+    return type == ETCD__ALARM_TYPE__NOSPACE && node->no_space;
 }
 
 static void reply_status(struct call *call)

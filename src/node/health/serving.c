@@ -1,0 +1,150 @@
+/* serving.c - the one list of reasons why a node cannot serve clients.
+ *
+ * To add a reason, write its predicate and add a row to RULES.  The probes, the metrics, the report
+ * to systemd and the gates for requests then follow it.  The predicates run for every request, so
+ * they must be cheap. */
+#include "serving.h"
+
+#include "health.h"
+#include "space.h"
+
+enum {
+    /* The default of --timeout.  A node that is further behind would let such a read time out. */
+    LAG_MAX_MS = 5000,
+    /* A follower learns how current its state is from an exchange with the leader that takes up to
+     * this many heartbeats.  Each of them arrives within the network timeout. */
+    FRESHNESS_HEARTBEATS = 4,
+};
+
+static bool has_unknown_entry(const struct node *node)
+{
+    return node->unknown.index != 0;
+}
+
+static bool is_removed(const struct node *node)
+{
+    return node->removed;
+}
+
+static bool is_stopping(const struct node *node)
+{
+    return node->stopping;
+}
+
+static bool has_stalled_disk(const struct node *node)
+{
+    return node->disk_stalled;
+}
+
+/* A node that only lacks space for new data still serves reads and deletes. */
+static bool cannot_store_committed(const struct node *node)
+{
+    return space_is_stalled(node) || node->snapshot_too_large;
+}
+
+static bool has_no_leader(const struct node *node)
+{
+    return node->leader == 0;
+}
+
+static bool has_blocked_link(const struct node *node)
+{
+    return node->leader != 0 && (blocked_between(node, node->config.identity.id, node->leader) ||
+                                 blocked_from_majority(node, node->leader));
+}
+
+/* Since its start, or while a snapshot replaces its state, or while a witness stands in for it. */
+static bool is_catching_up(const struct node *node)
+{
+    return node_is_catching_up(node) || node->installing || node->bypassed;
+}
+
+/* A linearizable read needs a leader that a majority confirms, an answer from that leader, and the
+ * entries that it has committed.  `fresh_ms` advances only while all three work.  So this predicate
+ * also detects the faults that have no row of their own, such as a link that works in one
+ * direction, or a state that is applied too slowly. */
+static bool is_lagging(const struct node *node)
+{
+    if (node_is_witness(node) || has_no_leader(node) || is_catching_up(node))
+        return false;
+    uint64_t read_timeout_ms = max_u64(LAG_MAX_MS, node->request_timeout_ms);
+    uint64_t exchange_ms = FRESHNESS_HEARTBEATS * raft_network_timeout(node->raft);
+    return node->fresh_ms < node_ms_ago(node, read_timeout_ms + exchange_ms);
+}
+
+static const struct serving_rule {
+    bool (*applies)(const struct node *node);
+    struct obstacle obstacle;
+    unsigned closes; /* bits of enum gate; the requests there end with obstacle.refusal */
+} RULES[] = {
+    { .applies = node_is_witness,
+      .obstacle = { "witness", "witness without data", "this node is a witness, and has no data",
+                    PART_NODE, .refusal = ERR_WITNESS, .etcd_check = "serializable_read",
+                    .is_permanent = true },
+      .closes = GATE_CLIENT },
+    { .applies = has_unknown_entry,
+      .obstacle = { "unknown_entry", "node too old",
+                    "this node needs the version that the leader runs", PART_NODE,
+                    .refusal = ERR_SHUTTING_DOWN },
+      .closes = GATE_CLIENT | GATE_MEMBER_CHANGE | GATE_IN_FLIGHT },
+    { .applies = is_removed,
+      .obstacle = { "removed", "node removed", "this node was removed from the cluster", PART_NODE,
+                    .refusal = ERR_SHUTTING_DOWN },
+      .closes = GATE_DATA | GATE_CLEANUP | GATE_IN_FLIGHT },
+    { .applies = is_stopping,
+      .obstacle = { "shutting_down", "node stopping", "this node is stopping", PART_NODE,
+                    .refusal = ERR_SHUTTING_DOWN },
+      .closes = GATE_DATA },
+    { .applies = repair_is_in_progress,
+      .obstacle = { "state_damaged", "state damaged", "this node is repairing its damaged state",
+                    PART_STATE, .refusal = ERR_SHUTTING_DOWN, .etcd_check = "data_corruption",
+                    .etcd_alarm = "CORRUPT" },
+      .closes = GATE_CLIENT | GATE_MEMBER_CHANGE },
+    { .applies = node_is_diverged,
+      .obstacle = { "state_differs", "state differs",
+                    "this node's data differs from the other members'", PART_STATE,
+                    .refusal = ERR_STATE_DIFFERS, .etcd_check = "data_corruption",
+                    .etcd_alarm = "CORRUPT" },
+      .closes = GATE_DATA | GATE_CLEANUP | GATE_IN_FLIGHT },
+    { .applies = has_no_leader,
+      .obstacle = { "no_leader", "leader unknown", "this node knows no leader", PART_LEADER,
+                    .etcd_check = "linearizable_read", .is_waiting = true } },
+    { .applies = has_stalled_disk,
+      .obstacle = { "disk_stalled", "disk stalled", "the disk of this node has stalled", PART_DISK,
+                    .etcd_check = "serializable_read" } },
+    { .applies = cannot_store_committed,
+      .obstacle = { "no_space", "disk full",
+                    "the storage of this node is too full for the writes that are committed",
+                    PART_DISK, .etcd_check = "serializable_read", .etcd_alarm = "NOSPACE" } },
+    { .applies = has_blocked_link,
+      .obstacle = { "link_blocked", "link blocked",
+                    "the leader's heartbeats arrive, but not its entries", PART_LEADER,
+                    .etcd_check = "linearizable_read", .is_waiting = true } },
+    { .applies = is_catching_up,
+      .obstacle = { "catching_up", "state catching up", "this node is catching up", PART_STATE,
+                    .etcd_check = "serializable_read", .is_waiting = true } },
+    { .applies = is_lagging,
+      .obstacle = { "lagging", "state lagging",
+                    "this node is behind the leader, or cannot confirm that it is not", PART_STATE,
+                    .etcd_check = "linearizable_read", .is_waiting = true } },
+};
+enum { N_RULES = sizeof RULES / sizeof RULES[0] };
+_Static_assert((int)N_RULES <= (int)OBSTACLES_MAX, "all obstacles may apply at once");
+
+enum err serving_refusal(const struct node *node, enum gate gate)
+{
+#pragma GCC unroll 16 /* into direct calls */
+    for (const struct serving_rule *rule = RULES; rule != RULES + N_RULES; rule++)
+        if ((rule->closes & gate) != 0 && rule->applies(node))
+            return rule->obstacle.refusal;
+    return OK;
+}
+
+void serving_obstacles(const struct node *node, struct obstacles *out)
+{
+    out->n = 0;
+#pragma GCC unroll 16
+    for (const struct serving_rule *rule = RULES; rule != RULES + N_RULES; rule++)
+        if (rule->applies(node))
+            out->at[out->n++] = &rule->obstacle;
+}
