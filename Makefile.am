@@ -85,7 +85,7 @@ EXTRA_DIST += autogen.sh .clang-format .ci/run scripts/bench scripts/check scrip
 	scripts/arm64.sh scripts/conformance.sh scripts/lib.sh scripts/packages scripts/packages.sh tests/sim/mutants.txt \
 	scripts/libevent_probe.c scripts/static scripts/static_program.c scripts/systems.sh \
 	$(wildcard $(srcdir)/src/*/.may_include) $(wildcard $(srcdir)/tests/*/*.[psl][yhu]*) \
-	$(wildcard $(srcdir)/tests/script/*.script) $(wildcard $(srcdir)/tests/golden/*.txt) tests/run tests/timed \
+	$(wildcard $(srcdir)/tests/script/*.script) $(wildcard $(srcdir)/tests/golden/*.txt) tests/launch tests/run tests/timed \
 	$(wildcard $(srcdir)/tests/cluster/*/*.py) tests/cluster/cli/test_completion.bash tests/fuzz/corpus debian \
 	$(wildcard $(srcdir)/tests/cluster/compatibility/*.tar.xz) \
 	examples/kubernetes examples/load-balancers examples/monitoring

@@ -146,6 +146,7 @@ class GroupVolume(unittest.TestCase):
         self.node = self.cluster.nodes[0]
         os.chmod(self.cluster.directory, 0o755)
         self.program = shutil.copy(PROGRAM, self.cluster.directory) # the build may be out of those users' reach
+        os.chmod(self.program, 0o755)
         self.volume = os.path.dirname(self.node.data)
         os.makedirs(f"{self.volume}/lost+found")
         os.chown(self.volume, 0, 5000)

@@ -1,0 +1,51 @@
+#!/usr/bin/env python3
+"""A test sees the same environment, however the user has started the tests."""
+import json
+import os
+import signal
+import subprocess
+import unittest
+
+TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+LAUNCHERS = [f"{TESTS}/run"], [f"{TESTS}/timed", "python3"]
+REPORT = """if True:
+    import json, os, re
+    masks = re.findall(r"Sig(?:Ign|Blk):.*", open("/proc/self/status").read())
+    print(json.dumps([masks, os.umask(0), os.readlink("/proc/self/fd/0"), dict(os.environ, _="")]))"""
+USER_SETTINGS = {"LC_ALL": "C", "LANGUAGE": "de", "TZ": "Asia/Kolkata", "ALL_PROXY": "socks5://127.0.0.1:1",
+                 "grpc_proxy": "http://127.0.0.1:1", "HOLDFAST_ENDPOINTS": "elsewhere", "HOLDFAST_DATA_DIR": "/srv",
+                 "ETCDCTL_USER": "u", "XDG_CONFIG_HOME": "/home", "NOTIFY_SOCKET": "/run/notify"}
+
+
+def like_nohup_in_the_background():
+    for number in signal.SIGHUP, signal.SIGINT, signal.SIGQUIT:
+        signal.signal(number, signal.SIG_IGN)
+    signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGUSR1})
+    os.umask(0o077)
+
+
+class Launch(unittest.TestCase):
+    def test_a_test_inherits_nothing_from_the_users_shell(self):
+        for launcher in LAUNCHERS:
+            def report(launcher=launcher, **options):
+                return json.loads(subprocess.run([*launcher, "-c", REPORT], capture_output=True, check=True, **options).stdout)
+            self.assertEqual(report(env={**os.environ, **USER_SETTINGS}, preexec_fn=like_nohup_in_the_background, input=b"typed"),
+                             report())
+
+    def test_a_proxy_is_left_to_npm_and_the_settings_of_tests_stay(self):
+        given = {"PATH": os.environ["PATH"], "http_proxy": "http://proxy:1", "HOLDFAST_SEED": "7", "HOLDFAST_HTTP_THREADS": "2"}
+        seen = subprocess.check_output([f"{TESTS}/launch", "env"], env=given, text=True).splitlines()
+        self.assertNotIn("http_proxy=http://proxy:1", seen)
+        self.assertLessEqual({"npm_config_https_proxy=http://proxy:1", "HOLDFAST_SEED=7", "HOLDFAST_HTTP_THREADS=2"}, set(seen))
+
+    def test_under_nohup_a_test_survives_a_logout_and_can_be_stopped(self):
+        with subprocess.Popen([f"{TESTS}/launch", "sh", "-c", "echo started; exec sleep 60"], stdout=subprocess.PIPE,
+                              preexec_fn=like_nohup_in_the_background, start_new_session=True) as job:
+            job.stdout.readline()
+            os.killpg(job.pid, signal.SIGHUP)
+            os.killpg(job.pid, signal.SIGTERM)
+            self.assertEqual(job.wait(), 128 + signal.SIGTERM)
+
+
+if __name__ == "__main__":
+    unittest.main()
