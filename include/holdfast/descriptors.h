@@ -31,6 +31,11 @@ uint64_t descriptors_limit(void);
  * the accepting thread for tens of milliseconds. */
 void descriptors_reserve(uint64_t n);
 
+/* Occupies those of the descriptors 0 to 2 that the parent process has left closed.  Otherwise the
+ * next file to be opened would become standard error, and the log would be written into that file.
+ * Reading and writing them still fails with EBADF. */
+void descriptors_occupy_standard(void);
+
 /* Continues after short writes and signals.  Returns the number of bytes written; if that is less
  * than `size`, errno says why. */
 size_t descriptors_write_all(int fd, const void *data, size_t size);

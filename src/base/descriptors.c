@@ -51,6 +51,14 @@ void descriptors_reserve(uint64_t n)
         close(highest);
 }
 
+void descriptors_occupy_standard(void)
+{
+    /* open returns the lowest free descriptor.  A container may have no /dev/null. */
+    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
+        if (fcntl(fd, F_GETFD) < 0)
+            (void)!open("/", O_PATH | O_CLOEXEC);
+}
+
 size_t descriptors_write_all(int fd, const void *data, size_t size)
 {
     size_t written = 0;

@@ -2,6 +2,7 @@
 #include "demo/demo.h"
 #include "session.h"
 
+#include <holdfast/descriptors.h>
 #include <holdfast/etcd_settings.h>
 #include <holdfast/mapped_files.h>
 #include <holdfast/server.h>
@@ -192,8 +193,20 @@ static int run_any(int argc, char **argv)
     return run_mode(argc, argv);
 }
 
+/* A process inherits closed descriptors, blocked signals and ignored signals from its parent.  An
+ * ignored SIGHUP stays, because nohup asks for that. */
+static void reset_inherited_state(void)
+{
+    sigset_t none;
+    descriptors_occupy_standard();
+    sigemptyset(&none);
+    sigprocmask(SIG_SETMASK, &none, NULL);
+    signal(SIGCHLD, SIG_DFL); /* while it is ignored, `lock` never learns that its command ended */
+}
+
 int main(int argc, char **argv)
 {
+    reset_inherited_state();
     /* Writing to a closed peer or pipe fails with EPIPE. */
     signal(SIGPIPE, SIG_IGN);
     signal(SIGXFSZ, SIG_IGN); /* the write fails instead, and its message names the limit */

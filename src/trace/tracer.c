@@ -1,6 +1,7 @@
 /* tracer.c - samples requests and exports their spans.  Spans wait in a queue; the tracer's
  * thread takes them once a second, or when the queue is half full. */
 
+#include <holdfast/address.h>
 #include <holdfast/clock.h>
 #include <holdfast/hex.h>
 #include <holdfast/job_queue.h>
@@ -134,6 +135,19 @@ static int is_out_of_time(void *arg, curl_off_t a, curl_off_t b, curl_off_t c, c
     return tracer->stop_ms != 0 && clock_monotonic_ms() >= tracer->stop_ms;
 }
 
+static bool is_on_this_machine(const char *url)
+{
+    CURLU *parsed = curl_url();
+    char *host = NULL, address[ADDRESS_ENTRY_MAX] = "";
+    require_memory(parsed != NULL);
+    if (curl_url_set(parsed, CURLUPART_URL, url, 0) == CURLUE_OK &&
+        curl_url_get(parsed, CURLUPART_HOST, &host, 0) == CURLUE_OK)
+        snprintf(address, sizeof address, "%s:1", host); /* the port does not matter */
+    curl_free(host);
+    curl_url_cleanup(parsed);
+    return address[0] != '\0' && address_is_loopback(address, false);
+}
+
 /* NULL: the collector has them. */
 static const char *post(struct tracer *tracer, struct slice body, bool last, char why[64])
 {
@@ -142,6 +156,8 @@ static const char *post(struct tracer *tracer, struct slice body, bool last, cha
     require_memory(curl != NULL && headers != NULL);
     long status = 0;
     curl_easy_setopt(curl, CURLOPT_URL, tracer->url);
+    if (is_on_this_machine(tracer->url)) /* the proxy in http_proxy could not reach it */
+        curl_easy_setopt(curl, CURLOPT_PROXY, "");
     curl_easy_setopt(curl, CURLOPT_POSTFIELDS, body.data);
     curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE, (long)body.size);
     curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);

@@ -197,5 +197,19 @@ class Conflicts(unittest.TestCase):
             self.assertEqual(cluster.wait_leader().put("k", b"v").status, 200, "the cluster goes on")
 
 
+class InheritedState(unittest.TestCase):
+    def test_closed_descriptors_and_blocked_or_ignored_signals_do_no_harm(self):
+        careless_parent = ["env", "--block-signal=TERM", "--ignore-signal=CHLD"]
+        cluster = Cluster(1)
+        cluster.wrapper = ["sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh", *careless_parent]
+        with cluster:
+            node = cluster.wait_ready()
+            self.assertEqual([os.readlink(f"/proc/{node.process.pid}/fd/{fd}") for fd in range(3)], ["/"] * 3,
+                             "no file of the node takes the place of standard error")
+            lock = [PROGRAM, "lock", "a", f"--endpoints=127.0.0.1:{node.http_port}", "--", "sh", "-c", "exit 3"]
+            self.assertEqual(subprocess.run([*careless_parent, *lock], timeout=20 * PATIENCE, check=False).returncode, 3)
+            self.assertEqual(node.stop(), 0)
+
+
 if __name__ == "__main__":
     main()

@@ -30,7 +30,8 @@ setUpModule = ram_disk.use_in_module
 
 class Tracing(unittest.TestCase):
     def test_a_callers_trace_is_continued(self):
-        with Collector() as collector, Cluster(1, f"--trace-collector={collector.url}", environment=STABLE_LEADER) as cluster:
+        environment = {**STABLE_LEADER, "http_proxy": "http://127.0.0.1:1"} # a collector on loopback needs no proxy
+        with Collector() as collector, Cluster(1, f"--trace-collector={collector.url}", environment=environment) as cluster:
             node = cluster.wait_ready()
             response = node.request("PUT", "/kv/secret?raw", b"value", {"traceparent": f"00-{TRACE}-{CALLER}-01"})
             context = re.fullmatch(f"00-{TRACE}-([0-9a-f]{{16}})-01", response.headers["traceparent"])
