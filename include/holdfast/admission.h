@@ -119,6 +119,9 @@ bool admission_has_audit(const struct admission *admission);
 /* Queues one line of JSON, including its line feed.  Never waits for the disk: if the queue is full
  * the line is dropped, and the log reports the loss. */
 void admission_audit(struct admission *admission, struct slice line);
+/* The same for a line that may be long.  It may use only the first half of the queue, so that long
+ * lines never displace others.  False: it does not fit; pass a brief one to admission_audit. */
+bool admission_audit_if_room(struct admission *admission, struct slice line);
 
 /* Whether to log a refusal.  False if this client caused too many; call admission_count_omitted
  * then. */

@@ -406,6 +406,11 @@ void admission_audit(struct admission *admission, struct slice line)
     audit_add(admission->audit, line);
 }
 
+bool admission_audit_if_room(struct admission *admission, struct slice line)
+{
+    return audit_add_if_room(admission->audit, line);
+}
+
 bool admission_may_audit(struct admission *admission, uint64_t client_key, uint64_t now_ms)
 {
     if (rate_limiter_wait_ms(admission->refusals, client_key, now_ms) > 0)

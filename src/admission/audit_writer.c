@@ -40,6 +40,11 @@ static int open_file(const char *path)
     file_user_suspend();
     int fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK | O_NOCTTY, 0600);
     file_user_resume();
+    /* O_NONBLOCK only keeps open from waiting for the reader of a pipe.  The thread does wait for a
+     * full pipe: a write that failed instead would lose every line longer than the pipe's buffer.
+     */
+    if (fd >= 0)
+        fcntl(fd, F_SETFL, O_APPEND);
     return fd;
 }
 
@@ -150,4 +155,9 @@ void audit_add(struct audit *audit, struct slice line)
 {
     if (job_queue_add_record(&audit->lines, line, QUEUE_MAX) == 0)
         audit->lost++;
+}
+
+bool audit_add_if_room(struct audit *audit, struct slice line)
+{
+    return job_queue_add_record(&audit->lines, line, QUEUE_MAX / 2) != 0;
 }

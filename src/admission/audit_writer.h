@@ -11,6 +11,8 @@ bool audit_open(const char *path, struct audit **out, char *why);
 /* Writes what is in the queue, unless the disk hangs.  NULL is fine. */
 void audit_close(struct audit *audit);
 void audit_reopen(struct audit *audit); /* before the next line */
+/* As admission_audit and admission_audit_if_room. */
 void audit_add(struct audit *audit, struct slice line);
+bool audit_add_if_room(struct audit *audit, struct slice line);
 
 #endif

@@ -2,8 +2,11 @@
  * identity, address, action, what the request names, and status.
  *
  * Never a value or a header, nor the body or the query as a whole: they may hold secrets.
- * Unauthorized clients must not fill the disk, so the keys of refused requests are truncated, and
- * refusals above a rate limit are only counted. */
+ * Unauthorized clients must not fill the disk, so refused requests get brief lines, and refusals
+ * above a rate limit are only counted.
+ *
+ * A client must not be able to hide a write by making its line too long for the writer's queue.  So
+ * a line that does not fit is written again with less detail (enum audit_detail). */
 #include "audit_line.h"
 
 #include "../call.h"
@@ -16,9 +19,14 @@
 
 #include <time.h>
 
-enum { TRUNCATED_SIZE = 128, TRUNCATED_OPERATIONS = 8 }; /* for refused requests */
-/* Keys are truncated, too, once a line has this size: it must fit into the writer's queue. */
-enum { LONG_LINE_SIZE = 2 * 1024 * 1024 };
+enum {
+    FULL_LINE_MAX = 2 * 1024 * 1024,
+    /* AUDIT_SHORT_KEYS: the operations divide this many bytes equally for their keys.  Each of the
+     * 10,240 operations of the largest transaction gets 153. */
+    SHARED_KEY_BYTES = 1536 * 1024,
+    BRIEF_KEY_BYTES = 128,
+    BRIEF_ITEMS = 8, /* operations, or permissions of a role */
+};
 
 static bool is_refusal(int status)
 {
@@ -65,16 +73,48 @@ static void write_identity(struct json *out, const struct op *op)
         json_id(out, "token", op->credential.id);
 }
 
+/* The bytes that a JSON string needs for this byte, at most. */
+static size_t escaped_size(unsigned char byte)
+{
+    return byte < ' ' ? sizeof "\\u0000" - 1 : byte == '"' || byte == '\\' ? 2 : 1;
+}
+
+static bool is_too_long(const struct audit_line *line)
+{
+    return line->detail == AUDIT_FULL && json_slice(&line->json).size > FULL_LINE_MAX;
+}
+
+/* Returns as much of a key as the line may show.  The limit counts escaped bytes, because a control
+ * character takes six of them. */
+static struct slice shorten(struct audit_line *line, struct slice key)
+{
+    enum { UTF8_CONTINUATIONS_MAX = 3 };
+    const unsigned char *bytes = key.data;
+    size_t size = 0, escaped = 0;
+    if (is_too_long(line)) /* this line will be discarded */
+        return slice_of("", 0);
+    while (size < key.size && size < KEY_SIZE_MAX &&
+           (escaped += escaped_size(bytes[size])) <= line->key_bytes_max)
+        size++;
+    if (size == key.size)
+        return key;
+    for (int i = 0; i < UTF8_CONTINUATIONS_MAX && size > 0 && (bytes[size] & 0xc0) == 0x80; i++)
+        size--; /* do not cut within a character */
+    line->cut = true;
+    return slice_of(bytes, size);
+}
+
+/* The next `n_keys` keys belong to one of `n_items` operations or permissions.  Equal shares keep
+ * the long keys of some items from displacing the short key of another. */
+static void share_key_bytes(struct audit_line *line, size_t n_items, size_t n_keys)
+{
+    if (line->detail == AUDIT_SHORT_KEYS)
+        line->key_bytes_max = SHARED_KEY_BYTES / n_items / n_keys;
+}
+
 void audit_bytes(struct audit_line *line, const char *name, struct slice bytes)
 {
-    bool truncates = line->refused || json_slice(&line->json).size > LONG_LINE_SIZE;
-    size_t size = bytes.size, max = truncates ? TRUNCATED_SIZE : KEY_SIZE_MAX;
-    if (size > max)
-        for (size = max;
-             size > max - 4 && (((const unsigned char *)bytes.data)[size] & 0xc0) == 0x80;)
-            size--; /* not within a character */
-    json_bytes(&line->json, name, slice_of(bytes.data, size));
-    line->cut = line->cut || size < bytes.size;
+    json_bytes(&line->json, name, shorten(line, bytes));
 }
 
 void audit_lease(struct audit_line *line, uint64_t lease)
@@ -92,6 +132,14 @@ static void write_range(struct audit_line *line, struct slice start, struct slic
 }
 
 /* ---- from the command */
+
+/* How many keys write_operation shows for this operation, at most. */
+static size_t count_keys(const struct kv_op *op)
+{
+    if (op->type == KV_POP && op->to.size > 0)
+        return 4; /* prefix, to, claim, key */
+    return op->scope == SCOPE_RANGE || op->type == KV_APPEND || op->type == KV_POP ? 2 : 1;
+}
 
 /* `items`: its result, if it has one. */
 static void write_operation(struct audit_line *line, const struct kv_op *op, struct slice items)
@@ -123,7 +171,7 @@ static void write_operations(struct audit_line *line, const struct op *op,
                              const struct command *command)
 {
     const struct command_result *result = op->err == OK ? op_write_result(op) : NULL;
-    uint32_t listed = 0;
+    uint32_t listed = 0, left_out = 0;
     json_open(&line->json, "operations", '[');
     for (uint32_t i = 0; i < command->n; i++) {
         const struct kv_op *step = &command->ops[i];
@@ -131,13 +179,18 @@ static void write_operations(struct audit_line *line, const struct op *op,
         bool skipped = own != NULL && own->type == KV_SKIP;
         if (skipped || step->type == KV_SKIP || !(line->refused || kv_op_writes(step)))
             continue;
-        if (line->refused && listed++ == TRUNCATED_OPERATIONS) {
-            line->cut = true;
-            break;
+        if (line->detail == AUDIT_BRIEF && listed++ >= BRIEF_ITEMS) {
+            left_out++;
+            continue;
         }
+        share_key_bytes(line, command->n, count_keys(step));
         write_operation(line, step, own != NULL ? own->value : slice_of(NULL, 0));
     }
     json_close(&line->json, ']');
+    if (left_out > 0) {
+        json_u64(&line->json, "operations_left_out", left_out);
+        line->cut = true;
+    }
 }
 
 static void write_revert(struct audit_line *line, const struct op *op, const struct kv_op *revert)
@@ -150,18 +203,32 @@ static void write_revert(struct audit_line *line, const struct op *op, const str
         json_bool(&line->json, "dry_run", true);
 }
 
+static void write_permissions(struct audit_line *line, struct auth_role *role)
+{
+    if (line->detail == AUDIT_BRIEF && role->n > BRIEF_ITEMS) {
+        role->n = BRIEF_ITEMS;
+        line->cut = true;
+    }
+    for (uint32_t i = 0; i < role->n; i++) {
+        struct auth_permission *permission = &role->permissions[i];
+        share_key_bytes(line, role->n, permission->end.size > 0 ? 2 : 1);
+        permission->key = shorten(line, permission->key);
+        permission->end = shorten(line, permission->end);
+    }
+    json_open(&line->json, "permissions", '[');
+    role_write_permissions(&line->json, role);
+    json_close(&line->json, ']');
+}
+
 /* What a new role or token may do. */
-static void write_grants(struct json *out, const struct command *command)
+static void write_grants(struct audit_line *line, const struct command *command)
 {
     struct auth_role role;
     struct auth_token token;
-    if (command->type == COMMAND_SET_ROLE && role_decode(command->subject, &role)) {
-        json_open(out, "permissions", '[');
-        role_write_permissions(out, &role);
-        json_close(out, ']');
-    } else if (command->type == COMMAND_SET_TOKEN && token_decode(command->subject, &token)) {
-        token_write_roles(out, &token);
-    }
+    if (command->type == COMMAND_SET_ROLE && role_decode(command->subject, &role))
+        write_permissions(line, &role);
+    else if (command->type == COMMAND_SET_TOKEN && token_decode(command->subject, &token))
+        token_write_roles(&line->json, &token);
 }
 
 static void write_command(struct audit_line *line, struct call *call)
@@ -177,7 +244,7 @@ static void write_command(struct audit_line *line, struct call *call)
     if (command.type == COMMAND_COMPACT && call->rpc == NULL) /* a dry run has no command */
         json_u64(&line->json, "revision", command.revision);
     if (!line->refused)
-        write_grants(&line->json, &command);
+        write_grants(line, &command);
     if (command.type != COMMAND_PROGRAM)
         return;
     if (command.n > 0 && command.ops[0].type == KV_REVERT)
@@ -274,31 +341,59 @@ static void begin_line(struct json *out, const struct call *call)
     json_text(out, "node", call->worker->api->identity.name);
 }
 
-static void end(struct json *out, struct admission *admission)
+static void end_line(struct json *out)
 {
     json_close(out, '}');
     json_end(out);
-    admission_audit(admission, json_slice(out));
-    json_fini(out);
 }
 
-static void write_line(struct call *call, int status)
+static void compose_line(struct audit_line *line, struct call *call, int status,
+                         enum audit_detail detail)
 {
-    struct audit_line line = { .refused = is_refusal(status) };
-    struct json *out = &line.json;
+    struct json *out = &line->json;
+    *line = (struct audit_line){
+        .detail = detail,
+        .key_bytes_max = detail == AUDIT_BRIEF ? BRIEF_KEY_BYTES : SIZE_MAX,
+        .refused = is_refusal(status),
+    };
     begin_line(out, call);
     write_identity(out, &call->op);
     json_text(out, "address", call->address);
     json_text(out, "action", call->route != NULL ? call->route->label : "none");
-    write_subject(&line, call);
+    write_subject(line, call);
     if (call->op.err == ERR_FORBIDDEN && call->op.why != NULL)
         json_text(out, "needs", call->op.why);
     if (call->replayed)
         json_bool(out, "replayed", true);
-    if (line.cut)
+    if (line->cut)
         json_bool(out, "cut", true);
     json_u64(out, "status", (uint64_t)status);
-    end(out, call->worker->api->config.admission);
+    end_line(out);
+}
+
+/* False: the writer's queue has no room for more than a brief line. */
+static bool write_detailed_line(struct call *call, int status, struct admission *admission)
+{
+    struct audit_line line;
+    compose_line(&line, call, status, AUDIT_FULL);
+    if (is_too_long(&line)) {
+        json_fini(&line.json);
+        compose_line(&line, call, status, AUDIT_SHORT_KEYS);
+    }
+    bool is_queued = admission_audit_if_room(admission, json_slice(&line.json));
+    json_fini(&line.json);
+    return is_queued;
+}
+
+static void write_line(struct call *call, int status)
+{
+    struct admission *admission = call->worker->api->config.admission;
+    struct audit_line line;
+    if (!is_refusal(status) && write_detailed_line(call, status, admission))
+        return;
+    compose_line(&line, call, status, AUDIT_BRIEF);
+    admission_audit(admission, json_slice(&line.json));
+    json_fini(&line.json);
 }
 
 static void record(struct call *call, int status)
@@ -321,7 +416,9 @@ static void record(struct call *call, int status)
         return;
     begin_line(&out, call);
     json_u64(&out, "refusals_left_out", omitted);
-    end(&out, admission);
+    end_line(&out);
+    admission_audit(admission, json_slice(&out));
+    json_fini(&out);
 }
 
 static bool has_log(const struct call *call)

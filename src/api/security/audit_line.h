@@ -12,9 +12,17 @@ void audit_response(struct call *call, int status);
 /* Logs that the node has denied the call's operation after the response had begun. */
 void audit_stream_refusal(struct call *call);
 
+enum audit_detail {
+    AUDIT_FULL,       /* every operation, with its whole keys */
+    AUDIT_SHORT_KEYS, /* every operation, with the beginning of each long key */
+    AUDIT_BRIEF,      /* the first few operations, and the number of the others */
+};
+
 /* A line that is being written. */
 struct audit_line {
     struct json json;
+    enum audit_detail detail;
+    size_t key_bytes_max; /* of the next key, counted with its JSON escapes */
     bool refused;
     bool cut; /* something was truncated */
     bool has_lease;

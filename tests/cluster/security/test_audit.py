@@ -1,14 +1,16 @@
 #!/usr/bin/env python3
 """The audit log's line for every route and every method of etcd's API, allowed or refused."""
+import base64
 import contextlib
 import datetime
 import itertools
 import json
 import os
 import time
+import unittest
 
 from support.auth import ROOT, expect_status, make_token, root_file, set_role
-from support.cluster import SharedCluster, main, wait_for
+from support.cluster import Cluster, SharedCluster, main, wait_for
 from support.etcd_auth import TABLE, by_gateway, by_grpc, call
 from support.grpc_client import KEEP, WATCH, Channel, Status
 
@@ -109,6 +111,10 @@ METHODS = {
     **{name: (ANY_READ, {}, {}) for name in ("LeaseLeases", "MemberList", "Status", "Alarm", "AuthStatus", "Downgrade")},
     "Check": (OPEN, {}, {}), "HealthWatch": (OPEN, {}, {}),
 }
+
+
+def b64(text):
+    return base64.b64encode(text.encode()).decode()
 
 
 class Audit(SharedCluster):
@@ -227,6 +233,19 @@ class Audit(SharedCluster):
         expect_status(self.send(ROOT, "POST", "/batch", {"operations": [{"type": "delete", "key": key} for key in keys]}), 200)
         self.assertEqual([operation["key"][:3] for operation in self.expect(cut=True)["operations"]], [key[:3] for key in keys])
 
+    def test_padding_does_not_hide_a_write(self):
+        padding = [{"type": "append", "prefix": "own/" + "\1" * 16, "value": ""}] * 5000 # each result adds a second key
+        writes = [*padding, {"type": "set", "key": "own/payee", "value": SECRET}, *padding, {"type": "delete_prefix", "prefix": "own/"}]
+        expect_status(self.send(self.tokens["guest"], "POST", "/batch?timeout=50s", {"operations": writes}), 200)
+        logged = self.expect(identity="guest", cut=True)["operations"]
+        self.assertEqual((len(logged), logged[len(padding)]), (len(writes), {"type": "set", "key": "own/payee"}))
+
+    def test_a_role_with_long_keys_still_gets_its_line(self):
+        grants = [{"start": f"{i:02}" + "\1" * 8000, "end": f"{i:02}" + "\2" * 8000, "access": "read"} for i in range(32)]
+        encoded = [{"start_b64": b64(one["start"]), "end_b64": b64(one["end"]), "access": "read"} for one in grants]
+        expect_status(set_role(self.node, "long", *encoded), 201)
+        self.assertEqual([one["start"][:2] for one in self.expect(cut=True)["permissions"]], [one["start"][:2] for one in grants])
+
     def test_each_refused_watcher_of_a_stream_is_logged(self):
         with contextlib.closing(Channel(("127.0.0.1", self.node.http_port))) as channel:
             stream = channel.open(WATCH, token=self.tokens["guest"])
@@ -258,6 +277,30 @@ class Audit(SharedCluster):
 
 class AuditWithThreads(Audit):
     FLAGS = ("--http-threads=2",)
+
+
+class SlowDisk(unittest.TestCase):
+    def test_long_lines_do_not_crowd_out_others(self):
+        cluster = Cluster(1)
+        path = os.path.join(cluster.directory, "audit.log")
+        os.mkfifo(path)
+        cluster.extra = (f"--audit-log={path}",)
+        with open(path, "rb+", buffering=0) as pipe, cluster: # nothing reads the pipe until all writes are done
+            node = cluster.wait_ready()
+            for number in range(12): # each has a line of 1.2 MB, and the queue holds 8 MiB
+                deletes = [{"type": "delete", "key": f"{number:02}{i:02}" + "\1" * 8000} for i in range(25)]
+                expect_status(node.request("POST", "/batch", json.dumps({"operations": deletes})), 200)
+            node.put("last", b"")
+            os.set_blocking(pipe.fileno(), False)
+            text = bytearray()
+
+            def has_last_line():
+                text.extend(pipe.read(1 << 20) or b"")
+                return b'"last"' in text[-1000:] and text.endswith(b"\n")
+            wait_for("the line of the last write", has_last_line, every=0.001)
+        lines = [json.loads(line) for line in text.splitlines() if b"POST /batch" in line]
+        self.assertEqual([line["operations"][0]["key"][:2] for line in lines], [f"{number:02}" for number in range(12)])
+        self.assertEqual((len(lines[-1]["operations"]), lines[-1]["operations_left_out"]), (8, 17))
 
 
 if __name__ == "__main__":
