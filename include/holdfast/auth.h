@@ -35,6 +35,9 @@ struct credential {
     uint64_t id;
     unsigned char digest[AUTH_DIGEST_SIZE];
     char name[IDENTITY_NAME_MAX + 1];
+    /* Not NULL: a token from a watch cookie, of which only `id` is known so far.  The node has it
+     * decrypted when it checks the credential (node_host.unseal).  Borrowed from the request. */
+    const struct blob *sealed;
 };
 
 /* Compares in constant time. */

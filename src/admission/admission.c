@@ -7,6 +7,7 @@
 #include "rate_limiter.h"
 #include "recent_keys.h"
 #include "root_tokens.h"
+#include "sealed_token.h"
 
 #include <holdfast/budget.h>
 #include <holdfast/clock.h>
@@ -241,6 +242,66 @@ bool admission_identify(struct admission *admission, const char *authorization,
     if (token)
         memcpy(out->name, parsed.name, strlen(parsed.name) + 1);
     return true;
+}
+
+/* ---- sealed tokens */
+
+struct blob *admission_seal(const char *authorization, const struct credential *credential)
+{
+    struct authorization parsed;
+    char why[WHY_MAX];
+    if (!credential_read(authorization, &parsed, why))
+        return NULL;
+    uint64_t id = credential->kind == CREDENTIAL_ROOT ? 0 : credential->id;
+    struct blob *sealed =
+        sealed_token_new(id, credential->digest, slice_of(parsed.secret, parsed.size));
+    explicit_bzero(parsed.secret, parsed.size);
+    return sealed;
+}
+
+static bool unseal_root_token(struct admission *admission, struct slice sealed, uint64_t now_ms,
+                              struct credential *out)
+{
+    struct root_digests digests = { 0 };
+    struct authorization parsed;
+    bool is_open = false;
+    if (admission->root_tokens != NULL)
+        root_tokens_copy(admission->root_tokens, now_ms, &digests);
+    for (unsigned i = 0; !is_open && i < digests.n; i++)
+        is_open = sealed_token_open(sealed, digests.at[i], &parsed);
+    if (is_open)
+        credential_digest(slice_of(parsed.secret, parsed.size), out->digest);
+    explicit_bzero(&parsed, sizeof parsed);
+    return is_open && admission_is_root(admission, out, now_ms);
+}
+
+bool admission_identify_sealed(struct admission *admission, const struct blob *sealed,
+                               uint64_t now_ms, struct credential *out)
+{
+    uint64_t id;
+    *out = (struct credential){ .kind = CREDENTIAL_NONE };
+    if (!sealed_token_id(blob_slice(sealed), &id))
+        return false;
+    if (id != 0)
+        *out = (struct credential){ .kind = CREDENTIAL_TOKEN, .id = id, .sealed = sealed };
+    else if (unseal_root_token(admission, blob_slice(sealed), now_ms, out))
+        out->kind = CREDENTIAL_ROOT;
+    return out->kind != CREDENTIAL_NONE;
+}
+
+void admission_unseal(struct admission *admission, struct credential *credential,
+                      const unsigned char digest[AUTH_DIGEST_SIZE], uint64_t wall_ms)
+{
+    struct credential unsealed = { .kind = CREDENTIAL_TOKEN };
+    struct authorization parsed;
+    if (sealed_token_open(blob_slice(credential->sealed), digest, &parsed)) {
+        struct slice token = slice_of(parsed.secret, parsed.size);
+        if ((credential_is_token(token, &unsealed) ||
+             is_login_token(admission, token, &unsealed)) &&
+            !admission_login_expired(admission, &unsealed, wall_ms))
+            *credential = unsealed;
+    }
+    explicit_bzero(&parsed, sizeof parsed);
 }
 
 /* ---- rate limits */

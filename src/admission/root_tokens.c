@@ -16,31 +16,22 @@
 #include <pthread.h>
 #include <stdlib.h>
 
-enum {
-    TOKENS = 16,
-    FILE_SIZE_MAX = TOKENS * (CREDENTIAL_SECRET_MAX + 2),
-    CHECK_INTERVAL_MS = 1000
-};
-
-struct digests {
-    unsigned n;
-    unsigned char at[TOKENS][AUTH_DIGEST_SIZE];
-};
+enum { FILE_SIZE_MAX = ROOT_TOKENS_MAX * (CREDENTIAL_SECRET_MAX + 2), CHECK_INTERVAL_MS = 1000 };
 
 struct root_tokens {
     pthread_mutex_t mutex; /* for all of the following */
     char *path;
-    struct digests digests;
+    struct root_digests digests;
     struct stat seen;
     uint64_t checked_ms;
 };
 
-static bool add_line(struct slice line, const char *path, struct digests *out, char *why)
+static bool add_line(struct slice line, const char *path, struct root_digests *out, char *why)
 {
     const char *text = line.data;
     struct credential credential;
-    if (out->n == TOKENS)
-        return reject(why, "%.300s contains more than %d tokens", path, TOKENS);
+    if (out->n == ROOT_TOKENS_MAX)
+        return reject(why, "%.300s contains more than %d tokens", path, ROOT_TOKENS_MAX);
     for (size_t i = 0; i < line.size; i++)
         if (text[i] <= ' ' || text[i] > '~')
             return reject(why, "%.300s: a token must have only visible characters, and no spaces",
@@ -59,7 +50,7 @@ static bool add_line(struct slice line, const char *path, struct digests *out, c
     return true;
 }
 
-static bool load(const char *path, struct digests *out, struct stat *seen, char *why)
+static bool load(const char *path, struct root_digests *out, struct stat *seen, char *why)
 {
     char text[FILE_SIZE_MAX + 1];
     if (file_user_stat(path, seen) != 0) /* first, so that a later change is detected */
@@ -106,7 +97,7 @@ void root_tokens_close(struct root_tokens *tokens)
 
 static bool reload(struct root_tokens *tokens, char *why)
 {
-    struct digests fresh;
+    struct root_digests fresh;
     if (!load(tokens->path, &fresh, &tokens->seen, why)) {
         log_error("the root tokens were not reloaded; the previous ones stay valid", "why=\"%s\"",
                   why);
@@ -139,10 +130,8 @@ static bool has_changed(const struct root_tokens *tokens)
            now.st_mtim.tv_nsec != seen->st_mtim.tv_nsec || now.st_mode != seen->st_mode;
 }
 
-bool root_tokens_have(struct root_tokens *tokens, const unsigned char digest[AUTH_DIGEST_SIZE],
-                      uint64_t now_ms)
+void root_tokens_copy(struct root_tokens *tokens, uint64_t now_ms, struct root_digests *out)
 {
-    bool found = false;
     char why[WHY_MAX];
     pthread_mutex_lock(&tokens->mutex);
     if (now_ms - tokens->checked_ms >= CHECK_INTERVAL_MS) {
@@ -150,8 +139,17 @@ bool root_tokens_have(struct root_tokens *tokens, const unsigned char digest[AUT
         if (has_changed(tokens))
             (void)reload(tokens, why);
     }
-    for (unsigned i = 0; i < tokens->digests.n; i++)
-        found |= auth_same_digest(digest, tokens->digests.at[i]);
+    *out = tokens->digests;
     pthread_mutex_unlock(&tokens->mutex);
+}
+
+bool root_tokens_have(struct root_tokens *tokens, const unsigned char digest[AUTH_DIGEST_SIZE],
+                      uint64_t now_ms)
+{
+    struct root_digests digests;
+    bool found = false;
+    root_tokens_copy(tokens, now_ms, &digests);
+    for (unsigned i = 0; i < digests.n; i++)
+        found |= auth_same_digest(digest, digests.at[i]);
     return found;
 }

@@ -74,6 +74,7 @@ void call_end(struct call *call)
     }
     op_clear(&call->op);
     blob_unref(call->earlier_command);
+    blob_unref(call->sealed_token);
     if (call->dialect != NULL)
         call->dialect->free(call);
     free(call->location);

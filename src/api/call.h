@@ -105,6 +105,7 @@ struct call {
     bool is_audited;             /* its line was written before the response */
     bool is_over_limit;          /* refused by a rate limit */
     char address[HTTP_PEER_MAX]; /* the client's, once answered, if there is an audit log */
+    struct blob *sealed_token;   /* from the watch cookie, or NULL; op.credential borrows it */
     struct trace_context trace;  /* its span here; zeros: it has none */
     unsigned char trace_parent[8];
     struct task task; /* to another thread: */

@@ -108,10 +108,8 @@ struct cJSON *kv_parse_body(struct call *call, struct problem *problem); /* plai
  * Operations that pass also fit into a command. */
 bool kv_request_fits(const struct call *call, const char *subject, size_t size,
                      struct problem *problem);
-/* The Authorization header that the request's cookie stands for; false: it has no such cookie. */
-enum { WATCH_COOKIE_CREDENTIAL_MAX = 768 }; /* enough for every valid Authorization header */
-bool watch_cookie_read(const struct http_request *request,
-                       char out[WATCH_COOKIE_CREDENTIAL_MAX + 1]);
+/* A new blob with the sealed token in the request's watch cookie; NULL: it has no such cookie. */
+struct blob *watch_cookie_read(const struct http_request *request);
 /* Answers a DELETE of a role or token. */
 void auth_deleted(struct call *call);
 

@@ -373,6 +373,12 @@ static bool is_root(void *arg, const struct credential *credential)
     return admission_is_root(process_of(arg)->admission, credential, clock_monotonic_ms());
 }
 
+static void unseal(void *arg, struct credential *credential,
+                   const unsigned char digest[AUTH_DIGEST_SIZE])
+{
+    admission_unseal(process_of(arg)->admission, credential, digest, clock_wall_ms());
+}
+
 static void traced(void *arg, const struct op *op, uint64_t took_us)
 {
     if (process_of(arg)->tracer != NULL)
@@ -388,6 +394,7 @@ static int open_node(struct process *process)
     host.superseded = superseded;
     host.damaged = damaged;
     host.is_root = is_root;
+    host.unseal = unseal;
     host.traced = traced;
     process->config.bootstraps = !server_has_joined(&process->config.identity);
     enum err err =

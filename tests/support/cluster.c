@@ -338,8 +338,8 @@ static void start(struct cluster *cluster, uint32_t i)
     memcpy(config.members, member->joined ? member->initial : cluster->peers,
            config.n_members * sizeof config.members[0]);
     memcpy(config.secret, config.identity.incarnation, sizeof config.secret);
-    struct node_host host = { now_ms, now_us, wall_ms, wake, on_refused, on_removed, NULL, NULL, NULL,
-                              NULL, member };
+    struct node_host host = { .now_ms = now_ms, .now_us = now_us, .wall_ms = wall_ms, .wake = wake,
+                              .refused = on_refused, .removed = on_removed, .arg = member };
     char message[STORAGE_MESSAGE_MAX];
     member->refused[0] = '\0';
     enum err err = node_new(&config, &host, member->log, member->state, member->snapshots,

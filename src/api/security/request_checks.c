@@ -142,9 +142,12 @@ static bool read_credential(struct call *call, char *why)
                                               : http_request_header(call->http, "Authorization");
     if (call->dialect != NULL && given != NULL && strchr(given, ' ') == NULL)
         return call_parse_token(call, given, &call->op.credential, why);
-    char from_cookie[WATCH_COOKIE_CREDENTIAL_MAX + 1];
-    if (given == NULL && call->is_event_source && watch_cookie_read(call->http, from_cookie))
-        given = from_cookie;
+    if (given == NULL && call->is_event_source && call->sealed_token == NULL)
+        call->sealed_token = watch_cookie_read(call->http);
+    if (call->sealed_token != NULL)
+        return admission_identify_sealed(call->worker->api->config.admission, call->sealed_token,
+                                         call_now_ms(call), &call->op.credential) ||
+               reject(why, "this node does not accept the token in the watch cookie");
     return parse_credential(call, given, http_request_certificate(call->http), &call->op.credential,
                             why);
 }

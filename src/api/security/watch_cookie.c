@@ -1,6 +1,7 @@
 /* watch_cookie.c - how a browser's EventSource signs in; it cannot send an Authorization header.
- * POST /watch/cookie returns the request's Authorization header as a cookie, which scripts cannot
- * read.  Nodes store nothing, so the cookie is valid wherever the token is.
+ * POST /watch/cookie returns the request's token in a cookie, which scripts cannot read.  Browsers
+ * also send the cookie to other servers on the same host, so the token in it is encrypted
+ * (src/admission/sealed_token.c).  Nodes store nothing: the cookie is valid wherever the token is.
  *
  * A browser adds cookies to requests that other pages cause.  That is harmless here: the cookie
  * counts only for server-sent events, which change nothing, and only after the check of the page's
@@ -13,7 +14,7 @@
 #include <inttypes.h>
 #include <strings.h>
 
-enum { VALUE_MAX = BASE64_ENCODED_SIZE(WATCH_COOKIE_CREDENTIAL_MAX), ATTRIBUTES_MAX = 128 };
+enum { VALUE_MAX = BASE64_ENCODED_SIZE(SEALED_TOKEN_MAX), ATTRIBUTES_MAX = 128 };
 enum { COOKIE_NAME_MAX = 32 };
 
 /* Each origin has its own cookie, so that two applications neither share nor replace one.
@@ -29,14 +30,14 @@ static const char *name_for(const struct http_request *request, char out[COOKIE_
     return out;
 }
 
-/* An empty `authorization` deletes the cookie. */
-static void reply_cookie(struct call *call, struct slice authorization)
+/* An empty `sealed_token` deletes the cookie. */
+static void reply_cookie(struct call *call, struct slice sealed_token)
 {
     const char *proto = http_request_header(call->http, "X-Forwarded-Proto");
     bool tls = proto != NULL ? strcasecmp(proto, "https") == 0 : call->is_secure;
     char name[COOKIE_NAME_MAX], value[VALUE_MAX], cookie[VALUE_MAX + ATTRIBUTES_MAX];
     struct json out;
-    int size = (int)base64_encode(BASE64_URL, authorization, value);
+    int size = (int)base64_encode(BASE64_URL, sealed_token, value);
     /* A page on another site gets only a partitioned cookie, and that needs TLS. */
     snprintf(cookie, sizeof cookie, "%s=%.*s; HttpOnly; %s%s", name_for(call->http, name), size,
              value, tls ? "Secure; SameSite=None; Partitioned" : "SameSite=Strict",
@@ -50,13 +51,16 @@ static void reply_cookie(struct call *call, struct slice authorization)
 void watch_cookie_post(struct call *call)
 {
     const char *header = http_request_header(call->http, "Authorization");
-    bool is_needed = header != NULL && call->op.credential.kind != CREDENTIAL_UNCHECKED;
-    if (is_needed && strlen(header) > WATCH_COOKIE_CREDENTIAL_MAX)
-        call_reject(call, ERR_TOO_LARGE, "",
-                    "a cookie holds an Authorization header of at most %d bytes",
-                    WATCH_COOKIE_CREDENTIAL_MAX);
+    if (header == NULL || call->op.credential.kind == CREDENTIAL_UNCHECKED) {
+        reply_cookie(call, slice_text("")); /* the browser needs no cookie */
+        return;
+    }
+    struct blob *sealed = admission_seal(header, &call->op.credential);
+    if (sealed != NULL)
+        reply_cookie(call, blob_slice(sealed));
     else
-        reply_cookie(call, slice_text(is_needed ? header : ""));
+        call_fail_err(call, ERR_OVERLOADED, "this node has no memory to encrypt the token");
+    blob_unref(sealed);
 }
 
 void watch_cookie_delete(struct call *call)
@@ -64,16 +68,14 @@ void watch_cookie_delete(struct call *call)
     reply_cookie(call, slice_text(""));
 }
 
-bool watch_cookie_read(const struct http_request *request,
-                       char out[WATCH_COOKIE_CREDENTIAL_MAX + 1])
+struct blob *watch_cookie_read(const struct http_request *request)
 {
     struct slice value;
     size_t size;
     char name[COOKIE_NAME_MAX];
-    if (!http_request_cookie(request, name_for(request, name), &value) ||
-        BASE64_DECODED_MAX(value.size) > WATCH_COOKIE_CREDENTIAL_MAX ||
-        !base64_decode(BASE64_URL, value, (unsigned char *)out, &size))
-        return false;
-    out[size] = '\0';
-    return true;
+    unsigned char sealed[BASE64_DECODED_MAX(VALUE_MAX)];
+    if (!http_request_cookie(request, name_for(request, name), &value) || value.size > VALUE_MAX ||
+        !base64_decode(BASE64_URL, value, sealed, &size))
+        return NULL;
+    return blob_copy(slice_of(sealed, size));
 }

@@ -89,6 +89,15 @@ static enum err authorize_lease(const struct auth_rights *rights, const struct o
     return OK;
 }
 
+/* Only the state has the key for a token from a watch cookie.  If this node lags and lacks the
+ * token, the credential stays sealed until the op is checked again. */
+static void unseal(struct node *node, struct credential *credential)
+{
+    const unsigned char *digest = statemachine_token_digest(node->sm, credential->id);
+    if (digest != NULL && node->host.unseal != NULL)
+        node->host.unseal(node->host.arg, credential, digest);
+}
+
 static enum err check_permissions(struct node *node, struct op *op)
 {
     struct auth_identity identity;
@@ -103,7 +112,9 @@ static enum err check_permissions(struct node *node, struct op *op)
         return node->host.is_root == NULL || node->host.is_root(node->host.arg, credential)
                    ? OK
                    : ERR_UNAUTHENTICATED;
-    if (credential->kind == CREDENTIAL_NONE ||
+    if (credential->sealed != NULL)
+        unseal(node, credential);
+    if (credential->kind == CREDENTIAL_NONE || credential->sealed != NULL ||
         !statemachine_identify(node->sm, credential, &identity))
         return needs_identity(op) ? ERR_UNAUTHENTICATED : OK;
     *(char *)slice_copy(credential->name, identity.token->name) = '\0';

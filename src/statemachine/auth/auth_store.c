@@ -542,6 +542,12 @@ bool statemachine_identify(const struct statemachine *sm, const struct credentia
     return true;
 }
 
+const unsigned char *statemachine_token_digest(const struct statemachine *sm, uint64_t id)
+{
+    const struct token *token = token_by_id(sm->identities, id);
+    return token != NULL ? token->token.digest : NULL;
+}
+
 void auth_store_rights(const struct statemachine *sm, uint64_t token, struct auth_rights *out)
 {
     struct auth_identity identity = { 0 };

@@ -460,11 +460,6 @@ class OtherOrigin(Page):
         del headers["Origin"]
         for request in "GET /kv/s/first", "PUT /kv/s/a?raw", "POST /watch/cookie", "GET /watch?prefix=s/&wait=1s":
             self.assertEqual(status(*request.split()), 401, request)
-        for size, expected in (768, (200, 200)), (769, (413, 401)): # the limit of the header in a cookie
-            padded = "Bearer".ljust(size - len(token)) + token
-            longest = {"Cookie": f"{cookie.split('=')[0]}={base64.urlsafe_b64encode(padded.encode()).decode().rstrip('=')}"}
-            with Watch(node, {**headers, **longest}, prefix="s/") as watch:
-                self.assertEqual((node.request("POST", "/watch/cookie", None, {"Authorization": padded}).status, watch.status), expected)
         ask(node, "DELETE", "/auth/tokens/page")
         self.assertEqual(status("GET", "/watch?prefix=s/"), 401)
         node.stop()

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Authentication in a running cluster: a rolling switch to --auth, immediate revocation on all nodes, and rate
 limits."""
+import base64
 import contextlib
 import http.client
 import json
@@ -12,6 +13,7 @@ import threading
 import time
 import unittest
 
+from support import etcd_auth
 from support.cluster import PATIENT, Cluster, main, wait_for
 from support.watcher import Watch
 
@@ -98,6 +100,71 @@ class Rollout(unittest.TestCase):
                 self.assertEqual(node.request("GET", "/kv/app/1").status, 401)
                 self.assertEqual(node.request("GET", "/kv/app/1", headers=token).status, 200)
                 self.assertEqual(node.request("GET", "/kv/other", headers=token).status, 403)
+
+
+class WatchCookie(unittest.TestCase):
+    @staticmethod
+    def sign_in(node, authorization):
+        return node.request("POST", "/watch/cookie", None, {"Authorization": authorization}).headers["Set-Cookie"].split(";")[0]
+
+    @staticmethod
+    def watch_status(node, cookie, prefix="app/"):
+        with Watch(node, {"Cookie": cookie, "Accept": "text/event-stream"}, prefix=prefix) as watch:
+            return watch.status
+
+    def assert_only_watches(self, node, cookie, token):
+        name, value = cookie.split("=")
+        decoded = base64.urlsafe_b64decode(value + "==")
+        self.assertEqual(self.watch_status(node, cookie), 200)
+        self.assertNotIn(token[-16:].encode(), decoded)
+        for headers in {"Cookie": cookie}, {"Authorization": f"Bearer {value}"}:
+            self.assertEqual(node.request("GET", "/kv/app/a", None, headers).status, 401)
+        for changed in decoded[:-1] + bytes([decoded[-1] ^ 1]), decoded[:8], decoded + bytes(300):
+            self.assertEqual(self.watch_status(node, f"{name}={base64.urlsafe_b64encode(changed).decode().rstrip('=')}"), 401)
+
+    def test_it_is_good_for_watching_only_on_every_node_as_long_as_its_token(self):
+        cluster = Cluster(3, environment=PATIENT)
+        cluster.extra = root_file(cluster)
+        longest_root = "r" * 256
+        with open(os.path.join(cluster.directory, "root.token"), "a", encoding="ascii") as file:
+            file.write(longest_root + "\n")
+        with cluster:
+            cluster.headers = AS_ROOT
+            leader = cluster.wait_ready()
+            cluster.headers = {}
+            first, second = (node for node in cluster.nodes if node is not leader)
+            self.assertEqual(second.stop(), 0)
+            make_role(leader, "app", {"prefix": "app/", "access": "write"})
+            token = make_token(leader, "page", "app")["Authorization"].split()[1]
+            etcd_auth.call(leader, "UserAdd", ROOT, name=b"user", password=b"pw")
+            etcd_auth.call(leader, "UserGrantRole", ROOT, user=b"user", role=b"app")
+            tokens = token, etcd_auth.login(leader, b"user", b"pw"), longest_root
+            cookies = [self.sign_in(leader, f"Bearer {one}") for one in tokens]
+            second.start()
+            cluster.headers = AS_ROOT
+            cluster.wait_ready()
+            cluster.headers = {}
+            for node, cookie, one in zip((leader, first, second), cookies, tokens):
+                self.assert_only_watches(node, cookie, one)
+                self.assertEqual(self.watch_status(second, cookie), 200)
+            by_name = self.sign_in(leader, "Basic " + base64.b64encode(f"page:{token}".encode()).decode())
+            self.assertEqual([self.watch_status(first, by_name, prefix) for prefix in ("app/", "other/")], [200, 403])
+
+            leader.request("DELETE", "/auth/tokens/page", None, AS_ROOT)
+            etcd_auth.call(leader, "UserChangePassword", ROOT, name=b"user", password=b"new")
+            root_file(cluster) # without the longest token
+            for cookie in cookies:
+                wait_for("the cookie of a revoked token is refused", lambda cookie=cookie: self.watch_status(leader, cookie) == 401)
+
+    def test_it_expires_with_a_login_token(self):
+        node = etcd_auth.start(self, 1, "--auth", "--auth-token-ttl=1s").nodes[0]
+        node.cluster.token = None
+
+        def sign_in_in_time():
+            token = etcd_auth.login(node, b"root", b"pw")
+            return node.request("POST", "/watch/cookie", None, {"Authorization": f"Bearer {token}"}).headers.get_all("Set-Cookie", [])
+        cookie = wait_for("the browser signs in", sign_in_in_time)[0].split(";")[0]
+        wait_for("the cookie expires", lambda: self.watch_status(node, cookie) == 401, every=1.2) # each use renews it
 
 
 class Revocation(unittest.TestCase):

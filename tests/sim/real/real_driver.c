@@ -341,8 +341,9 @@ static void create_node(struct real_world *w, struct real_node *m, void *arg)
 {
     struct startup *startup = arg;
     (void)w;
-    struct node_host host = { now_ms, now_us, wall_ms, wake, on_refused, on_removed, on_damaged, NULL,
-                              NULL, on_superseded, m };
+    struct node_host host = { .now_ms = now_ms, .now_us = now_us, .wall_ms = wall_ms, .wake = wake,
+                              .refused = on_refused, .removed = on_removed, .damaged = on_damaged,
+                              .superseded = on_superseded, .arg = m };
     startup->err = node_new(&startup->config, &host, m->log, m->state, m->snapshots, &m->network, &m->node,
                           startup->message);
 }

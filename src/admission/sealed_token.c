@@ -1,0 +1,97 @@
+/* sealed_token.c - encrypts a token so that only the nodes that accept the token can read it.
+ *
+ * The watch cookie holds a sealed token.  The key is derived from the token's digest, which those
+ * nodes store and never show to a client.  So sealing stores nothing and needs no shared secret,
+ * and a sealed token works on every node, and across restarts, exactly as long as the token does.
+ *
+ * A thief of the cookie lacks the digest, and cannot decrypt the token.  A thief of a backup has
+ * the digest, but cannot make a cookie, because the decrypted token is verified like any other.
+ *
+ *     id (8), nonce (12), the token in AES-256-GCM, tag (16) */
+#include "sealed_token.h"
+
+#include <holdfast/clock.h>
+#include <holdfast/panic.h>
+
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <sha256.h>
+
+enum { ID_SIZE = 8, NONCE_SIZE = 12, TAG_SIZE = 16, TOKEN_AT = ID_SIZE + NONCE_SIZE };
+enum { OVERHEAD = TOKEN_AT + TAG_SIZE };
+_Static_assert(OVERHEAD + CREDENTIAL_SECRET_MAX == SEALED_TOKEN_MAX,
+               "the size must match admission.h");
+
+enum direction { DECRYPT = 0, ENCRYPT = 1 }; /* as EVP_CipherInit_ex takes it */
+
+static void derive_key(const unsigned char digest[AUTH_DIGEST_SIZE],
+                       unsigned char key[AUTH_DIGEST_SIZE])
+{
+    static const unsigned char purpose[] = "holdfast sealed token";
+    SHA256_CTX sha256;
+    SHA256_Init(&sha256);
+    SHA256_Update(&sha256, purpose, sizeof purpose);
+    SHA256_Update(&sha256, digest, AUTH_DIGEST_SIZE);
+    SHA256_Final(key, &sha256);
+}
+
+/* `head` has the id and the nonce.  Encrypting writes `tag`, and decrypting verifies it. */
+static bool run_cipher(enum direction direction, const unsigned char digest[AUTH_DIGEST_SIZE],
+                       const unsigned char head[TOKEN_AT], struct slice in, unsigned char *out,
+                       unsigned char tag[TAG_SIZE])
+{
+    unsigned char key[AUTH_DIGEST_SIZE];
+    int size;
+    derive_key(digest, key);
+    EVP_CIPHER_CTX *cipher = EVP_CIPHER_CTX_new();
+    require_memory(cipher != NULL);
+    bool good =
+        EVP_CipherInit_ex(cipher, EVP_aes_256_gcm(), NULL, key, head + ID_SIZE, (int)direction) ==
+            1 &&
+        EVP_CipherUpdate(cipher, NULL, &size, head, ID_SIZE) == 1 && /* the tag covers the id */
+        EVP_CipherUpdate(cipher, out, &size, in.data, (int)in.size) == 1 &&
+        (direction == ENCRYPT ||
+         EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_SET_TAG, TAG_SIZE, tag) == 1) &&
+        EVP_CipherFinal_ex(cipher, out + size, &size) == 1 &&
+        (direction == DECRYPT ||
+         EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_GET_TAG, TAG_SIZE, tag) == 1);
+    EVP_CIPHER_CTX_free(cipher);
+    explicit_bzero(key, sizeof key);
+    ERR_clear_error(); /* TLS connections on this thread share the queue */
+    return good;
+}
+
+struct blob *sealed_token_new(uint64_t id, const unsigned char digest[AUTH_DIGEST_SIZE],
+                              struct slice token)
+{
+    struct blob *sealed = blob_new(OVERHEAD + token.size);
+    unsigned char *encrypted = sealed->data + TOKEN_AT;
+    big_endian_put(sealed->data, id, ID_SIZE);
+    random_bytes(sealed->data + ID_SIZE, NONCE_SIZE);
+    if (run_cipher(ENCRYPT, digest, sealed->data, token, encrypted, encrypted + token.size))
+        return sealed;
+    blob_unref(sealed);
+    return NULL;
+}
+
+bool sealed_token_id(struct slice sealed, uint64_t *id)
+{
+    if (sealed.size < OVERHEAD + CREDENTIAL_SECRET_MIN || sealed.size > SEALED_TOKEN_MAX)
+        return false;
+    *id = big_endian_get(sealed.data, ID_SIZE);
+    return true;
+}
+
+bool sealed_token_open(struct slice sealed, const unsigned char digest[AUTH_DIGEST_SIZE],
+                       struct authorization *out)
+{
+    const unsigned char *bytes = sealed.data;
+    unsigned char tag[TAG_SIZE];
+    uint64_t id;
+    if (!sealed_token_id(sealed, &id))
+        return false;
+    *out = (struct authorization){ .size = sealed.size - OVERHEAD };
+    memcpy(tag, bytes + TOKEN_AT + out->size, TAG_SIZE);
+    return run_cipher(DECRYPT, digest, bytes, slice_of(bytes + TOKEN_AT, out->size),
+                      (unsigned char *)out->secret, tag);
+}
