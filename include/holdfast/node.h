@@ -53,6 +53,7 @@ struct node_config {
     uint64_t history_age_ms;    /* and compact what is older than this; 0: no limit by age */
     uint64_t quota;             /* bytes of live data, logged while this node leads; 0: none */
     uint8_t leader_priority;    /* a healthy voter with a higher one takes over */
+    uint64_t protections; /* recorded in the state with each flush; see statemachine_protections */
     uint64_t seed;
     unsigned char
         secret[RECEIPT_KEY_SIZE]; /* random; a new data directory keeps it (lost_writes.c) */
@@ -125,6 +126,8 @@ bool node_stopped(const struct node *node);
 /* Auth is enabled in the applied state: CREDENTIAL_UNCHECKED counts as CREDENTIAL_NONE.  Any thread
  * may ask. */
 bool node_auth_enabled(const struct node *node);
+/* The node was restored or recovered, and its new cluster has not served yet. */
+bool node_has_adopted_state(const struct node *node);
 
 /* The time that a request may need with the disks and links as they were last measured.  Any thread
  * may ask. */

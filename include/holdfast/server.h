@@ -15,6 +15,13 @@ void server_data_path(const struct options *options, char *out, size_t size);
  * False with a message in `why` (WHY_MAX bytes). */
 bool server_first_members(const struct options *options, struct node_config *config, char *why);
 
+/* The protections that these options require of clients and peers (enum recorded_protection). */
+uint64_t server_protections(const struct options *options);
+/* Whether a node with these options may serve a state that was restored or recovered.  False with
+ * a message in `why`: it lacks a protection that the state's former node required. */
+bool server_check_protections(const struct options *options, const struct statemachine *sm,
+                              char *why);
+
 /* ---- advice about the data directory `path`.  The caller frees each command. */
 
 enum { PEER_LIST_MAX = VOTERS_MAX * (ADDRESS_MAX + 1) };

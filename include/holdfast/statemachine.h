@@ -334,6 +334,13 @@ MUST_CHECK enum err statemachine_restore(struct statemachine *sm, const struct r
 /* The state was restored and has applied no entry since, so clients must not see it. */
 bool statemachine_awaits_jump(const struct statemachine *sm);
 
+/* What the node that last flushed this state required of its clients and peers, as bits.  It is not
+ * replicated and not part of the digest, but backups have it (src/server/protections.c). */
+enum recorded_protection { PROTECTED_BY_AUTH = 1, PROTECTED_BY_PEER_TLS = 2 };
+uint64_t statemachine_protections(const struct statemachine *sm);
+/* The next batch stores the value, but the change alone does not cause a batch. */
+void statemachine_set_protections(struct statemachine *sm, uint64_t protections);
+
 /* ---- imports (src/statemachine/import_steps.c) */
 
 /* Until it is finished, clients must not see keys or leases, and no lease may expire. */

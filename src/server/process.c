@@ -244,6 +244,15 @@ static int check_removed(struct process *process)
     return EXIT_STATUS_REFUSED;
 }
 
+static int check_protections(struct process *process)
+{
+    char why[WHY_MAX];
+    if (!node_has_adopted_state(process->node) ||
+        server_check_protections(&process->options, node_statemachine(process->node), why))
+        return EXIT_STATUS_OK;
+    return refuse_start(why);
+}
+
 /* Stores a new raft address. */
 static int check_address(struct process *process)
 {
@@ -503,9 +512,9 @@ static int open_all(struct process *process)
     enum err err = server_check_addresses(process, why);
     if (err != OK)
         return err == ERR_IO ? refuse_start(why) : postpone_start(why);
-    static int (*const steps[])(struct process *) = { find_cluster,   open_stores, check_address,
-                                                      open_transport, open_node,   check_removed,
-                                                      open_gate,      open_server };
+    static int (*const steps[])(struct process *) = { find_cluster,      open_stores, check_address,
+                                                      open_transport,    open_node,   check_removed,
+                                                      check_protections, open_gate,   open_server };
     int status = EXIT_STATUS_OK;
     for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++)
         if (status == EXIT_STATUS_OK && !process->stopped_early)

@@ -24,6 +24,7 @@ static const char KEYS_ROW[] = "keys", DIGEST_ROW[] = "digest";
 static const char CHANGES_ROW[] = "unfinished_changes";
 static const char BACKUP_ROW[] = "last_backup_ms"; /* absent before the first */
 static const char PUTS_ROW[] = "puts_digest";
+static const char PROTECTIONS_ROW[] = "protections"; /* absent if no node has required any */
 
 #define AT(member) offsetof(struct statemachine, member)
 static const struct {
@@ -102,6 +103,13 @@ static enum err load_last_backup(struct statemachine *sm)
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
+static enum err load_protections(struct statemachine *sm)
+{
+    enum err err = tables_get_number(&sm->mvcc.tables, PROTECTIONS_ROW, &sm->protections);
+    sm->stored_protections = sm->protections;
+    return err == ERR_NOT_FOUND ? OK : err;
+}
+
 /* All rows are there, or none in a store that has never seen a batch. */
 static enum err load_meta(struct statemachine *sm)
 {
@@ -173,6 +181,9 @@ static void put_meta(struct statemachine *sm)
     tables_put_id(&sm->mvcc.tables, PUTS_ROW, sm->mvcc.puts_sum);
     if (sm->last_backup_ms != 0)
         tables_put_number(&sm->mvcc.tables, BACKUP_ROW, sm->last_backup_ms);
+    if (sm->protections != sm->stored_protections)
+        tables_put_number(&sm->mvcc.tables, PROTECTIONS_ROW, sm->protections);
+    sm->stored_protections = sm->protections;
     put_unfinished(sm);
     auth_store_save_clock(sm);
     if (sm->divergence_unsaved)
@@ -186,7 +197,7 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
     enum err (*const loaders[])(struct statemachine *) = {
         load_meta,        load_divergence,  members_load,       auth_store_load,
         leases_load,      idempotency_load, configuration_load, jump_load,
-        load_last_backup, import_load,      charges_load,
+        load_last_backup, import_load,      charges_load,       load_protections,
     };
     struct statemachine *sm = memory_new(sizeof *sm);
     enum err err = OK;
@@ -293,6 +304,16 @@ uint64_t statemachine_durable_swept(const struct statemachine *sm)
 uint64_t statemachine_last_backup_ms(const struct statemachine *sm)
 {
     return sm->last_backup_ms;
+}
+
+uint64_t statemachine_protections(const struct statemachine *sm)
+{
+    return sm->protections;
+}
+
+void statemachine_set_protections(struct statemachine *sm, uint64_t protections)
+{
+    sm->protections = protections;
 }
 
 bool statemachine_unsaved(const struct statemachine *sm)

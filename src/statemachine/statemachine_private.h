@@ -53,6 +53,7 @@ struct statemachine {
     bool awaits_jump;
     uint64_t jump_min_revision; /* for that jump */
     uint64_t last_backup_ms;
+    uint64_t protections, stored_protections; /* see statemachine_protections */
     struct import_state import;
     uint64_t charge_limit, quota;
     uint64_t meta_digest; /* meta_digest_of the state at the applied index */

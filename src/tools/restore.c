@@ -143,6 +143,9 @@ static int make(const struct options *options, struct node_config *config,
         return command_fail(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE, "%s",
                             message);
     print_restored(backup, restore, config, path);
+    char why[WHY_MAX];
+    if (!server_check_protections(options, backup->sm, why))
+        printf("Note: %s.\n", why);
     return EXIT_STATUS_OK;
 }
 

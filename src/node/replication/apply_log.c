@@ -191,6 +191,8 @@ void apply_flush(struct node *node)
         if (is_flush_small(node) && node_now(node) >= idle_deadline(node))
             applying->refilled_ms =
                 max_u64(applying->refilled_ms, node_now(node)) + node->config.flush_ms;
+        /* Set before each batch, because a snapshot brings the value of its sender. */
+        statemachine_set_protections(node->sm, node->config.protections);
         applying->job = statemachine_seal(node->sm, &applying->job_applied);
         applying->replay_bytes = 0;
     }

@@ -66,6 +66,7 @@ static void take_settings(struct process *process)
     config->heartbeat_ms = (uint32_t)options->heartbeat_ms;
     config->batch_entries = (uint32_t)options->batch_entries;
     config->log_keep_bytes = LOG_KEEP_BYTES_MAX;
+    config->protections = server_protections(options);
     server_live_settings(options, config);
     config->pre_vote = config->check_quorum = true;
     random_bytes(&config->seed, sizeof config->seed);

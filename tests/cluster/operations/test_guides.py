@@ -83,7 +83,10 @@ class Guides(unittest.TestCase):
             for i in range(100):
                 db.put(f"key{i}", str(i))
             keys = db.count("")
-        self.assertRegex(self.paste(drill), rf"(?m)^drill .* leader .* \d{{13,14}} +{keys} ")
+        stranger = "curl --no-fail-with-body -o /dev/null -w 'stranger: %{http_code}\\n' localhost:8100/kv/key1\n"
+        output = self.paste(drill.replace("kill $!", stranger + "kill $!"))
+        self.assertRegex(output, rf"(?m)^drill .* leader .* \d{{13,14}} +{keys} ")
+        self.assertIn("stranger: 401", output)
         self.assertNotIn("drill", os.listdir(self.cluster.directory))
 
     def test_the_guide_to_undoing_a_delete_works(self):

@@ -8,8 +8,9 @@ import time
 import unittest
 
 from support import disk_faults as disk
+from support.auth import ROOT, root_file
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, ask, holdfast, main, series, metrics, wait_for
-from support.commands import Program, backup, output_of, restore, run
+from support.commands import Program, backup, failed_start, output_of, restore, run
 from support.members import Joiner, settle
 
 DAY_MS = 24 * 3600 * 1000
@@ -215,6 +216,41 @@ class Revisions(unittest.TestCase):
             wipe(cluster)
             self.assertIn("10^14", run("restore", file, *node.flags()).stderr)
             self.assertGreater(token(go_back(cluster, file, "--min-revision=1")), last + 10**9)
+
+
+class Protections(unittest.TestCase):
+    def test_a_copy_of_a_protected_cluster_does_not_start_unprotected_by_mistake(self):
+        cluster = Cluster(1)
+        key = os.path.join(cluster.directory, "cluster.key")
+        output_of("keygen", key)
+        auth, peer_tls = ("--auth", f"--root-token-file={root_file(cluster)}"), (f"--cluster-key-file={key}",)
+        cluster.extra, cluster.token = (*auth, *peer_tls), ROOT
+
+        def check_refusals():
+            for flags in (), auth, peer_tls:
+                status, said = failed_start(*node.flags(), *flags)
+                self.assertEqual((status, "--auth" in said, "--cluster-key-file" in said), (2, flags != auth, flags != peer_tls), said)
+        with cluster:
+            node = cluster.wait_ready()
+            node.put("password", b"example")
+            file = os.path.join(cluster.directory, "backup")
+            output_of("backup", file, f"--endpoints={node.url}", f"--token-file={root_file(cluster)}")
+            self.assertEqual(node.stop(), 0)
+            cluster.extra = ()
+            output_of("recover", "--yes", *node.flags())
+            check_refusals()
+            wipe(cluster)
+            self.assertIn("--auth", restore(cluster, file)[0])
+            check_refusals()
+            node.start(*auth, *peer_tls).cluster.wait_ready()
+            cluster.token = None
+            self.assertEqual(node.get("password").status, 401)
+
+            wipe(cluster)
+            restore(cluster, file)
+            node.start("--insecure").cluster.wait_ready()
+            self.assertEqual(node.get("password").status, 200)
+            go_back(cluster, save(node, "open")) # a backup of the open copy needs no flag
 
 
 class Moments(unittest.TestCase):
