@@ -214,6 +214,10 @@ void doctor_check_split_alarms(struct report *report, const struct observed_clus
 bool doctor_rejects_leader(const struct observed_cluster *cluster,
                            const struct observed_node *node);
 void doctor_report_rejection(struct report *report, const struct observed_node *node);
+/* How a command names this member: by its label, or by its id if the label is ambiguous. */
+const char *doctor_member_argument(const struct observed_cluster *cluster,
+                                   const struct observed_member *member);
+void doctor_check_names(struct report *report, const struct observed_cluster *cluster);
 bool doctor_is_witness(const struct observed_member *member);
 /* One voter with data, and a witness. */
 bool doctor_lacks_second_node(const struct observed_cluster *cluster);

@@ -237,7 +237,7 @@ static void advise_recovery(const struct observed_cluster *cluster,
                  "to finish that restore, stop all members of this cluster, and restore the same "
                  "backup on each; to keep this cluster, start that node with its old --data-dir, "
                  "or with an empty one and --join=%s --replace=%s",
-                 join_address(cluster, gone), member_label(gone));
+                 join_address(cluster, gone), doctor_member_argument(cluster, gone));
     else if (!cluster->from_leader) /* no member could be added */
         snprintf(out, size, "start it again with its own flags%s",
                  replacement ? " and its old --data-dir" : "");
@@ -246,7 +246,7 @@ static void advise_recovery(const struct observed_cluster *cluster,
                  "start it again with its own %s; if its data is lost for good, start it with an "
                  "empty --data-dir and %s--join=%s --replace=%s instead of --peers",
                  replacement ? "--data-dir" : "flags", doctor_is_witness(gone) ? "--witness " : "",
-                 join_address(cluster, gone), member_label(gone));
+                 join_address(cluster, gone), doctor_member_argument(cluster, gone));
 }
 
 static void advise_link(const struct observed_link *link, char *out, size_t size)
@@ -374,7 +374,8 @@ static void check_member(struct report *report, const struct observed_cluster *c
     if (check_links(report, cluster, member, node != NULL) && node != NULL)
         return;
     if (!reachable && !doctor_is_voter(member)) {
-        snprintf(todo, sizeof todo, "start it, or remove it: holdfast member remove %s", name);
+        snprintf(todo, sizeof todo, "start it, or remove it: holdfast member remove %s",
+                 doctor_member_argument(cluster, member));
         warning(report, name, todo, "is a learner that %s",
                 cluster->from_leader ? "the leader cannot reach" : "does not answer");
     } else if (node == NULL && replacement != NULL)
@@ -715,6 +716,7 @@ void doctor_diagnose(struct report *report, const struct observed_cluster *clust
         check_leader(report, cluster);
     for (uint32_t i = 0; i < cluster->n_members; i++)
         check_member(report, cluster, &cluster->members[i]);
+    doctor_check_names(report, cluster);
     check_non_members(report, cluster);
     check_cluster_ids(report, cluster);
     doctor_check_split_alarms(report, cluster);

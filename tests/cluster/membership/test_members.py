@@ -7,7 +7,9 @@ import subprocess
 import threading
 import unittest
 
-from support.cluster import PATIENCE, PATIENT, PROGRAM, Cluster, Node, ask, env_int, main, wait_for
+from support import advice
+from support.cluster import PATIENCE, PATIENT, PROGRAM, STABLE_LEADER, Cluster, Node, ask, env_int, main, wait_for
+from support.commands import doctor_problems
 from support.hostile import send_raw
 from support.load import Load
 from support.members import Joiner, settle, wait_members
@@ -261,6 +263,52 @@ class Members(unittest.TestCase):
             remove(cluster, other)
             status, output = command(cluster, "member", "remove", leader.name)
             self.assertIn("stop it instead", output)
+
+    def test_a_name_that_several_members_share_selects_none_of_them(self):
+        cluster = Cluster(3, environment=STABLE_LEADER)
+        for node in cluster.nodes: # as on machines from one template
+            node.flags = lambda flags=node.flags(), node=node: [
+                "--id=clone", f"--data-dir={node.data}", *(flag for flag in flags if not flag.startswith(("--id", "--data-dir")))]
+
+        def listed():
+            return leader.request("GET", "/cluster/members").json().get("members", [])
+
+        def wait_names(*names):
+            wait_for(f"the voters are {names}", lambda: sorted(
+                member["name"] or "" for member in listed() if member["role"] != "learner") == list(names) and len(listed()) == 3, 60)
+
+        with cluster:
+            leader = cluster.wait_ready()
+            wait_names("clone", "clone", "clone")
+            ids = {member["raft_addr"]: member["id"] for member in listed()}
+            some_id = ids[leader.raft_addr]
+            for words in ("member remove clone", "member promote clone", f"member replace clone {some_id}",
+                          f"member replace {some_id} clone", "member replace clone 127.0.0.1:1", "leader transfer clone"):
+                refused = advice.paste(f"holdfast {words} --endpoints={leader.url}")
+                self.assertNotEqual(refused.returncode, 0, words)
+                for raft_addr, member_id in ids.items():
+                    self.assertIn(f"{member_id} at {raft_addr}", refused.stderr, words)
+            newcomer = Joiner(cluster, "new", "--replace=clone").start()
+            self.assertNotEqual(newcomer.process.wait(20 * PATIENCE), 0)
+            self.assertIn("is ambiguous", newcomer.log())
+
+            wiped = next(node for node in reversed(cluster.nodes) if node is not leader)
+            wiped.kill()
+            wait_for("doctor names the member by its id", lambda: f"--replace={ids[wiped.raft_addr]}" in doctor_problems(leader))
+            shutil.rmtree(wiped.data)
+            advice.start_with(wiped, f"--join={leader.raft_addr} --replace=clone")
+            wait_for("the wiped member has replaced itself", wiped.votes, 60)
+            wait_names("clone", "clone", "clone")
+            self.assertEqual(set(ids.values()) - {member["id"] for member in listed()}, {ids[wiped.raft_addr]})
+
+            warning = next(line for line in doctor_problems(leader, "warning").splitlines()
+                           if "share this name" in line and f"rename the member at {leader.raft_addr}" not in line)
+            renamed = next(node for node in cluster.nodes if f"rename the member at {node.raft_addr} " in warning)
+            renamed.stop()
+            shutil.rmtree(renamed.data)
+            flags = [flag for flag in renamed.flags() if not flag.startswith(("--id", "--peers"))]
+            renamed.launch([PROGRAM, "server", "--id=renamed", *flags, *advice.quoted(warning)[0].split()])
+            wait_names("clone", "clone", "renamed")
 
     def test_member_add_returns_the_new_id(self):
         with one_node() as cluster:

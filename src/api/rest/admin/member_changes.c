@@ -6,6 +6,7 @@
 #include "../../handlers.h"
 
 #include "../json_reader.h"
+#include "member_lookup.h"
 
 #include <holdfast/address.h>
 #include <holdfast/text.h>
@@ -19,23 +20,6 @@ static bool parse_id(struct slice text, raft_id *out)
     return text_read_id(text, out) && *out != 0;
 }
 
-/* By name, by id, or by raft address; an id may be that of a member that has left. */
-static bool find_member(const struct node_cluster *cluster, struct slice text, raft_id *out,
-                        struct problem *problem)
-{
-    for (uint32_t i = 0; i < cluster->n; i++) {
-        if (slice_equal(text, slice_text(cluster->at[i].name)) ||
-            slice_equal(text, slice_text(cluster->at[i].raft_addr))) {
-            *out = cluster->at[i].id;
-            return true;
-        }
-    }
-    if (parse_id(text, out))
-        return true;
-    return problem_set(problem, ERR_NO_MEMBER, "GET /cluster/members lists them",
-                       "there is no member %s", problem_quote(text).text);
-}
-
 /* /cluster/members/{member}[/action]: the part between, if the action follows. */
 static bool path_member(struct call *call, const char *action, struct problem *problem)
 {
@@ -44,7 +28,9 @@ static bool path_member(struct call *call, const char *action, struct problem *p
         return problem_set(problem, ERR_NO_ROUTE, "POST /cluster/members/{id}/promote or /replace",
                            "there is nothing at %s",
                            problem_quote(http_request_path(call->http)).text);
-    return find_member(call->op.cluster, name, &call_change_of(call)->id, problem);
+    const struct member_query query = { .text = name,
+                                        .prefers_successor = strcmp(action, "/promote") == 0 };
+    return member_lookup(call->op.cluster, &query, &call_change_of(call)->id, problem);
 }
 
 /* ---- changes */
@@ -192,11 +178,21 @@ static bool read_address(const struct json_value *value, struct member_change *c
 
 enum { RECENT_CONTACT_MS = 1000 };
 
-/* Names are unique.  The leader handles a learner that rejoins from the same address. */
+/* A joining node may take over the name of the member that it replaces, even if other members have
+ * that name too.  Any other name must be unused.  The leader handles a learner that rejoins from
+ * the same address. */
 static bool name_is_free(const struct node_cluster *cluster, struct slice name,
                          const struct member_change *change, struct problem *problem)
 {
     const struct node_member *members = cluster->at;
+    const struct node_member *replaced =
+        change->type == MEMBER_REPLACE ? info_find_member(cluster, change->id) : NULL;
+    for (uint32_t i = 0; replaced != NULL && i < cluster->n; i++)
+        if (members[i].replaces == replaced->id && members[i].id != change->new_id &&
+            strcmp(members[i].raft_addr, change->raft_addr) != 0)
+            replaced = NULL; /* another node is taking over that member's place and name */
+    if (replaced != NULL && slice_equal(name, slice_text(replaced->name)))
+        return true;
     for (uint32_t i = 0; i < cluster->n; i++) {
         if (!slice_equal(name, slice_text(members[i].name)) || members[i].id == change->id ||
             members[i].id == change->new_id ||
@@ -270,12 +266,14 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
         change->id = id;
     else
         change->new_id = id;
-    if (values[BODY_REPLACE].present &&
-        !find_member(cluster, values[BODY_REPLACE].text, &change->id, problem) &&
+    const struct member_query replaced = { .text = values[BODY_REPLACE].text,
+                                           .joiner_id = id,
+                                           .joiner_addr = change->raft_addr };
+    if (values[BODY_REPLACE].present && !member_lookup(cluster, &replaced, &change->id, problem) &&
         !find_unnamed_self(cluster, values, change)) {
         /* A replacement that lost its disk restarts with a stale --replace: report the current
          * id. */
-        if (values[BODY_NAME].present)
+        if (values[BODY_NAME].present && problem->err == ERR_NO_MEMBER)
             name_is_free(cluster, values[BODY_NAME].text, change, problem);
         return false;
     }
@@ -370,7 +368,9 @@ static bool read_replace(const struct node_cluster *cluster, const struct json_v
         return problem_set(problem, ERR_BAD_REQUEST,
                            "{\"to\": a member} or {\"raft_addr\": where a new one will start}",
                            "the body does not specify a replacement");
-    return find_member(cluster, values[BODY_TO].text, &change->new_id, problem);
+    const struct member_query successor = { .text = values[BODY_TO].text,
+                                            .prefers_successor = true };
+    return member_lookup(cluster, &successor, &change->new_id, problem);
 }
 
 static void promote_or_replace(struct call *call)
@@ -405,9 +405,11 @@ static void transfer_leader(struct call *call)
     struct problem problem;
     struct cJSON *tree;
     call_change_of(call)->type = MEMBER_LEAD;
-    bool good = read_body(call, &tree, values, &problem) &&
-                (!values[BODY_TO].present || find_member(call->op.cluster, values[BODY_TO].text,
-                                                         &call_change_of(call)->id, &problem));
+    bool good = read_body(call, &tree, values, &problem);
+    if (good && values[BODY_TO].present) {
+        const struct member_query target = { .text = values[BODY_TO].text };
+        good = member_lookup(call->op.cluster, &target, &call_change_of(call)->id, &problem);
+    }
     cJSON_Delete(tree);
     submit_or_fail(call, good, &problem);
 }

@@ -1,0 +1,97 @@
+/* member_lookup.c - finds the member that a request names.
+ *
+ * Only ids are unique.  The first members of a cluster announce their names after the cluster has
+ * formed, so machines that were cloned from one template can all have the same name.  A request
+ * that could mean several members is refused, because a guess could remove the wrong one. */
+#include "member_lookup.h"
+
+#include <holdfast/text.h>
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+struct matches {
+    uint32_t n;
+    const struct node_member *at[MEMBERS_MAX];
+};
+
+/* A member that has never started has an empty name, which an empty text must not match. */
+static bool matches_text(const struct node_member *member, struct slice text)
+{
+    return text.size > 0 && (slice_equal(text, slice_text(member->name)) ||
+                             slice_equal(text, slice_text(member->raft_addr)));
+}
+
+/* Whether `member` is the unwanted one of two matches of which one replaces the other. */
+static bool is_other_side_of_replacement(const struct matches *matches,
+                                         const struct node_member *member, bool prefers_successor)
+{
+    for (uint32_t i = 0; i < matches->n; i++) {
+        const struct node_member *other = matches->at[i];
+        if (prefers_successor ? other->replaces == member->id : member->replaces == other->id)
+            return true;
+    }
+    return false;
+}
+
+static struct matches find_matches(const struct node_cluster *cluster,
+                                   const struct member_query *query)
+{
+    struct matches all = { 0 }, wanted = { 0 }, at_joiner_addr = { 0 };
+    for (const struct node_member *at = cluster->at; at < cluster->at + cluster->n; at++)
+        if (at->id != query->joiner_id && matches_text(at, query->text))
+            all.at[all.n++] = at;
+    for (uint32_t i = 0; i < all.n; i++) {
+        if (is_other_side_of_replacement(&all, all.at[i], query->prefers_successor))
+            continue;
+        wanted.at[wanted.n++] = all.at[i];
+        if (query->joiner_addr != NULL && strcmp(all.at[i]->raft_addr, query->joiner_addr) == 0)
+            at_joiner_addr.at[at_joiner_addr.n++] = all.at[i];
+    }
+    return at_joiner_addr.n > 0 ? at_joiner_addr : wanted;
+}
+
+static bool refuse_ambiguous(const struct matches *matches, struct slice text,
+                             struct problem *problem)
+{
+    char list[PROBLEM_TEXT_MAX] = "";
+    for (uint32_t i = 0; i < matches->n; i++) {
+        char item[ADDRESS_MAX + 32];
+        snprintf(item, sizeof item, "%016" PRIx64 " at %s", matches->at[i]->id,
+                 matches->at[i]->raft_addr);
+        text_append(list, sizeof list, ", ", item);
+    }
+    return problem_set(problem, ERR_BAD_REQUEST,
+                       "name the member by its id; holdfast member list shows all ids",
+                       "%s is ambiguous, because it matches %s: %s", problem_quote(text).text,
+                       COUNTED(matches->n, "member"), list);
+}
+
+static bool has_member(const struct node_cluster *cluster, raft_id id)
+{
+    for (uint32_t i = 0; i < cluster->n; i++)
+        if (cluster->at[i].id == id)
+            return true;
+    return false;
+}
+
+/* A member's id takes precedence over a name that looks like it, so that an id always works. */
+bool member_lookup(const struct node_cluster *cluster, const struct member_query *query,
+                   raft_id *out, struct problem *problem)
+{
+    raft_id id;
+    bool is_id = text_read_id(query->text, &id) && id != 0;
+    struct matches matches = find_matches(cluster, query);
+    if (is_id && (matches.n == 0 || has_member(cluster, id))) {
+        *out = id;
+        return true;
+    }
+    if (matches.n == 0)
+        return problem_set(problem, ERR_NO_MEMBER, "GET /cluster/members lists them",
+                           "there is no member %s", problem_quote(query->text).text);
+    if (matches.n > 1)
+        return refuse_ambiguous(&matches, query->text, problem);
+    *out = matches.at[0]->id;
+    return true;
+}

@@ -1,0 +1,25 @@
+/* member_lookup.h - finds the member that a request names by id, name or raft address. */
+#ifndef API_REST_ADMIN_MEMBER_LOOKUP_H
+#define API_REST_ADMIN_MEMBER_LOOKUP_H
+
+#include "../../problem.h"
+
+#include <holdfast/node.h>
+
+struct member_query {
+    struct slice text; /* an id, a name or a raft address */
+    /* While a learner replaces a member, the two may share a name and an address.  The query then
+     * means the learner if this is set, and otherwise the member that is being replaced. */
+    bool prefers_successor;
+    /* Set if a joining node names the member that it replaces.  That node never means itself, and
+     * of several members with one name, it means the one at its own address. */
+    raft_id joiner_id;
+    const char *joiner_addr;
+};
+
+/* Fails with ERR_NO_MEMBER if no member matches, and with ERR_BAD_REQUEST if several do.  Any
+ * well-formed id is accepted, because it may be the id of a member that has left. */
+bool member_lookup(const struct node_cluster *cluster, const struct member_query *query,
+                   raft_id *out, struct problem *problem);
+
+#endif
