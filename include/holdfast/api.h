@@ -81,6 +81,12 @@ void api_detach(struct api *api);
  * must not run in between. */
 void api_free(struct api *api); /* NULL is fine */
 
+/* A survivor of an earlier cluster as a JSON object.  Reading returns false if it is invalid. */
+struct cJSON;
+struct json;
+void api_write_survivor(struct json *out, const struct survivor *survivor);
+bool api_read_survivor(const struct cJSON *json, struct survivor *out);
+
 /* A file of a web page, built into the program. */
 struct web_file {
     const char *path, *type;

@@ -287,6 +287,34 @@ struct other_cluster {
     bool is_newer;                   /* it has superseded this cluster */
 };
 
+/* A member of an earlier cluster that finds another cluster, its rival, at a voter's address
+ * (src/node/membership/survivors.h). */
+enum { SURVIVOR_PATH_MAX = 255 };
+struct survivor {
+    char name[NODE_NAME_MAX + 1], raft_addr[ADDRESS_MAX + 1];
+    char data_dir[SURVIVOR_PATH_MAX + 1]; /* its own directory; "": it has none, or a longer path */
+    struct raft_position last;            /* the end of its log */
+    bool witness, has_leader;
+    char rival_addr[ADDRESS_MAX + 1]; /* where it has found the rival last */
+    bool rival_has_leader;            /* else the rival was restored, and has not formed yet */
+};
+
+/* What the node at `raft_addr` says about itself. */
+struct occupant {
+    const char *raft_addr;
+    uint64_t cluster;
+    raft_id id;
+    raft_incarnation incarnation;
+    bool bootstrapping, has_leader;
+    bool has_lineage; /* its cluster was recovered or restored */
+};
+/* Whether the occupant shows that this node is a survivor.  If so, `out` describes this node,
+ * except for its data_dir. */
+bool node_is_displaced(const struct node *node, const struct occupant *occupant,
+                       struct survivor *out);
+/* Lists a survivor, this node or another, in the node's status for at most ten seconds. */
+void node_note_survivor(struct node *node, const struct survivor *survivor);
+
 /* The cluster, as an op returns it. */
 struct node_cluster {
     uint32_t n;
@@ -294,6 +322,9 @@ struct node_cluster {
     bool knows_first; /* `first` holds the initial configuration */
     struct configuration first;
     struct other_cluster other;
+    uint32_t n_survivors;
+    struct survivor survivors[MEMBERS_MAX];
+    raft_term last_term; /* of the last entry in this node's log, even if that is compacted */
     uint32_t n_transfers;
     struct node_transfer transfers[NODE_TRANSFERS_MAX];
     uint32_t n_log_terms;

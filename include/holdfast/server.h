@@ -33,6 +33,8 @@ void server_stored_peers(const char *path, char out[PEER_LIST_MAX]);
 void server_stored_members(const char *path, char out[PEER_LIST_MAX]);
 /* A shell command that makes way for a new node, and keeps the data. */
 char *server_aside_command(const char *path);
+/* The same for a directory on another machine, which cannot be examined from here. */
+char *server_remote_aside_command(const char *path);
 /* `holdfast TOOL`, with the flags that name the directory. */
 char *server_tool_command(const char *tool, const char *path);
 

@@ -6,6 +6,7 @@
 #include "health/space.h"
 #include "membership/configs.h"
 #include "membership/membership.h"
+#include "membership/survivors.h"
 #include "replication/log_writer.h"
 #include "replication/replication.h"
 #include "requests/requests.h"
@@ -480,6 +481,7 @@ static const struct node_task {
     { core_run, core_deadline, STATE(core), .witness = true },
     { split_run, NULL, split_start, STATE(split), .witness = true },
     { .run = end_refused_requests, .witness = true },
+    { survivors_run, STATE(survivors), .witness = true },
     { leadership_run, NULL, leadership_start, STATE(leadership) },
     { apply, NULL, apply_start, STATE(applying), .share = 2 },
     { watches_run, watches_deadline, watches_start, watches_fini, STATE(watches), .share = 2 },

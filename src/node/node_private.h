@@ -150,6 +150,7 @@ struct node {
     struct receipts *receipts;
     struct promotion *promotion;
     struct split *split;
+    struct survivors *survivors;
     struct timers *timers;
 
     struct node_stats stats;

@@ -6,6 +6,7 @@
 #include "health/space.h"
 #include "membership/configs.h"
 #include "membership/membership.h"
+#include "membership/survivors.h"
 #include "peers.h"
 #include "replication/log_writer.h"
 #include "requests/requests.h"
@@ -80,7 +81,7 @@ void node_status(const struct node *node, struct node_status *out)
         .auth_enabled = node->auth_enabled,
         .has_identities = statemachine_has_identities(node->sm),
         .importing = statemachine_is_importing(node->sm),
-        .split = split_other_cluster(node) != NULL,
+        .split = split_other_cluster(node) != NULL || survivors_raise_alarm(node),
         .heartbeat_ms = node->config.heartbeat_ms,
         .wall_ms = node->host.wall_ms(node->host.arg),
         .clock_ms = statemachine_clock(node->sm),
@@ -234,6 +235,8 @@ void status_complete(struct node *node, struct op *op)
     if (op->cluster != NULL) {
         const struct other_cluster *other = split_other_cluster(node);
         op->cluster->other = other != NULL ? *other : (struct other_cluster){ 0 };
+        op->cluster->n_survivors = survivors_list(node, op->cluster->survivors);
+        op->cluster->last_term = raft_last_position(node->raft).term;
         op->cluster->n = node_members(node, op->cluster->at);
         op->cluster->knows_first = statemachine_first_configuration(node->sm, &op->cluster->first);
         op->cluster->n_transfers = list_transfers(node, op->cluster->transfers);

@@ -4,9 +4,11 @@
  * when it is repeated, because its target exists. */
 #include "process.h"
 
+#include <holdfast/clock.h>
 #include <holdfast/readonly.h>
 #include <holdfast/text.h>
 
+#include <inttypes.h>
 #include <libgen.h>
 #include <unistd.h>
 
@@ -62,6 +64,21 @@ char *server_aside_command(const char *path)
                 server_print_word(out, inner);
         }
     }
+    server_print_word(out, aside);
+    fclose(out);
+    return text;
+}
+
+/* The time in the target's name keeps it apart from the directories of earlier moves. */
+char *server_remote_aside_command(const char *path)
+{
+    char aside[ASIDE_PATH_MAX], *text;
+    size_t size;
+    FILE *out = open_memstream(&text, &size);
+    require_memory(out != NULL);
+    snprintf(aside, sizeof aside, "%s.old%" PRIu64, path, clock_wall_ms() / 1000);
+    fputs("mv -T", out);
+    server_print_word(out, path);
     server_print_word(out, aside);
     fclose(out);
     return text;

@@ -1,6 +1,7 @@
 /* process.c - `holdfast server`: opens a node's modules, runs it until a signal, and closes them in
  * reverse order. */
 #include "process.h"
+#include "bootstrap/survivor_notice.h"
 #include "supervisor.h"
 
 #include <holdfast/address.h>
@@ -441,6 +442,14 @@ static int open_gate(struct process *process)
     return admission_open(&config, &process->admission, why) ? EXIT_STATUS_OK : refuse_start(why);
 }
 
+/* Any request on the raft port that is not part of a link between members. */
+static void on_raft_port_request(void *arg, struct http_request *request)
+{
+    struct process *process = arg;
+    if (!survivor_notice_receive(process->node, request))
+        api_handle(process->api, request);
+}
+
 static int open_server(struct process *process)
 {
     const struct options *options = &process->options;
@@ -479,7 +488,7 @@ static int open_server(struct process *process)
     server_live_api_settings(options, &config);
     if (api_new(process->loop.base, &config, process->node, &process->api, message) != OK)
         return postpone_start(message);
-    transport_set_handler(process->transport, api_handle, process->api);
+    transport_set_handler(process->transport, on_raft_port_request, process);
     return EXIT_STATUS_OK;
 }
 

@@ -99,6 +99,65 @@ START_TEST(without_a_majority_there_is_no_leader)
     strcpy(cluster.nodes[2].leader, "");
     expect(4, 0, "problem  quorum: 1 of 3 voters is up, and a majority is 2: the cluster is unavailable");
     ck_assert_ptr_nonnull(strstr(text, "problem  leader: no leader"));
+    ck_assert_ptr_nonnull(strstr(text, "none has more data than n3 at http://h:8003"));
+}
+END_TEST
+
+static unsigned count_text(const char *needle)
+{
+    unsigned n = 0;
+    for (const char *at = text; (at = strstr(at, needle)) != NULL; at++)
+        n++;
+    return n;
+}
+
+/* The ends of the logs of n2 and n3, an alarm of n3, and the node to recover. */
+static const struct {
+    struct raft_position n2, n3;
+    const char *alarm, *advice;
+} RECOVERIES[] = {
+    { { .term = 4, .index = 90 }, { .term = 4, .index = 91 }, "", "flags of n3 " },
+    { { .term = 5, .index = 80 }, { .term = 4, .index = 91 }, "", "flags of n2 " },
+    { { .term = 4, .index = 90 }, { .term = 4, .index = 90 }, "", "flags of n2 " },
+    { { .term = 4, .index = 90 }, { .term = 4, .index = 91 }, "state_damaged", "flags of n2 " },
+};
+
+START_TEST(of_two_nodes_that_the_witness_refuses_only_one_is_to_be_recovered)
+{
+    take_down(0);
+    cluster.from_leader = false;
+    strcpy(cluster.id, "c");
+    cluster.nodes[1].last = RECOVERIES[_i].n2;
+    cluster.nodes[2].last = RECOVERIES[_i].n3;
+    strcpy(cluster.nodes[2].alarms, RECOVERIES[_i].alarm);
+    for (unsigned i = 1; i < 3; i++)
+        strcpy(cluster.nodes[i].waits_for, "n1");
+    doctor_diagnose(&report, &cluster);
+    fflush(report.out);
+    ck_assert_msg(count_text("holdfast recover with") == 2 && count_text(RECOVERIES[_i].advice) == 2,
+                  "expected \"%s\" in both findings of\n%s", RECOVERIES[_i].advice, text);
+}
+END_TEST
+
+/* Which finding a single survivor gets. */
+static const struct {
+    bool witness, has_leader, rival_has_leader;
+    const char *finding;
+} SURVIVORS[] = {
+    { false, false, true, "cluster: alarm split: the earlier cluster's data is on old," },
+    { false, true, true, "cluster: alarm split: two clusters accept writes: the earlier one of old " },
+    { true, false, true, "old: alarm split: this witness of an earlier cluster has no data" },
+    { true, false, false, "old: this witness at h:9009 still has its data directory" },
+    { false, false, false, "restore the same backup there too" },
+};
+
+START_TEST(each_kind_of_survivor_is_one_problem)
+{
+    cluster.survivors[cluster.n_survivors++] =
+        (struct survivor){ .name = "old", .raft_addr = "h:9009", .rival_addr = "h:9001",
+                           .witness = SURVIVORS[_i].witness, .has_leader = SURVIVORS[_i].has_leader,
+                           .rival_has_leader = SURVIVORS[_i].rival_has_leader };
+    expect(1, 0, SURVIVORS[_i].finding);
 }
 END_TEST
 
@@ -499,6 +558,9 @@ int main(void)
     tcase_add_test(tcase, one_node_down_leaves_no_fault_tolerance);
     tcase_add_test(tcase, a_voter_that_cannot_catch_up_adds_no_fault_tolerance);
     tcase_add_test(tcase, without_a_majority_there_is_no_leader);
+    tcase_add_loop_test(tcase, of_two_nodes_that_the_witness_refuses_only_one_is_to_be_recovered, 0,
+                        sizeof RECOVERIES / sizeof *RECOVERIES);
+    tcase_add_loop_test(tcase, each_kind_of_survivor_is_one_problem, 0, sizeof SURVIVORS / sizeof *SURVIVORS);
     tcase_add_test(tcase, a_node_that_only_the_doctor_command_cannot_reach_is_a_warning);
     tcase_add_test(tcase, a_node_that_the_leader_cannot_reach_is_a_problem);
     tcase_add_test(tcase, a_failed_link_between_followers_is_reported_with_its_step);

@@ -213,11 +213,22 @@ static void write_links(struct json *out, const struct node_cluster *cluster)
                   cluster->other.raft_addr);
 }
 
+static void write_survivors(struct json *out, const struct node_cluster *cluster)
+{
+    if (cluster->n_survivors == 0)
+        return;
+    json_open(out, "survivors", '[');
+    for (uint32_t i = 0; i < cluster->n_survivors; i++)
+        api_write_survivor(out, &cluster->survivors[i]);
+    json_close(out, ']');
+}
+
 static void write_log(struct json *out, const struct node_status *status,
                       const struct node_cluster *cluster)
 {
     json_u64(out, "log_first_index", status->first);
     json_u64(out, "log_last_index", status->last);
+    json_u64(out, "log_last_term", cluster->last_term);
     json_open(out, "log_terms", '[');
     for (uint32_t i = 0; i < cluster->n_log_terms; i++) {
         json_open(out, NULL, '{');
@@ -345,6 +356,7 @@ static void status_done(struct call *call)
     json_init_object(&out);
     json_id(&out, "id", status->id);
     json_text(&out, "name", identity->name);
+    json_text(&out, "raft_addr", identity->raft_addr);
     info_write_cluster(&out, identity);
     if (identity->recovered_from != 0)
         json_id(&out, "recovered_from", identity->recovered_from);
@@ -382,6 +394,7 @@ static void status_done(struct call *call)
     if (status->bootstrapping)
         write_waiting(&out, call->op.cluster);
     write_links(&out, call->op.cluster);
+    write_survivors(&out, call->op.cluster);
     write_redundancy(&out, status, call->op.cluster);
     write_fetch(&out, status);
     json_open(&out, "progress", '[');

@@ -9,9 +9,13 @@
  *
  * The same request helps where only one side of a pair can dial.  A node without a leader learns of
  * members that were added while it was away, which may be unable to dial it.  And a new node that
- * cannot dial answers with the question that it wants to ask (question.h). */
+ * cannot dial answers with the question that it wants to ask (question.h).
+ *
+ * An answer may also show that another cluster has formed at a voter's address
+ * (survivor_notice.h). */
 #include "discover.h"
 #include "question.h"
+#include "survivor_notice.h"
 
 #include <event2/event.h>
 #include <inttypes.h>
@@ -150,6 +154,27 @@ static void relay_question(struct locate_request *request, struct bufferevent *c
     cJSON_Delete(json);
 }
 
+/* ---- another cluster at a voter's address */
+
+/* True: the answer is from a rival cluster, and a notice is on its way there. */
+static bool notify_if_rival(struct locate_request *request, struct bufferevent *connection,
+                            const cJSON *whois)
+{
+    struct process *process = request->locator->process;
+    struct json notice;
+    json_init(&notice);
+    bool is_rival = certificate_names(connection, request->contact) &&
+                    survivor_notice_prepare(process, request->contact, whois, &notice);
+    if (is_rival) {
+        struct http_client_request post = question_request(process->peer_tls, request->key,
+                                                           request->contact, json_slice(&notice));
+        post.path = SURVIVOR_NOTICE_PATH;
+        request->client = http_client_start(process->loop.base, &post, on_answer_sent, request);
+    }
+    json_fini(&notice);
+    return is_rival;
+}
+
 /* ---- rounds */
 
 static void on_reply(void *arg, const struct http_client_response *response)
@@ -165,6 +190,8 @@ static void on_reply(void *arg, const struct http_client_response *response)
     const char *raft_addr = answer_raft_addr(json);
     if (join != NULL && answer_id(json, "ticket", &request->ticket)) {
         relay_question(request, response->connection, join);
+    } else if (notify_if_rival(request, response->connection, json)) {
+        /* The rival may have this cluster's id, but its addresses and members are its own. */
     } else if (!locator->bootstrapping && answer_id(json, "cluster_id", &cluster) &&
                answer_id(json, "id", &id) &&
                cluster == node_identity(locator->process->node)->cluster && raft_addr != NULL) {

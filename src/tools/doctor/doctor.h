@@ -8,6 +8,7 @@
 
 #include <holdfast/connect.h>
 #include <holdfast/json.h>
+#include <holdfast/node.h>
 #include <holdfast/overload.h>
 #include <holdfast/readonly.h>
 #include <holdfast/text.h>
@@ -108,6 +109,8 @@ struct observed_node {
     char id[20], name[NODE_NAME_MAX + 1], cluster[20], state[16], leader[20], digest[20],
         version[32], alarms[128];
     char newer_cluster_at[ADDRESS_MAX + 1], other_cluster_at[ADDRESS_MAX + 1]; /* alarm split */
+    bool knows_survivors, is_survivor; /* of an earlier cluster; observed_cluster lists them */
+    struct raft_position last;         /* the end of its log */
     struct lineage lineage;
     uint64_t term, applied, keys;
     uint64_t log_write_us;                /* 0, UINT64_MAX: not known */
@@ -176,6 +179,8 @@ struct observed_cluster {
     uint32_t n_nodes, n_members;
     struct observed_node nodes[HOLDFAST_NODES_MAX];
     struct observed_member members[MEMBERS_MAX];
+    uint32_t n_survivors; /* of an earlier cluster, from the reports of all nodes */
+    struct survivor survivors[MEMBERS_MAX];
     bool from_leader;  /* the leader's view is available */
     uint64_t may_fail; /* in that view, like the next two */
     char must_not_fail[256], weaknesses[512];
@@ -201,6 +206,9 @@ void doctor_read_info(struct holdfast_bytes json, struct observed_cluster *out);
 bool doctor_prefers(const struct observed_cluster *one, const struct observed_cluster *other);
 /* The node responds and belongs to the cluster being diagnosed. */
 bool doctor_in_cluster(const struct observed_cluster *cluster, const struct observed_node *node);
+/* Whether a node finds another data directory at this member's address than the log records.  The
+ * process there keeps running if it can dial no member. */
+bool doctor_has_other_directory(const struct observed_cluster *cluster, const char *id);
 /* The leader reaches exactly the members that we reach, and so do the other nodes.  If not, a
  * member may just have started or stopped. */
 bool doctor_views_agree(const struct observed_cluster *cluster);
@@ -210,6 +218,15 @@ bool doctor_check_split(struct report *report, const struct observed_cluster *cl
                         const struct observed_node *foreign, const struct observed_node *successor);
 /* Reports a second cluster that the nodes know of, even if it does not respond here. */
 void doctor_check_split_alarms(struct report *report, const struct observed_cluster *cluster);
+/* Reports the survivors of an earlier cluster.  True: the finding explains why the members refuse
+ * each other, and findings about single members would mix up the two clusters. */
+bool doctor_check_survivors(struct report *report, const struct observed_cluster *cluster);
+/* Whether a log that ends at `a` is a better choice for `holdfast recover` than one that ends at
+ * `b`.  The keys decide between equal logs, so that each run of doctor names the same node. */
+bool doctor_is_better_to_recover(struct raft_position a, const char *a_key, struct raft_position b,
+                                 const char *b_key);
+/* Of the cluster's nodes that respond, the one with the most data; NULL if none has sound data. */
+const struct observed_node *doctor_node_to_recover(const struct observed_cluster *cluster);
 /* The node's data differs from that of a leader that still serves. */
 bool doctor_rejects_leader(const struct observed_cluster *cluster,
                            const struct observed_node *node);

@@ -1,6 +1,7 @@
 /* doctor_cluster.c - collects each node's status and view of the cluster. */
 #include "doctor.h"
 
+#include <holdfast/api.h>
 #include <holdfast/clock.h>
 #include <holdfast/json_tree.h>
 
@@ -157,6 +158,8 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     out->witness = tree_is_true(json, "witness");
     out->fewer_copies_ms = number(json, "fewer_copies_ms");
     out->term = number(json, "term");
+    out->last.term = tree_number(json, "log_last_term", 0);
+    out->last.index = tree_number(json, "log_last_index", 0);
     out->log_write_us = number(json, "log_write_us");
     out->round_trip_us = cJSON_GetNumberValue(cJSON_GetObjectItem(json, "majority_round_trip_us"));
     out->clock_ahead_ms = cJSON_GetNumberValue(cJSON_GetObjectItem(json, "clock_ahead_ms"));
@@ -222,6 +225,30 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
     cJSON_Delete(json);
 }
 
+/* Adds the survivors in a node's /status to those that other nodes have listed. */
+static void read_survivors(struct holdfast_bytes bytes, struct observed_node *node,
+                           struct observed_cluster *cluster)
+{
+    cJSON *json = cJSON_ParseWithLength(bytes.data, bytes.size);
+    const cJSON *list = tree_get(json, "survivors"), *item;
+    const char *own_addr = tree_text(json, "raft_addr");
+    cJSON_ArrayForEach(item, list)
+    {
+        struct survivor survivor;
+        if (own_addr == NULL || !api_read_survivor(item, &survivor))
+            continue;
+        node->knows_survivors = true;
+        node->is_survivor |= strcmp(survivor.raft_addr, own_addr) == 0;
+        uint32_t i = 0;
+        while (i < cluster->n_survivors &&
+               strcmp(cluster->survivors[i].raft_addr, survivor.raft_addr) != 0)
+            i++;
+        if (i == cluster->n_survivors && i < MEMBERS_MAX)
+            cluster->survivors[cluster->n_survivors++] = survivor;
+    }
+    cJSON_Delete(json);
+}
+
 /* ---- querying the nodes */
 
 static bool seen_already(const struct observed_cluster *cluster, const char *id)
@@ -243,6 +270,8 @@ static void query_node(struct holdfast *db, const char *url, struct observed_clu
         snprintf(node.why, sizeof node.why, "%s", result->message);
     else if (!doctor_read_status(result->json, before_ms, clock_wall_ms(), &node))
         snprintf(node.why, sizeof node.why, "the response is not from Holdfast");
+    else
+        read_survivors(result->json, &node, out);
     holdfast_result_free(result);
     /* A node may have two names: localhost and 127.0.0.1. */
     if (!node.responds || !seen_already(out, node.id))

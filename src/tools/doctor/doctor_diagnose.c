@@ -4,40 +4,12 @@
 
 #include <holdfast/address.h>
 #include <holdfast/arithmetic.h>
-#include <holdfast/peer.h>
 #include <holdfast/wire.h>
 
 #include <inttypes.h>
 #include <stdlib.h>
 
 enum { BACKUP_AGE_MAX_HOURS = 48 };
-
-static bool has_cluster_id(const struct observed_cluster *cluster, const struct observed_node *node)
-{
-    return node->responds && (cluster->id[0] == '\0' || strcmp(node->cluster, cluster->id) == 0);
-}
-
-/* Whether a node finds another data directory at this member's address than the log records.  The
- * process there keeps running if it can dial no member. */
-static bool has_other_directory(const struct observed_cluster *cluster, const char *id)
-{
-    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
-        const struct observed_node *node = &cluster->nodes[i];
-        for (uint32_t j = 0; has_cluster_id(cluster, node) && j < node->n_unreachable; j++) {
-            const struct observed_link *link = &node->unreachable[j];
-            if (strcmp(link->id, id) == 0 && strcmp(link->step, "rejected") == 0 &&
-                !link->calls_back &&
-                strncmp(link->why, REFUSAL_REPLACED, strlen(REFUSAL_REPLACED)) == 0)
-                return true;
-        }
-    }
-    return false;
-}
-
-bool doctor_in_cluster(const struct observed_cluster *cluster, const struct observed_node *node)
-{
-    return has_cluster_id(cluster, node) && !has_other_directory(cluster, node->id);
-}
 
 static const struct observed_node *node_of(const struct observed_cluster *cluster, const char *id)
 {
@@ -366,7 +338,7 @@ static void check_member(struct report *report, const struct observed_cluster *c
     }
     check_packet_sizes(report, cluster, member);
     advise_recovery(cluster, member, todo, sizeof todo);
-    if (has_other_directory(cluster, member->id)) {
+    if (doctor_has_other_directory(cluster, member->id)) {
         problem(report, name, todo, "came back with another data directory, and is refused");
         return;
     }
@@ -584,6 +556,23 @@ static void check_tolerance(struct report *report, const struct observed_cluster
                 because, why);
 }
 
+static void report_lost_majority(struct report *report, const struct observed_cluster *cluster,
+                                 unsigned reachable, unsigned voters)
+{
+    const struct observed_node *best = doctor_node_to_recover(cluster);
+    char todo[2 * HOLDFAST_URL_MAX + 200];
+    int used = snprintf(todo, sizeof todo,
+                        "start more of them; if their disks are lost for good, see A LOST MAJORITY "
+                        "in holdfast(1)");
+    if (best != NULL)
+        snprintf(todo + used, sizeof todo - (size_t)used,
+                 ": of the nodes that answer here, none has more data than %s at %s",
+                 node_label(best), best->url);
+    problem(report, "quorum", todo,
+            "%u of %s %s up, and a majority is %u: the cluster is unavailable", reachable,
+            COUNTED(voters, "voter"), reachable == 1 ? "is" : "are", voters / 2 + 1);
+}
+
 static void check_quorum(struct report *report, const struct observed_cluster *cluster,
                          bool witness_refuses)
 {
@@ -599,11 +588,7 @@ static void check_quorum(struct report *report, const struct observed_cluster *c
              "add a second node: start it with an empty --data-dir and --join=%s",
              join_address(cluster, NULL));
     if (reachable < majority)
-        problem(report, "quorum",
-                "start more of them; if their disks are lost for good, see A LOST MAJORITY in "
-                "holdfast(1)",
-                "%u of %s %s up, and a majority is %u: the cluster is unavailable", reachable,
-                COUNTED(voters, "voter"), reachable == 1 ? "is" : "are", majority);
+        report_lost_majority(report, cluster, reachable, voters);
     else if (doctor_lacks_second_node(cluster))
         warning(report, "quorum", todo,
                 "one node and a witness: the data has one copy, and no member may fail");
@@ -711,6 +696,10 @@ static void check_backup(struct report *report, const struct observed_cluster *c
 
 void doctor_diagnose(struct report *report, const struct observed_cluster *cluster)
 {
+    if (doctor_check_survivors(report, cluster)) {
+        doctor_check_nodes(report, cluster);
+        return;
+    }
     bool witness_refuses = doctor_check_refusals(report, cluster);
     if (!witness_refuses)
         check_leader(report, cluster);

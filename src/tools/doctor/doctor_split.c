@@ -96,7 +96,8 @@ void doctor_report_rejection(struct report *report, const struct observed_node *
 {
     problem(report, node->name,
             "stop it and copy its data directory now; to keep its data, stop all members and run "
-            "holdfast recover on it; to keep the leader's, replace it with --join and --replace; "
+            "holdfast recover on it, and on no other node; to keep the leader's, replace it with "
+            "--join and --replace; "
             "either way, the writes that only the other has are lost",
             "alarm state_undecided: its data differs from the leader's: it may "
             "have the only copy of acknowledged writes");

@@ -44,6 +44,23 @@ static void check_copies(struct report *report, const struct observed_cluster *c
                 leader->fewer_copies_ms / 1000, able);
 }
 
+/* With two sites, the witness refuses both nodes of the site that was behind.  Both findings must
+ * name the same node to recover. */
+static void advise_on_refusal(const struct observed_cluster *cluster,
+                              const struct observed_node *node, char *out, size_t size)
+{
+    const struct observed_node *best = doctor_node_to_recover(cluster);
+    int used = snprintf(out, size, "bring %s back", node->waits_for);
+    if (best != NULL)
+        snprintf(out + used, size - (size_t)used,
+                 "; only if that data is lost or stays damaged, keep the lost nodes from starting, "
+                 "stop the "
+                 "witness and all other members, and run holdfast recover with the flags of %s at "
+                 "%s, which gives those writes up; recover no other node: of those that answer "
+                 "here, none has more data",
+                 best->name, best->url);
+}
+
 bool doctor_check_refusals(struct report *report, const struct observed_cluster *cluster)
 {
     bool found = false;
@@ -52,12 +69,8 @@ bool doctor_check_refusals(struct report *report, const struct observed_cluster 
         if (!node->responds || strcmp(node->cluster, cluster->id) != 0 ||
             node->waits_for[0] == '\0')
             continue;
-        char todo[sizeof node->waits_for + 2 * sizeof node->name + 200];
-        snprintf(todo, sizeof todo,
-                 "bring %s back; only if its data is lost or stays damaged, keep it from starting, "
-                 "stop the witness and %s, and run holdfast recover with the flags of %s, which "
-                 "gives those writes up",
-                 node->waits_for, node->name, node->name);
+        char todo[sizeof node->waits_for + sizeof node->name + sizeof node->url + 300];
+        advise_on_refusal(cluster, node, todo, sizeof todo);
         problem(report, node->name, todo,
                 "waits for %s, which has writes that it lacks: the witness refuses it, so there is "
                 "no leader",

@@ -114,7 +114,7 @@ class Processes(unittest.TestCase):
         wait_for("it runs", a.status)
         b.start()
         wait_for("it logs the refusal", lambda: f"waits_for={a.name}" in b.log())
-        self.assertRegex(doctor_problems(b), f"waits for {a.name}.*stop the witness and {b.name}, and run holdfast recover")
+        self.assertRegex(doctor_problems(b), f"waits for {a.name}.*stop the witness and .* run holdfast recover with the flags of {b.name} ")
 
     def test_writes_that_the_others_have_lost_are_reported_and_recovered(self):
         a, b, witness = self.leader, self.follower, self.cluster.witness

@@ -230,6 +230,8 @@ static void whois_done(struct call *call)
     info_write_cluster(&out, identity);
     json_id(&out, "id", identity->id);
     json_text(&out, "raft_addr", identity->raft_addr);
+    json_id(&out, "incarnation", raft_incarnation_of(identity->incarnation));
+    json_bool(&out, "has_leader", call->node.leader != 0);
     json_bool(&out, "bootstrapping", call->node.bootstrapping);
     json_open(&out, "first_members", '[');
     for (uint32_t i = 0; cluster->knows_first && i < cluster->first.members.n; i++)

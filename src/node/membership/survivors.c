@@ -1,0 +1,155 @@
+/* survivors.c - decides whether this node is the survivor of an earlier cluster, and keeps the
+ * reports of such survivors.  survivors.h explains the idea. */
+#include "survivors.h"
+
+#include "../peers.h"
+#include "configs.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* Allocated for the first report: most nodes never get one. */
+struct survivors {
+    uint32_t n;
+    struct survivor_report {
+        struct survivor survivor;
+        uint64_t noted_ms;
+    } reports[MEMBERS_MAX];
+    bool has_logged_alarm;
+};
+
+/* ---- is this node a survivor? */
+
+static bool is_address_of_voter(const struct node *node, const char *raft_addr)
+{
+    for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
+        if (configs_is_voter(node, peer->id) && strcmp(peer->raft_addr, raft_addr) == 0)
+            return true;
+    return false;
+}
+
+/* Equal cluster ids prove nothing, because the first members' addresses determine the id.  But
+ * within one cluster, a member's id never gets a second incarnation, and is never used again. */
+static bool is_outsider(const struct node *node, const struct occupant *occupant)
+{
+    raft_incarnation recorded = configs_incarnation(node, occupant->id);
+    return occupant->cluster != node->config.identity.cluster ||
+           (recorded != 0 && recorded != occupant->incarnation) ||
+           statemachine_was_removed(node->sm, occupant->id);
+}
+
+/* A wiped or removed node is an outsider too, but no cluster: it has no leader, and its refusal
+ * tells it what to do.  A running cluster that `recover` or `restore` has given another id is left
+ * to split_guard.c, which knows from the lineages which of the two is newer. */
+static bool belongs_to_rival_cluster(const struct node *node, const struct occupant *occupant)
+{
+    if (!is_outsider(node, occupant))
+        return false;
+    if (occupant->bootstrapping)
+        return occupant->has_lineage; /* a restored cluster, which may be waiting for this node */
+    bool has_other_id = occupant->cluster != node->config.identity.cluster;
+    return occupant->has_leader && !(has_other_id && occupant->has_lineage);
+}
+
+bool node_is_displaced(const struct node *node, const struct occupant *occupant,
+                       struct survivor *out)
+{
+    const struct identity *identity = &node->config.identity;
+    if (configs_bootstrapping(node) || !is_address_of_voter(node, occupant->raft_addr) ||
+        !belongs_to_rival_cluster(node, occupant))
+        return false;
+    *out = (struct survivor){ .last = raft_last_position(node->raft),
+                              .witness = node_is_witness(node),
+                              .has_leader = node->leader != 0,
+                              .rival_has_leader = occupant->has_leader };
+    snprintf(out->name, sizeof out->name, "%s", identity->name);
+    snprintf(out->raft_addr, sizeof out->raft_addr, "%s", identity->raft_addr);
+    snprintf(out->rival_addr, sizeof out->rival_addr, "%s", occupant->raft_addr);
+    return true;
+}
+
+/* ---- the reports */
+
+static bool is_this_node(const struct node *node, const struct survivor *survivor)
+{
+    return strcmp(survivor->raft_addr, node->config.identity.raft_addr) == 0;
+}
+
+static void log_alarm(const struct node *node, const struct survivor *survivor)
+{
+    if (is_this_node(node, survivor))
+        log_error("another cluster serves at a voter's address, without this node's data; keep "
+                  "this node's data directory",
+                  "raft_addr=%s see=\"holdfast doctor\"", survivor->rival_addr);
+    else
+        log_error("a member of an earlier cluster counts this node's address as a voter; this "
+                  "cluster may lack the earlier one's data",
+                  "raft_addr=%s see=\"holdfast doctor\"", survivor->raft_addr);
+}
+
+/* A cluster has at most MEMBERS_MAX survivors, so further reports are ignored. */
+void node_note_survivor(struct node *node, const struct survivor *survivor)
+{
+    if (node->survivors == NULL)
+        node->survivors = memory_new(sizeof *node->survivors);
+    struct survivors *all = node->survivors;
+    uint32_t i = 0;
+    while (i < all->n && strcmp(all->reports[i].survivor.raft_addr, survivor->raft_addr) != 0)
+        i++;
+    if (i == MEMBERS_MAX)
+        return;
+    if (i == all->n)
+        all->n++;
+    all->reports[i] = (struct survivor_report){ *survivor, node_now(node) };
+    if (survivor->rival_has_leader && !all->has_logged_alarm) {
+        all->has_logged_alarm = true;
+        log_alarm(node, survivor);
+    }
+}
+
+/* A report ends as soon as a member of this cluster runs at the other side's address, so that
+ * doctor does not repeat advice that has been followed.  A node that is still bootstrapping cannot
+ * tell: it has recorded no incarnations, and so accepts the survivor as a member. */
+static bool is_obsolete(const struct node *node, const struct survivor_report *report)
+{
+    const struct survivor *survivor = &report->survivor;
+    const char *other = is_this_node(node, survivor) ? survivor->rival_addr : survivor->raft_addr;
+    if (node_now(node) >= report->noted_ms + REFUSAL_VALID_MS)
+        return true;
+    for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
+        if (peer->member && peer->last_contact_ms > report->noted_ms &&
+            strcmp(peer->raft_addr, other) == 0)
+            return !configs_bootstrapping(node);
+    return false;
+}
+
+/* This needs no timer: the health report wakes the loop every second. */
+void survivors_run(struct node *node)
+{
+    struct survivors *all = node->survivors;
+    if (all == NULL)
+        return;
+    for (uint32_t i = all->n; i-- > 0;)
+        if (is_obsolete(node, &all->reports[i]))
+            all->reports[i] = all->reports[--all->n];
+    if (all->has_logged_alarm && !survivors_raise_alarm(node)) {
+        all->has_logged_alarm = false;
+        log_info("the second cluster is no longer in contact with this node", "");
+    }
+}
+
+bool survivors_raise_alarm(const struct node *node)
+{
+    for (uint32_t i = 0; node->survivors != NULL && i < node->survivors->n; i++)
+        if (node->survivors->reports[i].survivor.rival_has_leader)
+            return true;
+    return false;
+}
+
+uint32_t survivors_list(const struct node *node, struct survivor *out)
+{
+    uint32_t n = node->survivors != NULL ? node->survivors->n : 0;
+    for (uint32_t i = 0; i < n; i++)
+        out[i] = node->survivors->reports[i].survivor;
+    return n;
+}

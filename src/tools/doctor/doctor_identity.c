@@ -1,0 +1,30 @@
+/* doctor_identity.c - decides which of the nodes that respond belong to the cluster being
+ * diagnosed. */
+#include "doctor.h"
+
+#include <holdfast/peer.h>
+
+static bool has_cluster_id(const struct observed_cluster *cluster, const struct observed_node *node)
+{
+    return node->responds && (cluster->id[0] == '\0' || strcmp(node->cluster, cluster->id) == 0);
+}
+
+bool doctor_has_other_directory(const struct observed_cluster *cluster, const char *id)
+{
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        const struct observed_node *node = &cluster->nodes[i];
+        for (uint32_t j = 0; has_cluster_id(cluster, node) && j < node->n_unreachable; j++) {
+            const struct observed_link *link = &node->unreachable[j];
+            if (strcmp(link->id, id) == 0 && strcmp(link->step, "rejected") == 0 &&
+                !link->calls_back &&
+                strncmp(link->why, REFUSAL_REPLACED, strlen(REFUSAL_REPLACED)) == 0)
+                return true;
+        }
+    }
+    return false;
+}
+
+bool doctor_in_cluster(const struct observed_cluster *cluster, const struct observed_node *node)
+{
+    return has_cluster_id(cluster, node) && !doctor_has_other_directory(cluster, node->id);
+}

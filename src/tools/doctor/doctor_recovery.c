@@ -1,0 +1,32 @@
+/* doctor_recovery.c - chooses the one node on which to run `holdfast recover`.  Each recovery
+ * founds a cluster, so advice that names two nodes would end in two clusters. */
+#include "doctor.h"
+
+bool doctor_is_better_to_recover(struct raft_position a, const char *a_key, struct raft_position b,
+                                 const char *b_key)
+{
+    if (a.term != b.term || a.index != b.index)
+        return raft_is_before(b, a);
+    return strcmp(a_key, b_key) < 0;
+}
+
+/* A node whose state is damaged, or differs from the majority's, has a log but not the data. */
+static bool has_sound_data(const struct observed_node *node)
+{
+    return !node->witness && !node->bootstrapping &&
+           strstr(node->alarms, "state_damaged") == NULL &&
+           strstr(node->alarms, "state_differs") == NULL;
+}
+
+const struct observed_node *doctor_node_to_recover(const struct observed_cluster *cluster)
+{
+    const struct observed_node *best = NULL;
+    for (uint32_t i = 0; i < cluster->n_nodes; i++) {
+        const struct observed_node *node = &cluster->nodes[i];
+        if (doctor_in_cluster(cluster, node) && has_sound_data(node) &&
+            (best == NULL ||
+             doctor_is_better_to_recover(node->last, node->id, best->last, best->id)))
+            best = node;
+    }
+    return best;
+}

@@ -1,0 +1,206 @@
+/* doctor_survivors.c - explains a cluster that has formed, or is forming, on the addresses of an
+ * earlier cluster, and says which side has the data.  The nodes of both sides list the earlier
+ * cluster's survivors in /status (src/node/membership/survivors.h), so the finding is the same
+ * through any endpoint. */
+#include "doctor.h"
+
+#include <holdfast/server.h>
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+enum { TODO_MAX = 4096 };
+
+struct situation {
+    const struct survivor *best;    /* the one with the most data; a witness only if all are */
+    const struct survivor *leading; /* one that has a leader, or NULL */
+    bool rival_has_leader;
+    char names[MEMBERS_MAX * (NODE_NAME_MAX + 2)]; /* of the survivors with data */
+    const struct observed_node *rival;             /* a node of the new cluster, or NULL */
+};
+
+static bool has_more_data(const struct survivor *a, const struct survivor *b)
+{
+    if (a->witness != b->witness)
+        return b->witness;
+    return doctor_is_better_to_recover(a->last, a->raft_addr, b->last, b->raft_addr);
+}
+
+static struct situation assess(const struct observed_cluster *cluster)
+{
+    struct situation found = { 0 };
+    for (uint32_t i = 0; i < cluster->n_survivors; i++) {
+        const struct survivor *survivor = &cluster->survivors[i];
+        if (found.best == NULL || has_more_data(survivor, found.best))
+            found.best = survivor;
+        if (survivor->has_leader)
+            found.leading = survivor;
+        if (!survivor->witness)
+            text_append(found.names, sizeof found.names, ", ", survivor->name);
+        found.rival_has_leader |= survivor->rival_has_leader;
+    }
+    for (uint32_t i = 0; i < cluster->n_nodes && found.rival == NULL; i++)
+        if (cluster->nodes[i].knows_survivors && !cluster->nodes[i].is_survivor &&
+            !cluster->nodes[i].witness)
+            found.rival = &cluster->nodes[i];
+    return found;
+}
+
+/* ---- steps of the advice.  Each appends to `todo` (TODO_MAX bytes). */
+
+static void add_text(char *todo, const char *text)
+{
+    text_append(todo, TODO_MAX, "", text);
+}
+
+/* Takes the command. */
+static void add_command(char *todo, char *command)
+{
+    add_text(todo, "`");
+    add_text(todo, command);
+    add_text(todo, "`");
+    free(command);
+}
+
+static void add_export(char *todo, const struct situation *situation)
+{
+    add_text(todo, "save what was written to the new cluster");
+    if (situation->rival == NULL) {
+        add_text(todo, " with holdfast export");
+        return;
+    }
+    add_text(todo, " with `(umask 077; set -C; holdfast export --only-endpoints --endpoints=");
+    add_text(todo, situation->rival->url);
+    add_text(todo, " >new-cluster.keys)`");
+}
+
+static void add_recover(char *todo, const struct survivor *survivor)
+{
+    if (survivor->data_dir[0] == '\0')
+        add_text(todo, "holdfast recover with its flags");
+    else
+        add_command(todo, server_tool_command("recover", survivor->data_dir));
+}
+
+static void add_join(char *todo, const char *raft_addr)
+{
+    add_text(todo, "`--join=");
+    add_text(todo, raft_addr);
+    add_text(todo, "` instead of --peers");
+}
+
+static void add_move_aside(char *todo, const struct survivor *survivor)
+{
+    add_text(todo, "stop it, move its data directory away");
+    if (survivor->data_dir[0] == '\0')
+        return;
+    add_text(todo, " with ");
+    add_command(todo, server_remote_aside_command(survivor->data_dir));
+}
+
+/* ---- the findings */
+
+static void report_displaced_data(struct report *report, const struct situation *situation)
+{
+    const struct survivor *best = situation->best;
+    char todo[TODO_MAX] = "stop the clients, keep the survivors' directories, and ";
+    add_export(todo, situation);
+    add_text(todo, "; if the new cluster's nodes still have their earlier directories, restart "
+                   "them with those, which loses nothing; otherwise start any other survivors and "
+                   "ask doctor again, then stop all nodes of both clusters, and on ");
+    add_text(todo, best->name);
+    add_text(todo, " alone run ");
+    add_recover(todo, best);
+    add_text(todo, ", which gives up the writes that it never received; start it, and then each "
+                   "other node with its data directory moved aside and ");
+    add_join(todo, best->raft_addr);
+    add_text(todo,
+             "; if the new cluster is intended, join the survivors to it in that way instead");
+    problem(report, "cluster", todo,
+            "alarm split: the earlier cluster's data is on %s, without a leader, and %s at %s has "
+            "the most of it, up to entry %" PRIu64 " of term %" PRIu64 "; a new cluster has formed "
+            "without that data at its voters' addresses, such as %s, and accepts writes",
+            situation->names, best->name, best->raft_addr, best->last.index, best->last.term,
+            best->rival_addr);
+}
+
+static void report_displaced_witness(struct report *report, const struct situation *situation)
+{
+    const struct survivor *witness = situation->best;
+    char todo[TODO_MAX] = "if the new cluster lacks keys, stop the clients, and start the earlier "
+                          "cluster's nodes with their data, or restore a backup; to give the "
+                          "witness to the new cluster instead, ";
+    add_move_aside(todo, witness);
+    add_text(todo, ", and start it with ");
+    add_join(todo, witness->rival_addr);
+    problem(report, witness->name, todo,
+            "alarm split: this witness of an earlier cluster has no data, and a new cluster "
+            "accepts writes at its voters' addresses, such as %s",
+            witness->rival_addr);
+}
+
+static void report_both_serving(struct report *report, const struct situation *situation)
+{
+    const struct survivor *member = situation->leading;
+    char todo[TODO_MAX] = "send all clients to the earlier cluster, and ";
+    add_export(todo, situation);
+    add_text(todo, "; then stop all nodes of the new cluster, and start each with its data "
+                   "directory moved aside, --replace with its name, and ");
+    add_join(todo, member->raft_addr);
+    add_text(todo, "; if that address was given away on purpose, remove its member from the "
+                   "earlier cluster instead");
+    problem(report, "cluster", todo,
+            "alarm split: two clusters accept writes: the earlier one of %s at %s has the data, "
+            "and a new one has formed without it at its voters' addresses, such as %s",
+            member->name, member->raft_addr, member->rival_addr);
+}
+
+static void report_leftover(struct report *report, const struct survivor *survivor)
+{
+    char todo[TODO_MAX] = "to finish the restore, ";
+    add_move_aside(todo, survivor);
+    add_text(todo, survivor->witness
+                       ? ", and start it again with the same --peers as the others"
+                       : ", and restore the same backup there too: holdfast restore FILE, then its "
+                         "flags");
+    add_text(todo, "; to keep the earlier cluster, start the restored nodes with their old data "
+                   "directories instead");
+    problem(report, survivor->name, todo,
+            "this %s at %s still has its data directory from before the restore, and refuses the "
+            "restored nodes, such as %s",
+            survivor->witness ? "witness" : "node", survivor->raft_addr, survivor->rival_addr);
+}
+
+static bool sees_survivor_with_data(const struct observed_cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->n_nodes; i++)
+        if (cluster->nodes[i].is_survivor && !cluster->nodes[i].witness)
+            return true;
+    return false;
+}
+
+bool doctor_check_survivors(struct report *report, const struct observed_cluster *cluster)
+{
+    const struct situation situation = assess(cluster);
+    if (situation.best == NULL)
+        return false;
+    if (situation.leading != NULL) {
+        if (situation.rival_has_leader)
+            report_both_serving(report, &situation);
+        return false;
+    }
+    if (situation.rival_has_leader) {
+        if (situation.best->witness)
+            report_displaced_witness(report, &situation);
+        else
+            report_displaced_data(report, &situation);
+        return true;
+    }
+    /* An unfinished restore.  If an old node with data answers, the findings about its members
+     * explain that. */
+    if (sees_survivor_with_data(cluster))
+        return false;
+    for (uint32_t i = 0; i < cluster->n_survivors; i++)
+        report_leftover(report, &cluster->survivors[i]);
+    return situation.best->witness;
+}
