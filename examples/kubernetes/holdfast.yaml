@@ -10,7 +10,7 @@
 # Clients in the same namespace use http://holdfast:8001.  To grow the cluster, raise `replicas`: new nodes
 # join by themselves.  So does a pod that has lost its volume, or that was removed earlier.
 # To shrink it, lower `replicas` by one, and then remove that member.  (A removed pod that still
-# runs fails its liveness probe, is restarted, and joins again.)
+# runs stays unready.  If it is restarted, it joins again.)
 #
 #   kubectl exec holdfast-0 -- holdfast member remove holdfast-3
 apiVersion: v1
@@ -96,11 +96,13 @@ spec:
           ports:
             - { name: http, containerPort: 8001 }
             - { name: raft, containerPort: 9001 }
-          # After a crash, a node verifies its files before it opens its port.
+          # A node waits for its DNS name, and verifies its files, before it opens its port.  A restart
+          # would shorten neither, so this probe never gives up.  Once the port is open, /livez
+          # passes however long the node waits for the others.
           startupProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 2
-            failureThreshold: 1800
+            failureThreshold: 2147483647
           livenessProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 10

@@ -1,5 +1,5 @@
 /* cluster_log.c - logs the state of the cluster: the leader, a lost majority, the progress of a
- * learner. Only observes. */
+ * learner.  Also reports to the service manager whether the node can serve.  Only observes. */
 #include "process.h"
 #include "supervisor.h"
 
@@ -246,6 +246,34 @@ static void log_learner(struct process *process, const struct node_status *statu
              status->applied, status->leader_commit);
 }
 
+/* A node that another one refuses is not new to an empty cluster: it is misconfigured, or late. */
+static bool awaits_first_members(const struct process *process, const struct node_status *status,
+                                 uint64_t now)
+{
+    struct voter_count count;
+    if (!status->bootstrapping || process->refused_by != 0 ||
+        now - process->waiting_since_ms < silence_limit_ms(process))
+        return false;
+    count_voters(process, status, &count);
+    return count.seen < count.needed;
+}
+
+/* A rolling restart goes on to the next member at READY=1, so that report waits until this node can
+ * serve, or as a witness can vote.  The first members of a new cluster may be started one after the
+ * other, and have nothing to lose, so they do not wait for each other. */
+static void report_to_systemd(const struct process *process, const struct node_status *status,
+                              uint64_t now)
+{
+    const struct obstacle *fault = obstacles_first_fault(&status->obstacles);
+    bool is_new = awaits_first_members(process, status, now);
+    if (fault == NULL)
+        systemd_status(status->witness ? "voting as a witness" : "serving clients");
+    else
+        systemd_status(is_new ? "this node waits for the other first members" : fault->why);
+    if (fault == NULL || is_new)
+        systemd_ready();
+}
+
 static void on_timer(int fd, short what, void *arg)
 {
     (void)fd, (void)what;
@@ -257,6 +285,7 @@ static void on_timer(int fd, short what, void *arg)
         return;
     struct node_status status;
     node_status(process->node, &status);
+    report_to_systemd(process, &status, now);
     log_learner(process, &status, now);
     if (status.leader != 0)
         log_found(process, now);

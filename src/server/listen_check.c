@@ -42,8 +42,8 @@ bool server_await_addresses(const struct process *process)
         if (strcmp(why, logged) != 0) {
             waiting_begin();
             log_warn("waiting for an address of this node", "why=\"%s\"", why);
-            snprintf(status, sizeof status, "STATUS=waiting for an address: %s", why);
-            systemd_notify(status);
+            snprintf(status, sizeof status, "waiting for an address: %s", why);
+            systemd_status(status);
             memcpy(logged, why, sizeof logged);
         }
         if (waiting_is_stopped())
@@ -51,7 +51,7 @@ bool server_await_addresses(const struct process *process)
     }
     if (logged[0] != '\0') {
         waiting_end();
-        systemd_notify("STATUS=");
+        systemd_status("");
     }
     return true;
 }

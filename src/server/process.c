@@ -2,6 +2,7 @@
  * reverse order. */
 #include "process.h"
 #include "bootstrap/survivor_notice.h"
+#include "stand_in.h"
 #include "supervisor.h"
 
 #include <holdfast/address.h>
@@ -115,7 +116,7 @@ static void begin_stop(struct process *process, uint64_t timeout_ms)
     process->stop_deadline_ms = clock_monotonic_ms() + timeout_ms + STOP_GRACE_MS;
     server_forbid_restart();
     if (process->after_removal == REMOVAL_EXIT)
-        systemd_notify("STOPPING=1");
+        systemd_stopping();
     node_status(process->node, &status);
     if (status.role == RAFT_LEADER && has_other_voter(process))
         hand_over(process, timeout_ms);
@@ -190,8 +191,14 @@ static int open_lmdb(struct process *process, struct storage_options *options)
     process->check = server_watch_damage(process);
     if (storage_check_maps(options, message) != OK)
         return refuse_start(message);
+    /* After damage the process executes itself again, so its supervisor takes it for running. */
+    struct stand_in *stand_in = NULL;
+    if (process->check == CHECK_REQUESTED)
+        stand_in = stand_in_start(&process->options, process->client_tls,
+                                  "this node is checking its data directory");
     enum err err = data_directory_open(path, &process->config.identity, process->check,
                                        &process->directory, message);
+    stand_in_stop(stand_in);
     if (err == OK && process->directory->damage[0] != '\0' && !process->directory->discarded)
         log_error("the state is damaged", "path=%s/state why=\"it %s\"", path,
                   process->directory->damage);
@@ -492,7 +499,7 @@ static int open_server(struct process *process)
     return EXIT_STATUS_OK;
 }
 
-static int find_cluster(struct process *process)
+static int ask_for_cluster(struct process *process)
 {
     char why[WHY_MAX];
     if (process->must_ask_id)
@@ -502,6 +509,17 @@ static int find_cluster(struct process *process)
     if (!process->stopped_early && process->must_join && !server_join(process, why))
         return refuse_start(why);
     return EXIT_STATUS_OK;
+}
+
+static int find_cluster(struct process *process)
+{
+    if (!process->must_ask_id && !process->must_discover && !process->must_join)
+        return EXIT_STATUS_OK;
+    struct stand_in *stand_in = stand_in_start(&process->options, process->client_tls,
+                                               "this node has not joined a cluster yet");
+    int status = ask_for_cluster(process);
+    stand_in_stop(stand_in);
+    return status;
 }
 
 static int open_all(struct process *process)
@@ -585,7 +603,6 @@ static void run(struct process *process)
     loop_start(&process->loop, process->node);
     cluster_log_start(process);
     server_locator_start(process);
-    systemd_notify("READY=1");
     if (event_base_dispatch(process->loop.base) < 0)
         panic(EXIT_STATUS_IO, "the event loop failed");
 }
@@ -617,8 +634,6 @@ static void close_all(struct process *process)
         if (events[i] != NULL)
             event_free(events[i]);
     loop_fini(&process->loop);
-    tls_free(process->client_tls);
-    tls_free(process->peer_tls);
 }
 
 int server_command(int argc, char **argv)
@@ -655,6 +670,8 @@ int server_command(int argc, char **argv)
         close_all(process);
         if (process->after_removal != REMOVAL_EXIT)
             status = server_after_removal(process);
+        tls_free(process->client_tls);
+        tls_free(process->peer_tls);
         if (status == EXIT_STATUS_CORRUPT)
             server_damage_at_start();
         if (status == EXIT_STATUS_OK)

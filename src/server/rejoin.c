@@ -5,6 +5,7 @@
  * as a new node.  If it was removed while it ran, an exit would undo the removal in that way, so it
  * waits to be stopped. */
 #include "process.h"
+#include "stand_in.h"
 #include "supervisor.h"
 
 #include <errno.h>
@@ -36,8 +37,11 @@ int server_after_removal(const struct process *process)
     if (process->after_removal == REMOVAL_REJOIN)
         return start_anew(process);
     waiting_begin();
+    struct stand_in *stand_in = stand_in_start(&process->options, process->client_tls,
+                                               "this node was removed from the cluster");
     log_info("waiting to be stopped; at its next start this node joins as a new member", "");
     while (!waiting_is_stopped())
         continue;
+    stand_in_stop(stand_in);
     return EXIT_STATUS_OK;
 }

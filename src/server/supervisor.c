@@ -6,41 +6,64 @@
 
 #include <signal.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
 
-void systemd_notify(const char *state)
+enum { STATUS_BYTES_MAX = 1024 };
+
+/* False: the report was not delivered, although there is a service manager. */
+static bool notify(const char *state)
 {
     const char *path = getenv("NOTIFY_SOCKET");
     struct sockaddr_un address = { .sun_family = AF_UNIX };
     size_t size = path == NULL ? 0 : strlen(path);
     if (size == 0 || size >= sizeof address.sun_path)
-        return;
+        return true;
     memcpy(address.sun_path, path, size);
     if (path[0] == '@')
         address.sun_path[0] = '\0'; /* an abstract address */
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0)
-        return;
+        return false;
     socklen_t length = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + size);
-    /* A lost report changes nothing: the watchdog reports again, and the manager has its timeouts.
-     */
-    (void)!sendto(fd, state, strlen(state), MSG_NOSIGNAL | MSG_DONTWAIT,
-                  (struct sockaddr *)&address, length);
+    ssize_t sent = sendto(fd, state, strlen(state), MSG_NOSIGNAL | MSG_DONTWAIT,
+                          (struct sockaddr *)&address, length);
     close(fd);
+    return sent >= 0;
+}
+
+void systemd_ready(void)
+{
+    static bool is_delivered;
+    is_delivered = is_delivered || notify("READY=1");
+}
+
+void systemd_status(const char *text)
+{
+    static char delivered[STATUS_BYTES_MAX];
+    char report[STATUS_BYTES_MAX];
+    snprintf(report, sizeof report, "STATUS=%s", text);
+    if (strcmp(report, delivered) != 0 && notify(report))
+        memcpy(delivered, report, sizeof report);
+}
+
+void systemd_stopping(void)
+{
+    notify("STOPPING=1");
 }
 
 void systemd_watchdog(uint64_t now_ms)
 {
-    static uint64_t due_ms;
+    static _Atomic uint64_t due_ms;
     const char *interval = getenv("WATCHDOG_USEC");
     if (interval == NULL || now_ms < due_ms)
         return;
     due_ms = now_ms + strtoull(interval, NULL, 10) / 1000 / 3;
-    systemd_notify("WATCHDOG=1");
+    notify("WATCHDOG=1"); /* if it is lost, two more are due before the watchdog expires */
 }
 
 /* ---- waiting, with sigtimedwait: as process 1 of a container, the server would not get the

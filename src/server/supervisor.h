@@ -5,10 +5,16 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Sends one state, such as "READY=1", as sd_notify(3) describes.  Without NOTIFY_SOCKET in the
- * environment it does nothing. */
-void systemd_notify(const char *state);
-/* Feeds the watchdog if that is due; to be called from the event loop, several times a second. */
+/* Reports as sd_notify(3) describes them.  Without NOTIFY_SOCKET in the environment they do
+ * nothing. The first two send only what the manager does not have yet, so call them again whenever
+ * they apply: a full socket loses a report. */
+
+/* `systemctl start` returns, and a rolling restart goes on to the next member. */
+void systemd_ready(void);
+/* One line for `systemctl status`. */
+void systemd_status(const char *text);
+void systemd_stopping(void);
+/* Feeds the watchdog if that is due; to be called from any event loop, several times a second. */
 void systemd_watchdog(uint64_t now_ms);
 
 /* Waiting without an event loop.  The first holds back SIGTERM and SIGINT, and ignores SIGHUP. */

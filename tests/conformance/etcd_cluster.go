@@ -147,7 +147,8 @@ func (m *member) Launch() error {
 	m.process.Stderr = log
 	must(0, m.process.Start())
 	m.stopped = make(chan struct{})
-	waitFor(m.Name+" listens", func() bool { status, _ := m.get("/livez"); return status != 0 })
+	// Not /livez, which passes before the member has joined.
+	waitFor(m.Name+" listens", func() bool { status, _ := m.get("/version"); return status != 0 && status != 503 })
 	if m.cluster.config.UseBridge {
 		m.bridge = must(newBridge(m, must(net.Listen("tcp", m.bridged))))
 	}

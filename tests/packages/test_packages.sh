@@ -118,6 +118,13 @@ apt-get -q -y install --reinstall /srv/holdfast.deb </dev/null
 [ "$(systemctl show -P MainPID holdfast)" != "$pid" ]
 [ "$(holdfast get greeting --timeout=60s)" = hello ]
 systemctl stop holdfast@b
+# One of two voters cannot serve.  Its start waits, but holds up neither the boot nor the other member.
+if timeout 10 systemctl restart holdfast; then exit 1; fi
+[ "$(systemctl show -P StatusText holdfast)" = "this node knows no leader" ]
+if systemctl show -P After multi-user.target | grep -w holdfast.service; then exit 1; fi
+timeout 120 systemctl start holdfast@b
+timeout 120 systemctl start holdfast
+systemctl stop holdfast@b
 END
     # The guide's command that moves the data away.
     booted sh -c "$(sed -n '/^    sudo systemctl stop/s/sudo //gp' "$top/docs/INSTALL.md")"

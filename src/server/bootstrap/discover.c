@@ -2,6 +2,7 @@
  * the name and sends GET /raft/whois to every address, until discover_rules.c decides to bootstrap
  * or join a cluster.  Meanwhile it serves only that request, and writes nothing. */
 #include "discover.h"
+#include "../supervisor.h"
 #include "question.h"
 
 #include <holdfast/clock.h>
@@ -206,6 +207,15 @@ static bool log_reason(struct discoverer *discoverer, const char *why)
     return fresh;
 }
 
+/* Without --expect a node can only join.  And if a member has answered, there is a cluster. */
+static bool awaits_first_members(const struct discoverer *discoverer)
+{
+    for (uint32_t i = 0; i < discoverer->round.n; i++)
+        if (discoverer->round.replies[i].kind == WHOIS_MEMBER)
+            return false;
+    return discoverer->discovery.expect > 0;
+}
+
 static enum discovery_verdict run_rounds(struct discoverer *discoverer)
 {
     uint32_t pause_ms = PAUSE_MIN_MS;
@@ -218,6 +228,8 @@ static enum discovery_verdict run_rounds(struct discoverer *discoverer)
         }
         if (verdict != DISCOVERY_WAIT)
             return verdict;
+        if (awaits_first_members(discoverer)) /* they may be started only after this node */
+            systemd_ready();
         pause_ms = log_reason(discoverer, why) ? PAUSE_MIN_MS : MIN(pause_ms * 3 / 2, PAUSE_MAX_MS);
         uint64_t until_ms = clock_monotonic_ms() + pause_ms;
         while (!discoverer->ending && clock_monotonic_ms() < until_ms)

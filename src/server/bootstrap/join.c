@@ -5,6 +5,7 @@
  *
  * The request can be retried.  A node that crashes between the response and its first start joins
  * again from the same raft address with a new id, and replaces the member that never started. */
+#include "../supervisor.h"
 #include "question.h"
 
 #include <holdfast/clock.h>
@@ -268,7 +269,7 @@ void server_ask_cluster_id(struct process *process)
     uint64_t cluster = 0, log_ms = 0;
     struct question question;
     question_init(&question, process, peers, slice_text(""));
-    for (unsigned tries = 0; cluster == 0; tries++) {
+    for (unsigned tries = 0;; tries++) {
         const char *address = peers->at[tries % peers->n];
         struct http_client_response response;
         struct refusal refusal;
@@ -285,8 +286,11 @@ void server_ask_cluster_id(struct process *process)
             log_info("a new witness waits for a node with data to start", "asked=%s why=\"%s\"",
                      address, refusal.message);
         }
-        if (cluster == 0)
-            question_pause(&question, RETRY_MS / peers->n);
+        if (cluster != 0)
+            break;
+        if (tries + 1 >= peers->n) /* the other first members may be started only after this one */
+            systemd_ready();
+        question_pause(&question, RETRY_MS / peers->n);
     }
     question_fini(&question);
 }

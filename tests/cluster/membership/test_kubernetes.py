@@ -77,6 +77,7 @@ class Kubernetes(unittest.TestCase):
             def remove_while_running():
                 self.remove(pods[0], pods[3])
                 wait_for("the pod does not exit", lambda: "waiting to be stopped" in pods[3].log(), 40)
+                self.assertEqual([pods[3].request("GET", path).status for path in ("/livez", "/readyz")], [200, 503])
                 self.assertEqual(pods[3].stop(), 0)
             self.returns(pods[3], remove_while_running)
             wait_for("there are four voters", lambda: members() == [pod.name for pod in pods], 40)

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""A node reports to the service manager: ready, alive, stopping; and a loop that hangs stops reporting."""
+"""A node reports to the service manager: ready, alive, stopping.  It is ready only once it can serve, it stays alive while it
+waits, and a loop that hangs stops reporting."""
 import os
 import signal
 import socket
@@ -7,7 +8,7 @@ import tempfile
 import time
 import unittest
 
-from support.cluster import Cluster, main, wait_for
+from support.cluster import PROGRAM, Cluster, main, wait_for
 
 
 class Service(unittest.TestCase):
@@ -20,6 +21,27 @@ class Service(unittest.TestCase):
         self.socket.bind(self.path)
         self.socket.settimeout(0.1)
         self.reports = []
+        self.environment = {"NOTIFY_SOCKET": self.path, "WATCHDOG_USEC": "600000"}
+
+    def supervise(self, node):
+        """From its next start, this node alone reports to the socket."""
+        self.received("")
+        self.reports.clear()
+        for other in node.cluster.nodes:
+            other.environment = dict
+        node.environment = lambda: self.environment
+        return node
+
+    def expect_waiting(self, node, status, is_ready):
+        """The node shows why it waits, stays alive for systemd and for Kubernetes, and serves nothing."""
+        wait_for(f"the status is: {status}", lambda: self.received(f"STATUS={status}"))
+        fed = self.reports.count("WATCHDOG=1")
+        wait_for("the watchdog is fed", lambda: self.received("WATCHDOG=1") and self.reports.count("WATCHDOG=1") > fed + 4)
+        self.assertEqual([node.request("GET", path).status for path in ("/livez", "/readyz")], [200, 503])
+        if is_ready:
+            wait_for("the node is ready", lambda: self.received("READY=1"))
+        else:
+            self.assertFalse(self.received("READY=1"))
 
     def received(self, report):
         try:
@@ -44,6 +66,44 @@ class Service(unittest.TestCase):
             node.process.send_signal(signal.SIGCONT)
             node.stop()
             wait_for("the node announced its end", lambda: self.received("STOPPING=1"))
+
+    def test_a_member_is_ready_only_with_a_majority(self):
+        with Cluster(2, witness=True) as cluster:
+            cluster.wait_ready()
+            first, second, witness = cluster.nodes
+            for node, probe in (witness, "/health"), (first, "/readyz"):
+                for running in cluster.nodes:
+                    running.stop()
+                self.supervise(node).start()
+                self.expect_waiting(node, "this node knows no leader", is_ready=False)
+                for other in cluster.nodes:
+                    if other is not node:
+                        other.start()
+                wait_for("the node is ready", lambda: self.received("READY=1"))
+                wait_for("its probe agrees", lambda: node.request("GET", probe).status == 200)
+                self.assertEqual(self.reports.count("READY=1"), 1)
+                wait_for("all members run", lambda: first.status() and second.status())
+
+    def test_first_members_can_be_started_one_after_the_other(self):
+        for index, status in (0, "this node waits for the other first members"), (2, "this node has not joined a cluster yet"):
+            cluster = Cluster(2, witness=True)
+            self.addCleanup(cluster.close_and_check_logs)
+            node = self.supervise(cluster.nodes[index]).start()
+            self.expect_waiting(node, status, is_ready=True)
+            node.kill()
+
+    def test_a_node_that_seeks_its_cluster_is_ready_only_if_it_may_found_one(self):
+        cluster = Cluster(2)
+        self.addCleanup(cluster.close_and_check_logs)
+        node, absent = cluster.nodes
+        flags = [flag for flag in node.flags() if not flag.startswith("--peers")]
+        discover = f"--discover=dns:localhost:{absent.raft_port}"
+        for how, is_ready in ([f"--join={absent.raft_addr}"], False), ([discover], False), ([discover, "--expect=3"], True):
+            self.supervise(node).launch([PROGRAM, "server", *flags, *how])
+            self.expect_waiting(node, "this node has not joined a cluster yet", is_ready)
+            refusal = node.put("key", b"x" * 1000000)
+            self.assertEqual((refusal.status, refusal.code(), refusal.outcome()), (503, "shutting_down", "not_applied"))
+            node.kill()
 
 
 if __name__ == "__main__":
