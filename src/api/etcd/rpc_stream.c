@@ -38,6 +38,13 @@ void stream_wake(struct call *call)
     call->rpc->stream->woken = true;
 }
 
+void stream_wake_after(struct call *call, unsigned ms)
+{
+    struct event *run_event = call->rpc->stream->run_event;
+    if (!call->rpc->stream->woken && !evtimer_pending(run_event, NULL))
+        event_add(run_event, &(struct timeval){ ms / 1000, ms % 1000 * 1000 });
+}
+
 /* ---- children */
 
 struct call *stream_child(struct call *call, size_t ctx_size)

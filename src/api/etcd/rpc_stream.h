@@ -19,6 +19,9 @@ struct stream_events {
 /* The call may end right away; `closed` is called then, too. */
 void stream_open(struct call *call, const struct stream_events *events);
 void stream_wake(struct call *call);
+/* For a handler that polls: `ready` is called again after this time, unless a call is
+ * scheduled already. */
+void stream_wake_after(struct call *call, unsigned ms);
 
 /* The next message, beginning with rpc->request; valid until the next call.  NULL: none for now. */
 void *stream_receive(struct call *call);

@@ -10,6 +10,8 @@ from support.etcd_auth import call, gateway
 from support.etcd_channels import WithChannels, under
 
 HEALTH_WATCH = g.Method("/grpc.health.v1.Health/Watch", "HealthRequest", "HealthResponse")
+HEALTH_CHECK = g.Method("/grpc.health.v1.Health/Check", "HealthRequest", "HealthResponse")
+SERVING, NOT_SERVING = 1, 2
 SNAPSHOT = g.Method("/etcdserverpb.Maintenance/Snapshot", "Empty", "SnapshotResponse")
 MEMBERS = g.Method("/etcdserverpb.Cluster/MemberList", "MemberListRequest", "MembersResponse")
 
@@ -119,6 +121,7 @@ class OneNode(WithChannels, SharedCluster):
 
     def test_the_health_watch_reports_the_status_and_stays_open(self):
         channel = self.connect()
+        wait_for("the node is ready", lambda: probe(self.node, "/readyz")[0] == 200)
         known, unknown = channel.start(HEALTH_WATCH), channel.start(HEALTH_WATCH, service=b"other")
         self.assertEqual((known.receive(), unknown.receive()), ({"status": 1}, {"status": 3}))
         channel.call(g.PUT, key=b"meanwhile")
@@ -187,7 +190,13 @@ class Leaders(WithChannels):
 
             cluster.wait_leader(60)
             unused = [channel.open(method, hasleader="true") for method in (g.WATCH, g.KEEP)]
+            wait_for("the survivor is ready", lambda: probe(survivor, "/readyz")[0] == 200)
+            health = channel.start(HEALTH_WATCH)
+            self.assertEqual(health.receive(), {"status": SERVING})
             other.kill()
+            self.assertEqual(health.receive(), {"status": NOT_SERVING})
+            for service, status in (b"", NOT_SERVING), (b"readiness", NOT_SERVING), (b"liveness", SERVING):
+                self.assertEqual(channel.call(HEALTH_CHECK, service=service), {"status": status})
             for stream in unused:
                 self.assert_ends(stream, 14, "etcdserver: no leader")
             self.assert_ends(channel.open(g.WATCH, hasleader="true"), 14, "etcdserver: no leader")

@@ -196,27 +196,44 @@ void etcd_hash_keys(struct call *call)
     call_read_available(call, begin_hashing);
 }
 
-/* ---- gRPC's health check means what /livez means, as in etcd */
+/* ---- gRPC's health service.  The server as a whole, whose name is empty, is serving if /readyz
+ * passes.  The other two names are those that Kubernetes suggests for its probes. */
 
-/* The status never changes, so there is one message.  Watch stays open until the node stops. */
-static void send_health_once(struct call *call)
+enum { HEALTH_CHECK_MS = 1000 }; /* how often Watch looks for a change */
+
+static Etcd__HealthResponse__Status health_of_service(const char *service,
+                                                      const struct node_status *node)
+{
+    if (strcmp(service, "liveness") == 0)
+        return ETCD__HEALTH_RESPONSE__STATUS__SERVING;
+    if (service[0] != '\0' && strcmp(service, "readiness") != 0)
+        return ETCD__HEALTH_RESPONSE__STATUS__SERVICE_UNKNOWN;
+    return obstacles_allow_serving(&node->obstacles) ? ETCD__HEALTH_RESPONSE__STATUS__SERVING
+                                                     : ETCD__HEALTH_RESPONSE__STATUS__NOT_SERVING;
+}
+
+/* Check ends after the first message.  Watch sends each change, until the node stops. */
+static void send_health(struct call *call)
 {
     const Etcd__HealthRequest *request = call->rpc->request;
     Etcd__HealthResponse response = ETCD__HEALTH_RESPONSE__INIT;
-    bool *is_sent = call->rpc->state;
-    response.status = request->service[0] == '\0' ? ETCD__HEALTH_RESPONSE__STATUS__SERVING
-                                                  : ETCD__HEALTH_RESPONSE__STATUS__SERVICE_UNKNOWN;
-    if (!*is_sent)
+    Etcd__HealthResponse__Status *sent = call->rpc->state;
+    bool is_first = *sent == ETCD__HEALTH_RESPONSE__STATUS__UNKNOWN;
+    response.status = health_of_service(request->service,
+                                        is_first ? &call->node : worker_node_status(call->worker));
+    if (response.status != *sent)
         stream_send(call, &response);
-    *is_sent = true;
+    *sent = response.status;
     if (call->rpc->method->handle == etcd_health)
         rpc_fail(call, ETCD_OK);
+    else
+        stream_wake_after(call, HEALTH_CHECK_MS);
 }
 
 static void open_health_stream(struct call *call)
 {
-    static const struct stream_events events = { .ready = send_health_once };
-    rpc_state(call, sizeof(bool));
+    static const struct stream_events events = { .ready = send_health };
+    rpc_state(call, sizeof(Etcd__HealthResponse__Status));
     stream_open(call, &events);
 }
 
@@ -229,7 +246,8 @@ void etcd_health_watch(struct call *call)
 void etcd_health(struct call *call)
 {
     const Etcd__HealthRequest *request = call->rpc->request;
-    if (request->service[0] != '\0')
+    if (health_of_service(request->service, &call->node) ==
+        ETCD__HEALTH_RESPONSE__STATUS__SERVICE_UNKNOWN)
         rpc_fail(call, (struct rpc_error){ GRPC_NOT_FOUND, "unknown service" });
     else
         etcd_health_watch(call);
