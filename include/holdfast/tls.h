@@ -53,7 +53,8 @@ bool tls_is_optional(const struct tls *tls);
 
 /* ---- connections; never NULL, and never plain */
 
-/* For a socket that evhttp accepts: the server's side. */
+/* For a socket that evhttp accepts: the server's side.  The caller keeps EV_READ disabled, and
+ * reads with tls_read, which also performs the handshake. */
 struct bufferevent *tls_accept(struct tls *tls, struct event_base *base);
 /* The client's side, for settings with `both` or a cluster key.  The other side's certificate must
  * name `host`, a name or an IP address; NULL: the caller checks with tls_matches_host.  `key` is
@@ -79,9 +80,28 @@ bool tls_has_expired(struct bufferevent *bev);
 bool tls_common_name(struct bufferevent *bev, char out[IDENTITY_NAME_MAX + 1]);
 /* Whether the other side's verified certificate names this host; with a cluster key, always. */
 bool tls_matches_host(struct bufferevent *bev, const char *host);
-/* Why the connection failed, a few words; "" if TLS was not the reason.  True: the other side
- * has sent plain text.  Call it only once. */
+/* Why a connection of tls_connect failed, a few words; "" if TLS was not the reason.  True: the
+ * other side has sent plain text.  Call it only once. */
 bool tls_why_failed(struct bufferevent *bev, char *out, size_t size);
+/* The same for a connection of tls_accept, with the `error` that tls_read returned, or 0. */
+bool tls_explain_error(struct bufferevent *bev, unsigned long error, char *out, size_t size);
+
+enum { TLS_RECORD_MAX = 16 * 1024 }; /* bytes of application data in one record */
+struct tls_input {
+    enum {
+        TLS_INPUT_DATA,
+        TLS_INPUT_NEEDS_READ,  /* call again when the socket is readable */
+        TLS_INPUT_NEEDS_WRITE, /* call again when the socket is writable */
+        TLS_INPUT_END,         /* the other side sends no more, but may still read */
+        TLS_INPUT_FAILED,
+    } status;
+    size_t size;         /* TLS_INPUT_DATA: the bytes in the buffer */
+    unsigned long error; /* TLS_INPUT_FAILED: for tls_explain_error */
+};
+/* Continues the handshake of a connection of tls_accept, and then reads one record into `buffer`,
+ * which has TLS_RECORD_MAX bytes.  One call does a bounded amount of work.  No complete record
+ * stays inside OpenSSL, so the socket is readable whenever there is more to read. */
+struct tls_input tls_read(struct bufferevent *bev, void *buffer);
 
 /* Writes a TLS connection's output in one piece.  Unwritten bytes stay in the buffer. */
 void tls_write_now(struct bufferevent *bev);

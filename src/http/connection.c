@@ -1,9 +1,9 @@
 /* connection.c - a connection's lifecycle: passes an accepted socket to evhttp, counts its buffered
  * bytes, and closes it, immediately or after the last response.
  *
- * The event `readable` fills the input of a plain connection, because libevent 2.1 takes only 4 KiB
- * in each loop iteration, with two system calls.  With TLS, it only keeps the socket in the epoll
- * set while a request is handled. */
+ * The event `readable` fills the input of each connection, and libevent's own reading stays off.
+ * libevent 2.1 takes only 4 KiB in each loop iteration, with two system calls.  With TLS, it may
+ * report the end of the input before the last bytes, and evhttp would drop a complete request. */
 #include "connection.h"
 
 #include <holdfast/log.h>
@@ -69,50 +69,90 @@ void connection_set_phase(struct connection *connection, enum phase phase)
 {
     connection->phase = phase;
     connection->since_ms = connection->server->now_ms;
-    if (phase == PHASE_HANDLING && connection->secure)
-        event_add(connection->readable, NULL);
 }
 
-static void on_readable(evutil_socket_t fd, short what, void *arg)
+static void pass_input(struct connection *connection, size_t size)
 {
-    struct connection *connection = arg;
-    struct http_server *server = connection->server;
     struct evbuffer *input = bufferevent_get_input(connection->bev);
+    evbuffer_unfreeze(input, 0);
+    require_memory(evbuffer_add(input, connection->server->read_buffer, size) == 0);
+    bufferevent_trigger(connection->bev, EV_READ, 0);
+}
+
+static void pass_end_of_input(struct connection *connection)
+{
+    event_del(connection->readable);
+    bufferevent_trigger_event(connection->bev, BEV_EVENT_READING | BEV_EVENT_EOF, 0);
+}
+
+static void read_plain(struct connection *connection)
+{
+    struct http_server *server = connection->server;
     size_t most = server->io_size;
-    (void)what;
-    if (connection->secure || connection->phase == PHASE_HANDLING ||
-        connection->phase == PHASE_WRITING) {
-        event_del(connection->readable);
-        return;
-    }
     if (connection->phase <= PHASE_BODY) /* pipelined bytes are not counted, so read few */
         most =
             MIN(most, server->config.headers_max + connection->body_left + connection->chunks.left);
     bool discards = connection->phase == PHASE_CLOSING; /* in the kernel, without a copy */
-    ssize_t size = recv(fd, server->read_buffer, most, discards ? MSG_TRUNC : 0);
-    if (size > 0 && !discards) {
-        evbuffer_unfreeze(input, 0);
-        require_memory(evbuffer_add(input, server->read_buffer, (size_t)size) == 0);
-        bufferevent_trigger(connection->bev, EV_READ, 0);
-    } else if (size == 0) {
-        event_del(connection->readable);
-        bufferevent_trigger_event(connection->bev, BEV_EVENT_READING | BEV_EVENT_EOF, 0);
-    } else if (size < 0 && errno != EAGAIN && errno != EINTR) {
+    ssize_t size = recv(connection->fd, server->read_buffer, most, discards ? MSG_TRUNC : 0);
+    if (size > 0 && !discards)
+        pass_input(connection, (size_t)size);
+    else if (size == 0)
+        pass_end_of_input(connection);
+    else if (size < 0 && errno != EAGAIN && errno != EINTR)
+        connection_abort(connection);
+}
+
+/* Makes the event `readable` wait for EV_READ or EV_WRITE.  A handshake needs EV_WRITE if its
+ * messages do not fit into the socket's buffer. */
+static void wait_for_socket(struct connection *connection, short condition)
+{
+    struct event *event = connection->readable;
+    if ((event_get_events(event) & condition) != 0)
+        return;
+    int priority = event_get_priority(event);
+    event_del(event);
+    event_assign(event, connection->server->base, connection->fd, condition | EV_PERSIST,
+                 event_get_callback(event), connection);
+    event_priority_set(event, priority);
+    event_add(event, NULL);
+}
+
+static void read_tls(struct connection *connection)
+{
+    struct tls_input input = tls_read(connection->bev, connection->server->read_buffer);
+    wait_for_socket(connection, input.status == TLS_INPUT_NEEDS_WRITE ? EV_WRITE : EV_READ);
+    if (input.status == TLS_INPUT_DATA) {
+        pass_input(connection, input.size);
+    } else if (input.status == TLS_INPUT_END) {
+        pass_end_of_input(connection);
+    } else if (input.status == TLS_INPUT_FAILED) {
+        connection->tls_error = input.error;
         connection_abort(connection);
     }
+}
+
+/* May free the connection. */
+static void read_socket(struct connection *connection)
+{
+    if (connection->phase == PHASE_HANDLING || connection->phase == PHASE_WRITING)
+        event_del(connection->readable);
+    else if (connection->secure)
+        read_tls(connection);
+    else
+        read_plain(connection);
+}
+
+static void on_readable(evutil_socket_t fd, short what, void *connection)
+{
+    (void)fd, (void)what;
+    read_socket(connection);
 }
 
 /* One event is added before the other is removed, so the epoll set does not change. */
 void connection_resume_reading(struct connection *connection)
 {
-    /* With TLS, do not read while a complete request waits for evhttp: on EOF it would drop it. */
-    if (connection->secure && connection->phase != PHASE_HANDLING) {
-        bufferevent_enable(connection->bev, EV_READ);
-        event_del(connection->readable);
-    } else {
-        event_add(connection->readable, NULL);
-        bufferevent_disable(connection->bev, EV_READ);
-    }
+    event_add(connection->readable, NULL);
+    bufferevent_disable(connection->bev, EV_READ);
 }
 
 /* Without evhttp's write callback: with TLS a late call would end the next request. */
@@ -194,7 +234,7 @@ static void close_tls(struct connection *connection)
         tls_close_notify(connection->bev);
         return;
     }
-    if (tls_why_failed(connection->bev, why, sizeof why))
+    if (tls_explain_error(connection->bev, connection->tls_error, why, sizeof why))
         reply_to_plain_http(connection->fd);
     if (why[0] != '\0')
         log_handshake_failure(connection, why);
@@ -293,17 +333,6 @@ void connection_close_gracefully(struct connection *connection)
 
 /* ---- opening */
 
-void connection_set_priority(struct connection *connection)
-{
-    int priority = connection->server->priority;
-    if (bufferevent_priority_set(connection->bev, priority) == 0)
-        return;
-    /* An active event keeps its priority: make it active again. */
-    bufferevent_disable(connection->bev, EV_READ);
-    bufferevent_priority_set(connection->bev, priority);
-    bufferevent_enable(connection->bev, EV_READ);
-}
-
 static void add_to_server(struct http_server *server, struct connection *connection)
 {
     char *address;
@@ -335,7 +364,7 @@ struct connection *connection_new(struct http_server *server, int fd, struct soc
     bufferevent_set_max_single_write(bev, server->io_size);
     connection->server = server;
     connection->fd = fd;
-    connection->secure = connection->opening = secure;
+    connection->secure = secure;
     connection->tls_version = secure ? tls_version(server->config.tls) : 0;
     connection->since_ms = server->now_ms;
     connection->readable = http_event_new(server->base, server->priority, fd, EV_READ | EV_PERSIST,
@@ -345,8 +374,8 @@ struct connection *connection_new(struct http_server *server, int fd, struct soc
     connection->evcon = evhttp_internals_connection(bev, &connection->evhttp);
     evhttp_connection_set_closecb(connection->evcon, on_gone, connection);
     connection_let_evhttp_read(connection, false);
-    connection_set_priority(connection);
     connection_resume_reading(connection);
+    bufferevent_priority_set(bev, server->priority); /* evhttp has reset it */
     if (!server->config.large_io)
         (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){ UNSENT_MAX }, sizeof(int));
     add_to_server(server, connection);

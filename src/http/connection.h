@@ -14,8 +14,6 @@ void accept_resume(struct http_server *server);
 /* Passes an accepted socket to evhttp. */
 struct connection *connection_new(struct http_server *server, int fd, struct sockaddr *address,
                                   int address_size, bool secure);
-/* Must be repeated after a TLS handshake, which resets the priority of the connection's events. */
-void connection_set_priority(struct connection *connection);
 void connection_set_phase(struct connection *connection, enum phase phase);
 /* Whether evhttp gets the input, which must begin with a valid head. */
 void connection_let_evhttp_read(struct connection *connection, bool allowed);

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 
 enum { IO_SIZE = 64 * 1024, IO_SIZE_LARGE = 1024 * 1024 };
+_Static_assert((int)IO_SIZE >= (int)TLS_RECORD_MAX, "tls_read fills the read buffer");
 
 /* By default evhttp prints warnings that any client can cause. */
 static void on_libevent_log(int severity, const char *message)

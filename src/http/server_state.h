@@ -49,7 +49,7 @@ struct connection {
     struct evbuffer_cb_entry *input_watch;
     int fd;
     bool secure;                             /* TLS */
-    bool opening;                            /* no input has arrived through TLS yet */
+    unsigned long tls_error;                 /* why tls_read failed, or 0 */
     unsigned tls_version;                    /* of the settings that accepted the client */
     char common_name[IDENTITY_NAME_MAX + 1]; /* of its certificate, once it was asked for */
 

@@ -3,7 +3,11 @@
  * libevent's bufferevents for OpenSSL have gaps that a server would notice: each piece of output
  * becomes a record and a system call of its own, and a connection closes without notifying the
  * peer.  The functions here fill these gaps.  A read watermark must not be used: libevent would
- * forget the input that OpenSSL has read already. */
+ * forget the input that OpenSSL has read already.
+ *
+ * On accepted connections libevent only writes.  Its reading would run handshakes whenever bytes
+ * arrive, and could report the end of the input before the last bytes.  The server calls tls_read
+ * instead, at a time of its choice. */
 #include "tls_private.h"
 
 #include "tls_state.h"
@@ -21,7 +25,13 @@
 
 enum {
     WRITE_MAX = 64 * 1024, /* bytes per write; scattered buffers are copied together */
+    /* Reads from the socket in one call of tls_read; a record takes two.  OpenSSL itself goes on
+     * for as long as records without application data arrive, such as key updates, or a hello that
+     * is cut into single bytes.  So a fast sender could keep the thread for any time. */
+    SOCKET_READS_MAX = 32,
 };
+
+_Static_assert(TLS_RECORD_MAX == SSL3_RT_MAX_PLAIN_LENGTH, "tls_read takes whole records");
 
 static SSL *new_connection(struct tls *tls, bool server)
 {
@@ -45,7 +55,10 @@ static struct bufferevent *new_bufferevent(struct event_base *base, SSL *ssl, in
 
 struct bufferevent *tls_accept(struct tls *tls, struct event_base *base)
 {
-    return new_bufferevent(base, new_connection(tls, true), 0, BUFFEREVENT_SSL_ACCEPTING);
+    SSL *ssl = new_connection(tls, true);
+    SSL_set_accept_state(ssl);
+    /* Declared open, so that libevent leaves the handshake to tls_read. */
+    return new_bufferevent(base, ssl, 0, BUFFEREVENT_SSL_OPEN);
 }
 
 static bool is_ip(const char *host)
@@ -180,16 +193,12 @@ static bool is_plain_text(const SSL *ssl, unsigned long error)
            (reason == SSL_R_WRONG_VERSION_NUMBER || reason == SSL_R_PACKET_LENGTH_TOO_LONG);
 }
 
-bool tls_why_failed(struct bufferevent *bev, char *out, size_t size)
+bool tls_explain_error(struct bufferevent *bev, unsigned long error, char *out, size_t size)
 {
-    SSL *ssl = bufferevent_openssl_get_ssl(bev);
-    unsigned long error = 0, next;
+    const SSL *ssl = bufferevent_openssl_get_ssl(bev);
     out[0] = '\0';
     if (ssl == NULL)
         return false;
-    /* Newest first; some are results of SSL_get_error, not OpenSSL error codes. */
-    while ((next = bufferevent_get_openssl_error(bev)) != 0)
-        error = ERR_GET_LIB(next) != 0 ? next : error;
     const char *reason = error != 0 ? ERR_reason_error_string(error) : NULL;
     long verified = SSL_get_verify_result(ssl);
     if (ERR_GET_REASON(error) == SSL_R_CERTIFICATE_VERIFY_FAILED && verified != X509_V_OK)
@@ -205,7 +214,63 @@ bool tls_why_failed(struct bufferevent *bev, char *out, size_t size)
     return plain_http;
 }
 
+bool tls_why_failed(struct bufferevent *bev, char *out, size_t size)
+{
+    unsigned long error = 0, next;
+    /* Newest first; some are results of SSL_get_error, not OpenSSL error codes. */
+    while ((next = bufferevent_get_openssl_error(bev)) != 0)
+        error = ERR_GET_LIB(next) != 0 ? next : error;
+    return tls_explain_error(bev, error, out, size);
+}
+
 /* ---- input and output */
+
+/* OpenSSL calls this before and after each operation on the socket.  Once the allowed reads are
+ * used up, the socket appears empty.  The rest of the input stays in the kernel, so the socket is
+ * still readable at the next poll. */
+static long limit_socket_reads(BIO *socket, int operation, const char *data, size_t size, int argi,
+                               long argl, int result, size_t *processed)
+{
+    unsigned *reads_left = (void *)BIO_get_callback_arg(socket);
+    (void)data, (void)size, (void)argi, (void)argl, (void)processed;
+    if (operation != BIO_CB_READ)
+        return result;
+    if (*reads_left == 0) {
+        BIO_clear_retry_flags(socket);
+        BIO_set_retry_read(socket);
+        return -1;
+    }
+    --*reads_left;
+    return result;
+}
+
+struct tls_input tls_read(struct bufferevent *bev, void *buffer)
+{
+    SSL *ssl = bufferevent_openssl_get_ssl(bev);
+    BIO *socket = SSL_get_rbio(ssl);
+    unsigned reads_left = SOCKET_READS_MAX;
+    ERR_clear_error();
+    BIO_set_callback_arg(socket, (char *)&reads_left);
+    BIO_set_callback_ex(socket, limit_socket_reads);
+    int size = SSL_read(ssl, buffer, TLS_RECORD_MAX);
+    BIO_set_callback_ex(socket, NULL);
+    BIO_set_callback_arg(socket, NULL);
+    switch (SSL_get_error(ssl, size)) {
+    case SSL_ERROR_NONE:
+        return (struct tls_input){ .status = TLS_INPUT_DATA, .size = (size_t)size };
+    case SSL_ERROR_WANT_READ:
+        return (struct tls_input){ .status = TLS_INPUT_NEEDS_READ };
+    case SSL_ERROR_WANT_WRITE:
+        return (struct tls_input){ .status = TLS_INPUT_NEEDS_WRITE };
+    case SSL_ERROR_ZERO_RETURN:
+        return (struct tls_input){ .status = TLS_INPUT_END };
+    default:
+        break;
+    }
+    struct tls_input failure = { .status = TLS_INPUT_FAILED, .error = ERR_peek_error() };
+    ERR_clear_error();
+    return failure;
+}
 
 void tls_write_now(struct bufferevent *bev)
 {

@@ -306,6 +306,38 @@ START_TEST(pipelined_requests_of_a_client_that_has_half_closed_are_answered)
 }
 END_TEST
 
+static bool has_received(void *bytes)
+{
+    return stats().bytes_in >= *(uint64_t *)bytes;
+}
+
+/* The end of the input is already there when the server reads the last part of the request. */
+START_TEST(a_request_in_parts_is_answered_after_a_half_close)
+{
+    static const size_t sizes[] = { 1, 100, 1000, 3000, 5000, 16000, 20000, 40000 };
+    static char text[41000];
+    for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
+        size_t head = (size_t)sprintf(text, POST("/a", "%zu", ""), sizes[i]);
+        size_t size = head + sizes[i];
+        memset(text + head, 'v', sizes[i]);
+        const size_t cuts[] = { 20, head, size - 1 };
+        for (size_t k = 0; k < sizeof cuts / sizeof cuts[0]; k++) {
+            bool closed;
+            uint64_t expected_bytes = stats().bytes_in + cuts[k];
+            int fd = tool_connect(port);
+            ck_assert(tool_send(base, fd, text, cuts[k]));
+            ck_assert(tool_wait(base, has_received, &expected_bytes, WAIT_MS));
+            ck_assert(tool_send(base, fd, text + cuts[k], size - cuts[k]));
+            ck_assert_int_eq(shutdown(fd, SHUT_WR), 0);
+            tool_read(base, fd, got, sizeof got, NULL, WAIT_MS, &closed);
+            ck_assert_msg(count_text("HTTP/1.1 200 ") == 1 && closed,
+                          "no answer to a body of %zu bytes, cut at %zu", sizes[i], cuts[k]);
+            close(fd);
+        }
+    }
+}
+END_TEST
+
 START_TEST(an_error_follows_the_responses_to_earlier_requests)
 {
     const char *text = GET("/one") GET("/two") "GET /x HTTP/1.1\r\n\r\n" GET("/three");
@@ -508,6 +540,7 @@ int main(void)
     tcase_add_test(tcase, a_post_without_a_length_has_no_body);
     tcase_add_test(tcase, an_error_reaches_a_client_that_has_half_closed);
     tcase_add_test(tcase, pipelined_requests_of_a_client_that_has_half_closed_are_answered);
+    tcase_add_test(tcase, a_request_in_parts_is_answered_after_a_half_close);
     tcase_add_test(tcase, an_error_follows_the_responses_to_earlier_requests);
     tcase_add_test(tcase, pipelined_requests_are_answered_in_order_however_they_are_split);
     tcase_add_test(tcase, a_request_may_come_byte_by_byte);

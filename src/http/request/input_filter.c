@@ -131,9 +131,6 @@ static void on_input(struct evbuffer *input, const struct evbuffer_cb_info *info
     (void)input;
     if (info->n_added == 0)
         return;
-    if (connection->opening)
-        connection_set_priority(connection);
-    connection->opening = false;
     connection->server->stats.bytes_in += info->n_added;
     filter_input(connection, info->n_added);
 }
