@@ -59,9 +59,13 @@ struct http_config {
     uint32_t idle_timeout_ms;    /* between the requests of a connection */
     uint32_t write_timeout_ms;   /* a client that reads nothing for this long is disconnected */
     int priority;                /* libevent priority of its connections */
-    bool large_io;               /* peer connections: 1 MiB reads and writes */
-    const char *grpc_too_large;  /* if not NULL, gRPC is served too (grpc.h), and this is the error
-                                    text for a message above grpc_message_max */
+    /* The raft port: a connection is a stranger until http_request_trust.  A stranger has the
+     * lowest priority and a budget of time, and is closed after its first response.  On other
+     * ports a connection is a stranger only during its TLS handshake. */
+    bool members_only;
+    bool large_io;              /* peer connections: 1 MiB reads and writes */
+    const char *grpc_too_large; /* if not NULL, gRPC is served too (grpc.h), and this is the error
+                                   text for a message above grpc_message_max */
     size_t grpc_message_max;
     /* Whether a call with these headers reaches the handler before its first message; or NULL. */
     bool (*grpc_starts_early)(const struct h2_stream *stream);
@@ -209,8 +213,8 @@ bool http_reply_fits(struct http_request *request, size_t size);
 uint64_t http_request_address_client(const struct http_request *request);
 /* From now on the request's connection counts against this identity (budget.h), if it is one. */
 void http_request_set_client(struct http_request *request, uint64_t client);
-/* Marks the connection as a cluster member's: limits of memory do not apply, and it is the last to
- * be closed for others. */
+/* Marks the connection as a cluster member's: it is no longer a stranger, limits of memory do not
+ * apply, and it is the last to be closed for others. */
 void http_request_trust(struct http_request *request);
 
 /* A pointer for the handler's own use while the request is pending. */

@@ -19,17 +19,41 @@
 enum {
     UNSENT_MAX = 32 * 1024, /* in the kernel; a client that does not read gets about twice that */
     LOG_AGAIN_MS = 10 * 1000,
+    ACCEPT_BURST_MAX = 64, /* sockets; with TLS they take a few milliseconds together */
+    /* Bytes in one step of a stranger.  A greeting fits, and even as chunks of one byte each they
+     * are parsed in less than a millisecond. */
+    STRANGER_READ_MAX = 4096,
 };
 
 /* ---- accepting; while it pauses, clients wait in the listen backlog */
 
+static void update_listeners(struct http_server *server)
+{
+    bool accepts = !server->paused && server->accepts_in_burst < ACCEPT_BURST_MAX;
+    for (unsigned i = 0; i < server->listeners.n; i++) {
+        struct evconnlistener *listener = evhttp_bound_socket_get_listener(server->sockets[i]);
+        (void)(accepts ? evconnlistener_enable(listener) : evconnlistener_disable(listener));
+    }
+}
+
 static void set_paused(struct http_server *server, bool paused)
 {
     server->paused = paused;
-    for (unsigned i = 0; i < server->listeners.n; i++) {
-        struct evconnlistener *listener = evhttp_bound_socket_get_listener(server->sockets[i]);
-        (void)(paused ? evconnlistener_disable(listener) : evconnlistener_enable(listener));
-    }
+    update_listeners(server);
+}
+
+void accept_count(struct http_server *server)
+{
+    if (++server->accepts_in_burst < ACCEPT_BURST_MAX)
+        return;
+    update_listeners(server);
+    require_memory(event_add(server->burst_pause, &(struct timeval){ 0 }) == 0);
+}
+
+void accept_end_burst(struct http_server *server)
+{
+    server->accepts_in_burst = 0;
+    update_listeners(server);
 }
 
 void accept_pause(struct http_server *server)
@@ -93,6 +117,8 @@ static void read_plain(struct connection *connection)
         most =
             MIN(most, server->config.headers_max + connection->body_left + connection->chunks.left);
     bool discards = connection->phase == PHASE_CLOSING; /* in the kernel, without a copy */
+    if (connection->is_stranger && !discards)
+        most = MIN(most, (size_t)STRANGER_READ_MAX);
     ssize_t size = recv(connection->fd, server->read_buffer, most, discards ? MSG_TRUNC : 0);
     if (size > 0 && !discards)
         pass_input(connection, (size_t)size);
@@ -121,6 +147,9 @@ static void read_tls(struct connection *connection)
 {
     struct tls_input input = tls_read(connection->bev, connection->server->read_buffer);
     wait_for_socket(connection, input.status == TLS_INPUT_NEEDS_WRITE ? EV_WRITE : EV_READ);
+    if (connection->is_stranger && !connection->server->config.members_only &&
+        tls_is_open(connection->bev))
+        connection_admit(connection);
     if (input.status == TLS_INPUT_DATA) {
         pass_input(connection, input.size);
     } else if (input.status == TLS_INPUT_END) {
@@ -142,10 +171,43 @@ static void read_socket(struct connection *connection)
         read_plain(connection);
 }
 
-static void on_readable(evutil_socket_t fd, short what, void *connection)
+static void on_readable(evutil_socket_t fd, short what, void *arg)
 {
+    struct connection *connection = arg;
     (void)fd, (void)what;
+    if (!connection->is_stranger) {
+        read_socket(connection);
+        return;
+    }
+    event_del(connection->readable);
+    if (connection->stranger.is_waiting) /* a timeout has resumed the reading meanwhile */
+        return;
+    connection->queued_ms = connection->server->now_ms;
+    stranger_queue_add(&connection->server->strangers, &connection->stranger);
+}
+
+void connection_step(void *arg)
+{
+    struct connection *connection = arg;
+    if (connection->steps < STEPS_TO_PROVE) {
+        connection->steps++;
+        connection->stranger_since_ms += connection->server->now_ms - connection->queued_ms;
+    }
+    event_add(connection->readable, NULL);
     read_socket(connection);
+}
+
+void connection_admit(struct connection *connection)
+{
+    struct http_server *server = connection->server;
+    if (!connection->is_stranger)
+        return;
+    connection->is_stranger = false;
+    stranger_queue_remove(&server->strangers, &connection->stranger);
+    event_del(connection->readable); /* libevent cannot change the priority of an active event */
+    event_priority_set(connection->readable, server->priority);
+    event_add(connection->readable, NULL);
+    bufferevent_priority_set(connection->bev, server->priority);
 }
 
 /* One event is added before the other is removed, so the epoll set does not change. */
@@ -259,6 +321,7 @@ static void on_gone(struct evhttp_connection *evcon, void *arg)
         else /* the handler may read it until it replies */
             evhttp_request_own(request->ev);
     }
+    stranger_queue_remove(&server->strangers, &connection->stranger);
     event_free(connection->readable);
     server->by_fd[connection->fd] = NULL;
     TAILQ_REMOVE(&server->connections, connection, entry);
@@ -366,16 +429,19 @@ struct connection *connection_new(struct http_server *server, int fd, struct soc
     connection->fd = fd;
     connection->secure = secure;
     connection->tls_version = secure ? tls_version(server->config.tls) : 0;
-    connection->since_ms = server->now_ms;
-    connection->readable = http_event_new(server->base, server->priority, fd, EV_READ | EV_PERSIST,
-                                          on_readable, connection);
+    connection->since_ms = connection->stranger_since_ms = server->now_ms;
+    connection->is_stranger = secure || server->config.members_only;
+    stranger_init(&connection->stranger, address, connection);
+    int priority = connection->is_stranger ? server->stranger_priority : server->priority;
+    connection->readable =
+        http_event_new(server->base, priority, fd, EV_READ | EV_PERSIST, on_readable, connection);
     connection->bev = server->accepted = bev;
     server->evhttp_accept.call(NULL, fd, address, address_size, server->evhttp_accept.arg);
     connection->evcon = evhttp_internals_connection(bev, &connection->evhttp);
     evhttp_connection_set_closecb(connection->evcon, on_gone, connection);
     connection_let_evhttp_read(connection, false);
     connection_resume_reading(connection);
-    bufferevent_priority_set(bev, server->priority); /* evhttp has reset it */
+    bufferevent_priority_set(bev, priority); /* evhttp has reset it */
     if (!server->config.large_io)
         (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){ UNSENT_MAX }, sizeof(int));
     add_to_server(server, connection);

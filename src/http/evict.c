@@ -20,9 +20,19 @@ enum {
     TRIM_BYTES = 8 * 1024 * 1024, /* give memory back only after a burst above this */
 };
 
+/* A stranger cannot keep its place by sending: all of its time counts as idle.  The exception is
+ * the wait for its first steps, or a flood would have each member evicted before it is heard. */
+static uint64_t stranger_idle_ms(const struct connection *c)
+{
+    bool awaits_first_steps = c->stranger.is_waiting && c->steps < STEPS_TO_PROVE;
+    return (awaits_first_steps ? c->queued_ms : c->server->now_ms) - c->stranger_since_ms;
+}
+
 /* A body that is still arriving is not idle, or newer bodies would displace each before its end. */
 static uint64_t idle_ms(const struct connection *c)
 {
+    if (c->is_stranger)
+        return stranger_idle_ms(c);
     bool has_grown = c->phase == PHASE_BODY && c->body_grew_ms > c->since_ms;
     return c->server->now_ms - (has_grown ? c->body_grew_ms : c->since_ms);
 }
@@ -119,6 +129,15 @@ static bool evict_flood(struct http_server *server, struct need need)
     return false;
 }
 
+static bool has_strangers(const struct http_server *server)
+{
+    const struct connection *c;
+    TAILQ_FOREACH (c, &server->connections, entry)
+        if (c->is_stranger)
+            return true;
+    return false;
+}
+
 void evict_for_connections(struct http_server *server)
 {
     if (!server->paused || server->paused_by_owner)
@@ -126,8 +145,10 @@ void evict_for_connections(struct http_server *server)
     struct need need = { OVERLOAD_CONNECTIONS, budget_victim(&server->connection_budget),
                          server->config.connections_max / EVICT_FRACTION + 1, NULL };
     need.victim.excess = UINT64_MAX; /* the length of the listen backlog is unknown */
-    if (evict(server, need, IDLE) || evict_flood(server, need) || evict(server, need, STREAMING) ||
-        evict(server, need, TRUSTED))
+    if (evict(server, need, IDLE) || evict_flood(server, need) || evict(server, need, STREAMING))
+        return;
+    /* A member's link never gives way to a stranger.  The strangers will soon count as idle. */
+    if (!has_strangers(server) && evict(server, need, TRUSTED))
         return;
     if (server->config.cancel != NULL)
         evict(server, need, WAITING);

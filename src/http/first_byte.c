@@ -54,6 +54,7 @@ void first_byte_on_accept(struct evconnlistener *listener, evutil_socket_t fd,
     struct silent_socket *silent;
     uint32_t ms = server->config.headers_timeout_ms;
     (void)listener;
+    accept_count(server);
     if (!tls_is_optional(server->config.tls)) {
         hand_over(server, fd, address, size, server->config.tls != NULL);
         return;
@@ -66,7 +67,8 @@ void first_byte_on_accept(struct evconnlistener *listener, evutil_socket_t fd,
     silent->server = server;
     memcpy(&silent->address, address, (size_t)size);
     silent->address_size = size;
-    silent->readable = http_event_new(server->base, server->priority, fd, EV_READ, decide, silent);
+    silent->readable =
+        http_event_new(server->base, server->stranger_priority, fd, EV_READ, decide, silent);
     event_add(silent->readable, &(struct timeval){ ms / 1000, ms % 1000 * 1000 });
     LIST_INSERT_HEAD(&server->silent, silent, entry);
     server->n_silent++;

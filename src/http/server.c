@@ -52,6 +52,12 @@ static void on_at_limit(evutil_socket_t fd, short what, void *server)
     evict_for_connections(server);
 }
 
+static void on_burst_pause_end(evutil_socket_t fd, short what, void *server)
+{
+    (void)fd, (void)what;
+    accept_end_burst(server);
+}
+
 /* ---- dispatch */
 
 static void on_request(struct evhttp_request *ev, void *arg)
@@ -128,6 +134,7 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
     server->base = base;
     server->config = *config;
     server->priority = config->priority < priorities ? config->priority : priorities - 1;
+    server->stranger_priority = priorities - 1;
     budget_init(&server->connection_budget, config->connections_max);
     budget_init(&server->own_byte_budget, config->buffered_max);
     server->byte_budget =
@@ -137,6 +144,8 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
     server->arg = arg;
     TAILQ_INIT(&server->connections);
     server->at_limit = http_event_new(base, 0, -1, 0, on_at_limit, server);
+    server->burst_pause = http_event_new(base, PRIORITY_LOWEST, -1, 0, on_burst_pause_end, server);
+    stranger_queue_init(&server->strangers, base, connection_step);
     timeouts_start(server);
     set_up_evhttp(server);
     server->io_size = config->large_io ? IO_SIZE_LARGE : IO_SIZE;
@@ -181,6 +190,8 @@ void http_server_free(struct http_server *server)
             h2_flush(connection);
     evhttp_free(server->evhttp);
     ASSERT(TAILQ_EMPTY(&server->connections));
+    stranger_queue_fini(&server->strangers);
+    event_free(server->burst_pause);
     event_free(server->at_limit);
     event_free(server->tick);
     free(server->read_buffer);

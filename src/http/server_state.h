@@ -17,6 +17,7 @@
 #include "request/guard.h"
 #include "request/header_list.h"
 #include "request/query.h"
+#include "stranger_queue.h"
 
 #include <holdfast/budget.h>
 #include <holdfast/http.h>
@@ -53,6 +54,14 @@ struct connection {
     unsigned tls_version;                    /* of the settings that accepted the client */
     char common_name[IDENTITY_NAME_MAX + 1]; /* of its certificate, once it was asked for */
 
+    /* While `is_stranger` is set, the socket is read only in steps of server->strangers. */
+    bool is_stranger;
+    struct stranger stranger;
+    unsigned steps;     /* that it has had as a stranger */
+    uint64_t queued_ms; /* when it last began to wait for a step */
+    /* When it was accepted, plus the time that it waited for its first STEPS_TO_PROVE steps. */
+    uint64_t stranger_since_ms;
+
     enum phase phase;
     uint64_t since_ms;              /* when the phase began, or its last progress */
     struct http_request *request;   /* the one that the handler has */
@@ -84,7 +93,7 @@ struct http_server {
     struct event_base *base;
     struct evhttp *evhttp;
     struct http_config config; /* `address` and `port_owner` are no longer valid */
-    int priority;
+    int priority, stranger_priority;
     http_handler_fn *handler;
     http_error_body_fn *error_body;
     void *arg;
@@ -98,6 +107,9 @@ struct http_server {
     bool stopping;
     bool paused_by_owner; /* do not accept yet */
     bool paused;          /* not accepting: at the limit, or out of descriptors */
+    unsigned accepts_in_burst;
+    struct event *burst_pause; /* ends the pause after a burst of accepts (connection.c) */
+    struct stranger_queue strangers;
 
     TAILQ_HEAD(, connection) connections;
     struct connection **by_fd;

@@ -145,6 +145,7 @@ enum err transport_new(struct event_base *base, const struct transport_config *c
         .idle_timeout_ms = SERVER_IDLE_TIMEOUT_MS,
         .write_timeout_ms = config->response_timeout_ms,
         .priority = 0,
+        .members_only = true,
         .large_io = true,
         .tls = config->tls,
     };

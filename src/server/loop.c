@@ -3,7 +3,8 @@
  * An iteration of the loop is: wait, then serve what became active, the highest priority first.
  * Peer sockets, the stores' eventfd and the timers have priority 0, client sockets 1, so that a
  * burst of clients cannot hold up heartbeats: after CLIENTS_WITHIN_MS the rest of them waits for
- * another poll.
+ * another poll.  A connection to the raft port has priority 0 only once a member has greeted on it;
+ * until then it is served after the clients (src/http/stranger_queue.h).
  *
  * The node's input of one iteration is handled together at its end, by node_run: this is what
  * gathers many writes into one entry batch and many reads into one round.  The end of an iteration

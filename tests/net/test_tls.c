@@ -16,6 +16,7 @@
 #include <event2/event.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -26,6 +27,7 @@ static struct http_server *server;
 static struct tls *tls; /* the server's */
 static char dir[64], why[WHY_MAX];
 static uint32_t n_handled;
+static int receive_buffer_bytes; /* of new clients' sockets; 0: the system's default */
 
 /* ---- files */
 
@@ -87,6 +89,7 @@ static void setup(void)
     snprintf(dir, sizeof dir, "/tmp/holdfast-tls-XXXXXX");
     ck_assert_ptr_nonnull(mkdtemp(dir));
     base = tool_base_new();
+    receive_buffer_bytes = 0;
     certificate_make(dir, "ca", "ca", NULL, 100);
     certificate_make(dir, "node", "ca", "127.0.0.1", 50);
     certificate_make(dir, "alice", "ca", "alice.example", 50);
@@ -138,6 +141,11 @@ static void client_open(struct client *client, const struct tls_files *files, un
     client->tls = tls_new(files, why);
     ck_assert_msg(client->tls != NULL, "%s", why);
     client->bev = tls_connect(client->tls, base, "127.0.0.1", key, BEV_OPT_DEFER_CALLBACKS);
+    if (receive_buffer_bytes > 0) {
+        int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
+        setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &receive_buffer_bytes, sizeof receive_buffer_bytes);
+        bufferevent_setfd(client->bev, fd);
+    }
     bufferevent_setcb(client->bev, NULL, NULL, on_event, client);
     bufferevent_enable(client->bev, EV_READ | EV_WRITE);
     ck_assert_int_eq(
@@ -488,6 +496,52 @@ START_TEST(a_handshake_has_a_deadline)
 }
 END_TEST
 
+/* ---- the work of one read */
+
+/* OpenSSL alone would take all records that have arrived in one call, however many they are. */
+START_TEST(a_hello_in_tiny_records_is_read_in_steps)
+{
+    enum { RECORDS = 500, RECORD_BYTES = 6, RECORDS_PER_STEP = 16 };
+    static const unsigned char long_hello[] = { 1, 0, 0x10, 0 }; /* its type and its length */
+    static unsigned char buffer[TLS_RECORD_MAX], records[RECORDS][RECORD_BYTES];
+    struct tls_files files = identity("node", "ca.crt");
+    int pair[2], unread;
+    open_server(&files);
+    for (size_t i = 0; i < RECORDS; i++) {
+        memcpy(records[i], "\x16\x03\x01\x00\x01", RECORD_BYTES - 1);
+        records[i][RECORD_BYTES - 1] = i < sizeof long_hello ? long_hello[i] : 0;
+    }
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, pair), 0);
+    ck_assert_int_eq(write(pair[1], records, sizeof records), sizeof records);
+    struct bufferevent *bev = tls_accept(tls, base);
+    bufferevent_setfd(bev, pair[0]);
+    for (int step = 1; step <= 2; step++) {
+        ck_assert_int_eq(tls_read(bev, buffer).status, TLS_INPUT_NEEDS_READ);
+        ck_assert_int_eq(ioctl(pair[0], FIONREAD, &unread), 0);
+        ck_assert_int_eq(unread, (RECORDS - step * RECORDS_PER_STEP) * RECORD_BYTES);
+    }
+    bufferevent_free(bev);
+    close(pair[1]);
+}
+END_TEST
+
+/* The server's certificates do not fit into the sockets' buffers, so it must wait to write. */
+START_TEST(a_handshake_continues_when_the_socket_has_room_again)
+{
+    char command[512];
+    struct client client;
+    snprintf(command, sizeof command, "for i in $(seq 200); do cat %s; done >> %s", path("ca.crt"),
+             path("node.crt"));
+    ck_assert_int_eq(system(command), 0);
+    struct tls_files files = identity("node", "ca.crt"), alice = identity("alice", "ca.crt");
+    open_server(&files);
+    receive_buffer_bytes = 2048;
+    client_open(&client, &alice, 0);
+    ck_assert_str_eq(client_request(&client), "alice");
+    client_close(&client);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
@@ -507,6 +561,8 @@ int main(void)
         removing_a_pre_shared_key_closes_its_connections,
         plain_http_on_a_tls_port_gets_a_readable_error,
         a_handshake_has_a_deadline,
+        a_hello_in_tiny_records_is_read_in_steps,
+        a_handshake_continues_when_the_socket_has_room_again,
     };
     Suite *suite = suite_create("tls");
     TCase *tcase = tcase_create("port");

@@ -189,8 +189,10 @@ void http_request_set_client(struct http_request *request, uint64_t client)
 
 void http_request_trust(struct http_request *request)
 {
-    if (request->connection != NULL)
-        request->connection->trusted = true;
+    if (request->connection == NULL)
+        return;
+    request->connection->trusted = true;
+    connection_admit(request->connection);
 }
 
 void http_request_set_user(struct http_request *request, void *user)

@@ -47,7 +47,10 @@ static void set_head(struct http_request *request, const struct response *respon
         add_header(ev, response->headers[i].name, response->headers[i].value);
     if (i < response->n_headers)
         evhttp_internals_add_headers(ev, response->headers + i, response->n_headers - i);
-    connection->head.close |= connection->gives_way || connection->server->stopping;
+    /* A stranger gets one response, because evhttp would parse its pipelined requests outside the
+     * strangers' budget. */
+    connection->head.close |=
+        connection->gives_way || connection->is_stranger || connection->server->stopping;
     if (connection->head.close)
         add_header(ev, "Connection", "close");
     if (connection->head.close && connection->head.http10) /* or evhttp confirms a keep-alive */

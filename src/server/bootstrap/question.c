@@ -36,6 +36,7 @@ enum err question_listen(struct event_base *base, const struct options *options,
     struct http_config config = {
         .address = options->raft_listen,
         .tls = tls,
+        .members_only = true,
         .headers_max = 4096,
         .body_max = 64 * 1024,
         .connections_max = 64,

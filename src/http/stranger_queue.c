@@ -1,0 +1,105 @@
+/* stranger_queue.c - serves waiting strangers in short turns, one turn for each loop iteration.
+ *
+ * A turn is a timer without a delay at the lowest priority.  libevent activates timers after the
+ * sockets of the same poll, so the turn runs after the clients that were ready, and always runs. */
+#include "stranger_queue.h"
+
+#include <holdfast/clock.h>
+#include <holdfast/http.h>
+#include <holdfast/panic.h>
+
+#include <netinet/in.h>
+#include <string.h>
+#include <sys/param.h>
+
+enum {
+    /* A turn may last half as long as the rest of the iteration did.  So on a busy loop strangers
+     * get a third of the time, and on an idle loop they get one step between two polls. */
+    OTHER_WORK_PER_TURN = 2,
+    TURN_MAX_US = 5000,
+};
+
+/* An IPv6 host can choose among all addresses of its /64 network, so only that prefix counts. */
+static unsigned line_of(const struct sockaddr *source)
+{
+    const uint64_t fibonacci_multiplier = UINT64_C(0x9e3779b97f4a7c15);
+    uint64_t key = 0;
+    if (source->sa_family == AF_INET)
+        key = ntohl(((const struct sockaddr_in *)(const void *)source)->sin_addr.s_addr);
+    else if (source->sa_family == AF_INET6)
+        memcpy(&key, &((const struct sockaddr_in6 *)(const void *)source)->sin6_addr, sizeof key);
+    return (unsigned)((key * fibonacci_multiplier) >> (64 - STRANGER_LINE_BITS));
+}
+
+void stranger_init(struct stranger *stranger, const struct sockaddr *source, void *owner)
+{
+    *stranger = (struct stranger){ .owner = owner, .line = line_of(source) };
+}
+
+static void request_turn(struct stranger_queue *queue)
+{
+    queue->turn_requested_us = clock_monotonic_us();
+    require_memory(event_add(queue->turn, &(struct timeval){ 0 }) == 0);
+}
+
+void stranger_queue_add(struct stranger_queue *queue, struct stranger *stranger)
+{
+    ASSERT(!stranger->is_waiting);
+    stranger->is_waiting = true;
+    TAILQ_INSERT_TAIL(&queue->lines[stranger->line], stranger, entry);
+    if (queue->n_waiting++ == 0)
+        request_turn(queue);
+}
+
+void stranger_queue_remove(struct stranger_queue *queue, struct stranger *stranger)
+{
+    if (!stranger->is_waiting)
+        return;
+    stranger->is_waiting = false;
+    TAILQ_REMOVE(&queue->lines[stranger->line], stranger, entry);
+    queue->n_waiting--;
+}
+
+/* The queue must not be empty. */
+static struct stranger *take_next(struct stranger_queue *queue)
+{
+    struct stranger *stranger = NULL;
+    while (stranger == NULL) {
+        stranger = TAILQ_FIRST(&queue->lines[queue->next_line]);
+        queue->next_line = (queue->next_line + 1) % STRANGER_LINES;
+    }
+    stranger_queue_remove(queue, stranger);
+    return stranger;
+}
+
+/* A step cannot be divided, so the last step of a turn overruns the turn's time. */
+static void on_turn(evutil_socket_t fd, short what, void *arg)
+{
+    struct stranger_queue *queue = arg;
+    (void)fd, (void)what;
+    uint64_t start_us = clock_monotonic_us();
+    uint64_t other_work_us = start_us - queue->turn_requested_us;
+    uint64_t end_us = start_us + MIN(other_work_us / OTHER_WORK_PER_TURN, (uint64_t)TURN_MAX_US);
+    while (queue->n_waiting > 0) {
+        queue->step(take_next(queue)->owner);
+        if (clock_monotonic_us() >= end_us)
+            break;
+    }
+    if (queue->n_waiting > 0)
+        request_turn(queue);
+}
+
+void stranger_queue_init(struct stranger_queue *queue, struct event_base *base,
+                         stranger_step_fn *step)
+{
+    *queue = (struct stranger_queue){ .step = step };
+    for (unsigned i = 0; i < STRANGER_LINES; i++)
+        TAILQ_INIT(&queue->lines[i]);
+    queue->turn = http_event_new(base, PRIORITY_LOWEST, -1, 0, on_turn, queue);
+}
+
+void stranger_queue_fini(struct stranger_queue *queue)
+{
+    ASSERT(queue->n_waiting == 0);
+    event_free(queue->turn);
+}
