@@ -51,6 +51,7 @@ struct options {
     char tls_cert[OPTION_PATH_MAX], tls_key[OPTION_PATH_MAX];
     char tls_client_ca[OPTION_PATH_MAX], tls_client_crl[OPTION_PATH_MAX];
     bool tls_client_required;
+    int tls_min_version; /* an enum tls_min_version */
     char peer_cert[OPTION_PATH_MAX], peer_key[OPTION_PATH_MAX];
     char peer_ca[OPTION_PATH_MAX], peer_crl[OPTION_PATH_MAX];
     char cluster_key_file[OPTION_PATH_MAX]; /* instead of the four above */

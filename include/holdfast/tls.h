@@ -16,6 +16,13 @@ struct bufferevent;
 struct evbuffer;
 struct event_base;
 
+/* The lowest version of TLS that clients may use.  Nodes always use TLS 1.3 with each other. */
+enum tls_min_version {
+    TLS_MIN_SYSTEM, /* MinProtocol of openssl.cnf, but at least 1.2 */
+    TLS_MIN_1_2,
+    TLS_MIN_1_3,
+};
+
 /* Paths of files; NULL or "": none.  Everything is PEM. */
 struct tls_files {
     const char *certificate; /* followed by its intermediate certificates */
@@ -27,6 +34,7 @@ struct tls_files {
     bool required;           /* require a client certificate; otherwise it is optional */
     bool both;               /* also makes connections, and presents its own certificate there */
     bool optional;           /* plain connections are allowed, too; see tls_is_optional */
+    enum tls_min_version min_version;
 };
 
 struct tls;

@@ -36,9 +36,10 @@ bool tls_files_readable(const struct holdfast *db, char why[HOLDFAST_MESSAGE_MAX
     return false;
 }
 
+/* CURLOPT_SSLVERSION is not set, because any value would replace the system's lowest version, even
+ * a higher one.  No downgrade is possible: a node never accepts less than TLS 1.2. */
 void tls_set_curl_options(CURL *curl, const struct holdfast *db)
 {
-    curl_easy_setopt(curl, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
     if (db->cacert != NULL) {
         curl_easy_setopt(curl, CURLOPT_CAINFO, db->cacert);
         /* Otherwise the system's authorities would be trusted as well. */
@@ -187,6 +188,11 @@ bool tls_explain_failure(const struct holdfast *db, const char *node, CURLcode c
         return explain_certificate(db, node, out);
     if (is_refusal(out->error))
         return explain_refusal(db, node, out);
+    if (code == CURLE_SSL_CONNECT_ERROR && strstr(out->error, "alert protocol version") != NULL)
+        return set_error(out,
+                         "compare MinProtocol and MaxProtocol in this machine's openssl.cnf with "
+                         "the node's --tls-min-version",
+                         "%s accepts no version of TLS that this machine allows", node);
     if (code == CURLE_SSL_CACERT_BADFILE && db->cacert == NULL) /* the system has no authorities */
         return explain_untrusted(node, out);
     if (code == CURLE_SSL_CERTPROBLEM || code == CURLE_SSL_CACERT_BADFILE) {

@@ -2,6 +2,7 @@
 #include <holdfast/address.h>
 #include <holdfast/memory_limit.h>
 #include <holdfast/options.h>
+#include <holdfast/tls.h>
 
 #include <arpa/inet.h>
 
@@ -104,6 +105,23 @@ static bool read_optional(const struct flag *flag, const char *text, void *at, c
     return true;
 }
 
+/* etcd has an option of the same name, so its spelling, such as TLS1.3, is accepted too. */
+static bool read_tls_version(const struct flag *flag, const char *text, void *at, char *why)
+{
+    int *out = at;
+    const char *number = strncmp(text, "TLS", strlen("TLS")) == 0 ? text + strlen("TLS") : text;
+    (void)flag;
+    if (strcmp(text, "system") == 0)
+        *out = TLS_MIN_SYSTEM;
+    else if (strcmp(number, "1.2") == 0)
+        *out = TLS_MIN_1_2;
+    else if (strcmp(number, "1.3") == 0)
+        *out = TLS_MIN_1_3;
+    else
+        return reject(why, "expected 1.2, 1.3, or system for the setting in openssl.cnf");
+    return true;
+}
+
 static bool read_path(const struct flag *flag, const char *text, void *at, char *why)
 {
     size_t size = strlen(text);
@@ -199,6 +217,8 @@ const struct flag options_table[] = {
       AT(tls_client_crl) },
     { "tls-client-required", NULL, "refuse clients without a certificate", flag_true,
       AT(tls_client_required), .fallback = "false" },
+    { "tls-min-version", "VERSION", "lowest TLS version for clients: 1.2, 1.3, or the system's",
+      read_tls_version, AT(tls_min_version), .fallback = "system" },
     { "http-plain", "HOST:PORT", "also answer probes and metrics here, without TLS or a token",
       read_address, AT(http_plain) },
     { "cluster-key-file", "FILE", "shared key that authenticates nodes to each other", read_path,

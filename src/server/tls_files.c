@@ -96,7 +96,9 @@ bool server_open_tls(struct process *process, char *why)
                                        .ca = options->tls_client_ca,
                                        .crl = options->tls_client_crl,
                                        .required = options->tls_client_required,
-                                       .optional = options->optional.client_tls };
+                                       .optional = options->optional.client_tls,
+                                       .min_version =
+                                           (enum tls_min_version)options->tls_min_version };
     const struct tls_files peers = { .certificate = options->peer_cert,
                                      .key = options->peer_key,
                                      .ca = options->peer_ca,

@@ -125,7 +125,7 @@ static bool check_server_purpose(SSL_CTX *context, const struct tls_files *files
 SSL_CTX *certificates_context(const struct tls_files *files, bool server, char *why)
 {
     static const unsigned char name[] = "holdfast";
-    SSL_CTX *context = context_new(server, !files->both, why);
+    SSL_CTX *context = context_new(files, server, why);
     if (context == NULL)
         return NULL;
     file_user_suspend();

@@ -159,12 +159,13 @@ static int on_use_session(SSL *connection, const EVP_MD *digest, const unsigned 
     return (digest != NULL && !EVP_MD_is_a(digest, "SHA256")) || make_session(connection, key, out);
 }
 
-SSL_CTX *cluster_key_context(const char *path, bool server, char *why)
+SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, char *why)
 {
+    const char *path = files->cluster_key;
     pthread_once(&once, make_indexes);
     struct cluster_keys *keys = OPENSSL_zalloc(sizeof *keys);
     require_memory(keys != NULL);
-    SSL_CTX *context = read_keys(path, keys, why) ? context_new(server, false, why) : NULL;
+    SSL_CTX *context = read_keys(path, keys, why) ? context_new(files, server, why) : NULL;
     if (context == NULL || SSL_CTX_set_ex_data(context, keys_index, keys) != 1) {
         OPENSSL_clear_free(keys, sizeof *keys);
         SSL_CTX_free(context);

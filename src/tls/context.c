@@ -1,10 +1,15 @@
 /* context.c - the OpenSSL settings that certificates and cluster keys share: protocol versions,
- * ciphers and ALPN. */
+ * ciphers and ALPN.
+ *
+ * A new context starts with the system's policy from openssl.cnf, and OpenSSL's setters replace
+ * that policy.  So this file only narrows what the system allows: it raises the lowest version, and
+ * vetoes ciphers and groups instead of setting lists of them. */
 #include "tls_private.h"
 
 #include <holdfast/values.h>
 
 #include <openssl/err.h>
+#include <sys/param.h>
 
 bool tls_reject(char *why, const char *begin, const char *path)
 {
@@ -12,6 +17,12 @@ bool tls_reject(char *why, const char *begin, const char *path)
     reject(why, "%s %.400s: %s", begin, path, reason != NULL ? reason : "unknown error");
     ERR_clear_error();
     return false;
+}
+
+/* False for the connections between nodes. */
+static bool is_for_clients(const struct tls_files *files)
+{
+    return !files->both && !path_is_set(files->cluster_key);
 }
 
 /* A proxy that offers both protocols uses the chosen one for everything, and gRPC needs HTTP/2. */
@@ -28,23 +39,90 @@ static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *s
     return SSL_TLSEXT_ERR_OK;
 }
 
+/* ---- ciphers and groups */
+
+/* OpenSSL's own check, which enforces the system's security level.  It is the same for all
+ * contexts, and is saved when the first one is created, before other threads use TLS. */
+static int (*check_security_level)(const SSL *ssl, const SSL_CTX *context, int operation, int bits,
+                                   int nid, void *subject, void *arg);
+
+/* Any cipher of TLS 1.3; for TLS 1.2, ECDHE with AES-GCM or ChaCha20. */
+static bool is_allowed_cipher(const SSL_CIPHER *cipher)
+{
+    int exchange = SSL_CIPHER_get_kx_nid(cipher), encryption = SSL_CIPHER_get_cipher_nid(cipher);
+    return exchange == NID_kx_any ||
+           (exchange == NID_kx_ecdhe &&
+            (encryption == NID_aes_128_gcm || encryption == NID_aes_256_gcm ||
+             encryption == NID_chacha20_poly1305));
+}
+
+/* The client chooses the group, and one of these costs the server many times as much as any curve.
+ * A key exchange cannot be divided, so it would overrun the time that strangers may take. */
+static bool is_finite_field_group(int nid)
+{
+    return nid == NID_ffdhe2048 || nid == NID_ffdhe3072 || nid == NID_ffdhe4096 ||
+           nid == NID_ffdhe6144 || nid == NID_ffdhe8192;
+}
+
+/* OpenSSL asks this before it uses a cipher, a group, a key or a version.  0 is a veto. */
+static int check_security(const SSL *ssl, const SSL_CTX *context, int operation, int bits, int nid,
+                          void *subject, void *arg)
+{
+    unsigned kind = (unsigned)operation & SSL_SECOP_OTHER_TYPE;
+    if ((kind == SSL_SECOP_OTHER_CIPHER && !is_allowed_cipher(subject)) ||
+        (kind == SSL_SECOP_OTHER_CURVE && is_finite_field_group(nid)))
+        return 0;
+    return check_security_level(ssl, context, operation, bits, nid, subject, arg);
+}
+
+/* ---- versions */
+
+static long lowest_version(SSL_CTX *context, const struct tls_files *files)
+{
+    if (!is_for_clients(files) || files->min_version == TLS_MIN_1_3)
+        return TLS1_3_VERSION;
+    if (files->min_version == TLS_MIN_1_2)
+        return TLS1_2_VERSION;
+    long system_lowest = SSL_CTX_get_min_proto_version(context);
+    return MAX(system_lowest, TLS1_2_VERSION);
+}
+
+static bool set_lowest_version(SSL_CTX *context, const struct tls_files *files, char *why)
+{
+    long lowest = lowest_version(context, files);
+    long system_highest = SSL_CTX_get_max_proto_version(context); /* 0: no limit */
+    if (system_highest != 0 && system_highest < lowest)
+        return reject(why,
+                      "connections of %s need TLS %s, but MaxProtocol in openssl.cnf forbids it: "
+                      "raise or remove that setting",
+                      is_for_clients(files) ? "clients" : "nodes",
+                      lowest == TLS1_2_VERSION ? "1.2" : "1.3");
+    return SSL_CTX_set_min_proto_version(context, lowest) == 1 ||
+           tls_reject(why, "OpenSSL rejects the lowest version of", "TLS");
+}
+
+/* ---- contexts */
+
 /* No session is resumed: the other side's certificate is verified for each connection. */
-SSL_CTX *context_new(bool server, bool for_clients, char *why)
+SSL_CTX *context_new(const struct tls_files *files, bool server, char *why)
 {
     SSL_CTX *context = SSL_CTX_new(server ? TLS_server_method() : TLS_client_method());
-    if (context == NULL ||
-        SSL_CTX_set_min_proto_version(context, for_clients ? TLS1_2_VERSION : TLS1_3_VERSION) !=
-            1 ||
-        SSL_CTX_set_cipher_list(context, "ECDHE+AESGCM:ECDHE+CHACHA20") != 1 ||
-        SSL_CTX_set_num_tickets(context, 0) != 1) {
+    if (context == NULL) {
         tls_reject(why, "OpenSSL rejects the settings for", server ? "servers" : "clients");
+        return NULL;
+    }
+    if (!set_lowest_version(context, files, why)) {
         SSL_CTX_free(context);
         return NULL;
     }
+    if (check_security_level == NULL)
+        check_security_level = SSL_CTX_get_security_callback(context);
+    SSL_CTX_set_security_callback(context, check_security);
+    SSL_CTX_set_num_tickets(context, 0);
     SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION |
                                      SSL_OP_NO_TICKET | SSL_OP_IGNORE_UNEXPECTED_EOF);
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
-    if (for_clients)
+    if (is_for_clients(files))
         SSL_CTX_set_alpn_select_cb(context, choose_protocol, NULL);
     /* An idle connection keeps no buffers: 19 KiB instead of 33. */
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);

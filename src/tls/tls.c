@@ -30,7 +30,7 @@ static void stat_files(const struct tls *tls, struct stamps *out)
 
 static SSL_CTX *make_context(const struct tls_files *files, bool server, char *why)
 {
-    return path_is_set(files->cluster_key) ? cluster_key_context(files->cluster_key, server, why)
+    return path_is_set(files->cluster_key) ? cluster_key_context(files, server, why)
                                            : certificates_context(files, server, why);
 }
 
@@ -101,7 +101,8 @@ struct tls *tls_new(const struct tls_files *files, char *why)
                                      .cluster_key = copy_path(files->cluster_key),
                                      .required = files->required,
                                      .both = files->both,
-                                     .optional = files->optional };
+                                     .optional = files->optional,
+                                     .min_version = files->min_version };
     if (tls_reload(tls, true, why) == TLS_RELOADED)
         return tls;
     tls_free(tls);

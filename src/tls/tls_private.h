@@ -9,9 +9,9 @@
 /* Writes "<begin>: <OpenSSL's reason>" to `why`, and clears OpenSSL's errors.  Returns false. */
 bool tls_reject(char *why, const char *begin, const char *path);
 
-/* Setup shared by certificates and cluster keys.  The port `for_clients` also accepts TLS 1.2 and
- * HTTP/2.  NULL with a message in `why`. */
-SSL_CTX *context_new(bool server, bool for_clients, char *why);
+/* Setup shared by certificates and cluster keys.  A port for clients also accepts HTTP/2, and may
+ * accept TLS 1.2.  NULL with a message in `why`. */
+SSL_CTX *context_new(const struct tls_files *files, bool server, char *why);
 
 /* The path of a file that is not configured is NULL or empty. */
 static inline bool path_is_set(const char *path)
@@ -29,7 +29,7 @@ bool certificates_accept(SSL_CTX *context, SSL *connection);
 
 /* ---- cluster_key.c */
 
-SSL_CTX *cluster_key_context(const char *path, bool server, char *why);
+SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, char *why);
 /* Its connections are made with keys, not with certificates. */
 bool cluster_key_context_is(const SSL_CTX *context);
 unsigned cluster_key_count(const SSL_CTX *context);

@@ -22,6 +22,7 @@ from ._fork import in_tls, this_process
 from ._http import Connection
 from ._io import PROBE_S, Io, now
 from ._nodes import Endpoint, Nodes
+from ._tls import new_context
 from ._values import Json, duration, to_bytes
 
 _ATTEMPT_S = 2.0  # doubles whenever an attempt times out
@@ -172,7 +173,7 @@ class Caller:
     async def _connect(self, node: Endpoint, deadline: float) -> Connection:
         if node.scheme == "https" and self._tls is None:
             with in_tls:
-                self._tls = ssl.create_default_context()
+                self._tls = new_context()
         tls = self._tls if node.scheme == "https" else None
         try:
             return Connection(await self.io.connect(node.host, node.port, tls, deadline))

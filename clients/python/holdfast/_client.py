@@ -3,7 +3,6 @@ from __future__ import annotations
 
 import os
 import pathlib
-import ssl
 from typing import Any, Callable, Iterable, Sequence
 
 from . import op
@@ -13,6 +12,7 @@ from ._fork import in_tls, this_process
 from ._io import AsyncIo, Io
 from ._lease import AsyncLease, AsyncLock
 from ._nodes import Nodes
+from ._tls import new_context
 from ._values import (Consistency, Data, Item, Json, Listing, PastChange, Result, Reverted, Ttl,
                       TxnResult, When, duration, member, read_item, read_past_change, read_prefixes,
                       read_reverted, read_txn, to_bytes, ttl_text, when_text)
@@ -46,7 +46,7 @@ class BaseClient:
         token = token and token.strip()
         cacert, cert = cacert or _setting("CACERT"), cert or _setting("CERT")
         with in_tls:
-            tls = ssl.create_default_context(cafile=cacert) if cacert or cert else None
+            tls = new_context(cacert) if cacert or cert else None
             if tls and cert:
                 tls.load_cert_chain(cert, key or _setting("KEY"))
         if endpoints is None:

@@ -91,7 +91,7 @@ static const struct {
     { "client-crl-file", "see --tls-client-crl" },
     { "client-cert-allowed-hostname", "use an authority that signs only for these clients" },
     { "cipher-suites", "the nodes have no such flag" },
-    { "tls-min-version", "the nodes have no such flag" },
+    { "tls-min-version", "the nodes have the same flag" },
     { "tls-max-version", "the nodes have no such flag" },
     { "cors", "see --allow-origin" },
     { "host-whitelist", "see --allow-host" },
