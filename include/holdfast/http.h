@@ -227,4 +227,8 @@ enum { PRIORITY_LOWEST = -1 };
 struct event *http_event_new(struct event_base *base, int priority, int fd, short what,
                              void (*callback)(int, short, void *), void *arg);
 
+/* Sends libevent's own messages to the log, instead of standard error.  http_server_new does too.
+ */
+void http_capture_libevent_log(void);
+
 #endif

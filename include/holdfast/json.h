@@ -16,6 +16,10 @@ struct json {
     char small[1024]; /* most documents fit here */
 };
 
+/* If a buffer cannot grow, the process calls `report` and exits.  To be called before any thread is
+ * started.  The default prints a line of text. */
+void json_on_out_of_memory(void (*report)(void));
+
 void json_init(struct json *json);
 void json_init_object(struct json *json); /* and opens an object */
 void json_fini(struct json *json);

@@ -2,6 +2,7 @@
  *
  * One line each: a stable lower-case sentence, then key=value, as in
  *     log_info("became leader", "term=%llu votes=%u/%u", ...);
+ * The names are part of the literal, and a name is a number in all lines or in none.
  * No values of keys, no secrets.  Any thread may call; a line is written whole. */
 #ifndef HOLDFAST_LOG_H
 #define HOLDFAST_LOG_H
@@ -21,6 +22,12 @@ enum log_format { LOG_FORMAT_TEXT, LOG_FORMAT_JSON };
 void log_setup(enum log_level level, enum log_format format, const char *name);
 void log_set_level(enum log_level level);
 enum log_level log_get_level(void);
+enum log_format log_get_format(void);
+
+/* Finds out whether standard error goes to systemd's journal.  Before any thread is started. */
+void log_detect_journal(void);
+/* What a line must begin with, so that the journal stores its level as a priority; else "". */
+const char *log_priority_prefix(enum log_level level);
 
 /* From now on, logging never blocks: lines that standard error does not accept are dropped. */
 void log_start_thread(void);

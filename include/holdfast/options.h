@@ -111,6 +111,10 @@ enum flags_end options_load(int *argc, char **argv, struct options *out, char *w
  * groups of `usage` are what --help shows. */
 int options_read(const struct usage *usage, int *argc, char **argv, struct options *out);
 
+/* The value of log-format (enum log_format), even if other options are invalid.  Changes nothing.
+ */
+int options_find_log_format(int argc, char **argv);
+
 /* Reads a configuration file into `out`. */
 bool options_load_file(const char *path, struct options *out, char *why);
 

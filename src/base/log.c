@@ -11,6 +11,7 @@
 #include <holdfast/clock.h>
 #include <holdfast/job_queue.h>
 #include <holdfast/log.h>
+#include <holdfast/panic.h>
 #include <holdfast/text.h>
 #include <holdfast/thread.h>
 
@@ -18,6 +19,8 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <stdarg.h>
+#include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 static _Atomic int current_level = LOG_LEVEL_INFO;
@@ -26,10 +29,18 @@ static char node_name[80];
 
 static const char *const level_names[] = { "error", "warn", "info", "debug" };
 
+/* This line fits into the JSON writer's own buffer, so it needs no more memory there. */
+static void log_out_of_memory(void)
+{
+    log_error("out of memory", "exit=%d", (int)EXIT_STATUS_IO);
+    log_flush();
+}
+
 void log_setup(enum log_level level, enum log_format format, const char *name)
 {
     atomic_store(&current_level, (int)level);
     current_format = format;
+    json_on_out_of_memory(log_out_of_memory);
     snprintf(node_name, sizeof node_name, "%s", name);
 }
 
@@ -41,6 +52,37 @@ void log_set_level(enum log_level level)
 enum log_level log_get_level(void)
 {
     return (enum log_level)atomic_load_explicit(&current_level, memory_order_relaxed);
+}
+
+enum log_format log_get_format(void)
+{
+    return current_format;
+}
+
+/* ---- systemd's journal */
+
+static bool is_journal;
+
+/* A process also inherits the variable when its standard error was redirected, so the variable
+ * names the device and inode of the journal's socket (systemd.exec(5)). */
+void log_detect_journal(void)
+{
+    const char *stream = getenv("JOURNAL_STREAM");
+    char own[48];
+    struct stat status;
+    if (stream == NULL || fstat(STDERR_FILENO, &status) != 0)
+        return;
+    snprintf(own, sizeof own, "%ju:%ju", (uintmax_t)status.st_dev, (uintmax_t)status.st_ino);
+    is_journal = strcmp(stream, own) == 0;
+}
+
+const char *log_priority_prefix(enum log_level level)
+{
+    static const char *const prefixes[] = { [LOG_LEVEL_ERROR] = "<3>",
+                                            [LOG_LEVEL_WARN] = "<4>",
+                                            [LOG_LEVEL_INFO] = "<6>",
+                                            [LOG_LEVEL_DEBUG] = "<7>" };
+    return is_journal ? prefixes[level] : "";
 }
 
 /* ---- the queue and its thread */
@@ -168,21 +210,22 @@ void log_write(enum log_level level, const char *sentence, const char *pairs, ..
     if (level > log_get_level())
         return;
 
-    char detail[2048];
+    char line[sizeof "<3>" + LOG_LINE_MAX];
+    char *end = stpcpy(line, log_priority_prefix(level));
+    const char *when = TIME_TEXT(clock_wall_ms());
     va_list args;
     va_start(args, pairs);
-    vsnprintf(detail, sizeof detail, pairs, args);
-    va_end(args);
-    const char *when = TIME_TEXT(clock_wall_ms());
-
     if (current_format == LOG_FORMAT_JSON) {
         struct json json;
         json_init(&json);
-        log_json(&json, when, level_names[level], node_name, sentence, pairs, detail);
-        queue_line(json.data, json.size);
+        log_json(&json, when, level_names[level], node_name, sentence, pairs, args);
+        end = mempcpy(end, json.data, json.size);
         json_fini(&json);
     } else {
-        char line[LOG_LINE_MAX];
-        queue_line(line, format_text(line, when, level, sentence, detail));
+        char detail[LOG_LINE_MAX];
+        vsnprintf(detail, sizeof detail, pairs, args);
+        end += format_text(end, when, level, sentence, detail);
     }
+    va_end(args);
+    queue_line(line, (size_t)(end - line));
 }

@@ -4,6 +4,7 @@
 
 #include <holdfast/descriptors.h>
 #include <holdfast/etcd_settings.h>
+#include <holdfast/log.h>
 #include <holdfast/mapped_files.h>
 #include <holdfast/server.h>
 #include <holdfast/storage.h>
@@ -210,6 +211,7 @@ int main(int argc, char **argv)
     /* Writing to a closed peer or pipe fails with EPIPE. */
     signal(SIGPIPE, SIG_IGN);
     signal(SIGXFSZ, SIG_IGN); /* the write fails instead, and its message names the limit */
+    log_detect_journal();
     mapped_files_watch();
     if (argc < 2) {
         help_command(1, argv);

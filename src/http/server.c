@@ -24,6 +24,11 @@ static void on_libevent_log(int severity, const char *message)
         log_debug("libevent", "text=\"%s\"", message);
 }
 
+void http_capture_libevent_log(void)
+{
+    event_set_log_callback(on_libevent_log);
+}
+
 /* ---- accepting */
 
 static void on_accept_error(struct evconnlistener *listener, void *arg)
@@ -127,7 +132,7 @@ enum err http_server_new(struct event_base *base, const struct http_config *conf
                        : address_listen_shared(&config->port_owner->listeners, &listeners, message);
     if (err != OK)
         return err;
-    event_set_log_callback(on_libevent_log);
+    http_capture_libevent_log();
 
     struct http_server *server = memory_new(sizeof *server);
     int priorities = event_base_get_npriorities(base);

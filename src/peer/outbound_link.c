@@ -366,8 +366,8 @@ static void on_tunnel_closed(void *arg)
 static void note_reachable(struct link *link)
 {
     if (!link->to->reachable)
-        log_info("peer reachable", "peer=%016" PRIx64 " address=%s%s", link->to->id, link->to->text,
-                 link->tunnel != NULL ? " calls_back=true" : "");
+        log_info("peer reachable", "peer=%016" PRIx64 " address=%s calls_back=%s", link->to->id,
+                 link->to->text, link->tunnel != NULL ? "true" : "false");
     link->to->reachable = true;
 }
 

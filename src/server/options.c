@@ -10,6 +10,7 @@
 #include <sched.h>
 #include <stdlib.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 
 /* `where` begins the message in `why`. */
 static bool set_option(struct options *out, const char *where, const char *name, const char *text,
@@ -273,6 +274,47 @@ enum flags_end options_load(int *argc, char **argv, struct options *out, char *w
     if (out->witness) /* it serves only monitoring */
         out->http_threads = 0;
     return end != FLAGS_READ || check_together(out, why) ? end : FLAGS_INVALID;
+}
+
+/* ---- the format of the log, which is needed to report a mistake in the other options */
+
+static bool set_only_log_format(void *arg, const char *where, const char *name, const char *value,
+                                char *why)
+{
+    if (strcmp(name, "log-format") == 0)
+        (void)set_option(arg, where, name, value, why);
+    return true;
+}
+
+/* The last value that the arguments give to this flag, or `otherwise`. */
+static const char *find_flag_value(int argc, char **argv, const char *name, const char *otherwise)
+{
+    for (int i = 1; i < argc; i++) {
+        const char *value;
+        const struct flag *flag = flags_find(options_table, 0, argv[i], &value);
+        if (argv[i][0] != '-' || flag == NULL || strcmp(flag->name, name) != 0)
+            continue;
+        if (value != NULL || i + 1 < argc)
+            otherwise = value != NULL ? value : argv[i + 1];
+    }
+    return otherwise;
+}
+
+int options_find_log_format(int argc, char **argv)
+{
+    struct options *options = memory_new(sizeof *options);
+    const char *config = find_flag_value(argc, argv, "config", getenv("HOLDFAST_CONFIG"));
+    const char *given = find_flag_value(argc, argv, "log-format", getenv("HOLDFAST_LOG_FORMAT"));
+    char ignored[WHY_MAX];
+    struct stat file;
+    /* A pipe can be read only once, and options_load needs it. */
+    if (config != NULL && stat(config, &file) == 0 && S_ISREG(file.st_mode))
+        (void)settings_read(config, set_only_log_format, options, ignored);
+    if (given != NULL)
+        set_only_log_format(options, "", "log-format", given, ignored);
+    int format = (int)options->log_format;
+    free(options);
+    return format;
 }
 
 int options_read(const struct usage *usage, int *argc, char **argv, struct options *out)

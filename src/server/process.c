@@ -245,9 +245,8 @@ static int check_removed(struct process *process)
     }
     char *command = server_rejoin_command(process, NULL, NULL);
     log_flush();
-    fprintf(stderr,
-            "holdfast: this node was removed from its cluster; to become a member again: %s\n",
-            command);
+    command_fail(EXIT_STATUS_REFUSED,
+                 "this node was removed from its cluster; to become a member again: %s", command);
     free(command);
     return EXIT_STATUS_REFUSED;
 }
@@ -583,7 +582,7 @@ static void run(struct process *process)
     log_info("serving clients", "http=%s://%s listen=%s redirect=%s",
              process->client_tls != NULL ? "https" : "http", process->options.http_addr,
              process->options.http_listen, process->options.redirect ? "yes" : "no");
-    log_info("listening for peers", "raft=%s listen=%s cluster=%016" PRIx64 " members=%s",
+    log_info("listening for peers", "raft=%s listen=%s cluster=%016" PRIx64 " first_members=%s",
              identity->raft_addr, process->options.raft_listen, identity->cluster,
              server_has_joined(identity) ? strchr(identity->members, ' ') + 1 : identity->members);
     log_info("resources",
@@ -649,6 +648,8 @@ int server_command(int argc, char **argv)
     char why[WHY_MAX];
     process->argc = argc;
     process->argv = argv;
+    log_setup(LOG_LEVEL_INFO, (enum log_format)options_find_log_format(argc, argv), "");
+    http_capture_libevent_log();
     int status = options_read(&usage, &argc, argv, &process->options);
     uint64_t asked_bytes = process->options.memory_bytes;
     process->memory_bytes = asked_bytes > 0 ? asked_bytes : memory_detect();

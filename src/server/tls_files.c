@@ -157,9 +157,9 @@ static void warn_of_expiry(const struct tls *tls, const char *option, const char
 {
     int64_t left = tls != NULL && tls_expires(tls) != 0 ? tls_expires(tls) - time(NULL) : INT64_MAX;
     if (left <= 0)
-        log_error("a certificate has expired", "%s=%s", option, path);
+        log_error("a certificate has expired", "for=%s file=%s", option, path);
     else if (left < (int64_t)CERTIFICATE_WARN_DAYS * DAY_S)
-        log_warn("a certificate expires soon", "%s=%s days_left=%lld", option, path,
+        log_warn("a certificate expires soon", "for=%s file=%s days_left=%lld", option, path,
                  (long long)(left / DAY_S));
 }
 

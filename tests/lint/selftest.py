@@ -12,6 +12,7 @@ import includes
 import libc_names
 import listed
 import lmdb_layout
+import log_members
 import names
 import purity
 import size
@@ -268,6 +269,17 @@ class Listed(unittest.TestCase):
         self.assertEqual(listed.check(tree.top, both), ([], 2))
         self.assertIn("test_b.py is listed 0 times", listed.check(tree.top, both[:1])[0][0])
         self.assertIn("test_a.c is listed 2 times", listed.check(tree.top, both + both[:1])[0][0])
+
+
+class LogMembers(unittest.TestCase):
+    def test_a_member_with_two_types_or_no_fixed_name_is_reported(self):
+        for call, complaint in (('log_warn("b, c", "n=%" PRIu64 " why=\\"a b\\"", f(1, 2))', None), ('log_info("b", "")', None),
+                                ('log_write(level, "b", "n=%016" PRIx64, 1)', "n is a number"), ('log_info("b", "n=%u%%", 1)', "n is a number"),
+                                ('log_error("b", "%s=%s", a, b)', "fixed names"), ('log_debug("b", pairs, 1)', "fixed names"),
+                                ('log_info("b", "node=%s", a)', "already has"), ('log_info("b", "n=%u n=%u", 1, 2)', "already has")):
+            tree = Tree(**{"src/a.c": f'log_info("a", "n=%d", 1);\n{call};\n'})
+            found = log_members.check(tree.top)[0]
+            self.assertEqual([complaint in one for one in found], [True] if complaint else [], (call, found))
 
 
 class LmdbLayout(unittest.TestCase):

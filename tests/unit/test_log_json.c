@@ -11,15 +11,13 @@
 __attribute__((format(printf, 1, 2))) static const char *pairs(const char *format, ...)
 {
     static const char head[] = "{\"time\":\"T\",\"level\":\"info\",\"node\":\"n1\",\"message\":\"m\"";
-    char text[2 * LOG_LINE_MAX];
-    va_list args;
-    va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
-    va_end(args);
     static struct json line;
     json_fini(&line);
     json_init(&line);
-    log_json(&line, "T", "info", "n1", "m", format, text);
+    va_list args;
+    va_start(args, format);
+    log_json(&line, "T", "info", "n1", "m", format, args);
+    va_end(args);
     ck_assert_uint_le(line.size, LOG_LINE_MAX);
     line.data[line.size - 1] = '\0'; /* in place of the newline */
     ck_assert_msg(strncmp(line.data, head, sizeof head - 1) == 0, "%s", line.data);
@@ -42,6 +40,8 @@ START_TEST(a_value_may_contain_spaces_quotes_and_other_pairs)
                      ",\"members\":\"joined a,b\",\"why\":\"\\\"x\\\" is=no \\\\\",\"n\":3}");
     ck_assert_str_eq(pairs("why=\"%s\"", "say \"yes\""), ",\"why\":\"say \\\"yes\\\"\"}");
     ck_assert_str_eq(pairs("why=\"%s\" a=%s b=%s", "", "", ""), ",\"why\":\"\",\"a\":\"\",\"b\":\"\"}");
+    ck_assert_str_eq(pairs("why=\"%s\" n=%d", "a\" n=b", 3), ",\"why\":\"a\\\" n=b\",\"n\":3}");
+    ck_assert_str_eq(pairs("path=%.*s n=%d", 5, "a n=b c", 3), ",\"path\":\"a n=b\",\"n\":3}");
 }
 END_TEST
 

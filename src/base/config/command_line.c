@@ -1,18 +1,27 @@
 /* command_line.c - the steps common to all commands: --help, usage errors, counting arguments, and
  * the exit status. */
 #include <holdfast/command_line.h>
+#include <holdfast/log.h>
 
 #include <errno.h>
 #include <stdarg.h>
 #include <string.h>
 
+enum { FAILURE_MAX = 4096 }; /* no line of the log is longer */
+
 int command_fail(int status, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    fputs("holdfast: ", stderr);
-    vfprintf(stderr, format, args);
-    fputc('\n', stderr);
+    if (log_get_format() == LOG_FORMAT_JSON) { /* only the server selects this format */
+        char why[FAILURE_MAX];
+        vsnprintf(why, sizeof why, format, args);
+        log_error("this node cannot start", "why=\"%s\"", why);
+    } else {
+        fprintf(stderr, "%sholdfast: ", log_priority_prefix(LOG_LEVEL_ERROR));
+        vfprintf(stderr, format, args);
+        fputc('\n', stderr);
+    }
     va_end(args);
     return status;
 }

@@ -31,14 +31,27 @@ struct slice json_slice(const struct json *json)
     return slice_of(json->data, json->size);
 }
 
+static void print_out_of_memory(void)
+{
+    fputs("holdfast: out of memory\n", stderr);
+}
+
+/* The log is built on this writer, so the writer cannot call panic(). */
+static void (*report_out_of_memory)(void) = print_out_of_memory;
+
+void json_on_out_of_memory(void (*report)(void))
+{
+    report_out_of_memory = report;
+}
+
 static __attribute__((noinline)) void grow(struct json *json, size_t more)
 {
     bool was_small = json->data == json->small;
     while (json->capacity - json->size < more)
         json->capacity *= 2;
     json->data = realloc(was_small ? NULL : json->data, json->capacity);
-    if (json->data == NULL) { /* panic() would log a line, with this writer */
-        fputs("holdfast: out of memory\n", stderr);
+    if (json->data == NULL) {
+        report_out_of_memory();
         _exit(EXIT_STATUS_IO);
     }
     if (was_small)

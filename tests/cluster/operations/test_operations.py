@@ -1,5 +1,6 @@
 """Operational details: addresses behind NAT, JSON logs, and the log lines for a lost quorum."""
 import json
+import os
 import shutil
 import socket
 import subprocess
@@ -7,6 +8,7 @@ import unittest
 
 from support import ram_disk
 from support.cluster import PROGRAM, STABLE_LEADER, Cluster, main, wait_for
+from support.commands import failed_start
 
 setUpModule = ram_disk.use_in_module
 
@@ -96,6 +98,43 @@ class Logs(unittest.TestCase):
                 self.assertIn(met["address"], [other.raft_addr for other in cluster.nodes])
                 if shutil.which("jq"):
                     subprocess.run(["jq", "-e", ".message", node.log_path], check=True, stdout=subprocess.DEVNULL)
+
+    def test_a_refused_start_is_reported_as_json_wherever_the_format_is_set(self):
+        with Cluster(1) as cluster:
+            node = cluster.wait_ready()
+            config = os.path.join(cluster.directory, "node.conf")
+            with open(config, "w", encoding="ascii") as file:
+                file.write("election-timout = 1s\nlog-format = json\n")
+            for flags, environment, why in (
+                    (["--zzz", "--log-format", "json"], {}, "no flag --zzz"), ([f"--config={config}"], {}, "election-timout"),
+                    (["--initial-cluster=a"], {"HOLDFAST_LOG_FORMAT": "json"}, "etcd's"),
+                    ([*node.flags(), "--log-format=json"], {}, "in use"),
+                    ([*node.flags(), "--log-format=json", f"--data-dir={cluster.directory}/other"], {}, "in use")):
+                status, said = failed_start(*flags, environment=environment)
+                last = [json.loads(line) for line in said.splitlines()][-1]
+                self.assertEqual((status != 0, last["level"], last["message"]), (True, "error", "this node cannot start"))
+                self.assertIn(why, last["why"])
+
+    def test_messages_of_libevent_are_json_too(self):
+        with Cluster(1, "--log-format=json", "--log-level=debug", environment={"EVENT_SHOW_METHOD": "1"}) as cluster:
+            self.assertIn("libevent", [line["message"] for line in events(cluster.wait_ready())])
+
+    def test_lines_for_the_journal_have_priorities(self):
+        with Cluster(1) as cluster:
+            node = cluster.wait_ready()
+            node.stop()
+            status = os.stat(node.log_path)
+            for log_format, stream in ("text", f"{status.st_dev}:{status.st_ino}"), ("json", f"{status.st_dev}:{status.st_ino}"), ("text", "1:1"):
+                os.truncate(node.log_path, 0)
+                cluster.environment = {"JOURNAL_STREAM": stream, "ETCD_NAME": "causes a warning"}
+                node.start(f"--log-format={log_format}").cluster.wait_ready()
+                node.stop()
+                node.start(f"--log-format={log_format}", "--zzz").process.wait()
+                begins = {line[:3] for line in node.log().splitlines() if line.startswith("<")}
+                self.assertEqual(begins, {"<3>", "<4>", "<6>"} if stream != "1:1" else set(), node.log())
+                if log_format == "json":
+                    self.assertEqual({(line[:3], json.loads(line[3:])["level"]) for line in node.log().splitlines()},
+                                     {("<3>", "error"), ("<4>", "warn"), ("<6>", "info")})
 
     def test_losing_and_regaining_quorum_is_logged_once_each(self):
         with Cluster(3) as cluster:
