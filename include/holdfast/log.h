@@ -49,4 +49,19 @@ void log_write(enum log_level level, const char *sentence, const char *pairs, ..
             log_write(LOG_LEVEL_DEBUG, sentence, __VA_ARGS__);                                     \
     } while (0)
 
+/* ---- A warning or error about a lasting condition needs a line for the end of that condition.
+ * Code that knows when the condition ends logs that line with log_info.  Code that sees only
+ * repeated events, such as refusals, uses log_recurring. */
+
+enum { LOG_RECURRENCE_QUIET_MS = 2 * 60 * 1000 };
+
+/* As log_write.  `sentence` is a literal.  The caller may limit the rate of these lines, but not
+ * below one a minute. */
+#define log_recurring(level, sentence, ...) \
+    (log_note_recurrence(sentence), log_write(level, sentence, __VA_ARGS__))
+void log_note_recurrence(const char *sentence);
+/* Logs the end of each recurring trouble that was last logged LOG_RECURRENCE_QUIET_MS ago.  To be
+ * called regularly with the monotonic time. */
+void log_ended_recurrences(uint64_t now_ms);
+
 #endif

@@ -31,7 +31,8 @@ struct audit {
     /* the thread's own */
     char *path;
     int fd;
-    bool torn; /* the file ends within a line */
+    bool torn;          /* the file ends within a line */
+    bool reopen_failed; /* the last attempt */
     uint64_t logged_ms;
 };
 
@@ -56,8 +57,12 @@ static void reopen(struct audit *audit)
     if (fd < 0) {
         log_error("cannot reopen the audit log; still writing to the old file",
                   "file=%s why=\"%s\"", audit->path, strerror(errno));
+        audit->reopen_failed = true;
         return;
     }
+    if (audit->reopen_failed)
+        log_info("reopened the audit log", "file=%s", audit->path);
+    audit->reopen_failed = false;
     close(audit->fd);
     audit->fd = fd;
     audit->torn = false;
@@ -81,9 +86,10 @@ static void log_lost(struct audit *audit, int error)
     if (audit->lost == 0 || (audit->logged_ms != 0 && now_ms - audit->logged_ms < LOG_LOST_MS))
         return;
     audit->logged_ms = now_ms;
-    log_error("lines of the audit log were lost; requests are still served",
-              "file=%s lines=%" PRIu64 " why=\"%s\"", audit->path, atomic_exchange(&audit->lost, 0),
-              error != 0 ? strerror(error) : "the disk is too slow");
+    log_recurring(LOG_LEVEL_ERROR, "lines of the audit log were lost; requests are still served",
+                  "file=%s lines=%" PRIu64 " why=\"%s\"", audit->path,
+                  atomic_exchange(&audit->lost, 0),
+                  error != 0 ? strerror(error) : "the disk is too slow");
 }
 
 static void *run(void *arg)

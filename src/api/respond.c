@@ -28,12 +28,12 @@ static void log_slow(struct call *call, int status, uint64_t took_us)
         return;
     const struct write_timing timing =
         op_is_write(&call->op) ? call->op.write.timing : (struct write_timing){ 0 };
-    log_warn("slow request",
-             "route=\"%s\" status=%d took_ms=%" PRIu64 " queue_ms=%" PRIu64 " replicate_ms=%" PRIu64
-             " log_ms=%" PRIu64 " requests=%u",
-             call->route != NULL ? call->route->label : "none", status, took_us / 1000,
-             timing.queue_us / 1000, timing.replicate_us / 1000, timing.log_us / 1000,
-             worker->slow_requests);
+    log_recurring(LOG_LEVEL_WARN, "slow request",
+                  "route=\"%s\" status=%d took_ms=%" PRIu64 " queue_ms=%" PRIu64
+                  " replicate_ms=%" PRIu64 " log_ms=%" PRIu64 " requests=%u",
+                  call->route != NULL ? call->route->label : "none", status, took_us / 1000,
+                  timing.queue_us / 1000, timing.replicate_us / 1000, timing.log_us / 1000,
+                  worker->slow_requests);
     worker->slow_logged_ms = now_ms;
     worker->slow_requests = 0;
 }

@@ -43,8 +43,9 @@ void overload_record(enum overload limit)
     if (now_ms >= quiet_until_ms &&
         atomic_compare_exchange_strong(&records[limit].quiet_until_ms, &quiet_until_ms,
                                        now_ms + LOG_EVERY_MS))
-        log_warn("a limit is turning clients away", "limit=%s total=%" PRIu64 " advice=\"%s\"",
-                 texts[limit].name, count, texts[limit].advice);
+        log_recurring(LOG_LEVEL_WARN, "a limit is turning clients away",
+                      "limit=%s total=%" PRIu64 " advice=\"%s\"", texts[limit].name, count,
+                      texts[limit].advice);
 }
 
 struct overload_report overload_report(enum overload limit)

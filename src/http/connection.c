@@ -282,8 +282,8 @@ static void log_handshake_failure(struct connection *connection, const char *why
         server->now_ms - server->handshake_logged_ms < LOG_AGAIN_MS)
         return;
     evhttp_connection_get_peer(connection->evcon, &host, &(ev_uint16_t){ 0 });
-    log_warn("refused a connection without valid TLS", "from=%s why=\"%s\" since_last=%u", host,
-             why, server->handshakes_failed);
+    log_recurring(LOG_LEVEL_WARN, "refused a connection without valid TLS",
+                  "from=%s why=\"%s\" since_last=%u", host, why, server->handshakes_failed);
     server->handshake_logged_ms = server->now_ms;
     server->handshakes_failed = 0;
 }

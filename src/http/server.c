@@ -38,8 +38,8 @@ static void on_accept_error(struct evconnlistener *listener, void *arg)
     (void)listener;
     /* Usually out of descriptors: the next accept would fail, too, in a busy loop.  The next tick,
      * or the next connection that ends, resumes accepting. */
-    log_warn("accepting paused", "error=\"%s\" open=%llu", strerror(error),
-             (unsigned long long)server->stats.connections_open);
+    log_recurring(LOG_LEVEL_WARN, "accepting paused", "error=\"%s\" open=%llu", strerror(error),
+                  (unsigned long long)server->stats.connections_open);
     accept_pause(server);
 }
 

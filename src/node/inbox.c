@@ -208,7 +208,8 @@ enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob 
     if (err != ERR_NOT_FOUND) {
         snprintf(why, REFUSAL_MAX, "a frame in this body is damaged");
         if (peers_may_log(node, peers_find(node, envelope->from)))
-            log_warn("a peer sent a damaged frame", "peer=%016" PRIx64, envelope->from);
+            log_recurring(LOG_LEVEL_WARN, "a peer sent a damaged frame", "peer=%016" PRIx64,
+                          envelope->from);
         return VERDICT_REFUSED;
     }
     return VERDICT_ACCEPTED;

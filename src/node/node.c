@@ -70,8 +70,11 @@ static void on_step(struct node *node, const struct raft_update *update, bool ne
         reads_on_index(node, update->reads[i].tag, update->reads[i].ok, update->reads[i].index);
     if (!new_leader)
         return;
-    if (node->leader != 0)
+    if (node->leader != 0 && node->unknown.index != 0) {
+        log_info("the leader that sent an unknown entry has been replaced", "index=%" PRIu64,
+                 node->unknown.index);
         node->unknown.index = 0;
+    }
     for (uint32_t i = 0; i < node->n_peers; i++)
         pacing_reset(node, &node->peers[i]);
     writes_new_leader(node);

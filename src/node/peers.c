@@ -71,9 +71,11 @@ void peers_note_address(struct node *node, struct peer *peer, const char *raft_a
         return;
     if (peer->moved_ms != 0 && since_ms > LATE_MESSAGE_MS && since_ms < DUPLICATE_MS &&
         strcmp(peer->previous_addr, raft_addr) == 0) {
-        log_error("two processes run with copies of one data directory, and neither counts: stop "
-                  "one, and move its directory aside",
-                  "peer=%016" PRIx64 " at=%s and=%s", peer->id, peer->raft_addr, raft_addr);
+        log_recurring(
+            LOG_LEVEL_ERROR,
+            "two processes run with copies of one data directory, and neither counts: stop "
+            "one, and move its directory aside",
+            "peer=%016" PRIx64 " at=%s and=%s", peer->id, peer->raft_addr, raft_addr);
         peer->duplicate_ms = now_ms;
         return;
     }

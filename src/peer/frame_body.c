@@ -120,7 +120,8 @@ enum verdict body_deliver(struct endpoint *endpoint, struct blob *body, const st
     if (verdict == VERDICT_REFUSED) {
         endpoint->stats.refused_in++;
         if (log_due(&endpoint->refusal_logged_ms))
-            log_warn("refused a peer", "peer=%016" PRIx64 " why=\"%s\"", envelope.from, why);
+            log_recurring(LOG_LEVEL_WARN, "refused a peer", "peer=%016" PRIx64 " why=\"%s\"",
+                          envelope.from, why);
     }
     return verdict;
 }

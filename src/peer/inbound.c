@@ -422,8 +422,8 @@ static bool check_address(struct endpoint *endpoint, const struct peer_table *pe
     const struct peer_links *peer = peer_table_find(peers, envelope.from);
     if (!certificate_matches(peer, request, sender)) {
         if (log_due(&endpoint->refusal_logged_ms))
-            log_warn("refused a peer whose certificate does not name its host", "raft_addr=%s",
-                     sender->raft_addr);
+            log_recurring(LOG_LEVEL_WARN, "refused a peer whose certificate does not name its host",
+                          "raft_addr=%s", sender->raft_addr);
         reply_error(request, 403, "forbidden",
                     "the certificate of this node does not name the host of its raft address");
         return false;
@@ -443,7 +443,8 @@ static bool check_address(struct endpoint *endpoint, const struct peer_table *pe
     else
         return true;
     if (log_due(&endpoint->refusal_logged_ms))
-        log_warn("refused a peer", "peer=%016" PRIx64 " why=\"%s\"", envelope.from, why);
+        log_recurring(LOG_LEVEL_WARN, "refused a peer", "peer=%016" PRIx64 " why=\"%s\"",
+                      envelope.from, why);
     http_reply(request, 409, "text/plain", NULL, 0, slice_text(why));
     return false;
 }

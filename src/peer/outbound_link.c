@@ -392,8 +392,9 @@ static void on_refused(struct link *link, const struct blob *body)
     link->endpoint->stats.refused_out++;
     note_failure(link->to, "refused", why);
     if (log_due(&link->to->refused_logged_ms))
-        log_warn("a peer refused this node", "peer=%016" PRIx64 " address=%s why=\"%s\"",
-                 link->to->id, link->to->text, why);
+        log_recurring(LOG_LEVEL_WARN, "a peer refused this node",
+                      "peer=%016" PRIx64 " address=%s why=\"%s\"", link->to->id, link->to->text,
+                      why);
     events->on_refused(events->arg, link->to->id, why);
 }
 
@@ -452,11 +453,12 @@ static void on_no_response(struct link *link, const struct http_client_response 
         return;
     }
     if (response->failure == HTTP_CLIENT_UNTRUSTED && log_due(&link->to->refused_logged_ms))
-        log_warn("no TLS connection to a peer",
-                 "peer=%016" PRIx64 " address=%s why=\"%s\" check=\"do both nodes have the same "
-                 "cluster key, or valid certificates of one CA that name their hosts; a running "
-                 "cluster gets them with --optional=peer-tls\"",
-                 link->to->id, link->to->text, response->why);
+        log_recurring(
+            LOG_LEVEL_WARN, "no TLS connection to a peer",
+            "peer=%016" PRIx64 " address=%s why=\"%s\" check=\"do both nodes have the same "
+            "cluster key, or valid certificates of one CA that name their hosts; a running "
+            "cluster gets them with --optional=peer-tls\"",
+            link->to->id, link->to->text, response->why);
     link->key = 0;
     update_hint(link, response, false);
     if (response->failure == HTTP_CLIENT_HANDSHAKE || response->failure == HTTP_CLIENT_RESPONSE)
@@ -497,17 +499,18 @@ static void on_rejected(struct link *link, const struct http_client_response *re
     } else if (response->status == 403) {
         note_failure(peer, "tls", "this node's certificate does not name its raft address");
         if (log_due(&peer->refused_logged_ms))
-            log_warn("a peer refused this node's certificate",
-                     "peer=%016" PRIx64 " address=%s check=\"does it name the host of --raft-addr, "
-                     "and after a move also the previous host\"",
-                     peer->id, peer->text);
+            log_recurring(LOG_LEVEL_WARN, "a peer refused this node's certificate",
+                          "peer=%016" PRIx64
+                          " address=%s check=\"does it name the host of --raft-addr, "
+                          "and after a move also the previous host\"",
+                          peer->id, peer->text);
     } else if (response->status == 400 && link->endpoint->config.tls == NULL) {
         note_failure(peer, "tls", "the peer accepts only TLS");
         if (log_due(&peer->refused_logged_ms))
-            log_warn("a peer accepts only TLS",
-                     "peer=%016" PRIx64 " address=%s check=\"does this node lack "
-                     "--cluster-key-file, or --peer-cert, which the others have\"",
-                     peer->id, peer->text);
+            log_recurring(LOG_LEVEL_WARN, "a peer accepts only TLS",
+                          "peer=%016" PRIx64 " address=%s check=\"does this node lack "
+                          "--cluster-key-file, or --peer-cert, which the others have\"",
+                          peer->id, peer->text);
     } else {
         snprintf(why, sizeof why, "the greeting was answered with status %d", response->status);
         note_failure(peer, "response", why);

@@ -281,6 +281,7 @@ static void on_timer(int fd, short what, void *arg)
     loop_event_add_ms(process->watch_timer, CHECK_MS);
     uint64_t now = clock_monotonic_ms();
     systemd_watchdog(now);
+    log_ended_recurrences(now);
     if (!node_exists(process) || process->stop_deadline_ms != 0)
         return;
     struct node_status status;

@@ -50,6 +50,7 @@ bool server_await_addresses(const struct process *process)
             return false;
     }
     if (logged[0] != '\0') {
+        log_info("the addresses of this node are available", "");
         waiting_end();
         systemd_status("");
     }

@@ -37,6 +37,7 @@ struct process {
     struct tls *client_tls, *peer_tls; /* NULL: that port is plain */
     struct event *tls_timer;           /* polls their files for changes */
     uint64_t expiry_logged_ms;         /* when it last warned of certificates that expire */
+    bool client_expiry_is_logged, peer_expiry_is_logged; /* and that warning still applies */
 
     struct event *sigterm, *sigint, *sighup;
     struct event *stop_timer;               /* polls for the end of an orderly stop */

@@ -153,14 +153,20 @@ void server_reload_tls(struct process *process, bool now, struct reloaded *out)
         process->expiry_logged_ms = 0;
 }
 
-static void warn_of_expiry(const struct tls *tls, const char *option, const char *path)
+/* *is_logged: the last line about this certificate was a warning. */
+static void warn_of_expiry(const struct tls *tls, const char *option, const char *path,
+                           bool *is_logged)
 {
     int64_t left = tls != NULL && tls_expires(tls) != 0 ? tls_expires(tls) - time(NULL) : INT64_MAX;
+    bool is_soon = left < (int64_t)CERTIFICATE_WARN_DAYS * DAY_S;
     if (left <= 0)
         log_error("a certificate has expired", "for=%s file=%s", option, path);
-    else if (left < (int64_t)CERTIFICATE_WARN_DAYS * DAY_S)
+    else if (is_soon)
         log_warn("a certificate expires soon", "for=%s file=%s days_left=%lld", option, path,
                  (long long)(left / DAY_S));
+    else if (*is_logged)
+        log_info("a certificate has been renewed", "for=%s file=%s", option, path);
+    *is_logged = is_soon;
 }
 
 static void on_timer(int fd, short what, void *arg)
@@ -171,8 +177,10 @@ static void on_timer(int fd, short what, void *arg)
     uint64_t now_ms = clock_monotonic_ms();
     if (process->expiry_logged_ms == 0 || now_ms - process->expiry_logged_ms > WARN_AGAIN_MS) {
         process->expiry_logged_ms = now_ms;
-        warn_of_expiry(process->client_tls, "tls-cert", process->options.tls_cert);
-        warn_of_expiry(process->peer_tls, "peer-cert", process->options.peer_cert);
+        warn_of_expiry(process->client_tls, "tls-cert", process->options.tls_cert,
+                       &process->client_expiry_is_logged);
+        warn_of_expiry(process->peer_tls, "peer-cert", process->options.peer_cert,
+                       &process->peer_expiry_is_logged);
     }
     loop_event_add_ms(process->tls_timer, CHECK_MS);
 }

@@ -193,8 +193,8 @@ static void export(struct tracer *tracer, const struct trace_span *spans, size_t
     uint64_t now_ms = clock_monotonic_ms();
     if (why != NULL && (tracer->logged_ms == 0 || now_ms - tracer->logged_ms > LOG_AGAIN_MS)) {
         tracer->logged_ms = now_ms;
-        log_warn("the trace collector does not accept spans", "url=%s why=\"%s\"", tracer->url,
-                 why);
+        log_recurring(LOG_LEVEL_WARN, "the trace collector does not accept spans",
+                      "url=%s why=\"%s\"", tracer->url, why);
     }
 }
 

@@ -73,8 +73,9 @@ void call_log_default_refusal(const struct call *call, enum default_refusal kind
     *due_ms = call_now_ms(call) + LOG_AGAIN_MS;
     if (call->http != NULL)
         http_request_peer(call->http, address);
-    log_warn("refused a request because of a secure default", "route=\"%s\" from=%s advice=\"%s\"",
-             call->route != NULL ? call->route->label : "none", address, advice);
+    log_recurring(LOG_LEVEL_WARN, "refused a request because of a secure default",
+                  "route=\"%s\" from=%s advice=\"%s\"",
+                  call->route != NULL ? call->route->label : "none", address, advice);
 }
 
 static bool refuse_anonymous(const struct call *call, struct problem *problem)

@@ -20,6 +20,9 @@ bool blocked_links_update(struct node *node)
         if (is_blocked && !peer->is_blocked)
             log_warn("only small messages reach a peer: check the MTU, and any firewall or proxy",
                      "peer=%016" PRIx64 " address=%s", peer->id, peer->raft_addr);
+        else if (!is_blocked && peer->is_blocked)
+            log_info("large messages to a peer are no longer held up",
+                     "peer=%016" PRIx64 " address=%s", peer->id, peer->raft_addr);
         peer->is_blocked = is_blocked;
         has_any = has_any || is_blocked || peer->report.measured.blocked != 0;
     }

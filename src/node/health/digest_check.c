@@ -188,6 +188,14 @@ static void log_diverged_peer(struct peer *peer, raft_index index)
     peer->digest.logged = true;
 }
 
+static void log_agreeing_peer(struct peer *peer, raft_index index)
+{
+    if (peer->digest.logged)
+        log_info("a member's data matches the majority's again", "member=%s index=%" PRIu64,
+                 peer->raft_addr, index);
+    peer->digest.logged = false;
+}
+
 /* Each periodic send asks those that have not answered, or differ.  All learn once how the round
  * has ended, as soon as it has. */
 static void send_requests(struct node *node, bool is_periodic)
@@ -201,6 +209,8 @@ static void send_requests(struct node *node, bool is_periodic)
             peer->digest.answered && peer->digest.answer == DIGEST_DIVERGED; /* it differs */
         if (knows || (d->decided && votes(peer) && !agrees))
             log_diverged_peer(peer, d->index);
+        else if (agrees)
+            log_agreeing_peer(peer, d->index);
         if (knows || peer->witness || (agrees && peer->digest.notified) ||
             (!is_periodic && (!ended || peer->digest.notified)))
             continue;

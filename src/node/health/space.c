@@ -48,6 +48,7 @@ struct space {
     uint64_t unblocked_ms;     /* the last time that no flush was blocked */
     uint64_t alarm_until_ms;
     uint64_t warn_ms[2]; /* of the next warning about the disk, and about the quota */
+    uint64_t low_ms;     /* when space was last found low; 0: the end of that has been logged */
     bool alarm, quotas_differ;
     long pinned_by;                       /* the process that is the cause of the alarm, or 0 */
     uint64_t refused_data, refused_quota; /* when the quota last refused a write; else 0 */
@@ -346,7 +347,15 @@ static void warn_if_low(struct node *node)
 {
     struct node_status status;
     space_status(node, &status);
-    uint64_t *warn_ms = &node->space->warn_ms[status.near_quota];
+    struct space *space = node->space;
+    uint64_t *warn_ms = &space->warn_ms[status.near_quota];
+    if (status.space_low) {
+        space->low_ms = node_now(node);
+    } else if (space->low_ms != 0 && node_now(node) >= space->low_ms + HOLD_MS) {
+        log_info("space is no longer low", "data=%" PRIu64 " free=%" PRIu64 " quota=%" PRIu64,
+                 status.data_bytes, status.free_bytes, status.quota);
+        space->low_ms = space->warn_ms[0] = space->warn_ms[1] = 0;
+    }
     if (!status.space_low || node_now(node) < *warn_ms)
         return;
     *warn_ms = node_now(node) + WARN_MS;
@@ -359,11 +368,17 @@ static void warn_if_low(struct node *node)
 static void warn_if_quotas_differ(struct node *node)
 {
     struct state_account logged = statemachine_account(node->sm);
-    bool differ = logged.charge_limit != CHARGE_LIMIT_UNSET && logged.quota != node->config.quota &&
-                  node->role != RAFT_LEADER && statemachine_applied_term(node->sm) == node->term;
+    bool knows_leaders_quota = logged.charge_limit != CHARGE_LIMIT_UNSET &&
+                               statemachine_applied_term(node->sm) == node->term;
+    if (!knows_leaders_quota)
+        return;
+    bool differ = logged.quota != node->config.quota && node->role != RAFT_LEADER;
     if (differ && !node->space->quotas_differ)
         log_warn("this node's --quota differs from the leader's, and applies once it leads",
                  "quota=%" PRIu64 " leader_quota=%" PRIu64, node->config.quota, logged.quota);
+    else if (!differ && node->space->quotas_differ)
+        log_info("this node's --quota no longer differs from the leader's", "quota=%" PRIu64,
+                 node->config.quota);
     node->space->quotas_differ = differ;
 }
 
@@ -421,6 +436,9 @@ void space_on_applied(struct node *node, const struct command_result *result)
         space->refused_data = min_u64(account.data_bytes, account.quota);
         space->refused_quota = account.quota;
     } else if (account.data_bytes < space->refused_data || account.quota != space->refused_quota) {
+        if (space->refused_quota != 0)
+            log_info("the quota is no longer used up", "quota=%" PRIu64 " data=%" PRIu64,
+                     account.quota, account.data_bytes);
         space->refused_data = space->refused_quota = 0;
     }
 }

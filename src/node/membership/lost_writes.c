@@ -108,11 +108,13 @@ void lost_on_contradiction(struct node *node, const struct raft_update *update)
     raft_index index = update->contradiction.index;
     struct peer *leader = peers_find(node, update->contradiction.leader);
     if (leader != NULL && peers_may_log(node, leader))
-        log_error("a leader's log differs from what is committed here: acknowledged writes were "
-                  "lost there, or this node belongs to another history; keep a copy of this data "
-                  "directory before you replace it",
-                  "leader=%s index=%" PRIu64 " committed_there=%s", leader->raft_addr, index,
-                  update->contradiction.committed ? "yes" : "no");
+        log_recurring(
+            LOG_LEVEL_ERROR,
+            "a leader's log differs from what is committed here: acknowledged writes were "
+            "lost there, or this node belongs to another history; keep a copy of this data "
+            "directory before you replace it",
+            "leader=%s index=%" PRIu64 " committed_there=%s", leader->raft_addr, index,
+            update->contradiction.committed ? "yes" : "no");
     if (update->contradiction.committed)
         digest_contradicted(node, index);
 }

@@ -26,11 +26,12 @@ static void refuse_former(struct node *node, const struct envelope *envelope, ch
              "cluster %016" PRIx64,
              RECOVERED, own->name, own->recovered_from, own->cluster);
     if (peers_may_log(node, NULL))
-        log_warn("refused a member of the old cluster, which this node left with holdfast recover",
-                 "from=%016" PRIx64 " raft_addr=%s advice=\"if the old majority is lost for good, "
-                 "move that member's data directory aside and start it with --join=%s\"",
-                 envelope->from, envelope->raft_addr != NULL ? envelope->raft_addr : "",
-                 own->raft_addr);
+        log_recurring(
+            LOG_LEVEL_WARN,
+            "refused a member of the old cluster, which this node left with holdfast recover",
+            "from=%016" PRIx64 " raft_addr=%s advice=\"if the old majority is lost for good, "
+            "move that member's data directory aside and start it with --join=%s\"",
+            envelope->from, envelope->raft_addr != NULL ? envelope->raft_addr : "", own->raft_addr);
 }
 
 static void list_members(const struct node *node, char *out, size_t size)
@@ -135,10 +136,10 @@ static void refuse_cluster(struct node *node, const struct envelope *envelope, c
                  "one of the two has another cluster's data, or was "
                  "started with other --peers");
     if (peers_may_log(node, peers_find(node, envelope->from)))
-        log_error("rejected a node that belongs to another cluster",
-                  "from=%016" PRIx64 " its_cluster=%016" PRIx64 " own_cluster=%016" PRIx64
-                  " own_members=%s",
-                  envelope->from, envelope->cluster, own->cluster, members);
+        log_recurring(LOG_LEVEL_ERROR, "rejected a node that belongs to another cluster",
+                      "from=%016" PRIx64 " its_cluster=%016" PRIx64 " own_cluster=%016" PRIx64
+                      " own_members=%s",
+                      envelope->from, envelope->cluster, own->cluster, members);
 }
 
 /* Applies regardless of the addressee: all the peers that the sender knew may have been
@@ -231,8 +232,9 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
                  "could vote twice",
                  REPLACED, peer->raft_addr);
         if (peers_may_log(node, peer))
-            log_error("a peer came back with another data directory and is refused",
-                      "peer=%016" PRIx64 " raft_addr=%s", peer->id, peer->raft_addr);
+            log_recurring(LOG_LEVEL_ERROR,
+                          "a peer came back with another data directory and is refused",
+                          "peer=%016" PRIx64 " raft_addr=%s", peer->id, peer->raft_addr);
         return VERDICT_REFUSED;
     }
     if (envelope->raft_addr != NULL)

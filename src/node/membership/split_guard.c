@@ -20,6 +20,7 @@ struct split {
     struct lineage met; /* that cluster */
     uint64_t met_ms;    /* its first answer */
     bool stopping;
+    bool is_logged; /* the log says that a newer cluster runs, and not yet that this has ended */
 };
 
 static void note_other(struct node *node, const char *raft_addr, bool is_newer)
@@ -93,6 +94,7 @@ void split_on_refused(struct node *node, raft_id by, const char *why)
         log_error(
             "a cluster that was recovered or restored from this one runs at a voter's address",
             "raft_addr=%s see=\"holdfast doctor\"", peer->raft_addr);
+    split->is_logged = true;
     note_other(node, peer->raft_addr, true);
     if (split->stopping || theirs.founded_ms == split->drill.founded_ms)
         return;
@@ -133,6 +135,10 @@ static void keep_serving(struct node *node)
 void split_run(struct node *node)
 {
     struct split *split = node->split;
+    if (split->is_logged && split_other_cluster(node) == NULL) {
+        log_info("the other cluster no longer answers", "raft_addr=%s", split->other.raft_addr);
+        split->is_logged = false;
+    }
     if (node->leader != 0 && split->serving_ms != 0 && split->superseded_at[0] == '\0')
         return;
     uint64_t now_ms = node_now(node), election_ms = node_election_ms(node);

@@ -58,9 +58,9 @@ static void warn_of_shortage(struct node *node, uint64_t revision, uint64_t now_
     if (now_ms < node->retention->warn_ms)
         return;
     node->retention->warn_ms = now_ms + WARN_MS;
-    log_warn("the cluster is short of space, compacting the history early",
-             "revision=%" PRIu64 " history=%" PRIu64 " see=\"holdfast doctor\"", revision,
-             statemachine_history_bytes(node->sm));
+    log_recurring(LOG_LEVEL_WARN, "the cluster is short of space, compacting the history early",
+                  "revision=%" PRIu64 " history=%" PRIu64 " see=\"holdfast doctor\"", revision,
+                  statemachine_history_bytes(node->sm));
 }
 
 /* Revisions made before this time are too old; 0: none are, or it is not time to look. */

@@ -108,6 +108,8 @@ static void check_need(struct node *node)
     if (is_needed && !node->logs_only)
         log_warn("this node is full, and the others are no majority: even deletes may fail",
                  "advice=\"give it more space, or start the members that are down\"");
+    else if (!is_needed && node->logs_only)
+        log_info("the majority no longer depends on a full node", "");
     node->logs_only = is_needed;
 }
 

@@ -350,6 +350,9 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
         create_snapshot(node, slot, receiver->follower);
         chosen = slot;
     }
+    if (receiver->wait_logged)
+        log_info("a backup no longer waits", "");
+    receiver->wait_logged = false;
     receiver->snapshot = chosen;
     if (chosen->state == FILE_READY)
         open_snapshot(node, receiver);

@@ -80,10 +80,11 @@ static void note_address(struct locator *locator, struct bufferevent *connection
         node_member_moved(node, id, raft_addr);
     } else if (locator->round >= locator->log_from_round) {
         locator->log_from_round = locator->round + LOG_AGAIN_ROUNDS;
-        log_warn("a member has moved, but its certificate does not name both hosts",
-                 "peer=%016" PRIx64 " from=%s to=%s advice=\"give it one that does: holdfast cert "
-                 "issue NAME OLD_HOST NEW_HOST\"",
-                 id, known, raft_addr);
+        log_recurring(
+            LOG_LEVEL_WARN, "a member has moved, but its certificate does not name both hosts",
+            "peer=%016" PRIx64 " from=%s to=%s advice=\"give it one that does: holdfast cert "
+            "issue NAME OLD_HOST NEW_HOST\"",
+            id, known, raft_addr);
     }
 }
 

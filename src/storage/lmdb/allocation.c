@@ -214,15 +214,19 @@ bool allocation_make_space(struct allocation *allocation, MDB_env *env, uint64_t
 
 bool allocation_wait_for_lock_page(const char *file)
 {
-    static atomic_bool is_logged;
+    enum { LOG_AGAIN_MS = 60 * 1000 };
+    static _Atomic uint64_t log_from_ms;
     char copy[ENV_PATH_MAX];
     snprintf(copy, sizeof copy, "%s", file);
     int fd = ballast_open(dirname(copy), true);
     if (fd < 0 && !lmdb_is_disk_full(errno))
         return false;
     if (ballast_shrink(fd, excess(ballast_bytes(fd), 1), STEP_BYTES) == 0) {
-        if (!atomic_exchange(&is_logged, true))
-            log_error("no space; a write is blocked until space is freed", "path=%s", file);
+        if (clock_monotonic_ms() >= log_from_ms) {
+            log_from_ms = clock_monotonic_ms() + LOG_AGAIN_MS;
+            log_recurring(LOG_LEVEL_ERROR, "no space; a write is blocked until space is freed",
+                          "path=%s", file);
+        }
         usleep(REFUSED_MS * 1000);
     }
     if (fd >= 0)

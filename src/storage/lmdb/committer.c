@@ -231,6 +231,8 @@ bool committer_write(struct committer *committer, enum attempt first, committer_
         committer->released = false;
     else if (!committer->blocked)
         log_error("no space; a write is blocked until space is freed", "store=%s", committer->name);
+    if (txn.code == 0 && committer->blocked)
+        log_info("a write is no longer blocked", "store=%s", committer->name);
     if (committer->n_unlisted > 0)
         committer_release_pages(committer);
     committer->blocked = txn.code != 0;

@@ -243,6 +243,8 @@ static bool set_aside(struct log_lmdb *log, struct log_job *job)
         panic(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_IO, "%s", message);
     else if (!log->committer.blocked)
         log_error("no space; a write is blocked until space is freed", "why=\"%s\"", message);
+    if (err == OK && log->committer.blocked)
+        log_info("a write is no longer blocked", "store=%s", log->committer.name);
     log->committer.blocked = err != OK;
     return err == OK;
 }

@@ -62,6 +62,9 @@ void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t us
         pinned->oldest = readers.oldest;
         pinned->counted = readers.oldest - 1;
         pinned->pages = 0;
+        if (pinned->logged)
+            log_info("the process in another container has finished its read", "path=%s",
+                     lmdb_path(env));
         pinned->logged = false;
     }
     if (readers.oldest != 0) { /* pinned records do not change, so each is counted only once */

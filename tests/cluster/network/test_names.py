@@ -201,6 +201,7 @@ class Names(unittest.TestCase):
             wait_for("it waits for the address", lambda: "Cannot assign requested address" in node.log())
             namespaces.ip("address add 10.9.0.1/32 dev lo")
             cluster.wait_ready()
+            self.assertIn("the addresses of this node are available", node.log())
             node.process.terminate()
             self.assertEqual(node.process.wait(20 * PATIENCE), 0)
 

@@ -343,6 +343,7 @@ class PidNamespaces(unittest.TestCase):
             finally:
                 reader.kill()
         write(self.node, "key", bytes(500_000))
+        wait_for("the log says that the read has ended", lambda: "has finished its read" in self.node.log())
 
 
 if __name__ == "__main__":

@@ -87,6 +87,9 @@ class Https(unittest.TestCase):
         self.assertEqual(status[2]["Holdfast-Leader"], f"https://127.0.0.1:{self.node.http_port}")
         self.assertIn("certificate_expires", self.plain("/health").text)
         wait_for("it warns", lambda: "a certificate expires soon" in self.node.log())
+        self.issue("server", "127.0.0.1")
+        self.reload()
+        wait_for("the warning ends", lambda: "a certificate has been renewed" in self.node.log())
 
     def test_reload_reports_an_invalid_file(self):
         command = [PROGRAM, "reload", "--timeout=60s", f"--endpoints=https://127.0.0.1:{self.node.http_port}",

@@ -104,6 +104,8 @@ class Quota(Configured):
             self.db.delete("q/last")
             expect_status(put(node, "q/next", QUOTA // 10), 200)
             self.db.delete("q/next")
+            wait_for("the log says that it has ended", lambda node=node:
+                     node.log().count("the quota is no longer used up") == node.log().count("the quota is used up") > 0)
 
     def test_a_refused_batch_leaves_nothing_and_may_use_what_it_deletes(self):
         self.fill(9)
@@ -119,8 +121,10 @@ class Quota(Configured):
         self.configure(f"quota = {QUOTA * 2}", self.leader)
         expect_status(put(self.follower, "q/more", 1000), 200)
         self.wait_space(quota_bytes=QUOTA * 2)
+        wait_for("the follower warns", lambda: "--quota differs" in self.follower.log().rpartition("no longer differs")[2])
         expect_status(self.leader.request("POST", "/cluster/leader", json.dumps({"to": self.follower.status()["id"]})), 200)
         self.wait_space(quota_bytes=QUOTA // 2)
+        wait_for("the warning ends", lambda: "no longer differs" in self.follower.log().rpartition("--quota differs")[2])
         self.assert_refused(put(self.leader, "q/more", 1001), QUOTA // 2)
         expect_status(put(self.leader, "q/more", 999), 200)
 
@@ -160,6 +164,8 @@ class Quota(Configured):
         self.assertTrue(etcd_alert_fires(node))
         expect_status(node.request("GET", "/health"), 200)
         self.assertNotIn("alarms", expect_status(node.request("POST", "/v3/maintenance/alarm", "{}"), 200))
+        self.db.delete_prefix("q/")
+        wait_for("its end is logged", lambda: "space is no longer low" in node.log().rpartition("space is running low")[2])
 
     @unittest.skipUnless(shutil.which("etcdctl"), "etcdctl is not installed")
     def test_each_step_of_etcds_runbook_succeeds(self):

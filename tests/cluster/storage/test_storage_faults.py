@@ -76,6 +76,7 @@ class FailingWrites(unittest.TestCase):
                     node.faults.clear()
                     index = node.status()["log_last_index"]
                     wait_for("both are written again", lambda index=index: node.status()["durable_index"] > index)
+                    wait_for("the log says so", lambda: node.log().count("no longer blocked") == node.log().count("a write is blocked"))
                 node.kill()
                 node.lose_power(seeded(SEED, "disk"), 1.0)
                 node.start()
