@@ -28,8 +28,6 @@ struct node_peer {
     bool learner;
 };
 
-enum { RECEIPT_KEY_SIZE = 16 };
-
 struct node_config {
     struct identity identity;
     char http_addr[ADDRESS_MAX + 1]; /* announced to clients */
@@ -55,8 +53,8 @@ struct node_config {
     uint8_t leader_priority;    /* a healthy voter with a higher one takes over */
     uint64_t protections; /* recorded in the state with each flush; see statemachine_protections */
     uint64_t seed;
-    unsigned char
-        secret[RECEIPT_KEY_SIZE]; /* random; a new data directory keeps it (lost_writes.c) */
+    /* Random bytes that become the directory's key if the log has none, as in a memory store. */
+    unsigned char secret[DIRECTORY_KEY_SIZE];
     bool pre_vote, check_quorum;
 };
 

@@ -65,6 +65,13 @@ enum verdict {
     VERDICT_REFUSED, /* the sender gets `why`, in its on_refused */
 };
 
+/* What a node presents to a second process that runs on a copy of its data directory. */
+struct standing {
+    unsigned char key[DIRECTORY_KEY_SIZE]; /* the data directory's secret */
+    raft_term term;
+    raft_index commit;
+};
+
 /* The network's calls to its node, all on the loop thread. */
 struct network_events {
     /* A body of `frames` from `envelope->from`; the envelope is well-formed, nothing else has
@@ -79,6 +86,11 @@ struct network_events {
     void (*on_unsent)(void *arg, raft_id peer, struct slice frame);
     /* The peer refused this node and says why.  Frames queued for it count as unsent. */
     void (*on_refused)(void *arg, raft_id peer, const char *why);
+    /* Fills in the node's standing, or returns false if its key is not durable yet. */
+    bool (*get_standing)(void *arg, struct standing *out);
+    /* `peer` has delivered proof that another process runs on a copy of this node's data directory,
+     * and outranks this one (src/peer/claim.h).  The node must not take part any more. */
+    void (*on_outranked)(void *arg, raft_id peer);
     void *arg;
 };
 

@@ -404,6 +404,8 @@ static inline struct lineage identity_lineage(const struct identity *identity)
 /* A row of the log's `meta`: the raft address of the cluster that this node has stopped for.  Empty
  * after `holdfast resume`. */
 #define SUPERSEDED_ROW "superseded"
+/* A row of the log's `meta`: the directory's secret key (DIRECTORY_KEY_SIZE), in hexadecimal. */
+#define DIRECTORY_KEY_ROW "receipt_key"
 
 enum { STORAGE_MESSAGE_MAX = 512 };
 

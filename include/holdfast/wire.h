@@ -473,6 +473,9 @@ MUST_CHECK enum err result_decode(struct slice bytes, struct kv_result *results,
 /* ---- peer messages: a POST body (or its response's) is an envelope and then frames */
 
 enum { INCARNATION_SIZE = 16, ENVELOPE_SIZE = 64 };
+/* Each data directory has a secret key of this size, with which its node signs receipts and claims.
+ */
+enum { DIRECTORY_KEY_SIZE = 16 };
 
 /* Identifies sender and receiver; starts every body, in both directions.  For example:
  *

@@ -115,10 +115,30 @@ static void on_refused(void *arg, raft_id peer, const char *why)
     struct node *node = arg;
     split_on_refused(node, peer, why);
     enum identity_of_self self = identity_refused(node, peer, &why);
-    if (self == IDENTITY_REPLACED || self == IDENTITY_DUPLICATE)
+    if (self == IDENTITY_REPLACED)
         node->host.refused(node->host.arg, why);
     else if (self == IDENTITY_REMOVED)
         note_removed(node, why);
+}
+
+static bool get_standing(void *arg, struct standing *out)
+{
+    const struct node *node = arg;
+    out->term = node->term;
+    out->commit = node->commit;
+    return lost_directory_key(node, out->key);
+}
+
+static void on_outranked(void *arg, raft_id peer)
+{
+    struct node *node = arg;
+    char why[REFUSAL_MAX];
+    (void)peer;
+    snprintf(why, sizeof why,
+             "%s: another process runs as the member %s, with a copy of the same data directory, "
+             "and has started earlier or seen more of the log",
+             REFUSAL_DUPLICATE, node->config.identity.name);
+    node->host.refused(node->host.arg, why);
 }
 
 struct network_events node_network_events(struct node *node)
@@ -127,6 +147,8 @@ struct network_events node_network_events(struct node *node)
                                     .on_unreachable = inbox_unreachable,
                                     .on_unsent = inbox_unsent,
                                     .on_refused = on_refused,
+                                    .get_standing = get_standing,
+                                    .on_outranked = on_outranked,
                                     .arg = node };
 }
 

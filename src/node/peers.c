@@ -1,15 +1,11 @@
 /* peers.c - maintains the table of other nodes and sends frames to them.  Follows address changes,
- * and detects duplicate requests and two processes that share an identity. */
+ * and detects duplicate requests. */
 #include "peers.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-enum {
-    FORGET_MS = 60 * 1000,   /* a non-member is dropped after this long without contact */
-    DUPLICATE_MS = 3 * 1000, /* an identity that two processes share is refused for this long */
-    LATE_MESSAGE_MS = 200,   /* a body that a node sent before it moved may arrive this late */
-};
+enum { FORGET_MS = 60 * 1000 }; /* a non-member is dropped after this long without contact */
 
 struct peer *peers_find(const struct node *node, raft_id id)
 {
@@ -62,34 +58,15 @@ struct peer *peers_add(struct node *node, raft_id id, const char *raft_addr)
     return peer;
 }
 
-/* A node's advertised address is trusted.  But if it calls from the old one again, two processes
- * run with copies of one data directory.  They would share a vote, so neither may have it. */
+/* The advertised address can be trusted: the transport lets only one process of a peer through. */
 void peers_note_address(struct node *node, struct peer *peer, const char *raft_addr)
 {
-    uint64_t now_ms = node_now(node), since_ms = now_ms - peer->moved_ms;
     if (strcmp(peer->raft_addr, raft_addr) == 0)
         return;
-    if (peer->moved_ms != 0 && since_ms > LATE_MESSAGE_MS && since_ms < DUPLICATE_MS &&
-        strcmp(peer->previous_addr, raft_addr) == 0) {
-        log_recurring(
-            LOG_LEVEL_ERROR,
-            "two processes run with copies of one data directory, and neither counts: stop "
-            "one, and move its directory aside",
-            "peer=%016" PRIx64 " at=%s and=%s", peer->id, peer->raft_addr, raft_addr);
-        peer->duplicate_ms = now_ms;
-        return;
-    }
-    snprintf(peer->previous_addr, sizeof peer->previous_addr, "%s", peer->raft_addr);
-    peer->moved_ms = now_ms;
     log_info("a peer has moved", "peer=%016" PRIx64 " from=%s to=%s", peer->id, peer->raft_addr,
              raft_addr);
     peer->moved = true;
     peers_set_address(node, peer, raft_addr);
-}
-
-bool peers_runs_twice(const struct peer *peer, uint64_t now_ms)
-{
-    return peer->duplicate_ms != 0 && now_ms < peer->duplicate_ms + DUPLICATE_MS;
 }
 
 /* A follower may not have heard from a node that moved; the log has its new address. */

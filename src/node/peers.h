@@ -32,10 +32,7 @@ struct peer {
                           * never */
 
     /* peers.c: detects address changes and duplicate requests */
-    bool moved;                          /* it advertises another address than the configuration */
-    char previous_addr[ADDRESS_MAX + 1]; /* where it was until moved_ms */
-    uint64_t moved_ms;
-    uint64_t duplicate_ms;     /* when two processes last used its identity; 0: never */
+    bool moved;                /* it advertises another address than the configuration */
     uint64_t last_requests[8]; /* of each of its latest process runs */
     uint32_t n_runs;
 
@@ -101,7 +98,6 @@ struct peer *peers_add(struct node *node, raft_id id, const char *raft_addr);
 void peers_set_address(struct node *node, struct peer *peer, const char *raft_addr);
 /* Records the address that the peer advertises. */
 void peers_note_address(struct node *node, struct peer *peer, const char *raft_addr);
-bool peers_runs_twice(const struct peer *peer, uint64_t now_ms);
 /* Drops inactive non-members, and adopts the addresses announced in the log. */
 void peers_expire(struct node *node, uint64_t now_ms);
 

@@ -4,7 +4,9 @@
 #ifndef PEER_FRAME_BODY_H
 #define PEER_FRAME_BODY_H
 
+#include "claim.h"
 #include "frame_queue.h"
+#include "own_claim.h"
 
 #include <holdfast/http.h>
 #include <holdfast/peer.h>
@@ -15,6 +17,11 @@
 
 #define STREAM_PROTOCOL "holdfast" /* in the Upgrade header of greetings */
 #define PROCESS_HEADER "Holdfast-Process" /* tells apart processes that have one identity */
+#define CLAIM_HEADER "Holdfast-Claim" /* the sender's claim against a copy of itself (claim.h) */
+#define RIVAL_HEADER "Holdfast-Rival" /* the claim of a copy of the receiver, passed on */
+
+/* The code of the error 503 for a greeting that must wait for the incumbent (incumbent.h). */
+#define CONTESTED_CODE "contested"
 
 /* The bytes that the receiver of a stream sends. */
 enum answer {
@@ -22,9 +29,9 @@ enum answer {
     ANSWER_RENEW, /* its certificates or keys have changed since it called back */
     ANSWER_CALL,  /* plus a lane, and followed by a ticket: it asks for a call back */
     ANSWER_PADDING = ANSWER_CALL + LANES, /* the whole padding has arrived */
-    ANSWER_ECHO,                          /* followed by a ticket, which it wants back as a body */
+    ANSWER_CHALLENGE, /* followed by a rival's claim; it wants the sender's claim as a body */
 };
-enum { TICKET_ANSWER_SIZE = 1 + sizeof(uint64_t) };
+enum { TICKET_ANSWER_SIZE = 1 + sizeof(uint64_t), CHALLENGE_ANSWER_SIZE = 1 + CLAIM_SIZE };
 
 enum { LENGTH_PREFIX_SIZE = 4 }; /* of the length before each body of a stream */
 /* In place of a length, it announces PADDING_BYTES that the receiver confirms and drops. */
@@ -38,10 +45,12 @@ TAILQ_HEAD(streams, stream);
 struct endpoint {
     struct transport_config config;
     char raft_addr[ADDRESS_MAX + 1]; /* where peers reach this node */
-    char process[17];                /* a random number, as in PROCESS_HEADER */
+    struct own_claim own;
     struct event_base *base;
     struct network_events events;
-    bool started;                /* events is valid; frames may leave */
+    bool started; /* `events` is valid, and links may connect */
+    uint64_t started_ms;
+    bool may_send;               /* the hold after the start is over (start_hold.h) */
     struct event *iteration_end; /* activated manually */
     uint64_t refusal_logged_ms;
     struct streams streams; /* from other nodes (inbound.c) */
@@ -54,6 +63,14 @@ void endpoint_wake(struct endpoint *endpoint);
 unsigned endpoint_tls_version(const struct endpoint *endpoint);
 /* Limits a log line to one in ten seconds. */
 bool log_due(uint64_t *last_ms);
+
+/* The headers with which this process describes itself in a greeting, or in its acceptance. */
+struct process_headers {
+    struct http_header at[2];
+    size_t n;
+    char process[2 * sizeof(uint64_t) + 1], claim[CLAIM_TEXT_SIZE];
+};
+void endpoint_describe_process(const struct endpoint *endpoint, struct process_headers *out);
 
 /* Accepts the greeting of the peer `from`, and takes its connection over; as http_reply_tunnel. */
 struct http_tunnel *endpoint_upgrade(struct endpoint *endpoint, raft_id from,

@@ -7,6 +7,8 @@
  * connection goes to the link to that peer. */
 #include "inbound.h"
 
+#include "greeting.h"
+
 #include <holdfast/address.h>
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
@@ -36,9 +38,7 @@ struct stream {
     struct sender sender;
     bool pinged; /* an answer is due */
     size_t held; /* bytes of a body that is not whole yet */
-    uint64_t opened_ms, answered_ms;
-    uint64_t challenge; /* the last ticket that the sender was asked to echo; 0: none */
-    bool echoed;
+    uint64_t answered_ms;
 };
 
 /* Messages are our own text: nothing in them needs escaping. */
@@ -88,11 +88,7 @@ static bool check_method_and_type(struct http_request *request)
     return false;
 }
 
-/* ---- two processes with one identity and one address
- *
- * Streams from two processes are normal after a restart: the old ones linger, and may still deliver
- * data.  So each is asked to echo a new ticket.  Only if both do, they have run at the same time.
- * (A copy that advertises another address is left to peers_note_address.) */
+/* ---- streams */
 
 static void answer(struct stream *stream, const unsigned char *bytes, size_t size)
 {
@@ -106,86 +102,6 @@ static void answer_with_ticket(struct stream *stream, unsigned type, uint64_t ti
     little_endian_put(bytes + 1, ticket, sizeof ticket);
     answer(stream, bytes, sizeof bytes);
 }
-
-static bool are_rivals(const struct sender *a, const struct sender *b)
-{
-    return a->expected == b->expected && a->process != b->process && a->process != 0 &&
-           b->process != 0;
-}
-
-static void challenge_rivals(struct stream *added)
-{
-    struct stream *stream;
-    bool has_rival = false;
-    TAILQ_FOREACH (stream, &added->endpoint->streams, link)
-        has_rival = has_rival || are_rivals(&stream->sender, &added->sender);
-    TAILQ_FOREACH (stream, &added->endpoint->streams, link) {
-        if (!has_rival || stream->sender.expected != added->sender.expected)
-            continue;
-        random_bytes(&stream->challenge, sizeof stream->challenge);
-        stream->echoed = false;
-        answer_with_ticket(stream, ANSWER_ECHO, stream->challenge);
-    }
-}
-
-/* Takes the body if it is an echo.  One of an earlier challenge proves nothing. */
-static bool take_echo(struct stream *stream, struct blob *body)
-{
-    if (stream->challenge == 0 || body->size != sizeof stream->challenge)
-        return false;
-    stream->echoed = little_endian_get(body->data, sizeof stream->challenge) == stream->challenge;
-    blob_unref(body);
-    return true;
-}
-
-static bool is_duplicate(const struct peer_links *peer, const struct sender *sender)
-{
-    return peer != NULL && sender->process != 0 && sender->process == peer->duplicate;
-}
-
-static bool is_contender(const struct peer_links *peer, const struct stream *stream)
-{
-    return stream->echoed && stream->sender.expected == peer->address.id &&
-           !is_duplicate(peer, &stream->sender) &&
-           (stream->tunnel == NULL || strcmp(stream->sender.raft_addr, peer->address.text) == 0);
-}
-
-/* The process that does not answer at the address; if neither has within a timeout, the one that
- * connected later.  0: none, or not decided yet. */
-static uint64_t find_duplicate(const struct endpoint *endpoint, const struct peer_links *peer)
-{
-    const struct stream *stream, *first = NULL;
-    TAILQ_FOREACH (stream, &endpoint->streams, link) {
-        if (!is_contender(peer, stream))
-            continue;
-        if (first == NULL)
-            first = stream;
-        if (!are_rivals(&first->sender, &stream->sender))
-            continue;
-        if (stream->sender.process == peer->address.process)
-            return first->sender.process;
-        if (first->sender.process == peer->address.process ||
-            clock_monotonic_ms() >= stream->opened_ms + endpoint->config.response_timeout_ms)
-            return stream->sender.process;
-    }
-    return 0;
-}
-
-/* The duplicate's streams close with their next input, and its next greeting gets the reason. */
-static void refuse_duplicate(const struct endpoint *endpoint, struct peer_links *peer)
-{
-    uint64_t process = find_duplicate(endpoint, peer);
-    if (process == 0)
-        return;
-    peer->duplicate = process;
-    log_error("two processes run with copies of one data directory, and one is refused",
-              "peer=%016" PRIx64 " raft_addr=%s", peer->address.id, peer->address.text);
-    for (int lane = 0; lane < LANES; lane++)
-        if (peer->links[lane].tunnel != NULL && peer->callers[lane] == process)
-            link_reset(&peer->links[lane]);
-}
-
-/* ---- streams */
 
 /* A flood of pings is dropped in blocks, which is much cheaper than one by one. */
 static void skip_pings(struct evbuffer *input)
@@ -237,35 +153,91 @@ static void report_progress(struct stream *stream)
     stream->pinged = false;
 }
 
+/* The incumbent of the stream's peer, if the stream comes from that process; else NULL. */
+static struct incumbent *incumbent_of(const struct stream *stream)
+{
+    struct peer_links *peer = peer_table_find(stream->peers, stream->sender.expected);
+    if (peer == NULL || stream->sender.process == 0 ||
+        stream->sender.process != peer->address.incumbent.process)
+        return NULL;
+    return &peer->address.incumbent;
+}
+
+static bool is_evicted(const struct stream *stream)
+{
+    const struct peer_links *peer = peer_table_find(stream->peers, stream->sender.expected);
+    return peer != NULL && incumbent_excludes(&peer->address.incumbent, stream->sender.process);
+}
+
+/* A challenge or its answer can be lost with a connection, so each ping repeats an open one. */
+static void note_input(struct stream *stream)
+{
+    struct incumbent *incumbent = incumbent_of(stream);
+    if (incumbent == NULL)
+        return;
+    incumbent->heard_ms = clock_monotonic_ms();
+    if (stream->pinged && incumbent->challenged_ms != 0) {
+        incumbent->must_challenge = true;
+        endpoint_wake(stream->endpoint);
+    }
+}
+
+/* Takes the reference to `body`.  False: the node does not accept the sender any more. */
+static bool take_body(struct stream *stream, struct blob *body)
+{
+    _Static_assert((int)CLAIM_SIZE < (int)ENVELOPE_SIZE, "a claim is recognized by its size");
+    raft_id from;
+    char why[REFUSAL_MAX];
+    if (body->size != CLAIM_SIZE)
+        return body_deliver(stream->endpoint, body, &stream->sender, &from, why) ==
+               VERDICT_ACCEPTED;
+    struct incumbent *incumbent = incumbent_of(stream);
+    struct claim claim = claim_decode(body->data);
+    blob_unref(body);
+    if (incumbent != NULL)
+        incumbent_on_answer(incumbent, &claim);
+    return true;
+}
+
+/* False closes the stream; the peer's next greeting gets the reason. */
 static bool on_input(void *arg, struct evbuffer *input)
 {
     struct stream *stream = arg;
     struct blob *body;
-    raft_id from;
-    char why[REFUSAL_MAX];
     bool invalid = false;
-    if (is_duplicate(peer_table_find(stream->peers, stream->sender.expected), &stream->sender))
+    if (is_evicted(stream))
         return false;
     while ((body = next_body(stream, input, &invalid)) != NULL)
-        if (!take_echo(stream, body) &&
-            body_deliver(stream->endpoint, body, &stream->sender, &from, why) != VERDICT_ACCEPTED)
-            return false; /* the peer's next greeting gets the reason */
+        if (!take_body(stream, body))
+            return false;
     if (invalid)
         return false;
+    note_input(stream);
     report_progress(stream);
     stream->held = evbuffer_get_length(input);
     struct peer_links *peer = peer_table_find(stream->peers, stream->sender.expected);
     if (peer != NULL && stream->held > 0)
         peer->partial_read_ms = clock_monotonic_ms();
-    if (peer != NULL && stream->echoed)
-        refuse_duplicate(stream->endpoint, peer);
     return true;
+}
+
+static bool has_stream(const struct endpoint *endpoint, const struct sender *sender)
+{
+    const struct stream *stream;
+    TAILQ_FOREACH (stream, &endpoint->streams, link)
+        if (stream->sender.expected == sender->expected &&
+            stream->sender.process == sender->process)
+            return true;
+    return false;
 }
 
 static void on_close(void *arg)
 {
     struct stream *stream = arg;
+    struct incumbent *incumbent = incumbent_of(stream);
     TAILQ_REMOVE(&stream->endpoint->streams, stream, link);
+    if (incumbent != NULL && !has_stream(stream->endpoint, &stream->sender))
+        incumbent->heard_ms = 0;
     free(stream);
 }
 
@@ -312,20 +284,58 @@ static struct stream *add_stream(struct endpoint *endpoint, const struct peer_ta
     stream->endpoint = endpoint;
     stream->peers = peers;
     stream->sender = *sender;
-    stream->opened_ms = stream->answered_ms = clock_monotonic_ms();
+    stream->answered_ms = clock_monotonic_ms();
     TAILQ_INSERT_TAIL(&endpoint->streams, stream, link);
+    note_input(stream);
     return stream;
+}
+
+/* ---- one process for each peer (incumbent.h) */
+
+static void send_challenge(struct endpoint *endpoint, const struct incumbent *incumbent)
+{
+    unsigned char bytes[CHALLENGE_ANSWER_SIZE] = { ANSWER_CHALLENGE };
+    struct stream *stream;
+    claim_encode(&incumbent->challenge, bytes + 1);
+    TAILQ_FOREACH (stream, &endpoint->streams, link)
+        if (incumbent_of(stream) == incumbent)
+            answer(stream, bytes, sizeof bytes);
+}
+
+static void evict_predecessor(struct endpoint *endpoint, struct peer_links *peer)
+{
+    struct stream *stream, *next;
+    TAILQ_FOREACH_SAFE (stream, &endpoint->streams, link, next)
+        if (stream->sender.expected == peer->address.id && is_evicted(stream))
+            close_stream(stream);
+    for (int lane = 0; lane < LANES; lane++) {
+        struct link *link = &peer->links[lane];
+        if (link->bev != NULL && incumbent_excludes(&peer->address.incumbent, link->process))
+            link_reset(link);
+    }
+}
+
+void inbound_enforce_incumbents(struct endpoint *endpoint, struct peer_table *peers)
+{
+    for (uint32_t i = 0; i < peers->n; i++) {
+        struct incumbent *incumbent = &peers->at[i]->address.incumbent;
+        if (incumbent->must_evict)
+            evict_predecessor(endpoint, peers->at[i]);
+        if (incumbent->must_challenge)
+            send_challenge(endpoint, incumbent);
+        incumbent->must_evict = incumbent->must_challenge = false;
+    }
 }
 
 /* ---- calling back */
 
-/* The oldest stream that is in use: a second process with the peer's identity came later. */
+/* Asks on the oldest stream that is in use. */
 static void ask_for_call(struct endpoint *endpoint, const struct peer_links *peer, enum lane lane,
                          uint64_t ticket)
 {
     struct stream *stream;
     TAILQ_FOREACH (stream, &endpoint->streams, link) {
-        if (stream->sender.expected == peer->address.id && !is_duplicate(peer, &stream->sender) &&
+        if (stream->sender.expected == peer->address.id && !is_evicted(stream) &&
             strcmp(stream->sender.raft_addr, peer->address.text) == 0 &&
             clock_monotonic_ms() < stream->answered_ms + endpoint->config.response_timeout_ms) {
             answer_with_ticket(stream, ANSWER_CALL + lane, ticket);
@@ -375,26 +385,10 @@ static void adopt_connection(const struct peer_call *call, struct bufferevent *b
     stream->tls_version = call->tls_version;
     bufferevent_setcb(bev, on_called_read, NULL, on_called_event, stream);
     bufferevent_set_timeouts(bev, &(struct timeval){ ms / 1000, ms % 1000 * 1000 }, NULL);
-    challenge_rivals(stream);
     on_called_read(bev, stream); /* what has arrived with the response */
 }
 
 /* ---- requests */
-
-/* A member that moves tells the others in its greeting, and a second process with its identity is
- * noticed when both keep greeting.  That does not work if only one side of the pair can dial.  So
- * the member stays where it is while such a connection stands. */
-static bool is_connected_elsewhere(const struct endpoint *endpoint, const struct peer_links *peer,
-                                   const struct sender *sender)
-{
-    const struct stream *stream;
-    if (sender->raft_addr[0] == '\0' || strcmp(sender->raft_addr, peer->address.text) == 0)
-        return false;
-    TAILQ_FOREACH (stream, &endpoint->streams, link)
-        if (stream->sender.expected == peer->address.id && stream->tunnel == NULL)
-            return true;
-    return peer->links[LANE_CONTROL].tunnel != NULL;
-}
 
 /* A certificate must name the hosts of both the sender's claimed address and its known address, so
  * that no member can impersonate another. */
@@ -410,43 +404,83 @@ static bool certificate_matches(const struct peer_links *peer, struct http_reque
             http_request_matches_host(request, host));
 }
 
-/* The checks that must precede the node's, which believes the sender's address.  False: refused. */
-static bool check_address(struct endpoint *endpoint, const struct peer_table *peers,
-                          struct http_request *request, const struct sender *sender)
+/* Returns false after it has answered the request. */
+static bool check_certificate(struct endpoint *endpoint, const struct peer_links *peer,
+                              struct http_request *request, const struct sender *sender)
+{
+    if (certificate_matches(peer, request, sender))
+        return true;
+    if (log_due(&endpoint->refusal_logged_ms))
+        log_recurring(LOG_LEVEL_WARN, "refused a peer whose certificate does not name its host",
+                      "raft_addr=%s", sender->raft_addr);
+    reply_error(request, 403, "forbidden",
+                "the certificate of this node does not name the host of its raft address");
+    return false;
+}
+
+static void refuse_copy(struct endpoint *endpoint, const struct peer_links *peer,
+                        struct http_request *request, const struct sender *sender)
+{
+    char why[REFUSAL_MAX], claim[CLAIM_TEXT_SIZE];
+    snprintf(why, sizeof why,
+             "%s: another process runs as the member at %s, with a copy of the same data directory",
+             REFUSAL_DUPLICATE, peer->address.text);
+    if (log_due(&endpoint->refusal_logged_ms))
+        log_recurring(
+            LOG_LEVEL_WARN,
+            "two processes run with copies of one data directory, and only one is accepted",
+            "peer=%016" PRIx64 " accepted=%s refused=%s", peer->address.id, peer->address.text,
+            sender->raft_addr);
+    claim_format(&peer->address.incumbent.answer, claim);
+    http_reply(request, 409, "text/plain", &(struct http_header){ RIVAL_HEADER, claim }, 1,
+               slice_text(why));
+}
+
+/* Returns false after it has answered the request. */
+static bool check_incumbent(struct endpoint *endpoint, struct peer_links *peer,
+                            struct http_request *request, const struct sender *sender,
+                            const struct applicant *applicant)
+{
+    enum admission_verdict verdict =
+        incumbent_judge(&peer->address.incumbent, applicant, clock_monotonic_ms(),
+                        endpoint->config.response_timeout_ms);
+    if (verdict == APPLICANT_ADMITTED)
+        return true;
+    if (verdict == APPLICANT_REFUSED)
+        refuse_copy(endpoint, peer, request, sender);
+    else
+        reply_error(request, 503, CONTESTED_CODE,
+                    "another process of the sender may still be connected");
+    endpoint_wake(endpoint);
+    return false;
+}
+
+static struct claim claim_in(const struct http_request *request, const char *header)
+{
+    const char *text = http_request_header(request, header);
+    return claim_parse(slice_text(text != NULL ? text : ""));
+}
+
+/* The checks that must precede the node's, which believes the sender's address.  Fills in
+ * `applicant`.  Returns false after it has answered the request. */
+static bool check_sender(struct endpoint *endpoint, const struct peer_table *peers,
+                         struct http_request *request, const struct sender *sender,
+                         struct applicant *applicant)
 {
     struct envelope envelope;
     const char *error;
-    char why[REFUSAL_MAX];
     if (envelope_decode(http_request_body(request), &envelope, &error) != OK)
-        return true; /* it will be refused */
-    const struct peer_links *peer = peer_table_find(peers, envelope.from);
-    if (!certificate_matches(peer, request, sender)) {
-        if (log_due(&endpoint->refusal_logged_ms))
-            log_recurring(LOG_LEVEL_WARN, "refused a peer whose certificate does not name its host",
-                          "raft_addr=%s", sender->raft_addr);
-        reply_error(request, 403, "forbidden",
-                    "the certificate of this node does not name the host of its raft address");
+        return true; /* body_deliver refuses it, with the reason */
+    struct peer_links *peer = peer_table_find(peers, envelope.from);
+    if (!check_certificate(endpoint, peer, request, sender))
         return false;
-    }
-    if (peer == NULL || envelope.cluster != endpoint->config.cluster)
-        return true;
-    if (is_duplicate(peer, sender))
-        snprintf(why, sizeof why,
-                 "%s: another process runs as the member at %s, with a copy of the same data "
-                 "directory",
-                 REFUSAL_DUPLICATE, peer->address.text);
-    else if (is_connected_elsewhere(endpoint, peer, sender))
-        snprintf(why, sizeof why,
-                 "the member at %s is still connected; if the node at %s runs on a copy of its "
-                 "data directory, stop that node and move the copy aside",
-                 peer->address.text, sender->raft_addr);
-    else
-        return true;
-    if (log_due(&endpoint->refusal_logged_ms))
-        log_recurring(LOG_LEVEL_WARN, "refused a peer", "peer=%016" PRIx64 " why=\"%s\"",
-                      envelope.from, why);
-    http_reply(request, 409, "text/plain", NULL, 0, slice_text(why));
-    return false;
+    struct claim rival = claim_in(request, RIVAL_HEADER);
+    own_claim_on_rival(&endpoint->own, &endpoint->events, envelope.from, &rival);
+    *applicant = (struct applicant){ .process = sender->process,
+                                     .incarnation = raft_incarnation_of(envelope.incarnation),
+                                     .claim = claim_in(request, CLAIM_HEADER) };
+    return peer == NULL || envelope.cluster != endpoint->config.cluster ||
+           check_incumbent(endpoint, peer, request, sender, applicant);
 }
 
 static void open_stream(struct endpoint *endpoint, const struct peer_table *peers,
@@ -460,7 +494,6 @@ static void open_stream(struct endpoint *endpoint, const struct peer_table *peer
         return;
     }
     stream->bev = http_tunnel_connection(stream->tunnel);
-    challenge_rivals(stream);
 }
 
 static void accept_call(struct peer_links *peer, struct http_request *request,
@@ -469,28 +502,31 @@ static void accept_call(struct peer_links *peer, struct http_request *request,
     bool is_bulk = slice_equal(http_request_path(request), slice_text("/raft/bulk"));
     struct link *link = &peer->links[is_bulk ? LANE_BULK : LANE_CONTROL];
     uint64_t ticket;
-    if (link->ticket != 0 && text_read_id(slice_text(text), &ticket) && ticket == link->ticket) {
-        peer->callers[link->lane] = sender->process;
-        link_adopt(link, request);
-    } else {
+    if (link->ticket != 0 && text_read_id(slice_text(text), &ticket) && ticket == link->ticket)
+        link_adopt(link, request, sender->process);
+    else
         reply_error(request, 403, "forbidden", "this node does not expect a call with this ticket");
-    }
 }
 
 static void accept_body(struct endpoint *endpoint, const struct peer_table *peers,
-                        struct http_request *request, const struct sender *sender)
+                        struct http_request *request, const struct sender *sender,
+                        const struct applicant *applicant)
 {
     struct peer_links *peer = peer_table_find(peers, sender->expected);
     const char *upgrade = http_request_header(request, "Upgrade");
     const char *ticket = http_request_header(request, TICKET_HEADER);
     unsigned char envelope[ENVELOPE_SIZE];
+    incumbent_accept(&peer->address.incumbent, applicant);
+    endpoint_wake(endpoint); /* to close the connections of a process that this one replaces */
     for (int i = 0; i < LANES && ticket == NULL; i++)
         link_end_backoff(&peer->links[i]);
     http_request_trust(request);
     if (upgrade == NULL || strcasecmp(upgrade, STREAM_PROTOCOL) != 0) {
+        struct process_headers headers;
+        endpoint_describe_process(endpoint, &headers);
         body_envelope(endpoint, peer->address.id, 0, envelope);
-        http_reply(request, 200, octets, &(struct http_header){ PROCESS_HEADER, endpoint->process },
-                   1, slice_of(envelope, sizeof envelope));
+        http_reply(request, 200, octets, headers.at, headers.n,
+                   slice_of(envelope, sizeof envelope));
     } else if (ticket != NULL) {
         accept_call(peer, request, sender, ticket);
     } else {
@@ -510,7 +546,8 @@ void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
     struct sender sender = { .process = process != NULL ? strtoull(process, NULL, 16) : 0 };
     if (raft_addr != NULL && address_valid(slice_text(raft_addr)))
         snprintf(sender.raft_addr, sizeof sender.raft_addr, "%s", raft_addr);
-    if (!check_address(endpoint, peers, request, &sender))
+    struct applicant applicant = { 0 };
+    if (!check_sender(endpoint, peers, request, &sender, &applicant))
         return;
     struct blob *body = blob_copy(http_request_body(request));
     enum verdict verdict = body_deliver(endpoint, body, &sender, &from, why);
@@ -522,18 +559,15 @@ void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
     else if (peer_table_find(peers, from) == NULL) /* accepted, but without an address */
         reply_error(request, 503, "later", "this node does not know the sender yet");
     else
-        accept_body(endpoint, peers, request, &sender);
+        accept_body(endpoint, peers, request, &sender, &applicant);
 }
 
 /* ---- asking for calls, and making them.  The node that asks repeats its request after each failed
  * dial, so a failed call is not retried here. */
 
-/* While two processes share an identity, its address keeps changing, and neither is asked. */
 static void ask_peer(struct endpoint *endpoint, struct peer_links *peer)
 {
-    uint64_t moved_ms = peer->address.moved_ms, ticket;
-    if (moved_ms != 0 && clock_monotonic_ms() < moved_ms + endpoint->config.response_timeout_ms)
-        return;
+    uint64_t ticket;
     for (int lane = 0; lane < LANES; lane++)
         if ((ticket = link_ticket(&peer->links[lane])) != 0)
             ask_for_call(endpoint, peer, (enum lane)lane, ticket);
@@ -545,7 +579,7 @@ static void on_response(void *arg, const struct http_client_response *response)
     struct peer_call *call = arg;
     call->greeting = NULL;
     if (response->status == 101)
-        adopt_connection(call, response->connection, link_process_of(response));
+        adopt_connection(call, response->connection, greeting_process(response));
     else if (link_next_key(call->link, response, &call->key))
         call->greeting = link_greet(call->link, call->key, call->ticket, on_response, call);
 }

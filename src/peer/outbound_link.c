@@ -12,6 +12,8 @@
  * the peer has opened is replaced in the same way, as soon as the peer's address answers. */
 #include "outbound_link.h"
 
+#include "greeting.h"
+
 #include <holdfast/clock.h>
 #include <holdfast/http.h>
 #include <holdfast/log.h>
@@ -272,52 +274,67 @@ static void on_written(struct bufferevent *bev, void *arg)
 
 /* ---- reading */
 
-/* A peer that asks without reading must not fill the buffer. */
-static void echo(struct link *link, uint64_t ticket)
+/* A peer that sends challenges without reading must not fill the buffer. */
+static void answer_challenge(struct link *link, const struct claim *challenge)
 {
-    uint32_t size = htole32(sizeof ticket);
+    struct endpoint *endpoint = link->endpoint;
     struct evbuffer *out = bufferevent_get_output(link->bev);
-    if (link->state != LINK_OPEN || evbuffer_get_length(out) >= UNWRITTEN_MAX)
+    struct claim claim;
+    own_claim_on_rival(&endpoint->own, &endpoint->events, link->to->id, challenge);
+    if (link->state != LINK_OPEN || evbuffer_get_length(out) >= UNWRITTEN_MAX ||
+        !own_claim_against(&endpoint->own, &endpoint->events, challenge->process, &claim))
         return;
-    require_memory(evbuffer_add(out, &size, sizeof size) == 0 &&
-                   evbuffer_add(out, &ticket, sizeof ticket) == 0);
+    unsigned char body[LENGTH_PREFIX_SIZE + CLAIM_SIZE];
+    little_endian_put(body, CLAIM_SIZE, LENGTH_PREFIX_SIZE);
+    claim_encode(&claim, body + LENGTH_PREFIX_SIZE);
+    require_memory(evbuffer_add(out, body, sizeof body) == 0);
     http_write_now(link->bev);
 }
 
-/* Any byte is a sign of progress. */
+static bool is_call_request(unsigned char type)
+{
+    return type >= ANSWER_CALL && type < ANSWER_CALL + LANES;
+}
+
+/* The size of an answer that begins with this byte. */
+static size_t answer_size(unsigned char type)
+{
+    if (type == ANSWER_CHALLENGE)
+        return CHALLENGE_ANSWER_SIZE;
+    return is_call_request(type) ? TICKET_ANSWER_SIZE : 1;
+}
+
+/* Any byte is a sign of progress.  Of several challenges only the last is answered, so that a flood
+ * of them costs little. */
 static bool read_answers(void *arg, struct evbuffer *in)
 {
     struct link *link = arg;
     size_t at = 0, size = evbuffer_get_length(in);
     const unsigned char *bytes = evbuffer_pullup(in, -1);
-    uint64_t to_echo = 0;
+    struct claim challenge = { 0 };
     require_memory(bytes != NULL || size == 0);
-    while (at < size) {
-        uint64_t ticket;
-        if (bytes[at] == ANSWER_PADDING && link->padded) {
+    for (; at < size && answer_size(bytes[at]) <= size - at; at += answer_size(bytes[at])) {
+        unsigned char type = bytes[at];
+        const unsigned char *content = bytes + at + 1;
+        if (type == ANSWER_RENEW) {
+            link->outdated = true;
+        } else if (type == ANSWER_PADDING && link->padded) {
             link->padded = false;
             path_on_padding(&link->to->path);
+        } else if (type == ANSWER_CHALLENGE) {
+            challenge = claim_decode(content);
+        } else if (is_call_request(type)) {
+            link->to->call_tickets[type - ANSWER_CALL] =
+                little_endian_get(content, sizeof(uint64_t));
+            endpoint_wake(link->endpoint);
         }
-        if (bytes[at] < ANSWER_CALL || bytes[at] == ANSWER_PADDING || bytes[at] > ANSWER_ECHO) {
-            link->outdated |= bytes[at++] == ANSWER_RENEW;
-            continue;
-        }
-        if (size - at < TICKET_ANSWER_SIZE)
-            break;
-        memcpy(&ticket, bytes + at + 1, sizeof ticket);
-        if (bytes[at] == ANSWER_ECHO)
-            to_echo = ticket;
-        else
-            link->to->call_tickets[bytes[at] - ANSWER_CALL] = le64toh(ticket);
-        endpoint_wake(link->endpoint);
-        at += TICKET_ANSWER_SIZE;
     }
     evbuffer_drain(in, at);
     link->pings = 0;
     if (link->state == LINK_RENEWING)
         enter(link, LINK_RENEWING, link->endpoint->config.response_timeout_ms);
-    if (to_echo != 0)
-        echo(link, to_echo);
+    if (challenge.process != 0)
+        answer_challenge(link, &challenge);
     return true;
 }
 
@@ -398,11 +415,15 @@ static void on_refused(struct link *link, const struct blob *body)
     events->on_refused(events->arg, link->to->id, why);
 }
 
-uint64_t link_process_of(const struct http_client_response *response)
+/* False if the process at the peer's address must wait for the incumbent, or is refused. */
+static bool admits(struct link *link, const struct applicant *applicant)
 {
-    static const char name[] = "\r\n" PROCESS_HEADER ":";
-    const char *header = strcasestr(response->head, name);
-    return header != NULL ? strtoull(header + strlen(name), NULL, 16) : 0;
+    if (incumbent_judge(&link->to->incumbent, applicant, clock_monotonic_ms(),
+                        link->endpoint->config.response_timeout_ms) == APPLICANT_ADMITTED)
+        return true;
+    note_failure(link->to, "response", "another process of this member is still connected");
+    ask_for_call(link);
+    return false;
 }
 
 /* Takes over the connection, and hands the peer's envelope to the node. */
@@ -416,12 +437,18 @@ static bool upgrade(struct link *link, const struct http_client_response *respon
     bufferevent_set_max_single_write(link->bev, IO_SIZE);
     bufferevent_setcb(link->bev, on_read, on_written, on_event, link);
     bufferevent_disable(link->bev, EV_WRITE);
-    link->to->process = link_process_of(response);
-    if (body_deliver(link->endpoint, blob_ref(response->body), &sender, &from, why) !=
-        VERDICT_REFUSED)
-        return true;
-    note_failure(link->to, "rejected", why);
-    return false;
+    struct applicant applicant = greeting_applicant(link->endpoint, link->to->id, response);
+    if (!admits(link, &applicant))
+        return false;
+    enum verdict verdict =
+        body_deliver(link->endpoint, blob_ref(response->body), &sender, &from, why);
+    if (verdict == VERDICT_REFUSED) {
+        note_failure(link->to, "rejected", why);
+        return false;
+    }
+    link->process = applicant.process;
+    incumbent_accept(&link->to->incumbent, &applicant);
+    return true;
 }
 
 static void update_hint(struct link *link, const struct http_client_response *response, bool worked)
@@ -467,16 +494,6 @@ static void on_no_response(struct link *link, const struct http_client_response 
     fail_unreachable(link, steps[response->failure], response->why);
 }
 
-/* A node sends an envelope, a refusal in plain text, or an error in its own format. */
-static bool is_from_node(const struct http_client_response *response)
-{
-    struct slice body = blob_slice(response->body);
-    if (response->status == 409)
-        return !slice_has_prefix(body, slice_text("<")) && !slice_has_prefix(body, slice_text("{"));
-    return slice_has_prefix(
-        body, slice_text(response->status <= 200 ? "HOLDFAST" : "{\"error\":{\"code\":\""));
-}
-
 /* A router's page or a proxy's error is a failed dial. */
 static void note_other_server(struct link *link, const struct http_client_response *response,
                               void (*note)(struct address *, const char *, const char *))
@@ -495,6 +512,8 @@ static void on_rejected(struct link *link, const struct http_client_response *re
     struct address *peer = link->to;
     char why[64];
     if (response->status == 409) {
+        struct claim rival = greeting_rival(response);
+        own_claim_on_rival(&link->endpoint->own, &link->endpoint->events, peer->id, &rival);
         on_refused(link, response->body);
     } else if (response->status == 403) {
         note_failure(peer, "tls", "this node's certificate does not name its raft address");
@@ -521,11 +540,14 @@ static void on_response(void *arg, const struct http_client_response *response)
 {
     struct link *link = arg;
     link->greeting = NULL;
+    link->to->was_greeted = true;
+    link->to->contests_this_process =
+        response->failure == HTTP_CLIENT_OK && greeting_is_contested(response);
     if (response->failure != HTTP_CLIENT_OK) {
         on_no_response(link, response);
         return;
     }
-    if (!is_from_node(response)) {
+    if (!greeting_is_answered_by_node(response)) {
         note_other_server(link, response, note_unreachable);
         ask_for_call(link);
         fail(link);
@@ -553,13 +575,10 @@ static struct http_client *post_envelope(struct link *link, unsigned key, const 
                                          http_client_fn *done, void *arg)
 {
     struct endpoint *endpoint = link->endpoint;
-    char headers[ADDRESS_MAX + 256];
+    char headers[GREETING_HEADERS_MAX];
     unsigned char envelope[ENVELOPE_SIZE];
     body_envelope(endpoint, link->to->id, 0, envelope);
-    snprintf(headers, sizeof headers,
-             "Content-Type: application/octet-stream\r\n%s" RAFT_ADDR_HEADER
-             ": %s\r\n" PROCESS_HEADER ": %s\r\n",
-             upgrade, endpoint->raft_addr, endpoint->process);
+    greeting_write_headers(endpoint, upgrade, &link->to->incumbent.answer, headers);
     struct http_client_request request = request_on(link);
     request.key = key;
     request.path = link->lane == LANE_CONTROL ? "/raft/control" : "/raft/bulk";
@@ -604,7 +623,7 @@ uint64_t link_ticket(struct link *link)
     return link->ticket;
 }
 
-void link_adopt(struct link *link, struct http_request *request)
+void link_adopt(struct link *link, struct http_request *request, uint64_t process)
 {
     struct http_tunnel_events events = { read_answers, on_tunnel_closed, link, on_written };
     disconnect(link);
@@ -613,26 +632,29 @@ void link_adopt(struct link *link, struct http_request *request)
         return;
     link->bev = http_tunnel_connection(link->tunnel);
     link->tls_version = endpoint_tls_version(link->endpoint);
+    link->process = process;
     link->one_way = true;
     link->full_segments = false;
     note_reachable(link);
     become_open(link);
 }
 
-/* Any node's response ends the use of the peer's connection; the next greeting shows which. */
+/* Any node's response ends the use of the peer's connection; the next greeting shows which node it
+ * is.  Only a copy of the incumbent does not get the link. */
 static void on_probed(void *arg, const struct http_client_response *response)
 {
     struct link *link = arg;
     link->probe = NULL;
     update_hint(link, response, response->status == 200);
-    if (response->status == 200)
-        link->to->process = link_process_of(response);
-    if (response->failure != HTTP_CLIENT_OK)
+    if (response->failure != HTTP_CLIENT_OK) {
         note_failure(link->to, steps[response->failure], response->why);
-    else if (!is_from_node(response))
+    } else if (!greeting_is_answered_by_node(response)) {
         note_other_server(link, response, note_failure);
-    else
-        link->one_way = false;
+    } else {
+        struct applicant applicant = greeting_applicant(link->endpoint, link->to->id, response);
+        if (admits(link, &applicant))
+            link->one_way = false;
+    }
 }
 
 /* ---- scheduling */
@@ -687,9 +709,11 @@ void link_flush(struct link *link)
 {
     if (!link->endpoint->started)
         return;
-    if (link->state == LINK_CLOSED && (link->queue.n > 0 || is_on_trial(link))) {
+    /* Greetings carry the claims that end a contest, so they continue without frames to send. */
+    bool must_greet = link->lane == LANE_CONTROL && link->to->contests_this_process;
+    if (link->state == LINK_CLOSED && (link->queue.n > 0 || is_on_trial(link) || must_greet)) {
         connect_link(link);
-    } else if (link->state == LINK_OPEN && link->queue.n > 0) {
+    } else if (link->state == LINK_OPEN && link->queue.n > 0 && link->endpoint->may_send) {
         struct timeval delay = { link->linger_ms / 1000, link->linger_ms % 1000 * 1000 };
         if (link->linger_ms == 0 || link->urgent || link->queue.bytes >= LINGER_BYTES)
             send_queued(link);

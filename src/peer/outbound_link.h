@@ -11,6 +11,7 @@
 #define PEER_OUTBOUND_LINK_H
 
 #include "frame_body.h"
+#include "incumbent.h"
 #include "path_check.h"
 
 #include <holdfast/http_client.h>
@@ -33,6 +34,7 @@ struct link {
     struct http_client *greeting; /* CONNECTING */
     struct bufferevent *bev;      /* OPEN and RENEWING */
     struct http_tunnel *tunnel;   /* owns `bev` if the peer has called back */
+    uint64_t process;             /* of the peer, at the other end of `bev` */
     struct http_client *probe;    /* tests meanwhile whether the peer can be dialled */
     uint64_t ticket;              /* that a call back must present; 0: none is wanted */
     bool one_way;                 /* the peer has called back, and no dial has worked since */
@@ -65,8 +67,10 @@ struct address {
     bool reachable;              /* as last logged */
     char logged_why[sizeof((struct link_failure *)0)->why];
     uint64_t unreachable_logged_ms, refused_logged_ms;
-    uint64_t moved_ms; /* when `text` replaced another address; 0: never */
-    uint64_t process;  /* that has last answered at the address; 0: none */
+    struct incumbent incumbent;
+    bool was_greeted; /* a greeting has ended, with or without a response */
+    /* By its last response, the peer talks to another process with this node's id. */
+    bool contests_this_process;
     /* For inbound.c, which clears them: */
     bool needs_call;              /* this node should ask the peer to call back */
     uint64_t call_tickets[LANES]; /* the peer has asked this node to; 0: it has not */
@@ -93,11 +97,9 @@ struct http_client *link_greet(struct link *link, unsigned key, uint64_t ticket,
 /* True: the greeting has failed, and should be repeated with the next key, now in `key`. */
 bool link_next_key(const struct link *link, const struct http_client_response *response,
                    unsigned *key);
-/* The process that has sent a response; 0: unknown. */
-uint64_t link_process_of(const struct http_client_response *response);
 /* The ticket with which the peer may call back; 0 while the link has a connection. */
 uint64_t link_ticket(struct link *link);
 /* Answers a call back that has presented the link's ticket, and sends on its connection. */
-void link_adopt(struct link *link, struct http_request *request);
+void link_adopt(struct link *link, struct http_request *request, uint64_t process);
 
 #endif

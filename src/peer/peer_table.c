@@ -3,7 +3,6 @@
 #include "peer_table.h"
 
 #include <holdfast/address.h>
-#include <holdfast/clock.h>
 #include <holdfast/http.h>
 #include <holdfast/log.h>
 #include <holdfast/panic.h>
@@ -46,12 +45,10 @@ void peer_table_set(struct peer_table *peers, struct endpoint *endpoint, raft_id
         peer = add(peers, endpoint, id);
     else if (strcmp(peer->address.text, text) == 0)
         return;
-    else
-        peer->address.moved_ms = clock_monotonic_ms();
     snprintf(peer->address.text, sizeof peer->address.text, "%s", text);
     memcpy(peer->address.host, host, sizeof host);
     peer->address.hint = (struct http_client_hint){ 0 };
-    peer->address.process = 0;
+    peer->address.contests_this_process = false;
     peer->address.failure = (struct link_failure){ 0 };
     for (int i = 0; i < LANES; i++) {
         http_client_cancel(peer->calls[i].greeting);

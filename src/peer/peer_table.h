@@ -17,8 +17,6 @@ struct peer_links {
     struct address address;
     struct link links[LANES];
     struct peer_call calls[LANES];
-    uint64_t callers[LANES];  /* the process that has last called back for each link */
-    uint64_t duplicate;       /* a second process with its identity, which is refused; 0: none */
     uint64_t partial_read_ms; /* when a part of a body last arrived from it; 0: never */
     struct peer_links *next_gone;
 };

@@ -3,6 +3,7 @@
 #include "transport.h"
 
 #include "inbound.h"
+#include "start_hold.h"
 
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
@@ -39,6 +40,8 @@ static void on_iteration_end(evutil_socket_t fd, short what, void *arg)
     const struct network_events *events = &transport->endpoint.events;
     (void)fd, (void)what;
     peer_table_free_gone(&transport->peers);
+    inbound_enforce_incumbents(&transport->endpoint, &transport->peers);
+    start_hold_check(&transport->endpoint, &transport->peers);
     for (uint32_t i = 0; i < transport->peers.n; i++) {
         for (int lane = 0; lane < LANES; lane++) {
             struct link *link = &transport->peers.at[i]->links[lane];
@@ -150,9 +153,7 @@ enum err transport_new(struct event_base *base, const struct transport_config *c
         .tls = config->tls,
     };
     struct endpoint *endpoint = &transport->endpoint;
-    uint64_t process;
-    random_bytes(&process, sizeof process);
-    snprintf(endpoint->process, sizeof endpoint->process, "%016" PRIx64, process | 1);
+    own_claim_init(&endpoint->own);
     transport->network.ops = &ops;
     endpoint->config = *config;
     endpoint->base = base;
@@ -184,6 +185,7 @@ void transport_start(struct transport *transport, const struct network_events *e
     ASSERT(!transport->endpoint.started);
     transport->endpoint.events = *events;
     transport->endpoint.started = true;
+    transport->endpoint.started_ms = clock_monotonic_ms();
     http_server_resume(transport->server);
     endpoint_wake(&transport->endpoint);
 }

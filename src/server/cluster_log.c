@@ -75,6 +75,20 @@ static void on_refused(void *arg, raft_id peer, const char *why)
     process->events.on_refused(process->events.arg, peer, why);
 }
 
+static bool get_standing(void *arg, struct standing *out)
+{
+    struct process *process = arg;
+    return node_exists(process) && process->events.get_standing(process->events.arg, out);
+}
+
+static void on_outranked(void *arg, raft_id peer)
+{
+    struct process *process = arg;
+    process->refused_by = peer;
+    if (node_exists(process))
+        process->events.on_outranked(process->events.arg, peer);
+}
+
 struct network_events cluster_log_events(struct process *process)
 {
     process->events = node_network_events(process->node);
@@ -82,6 +96,8 @@ struct network_events cluster_log_events(struct process *process)
                                     .on_unreachable = on_unreachable,
                                     .on_unsent = on_unsent,
                                     .on_refused = on_refused,
+                                    .get_standing = get_standing,
+                                    .on_outranked = on_outranked,
                                     .arg = process };
 }
 

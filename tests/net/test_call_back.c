@@ -13,7 +13,7 @@
 #define CLOSED "127.0.0.1:1"
 
 /* `hidden` can dial `open`, but advertises an address at which nothing listens. */
-static struct node *const open_node = &nodes[0], hidden, twin;
+static struct node *const open_node = &nodes[0], hidden;
 
 static struct link *link_to_hidden(enum lane lane)
 {
@@ -51,7 +51,6 @@ static void setup(void)
 static void teardown(void)
 {
     stop(&hidden);
-    stop(&twin);
     peers_teardown();
 }
 
@@ -150,128 +149,6 @@ START_TEST(a_peer_that_calls_back_and_falls_silent_is_given_up)
 }
 END_TEST
 
-/* Nothing listens at the port, and the kernel gives it to no other socket.  A node can bind it. */
-static int reserve_port(uint16_t *port)
-{
-    struct sockaddr_in address = { .sin_family = AF_INET, .sin_addr = { htonl(INADDR_LOOPBACK) } };
-    int fd = socket(AF_INET, SOCK_STREAM, 0);
-    ck_assert_int_eq(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){ 1 }, sizeof(int)), 0);
-    ck_assert_int_eq(bind(fd, (struct sockaddr *)&address, sizeof address), 0);
-    ck_assert_int_eq(getsockname(fd, (struct sockaddr *)&address, &(socklen_t){ sizeof address }), 0);
-    *port = ntohs(address.sin_port);
-    return fd;
-}
-
-/* Like a node, it keeps sending. */
-static bool is_refused(void *arg)
-{
-    struct node *node = arg;
-    if (peer_table_find(&node->transport->peers, open_node->id)->links[LANE_CONTROL].queue.n == 0)
-        send_text(node, open_node, LANE_CONTROL, false, "report");
-    return node->refused > 0;
-}
-
-static void wait_refused_as_duplicate(struct node *node)
-{
-    ck_assert(tool_wait(base, is_refused, node, WAIT_MS));
-    ck_assert_ptr_eq(strstr(node->why, REFUSAL_DUPLICATE), node->why);
-}
-
-/* The twin advertises the member's address, and is called back while the member is down. */
-START_TEST(the_node_at_the_address_takes_the_link_from_one_that_calls_back)
-{
-    char address[32];
-    uint16_t port;
-    int reserved = reserve_port(&port);
-    snprintf(address, sizeof address, "127.0.0.1:%u", port);
-    set_peer_address(open_node, &hidden, "127.0.0.1", port);
-    start_hidden(&twin, address, 0);
-    greet(&twin);
-    ck_assert(tool_wait(base, is_called_back, &twin, WAIT_MS));
-
-    start_hidden(&hidden, address, port);
-    close(reserved);
-    ck_assert(tool_wait(base, has_received, &hidden, WAIT_MS));
-    ck_assert_ptr_null(link_to_hidden(LANE_CONTROL)->tunnel);
-    greet(&hidden);
-    wait_refused_as_duplicate(&twin);
-    twin.frames = hidden.frames = 0;
-    ck_assert(tool_wait(base, has_received, &hidden, WAIT_MS));
-    ck_assert_uint_eq(twin.frames + hidden.refused, 0);
-}
-END_TEST
-
-START_TEST(of_two_hidden_processes_the_first_is_asked_and_the_second_refused)
-{
-    set_peer_address(open_node, &hidden, "127.0.0.1", 1);
-    start_hidden(&hidden, CLOSED, 0);
-    greet(&hidden);
-    start_hidden(&twin, CLOSED, 0);
-    greet(&twin);
-    ck_assert(tool_wait(base, is_called_back, &hidden, WAIT_MS));
-    wait_refused_as_duplicate(&twin);
-    ck_assert_uint_eq(twin.frames + hidden.refused, 0);
-
-    /* It does not take over when the first is gone, but a new process does. */
-    stop(&hidden);
-    twin.refused = 0;
-    wait_refused_as_duplicate(&twin);
-    start_hidden(&hidden, CLOSED, 0);
-    greet(&hidden);
-    ck_assert(tool_wait(base, is_called_back, &hidden, WAIT_MS));
-    ck_assert_uint_eq(twin.frames, 0);
-}
-END_TEST
-
-/* The test plays a proxy that still delivers what the dead process has sent: pings, and the echo of
- * an earlier ticket.  That lasts for two timeouts. */
-START_TEST(a_restart_is_no_duplicate_while_the_old_stream_delivers)
-{
-    static const unsigned char late[] = { 0, 0, 0, 0, 8, 0, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8 };
-    set_peer_address(open_node, &hidden, "127.0.0.1", 1);
-    int old = forge_greeting("/raft/control",
-                             RAFT_ADDR_HEADER ": " CLOSED "\r\n" PROCESS_HEADER ": 1\r\n", 101);
-    start_hidden(&hidden, CLOSED, 0);
-    greet(&hidden);
-    for (uint64_t end_ms = clock_monotonic_ms() + 3000; clock_monotonic_ms() < end_ms;) {
-        ck_assert(tool_send(base, old, late, sizeof late));
-        tool_turn(base, 50);
-        greet(&hidden);
-    }
-    ck_assert_uint_eq(peer_table_find(&open_node->transport->peers, hidden.id)->duplicate, 0);
-    ck_assert(tool_wait(base, is_called_back, &hidden, WAIT_MS));
-    close(old);
-}
-END_TEST
-
-/* The address of a member with a running copy changes more often than that. */
-START_TEST(a_new_address_must_last_before_its_node_is_asked)
-{
-    uint64_t start = clock_monotonic_ms();
-    set_peer_address(open_node, &hidden, "127.0.0.1", 2);
-    connect_hidden();
-    ck_assert_uint_ge(clock_monotonic_ms() - start, 1500);
-}
-END_TEST
-
-START_TEST(neither_side_of_a_call_back_can_be_moved_by_a_copy)
-{
-    connect_hidden();
-    start_hidden(&twin, "127.0.0.1:2", 0);
-    send_text(&twin, open_node, LANE_CONTROL, false, "moved");
-    WAIT(twin.refused, 1);
-    ck_assert_ptr_nonnull(strstr(twin.why, "the member at " CLOSED " is still connected"));
-
-    stop(&twin);
-    twin = (struct node){ .id = open_node->id, .advertised = "127.0.0.1:2" };
-    node_open(&twin, 0);
-    set_peer_address(&twin, &hidden, "127.0.0.1", hidden.port);
-    node_start(&twin);
-    send_text(&twin, &hidden, LANE_CONTROL, false, "moved");
-    WAIT(twin.refused, 1);
-}
-END_TEST
-
 /* A refusal can stop a node, so it must come from the address that the node has dialled. */
 START_TEST(a_refusal_does_not_arrive_through_a_call_back)
 {
@@ -310,7 +187,7 @@ static void upgrade(int fd)
 /* The test plays the peer that asks. */
 START_TEST(hostile_requests_for_calls_cause_one_call_at_a_time)
 {
-    static const unsigned char request[] = { 0, 200, ANSWER_ECHO + 1, ANSWER_CALL + LANE_BULK, 8, 7, 6, 5, 4, 3, 2, 1 };
+    static const unsigned char request[] = { 0, 200, ANSWER_CHALLENGE + 1, ANSWER_CALL + LANE_BULK, 8, 7, 6, 5, 4, 3, 2, 1 };
     static const char *const endings[] = { "\xff\xff\xff\xff", "\x03\x00\x00\x00xyz", "\x10" };
     unsigned char flood[1000 * sizeof request];
     char got[64];
@@ -500,11 +377,6 @@ int main(void)
     tcase_add_test(tcase, large_frames_and_replies_travel_on_a_call_back);
     tcase_add_test(tcase, a_ticket_is_valid_once_and_for_one_lane);
     tcase_add_test(tcase, a_peer_that_calls_back_and_falls_silent_is_given_up);
-    tcase_add_test(tcase, the_node_at_the_address_takes_the_link_from_one_that_calls_back);
-    tcase_add_test(tcase, of_two_hidden_processes_the_first_is_asked_and_the_second_refused);
-    tcase_add_test(tcase, a_restart_is_no_duplicate_while_the_old_stream_delivers);
-    tcase_add_test(tcase, a_new_address_must_last_before_its_node_is_asked);
-    tcase_add_test(tcase, neither_side_of_a_call_back_can_be_moved_by_a_copy);
     tcase_add_test(tcase, a_refusal_does_not_arrive_through_a_call_back);
     tcase_add_loop_test(tcase, hostile_requests_for_calls_cause_one_call_at_a_time, 0, 3);
     tcase_add_loop_test(tcase, another_program_at_the_address_is_a_failed_dial, 0, 3);

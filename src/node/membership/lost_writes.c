@@ -18,14 +18,14 @@
 #include <sha256.h>
 #include <stdio.h>
 
-static const char ROW[] = "lost_writes", KEY_ROW[] = "receipt_key";
+static const char ROW[] = "lost_writes";
 
 /* ---- receipts.  With each acknowledgement the leader gets the term, the index, and a proof: their
  * SHA-256 hash with a secret key from the log's meta rows.  Only this data directory can compute
  * it, so no peer can make a node believe that it has lost writes. */
 
 struct receipts {
-    unsigned char key[RECEIPT_KEY_SIZE];
+    unsigned char key[DIRECTORY_KEY_SIZE];
     bool ready;                   /* the key is durable */
     struct raft_position highest; /* stored at the start, or acknowledged since */
 };
@@ -36,13 +36,19 @@ void lost_start(struct node *node)
     node->receipts->highest = raft_last_position(node->raft);
 }
 
+bool lost_directory_key(const struct node *node, unsigned char key[DIRECTORY_KEY_SIZE])
+{
+    memcpy(key, node->receipts->key, DIRECTORY_KEY_SIZE);
+    return node->receipts->ready;
+}
+
 static uint64_t proof(const struct node *node, raft_term term, raft_index index)
 {
     unsigned char digest[SHA256_DIGEST_LENGTH];
     uint64_t numbers[2] = { term, index }, out;
     SHA256_CTX sha256;
     SHA256_Init(&sha256);
-    SHA256_Update(&sha256, node->receipts->key, RECEIPT_KEY_SIZE);
+    SHA256_Update(&sha256, node->receipts->key, DIRECTORY_KEY_SIZE);
     SHA256_Update(&sha256, (const unsigned char *)numbers, sizeof numbers);
     SHA256_Final(digest, &sha256);
     memcpy(&out, digest, sizeof out);
@@ -90,13 +96,13 @@ void lost_load(struct node *node)
     char text[META_TEXT_MAX];
     if (node->log->ops->meta_get(node->log, ROW, text) == OK)
         stop(node, text);
-    if (node->log->ops->meta_get(node->log, KEY_ROW, text) == OK &&
-        hex_decode(slice_text(text), node->receipts->key, RECEIPT_KEY_SIZE)) {
+    if (node->log->ops->meta_get(node->log, DIRECTORY_KEY_ROW, text) == OK &&
+        hex_decode(slice_text(text), node->receipts->key, DIRECTORY_KEY_SIZE)) {
         node->receipts->ready = true;
         return;
     }
-    hex_encode(slice_of(node->config.secret, RECEIPT_KEY_SIZE), text);
-    log_writer_save_row(node, KEY_ROW, text);
+    hex_encode(slice_of(node->config.secret, DIRECTORY_KEY_SIZE), text);
+    log_writer_save_row(node, DIRECTORY_KEY_ROW, text);
 }
 
 /* A later leader holds all that was committed before it (§5.4.3): so one of the two has lost
@@ -179,6 +185,7 @@ void lost_saved(struct node *node, const struct log_job *job)
     const char *text = log_writer_saved_row(job, ROW);
     if (text != NULL)
         stop(node, text);
-    if ((text = log_writer_saved_row(job, KEY_ROW)) != NULL)
-        node->receipts->ready = hex_decode(slice_text(text), node->receipts->key, RECEIPT_KEY_SIZE);
+    if ((text = log_writer_saved_row(job, DIRECTORY_KEY_ROW)) != NULL)
+        node->receipts->ready =
+            hex_decode(slice_text(text), node->receipts->key, DIRECTORY_KEY_SIZE);
 }

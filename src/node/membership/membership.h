@@ -55,12 +55,14 @@ uint64_t promotion_deadline(const struct node *node);
 enum verdict identity_check(struct node *node, const struct envelope *envelope, char *why);
 
 /* Interprets a peer's refusal `*why`.  For REMOVED, advances `*why` to the reason. */
-enum identity_of_self { IDENTITY_FINE, IDENTITY_REPLACED, IDENTITY_DUPLICATE, IDENTITY_REMOVED };
+enum identity_of_self { IDENTITY_FINE, IDENTITY_REPLACED, IDENTITY_REMOVED };
 enum identity_of_self identity_refused(const struct node *node, raft_id by, const char **why);
 
 /* ---- lost_writes.c: this node has lost writes that it had acknowledged */
 
 void lost_start(struct node *node);
+/* Copies the data directory's secret key.  False: the key is not durable yet. */
+bool lost_directory_key(const struct node *node, unsigned char key[DIRECTORY_KEY_SIZE]);
 void receipt_send(struct node *node, const struct raft_msg *reply); /* with an acknowledgement */
 void lost_load(struct node *node); /* stops if an earlier run recorded a loss */
 void lost_saved(struct node *node, const struct log_job *job);

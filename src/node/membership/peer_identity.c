@@ -239,12 +239,6 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
     }
     if (envelope->raft_addr != NULL)
         peers_note_address(node, peer, envelope->raft_addr);
-    if (peers_runs_twice(peer, peer->last_ms)) {
-        snprintf(why, REFUSAL_MAX,
-                 "this node is running twice, on copies of one data directory: stop one and move "
-                 "its directory aside");
-        return VERDICT_REFUSED;
-    }
     peer->last_contact_ms = peer->last_ms;
     return VERDICT_ACCEPTED;
 }
@@ -279,9 +273,6 @@ static bool begins_with(const char *why, const char *word)
 enum identity_of_self identity_refused(const struct node *node, raft_id by, const char **why)
 {
     struct peer *peer = peers_find(node, by);
-    /* One member is enough: if two refused different processes, each would keep a majority. */
-    if (peer != NULL && peer->member && begins_with(*why, REFUSAL_DUPLICATE))
-        return IDENTITY_DUPLICATE;
     bool removed = begins_with(*why, REMOVED), replaced = begins_with(*why, REPLACED);
     if (peer != NULL && (removed || replaced))
         peer->refused_ms = node_now(node);

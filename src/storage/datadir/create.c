@@ -13,6 +13,8 @@
 #include "../snapshot/state_stream.h"
 #include "datadir.h"
 
+#include <holdfast/clock.h>
+#include <holdfast/hex.h>
 #include <holdfast/progress.h>
 #include <holdfast/text.h>
 #include <holdfast/verify.h>
@@ -27,6 +29,17 @@ static void put_rows(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *r
         lmdb_txn_put_meta(txn, dbi, &rows[i]);
 }
 
+/* The key is written with the directory, so that a copy which was made before the node's first
+ * start has it too, and is recognized as a copy. */
+static void write_directory_key(struct lmdb_txn *txn, MDB_dbi meta)
+{
+    unsigned char key[DIRECTORY_KEY_SIZE];
+    struct meta_put row = { .key = DIRECTORY_KEY_ROW };
+    random_bytes(key, sizeof key);
+    hex_encode(slice_of(key, sizeof key), row.text);
+    lmdb_txn_put_meta(txn, meta, &row);
+}
+
 static void write_log(struct lmdb_txn *txn, const struct creation *creation)
 {
     struct meta_put rows[IDENTITY_ROWS + VOTE_ROWS], base[BASE_ROWS];
@@ -36,6 +49,7 @@ static void write_log(struct lmdb_txn *txn, const struct creation *creation)
     MDB_dbi entries = lmdb_txn_database(txn, "log", MDB_CREATE);
     MDB_dbi meta = lmdb_txn_database(txn, "meta", MDB_CREATE);
     put_rows(txn, meta, rows, IDENTITY_ROWS + VOTE_ROWS);
+    write_directory_key(txn, meta);
     if (creation->info.index > 0)
         put_rows(txn, meta, base, BASE_ROWS);
     if (creation->identity->witness) {

@@ -1,7 +1,5 @@
 #!/usr/bin/env python3
 """Disks are lost, or replaced by old copies, at the moments when that could lose a write."""
-import contextlib
-import http.client
 import os
 import re
 import shutil
@@ -158,44 +156,6 @@ class LostDisk(unittest.TestCase):
         shutil.rmtree(node.data)
         node.launch([PROGRAM, "server", *flags])
         self.assertEqual(node.process.wait(20 * PATIENCE), 77)
-
-    def test_a_cloned_node_does_not_count_towards_the_quorum(self):
-        """Any new entry, even that of an election, would expose the copy as old before it meets the original."""
-        with Cluster(3, environment=PATIENT) as cluster:
-            leader, original, lagging = settle(cluster)
-            self.assertEqual(original.stop(), 0)
-            clone = Node(cluster, original.name, cluster.ports.take(), cluster.ports.take())
-            folder = os.path.join(cluster.directory, "copy")
-            shutil.copytree(original.data, os.path.join(folder, original.name))
-            original.start()
-            cluster.wait_applied()
-            clone.log_path += ".twin"
-            clone.launch([PROGRAM, "server", f"--id={clone.name}", f"--raft-addr={clone.raft_addr}",
-                         f"--http-addr={clone.http_addr}", f"--data-dir={folder}", f"--join={leader.raft_addr}"])
-            try:
-                wait_for("the clone is detected", lambda: "two processes run with copies" in leader.log()
-                         or not original.running())
-                if not original.running(): # the copy was quicker, and has acknowledged what the original lacks
-                    self.assertEqual(original.process.wait(), 77)
-                    original.process.ended_by_us = True
-                    wait_for("the copy alone is the member", lambda: accepts_write(leader, "W"))
-                    return
-                lagging.kill() # now each write would need one of the two
-                self.assertNotEqual(leader.put("W", b"1", query="?timeout=1s").status, 200)
-                lagging.start()
-            finally:
-                clone.kill()
-            wait_for("writes are accepted again", lambda: accepts_write(leader, "W"))
-
-            def serves():
-                with contextlib.suppress(OSError, http.client.HTTPException):
-                    return original.get("W").status == 200
-                return False
-            wait_for("the original serves, or has ended", lambda: serves() or not original.running())
-            if not original.running(): # as above, but it learns of the copy's acknowledgement only now
-                original.process.ended_by_us = True
-                self.assertEqual(original.process.wait(), 77)
-                self.assertIn("was acknowledged here", original.log())
 
     def test_a_restored_old_directory_is_detected_when_the_newer_replica_returns(self):
         with Cluster(3, "--flush-interval=200ms") as cluster:

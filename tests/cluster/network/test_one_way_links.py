@@ -129,24 +129,6 @@ class OneWay(unittest.TestCase):
     def test_a_witness_that_can_only_be_dialled(self):
         self.check_witness(lambda nodes, witness: [(witness, nodes)])
 
-    def test_a_copy_that_claims_the_address_of_a_running_member_stops(self):
-        with Cluster(3, environment=PATIENT) as cluster:
-            leader, original, _ = settle(cluster)
-            self.assertEqual(original.stop(), 0)
-            folder = os.path.join(cluster.directory, "copy")
-            shutil.copytree(original.data, os.path.join(folder, original.name))
-            original.start()
-            self.check_serves(cluster.wait_ready())
-            copy = Node(cluster, original.name, cluster.ports.take(), original.raft_port)
-            copy.log_path += ".copy"
-            copy.start(f"--data-dir={folder}", f"--raft-listen=127.0.0.1:{cluster.ports.take()}")
-            self.addCleanup(copy.kill)
-            self.assertEqual(copy.process.wait(30 * PATIENCE), 77)
-            self.assertIn(f"another process runs as the member at {original.raft_addr}", copy.log())
-            self.assertNotIn("--replace", copy.log())
-            self.check_serves(original)
-            self.check_serves(leader)
-
     def test_doctor_explains_a_wiped_member_that_can_only_be_dialled(self):
         cluster = new_cluster(3, "none")
         wiped, *others = cluster.nodes

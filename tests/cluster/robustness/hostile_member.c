@@ -153,6 +153,12 @@ static struct event *add_timer(struct program *p, event_callback_fn fn, short fl
     return event;
 }
 
+static bool has_no_standing(void *arg, struct standing *out)
+{
+    (void)arg, (void)out;
+    return false;
+}
+
 int main(int argc, char **argv)
 {
     static struct program p;
@@ -177,7 +183,7 @@ int main(int argc, char **argv)
     add_peers(&p, &own, strtoull(argv[3], NULL, 10));
     p.hostile.lies = lies;
     struct network_events events = { .on_body = on_body, .on_unreachable = on_unreachable,
-                                     .on_refused = on_refused, .arg = &p };
+                                     .on_refused = on_refused, .get_standing = has_no_standing, .arg = &p };
     transport_start(transport, &events);
     struct event *tick = add_timer(&p, on_tick, EV_PERSIST, TICK_US);
     struct event *end = add_timer(&p, on_end, 0, strtol(argv[2], NULL, 10) * 1000000);

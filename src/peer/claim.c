@@ -1,0 +1,81 @@
+/* claim.c - encodes, signs and ranks claims.  claim.h explains what they are for. */
+#include "claim.h"
+
+#include <holdfast/hex.h>
+
+#include <sha256.h>
+
+enum { FIELD_SIZE = sizeof(uint64_t), FIELDS = CLAIM_SIZE / FIELD_SIZE };
+
+void claim_encode(const struct claim *claim, unsigned char out[CLAIM_SIZE])
+{
+    const uint64_t fields[FIELDS] = { claim->process, claim->started_ms, claim->term,
+                                      claim->commit,  claim->rival,      claim->signature };
+    for (size_t i = 0; i < FIELDS; i++)
+        little_endian_put(out + i * FIELD_SIZE, fields[i], FIELD_SIZE);
+}
+
+struct claim claim_decode(const unsigned char bytes[CLAIM_SIZE])
+{
+    uint64_t fields[FIELDS];
+    for (size_t i = 0; i < FIELDS; i++)
+        fields[i] = little_endian_get(bytes + i * FIELD_SIZE, FIELD_SIZE);
+    return (struct claim){ .process = fields[0],
+                           .started_ms = fields[1],
+                           .term = fields[2],
+                           .commit = fields[3],
+                           .rival = fields[4],
+                           .signature = fields[5] };
+}
+
+void claim_format(const struct claim *claim, char out[CLAIM_TEXT_SIZE])
+{
+    unsigned char bytes[CLAIM_SIZE];
+    claim_encode(claim, bytes);
+    hex_encode(slice_of(bytes, sizeof bytes), out);
+}
+
+struct claim claim_parse(struct slice text)
+{
+    unsigned char bytes[CLAIM_SIZE];
+    return hex_decode(text, bytes, sizeof bytes) ? claim_decode(bytes) : (struct claim){ 0 };
+}
+
+/* The first 8 bytes of the SHA-256 of the key and the fields before the signature.  Receipts
+ * (src/node/membership/lost_writes.c) are signed with the same key, but have another length, so
+ * neither can pass for the other. */
+static uint64_t signature_of(const struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE])
+{
+    unsigned char bytes[CLAIM_SIZE], digest[SHA256_DIGEST_LENGTH];
+    SHA256_CTX sha256;
+    claim_encode(claim, bytes);
+    SHA256_Init(&sha256);
+    SHA256_Update(&sha256, key, DIRECTORY_KEY_SIZE);
+    SHA256_Update(&sha256, bytes, CLAIM_SIZE - sizeof claim->signature);
+    SHA256_Final(digest, &sha256);
+    return little_endian_get(digest, sizeof claim->signature);
+}
+
+void claim_sign(struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE])
+{
+    claim->signature = signature_of(claim, key);
+}
+
+bool claim_proves_copy(const struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE],
+                       uint64_t own)
+{
+    /* A peer can make a process sign a claim against its own number, and send that claim back. */
+    bool is_reflected = claim->process == own;
+    return claim->rival == own && !is_reflected && claim->signature == signature_of(claim, key);
+}
+
+bool claim_outranks(const struct claim *a, const struct claim *b)
+{
+    if (a->term != b->term)
+        return a->term > b->term;
+    if (a->commit != b->commit)
+        return a->commit > b->commit;
+    if (a->started_ms != b->started_ms)
+        return a->started_ms < b->started_ms;
+    return a->process < b->process;
+}

@@ -1,0 +1,88 @@
+/* greeting.c - the text of greetings, and of the responses to them. */
+#include "greeting.h"
+
+#include <holdfast/text.h>
+
+#include <stdio.h>
+#include <string.h>
+
+#define ERROR_START "{\"error\":{\"code\":\""
+
+static void add_header(char headers[GREETING_HEADERS_MAX], const char *name, const char *value)
+{
+    size_t used = strlen(headers);
+    snprintf(headers + used, GREETING_HEADERS_MAX - used, "%s: %s\r\n", name, value);
+}
+
+void greeting_write_headers(const struct endpoint *endpoint, const char *extra,
+                            const struct claim *rival, char out[GREETING_HEADERS_MAX])
+{
+    struct process_headers process;
+    snprintf(out, GREETING_HEADERS_MAX, "Content-Type: application/octet-stream\r\n%s", extra);
+    add_header(out, RAFT_ADDR_HEADER, endpoint->raft_addr);
+    endpoint_describe_process(endpoint, &process);
+    for (size_t i = 0; i < process.n; i++)
+        add_header(out, process.at[i].name, process.at[i].value);
+    if (rival->process != 0) {
+        char text[CLAIM_TEXT_SIZE];
+        claim_format(rival, text);
+        add_header(out, RIVAL_HEADER, text);
+    }
+}
+
+static bool body_begins_with(const struct http_client_response *response, const char *text)
+{
+    return slice_has_prefix(blob_slice(response->body), slice_text(text));
+}
+
+/* A node sends an envelope, a refusal in plain text, or an error in its own format. */
+bool greeting_is_answered_by_node(const struct http_client_response *response)
+{
+    if (response->status == 409)
+        return !body_begins_with(response, "<") && !body_begins_with(response, "{");
+    return body_begins_with(response, response->status <= 200 ? "HOLDFAST" : ERROR_START);
+}
+
+bool greeting_is_contested(const struct http_client_response *response)
+{
+    if (response->status == 409)
+        return body_begins_with(response, REFUSAL_DUPLICATE);
+    return response->status == 503 && body_begins_with(response, ERROR_START CONTESTED_CODE "\"");
+}
+
+/* The value of a header; empty if the response has none of that name. */
+static struct slice header_of(const struct http_client_response *response, const char *name)
+{
+    char start[64];
+    snprintf(start, sizeof start, "\r\n%s:", name);
+    const char *value = strcasestr(response->head, start);
+    if (value == NULL)
+        return slice_text("");
+    value += strlen(start);
+    value += strspn(value, " ");
+    return slice_of(value, strcspn(value, "\r"));
+}
+
+struct claim greeting_rival(const struct http_client_response *response)
+{
+    return claim_parse(header_of(response, RIVAL_HEADER));
+}
+
+uint64_t greeting_process(const struct http_client_response *response)
+{
+    uint64_t process;
+    return text_read_id(header_of(response, PROCESS_HEADER), &process) ? process : 0;
+}
+
+struct applicant greeting_applicant(const struct endpoint *endpoint, raft_id id,
+                                    const struct http_client_response *response)
+{
+    struct envelope envelope;
+    const char *error;
+    if (envelope_decode(blob_slice(response->body), &envelope, &error) != OK ||
+        envelope.from != id || envelope.cluster != endpoint->config.cluster)
+        return (struct applicant){ 0 };
+    return (struct applicant){ .process = greeting_process(response),
+                               .incarnation = raft_incarnation_of(envelope.incarnation),
+                               .claim = claim_parse(header_of(response, CLAIM_HEADER)) };
+}

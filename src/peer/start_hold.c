@@ -1,0 +1,44 @@
+/* start_hold.c - decides when a new process may begin to send frames. */
+#include "start_hold.h"
+
+#include <holdfast/clock.h>
+
+enum {
+    /* A greeting needs three round trips with TLS, so this covers members on other continents.  A
+     * start is delayed this long if a member's machine is down, and drops the attempt to connect.
+     */
+    FIRST_ANSWER_MS = 500,
+    CHECK_MS = 50,
+};
+
+static bool awaits_first_answer(const struct peer_links *peer)
+{
+    const struct link *control = &peer->links[LANE_CONTROL];
+    bool is_greeting = control->state == LINK_CONNECTING ||
+                       (control->state == LINK_CLOSED && control->queue.n > 0);
+    return is_greeting && !peer->address.was_greeted;
+}
+
+static bool must_hold(const struct endpoint *endpoint, const struct peer_table *peers)
+{
+    uint64_t age_ms = clock_monotonic_ms() - endpoint->started_ms;
+    /* An honest member gives up on a silent incumbent after one timeout.  A second one leaves time
+     * for the next greeting. */
+    uint64_t contest_ms = 2 * (uint64_t)endpoint->config.response_timeout_ms;
+    for (uint32_t i = 0; i < peers->n; i++) {
+        const struct peer_links *peer = peers->at[i];
+        if ((age_ms < FIRST_ANSWER_MS && awaits_first_answer(peer)) ||
+            (age_ms < contest_ms && peer->address.contests_this_process))
+            return true;
+    }
+    return false;
+}
+
+void start_hold_check(struct endpoint *endpoint, const struct peer_table *peers)
+{
+    if (!endpoint->started || endpoint->may_send)
+        return;
+    endpoint->may_send = !must_hold(endpoint, peers);
+    if (!endpoint->may_send)
+        event_add(endpoint->iteration_end, &(struct timeval){ .tv_usec = CHECK_MS * 1000 });
+}
