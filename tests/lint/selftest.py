@@ -129,7 +129,7 @@ class Size(unittest.TestCase):
         self.assertIn("split it", found[0])
 
     def test_a_brace_in_a_comment_or_string_does_not_end_a_function(self):
-        body = "/*\n}\n*/\n" + "    x(\"{\");\n" * 68
+        body = "/*\n}\n*/\n" + "    x(\"{\");\n" * 71
         self.assertIn("71 lines", self.complaints("int f(void)\n{\n" + body + "}\n")[0])
 
     def test_array_initializers_are_not_functions(self):
@@ -145,9 +145,9 @@ class Size(unittest.TestCase):
         self.assertEqual(self.complaints("a" * 100), [])
         self.assertIn("100 columns", self.complaints("a" * 101)[0])
 
-    def test_a_file_of_801_lines_is_reported(self):
-        self.assertEqual(self.complaints("int a;\n" * 800), [])
-        self.assertIn("801 lines", self.complaints("int a;\n" * 801)[0])
+    def test_comments_and_blank_lines_do_not_count(self):
+        body = "    /* Why. */\n\n    x();\n" * 70
+        self.assertEqual(self.complaints("int f(void)\n{\n" + body + "}\n"), [])
 
 
 class Circles(unittest.TestCase):

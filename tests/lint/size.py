@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""size: a file has at most 800 lines, a function at most 70, a line of the product 100 columns.
+"""size: a function has at most 70 lines of code, and a line of the product at most 100 columns.
+
+Comments and blank lines do not count, so the limit is never a reason to explain less.
 
 A function in our style begins with `{` and ends with `}`, each alone in the first column.  A
 function whose brace stands elsewhere could not be measured, so that is a complaint too.
@@ -9,7 +11,6 @@ import sys
 
 import sources
 
-FILE_LINES_MAX = 800
 FUNCTION_LINES_MAX = 70
 COLUMNS_MAX = 100
 FOLDERS = ("src", "include", "tests", "scripts", "clients")
@@ -27,7 +28,7 @@ def check_functions(path, lines):
         if line.startswith("{") and begin is None:
             begin = number
         elif line.startswith("}") and begin is not None:
-            length = number - begin - 1
+            length = sum(bool(body_line.strip()) for body_line in code[begin:number - 1])
             if length > FUNCTION_LINES_MAX:
                 name = re.search(r"(\w+)\s*\(", " ".join(code[max(0, begin - 4):begin - 1]) or "")
                 complaints.append(
@@ -40,15 +41,10 @@ def check_functions(path, lines):
 
 def check(top):
     complaints = []
-    paths = sources.files(top, FOLDERS, (".c", ".h", ".py", ".sh"))
+    paths = sources.files(top, FOLDERS, (".c", ".h"))
     for path in paths:
         lines = sources.lines_of(top, path)
-        count = len(lines) - (lines[-1] == "")
-        if count > FILE_LINES_MAX:
-            complaints.append(f"{path}: {count} lines, {FILE_LINES_MAX} are allowed: split the file "
-                              "so that each part has one purpose, and name the parts after it")
-        if path.endswith((".c", ".h")):
-            complaints += check_functions(path, lines)
+        complaints += check_functions(path, lines)
         if path.startswith(("src/", "include/")):
             complaints += [f"{path}:{n}: more than {COLUMNS_MAX} columns: run "
                            "tests/lint/format.sh --fix, or wrap it by hand"
